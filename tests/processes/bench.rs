@@ -40,7 +40,7 @@ fn loaded() -> Cluster {
 }
 
 #[test]
-fn a_strict_load_is_stored_by_the_replicas_themselves() {
+fn a_strict_load_does_not_use_fallback_nodes() {
     let mut cluster = Cluster::start(4, &["--engine", "memory"]);
     cluster.nodes[2..].iter_mut().for_each(Node::kill);
     let load = |flags: &str| finish(kvbench(&cluster, "n1,n2", "load", flags)).status.code();
@@ -53,7 +53,7 @@ fn report(path: &Path) -> Value {
 }
 
 /// Starts a run that writes its report to `path`.
-fn begin(name: &str, mut command: Command, path: &Path) -> Process {
+fn start_run(name: &str, mut command: Command, path: &Path) -> Process {
     command.arg("--report").arg(path);
     Process::start(name, command)
 }
@@ -69,8 +69,8 @@ fn wait_for_measurements(path: &Path) {
 }
 
 /// Starts a run, and waits for its first interval.
-fn begun(name: &str, command: Command, path: &Path) -> Process {
-    let process = begin(name, command, path);
+fn start_and_wait(name: &str, command: Command, path: &Path) -> Process {
+    let process = start_run(name, command, path);
     wait_for_measurements(path);
     process
 }
@@ -82,6 +82,6 @@ fn table(output: &Output) -> &str {
     text
 }
 
-fn complaint(output: &Output) -> &str {
+fn stderr_of(output: &Output) -> &str {
     str::from_utf8(&output.stderr).unwrap()
 }

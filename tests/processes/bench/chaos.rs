@@ -1,10 +1,10 @@
 //! `--chaos`: scheduled fault injection in a local cluster.
 
-use super::complaint;
+use super::stderr_of;
 use crate::harness::{Process, assert_success, binary, finish};
 
 #[test]
-fn nodes_of_a_dev_cluster_are_killed_started_and_paused_by_plan() {
+fn chaos_kills_starts_and_pauses_dev_cluster_nodes() {
     let directory = tempfile::tempdir().unwrap();
     let mut dev = binary("kvnode");
     dev.args(["dev", "--base-port", "0", "--partitions", "16", "--dir"]).arg(directory.path());
@@ -28,16 +28,20 @@ fn nodes_of_a_dev_cluster_are_killed_started_and_paused_by_plan() {
     dev.line("n2 is started again");
     let output = verify("kill n4 at 1s");
     assert_eq!(output.status.code(), Some(2));
-    assert!(complaint(&output).contains("there is no node n4, only n1"), "{}", complaint(&output));
+    assert!(
+        stderr_of(&output).contains("unknown node n4; the nodes are n1"),
+        "{}",
+        stderr_of(&output)
+    );
 }
 
 #[test]
-fn only_nodes_of_a_dev_cluster_are_broken() {
+fn chaos_requires_a_dev_cluster() {
     let cluster = crate::harness::Cluster::start(1, &["--engine", "memory"]);
     let mut command = binary("kvbench");
     command.args(["verify", "-e", &cluster.node("n1").client, "--chaos", "kill n1 at 0s"]);
     let output = finish(command);
     assert_eq!(output.status.code(), Some(2));
-    let said = "--chaos: n1 is no node of `kvnode dev` on this machine";
-    assert!(complaint(&output).contains(said), "{}", complaint(&output));
+    let expected = "--chaos: n1 is not a node of `kvnode dev` on this machine";
+    assert!(stderr_of(&output).contains(expected), "{}", stderr_of(&output));
 }

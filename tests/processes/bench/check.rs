@@ -19,22 +19,22 @@ fn text(bytes: &[u8]) -> &str {
     str::from_utf8(bytes).unwrap()
 }
 
-fn assert_says(output: &Output, exit: i32, words: &[&str]) {
-    let said = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(exit), "{said}{}", text(&output.stderr));
+fn assert_output(output: &Output, exit: i32, words: &[&str]) {
+    let printed = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(exit), "{printed}{}", text(&output.stderr));
     assert!(output.stderr.is_empty(), "{}", text(&output.stderr));
     for word in words {
-        assert!(said.contains(word), "{word:?} not found in:\n{said}");
+        assert!(printed.contains(word), "{word:?} not found in:\n{printed}");
     }
 }
 
 fn assert_unreadable(output: &Output, words: &[&str]) {
-    let said = text(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{said}");
+    let printed = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(2), "{printed}");
     assert!(output.stdout.is_empty(), "{}", text(&output.stdout));
-    assert!(said.starts_with("kvbench: ") && said.lines().count() == 1, "{said}");
+    assert!(printed.starts_with("kvbench: ") && printed.lines().count() == 1, "{printed}");
     for word in words {
-        assert!(said.contains(word), "{word:?} not found in: {said}");
+        assert!(printed.contains(word), "{word:?} not found in: {printed}");
     }
 }
 
@@ -50,12 +50,12 @@ fn write_then_read(found: &str) -> String {
 }
 
 #[test]
-fn a_linearizable_history_is_told_with_its_counts() {
+fn a_linearizable_history_is_reported_with_its_counts() {
     let output = check("register", &write_then_read("1"), &[]);
-    assert_says(
+    assert_output(
         &output,
         0,
-        &["2 operations, 1 key, 2 processes, 0 of unknown outcome", "\nlinearizable\n"],
+        &["2 operations, 1 key, 2 processes, 0 indeterminate", "\nlinearizable\n"],
     );
 }
 
@@ -70,7 +70,7 @@ fn an_empty_history_is_not_called_linearizable() {
 }
 
 #[test]
-fn a_history_is_read_however_it_is_saved() {
+fn a_history_is_read_in_any_encoding_and_line_ending() {
     let stale = write_then_read("null");
     let utf16: Vec<u8> =
         format!("\u{feff}{stale}").encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -81,7 +81,7 @@ fn a_history_is_read_however_it_is_saved() {
         stale.replace('\n', "\r").into_bytes(),
         utf16,
     ] {
-        assert_says(
+        assert_output(
             &check("register", &saved, &[]),
             1,
             &["2 operations, 1 key", "line 4", "process 1 read -> null"],
@@ -90,9 +90,9 @@ fn a_history_is_read_however_it_is_saved() {
 }
 
 #[test]
-fn a_stale_read_is_told_with_its_key_its_line_and_what_came_before() {
+fn a_stale_read_is_reported_with_its_key_line_and_prefix() {
     let output = check("register", &write_then_read("null"), &[]);
-    assert_says(
+    assert_output(
         &output,
         1,
         &[
@@ -106,7 +106,7 @@ fn a_stale_read_is_told_with_its_key_its_line_and_what_came_before() {
         ],
     );
     let output = check("register", &write_then_read("null"), &["-o", "json"]);
-    assert_says(&output, 1, &[]);
+    assert_output(&output, 1, &[]);
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!((&report["linearizable"], &report["stuck_keys"]), (&false.into(), &1.into()));
     assert_eq!(
@@ -117,7 +117,7 @@ fn a_stale_read_is_told_with_its_key_its_line_and_what_came_before() {
 }
 
 #[test]
-fn a_long_prefix_loses_its_middle_and_says_how_much() {
+fn a_long_prefix_is_elided_in_the_middle() {
     let mut lines = String::new();
     for value in 0..1000 {
         for kind in ["invoke", "ok"] {
@@ -131,7 +131,7 @@ fn a_long_prefix_loses_its_middle_and_says_how_much() {
 {"process":1,"type":"ok","f":"read","value":"0,1,"}
 "#;
     let output = check("string", &lines, &[]);
-    assert_says(
+    assert_output(
         &output,
         1,
         &["key 7", "line 2002", "more operations ...", r#"read -> "0,1,""#, r#"append "999,""#],
@@ -146,15 +146,15 @@ fn the_models_differ() {
 {"process":1,"type":"invoke","f":"read","key":"k"}
 {"process":1,"type":"ok","f":"read","value":[{"a":1}]}
 "#;
-    assert_says(&check("set", set, &[]), 0, &["1 of unknown outcome"]);
+    assert_output(&check("set", set, &[]), 0, &["1 indeterminate"]);
     assert_unreadable(&check("register", set, &[]), &["line 1", "\"add\"", "read, write, cas"]);
     let cas = r#"{"process":0,"type":"invoke","f":"cas","key":"k","value":[null,2]}
 {"process":0,"type":"ok","f":"cas","swapped":true}
 {"process":0,"type":"invoke","f":"cas","key":"k","value":[null,3]}
 {"process":0,"type":"ok","f":"cas","swapped":false}
 "#;
-    assert_says(&check("register", cas, &[]), 0, &["linearizable"]);
-    assert_says(
+    assert_output(&check("register", cas, &[]), 0, &["linearizable"]);
+    assert_output(
         &check("register", &cas.replace("false", "true"), &[]),
         1,
         &["cas [null,3] -> swapped"],
@@ -172,11 +172,11 @@ fn standard_input_is_read_too() {
         .spawn()
         .unwrap();
     child.stdin.take().unwrap().write_all(write_then_read("1").as_bytes()).unwrap();
-    assert_says(&child.wait_with_output().unwrap(), 0, &["2 operations"]);
+    assert_output(&child.wait_with_output().unwrap(), 0, &["2 operations"]);
 }
 
 #[test]
-fn what_cannot_be_read_is_told_with_its_line() {
+fn parse_errors_name_their_line() {
     for (lines, words) in [
         ("{", &["line 1", "broken JSON"][..]),
         ("\n\n7", &["line 3", "expected a JSON object"]),
@@ -213,7 +213,7 @@ fn a_hundred_thousand_operations_on_many_keys_take_seconds() {
     }
     binaries();
     let start = Instant::now();
-    assert_says(&check("register", &lines, &[]), 0, &["100 000 operations, 1 000 keys"]);
+    assert_output(&check("register", &lines, &[]), 0, &["100,000 operations, 1,000 keys"]);
     // The bound is for debug builds; a release build takes a fraction of a second.
     assert!(start.elapsed() < Duration::from_secs(30), "{:?}", start.elapsed());
 }
@@ -222,7 +222,7 @@ fn a_hundred_thousand_operations_on_many_keys_take_seconds() {
 fn help_shows_the_format() {
     let mut command = binary("kvbench");
     command.args(["check", "--help"]);
-    assert_says(
+    assert_output(
         &finish(command),
         0,
         &["Examples:", "\"type\":\"invoke\"", "swapped", "Exit codes: 0 linearizable"],

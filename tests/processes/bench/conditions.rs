@@ -1,12 +1,12 @@
 //! `--assert`, `--find-rate`, `--repeat` and comparisons of runs.
 
-use super::{complaint, kvbench, loaded, report, table};
+use super::{kvbench, loaded, report, stderr_of, table};
 use crate::harness::{assert_success, binary, finish};
 
 const RUN: &str = "--workload b --clients 8 --warm-up 0s";
 
 #[test]
-fn a_run_that_is_not_as_it_must_be_has_failed() {
+fn a_violated_assertion_fails_the_run() {
     let cluster = loaded();
     let run = |conditions: &str| {
         finish(kvbench(&cluster, "n1", "run", &format!("{RUN} --ops 200 --assert {conditions}")))
@@ -14,8 +14,8 @@ fn a_run_that_is_not_as_it_must_be_has_failed() {
     assert_success(&run("p99<1m,errors<1%,throughput>1"), "all hold");
     let output = run("p99<1m,p50<1us");
     assert_eq!(output.status.code(), Some(1));
-    let said = complaint(&output);
-    assert!(said.starts_with("kvbench: p50<1us does not hold: p50 was "), "{said}");
+    let printed = stderr_of(&output);
+    assert!(printed.starts_with("kvbench: p50<1us does not hold: p50 was "), "{printed}");
     assert!(table(&output).contains("\nall "), "{}", table(&output));
 }
 
@@ -36,7 +36,7 @@ fn the_highest_rate_at_which_a_condition_holds_is_found() {
     assert!(text.contains(&format!(" {rate}: p50 was ")), "{text}");
     let output = find("p50<1us");
     assert_eq!(output.status.code(), Some(1));
-    assert!(complaint(&output).contains("holds at no rate"), "{}", complaint(&output));
+    assert!(stderr_of(&output).contains("does not hold at any rate"), "{}", stderr_of(&output));
 }
 
 #[test]

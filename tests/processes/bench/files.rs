@@ -5,7 +5,7 @@ use std::process::Output;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{complaint, report, table};
+use super::{report, stderr_of, table};
 use crate::harness::{assert_success, binary, finish};
 
 fn files(files: &[(&str, String)]) -> TempDir {
@@ -89,11 +89,11 @@ fn a_plot_has_whole_ticks_and_a_legend() {
 }
 
 #[test]
-fn files_beyond_their_limit_are_refused() {
+fn oversized_files_are_rejected() {
     let directory = files(&[("many", repeated(&[1; 10_001], 0).to_string())]);
     std::fs::File::create(directory.path().join("big")).unwrap().set_len((1 << 30) + 1).unwrap();
     std::fs::write(directory.path().join("w.toml"), "#\n".repeat(40_000)).unwrap();
-    for (line, said) in [
+    for (line, expected) in [
         ("compare many many", "at most 10000 runs"),
         ("plot big", "larger than 128 MiB"),
         ("merge big", "longer than 1 MiB"),
@@ -102,7 +102,7 @@ fn files_beyond_their_limit_are_refused() {
     ] {
         let output = kvbench(&directory, line);
         assert_eq!(output.status.code(), Some(2), "{line}");
-        assert!(complaint(&output).contains(said), "{line}: {}", complaint(&output));
+        assert!(stderr_of(&output).contains(expected), "{line}: {}", stderr_of(&output));
     }
 }
 

@@ -4,7 +4,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::{complaint, report, table};
+use super::{report, stderr_of, table};
 use crate::harness::{Process, assert_success, binary, finish, free_port, wait_for};
 
 /// Starts a third-party server. Returns `None` if it is not installed.
@@ -55,7 +55,7 @@ fn redis_and_etcd_are_targets_too() {
         }
         let output = run(kind, port, "--workload a -w all", &path);
         assert_eq!(output.status.code(), Some(2));
-        assert!(complaint(&output).contains("knows no levels"), "{}", complaint(&output));
+        assert!(stderr_of(&output).contains("knows no levels"), "{}", stderr_of(&output));
     }
 }
 
@@ -77,12 +77,12 @@ fn each_of_several_redis_servers_is_loaded_with_all_records() {
 }
 
 #[test]
-fn another_store_that_is_not_there_is_told() {
+fn an_unreachable_target_is_reported() {
     let directory = tempfile::tempdir().unwrap();
     for kind in ["redis", "etcd"] {
         let output = run(kind, free_port(), "--workload a", &directory.path().join("report.json"));
         assert_eq!(output.status.code(), Some(3), "{kind}");
-        let said = format!("kvbench: cannot connect to {kind} at 127.0.0.1:");
-        assert!(complaint(&output).starts_with(&said), "{}", complaint(&output));
+        let expected = format!("kvbench: cannot connect to {kind} at 127.0.0.1:");
+        assert!(stderr_of(&output).starts_with(&expected), "{}", stderr_of(&output));
     }
 }

@@ -5,38 +5,38 @@ use std::time::Instant;
 use kvorum_client::Bytes;
 use rustix::process::Signal;
 
-use super::{begun, complaint, kvbench, loaded, report, table};
+use super::{kvbench, loaded, report, start_and_wait, stderr_of, table};
 use crate::harness::{Cluster, assert_success, binary, block_on, client, finish};
 
 const SHORT: &str = "--workload a --clients 4 --ops 200 --warm-up 0s";
 
 #[test]
-fn a_report_that_cannot_be_written_is_told_before_the_run() {
+fn an_unwritable_report_fails_before_the_run() {
     let mut command = binary("kvbench");
     command.args("run -e 127.0.0.1:1 --records 1 --value-size 1 --duration 1h".split(' '));
     command.args("--workload a --clients 1 --report /no/such/place.json".split(' '));
     let output = finish(command);
-    assert_eq!(output.status.code(), Some(5), "{}", complaint(&output));
-    assert!(complaint(&output).contains("cannot write the report to /no/such/place.json"));
+    assert_eq!(output.status.code(), Some(5), "{}", stderr_of(&output));
+    assert!(stderr_of(&output).contains("cannot write the report to /no/such/place.json"));
 }
 
 #[test]
 fn the_table_is_printed_even_if_the_disk_is_full_at_the_end() {
     let cluster = loaded();
     let output = finish(kvbench(&cluster, "n1", "run", &format!("{SHORT} --report /dev/full")));
-    assert_eq!(output.status.code(), Some(5), "{}", complaint(&output));
-    assert!(complaint(&output).contains("cannot write the report to /dev/full"));
+    assert_eq!(output.status.code(), Some(5), "{}", stderr_of(&output));
+    assert!(stderr_of(&output).contains("cannot write the report to /dev/full"));
     assert!(table(&output).contains("\nread"), "{}", table(&output));
 }
 
 #[test]
-fn a_run_that_is_ended_is_reported_and_one_that_is_killed_is_not_lost() {
+fn interrupted_and_killed_runs_leave_a_report() {
     let cluster = loaded();
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("report.json");
     let hour = "--workload a --clients 4 --duration 1h";
     for signal in [Signal::TERM, Signal::INT] {
-        let mut running = begun("kvbench", kvbench(&cluster, "n1", "run", hour), &path);
+        let mut running = start_and_wait("kvbench", kvbench(&cluster, "n1", "run", hour), &path);
         running.signal(signal);
         running.line("all ");
         assert!(running.wait().success(), "{signal:?}");
@@ -44,7 +44,7 @@ fn a_run_that_is_ended_is_reported_and_one_that_is_killed_is_not_lost() {
         assert_eq!(report["state"], "interrupted");
         assert!(report["ops"].as_u64() > Some(0), "{report:#}");
     }
-    let mut running = begun("kvbench", kvbench(&cluster, "n1", "run", hour), &path);
+    let mut running = start_and_wait("kvbench", kvbench(&cluster, "n1", "run", hour), &path);
     running.kill();
     let report = report(&path);
     assert_eq!(report["state"], "running");
@@ -53,17 +53,17 @@ fn a_run_that_is_ended_is_reported_and_one_that_is_killed_is_not_lost() {
 }
 
 #[test]
-fn a_run_that_found_nothing_has_failed() {
+fn a_run_with_only_misses_fails() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     let run = "--workload get --clients 4 --ops 50 --warm-up 0s";
     let output = finish(kvbench(&cluster, "n1", "run", run));
-    assert_eq!(output.status.code(), Some(1), "{}", complaint(&output));
-    assert!(complaint(&output).contains("load them first"), "{}", complaint(&output));
+    assert_eq!(output.status.code(), Some(1), "{}", stderr_of(&output));
+    assert!(stderr_of(&output).contains("load the records first"), "{}", stderr_of(&output));
     assert!(table(&output).contains("50 reads found nothing"), "{}", table(&output));
 }
 
 #[test]
-fn values_that_are_not_what_was_written_are_noticed() {
+fn corrupt_and_foreign_values_are_detected() {
     let cluster = loaded();
     block_on(async {
         let client = client(&cluster, &["n1"]);
@@ -72,15 +72,15 @@ fn values_that_are_not_what_was_written_are_noticed() {
     });
     let run = "--workload get --clients 1 --warm-up 0s --ops 30 --records 1 --value-size";
     let output = finish(kvbench(&cluster, "n1", "run", &format!("{run} 100")));
-    assert_eq!(output.status.code(), Some(1), "{}", complaint(&output));
-    let said = "the value of user000000000000 is not what was written there";
-    assert!(complaint(&output).contains(said), "{}", complaint(&output));
+    assert_eq!(output.status.code(), Some(1), "{}", stderr_of(&output));
+    let expected = "the value of user000000000000 is corrupt";
+    assert!(stderr_of(&output).contains(expected), "{}", stderr_of(&output));
 
     block_on(async {
         let foreign = Bytes::from_static(&[7; 100]);
         client(&cluster, &["n1"]).put("user000000000000", foreign).await.unwrap();
     });
-    for (size, note) in [("100", "had no checksum"), ("64", "had another length than 64 B")] {
+    for (size, note) in [("100", "had no checksum"), ("64", "had a size other than 64 B")] {
         let output = finish(kvbench(&cluster, "n1", "run", &format!("{run} {size}")));
         assert_success(&output, size);
         let text = table(&output).replace("\n  ", " ");
@@ -89,12 +89,12 @@ fn values_that_are_not_what_was_written_are_noticed() {
 }
 
 #[test]
-fn with_a_node_down_it_goes_on_through_the_others_and_names_it() {
+fn a_run_continues_with_a_node_down_and_names_it() {
     let mut cluster = Cluster::start(3, &["--engine", "memory"]);
     assert_success(&finish(kvbench(&cluster, "n1", "load", "")), "load");
     cluster.node_mut("n2").kill();
     cluster.wait_until_up(2);
-    let begin = Instant::now();
+    let started = Instant::now();
     for sharing in ["--own-connections", "--connections 3", ""] {
         let run = format!("--workload a --clients 6 --duration 1s --warm-up 0s {sharing}");
         let output = finish(kvbench(&cluster, "n1,n2,n3", "run", &run));
@@ -102,13 +102,13 @@ fn with_a_node_down_it_goes_on_through_the_others_and_names_it() {
         let text = table(&output);
         assert!(text.contains("note: n2 was down from second "), "{text}");
         assert!(!text.contains("failed"), "{text}");
-        assert!(complaint(&output).contains("kvbench: n2 is down"), "{}", complaint(&output));
+        assert!(stderr_of(&output).contains("kvbench: n2 is down"), "{}", stderr_of(&output));
     }
-    assert!(begin.elapsed().as_secs() < 20, "{:?}", begin.elapsed());
+    assert!(started.elapsed().as_secs() < 20, "{:?}", started.elapsed());
 }
 
 #[test]
-fn what_a_run_asked_and_was_answered_can_be_recorded_and_checked() {
+fn a_run_can_be_recorded_and_checked() {
     let cluster = loaded();
     let directory = tempfile::tempdir().unwrap();
     let history = directory.path().join("history.jsonl");
@@ -131,7 +131,7 @@ fn what_a_run_asked_and_was_answered_can_be_recorded_and_checked() {
 }
 
 #[test]
-fn a_report_becomes_a_page_beside_it() {
+fn plot_writes_html_next_to_the_report() {
     let cluster = loaded();
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name);
@@ -150,7 +150,7 @@ fn a_report_becomes_a_page_beside_it() {
 }
 
 #[test]
-fn what_two_load_testers_logged_is_merged_into_one_report() {
+fn logs_of_two_runs_merge_into_one_report() {
     let cluster = loaded();
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name);
@@ -175,7 +175,7 @@ fn a_run_needs_no_flags_and_its_log_survives_a_kill() {
     let at = |name: &str| directory.path().join(name);
     let mut run = binary("kvbench");
     run.args(["run", "-e", &cluster.node("n1").client, "--hdr-log"]).arg(at("a.hlog"));
-    let mut running = begun("kvbench", run, &at("run.json"));
+    let mut running = start_and_wait("kvbench", run, &at("run.json"));
     // HistogramLogProcessor reads the lines without a tag.
     let log = crate::harness::wait_for("an interval without a tag is on disk", || {
         let log = std::fs::read_to_string(at("a.hlog")).ok()?;
@@ -189,5 +189,5 @@ fn a_run_needs_no_flags_and_its_log_survives_a_kill() {
     merge.arg("merge").arg(at("a.hlog"));
     let output = finish(merge);
     assert_success(&output, "merge");
-    assert!(complaint(&output).contains("incomplete last line"), "{}", complaint(&output));
+    assert!(stderr_of(&output).contains("incomplete last line"), "{}", stderr_of(&output));
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::{begin, begun, kvbench, loaded, report, wait_for_measurements};
+use super::{kvbench, loaded, report, start_and_wait, start_run, wait_for_measurements};
 use crate::harness::{Cluster, Process};
 
 /// Pauses a process with SIGSTOP.
@@ -19,10 +19,10 @@ fn stall(process: &Process, seconds: u64) {
 fn with_stall(cluster: &mut Cluster, seconds: u64, runs: &[&str]) -> Vec<Value> {
     let directory = tempfile::tempdir().unwrap();
     let path = |number: usize| directory.path().join(format!("{number}.json"));
-    let begin = |(number, flags): (usize, &&str)| {
-        begin(flags, kvbench(cluster, "n1", "run", flags), &path(number))
+    let start = |(number, flags): (usize, &&str)| {
+        start_run(flags, kvbench(cluster, "n1", "run", flags), &path(number))
     };
-    let mut running: Vec<Process> = runs.iter().enumerate().map(begin).collect();
+    let mut running: Vec<Process> = runs.iter().enumerate().map(start).collect();
     (0..runs.len()).for_each(|number| wait_for_measurements(&path(number)));
     stall(cluster.node_mut("n1").process(), seconds);
     for run in &mut running {
@@ -36,7 +36,7 @@ fn number(report: &Value, path: &str) -> f64 {
 }
 
 #[test]
-fn a_short_stall_is_in_the_latencies_of_an_open_loop_and_not_of_a_closed_one() {
+fn a_short_stall_shows_in_open_loop_latencies_only() {
     let mut cluster = loaded();
     let open = "--workload b --clients 300 --duration 4s --rate 200";
     let closed = "--workload b --clients 4 --duration 4s";
@@ -53,7 +53,7 @@ fn a_short_stall_is_in_the_latencies_of_an_open_loop_and_not_of_a_closed_one() {
 }
 
 #[test]
-fn a_long_stall_looks_no_better_to_clients_that_give_up_soon() {
+fn short_timeouts_do_not_hide_a_long_stall() {
     let mut cluster = loaded();
     let run = "--workload c --clients 1000 --duration 6s --rate 100 --timeout";
     let (soon, late) = (format!("{run} 500ms"), format!("{run} 10s"));
@@ -74,14 +74,14 @@ fn a_long_stall_looks_no_better_to_clients_that_give_up_soon() {
 }
 
 #[test]
-fn a_load_tester_that_stood_still_blames_itself() {
+fn a_stalled_load_generator_reports_its_own_lag() {
     let cluster = loaded();
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("report.json");
     let run = "--workload b --clients 4 --duration 3s --rate 200";
-    let mut running = begun("kvbench", kvbench(&cluster, "n1", "run", run), &path);
+    let mut running = start_and_wait("kvbench", kvbench(&cluster, "n1", "run", run), &path);
     stall(&running, 1);
-    running.line("note: kvbench itself was late by up to 1.");
+    running.line("note: the latencies include kvbench's own scheduling lag of up to 1.");
     assert!(running.wait().success());
     let report = report(&path);
     assert_eq!(report["generator"]["limit"], "late", "{report:#}");
@@ -89,14 +89,14 @@ fn a_load_tester_that_stood_still_blames_itself() {
 }
 
 #[test]
-fn an_open_loop_retries_reads_beside_a_paused_node_unless_told_not_to() {
+fn an_open_loop_retries_reads_around_a_paused_node_by_default() {
     let mut cluster = Cluster::start(3, &["--engine", "memory", "--partitions", "8"]);
     let directory = tempfile::tempdir().unwrap();
     let paths = ["default.json", "bare.json"].map(|name| directory.path().join(name));
     let run = "--load --workload c --distribution uniform --clients 32 --duration 4s --rate 100";
     let mut running = [(&paths[0], ""), (&paths[1], "--no-retries")].map(|(path, flag)| {
         let flags = format!("{run} --warm-up 0s --timeout 30s {flag}");
-        begin("kvbench", kvbench(&cluster, "n1,n2,n3", "run", &flags), path)
+        start_run("kvbench", kvbench(&cluster, "n1,n2,n3", "run", &flags), path)
     });
     paths.iter().for_each(|path| wait_for_measurements(path));
     cluster.node_mut("n3").process().signal(Signal::STOP);

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::harness::{Cluster, Network, Node, Process, binary, finish, wait_for};
 
 /// Starts `verify` through all nodes, and waits until its history is not empty.
-fn begun(cluster: &Cluster, flags: &str, history: &Path) -> Process {
+fn start_and_wait(cluster: &Cluster, flags: &str, history: &Path) -> Process {
     let endpoints: Vec<&str> = cluster.nodes.iter().map(|node| node.client.as_str()).collect();
     let mut command = binary("kvbench");
     command.args(["verify", "-o", "json", "--timeout", "2s", "-e", &endpoints.join(",")]);
@@ -44,12 +44,12 @@ fn pause() {
 }
 
 #[test]
-fn a_node_that_is_cut_off_lies_to_who_asks_it_alone() {
+fn verify_finds_stale_reads_at_level_one_in_a_partition() {
     let network = Network::new();
     let cluster = Cluster::behind(&network, 3, &["--engine", "memory"]);
     let directory = tempfile::tempdir().unwrap();
     let history = directory.path().join("history.jsonl");
-    let running = begun(&cluster, "-r one --duration 5s", &history);
+    let running = start_and_wait(&cluster, "-r one --duration 5s", &history);
     network.cut(&["n3"], &["n1", "n2"]);
     pause();
     network.heal();
@@ -62,11 +62,11 @@ fn a_node_that_is_cut_off_lies_to_who_asks_it_alone() {
 }
 
 #[test]
-fn a_cluster_that_cannot_be_asked_is_not_clean() {
+fn verify_does_not_pass_an_unreachable_cluster() {
     let mut cluster = Cluster::start(1, &["--engine", "memory"]);
     let directory = tempfile::tempdir().unwrap();
     let history = directory.path().join("history.jsonl");
-    let running = begun(&cluster, "--duration 1h", &history);
+    let running = start_and_wait(&cluster, "--duration 1h", &history);
     cluster.node_mut("n1").kill();
     // After a second signal, `verify` does not wait for the node to return.
     running.signal(Signal::TERM);
@@ -81,28 +81,29 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_verification_ends_soon_although_its_cluster_is_gone_for_good() {
+    fn verify_terminates_if_the_cluster_never_returns() {
         let mut cluster = Cluster::start(3, &["--engine", "memory"]);
         let directory = tempfile::tempdir().unwrap();
         let history = directory.path().join("set");
-        let running = begun(&cluster, "--mode set --duration 4s", &history);
+        let running = start_and_wait(&cluster, "--mode set --duration 4s", &history);
         pause();
         cluster.nodes.iter_mut().for_each(Node::kill);
-        let begin = Instant::now();
+        let started = Instant::now();
         let (code, verdict) = verdict(running);
         assert_eq!(code, Some(3), "{verdict:#}");
-        assert!(begin.elapsed() < Duration::from_secs(50), "{:?}", begin.elapsed());
+        assert!(started.elapsed() < Duration::from_secs(50), "{:?}", started.elapsed());
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_cluster_whose_nodes_are_killed_paused_and_cut_off_keeps_its_promises() {
+    fn verify_passes_under_kills_pauses_and_partitions() {
         let network = Network::new();
         let mut cluster = Cluster::behind(&network, 3, &[]);
         let directory = tempfile::tempdir().unwrap();
         for mode in ["register", "set", "counter"] {
             let history = directory.path().join(mode);
-            let running = begun(&cluster, &format!("--mode {mode} --duration 16s"), &history);
+            let running =
+                start_and_wait(&cluster, &format!("--mode {mode} --duration 16s"), &history);
             cluster.node_mut("n2").kill();
             pause();
             cluster.node_mut("n2").restart();

@@ -1,12 +1,12 @@
 //! Every kind of operation, from the YCSB workloads and from a workload file.
 
-use super::{complaint, kvbench, loaded, report, table};
+use super::{kvbench, loaded, report, stderr_of, table};
 use crate::harness::{assert_success, finish};
 
 const RUN: &str = "--clients 4 --ops 300 --warm-up 0s --workload";
 
 #[test]
-fn each_workload_does_what_its_name_or_its_file_says() {
+fn each_workload_runs_its_operation_mix() {
     let cluster = loaded();
     let directory = tempfile::tempdir().unwrap();
     let (file, path) = (directory.path().join("mixed.toml"), directory.path().join("report.json"));
@@ -31,5 +31,5 @@ fn each_workload_does_what_its_name_or_its_file_says() {
     let run = format!("{RUN} {}", file.display());
     let output = finish(kvbench(&cluster, "n1", "run", &run));
     assert_eq!(output.status.code(), Some(2));
-    assert!(complaint(&output).contains("line 2: unknown field `write`"), "{}", complaint(&output));
+    assert!(stderr_of(&output).contains("line 2: unknown field `write`"), "{}", stderr_of(&output));
 }

@@ -30,21 +30,21 @@ fn a_decommission_is_finished_after_a_restart_and_the_node_is_stopped_once() {
     let remove = format!("echo $KVORUM_NODE | tee -a '{}'", calls.display());
     let flags = ["-o", "json", "--min", "3", "--add", "false", "--remove", &remove];
     let first = autoscale(&cluster, &flags);
-    assert_eq!(event(&first, "decommission", "could do")["node"], "n4");
-    event(&first, "wait", "on its way");
+    assert_eq!(event(&first, "decommission", "can handle the load")["node"], "n4");
+    event(&first, "wait", "rebalancing is in progress");
     drop(first);
 
     let second = autoscale(&cluster, &flags);
-    event(&second, "wait", "on its way");
+    event(&second, "wait", "rebalancing is in progress");
     cluster.run("n1", &["layout", "rate", "auto"]);
     assert_eq!(event(&second, "remove", "holds no data")["node"], "n4");
-    event(&second, "wait", "no more than --min");
+    event(&second, "wait", "the cluster is at --min");
     assert_eq!(std::fs::read_to_string(calls).unwrap(), "n4\n");
 }
 
 #[test]
 fn a_dead_node_is_named_before_and_after_its_replacement_starts() {
-    let mut cluster = Cluster::found(3, &["--partitions", "8"], &[]);
+    let mut cluster = Cluster::bootstrap(3, &["--partitions", "8"], &[]);
     cluster.node_mut("n3").kill();
     let flags = ["-o", "json", "--min", "3", "--add", "true", "--remove", "false"];
     let autoscale = autoscale(&cluster, &flags);
@@ -55,10 +55,10 @@ fn a_dead_node_is_named_before_and_after_its_replacement_starts() {
 
 #[test]
 fn a_dry_run_needs_no_commands_and_changes_nothing() {
-    let cluster = Cluster::found(2, &["--replication", "1"], &["--engine", "memory"]);
+    let cluster = Cluster::bootstrap(2, &["--replication", "1"], &["--engine", "memory"]);
     let autoscale = autoscale(&cluster, &["--min", "1", "--dry-run"]);
     for _ in 0..2 {
-        let line = line_with(&autoscale, "take n2 away");
+        let line = line_with(&autoscale, "decommission n2");
         let time = line.split(' ').next().unwrap();
         assert!(time.len() == "2000-01-01T00:00:00Z".len() && time.ends_with('Z'), "{line}");
     }
@@ -78,7 +78,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_busy_cluster_gets_a_node_and_an_idle_one_gives_it_back() {
+    fn the_cluster_scales_out_under_load_and_in_when_idle() {
         let directory = tempfile::tempdir().unwrap();
         let start = |program: &str, words: &str, more: &[&str]| {
             let mut command = binary(program);
@@ -99,9 +99,9 @@ mod long {
         );
         let load = "run --workload put --records 100 --value-size 100 --clients 8 --rate 200";
         let load = start("kvbench", load, &["-e", n1, "--duration", "5m"]);
-        assert!(line_with(&autoscale, "add a node").contains("operations a second"));
+        assert!(line_with(&autoscale, "add a node").contains("operations per second"));
         drop(load);
-        line_with(&autoscale, "take n4 away: 3 nodes could do what 4 do");
+        line_with(&autoscale, "decommission n4: 3 nodes can handle the load of 4");
         autoscale.line("stop n4");
         assert_eq!(kvctl(n1, &["get", "key", "-r", "all"], b"").stdout, b"value\n");
         assert_eq!(dev.interrupt(), Some(0));

@@ -7,7 +7,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::harness::{Process, assert_success, binary, finish, kvctl};
 
 #[test]
-fn a_dev_cluster_gets_ready_stops_all_its_nodes_and_finds_its_data_again() {
+fn a_dev_cluster_starts_stops_and_keeps_its_data() {
     let directory = tempfile::tempdir().unwrap();
     let start = || {
         let mut command = binary("kvnode");
@@ -50,7 +50,7 @@ fn a_dev_cluster_gets_ready_stops_all_its_nodes_and_finds_its_data_again() {
 }
 
 #[test]
-fn what_it_prints_to_be_typed_works_where_it_was_started() {
+fn suggested_commands_work_from_the_starting_directory() {
     let directory = tempfile::tempdir().unwrap();
     // As after `cargo run`: the programs are not on the PATH.
     let in_place = |mut command: Command| {
@@ -89,7 +89,7 @@ fn children(process: u32) -> Vec<i32> {
 }
 
 #[test]
-fn a_node_of_a_dev_cluster_that_is_asked_to_stop_ends_and_it_is_said_how_to_start_it_again() {
+fn a_terminated_dev_node_is_reported_with_its_restart_command() {
     let directory = tempfile::tempdir().unwrap();
     let mut command = binary("kvnode");
     command
@@ -100,14 +100,17 @@ fn a_node_of_a_dev_cluster_that_is_asked_to_stop_ends_and_it_is_said_how_to_star
     let nodes = children(process.id());
     assert_eq!(nodes.len(), 2);
     kill_process(Pid::from_raw(nodes[1]).unwrap(), Signal::TERM).unwrap();
-    let told = process.line("n2 has stopped");
-    assert!(told.contains("exit status: 0") && told.contains("kvnode run --config"), "{told}");
+    let message = process.line("n2 has stopped");
+    assert!(
+        message.contains("exit status: 0") && message.contains("kvnode run --config"),
+        "{message}"
+    );
     assert_eq!(children(process.id()), [nodes[0]]);
     assert_eq!(process.interrupt(), Some(0));
 }
 
 #[test]
-fn a_dev_cluster_that_runs_gets_one_more_node_and_keeps_it() {
+fn a_node_added_to_a_dev_cluster_survives_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     let dev = |more: &[&str]| {
         let mut command = binary("kvnode");
@@ -116,8 +119,11 @@ fn a_dev_cluster_that_runs_gets_one_more_node_and_keeps_it() {
     };
     let refused = finish(dev(&["--add"]));
     assert_eq!(refused.status.code(), Some(5));
-    let told = String::from_utf8(refused.stderr).unwrap();
-    assert!(told.contains("no cluster runs in") && told.contains("kvnode dev"), "{told}");
+    let message = String::from_utf8(refused.stderr).unwrap();
+    assert!(
+        message.contains("no cluster is running in") && message.contains("kvnode dev"),
+        "{message}"
+    );
 
     let mut process = Process::start("dev", dev(&["--nodes", "2", "--base-port", "0"]));
     process.line("cluster ready");
@@ -137,7 +143,7 @@ fn a_dev_cluster_that_runs_gets_one_more_node_and_keeps_it() {
 }
 
 #[test]
-fn a_dev_cluster_goes_on_when_its_nodes_are_started_again_by_hand() {
+fn a_dev_cluster_survives_manual_restarts_of_its_nodes() {
     let directory = tempfile::tempdir().unwrap();
     let dev = |more: &[&str]| {
         let mut command = binary("kvnode");
@@ -149,8 +155,8 @@ fn a_dev_cluster_goes_on_when_its_nodes_are_started_again_by_hand() {
     let mut by_hand = Vec::new();
     for (name, child) in ["n1", "n2"].into_iter().zip(children(process.id())) {
         kill_process(Pid::from_raw(child).unwrap(), Signal::TERM).unwrap();
-        let told = process.line(&format!("{name} has stopped"));
-        let again = told.split("to start it again: ").nth(1).unwrap();
+        let message = process.line(&format!("{name} has stopped"));
+        let again = message.split("to start it again: ").nth(1).unwrap();
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("exec {again}")]);
         let node = Process::start(name, shell);

@@ -13,13 +13,13 @@ use tempfile::TempDir;
 use crate::harness::{Cluster, assert_success, kvctl};
 
 /// One node, a directory for files, and a new keyspace for each import.
-struct Desk {
+struct Fixture {
     cluster: Cluster,
     directory: TempDir,
     keyspaces: std::cell::Cell<u32>,
 }
 
-impl Desk {
+impl Fixture {
     fn new() -> Self {
         let cluster = Cluster::start(1, &["--engine", "memory"]);
         Self { cluster, directory: tempfile::tempdir().unwrap(), keyspaces: 0.into() }
@@ -54,11 +54,11 @@ impl Desk {
     }
 
     /// Asserts that importing a file stores `expected` and prints nothing to standard error.
-    fn gives(&self, name: &str, saved: &[u8], flags: &[&str], expected: &str) {
+    fn assert_imports(&self, name: &str, saved: &[u8], flags: &[&str], expected: &str) {
         let (found, output) = self.import(name, saved, flags);
         assert_success(&output, name);
         assert_eq!(
-            (found.as_str(), said(&output)),
+            (found.as_str(), stderr_of(&output)),
             (expected, ""),
             "{name}: {}",
             saved.escape_ascii()
@@ -66,26 +66,26 @@ impl Desk {
     }
 
     /// Asserts that importing a file stores nothing and prints one message that contains `words`.
-    fn refuses(&self, name: &str, saved: &[u8], flags: &[&str], words: &[&str]) {
+    fn assert_rejects(&self, name: &str, saved: &[u8], flags: &[&str], words: &[&str]) {
         let (found, output) = self.import(name, saved, flags);
         assert_eq!(
             (output.status.code(), found.as_str()),
             (Some(4), ""),
             "{name}: {}",
-            said(&output)
+            stderr_of(&output)
         );
-        assert_eq!(said(&output).lines().count(), 1, "{}", said(&output));
+        assert_eq!(stderr_of(&output).lines().count(), 1, "{}", stderr_of(&output));
         assert_words(&output, words);
     }
 }
 
-fn said(output: &Output) -> &str {
+fn stderr_of(output: &Output) -> &str {
     str::from_utf8(&output.stderr).unwrap()
 }
 
 fn assert_words(output: &Output, words: &[&str]) {
     for word in words {
-        assert!(said(output).contains(word), "{word:?} not found in: {}", said(output));
+        assert!(stderr_of(output).contains(word), "{word:?} not found in: {}", stderr_of(output));
     }
 }
 
@@ -97,135 +97,170 @@ fn utf16(text: &str, to_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
 }
 
 fn gzip(text: &[u8]) -> Vec<u8> {
-    let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    packed.write_all(text).unwrap();
-    packed.finish().unwrap()
+    let mut compressed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    compressed.write_all(text).unwrap();
+    compressed.finish().unwrap()
 }
 
 fn zstd(text: &[u8]) -> Vec<u8> {
-    let mut packed = ::zstd::Encoder::new(Vec::new(), 1).unwrap();
-    packed.include_checksum(true).unwrap();
-    packed.write_all(text).unwrap();
-    packed.finish().unwrap()
+    let mut compressed = ::zstd::Encoder::new(Vec::new(), 1).unwrap();
+    compressed.include_checksum(true).unwrap();
+    compressed.write_all(text).unwrap();
+    compressed.finish().unwrap()
 }
 
 #[test]
-fn a_byte_order_mark_is_no_part_of_the_first_key() {
-    let desk = Desk::new();
+fn a_byte_order_mark_is_not_part_of_the_first_key() {
+    let fixture = Fixture::new();
     for (name, text) in [("bom.tsv", "a\tb\n"), ("bom.jsonl", ONE), ("bom.csv", "key,value\na,b\n")]
     {
-        desk.gives(name, format!("\u{feff}{text}").as_bytes(), &[], ONE);
+        fixture.assert_imports(name, format!("\u{feff}{text}").as_bytes(), &[], ONE);
     }
 }
 
 #[test]
-fn utf_16_is_converted_and_kept_as_it_is_only_on_demand() {
-    let desk = Desk::new();
+fn utf_16_is_converted_unless_the_encoding_is_bytes() {
+    let fixture = Fixture::new();
     for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
-        desk.gives("utf16.tsv", &utf16("a\tb", to_bytes), &[], ONE);
-        desk.gives("utf16.jsonl", &utf16(ONE, to_bytes), &[], ONE);
-        desk.gives("utf16.csv", &utf16("key;value\r\na;b\r\n", to_bytes), &[], ONE);
+        fixture.assert_imports("utf16.tsv", &utf16("a\tb", to_bytes), &[], ONE);
+        fixture.assert_imports("utf16.jsonl", &utf16(ONE, to_bytes), &[], ONE);
+        fixture.assert_imports("utf16.csv", &utf16("key;value\r\na;b\r\n", to_bytes), &[], ONE);
     }
     let as_it_is = r#"{"key":"//5hAA==","key_encoding":"base64","value":"\u0000b\u0000"}"#;
-    desk.gives("utf16.tsv", &utf16("a\tb", u16::to_le_bytes), &["--encoding", "bytes"], as_it_is);
+    fixture.assert_imports(
+        "utf16.tsv",
+        &utf16("a\tb", u16::to_le_bytes),
+        &["--encoding", "bytes"],
+        as_it_is,
+    );
 }
 
 #[test]
-fn a_compressed_file_is_read_or_refused_with_what_unpacks_it() {
-    let desk = Desk::new();
-    desk.gives("packed.tsv.gz", &gzip(b"a\tb\n"), &[], ONE);
-    desk.gives("packed.jsonl.GZ", &gzip(ONE.as_bytes()), &[], ONE);
-    desk.gives("packed", &gzip(b"a\tb\n"), &[], ONE);
-    desk.gives("packed.csv.zst", &zstd::encode_all(&b"key,value\na,b"[..], 1).unwrap(), &[], ONE);
-    desk.refuses("packed.tsv.xz", b"\xfd7zXZ\0\0\x04", &[], &["compressed with xz", "`xz -d`"]);
-    desk.refuses("book.xlsx", b"PK\x03\x04\x14\0", &[], &["save the sheet as CSV"]);
+fn a_compressed_file_is_read_or_rejected_with_advice() {
+    let fixture = Fixture::new();
+    fixture.assert_imports("packed.tsv.gz", &gzip(b"a\tb\n"), &[], ONE);
+    fixture.assert_imports("packed.jsonl.GZ", &gzip(ONE.as_bytes()), &[], ONE);
+    fixture.assert_imports("packed", &gzip(b"a\tb\n"), &[], ONE);
+    fixture.assert_imports(
+        "packed.csv.zst",
+        &zstd::encode_all(&b"key,value\na,b"[..], 1).unwrap(),
+        &[],
+        ONE,
+    );
+    fixture.assert_rejects(
+        "packed.tsv.xz",
+        b"\xfd7zXZ\0\0\x04",
+        &[],
+        &["compressed with xz", "`xz -d`"],
+    );
+    fixture.assert_rejects("book.xlsx", b"PK\x03\x04\x14\0", &[], &["save the sheet as CSV"]);
 }
 
 #[test]
-fn old_text_is_stored_as_it_is_with_one_note_that_names_its_line() {
-    let desk = Desk::new();
-    let (found, output) = desk.import("old.tsv", b"a\tb\nk\tcaf\xe9\nl\tcaf\xe9\n", &[]);
+fn legacy_encodings_are_stored_unchanged_with_one_note() {
+    let fixture = Fixture::new();
+    let (found, output) = fixture.import("old.tsv", b"a\tb\nk\tcaf\xe9\nl\tcaf\xe9\n", &[]);
     assert_success(&output, "old.tsv");
     assert!(found.contains(r#""value":"Y2Fm6Q==""#), "{found}");
-    assert_eq!(said(&output).lines().count(), 1, "{}", said(&output));
-    assert_words(&output, &["old.tsv line 2", "old code page", "--encoding windows-1252"]);
+    assert_eq!(stderr_of(&output).lines().count(), 1, "{}", stderr_of(&output));
+    assert_words(&output, &["old.tsv line 2", "legacy code page", "--encoding windows-1252"]);
     let converted = "{\"key\":\"k\",\"value\":\"caf\u{e9}\"}";
-    desk.gives("old.tsv", b"k\tcaf\xe9\n", &["--encoding", "windows-1252"], converted);
+    fixture.assert_imports("old.tsv", b"k\tcaf\xe9\n", &["--encoding", "windows-1252"], converted);
 }
 
 #[test]
-fn blank_lines_are_no_pairs() {
-    let desk = Desk::new();
-    desk.gives("blank.tsv", b"a\tb\n\n", &[], ONE);
-    desk.gives("blank.jsonl", format!("{ONE}\n\n").as_bytes(), &[], ONE);
-    desk.gives("blank.csv", b"key,value\n\n,\na,b\n\n", &[], ONE);
+fn blank_lines_are_skipped() {
+    let fixture = Fixture::new();
+    fixture.assert_imports("blank.tsv", b"a\tb\n\n", &[], ONE);
+    fixture.assert_imports("blank.jsonl", format!("{ONE}\n\n").as_bytes(), &[], ONE);
+    fixture.assert_imports("blank.csv", b"key,value\n\n,\na,b\n\n", &[], ONE);
 }
 
 #[test]
-fn lines_end_as_on_any_system() {
-    let desk = Desk::new();
+fn all_line_endings_are_accepted() {
+    let fixture = Fixture::new();
     for end in ["\n", "\r\n", "\r"] {
-        desk.gives("ends.tsv", "a\tb\nc\td\n".replace('\n', end).as_bytes(), &[], TWO);
-        desk.gives("ends.jsonl", format!("{TWO}\n").replace('\n', end).as_bytes(), &[], TWO);
-        desk.gives("ends.csv", "key,value\na,b\nc,d\n".replace('\n', end).as_bytes(), &[], TWO);
+        fixture.assert_imports("ends.tsv", "a\tb\nc\td\n".replace('\n', end).as_bytes(), &[], TWO);
+        fixture.assert_imports(
+            "ends.jsonl",
+            format!("{TWO}\n").replace('\n', end).as_bytes(),
+            &[],
+            TWO,
+        );
+        fixture.assert_imports(
+            "ends.csv",
+            "key,value\na,b\nc,d\n".replace('\n', end).as_bytes(),
+            &[],
+            TWO,
+        );
     }
 }
 
 #[test]
-fn a_name_in_capitals_tells_the_format_too() {
-    let desk = Desk::new();
-    desk.gives("CAPITALS.JSONL", ONE.as_bytes(), &[], ONE);
-    desk.gives("CAPITALS.CSV", b"KEY,VALUE\na,b", &[], ONE);
-    desk.gives("CAPITALS", ONE.as_bytes(), &["--format", "JSONL"], ONE);
+fn format_names_and_extensions_are_case_insensitive() {
+    let fixture = Fixture::new();
+    fixture.assert_imports("CAPITALS.JSONL", ONE.as_bytes(), &[], ONE);
+    fixture.assert_imports("CAPITALS.CSV", b"KEY,VALUE\na,b", &[], ONE);
+    fixture.assert_imports("CAPITALS", ONE.as_bytes(), &["--format", "JSONL"], ONE);
 }
 
 #[test]
-fn csv_is_read_by_its_name_and_told_once_where_it_is_taken_for_tsv() {
-    let desk = Desk::new();
-    let (found, output) = desk.import("comma.csv", b"a,b\n", &[]);
+fn csv_is_detected_by_extension_and_reported_once_if_read_as_tsv() {
+    let fixture = Fixture::new();
+    let (found, output) = fixture.import("comma.csv", b"a,b\n", &[]);
     assert_success(&output, "comma.csv");
     assert_eq!(found, ONE);
     let many = "a,b\n".repeat(100);
-    desk.refuses("comma.tsv", many.as_bytes(), &[], &["looks like csv", "--format csv"]);
-    desk.refuses("comma.txt", b"a;b\nc;d\n", &[], &["looks like csv"]);
-    let (_, output) = desk.import("asked.csv", many.as_bytes(), &["--format", "tsv"]);
-    assert_eq!(said(&output).matches("looks like csv").count(), 1, "{}", said(&output));
+    fixture.assert_rejects("comma.tsv", many.as_bytes(), &[], &["looks like csv", "--format csv"]);
+    fixture.assert_rejects("comma.txt", b"a;b\nc;d\n", &[], &["looks like csv"]);
+    let (_, output) = fixture.import("asked.csv", many.as_bytes(), &["--format", "tsv"]);
+    assert_eq!(stderr_of(&output).matches("looks like csv").count(), 1, "{}", stderr_of(&output));
 }
 
 #[test]
-fn a_format_that_is_asked_for_is_never_refused() {
-    let desk = Desk::new();
+fn an_explicit_format_is_never_overridden() {
+    let fixture = Fixture::new();
     let empty = "{\"key\":\"user,1\",\"value\":\"\"}\n{\"key\":\"user,2\",\"value\":\"\"}";
-    desk.gives("empty.tsv", b"user,1\t\nuser,2\t\n", &[], empty);
+    fixture.assert_imports("empty.tsv", b"user,1\t\nuser,2\t\n", &[], empty);
     // The first lines are invalid, but that does not stop the import of later ones.
     let late = format!("{}a\tb\n", "x,y\n".repeat(30));
-    let (found, output) = desk.import("late.tsv", late.as_bytes(), &["--format", "tsv"]);
+    let (found, output) = fixture.import("late.tsv", late.as_bytes(), &["--format", "tsv"]);
     assert_eq!((output.status.code(), found.as_str()), (Some(4), ONE));
     assert_words(&output, &["30 lines"]);
 }
 
 #[test]
-fn a_quote_that_is_not_closed_stops_an_import_with_the_line_to_go_on_from() {
-    let desk = Desk::new();
+fn an_unclosed_quote_stops_an_import_with_the_resume_line() {
+    let fixture = Fixture::new();
     let rows: String = (0..20).map(|n| format!("k{n},v\n")).collect();
     let (found, output) =
-        desk.import("quote.csv", format!("key,value\n{rows}x,\"y\nz,1\n").as_bytes(), &[]);
-    assert_eq!((output.status.code(), found.lines().count()), (Some(4), 20), "{}", said(&output));
-    assert_words(&output, &["begins on line 22", "is a quote not closed", "--from-line 22"]);
+        fixture.import("quote.csv", format!("key,value\n{rows}x,\"y\nz,1\n").as_bytes(), &[]);
+    assert_eq!(
+        (output.status.code(), found.lines().count()),
+        (Some(4), 20),
+        "{}",
+        stderr_of(&output)
+    );
+    assert_words(&output, &["starts on line 22", "is a closing quote missing", "--from-line 22"]);
 }
 
 #[test]
-fn half_an_array_on_one_line_is_told_to_be_imported_from_that_line_again() {
-    let desk = Desk::new();
+fn a_truncated_single_line_array_resumes_from_that_line() {
+    let fixture = Fixture::new();
     let half = r#"[{"key":"a","value":"1"},{"key":"b","value":"2"},"#;
-    let (found, output) = desk.import("half.json", half.as_bytes(), &[]);
-    assert_eq!((output.status.code(), found.lines().count()), (Some(4), 2), "{}", said(&output));
-    assert_words(&output, &["begins on line 1 has no end", "go on with --from-line 1"]);
+    let (found, output) = fixture.import("half.json", half.as_bytes(), &[]);
+    assert_eq!(
+        (output.status.code(), found.lines().count()),
+        (Some(4), 2),
+        "{}",
+        stderr_of(&output)
+    );
+    assert_words(&output, &["starts on line 1 has no end", "resume with --from-line 1"]);
 }
 
 #[test]
-fn many_small_pairs_are_imported_where_a_pair_may_be_large() {
-    let cluster = Cluster::found(1, &["--max-pair", "1MiB"], &["--engine", "memory"]);
+fn many_small_entries_import_under_a_large_size_limit() {
+    let cluster = Cluster::bootstrap(1, &["--max-pair", "1MiB"], &["--engine", "memory"]);
     let file: String = (0..20_000).map(|n| format!("k{n}\tv\n")).collect();
     let output = kvctl(&cluster.node("n1").client, &["import", "-"], file.as_bytes());
     assert_success(&output, "import");
@@ -233,38 +268,53 @@ fn many_small_pairs_are_imported_where_a_pair_may_be_large() {
 }
 
 #[test]
-fn columns_of_csv_are_named_and_others_become_one_object() {
-    let desk = Desk::new();
+fn csv_columns_are_selected_by_name_or_combined_into_json() {
+    let fixture = Fixture::new();
     let file =
         "Customers;;\r\nid;name;note\r\n1;Ada;\"two\r\nlines; and \"\"quotes\"\"\"\r\n".as_bytes();
     let object = concat!(
         r#"{"key":"1","value":"#,
         r#""{\"name\":\"Ada\",\"note\":\"two\\r\\nlines; and \\\"quotes\\\"\"}"}"#
     );
-    let (found, output) = desk.import("customers.csv", file, &["--key", "id"]);
+    let (found, output) = fixture.import("customers.csv", file, &["--key", "id"]);
     assert_success(&output, "customers.csv");
     assert_eq!(found, object);
-    let (found, _) = desk.import("customers.csv", file, &["--key", "id", "--value", "name"]);
+    let (found, _) = fixture.import("customers.csv", file, &["--key", "id", "--value", "name"]);
     assert_eq!(found, r#"{"key":"1","value":"Ada"}"#);
-    desk.refuses("customers.csv", file, &[], &["--key", "id, name, note"]);
+    fixture.assert_rejects("customers.csv", file, &[], &["--key", "id, name, note"]);
 }
 
 #[test]
 fn json_is_read_as_lines_an_array_or_an_object() {
-    let desk = Desk::new();
-    desk.gives("object.json", ONE.as_bytes(), &[], ONE);
-    desk.gives("array.json", format!("[{}]", TWO.replace('\n', ",\n")).as_bytes(), &[], TWO);
-    desk.gives("pretty.json", b"{\n  \"key\": \"a\",\n  \"value\": \"b\"\n}\n", &[], ONE);
-    desk.gives("lines.ndjson", TWO.as_bytes(), &[], TWO);
-    desk.refuses("object.txt", ONE.as_bytes(), &[], &["looks like jsonl", "--format jsonl"]);
-    desk.refuses("pairs.jsonl", b"a\tb\n", &[], &["by its name", "looks like tsv"]);
+    let fixture = Fixture::new();
+    fixture.assert_imports("object.json", ONE.as_bytes(), &[], ONE);
+    fixture.assert_imports(
+        "array.json",
+        format!("[{}]", TWO.replace('\n', ",\n")).as_bytes(),
+        &[],
+        TWO,
+    );
+    fixture.assert_imports(
+        "pretty.json",
+        b"{\n  \"key\": \"a\",\n  \"value\": \"b\"\n}\n",
+        &[],
+        ONE,
+    );
+    fixture.assert_imports("lines.ndjson", TWO.as_bytes(), &[], TWO);
+    fixture.assert_rejects(
+        "object.txt",
+        ONE.as_bytes(),
+        &[],
+        &["looks like jsonl", "--format jsonl"],
+    );
+    fixture.assert_rejects("pairs.jsonl", b"a\tb\n", &[], &["based on its name", "looks like tsv"]);
 }
 
 #[test]
-fn seconds_in_the_place_of_milliseconds_are_noticed_with_their_line() {
-    let desk = Desk::new();
+fn an_expiry_in_seconds_is_rejected_with_its_line() {
+    let fixture = Fixture::new();
     let file = format!("{ONE}\n{}\n", r#"{"key":"c","value":"d","expires_at":4102444800}"#);
-    let (found, output) = desk.import("seconds.jsonl", file.as_bytes(), &[]);
+    let (found, output) = fixture.import("seconds.jsonl", file.as_bytes(), &[]);
     assert_eq!((output.status.code(), found.as_str()), (Some(4), ONE));
     assert_words(
         &output,
@@ -273,40 +323,40 @@ fn seconds_in_the_place_of_milliseconds_are_noticed_with_their_line() {
 }
 
 #[test]
-fn what_had_expired_is_counted_and_named() {
-    let desk = Desk::new();
+fn expired_entries_are_counted_and_named() {
+    let fixture = Fixture::new();
     let gone =
         |key: &str| format!("{{\"key\":\"{key}\",\"value\":\"x\",\"expires_at\":1700000000000}}\n");
     let file = ["p", "q", "r", "s"].map(gone).concat() + ONE;
-    let (found, output) = desk.import("gone.jsonl", file.as_bytes(), &[]);
+    let (found, output) = fixture.import("gone.jsonl", file.as_bytes(), &[]);
     assert_success(&output, "gone.jsonl");
     assert_eq!(found, ONE);
     assert_words(&output, &["4 of ", "`p` (line 1), `q` (line 2), `r` (line 3), ..."]);
-    assert!(String::from_utf8_lossy(&output.stdout).contains("left away 4 that had expired"));
+    assert!(String::from_utf8_lossy(&output.stdout).contains("skipped 4 that had expired"));
 }
 
 #[test]
-fn a_value_that_never_expires_outlives_the_lifetime_of_its_keyspace() {
-    let desk = Desk::new();
+fn a_null_expiry_overrides_the_keyspace_ttl() {
+    let fixture = Fixture::new();
     let end = |keyspace: &str, key: &str| {
-        let found = desk.cluster.run("n1", &["-k", keyspace, "-o", "json", "get", key]);
+        let found = fixture.cluster.run("n1", &["-k", keyspace, "-o", "json", "get", key]);
         serde_json::from_str::<serde_json::Value>(&found).unwrap()["values"][0]["expires_at"]
             .clone()
     };
     let import = |file: &str, flags: &[&str]| {
-        let keyspace = desk.keyspace(&["--ttl", "1h"]);
-        let output = desk.import_into(&keyspace, "file.jsonl", file.as_bytes(), flags);
+        let keyspace = fixture.keyspace(&["--ttl", "1h"]);
+        let output = fixture.import_into(&keyspace, "file.jsonl", file.as_bytes(), flags);
         assert_success(&output, file);
         (keyspace, output)
     };
     let (keyspace, _) = import(r#"{"key":"a","value":"b","expires_at":null}"#, &[]);
     assert!(end(&keyspace, "a").is_null());
-    let exported = desk.export(&keyspace);
+    let exported = fixture.export(&keyspace);
     assert!(end(&import(&exported, &[]).0, "a").is_null(), "{exported}");
     // Without `expires_at`, the keyspace's TTL or the import's flags decide.
     let (keyspace, output) = import(ONE, &[]);
     assert!(end(&keyspace, "a").is_u64());
-    assert_words(&output, &["live for 1h", "--no-ttl"]);
+    assert_words(&output, &["expire after 1h", "--no-ttl"]);
     assert!(end(&import(ONE, &["--no-ttl"]).0, "a").is_null());
     // Exports of the first release omit `expires_at` for values that never expire.
     let earlier = format!("{ONE}\n{}", r#"{"key":"c","value":"d","expires_at":4102444800000}"#);
@@ -317,34 +367,34 @@ fn a_value_that_never_expires_outlives_the_lifetime_of_its_keyspace() {
 }
 
 #[test]
-fn a_packed_file_that_is_damaged_is_called_so() {
-    let desk = Desk::new();
-    for (name, mut packed, checksum) in
+fn a_corrupt_compressed_file_is_reported_as_corrupt() {
+    let fixture = Fixture::new();
+    for (name, mut compressed, checksum) in
         [("dump.tsv.gz", gzip(b"a\tb\nc\td\n"), 8), ("dump.tsv.zst", zstd(b"a\tb\nc\td\n"), 4)]
     {
-        let at = packed.len() - checksum;
-        packed[at] ^= 1;
-        let (_, output) = desk.import(name, &packed, &[]);
+        let at = compressed.len() - checksum;
+        compressed[at] ^= 1;
+        let (_, output) = fixture.import(name, &compressed, &[]);
         assert_eq!(output.status.code(), Some(4));
-        assert_words(&output, &["It is damaged", "Import the whole again"]);
-        assert!(!said(&output).contains("permission"), "{}", said(&output));
+        assert_words(&output, &["The file is corrupt", "Import all of it again"]);
+        assert!(!stderr_of(&output).contains("permission"), "{}", stderr_of(&output));
     }
 }
 
 #[test]
-fn an_export_goes_to_a_file_and_on_with_one_of_the_same_cluster() {
-    let desk = Desk::new();
-    let keyspace = desk.keyspace(&[]);
+fn an_export_rejects_a_directory_and_a_cursor_of_another_cluster() {
+    let fixture = Fixture::new();
+    let keyspace = fixture.keyspace(&[]);
     let export = |name: &str, flags: &[&str]| {
-        let path = desk.directory.path().join(name);
+        let path = fixture.directory.path().join(name);
         let export = [&["-k", &keyspace, "export", path.to_str().unwrap()], flags].concat();
-        desk.cluster.kvctl("n1", &export)
+        fixture.cluster.kvctl("n1", &export)
     };
     let output = export("", &[]);
     assert_eq!(output.status.code(), Some(2));
     assert_words(&output, &["is a directory"]);
     let write = |name: &str, text: &str| {
-        std::fs::write(desk.directory.path().join(name), text).unwrap();
+        std::fs::write(fixture.directory.path().join(name), text).unwrap();
     };
     write("dump.tsv.partial", "a\tb\n");
     write(
@@ -361,26 +411,26 @@ fn an_export_goes_to_a_file_and_on_with_one_of_the_same_cluster() {
 
 #[test]
 fn ten_bad_lines_are_shown_and_the_others_counted() {
-    let desk = Desk::new();
+    let fixture = Fixture::new();
     let (found, output) =
-        desk.import("bad.tsv", format!("a\tb\n{}", "no tab\n".repeat(500)).as_bytes(), &[]);
+        fixture.import("bad.tsv", format!("a\tb\n{}", "no tab\n".repeat(500)).as_bytes(), &[]);
     assert_eq!((output.status.code(), found.as_str()), (Some(4), ONE));
     assert_eq!(
-        said(&output).lines().filter(|line| line.contains("no tab")).count(),
+        stderr_of(&output).lines().filter(|line| line.contains("no tab")).count(),
         10,
         "{}",
-        said(&output)
+        stderr_of(&output)
     );
     assert_words(&output, &["line 11: ", "only counted", "500 lines"]);
 }
 
 #[test]
-fn an_export_refuses_a_name_that_it_cannot_keep() {
-    let desk = Desk::new();
+fn an_export_rejects_unsupported_extensions() {
+    let fixture = Fixture::new();
     for name in ["a.csv", "a.XLSX", "a.tsv.gz"] {
-        let path = desk.directory.path().join(name);
-        let output = desk.cluster.kvctl("n1", &["export", path.to_str().unwrap()]);
-        assert_eq!(output.status.code(), Some(2), "{}", said(&output));
+        let path = fixture.directory.path().join(name);
+        let output = fixture.cluster.kvctl("n1", &["export", path.to_str().unwrap()]);
+        assert_eq!(output.status.code(), Some(2), "{}", stderr_of(&output));
         assert_words(&output, &[name, "tsv or jsonl"]);
         assert!(!path.exists());
     }

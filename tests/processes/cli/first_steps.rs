@@ -41,7 +41,7 @@ fn a_value_put_through_one_node_is_read_and_deleted_through_the_others() {
 }
 
 #[test]
-fn what_is_imported_through_one_node_is_exported_through_another_byte_for_byte() {
+fn import_and_export_through_different_nodes_match_exactly() {
     // With two shards per node, requests and frames for the other shard's partitions cross threads.
     let cluster = Cluster::start(3, &["--shards", "2"]);
     let pairs = pairs(10_000);
@@ -56,7 +56,7 @@ fn what_is_imported_through_one_node_is_exported_through_another_byte_for_byte()
 }
 
 #[test]
-fn a_value_with_a_time_to_live_is_gone_afterwards() {
+fn a_value_expires_after_its_ttl() {
     let cluster = Cluster::start(1, &[]);
     cluster.run("n1", &["put", "code", "1234", "--ttl", "300ms"]);
     crate::harness::wait_for("the value expires", || {

@@ -15,7 +15,7 @@ fn at_terminal(cluster: &Cluster, arguments: &[&str], typed: &str) -> (String, O
 }
 
 #[test]
-fn control_characters_reach_a_pipe_and_no_terminal() {
+fn control_characters_are_escaped_only_on_a_terminal() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     let value = "red \u{1b}[31m\u{7} and\r\u{9b}2J";
     let key = "k\u{1b}]0;";
@@ -32,13 +32,13 @@ fn control_characters_reach_a_pipe_and_no_terminal() {
         let (shown, code) = at_terminal(&cluster, arguments, "");
         assert_eq!(code, Some(0), "{shown}");
         assert!(shown.contains("[31m"), "{arguments:?}: {shown:?}");
-        let steers = |c: char| c.is_control() && !matches!(c, '\n' | '\t');
-        assert!(!shown.contains(steers), "{arguments:?}: {shown:?}");
+        let is_control = |c: char| c.is_control() && !matches!(c, '\n' | '\t');
+        assert!(!shown.contains(is_control), "{arguments:?}: {shown:?}");
     }
 }
 
 #[test]
-fn keys_are_deleted_by_prefix_after_a_question_on_a_terminal() {
+fn deleting_by_prefix_prompts_on_a_terminal() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     for key in ["a:1", "a:2", "b:1"] {
         cluster.run("n1", &["put", key, "v"]);
@@ -46,7 +46,7 @@ fn keys_are_deleted_by_prefix_after_a_question_on_a_terminal() {
     let delete = ["del", "--prefix", "a:"];
     let (asked, code) = at_terminal(&cluster, &delete, "n\n");
     assert!(
-        asked.contains("delete 2 keys that begin with `a:` in keyspace `default`? [y/N]"),
+        asked.contains("delete 2 keys with prefix `a:` in keyspace `default`? [y/N]"),
         "{asked}"
     );
     assert_eq!((code, cluster.run("n1", &["count"])), (Some(4), "3\n".into()), "{asked}");
@@ -60,7 +60,7 @@ fn keys_are_deleted_by_prefix_after_a_question_on_a_terminal() {
 }
 
 #[test]
-fn several_keys_are_read_and_deleted_and_what_was_not_there_is_said() {
+fn multi_key_get_and_delete_report_missing_keys() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     cluster.run("n1", &["put", "a", "1"]);
     cluster.run("n1", &["put", "b", "2"]);
@@ -70,40 +70,40 @@ fn several_keys_are_read_and_deleted_and_what_was_not_there_is_said() {
     let deleted = cluster.run("n1", &["del", "a", "none"]);
     assert_eq!(
         deleted,
-        "deleted `a` (1 replica, 1 wanted)\n`none` was not there (1 replica, 1 wanted)\n"
+        "deleted `a` (1 replica, 1 required)\n`none` did not exist (1 replica, 1 required)\n"
     );
-    assert_eq!(cluster.run("n1", &["del", "b"]), "deleted (1 replica, 1 wanted)\n");
+    assert_eq!(cluster.run("n1", &["del", "b"]), "deleted (1 replica, 1 required)\n");
     assert_eq!(cluster.run("n1", &["count"]), "0\n");
 }
 
 #[test]
-fn a_silent_endpoint_leaves_a_put_time_for_the_next() {
+fn a_put_fails_over_from_an_unresponsive_endpoint_in_time() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     // The kernel accepts connections on this socket, but no response ever comes.
-    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-    let endpoints = format!("{},{}", silent.local_addr().unwrap(), cluster.node("n1").client);
+    let unresponsive = TcpListener::bind("127.0.0.1:0").unwrap();
+    let endpoints = format!("{},{}", unresponsive.local_addr().unwrap(), cluster.node("n1").client);
     // Shorter than the connection timeout.
     let put = kvctl(&endpoints, &["put", "k", "v", "--timeout", "1500ms"], b"");
     assert_eq!(put.status.code(), Some(0), "{}", String::from_utf8_lossy(&put.stderr));
 }
 
 #[test]
-fn health_is_good_only_while_every_node_is_up_and_every_partition_has_its_replicas() {
+fn health_requires_all_nodes_up_and_full_replication() {
     let mut cluster = Cluster::start(3, &["--engine", "memory"]);
     let health = |cluster: &Cluster| cluster.kvctl("n1", &["health"]);
     assert_eq!(health(&cluster).status.code(), Some(0));
     cluster.node_mut("n3").process().signal(Signal::STOP);
-    let said = wait_for("health reports n3", || {
-        let told = health(&cluster);
-        (told.status.code() == Some(1)).then(|| String::from_utf8(told.stderr).unwrap())
+    let printed = wait_for("health reports n3", || {
+        let output = health(&cluster);
+        (output.status.code() == Some(1)).then(|| String::from_utf8(output.stderr).unwrap())
     });
-    assert!(said.contains("n3 is ") && said.lines().count() == 1, "{said}");
+    assert!(printed.contains("n3 is ") && printed.lines().count() == 1, "{printed}");
     cluster.node_mut("n3").process().signal(Signal::CONT);
     cluster.wait_until_up(3);
     wait_for("health passes again", || health(&cluster).status.success().then_some(()));
     // A single node cannot meet the default replication factor of three.
-    let thin = Cluster::found(1, &["--replication", "3"], &["--engine", "memory"]);
-    let said = health(&thin);
-    assert_eq!(said.status.code(), Some(1), "{}", String::from_utf8_lossy(&said.stderr));
-    assert!(String::from_utf8_lossy(&said.stderr).contains("1 of 3 replicas"));
+    let thin = Cluster::bootstrap(1, &["--replication", "3"], &["--engine", "memory"]);
+    let printed = health(&thin);
+    assert_eq!(printed.status.code(), Some(1), "{}", String::from_utf8_lossy(&printed.stderr));
+    assert!(String::from_utf8_lossy(&printed.stderr).contains("1 of 3 replicas"));
 }

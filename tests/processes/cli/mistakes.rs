@@ -34,18 +34,18 @@ pub(crate) fn node(data_dir: &Path, flags: &[&str]) -> Command {
 
 /// Asserts that a node exits with this code, and that its log ends with one error line that
 /// contains all `words`.
-pub(crate) fn assert_node_refuses(command: Command, exit: i32, words: &[&str]) {
+pub(crate) fn assert_node_fails(command: Command, exit: i32, words: &[&str]) {
     let described = format!("{command:?}");
     let Output { status, stdout, stderr } = finish(command);
-    let said = String::from_utf8(stderr).unwrap();
-    assert_eq!(status.code(), Some(exit), "{described}: {said}");
+    let printed = String::from_utf8(stderr).unwrap();
+    assert_eq!(status.code(), Some(exit), "{described}: {printed}");
     assert!(stdout.is_empty(), "{described}: the node printed its ready line");
-    let last = said.lines().last().unwrap_or_default();
+    let last = printed.lines().last().unwrap_or_default();
     let why = last
         .strip_prefix("kvnode: ")
-        .unwrap_or_else(|| panic!("{described}: the last line is not an error: {said}"));
-    assert_eq!(said.lines().filter(|line| line.starts_with("kvnode: ")).count(), 1, "{said}");
-    assert!(!said.contains("panicked"), "{said}");
+        .unwrap_or_else(|| panic!("{described}: the last line is not an error: {printed}"));
+    assert_eq!(printed.lines().filter(|line| line.starts_with("kvnode: ")).count(), 1, "{printed}");
+    assert!(!printed.contains("panicked"), "{printed}");
     for word in words {
         assert!(why.contains(word), "{described}: {word:?} not found in: {why}");
     }
@@ -54,21 +54,21 @@ pub(crate) fn assert_node_refuses(command: Command, exit: i32, words: &[&str]) {
 
 /// Asserts that `kvctl` exited with this code and printed one error line that contains all `words`.
 fn assert_kvctl_fails(output: &Output, exit: i32, words: &[&str]) {
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(exit), "{said}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(exit), "{printed}");
     assert!(output.stdout.is_empty(), "{}", String::from_utf8_lossy(&output.stdout));
-    assert_eq!(said.trim_end().lines().count(), 1, "{said}");
-    assert!(said.starts_with("kvctl: "), "{said}");
+    assert_eq!(printed.trim_end().lines().count(), 1, "{printed}");
+    assert!(printed.starts_with("kvctl: "), "{printed}");
     for word in words {
-        assert!(said.contains(word), "{word:?} not found in: {said}");
+        assert!(printed.contains(word), "{word:?} not found in: {printed}");
     }
-    println!("{}", said.trim_end());
+    println!("{}", printed.trim_end());
 }
 
 const REQUESTS: [&[&str]; 4] = [&["get", "k"], &["put", "k", "v"], &["del", "k"], &["status"]];
 
 #[test]
-fn kvctl_on_a_wrong_port_says_what_is_there_and_which_is_right() {
+fn kvctl_on_a_wrong_port_names_the_right_one() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     let node = cluster.node("n1");
     for (port, name) in [(&node.peer, "the peer port of n1"), (&node.http, "the HTTP port of n1")] {
@@ -91,7 +91,7 @@ fn kvctl_on_a_wrong_port_says_what_is_there_and_which_is_right() {
 }
 
 #[test]
-fn kvctl_on_a_dead_port_fails_at_once_and_names_every_endpoint() {
+fn kvctl_on_a_dead_port_fails_fast_and_names_every_endpoint() {
     let [first, second] = [(); 2].map(|()| {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         listener.local_addr().unwrap().to_string()
@@ -105,14 +105,14 @@ fn kvctl_on_a_dead_port_fails_at_once_and_names_every_endpoint() {
 }
 
 #[test]
-fn a_node_that_hangs_costs_kvctl_its_timeout_and_no_more() {
+fn kvctl_times_out_on_a_hung_node() {
     let mut cluster = Cluster::start(1, &["--engine", "memory"]);
     let endpoint = cluster.node("n1").client.clone();
     cluster.node_mut("n1").process().signal(Signal::STOP);
     for request in REQUESTS {
         let start = Instant::now();
         let output = kvctl(&endpoint, &[request, &["--timeout", "700ms"]].concat(), b"");
-        assert_kvctl_fails(&output, UNAVAILABLE, &[&endpoint, "did not answer"]);
+        assert_kvctl_fails(&output, UNAVAILABLE, &[&endpoint, "did not respond"]);
         assert!(start.elapsed() < Duration::from_secs(5), "{request:?} took {:?}", start.elapsed());
     }
     cluster.node_mut("n1").process().signal(Signal::CONT);
@@ -120,7 +120,7 @@ fn a_node_that_hangs_costs_kvctl_its_timeout_and_no_more() {
 }
 
 #[test]
-fn kvctl_refuses_bad_flags_and_levels_before_it_asks_anybody() {
+fn kvctl_rejects_bad_arguments_before_connecting() {
     for (arguments, word) in [
         (&["get", "k", "--colour"][..], "--colour"),
         (&["get"], "KEY"),
@@ -140,22 +140,18 @@ fn kvctl_refuses_bad_flags_and_levels_before_it_asks_anybody() {
 }
 
 #[test]
-fn kvnode_refuses_what_it_cannot_be_configured_with() {
+fn kvnode_rejects_invalid_settings() {
     let temp = tempfile::tempdir().unwrap();
     let data = temp.path().join("data");
     let file = temp.path().join("node.toml");
     let mut frob = binary("kvnode");
     frob.arg("frob");
-    assert_node_refuses(frob, USAGE, &["frob"]);
-    assert_node_refuses(node(&data, &["--colour", "red"]), USAGE, &["--colour"]);
-    assert_node_refuses(
-        node(&data, &["--listen", "7400"]),
-        USAGE,
-        &["listen", "7400", "HOST:PORT"],
-    );
-    assert_node_refuses(node(&data, &["--engine", "rocks"]), USAGE, &["engine", "rocks", "memory"]);
-    assert_node_refuses(node(&data, &["--max-pair", "2MiB"]), USAGE, &["max-pair", "2MiB", "1MiB"]);
-    assert_node_refuses(
+    assert_node_fails(frob, USAGE, &["frob"]);
+    assert_node_fails(node(&data, &["--colour", "red"]), USAGE, &["--colour"]);
+    assert_node_fails(node(&data, &["--listen", "7400"]), USAGE, &["listen", "7400", "HOST:PORT"]);
+    assert_node_fails(node(&data, &["--engine", "rocks"]), USAGE, &["engine", "rocks", "memory"]);
+    assert_node_fails(node(&data, &["--max-pair", "2MiB"]), USAGE, &["max-pair", "2MiB", "1MiB"]);
+    assert_node_fails(
         node(&data, &["--partitions", "100"]),
         USAGE,
         &["partitions", "power of two"],
@@ -163,10 +159,10 @@ fn kvnode_refuses_what_it_cannot_be_configured_with() {
 
     let mut variable = node(&data, &[]);
     variable.env("KVORUM_WEIGHT", "heavy");
-    assert_node_refuses(variable, USAGE, &["KVORUM_WEIGHT", "heavy"]);
+    assert_node_fails(variable, USAGE, &["KVORUM_WEIGHT", "heavy"]);
 
     let config = file.to_str().unwrap();
-    assert_node_refuses(node(&data, &["--config", config]), USAGE, &["node.toml"]);
+    assert_node_fails(node(&data, &["--config", config]), USAGE, &["node.toml"]);
     for (text, words) in [
         ("weight = 1\nlissten = '127.0.0.1:1'\n", &["node.toml:2", "lissten"][..]),
         ("weight = 'heavy'\n", &["node.toml:1", "weight"]),
@@ -174,30 +170,30 @@ fn kvnode_refuses_what_it_cannot_be_configured_with() {
         ("this is not toml", &["node.toml:1"]),
     ] {
         std::fs::write(&file, text).unwrap();
-        assert_node_refuses(node(&data, &["--config", config]), USAGE, words);
+        assert_node_fails(node(&data, &["--config", config]), USAGE, words);
     }
     assert!(!data.exists(), "a misconfigured node must not create its data directory");
 }
 
 #[test]
-fn a_data_directory_that_cannot_be_used_is_refused() {
+fn an_unusable_data_directory_is_rejected() {
     let temp = tempfile::tempdir().unwrap();
     // A file where the directory should be; permissions would not stop root.
     let file = temp.path().join("a-file");
     std::fs::write(&file, "x").unwrap();
-    assert_node_refuses(node(&file, &[]), OTHER, &["a-file", "check the path"]);
-    assert_node_refuses(node(&file.join("below"), &[]), OTHER, &["a-file/below", "check the path"]);
+    assert_node_fails(node(&file, &[]), OTHER, &["a-file", "check the path"]);
+    assert_node_fails(node(&file.join("below"), &[]), OTHER, &["a-file/below", "check the path"]);
 
     let foreign = temp.path().join("thesis");
     std::fs::create_dir(&foreign).unwrap();
     std::fs::write(foreign.join("thesis.tex"), "x").unwrap();
-    assert_node_refuses(node(&foreign, &[]), OTHER, &["thesis", "no Kvorum data", "--data-dir"]);
+    assert_node_fails(node(&foreign, &[]), OTHER, &["thesis", "no Kvorum data", "--data-dir"]);
     assert_eq!(std::fs::read_dir(&foreign).unwrap().count(), 1, "the directory must be unchanged");
 
     let store = temp.path().join("another-store");
     std::fs::create_dir(&store).unwrap();
     ["LOCK", "CURRENT"].iter().for_each(|name| std::fs::write(store.join(name), "").unwrap());
-    assert_node_refuses(
+    assert_node_fails(
         node(&store, &[]),
         OTHER,
         &["another-store", "no Kvorum data", "`CURRENT`", "--data-dir"],
@@ -206,7 +202,7 @@ fn a_data_directory_that_cannot_be_used_is_refused() {
 }
 
 #[test]
-fn a_node_starts_in_the_root_of_a_new_volume_again_and_again() {
+fn a_node_starts_and_restarts_in_the_root_of_a_new_volume() {
     let volume = tempfile::tempdir().unwrap();
     ["lost+found", ".snapshot"]
         .iter()
@@ -224,18 +220,18 @@ fn a_port_in_use_is_named_with_its_flag() {
     let address = listener.local_addr().unwrap().to_string();
     for flag in ["--listen", "--peer-listen", "--http-listen"] {
         let temp = tempfile::tempdir().unwrap();
-        assert_node_refuses(
+        assert_node_fails(
             node(temp.path(), &[flag, &address]),
             OTHER,
-            &[&address, flag, "another process"],
+            &[&address, flag, "the process that is using it"],
         );
     }
 }
 
 #[test]
-fn a_second_process_on_a_data_directory_is_refused_and_the_first_goes_on() {
+fn a_second_process_cannot_use_a_locked_data_directory() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
-    assert_node_refuses(
+    assert_node_fails(
         node(&cluster.path("n1"), &[]),
         OTHER,
         &["in use by another kvnode", "--data-dir"],
@@ -254,7 +250,7 @@ fn used_directory() -> (Cluster, PathBuf) {
 }
 
 #[test]
-fn damaged_files_of_a_data_directory_are_named() {
+fn corrupt_files_in_a_data_directory_are_named() {
     let (_cluster, directory) = used_directory();
     for name in ["identity.toml", "cluster.state", "clock.ceiling"] {
         let path = directory.join(name);
@@ -267,7 +263,7 @@ fn damaged_files_of_a_data_directory_are_named() {
             .collect();
         for damaged in [&whole[..middle], b"", &flipped, &[0xff; 100]] {
             std::fs::write(&path, damaged).unwrap();
-            assert_node_refuses(node(&directory, &[]), OTHER, &[name, "damaged", "restore it"]);
+            assert_node_fails(node(&directory, &[]), OTHER, &[name, "damaged", "restore it"]);
         }
         std::fs::write(&path, &whole).unwrap();
     }
@@ -277,9 +273,9 @@ fn damaged_files_of_a_data_directory_are_named() {
 }
 
 #[test]
-fn a_directory_of_another_engine_is_refused() {
+fn a_directory_of_another_engine_is_rejected() {
     let (_cluster, directory) = used_directory();
-    assert_node_refuses(
+    assert_node_fails(
         node(&directory, &["--engine", "sled"]),
         OTHER,
         &["--engine memory", "--data-dir"],
@@ -287,7 +283,7 @@ fn a_directory_of_another_engine_is_refused() {
 }
 
 #[test]
-fn a_node_that_starts_on_a_full_disk_says_so() {
+fn a_full_disk_is_reported_at_startup() {
     for left in [0, 4] {
         let temp = tempfile::tempdir().unwrap();
         let Some(disk) = SmallDisk::mount(temp.path(), 512) else {
@@ -298,7 +294,7 @@ fn a_node_that_starts_on_a_full_disk_says_so() {
         for engine in ["lsm", "sled"] {
             let directory = temp.path().join(engine);
             let path = directory.to_str().unwrap();
-            assert_node_refuses(
+            assert_node_fails(
                 node(&directory, &["--engine", engine]),
                 OTHER,
                 &[path, "No space left", "check"],

@@ -17,7 +17,7 @@ fn follow(directory: &Path, pages: &[&str]) -> Output {
 }
 
 #[test]
-fn the_readme_and_the_pages_for_users_can_be_followed_word_by_word() {
+fn the_commands_in_the_docs_work() {
     let directory = tempfile::tempdir().unwrap();
     let Output { status, stdout, stderr } = follow(directory.path(), &[]);
     let (printed, errors) = (String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
@@ -26,7 +26,7 @@ fn the_readme_and_the_pages_for_users_can_be_followed_word_by_word() {
 }
 
 #[test]
-fn a_command_that_does_not_do_what_a_page_says_is_noticed() {
+fn a_wrong_command_in_the_docs_is_detected() {
     let directory = tempfile::tempdir().unwrap();
     let follow_text = |text: &str| {
         std::fs::write(directory.path().join("page.md"), text).unwrap();

@@ -14,9 +14,9 @@ use crate::harness::{
 };
 
 /// Each key with its sorted values and their expiry times.
-type Pairs = BTreeMap<String, Vec<String>>;
+type Entries = BTreeMap<String, Vec<String>>;
 
-fn pairs(exported: &[u8]) -> Pairs {
+fn entries(exported: &[u8]) -> Entries {
     let row = |line: &str| {
         let mut row: Value = serde_json::from_str(line).unwrap();
         let key = format!("{} {}", row["key"], row["key_encoding"]);
@@ -80,7 +80,7 @@ impl Random {
 }
 
 #[test]
-fn keys_that_look_like_the_beginning_of_another_file_come_back_as_text() {
+fn keys_that_resemble_magic_numbers_round_trip_as_tsv() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     for (number, key) in
         ["77u/YQ==", "//5hAA==", "H4sIAA==", "YQBiAGMA", "/Td6WFoAAA=="].iter().enumerate()
@@ -90,7 +90,7 @@ fn keys_that_look_like_the_beginning_of_another_file_come_back_as_text() {
         let line = json!({"key": key, "key_encoding": "base64", "value": "v"}).to_string();
         import(&cluster, &names[0], "jsonl", line.as_bytes());
         import(&cluster, &names[1], "tsv", &export(&cluster, &names[0], "tsv"));
-        let [from, back] = names.map(|name| pairs(&export(&cluster, &name, "jsonl")));
+        let [from, back] = names.map(|name| entries(&export(&cluster, &name, "jsonl")));
         assert_eq!(back, from, "{key}");
     }
 }
@@ -108,10 +108,10 @@ fn start(cluster: &Cluster, arguments: &[&str]) -> Child {
 fn interrupt(mut child: Child) -> String {
     kill_process(Pid::from_child(&child), Signal::INT).unwrap();
     let status = wait_for("kvctl exits", || child.try_wait().unwrap());
-    let mut said = String::new();
-    child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
-    assert_eq!(status.code(), Some(5), "{said}");
-    said
+    let mut printed = String::new();
+    child.stderr.take().unwrap().read_to_string(&mut printed).unwrap();
+    assert_eq!(status.code(), Some(5), "{printed}");
+    printed
 }
 
 fn numbered(count: usize) -> String {
@@ -119,7 +119,7 @@ fn numbered(count: usize) -> String {
 }
 
 #[test]
-fn an_import_that_is_interrupted_tells_with_which_line_it_goes_on() {
+fn an_interrupted_import_resumes_from_the_reported_line() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     let file = numbered(4000);
     let mut child = start(&cluster, &["import", "-"]);
@@ -129,11 +129,12 @@ fn an_import_that_is_interrupted_tells_with_which_line_it_goes_on() {
     wait_for("the first keys are stored", || {
         cluster.kvctl("n1", &["get", "key500"]).status.success().then_some(())
     });
-    let said = interrupt(child);
+    let printed = interrupt(child);
     drop(pipe);
-    let line = said.trim_end().rsplit_once("--from-line ").unwrap_or_else(|| panic!("{said}")).1;
+    let line =
+        printed.trim_end().rsplit_once("--from-line ").unwrap_or_else(|| panic!("{printed}")).1;
     let done: usize = line.parse().unwrap();
-    assert!((500..=2001).contains(&done), "{said}");
+    assert!((500..=2001).contains(&done), "{printed}");
     let stored = String::from_utf8(export(&cluster, "default", "tsv")).unwrap();
     assert!(
         file.lines().take(done - 1).all(|line| stored.contains(line)),
@@ -150,7 +151,7 @@ fn an_import_that_is_interrupted_tells_with_which_line_it_goes_on() {
 }
 
 #[test]
-fn a_line_is_stored_as_soon_as_it_comes_out_of_a_pipe() {
+fn a_piped_line_is_stored_immediately() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     let mut child = start(&cluster, &["import", "-"]);
     let mut pipe = child.stdin.take().unwrap();
@@ -165,7 +166,7 @@ fn a_line_is_stored_as_soon_as_it_comes_out_of_a_pipe() {
 }
 
 #[test]
-fn an_export_that_is_interrupted_is_resumed_and_whole() {
+fn an_interrupted_export_resumes_and_is_complete() {
     let mut cluster = Cluster::start(1, &["--engine", "memory"]);
     import(&cluster, "default", "tsv", numbered(30_000).as_bytes());
     let directory = tempfile::tempdir().unwrap();
@@ -178,25 +179,25 @@ fn an_export_that_is_interrupted_is_resumed_and_whole() {
         partial.metadata().is_ok_and(|partial| partial.len() > 0).then_some(())
     });
     cluster.node_mut("n1").process().signal(Signal::STOP);
-    let said = interrupt(child);
+    let printed = interrupt(child);
     cluster.node_mut("n1").process().signal(Signal::CONT);
-    assert!(said.contains("dump.tsv.partial, --resume goes on"), "{said}");
-    let begun = std::fs::read(&partial).unwrap();
-    assert!(!begun.is_empty() && !path.exists());
+    assert!(printed.contains("dump.tsv.partial; continue with --resume"), "{printed}");
+    let prefix = std::fs::read(&partial).unwrap();
+    assert!(!prefix.is_empty() && !path.exists());
     cluster.run("n1", &["export", name, "--resume"]);
     let whole = std::fs::read(&path).unwrap();
-    assert!(whole.starts_with(&begun), "the export restarted from scratch");
-    assert!(pairs_of_text(&whole) == pairs_of_text(numbered(30_000).as_bytes()));
+    assert!(whole.starts_with(&prefix), "the export restarted from scratch");
+    assert!(sorted_lines(&whole) == sorted_lines(numbered(30_000).as_bytes()));
 }
 
-fn pairs_of_text(text: &[u8]) -> Vec<&[u8]> {
+fn sorted_lines(text: &[u8]) -> Vec<&[u8]> {
     let mut lines: Vec<&[u8]> = text.split(|byte| *byte == b'\n').collect();
     lines.sort_unstable();
     lines
 }
 
 #[test]
-fn an_export_to_a_full_disk_goes_on_when_there_is_room() {
+fn an_export_to_a_full_disk_resumes_once_space_is_freed() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     import(&cluster, "default", "tsv", numbered(20_000).as_bytes());
     let directory = tempfile::tempdir().unwrap();
@@ -208,15 +209,18 @@ fn an_export_to_a_full_disk_goes_on_when_there_is_room() {
     let path = directory.path().join("dump.tsv");
     let name = path.to_str().unwrap();
     let output = cluster.kvctl("n1", &["export", name]);
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(5), "{said}");
-    assert!(said.contains("No space left") && said.contains("--resume goes on"), "{said}");
-    let begun = std::fs::read(directory.path().join("dump.tsv.partial")).unwrap();
-    disk.make_room();
+    let printed = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(5), "{printed}");
+    assert!(
+        printed.contains("No space left") && printed.contains("continue with --resume"),
+        "{printed}"
+    );
+    let prefix = std::fs::read(directory.path().join("dump.tsv.partial")).unwrap();
+    disk.free_space();
     cluster.run("n1", &["export", name, "--resume"]);
     let whole = std::fs::read(&path).unwrap();
-    assert!(!begun.is_empty() && whole.starts_with(&begun), "the export restarted from scratch");
-    assert!(pairs_of_text(&whole) == pairs_of_text(numbered(20_000).as_bytes()));
+    assert!(!prefix.is_empty() && whole.starts_with(&prefix), "the export restarted from scratch");
+    assert!(sorted_lines(&whole) == sorted_lines(numbered(20_000).as_bytes()));
     drop(disk);
 }
 
@@ -226,7 +230,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn any_pairs_of_any_keyspace_come_back_in_each_format() {
+    fn random_entries_round_trip_in_each_format() {
         let cluster = Cluster::start(1, &["--engine", "memory"]);
         for (seed, flags) in
             [&[][..], &["--ttl", "1h"], &["--mode", "causal"], &["--mode", "causal", "--ttl", "1h"]]
@@ -241,19 +245,19 @@ mod long {
             let file: String = (0..200).map(|_| random.line(is_causal)).collect();
             import(&cluster, &name("from"), "jsonl", file.as_bytes());
             let exported = export(&cluster, &name("from"), "jsonl");
-            let expected = pairs(&exported);
+            let expected = entries(&exported);
             assert!(expected.len() > 100, "seed {seed}: {}", expected.len());
             // Two round trips: expiry times must not drift, and values must not be duplicated.
             for _ in 0..2 {
                 import(&cluster, &name("back"), "jsonl", &export(&cluster, &name("from"), "jsonl"));
                 assert_eq!(
-                    pairs(&export(&cluster, &name("back"), "jsonl")),
+                    entries(&export(&cluster, &name("back"), "jsonl")),
                     expected,
                     "seed {seed}"
                 );
                 import(&cluster, &name("from"), "jsonl", &export(&cluster, &name("back"), "jsonl"));
             }
-            assert_eq!(pairs(&export(&cluster, &name("from"), "jsonl")), expected, "seed {seed}");
+            assert_eq!(entries(&export(&cluster, &name("from"), "jsonl")), expected, "seed {seed}");
             // TSV has only the newest value of each key.
             let text = export(&cluster, &name("from"), "tsv");
             import(&cluster, &name("text"), "tsv", &text);
@@ -269,7 +273,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_node_that_dies_during_an_import_doubles_no_value_of_a_causal_keyspace() {
+    fn a_node_crash_during_an_import_creates_no_siblings() {
         const KEYS: usize = 6000;
         let mut cluster = Cluster::start(3, &[]);
         cluster.run("n1", &["keyspace", "create", "carts", "--mode", "causal"]);

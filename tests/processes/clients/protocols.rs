@@ -12,7 +12,7 @@ use tonic_health::pb::health_client::HealthClient;
 use tonic_reflection::pb::{v1 as reflection, v1alpha as reflection_v1alpha};
 use v1::kv_client::KvClient;
 
-use crate::harness::{Cluster, Node, PATIENCE, block_on, wait_for};
+use crate::harness::{Cluster, Node, WAIT_TIMEOUT, block_on, wait_for};
 
 /// Default size limits of gRPC clients, for a message and for response metadata.
 const MESSAGE: usize = 4 << 20;
@@ -20,7 +20,7 @@ const METADATA: usize = 8 << 10;
 
 async fn connect(node: &Node) -> Channel {
     let endpoint = Endpoint::from_shared(format!("http://{}", node.client)).unwrap();
-    endpoint.timeout(PATIENCE).connect().await.unwrap()
+    endpoint.timeout(WAIT_TIMEOUT).connect().await.unwrap()
 }
 
 fn put(key: &str, bytes: usize) -> v1::PutRequest {
@@ -36,7 +36,7 @@ fn get(key: &str) -> v1::GetRequest {
 }
 
 #[test]
-fn a_node_answers_health_checks_and_unary_calls() {
+fn a_node_serves_health_checks_and_unary_calls() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     let node = cluster.node("n1");
     assert!(node.http("/livez").starts_with("HTTP/1.1 200"));
@@ -96,15 +96,15 @@ fn a_node_answers_health_checks_and_unary_calls() {
 }
 
 #[test]
-fn the_overall_health_is_that_of_the_data_and_follows_readiness() {
+fn grpc_health_follows_readiness() {
     let directory = tempfile::tempdir().unwrap();
     let mut first =
-        Node::unready(directory.path(), "n1", &["--engine", "memory", "--initial-nodes", "2"]);
+        Node::configured(directory.path(), "n1", &["--engine", "memory", "--initial-nodes", "2"]);
     first.launch();
     wait_for("the node listens", || std::net::TcpStream::connect(&first.client).ok());
     let seed = first.peer.clone();
     let mut second =
-        Node::unready(directory.path(), "n2", &["--engine", "memory", "--seeds", &seed]);
+        Node::configured(directory.path(), "n2", &["--engine", "memory", "--seeds", &seed]);
     block_on(async {
         let mut health = HealthClient::new(connect(&first).await);
         let ask = |service: &str| HealthCheckRequest { service: service.to_owned() };
@@ -125,7 +125,7 @@ fn the_overall_health_is_that_of_the_data_and_follows_readiness() {
 }
 
 #[test]
-fn reflection_speaks_both_of_its_versions() {
+fn reflection_supports_v1_and_v1alpha() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     let services =
         ["grpc.health.v1.Health", "kvorum.v1.Admin", "kvorum.v1.Kv", "kvorum.v1.Maintenance"];
@@ -162,7 +162,7 @@ fn reflection_speaks_both_of_its_versions() {
 }
 
 #[test]
-fn a_message_that_is_too_long_ends_its_session_with_a_status_once_what_came_before_is_answered() {
+fn an_oversized_message_ends_its_session_after_earlier_responses() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     block_on(async {
         let mut kv = KvClient::new(connect(cluster.node("n1")).await);
@@ -192,7 +192,7 @@ fn a_message_that_is_too_long_ends_its_session_with_a_status_once_what_came_befo
 }
 
 #[test]
-fn the_answer_to_a_batch_fits_into_what_clients_take() {
+fn a_batch_response_fits_the_default_message_limit() {
     const KEYS: usize = 1000;
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     block_on(async {
@@ -225,7 +225,7 @@ fn the_answer_to_a_batch_fits_into_what_clients_take() {
 }
 
 #[test]
-fn the_text_of_an_error_fits_into_the_metadata_that_clients_take() {
+fn an_error_fits_the_default_metadata_limit() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     block_on(async {
         let channel = connect(cluster.node("n1")).await;

@@ -20,7 +20,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn the_python_example_works_as_its_readme_says() {
+fn the_python_example_works_as_documented() {
     if !has_grpc() {
         crate::harness::missing("grpcio-tools for python3");
         return;

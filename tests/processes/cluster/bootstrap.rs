@@ -24,9 +24,9 @@ fn lose_disk(node: &mut Node) {
 }
 
 /// Nodes, not yet started, that all list each other as seeds.
-fn alike(directory: &std::path::Path, nodes: usize) -> Vec<Node> {
+fn with_shared_seeds(directory: &std::path::Path, nodes: usize) -> Vec<Node> {
     let mut nodes: Vec<Node> =
-        (1..=nodes).map(|n| Node::unready(directory, &format!("n{n}"), &[])).collect();
+        (1..=nodes).map(|n| Node::configured(directory, &format!("n{n}"), &[])).collect();
     let seeds: Vec<String> = nodes.iter().map(|node| node.peer.clone()).collect();
     for node in &mut nodes {
         node.variables.push(("KVORUM_SEEDS", seeds.join(",")));
@@ -35,7 +35,7 @@ fn alike(directory: &std::path::Path, nodes: usize) -> Vec<Node> {
 }
 
 #[test]
-fn the_founder_comes_back_without_its_disk_and_founds_no_second_cluster() {
+fn the_first_node_rejoins_after_disk_loss_without_split_brain() {
     let mut cluster = Cluster::start(3, &[]);
     cluster.run("n2", &["put", "before", "1"]);
     let before = ids(&cluster);
@@ -43,14 +43,18 @@ fn the_founder_comes_back_without_its_disk_and_founds_no_second_cluster() {
     // Restart with the original command, which has no seeds.
     cluster.node_mut("n1").restart();
     cluster.run("n1", &["put", "after", "2"]);
-    assert_eq!(cluster.run("n2", &["get", "after"]), "2\n", "the write must reach the original cluster");
+    assert_eq!(
+        cluster.run("n2", &["get", "after"]),
+        "2\n",
+        "the write must reach the original cluster"
+    );
     assert_eq!(cluster.run("n1", &["get", "before"]), "1\n");
     cluster.wait_until_up(3);
     assert_eq!(ids(&cluster), before);
 }
 
 #[test]
-fn a_disk_that_is_lost_while_all_are_stopped_costs_no_place() {
+fn a_node_keeps_its_replicas_after_disk_loss_during_a_full_outage() {
     let mut cluster = Cluster::start(3, &[]);
     for lost in ["n2", "n1"] {
         cluster.run("n3", &["put", "k", lost]);
@@ -63,7 +67,7 @@ fn a_disk_that_is_lost_while_all_are_stopped_costs_no_place() {
             cluster.kvctl("n3", &["put", "-w", "all", "all", lost]).status.success().then_some(())
         });
         wait_for("the node has recovered", || {
-            (cluster.node(lost).figure("kvorum_in_doubt") == 0.0).then_some(())
+            (cluster.node(lost).metric("kvorum_in_doubt") == 0.0).then_some(())
         });
         assert_eq!(cluster.run(lost, &["get", "k"]), format!("{lost}\n"));
     }
@@ -71,7 +75,7 @@ fn a_disk_that_is_lost_while_all_are_stopped_costs_no_place() {
 }
 
 #[test]
-fn a_founder_that_starts_before_the_others_without_its_disk_finds_out_where_it_belongs() {
+fn the_first_node_waits_for_its_cluster_after_disk_loss() {
     let mut cluster = Cluster::start(3, &[]);
     cluster.run("n2", &["put", "k", "v"]);
     let before = ids(&cluster);
@@ -105,11 +109,11 @@ fn a_founder_that_starts_before_the_others_without_its_disk_finds_out_where_it_b
 }
 
 #[test]
-fn one_configuration_for_all_nodes_founds_one_cluster_and_lets_the_lost_one_back() {
+fn identical_configurations_bootstrap_one_cluster_and_survive_disk_loss() {
     let directory = tempfile::tempdir().unwrap();
-    let mut nodes = alike(directory.path(), 3);
+    let mut nodes = with_shared_seeds(directory.path(), 3);
     nodes[0].launch();
-    wait_for("the HTTP port is open", || nodes[0].answers("/livez").then_some(()));
+    wait_for("the HTTP port is open", || nodes[0].returns_ok("/livez").then_some(()));
     wait_for("the first node lists the seeds that it waits for", || {
         let waits = nodes[0].http("/readyz");
         (waits.contains(&nodes[1].peer) && waits.contains(&nodes[2].peer)).then_some(())
@@ -130,9 +134,9 @@ fn one_configuration_for_all_nodes_founds_one_cluster_and_lets_the_lost_one_back
 }
 
 #[test]
-fn all_seeds_come_back_without_their_disks_and_get_their_data_again() {
+fn all_seeds_recover_from_disk_loss() {
     let directory = tempfile::tempdir().unwrap();
-    let mut nodes = alike(directory.path(), 4);
+    let mut nodes = with_shared_seeds(directory.path(), 4);
     let seeds = nodes[..3].iter().map(|node| node.peer.as_str()).collect::<Vec<_>>().join(",");
     for node in &mut nodes {
         node.variables.push(("KVORUM_SEEDS", seeds.clone()));
@@ -161,7 +165,7 @@ fn all_seeds_come_back_without_their_disks_and_get_their_data_again() {
 }
 
 #[test]
-fn when_most_voters_are_lost_a_survivor_goes_on_if_it_is_forced_to() {
+fn forced_recovery_restores_a_lost_metadata_quorum() {
     let mut cluster = Cluster::start(3, &[]);
     cluster.run("n1", &["keyspace", "create", "carts"]);
     let refused = cluster.kvctl("n3", &["cluster", "recover", "--force"]);
@@ -174,9 +178,12 @@ fn when_most_voters_are_lost_a_survivor_goes_on_if_it_is_forced_to() {
         (refused.status.code() == Some(3)).then_some(())
     });
     let asked = cluster.kvctl("n3", &["cluster", "recover"]);
-    let says = String::from_utf8_lossy(&asked.stderr);
-    assert_eq!(asked.status.code(), Some(4), "{says}");
-    assert!(says.contains("lost") && says.contains("--force"), "the error must explain the risk: {says}");
+    let message = String::from_utf8_lossy(&asked.stderr);
+    assert_eq!(asked.status.code(), Some(4), "{message}");
+    assert!(
+        message.contains("lost") && message.contains("--force"),
+        "the error must explain the risk: {message}"
+    );
     cluster.run("n3", &["cluster", "recover", "--force"]);
     cluster.run("n3", &["keyspace", "create", "users"]);
     for name in ["n1", "n2"] {
@@ -190,19 +197,19 @@ fn when_most_voters_are_lost_a_survivor_goes_on_if_it_is_forced_to() {
 }
 
 #[test]
-fn of_a_directory_and_its_copy_that_start_together_the_first_one_serves() {
+fn the_earlier_of_two_duplicate_processes_serves() {
     let mut cluster = Cluster::start(3, &[]);
     for round in 0..4 {
-        let place = tempfile::tempdir().unwrap();
-        let data = place.path().join("copy");
+        let temp = tempfile::tempdir().unwrap();
+        let data = temp.path().join("copy");
         cluster.node("n2").copy_data(&data);
         cluster.node_mut("n2").kill();
         cluster.node_mut("n2").launch();
         std::thread::sleep(std::time::Duration::from_millis(50 + 450 * round));
-        let copy = cluster.node("n2").twin(data);
+        let copy = cluster.node("n2").launch_duplicate(data);
         cluster.node_mut("n2").wait_until_ready();
         wait_for("the copy is fenced", || {
-            copy.log().contains("this one serves nothing more").then_some(())
+            copy.log().contains("this one has stopped serving").then_some(())
         });
         cluster.run("n2", &["put", "k", "v"]);
         cluster.wait_until_up(3);
@@ -219,11 +226,11 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn nodes_are_exchanged_one_by_one_for_a_newer_version_and_back_before_it_is_in_use() {
+    fn a_rolling_upgrade_can_be_rolled_back_until_the_new_protocol_is_in_use() {
         let mut cluster = Cluster::start(3, &[]);
         let protocol = |cluster: &Cluster| shown(cluster, "n3")["protocol"].as_u64().unwrap();
         let mut written = 0;
-        let mut exchange = |cluster: &mut Cluster, name: &str, protocols: Option<&str>| {
+        let mut restart_as = |cluster: &mut Cluster, name: &str, protocols: Option<&str>| {
             let node = cluster.node_mut(name);
             node.kill();
             node.variables.retain(|(variable, _)| *variable != "KVORUM_TEST_PEER_PROTOCOLS");
@@ -238,12 +245,12 @@ mod long {
             cluster.node_mut(name).wait_until_ready();
             cluster.wait_until_up(3);
         };
-        exchange(&mut cluster, "n1", Some(NEXT));
-        exchange(&mut cluster, "n2", Some(NEXT));
+        restart_as(&mut cluster, "n1", Some(NEXT));
+        restart_as(&mut cluster, "n2", Some(NEXT));
         assert_eq!(protocol(&cluster), 8, "n3 does not support the next protocol");
-        exchange(&mut cluster, "n2", None);
+        restart_as(&mut cluster, "n2", None);
         for name in ["n2", "n3"] {
-            exchange(&mut cluster, name, Some(NEXT));
+            restart_as(&mut cluster, name, Some(NEXT));
         }
         wait_for("the next protocol is in use", || (protocol(&cluster) == 9).then_some(()));
         assert_eq!(cluster.run("n2", &["count"]).trim(), written.to_string());

@@ -18,47 +18,50 @@ fn with(file: &Path) -> [&str; 4] {
 }
 
 /// Starts a node whose attempts to join will be rejected.
-fn stranger(cluster: &Cluster, name: &str, flags: &[&str]) -> Node {
+fn outsider(cluster: &Cluster, name: &str, flags: &[&str]) -> Node {
     let seed = cluster.node("n1").peer.clone();
     let mut node =
-        Node::unready(&cluster.path(name), name, &[&["--seeds", &seed][..], flags].concat());
+        Node::configured(&cluster.path(name), name, &[&["--seeds", &seed][..], flags].concat());
     node.launch();
     node
 }
 
 #[test]
-fn only_nodes_with_the_same_key_get_in_and_the_others_are_told_why() {
+fn only_nodes_with_the_cluster_key_join_and_rejections_are_logged() {
     let directory = tempfile::tempdir().unwrap();
     let ours = key_file(directory.path(), "ours", &"4f".repeat(32));
     let theirs = key_file(directory.path(), "theirs", &"5e".repeat(32));
     let cluster = Cluster::start(3, &with(&ours));
     cluster.run("n1", &["put", "k", "v", "-w", "all"]);
     assert_eq!(cluster.run("n3", &["get", "k", "-r", "all"]), "v\n");
-    assert_eq!(cluster.node("n1").figure("kvorum_peer_refusals_total"), 0.0);
+    assert_eq!(cluster.node("n1").metric("kvorum_peer_refusals_total"), 0.0);
     assert!(!cluster.node("n1").log().contains(&"4f".repeat(8)), "the key must not be logged");
 
-    let with_other = stranger(&cluster, "other", &with(&theirs));
-    let with_none = stranger(&cluster, "none", &["--engine", "memory"]);
-    for (node, reason, told) in [
+    let with_other = outsider(&cluster, "other", &with(&theirs));
+    let with_none = outsider(&cluster, "none", &["--engine", "memory"]);
+    for (node, reason, expected) in [
         (&with_other, "other_key", "another cluster key"),
         (&with_none, "unsealed", "this cluster has a key"),
     ] {
         wait_for(&format!("{} logs why it is rejected", node.name), || {
             let log = node.log();
-            (log.contains("the peer does not listen to this node") && log.contains(told))
+            (log.contains("the peer rejects this node's messages") && log.contains(expected))
                 .then_some(())
         });
-        let counted = || cluster.node("n1").figure_of("kvorum_peer_refusals_total", reason);
+        let counted = || cluster.node("n1").metric_with("kvorum_peer_refusals_total", reason);
         wait_for(&format!("rejections for {reason} are counted"), || {
             (counted()? > 0.0).then_some(())
         });
     }
     let log = wait_for("a member logs the rejection too", || {
-        Some(cluster.node("n1").log()).filter(|log| log.contains("is refused"))
+        Some(cluster.node("n1").log()).filter(|log| log.contains("is rejected"))
     });
-    assert!(log.contains(&with_other.peer) || log.contains(&with_none.peer), "the log must name the peer: {log}");
     assert!(
-        log.matches("a control message is refused").count() < 20,
+        log.contains(&with_other.peer) || log.contains(&with_none.peer),
+        "the log must name the peer: {log}"
+    );
+    assert!(
+        log.matches("a control message is rejected").count() < 20,
         "the warning must be rate-limited: {log}"
     );
     let members = cluster.states("n1").unwrap();
@@ -66,22 +69,22 @@ fn only_nodes_with_the_same_key_get_in_and_the_others_are_told_why() {
 }
 
 #[test]
-fn a_node_with_a_key_is_told_that_a_cluster_has_none() {
+fn a_node_with_a_key_logs_that_the_cluster_has_none() {
     let directory = tempfile::tempdir().unwrap();
     let key = key_file(directory.path(), "key", &"4f".repeat(32));
     let cluster = Cluster::start(1, &["--engine", "memory"]);
-    let node = stranger(&cluster, "keyed", &with(&key));
+    let node = outsider(&cluster, "keyed", &with(&key));
     wait_for("the node logs why it is rejected", || {
         node.log().contains("the sender has a cluster key, and the receiver has none").then_some(())
     });
 }
 
 #[test]
-fn a_key_file_that_is_none_is_a_usage_error_in_one_line() {
+fn an_invalid_key_file_is_a_usage_error() {
     let directory = tempfile::tempdir().unwrap();
     let short = key_file(directory.path(), "short", "4f4f");
     let missing = directory.path().join("missing");
-    for (file, told) in [(&short, "only 4 digits"), (&missing, "cannot read the cluster key")] {
+    for (file, expected) in [(&short, "only 4 digits"), (&missing, "cannot read the cluster key")] {
         let mut command = binary("kvnode");
         command.args([
             "run",
@@ -97,6 +100,6 @@ fn a_key_file_that_is_none_is_a_usage_error_in_one_line() {
         let message = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(2), "{message}");
         let line = message.lines().find(|line| line.starts_with("kvnode: ")).unwrap_or_default();
-        assert!(line.contains(told) && line.contains(file.to_str().unwrap()), "{message}");
+        assert!(line.contains(expected) && line.contains(file.to_str().unwrap()), "{message}");
     }
 }

@@ -40,6 +40,6 @@ fn no_shard_report_is_lost_while_the_control_thread_is_behind() {
         return println!("skipped: pausing a thread needs python3 and permission for ptrace");
     }
     wait_for("every dropped hint is counted", || {
-        (node.figure("kvorum_hints_dropped_total") >= (BATCHES * WRITES) as f64).then_some(())
+        (node.metric("kvorum_hints_dropped_total") >= (BATCHES * WRITES) as f64).then_some(())
     });
 }

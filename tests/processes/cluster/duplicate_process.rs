@@ -5,16 +5,16 @@ use std::time::{Duration, Instant};
 use crate::harness::{Cluster, kvctl};
 
 #[test]
-fn a_copy_of_a_running_node_refuses_to_serve_and_the_original_goes_on() {
+fn a_copy_of_a_running_node_is_fenced_and_the_original_keeps_serving() {
     let cluster = Cluster::start(3, &[]);
     cluster.run("n1", &["put", "k", "v"]);
-    let (original, place) = (cluster.node("n2"), tempfile::tempdir().unwrap());
-    let data = place.path().join("copy");
+    let (original, temp) = (cluster.node("n2"), tempfile::tempdir().unwrap());
+    let data = temp.path().join("copy");
     original.copy_data(&data);
-    let copy = original.twin(data);
+    let copy = original.launch_duplicate(data);
     let began = Instant::now();
-    let (mut round, mut gave_way) = (0, None);
-    while gave_way.is_none_or(|at: Instant| at.elapsed() < Duration::from_secs(2)) {
+    let (mut round, mut fenced_at) = (0, None);
+    while fenced_at.is_none_or(|at: Instant| at.elapsed() < Duration::from_secs(2)) {
         round += 1;
         let key = format!("k{round}");
         for node in ["n1", "n2", "n3"] {
@@ -24,20 +24,20 @@ fn a_copy_of_a_running_node_refuses_to_serve_and_the_original_goes_on() {
         // The copy's port may not be open yet. Once it is, the copy rejects requests.
         let served = kvctl(&copy.client, &["get", "k", "-r", "one", "--timeout", "1s"], b"");
         assert_eq!(served.status.code(), Some(3), "{}", String::from_utf8_lossy(&served.stderr));
-        if gave_way.is_none() && copy.log().contains("this one serves nothing more") {
-            gave_way = Some(Instant::now());
+        if fenced_at.is_none() && copy.log().contains("this one has stopped serving") {
+            fenced_at = Some(Instant::now());
         }
-        assert!(gave_way.is_some() || began.elapsed() < Duration::from_secs(30), "{}", copy.log());
+        assert!(fenced_at.is_some() || began.elapsed() < Duration::from_secs(30), "{}", copy.log());
     }
     assert!(
         original
             .log()
-            .contains("a process that was started later speaks with this node's identity")
+            .contains("a process that started later is using or has used this node's identity")
     );
     assert!(copy.http("/readyz").starts_with("HTTP/1.1 503"));
     let refused = kvctl(&copy.client, &["put", "k", "x"], b"");
     let message = String::from_utf8(refused.stderr).unwrap();
-    assert!(message.contains("another process that was started earlier"), "{message}");
+    assert!(message.contains("an older process is running with this node's identity"), "{message}");
     cluster.wait_until_up(3);
-    assert_eq!(cluster.node("n2").figure("kvorum_in_doubt"), 0.0);
+    assert_eq!(cluster.node("n2").metric("kvorum_in_doubt"), 0.0);
 }

@@ -15,34 +15,34 @@ impl Cluster {
         output.status.success().then(|| serde_json::from_slice(&output.stdout).unwrap())
     }
 
-    /// Waits until `node` sees no pending partition moves, and `holders` nodes that hold data.
-    fn wait_until_moved(&self, node: &str, holders: usize) {
+    /// Waits until `node` sees no pending partition moves, and `data_nodes` nodes that hold data.
+    fn wait_until_rebalanced(&self, node: &str, data_nodes: usize) {
         let (mut left, mut is_done) = (usize::MAX, false);
         while !is_done {
             // The timeout applies to each step of progress, not to the whole rebalancing.
-            (left, is_done) = wait_for(&format!("{holders} nodes hold the data"), || {
+            (left, is_done) = wait_for(&format!("{data_nodes} nodes hold the data"), || {
                 let layout = self.layout(node)?;
                 let held = |it: &&Value| it["partitions"].as_u64().unwrap() > 0;
                 let nodes = layout["nodes"].as_array().unwrap().iter().filter(held).count();
                 let now = layout["moves"].as_array().unwrap().len();
-                let is_done = now == 0 && nodes == holders;
+                let is_done = now == 0 && nodes == data_nodes;
                 (is_done || now > 0 && now != left).then_some((now, is_done))
             });
         }
     }
 
-    /// Imports `pairs` entries.
-    fn fill(&self, pairs: usize) {
-        let text: String = (0..pairs).map(|n| format!("key-{n}\tvalue-{n}\n")).collect();
+    /// Imports `entries` entries.
+    fn fill(&self, entries: usize) {
+        let text: String = (0..entries).map(|n| format!("key-{n}\tvalue-{n}\n")).collect();
         let output = kvctl(&self.node("n1").client, &["import", "-"], text.as_bytes());
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 
     /// Counts the entries written by `fill` of which `node` is a replica.
-    fn pairs_of(&self, node: &str, pairs: usize) -> usize {
+    fn entries_on(&self, node: &str, entries: usize) -> usize {
         block_on(async {
             let (client, mut held) = (client(self, &["n1"]), 0);
-            for n in 0..pairs {
+            for n in 0..entries {
                 let ring = client.ring(Some(format!("key-{n}").as_bytes())).await.unwrap();
                 let place = ring.place.unwrap();
                 held += usize::from(place.replicas.iter().any(|replica| replica == node));
@@ -59,47 +59,49 @@ impl Cluster {
         Process::start("kvbench", command)
     }
 
-    fn assert_filled(&self, node: &str, pairs: usize) {
+    fn assert_filled(&self, node: &str, entries: usize) {
         let output = self.kvctl(node, &["export", "-r", "all"]);
         assert_success(&output, "export");
         // The values that `kvbench` writes are not UTF-8.
         let text = String::from_utf8_lossy(&output.stdout);
         let mut found: Vec<&str> = text.lines().filter(|it| it.starts_with("key-")).collect();
         found.sort_unstable();
-        let mut expected: Vec<String> = (0..pairs).map(|n| format!("key-{n}\tvalue-{n}")).collect();
+        let mut expected: Vec<String> =
+            (0..entries).map(|n| format!("key-{n}\tvalue-{n}")).collect();
         expected.sort_unstable();
-        assert!(found == expected, "{} of {pairs} entries", found.len());
+        assert!(found == expected, "{} of {entries} entries", found.len());
     }
 }
 
 #[test]
-fn a_new_node_takes_its_share_and_one_that_leaves_hands_it_on() {
+fn joining_and_decommissioning_rebalance_the_data() {
     let mut cluster = Cluster::start(3, &[]);
     cluster.fill(500);
     let plan = cluster.run("n1", &["layout", "plan", "set", "n1", "--weight", "1"]);
-    assert!(plan.contains("nothing moves"), "{plan}");
+    assert!(plan.contains("no rebalancing in progress"), "{plan}");
     cluster.join(&[]);
-    cluster.wait_until_moved("n1", 4);
+    cluster.wait_until_rebalanced("n1", 4);
     let layout = cluster.layout("n4").unwrap();
     let shares = layout["nodes"].as_array().unwrap().iter().map(|node| &node["partitions"]);
     assert!(shares.clone().all(|share| *share == 192), "{layout}");
     cluster.assert_filled("n4", 500);
     // Each entry was streamed once, although three nodes had it.
-    let fetched = cluster.node("n4").figure("kvorum_repair_keys_total");
-    assert_eq!(fetched, cluster.pairs_of("n4", 500) as f64);
+    let fetched = cluster.node("n4").metric("kvorum_repair_keys_total");
+    assert_eq!(fetched, cluster.entries_on("n4", 500) as f64);
 
     cluster.run("n1", &["layout", "rate", "8MiB"]);
     let leave = cluster.run("n1", &["layout", "plan", "leave", "n2"]);
-    assert!(leave.contains("that takes about") && leave.contains("8.4 MB a second"), "{leave}");
-    for (replication, warning) in
-        [("1", "a lost disk loses data"), ("dc1=3,rome=1", "data centre rome is to have replicas")]
-    {
+    assert!(leave.contains("estimated time: ") && leave.contains("8.4 MB/s"), "{leave}");
+    for (replication, warning) in [
+        ("1", "losing a disk loses data"),
+        ("dc1=3,rome=1", "data centre rome is configured to have replicas"),
+    ] {
         let plan = cluster.run("n1", &["layout", "plan", "replicate", replication, "--force"]);
         assert!(plan.contains(warning), "{plan}");
     }
     assert!(leave.contains("192 replicas to move") && leave.contains("from n2 to"), "{leave}");
     cluster.run("n3", &["node", "leave", "n2"]);
-    cluster.wait_until_moved("n1", 3);
+    cluster.wait_until_rebalanced("n1", 3);
     let states = || cluster.states("n1").unwrap();
     assert!(states().contains(&("n2".to_owned(), "left".to_owned())), "{:?}", states());
     // The decommissioned node still serves requests, by forwarding them.
@@ -120,8 +122,8 @@ fn a_new_node_takes_its_share_and_one_that_leaves_hands_it_on() {
 }
 
 #[test]
-fn who_asks_for_the_next_topology_is_answered_when_there_is_one_or_the_node_stops() {
-    let mut cluster = Cluster::found(1, &["--partitions", "16"], &[]);
+fn a_topology_long_poll_returns_on_a_change_or_shutdown() {
+    let mut cluster = Cluster::bootstrap(1, &["--partitions", "16"], &[]);
     let address = format!("http://{}", cluster.node("n1").client);
     let ask = |after: &str| {
         let (address, mut request) = (address.clone(), tonic::Request::new(v1::TopologyRequest {}));
@@ -160,7 +162,7 @@ fn a_dead_node_is_replaced_by_an_empty_one() {
     let refused = cluster.kvctl("n1", &["node", "leave", "n3"]);
     assert_eq!(refused.status.code(), Some(4), "{refused:?}");
     cluster.run("n1", &["node", "replace", "n3", "n4"]);
-    cluster.wait_until_moved("n1", 3);
+    cluster.wait_until_rebalanced("n1", 3);
     cluster.assert_filled("n4", 300);
     let layout = cluster.layout("n1").unwrap();
     let names = layout["nodes"].as_array().unwrap().iter().map(|node| &node["name"]);
@@ -186,7 +188,7 @@ mod long {
     /// is killed twice; other nodes are killed, paused and partitioned.
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn nodes_come_and_go_under_load_and_no_write_is_lost_whoever_is_killed() {
+    fn scaling_under_load_and_faults_loses_no_write() {
         let network = Network::new();
         let mut cluster = Cluster::behind(&network, 3, &["--transfer-rate", "2MiB"]);
         cluster.fill(5000);
@@ -213,12 +215,12 @@ mod long {
         network.cut(&["n5"], &["n1", "n2", "n3", "n4", "n6"]);
         std::thread::sleep(std::time::Duration::from_secs(5));
         network.heal();
-        cluster.wait_until_moved("n1", 6);
+        cluster.wait_until_rebalanced("n1", 6);
         cluster.run("n1", &["node", "leave", "n4", "n5", "n6"]);
         std::thread::sleep(std::time::Duration::from_secs(1));
         cluster.node_mut("n3").kill();
         cluster.node_mut("n3").restart();
-        cluster.wait_until_moved("n1", 3);
+        cluster.wait_until_rebalanced("n1", 3);
         assert!(load.ended().is_none(), "the load must still be running");
         drop(load);
         assert_nothing_is_lost_or_stale(verify);
@@ -230,8 +232,8 @@ mod long {
     /// deletes its partial data.
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_newcomer_that_dies_half_way_is_given_up_and_another_one_takes_its_places() {
-        let mut cluster = Cluster::found(3, &["--partitions", "16"], &[]);
+    fn a_joining_node_that_dies_can_be_replaced() {
+        let mut cluster = Cluster::bootstrap(3, &["--partitions", "16"], &[]);
         cluster.fill(5000);
         let verify = cluster.kvbench(VERIFY);
         cluster.join(&["--join", "manual", "--transfer-rate", "2KiB"]);
@@ -239,7 +241,7 @@ mod long {
             cluster.kvctl("n1", &["node", "add", "n4"]).status.success().then_some(())
         });
         for is_last in [false, true] {
-            let fetched = || cluster.node("n4").figure("kvorum_repair_keys_total");
+            let fetched = || cluster.node("n4").metric("kvorum_repair_keys_total");
             wait_for("n4 has received keys", || (fetched() > 0.0).then_some(()));
             cluster.node_mut("n4").kill();
             if !is_last {
@@ -256,20 +258,20 @@ mod long {
         cluster.run("n1", &["node", "replace", "n4", "n5"]);
         cluster.node_mut("n1").kill();
         cluster.node_mut("n1").restart();
-        cluster.wait_until_moved("n2", 4);
+        cluster.wait_until_rebalanced("n2", 4);
         assert_nothing_is_lost_or_stale(verify);
         cluster.assert_filled("n5", 5000);
 
         // Each deletion is an engine operation, and n4 receives no other writes.
         cluster.node_mut("n4").restart();
-        let erased = || cluster.node("n4").figure("kvorum_lsm_operations_total");
+        let erased = || cluster.node("n4").metric("kvorum_lsm_operations_total");
         wait_for("n4 deletes its partial data", || (erased() > 0.0).then_some(()));
         cluster.assert_filled("n4", 5000);
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn of_five_nodes_two_lose_their_disks_at_once_and_nothing_is_lost() {
+    fn two_of_five_nodes_recover_from_simultaneous_disk_loss() {
         let mut cluster = Cluster::start(5, &[]);
         cluster.fill(1000);
         for name in ["n4", "n5"] {
@@ -291,19 +293,19 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_data_centre_is_added_and_taken_away_again() {
+    fn a_data_centre_is_added_and_decommissioned() {
         let mut cluster = Cluster::start(3, &["--dc", "paris"]);
         cluster.fill(500);
         cluster.run("n1", &["layout", "replicate", "paris=3,rome=2"]);
         for _ in 0..2 {
             cluster.join(&["--dc", "rome"]);
         }
-        cluster.wait_until_moved("n1", 5);
+        cluster.wait_until_rebalanced("n1", 5);
         cluster.assert_filled("n5", 500);
         cluster.run("n4", &["put", "here", "v", "-w", "each_quorum"]);
         cluster.run("n4", &["del", "here"]);
         cluster.run("n1", &["node", "leave", "n4", "n5"]);
-        cluster.wait_until_moved("n1", 3);
+        cluster.wait_until_rebalanced("n1", 3);
         cluster.assert_filled("n1", 500);
     }
 }

@@ -3,7 +3,7 @@
 use crate::harness::{Cluster, wait_for};
 
 #[test]
-fn a_node_without_a_share_answers_by_forwarding() {
+fn a_node_without_replicas_forwards_requests() {
     let mut cluster = Cluster::start(3, &["--engine", "memory"]);
     cluster.join(&["--engine", "memory"]);
     // The node serves requests as soon as it prints its ready line.
@@ -27,7 +27,7 @@ fn a_node_without_a_share_answers_by_forwarding() {
 }
 
 #[test]
-fn before_the_founding_nodes_are_present_requests_are_refused_with_the_reason() {
+fn requests_before_bootstrap_are_rejected_with_the_reason() {
     // The first of two initial members listens, but serves no data yet.
     let directory = tempfile::tempdir().unwrap();
     let mut command = crate::harness::binary("kvnode");
@@ -53,9 +53,9 @@ fn before_the_founding_nodes_are_present_requests_are_refused_with_the_reason() 
 }
 
 #[test]
-fn a_healthy_join_leaves_nothing_to_complain_of_in_any_log() {
+fn a_healthy_join_logs_no_warnings() {
     // Start the nodes sequentially or concurrently, and then add a fourth.
-    for start in [Cluster::start, Cluster::at_once] {
+    for start in [Cluster::start, Cluster::start_concurrently] {
         let mut cluster = start(3, &[]);
         cluster.wait_until_up(3);
         cluster.join(&[]);

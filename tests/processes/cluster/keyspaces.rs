@@ -34,7 +34,7 @@ fn refused(output: &Output, code: i32, words: &str) {
 }
 
 #[test]
-fn keyspaces_are_changed_while_most_voters_are_up_whoever_founded_the_cluster() {
+fn keyspace_changes_need_any_majority_of_voters() {
     let mut cluster = Cluster::start(3, &[]);
     cluster.run("n2", &["keyspace", "create", "carts"]);
     cluster.node_mut("n1").kill();
@@ -66,7 +66,7 @@ fn keyspaces_are_changed_while_most_voters_are_up_whoever_founded_the_cluster() 
 }
 
 #[test]
-fn two_creations_at_the_same_time_end_in_one_keyspace_or_in_a_clear_error() {
+fn concurrent_creations_yield_one_keyspace() {
     let cluster = Cluster::start(3, &[]);
     let [n2, n3] = ["n2", "n3"].map(|name| cluster.node(name).client.as_str());
     let create = |endpoint, arguments: &[&str]| {
@@ -88,12 +88,14 @@ fn two_creations_at_the_same_time_end_in_one_keyspace_or_in_a_clear_error() {
 
         let other = format!("other-{round}");
         let outputs = both(&[&other, "--mode", "causal"], &[&other, "--mode", "lww"]);
-        let won =
-            outputs.iter().position(|output| output.status.success()).expect("one creation should succeed");
+        let won = outputs
+            .iter()
+            .position(|output| output.status.success())
+            .expect("one creation should succeed");
         refused(
             &outputs[1 - won],
             4,
-            &format!("the keyspace `{other}` exists already, with other settings"),
+            &format!("keyspace `{other}` already exists with different settings"),
         );
         let made = keyspace(&cluster, "n1", &["show", &other]);
         assert_eq!(made["mode"], ["causal", "lww"][won]);
@@ -104,18 +106,18 @@ fn two_creations_at_the_same_time_end_in_one_keyspace_or_in_a_clear_error() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_and_says_why() {
+fn invalid_keyspace_changes_are_rejected_with_the_reason() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     for (arguments, code, words) in [
-        (&["create", "a b"][..], 4, "`a b` is no name for a keyspace"),
-        (&["create", "a\nb"], 4, "is no name for a keyspace"),
-        (&["create", &"x".repeat(100_000)], 4, "is no name for a keyspace"),
-        (&["create", "default", "--mode", "causal"], 4, "exists already"),
+        (&["create", "a b"][..], 4, "invalid keyspace name `a b`"),
+        (&["create", "a\nb"], 4, "invalid keyspace name"),
+        (&["create", &"x".repeat(100_000)], 4, "invalid keyspace name"),
+        (&["create", "default", "--mode", "causal"], 4, "already exists"),
         (&["create", "a", "--mode", "strong"], 4, "use lww or causal"),
         (&["create", "a", "--mode", "loose"], 2, "possible values"),
-        (&["create", "a", "--replication", "1"], 4, "leave --replication away"),
+        (&["create", "a", "--replication", "1"], 4, "omit --replication"),
         (&["create", "a", "--replication", "many"], 4, "many"),
-        (&["create", "a", "--min-w", "2"], 4, "min_w 2 is more than the 1 replicas"),
+        (&["create", "a", "--min-w", "2"], 4, "min_w 2 exceeds the number of replicas (1)"),
         (&["create", "a", "-r", "3"], 4, "the default r cannot be met"),
         (&["alter", "default"], 2, "required"),
         (&["alter", "a", "--no-ttl"], 1, "there is no keyspace `a`"),
@@ -136,7 +138,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_dropped_keyspace_takes_its_data_with_it_and_nothing_else() {
+    fn dropping_a_keyspace_deletes_only_its_data() {
         for engine in ["lsm", "sled", "memory"] {
             let mut cluster = Cluster::start(3, &["--engine", engine]);
             for name in ["before", "dropped", "after"] {
@@ -195,7 +197,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_keyspace_is_used_through_any_node_as_soon_as_it_is_made_and_outlives_the_death_of_all() {
+    fn a_new_keyspace_works_on_all_nodes_and_survives_a_full_crash() {
         let mut cluster = Cluster::start(3, &[]);
         let made = keyspace(&cluster, "n2", &["create", "sessions", "--ttl", "30m", "-w", "all"]);
         let expected = concat!(

@@ -8,14 +8,14 @@ use rustix::process::Signal;
 use crate::harness::{Cluster, Process, binary, wait_for};
 
 /// The maximum time to detect a failure.
-const NOTICED: Duration = Duration::from_secs(5);
+const DETECTION_BOUND: Duration = Duration::from_secs(5);
 /// The size of a large cluster. Its bounds follow: the time for membership to converge, and the
 /// share of a core that each idle node may use.
 const MANY: usize = 30;
 #[cfg(debug_assertions)]
-const MANY_BARS: (Duration, f64) = (Duration::from_secs(60), 0.25);
+const MANY_BOUNDS: (Duration, f64) = (Duration::from_secs(60), 0.25);
 #[cfg(not(debug_assertions))]
-const MANY_BARS: (Duration, f64) = (Duration::from_secs(15), 0.05);
+const MANY_BOUNDS: (Duration, f64) = (Duration::from_secs(15), 0.05);
 
 /// Waits until all `witnesses` see `node` in `state`, and returns the elapsed time.
 fn until(cluster: &Cluster, witnesses: &[&str], node: &str, state: &str) -> Duration {
@@ -38,40 +38,40 @@ fn watch(cluster: &Cluster, nodes: &[&str], flags: &[&str]) -> Process {
 }
 
 #[test]
-fn a_killed_node_is_down_for_all_within_seconds_and_up_at_once_when_it_is_back() {
+fn a_crash_and_a_restart_are_detected_promptly() {
     let mut cluster = Cluster::start(3, &["--engine", "memory"]);
     cluster.node_mut("n3").kill();
     let took = until(&cluster, &["n1", "n2"], "n3", "down");
     eprintln!("kill -9: down for all after {took:?}");
-    assert!(took < NOTICED, "{took:?}");
+    assert!(took < DETECTION_BOUND, "{took:?}");
     cluster.node_mut("n3").restart();
     let took = until(&cluster, &["n1", "n2", "n3"], "n3", "up");
     eprintln!("restart: up for all {took:?} after it was ready");
     assert!(took < Duration::from_secs(2), "{took:?}");
     assert!(
-        cluster.node("n1").figure("kvorum_member_events_total") >= 4.0,
+        cluster.node("n1").metric("kvorum_member_events_total") >= 4.0,
         "joined twice, down, restarted, up"
     );
-    assert!(cluster.node("n1").figure("kvorum_gossip_bytes_total") > 0.0);
-    assert_eq!(cluster.node("n1").figure("kvorum_members"), 3.0);
-    assert_eq!(cluster.node("n1").figure("kvorum_peer_refusals_total"), 0.0);
+    assert!(cluster.node("n1").metric("kvorum_gossip_bytes_total") > 0.0);
+    assert_eq!(cluster.node("n1").metric("kvorum_members"), 3.0);
+    assert_eq!(cluster.node("n1").metric("kvorum_peer_refusals_total"), 0.0);
 }
 
 #[test]
-fn a_node_that_hangs_is_down_for_all_within_seconds_and_up_again_when_it_goes_on() {
+fn a_pause_and_a_resume_are_detected_promptly() {
     let mut cluster = Cluster::start(3, &["--engine", "memory"]);
     cluster.node_mut("n3").process().signal(Signal::STOP);
     let took = until(&cluster, &["n1", "n2"], "n3", "down");
     eprintln!("SIGSTOP: down for all after {took:?}");
-    assert!(took < NOTICED, "{took:?}");
+    assert!(took < DETECTION_BOUND, "{took:?}");
     cluster.node_mut("n3").process().signal(Signal::CONT);
     let took = until(&cluster, &["n1", "n2"], "n3", "up");
     eprintln!("SIGCONT: up for all after {took:?}");
-    assert!(took < NOTICED, "{took:?}");
+    assert!(took < DETECTION_BOUND, "{took:?}");
 }
 
 #[test]
-fn a_node_that_is_stopped_has_not_left_and_the_others_go_on() {
+fn a_stopped_node_stays_a_member_and_the_others_keep_serving() {
     let mut cluster = Cluster::start(3, &["--engine", "memory"]);
     cluster.node_mut("n3").process().signal(Signal::TERM);
     assert!(cluster.node_mut("n3").process().wait().success());
@@ -86,7 +86,7 @@ fn a_node_that_is_stopped_has_not_left_and_the_others_go_on() {
 }
 
 #[test]
-fn who_watches_sees_a_member_die_and_return_and_goes_on_when_its_own_node_dies() {
+fn status_watch_reports_changes_and_fails_over() {
     let mut cluster = Cluster::start(3, &["--engine", "memory"]);
     let json = watch(&cluster, &["n1", "n2"], &["-o", "json"]);
     let lines = watch(&cluster, &["n1"], &[]);
@@ -123,7 +123,7 @@ fn who_watches_sees_a_member_die_and_return_and_goes_on_when_its_own_node_dies()
     next("n1", "up");
     assert_eq!(json.interrupt(), Some(0), "Ctrl-C is the normal way to exit");
 
-    let told = |part: &str| {
+    let wait_for_line = |part: &str| {
         wait_for(&format!("{part} is reported"), || {
             let line = lines.line("");
             assert!(
@@ -134,11 +134,11 @@ fn who_watches_sees_a_member_die_and_return_and_goes_on_when_its_own_node_dies()
             line.contains(part).then_some(())
         });
     };
-    told(" n3 is up (seen by n1)");
-    told("-> down (seen by n1)");
-    told(" n3 down -> up (seen by n1)");
+    wait_for_line(" n3 is up (seen by n1)");
+    wait_for_line("-> down (seen by n1)");
+    wait_for_line(" n3 down -> up (seen by n1)");
     // The only endpoint died, so `kvctl` switched to another member that it knew.
-    told(" n1 ");
+    wait_for_line(" n1 ");
     assert_eq!(lines.interrupt(), Some(0));
 }
 
@@ -148,13 +148,13 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn many_nodes_form_one_view_in_time_and_cost_little_at_rest() {
+    fn a_large_cluster_converges_in_time_and_idles_cheaply() {
         let flags = ["--engine", "memory", "--memory", "64MiB", "--shards", "1"];
         let start = Instant::now();
-        let mut cluster = Cluster::at_once(MANY, &flags);
+        let mut cluster = Cluster::start_concurrently(MANY, &flags);
         wait_for("all are up for all", || {
             let seen =
-                |node: &crate::harness::Node| node.figure_of("kvorum_members", "state=\"up\"");
+                |node: &crate::harness::Node| node.metric_with("kvorum_members", "state=\"up\"");
             cluster.nodes.iter().all(|node| seen(node) == Some(MANY as f64)).then_some(())
         });
         let formed = start.elapsed();
@@ -169,7 +169,7 @@ mod long {
             cluster
                 .nodes
                 .iter()
-                .filter_map(|node| node.figure_of("kvorum_gossip_bytes_total", "way=\"sent\""))
+                .filter_map(|node| node.metric_with("kvorum_gossip_bytes_total", "way=\"sent\""))
                 .sum()
         };
         let (before, sent_before, began) = (used(&mut cluster), gossip(&cluster), Instant::now());
@@ -184,11 +184,12 @@ mod long {
             (shares.iter().copied().fold(0.0, f64::max), shares.iter().sum::<f64>() / MANY as f64);
         let bytes = (sent - sent_before) / span.as_secs_f64() / MANY as f64;
         eprintln!(
-            "{MANY} nodes: converged after {formed:.1?}, all ready after {ready:.1?}; idle CPU per node: mean {:.2}%, max {:.2}% of a core; gossip per node: {bytes:.0} B/s",
+            "{MANY} nodes: converged after {formed:.1?}, all ready after {ready:.1?}; idle CPU per \
+             node: mean {:.2}%, max {:.2}% of a core; gossip per node: {bytes:.0} B/s",
             100.0 * mean,
             100.0 * most
         );
-        assert!(formed < MANY_BARS.0, "{formed:?}");
-        assert!(most < MANY_BARS.1, "{shares:?}");
+        assert!(formed < MANY_BOUNDS.0, "{formed:?}");
+        assert!(most < MANY_BOUNDS.1, "{shares:?}");
     }
 }

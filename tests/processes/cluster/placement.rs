@@ -33,7 +33,7 @@ fn shown(cluster: &Cluster, command: &[&str]) -> String {
 }
 
 /// Asserts that a change and its plan are rejected for the same reason.
-fn assert_refused(cluster: &Cluster, command: &str, reason: &str) {
+fn assert_rejected(cluster: &Cluster, command: &str, reason: &str) {
     let (_, planned) = command.split_once(' ').unwrap();
     for command in [command.to_owned(), format!("layout plan {planned}")] {
         let output = cluster.kvctl("n1", &command.split(' ').collect::<Vec<_>>());
@@ -46,7 +46,7 @@ fn assert_refused(cluster: &Cluster, command: &str, reason: &str) {
 #[test]
 fn a_node_in_an_unknown_data_centre_waits_and_never_acknowledges_a_write_alone() {
     let mut cluster =
-        Cluster::found(2, &["--partitions", "16", "--replication", "2"], &["--dc", "paris"]);
+        Cluster::bootstrap(2, &["--partitions", "16", "--replication", "2"], &["--dc", "paris"]);
     cluster.run("n1", &["keyspace", "create", "safe", "--min-w", "2"]);
     cluster.join(&[]);
     let reason = "n3 is in data centre dc1, which the cluster does not have";
@@ -66,18 +66,18 @@ fn a_node_in_an_unknown_data_centre_waits_and_never_acknowledges_a_write_alone()
 }
 
 #[test]
-fn changes_that_cost_replicas_are_refused_unless_forced_and_plans_agree() {
+fn changes_that_lose_replicas_and_their_plans_require_force() {
     let (paris, rome) = (&["--dc", "paris"][..], &["--dc", "rome"][..]);
-    let founder = ["--partitions", "16", "--replication", "paris=2,rome=1"];
-    let cluster = Cluster::of(&[paris, paris, rome], &founder, None);
+    let first = ["--partitions", "16", "--replication", "paris=2,rome=1"];
+    let cluster = Cluster::of(&[paris, paris, rome], &first, None);
     for (command, reason) in [
         ("layout replicate paris=2,roma=1", "rome would lose all its replicas"),
-        ("layout replicate 1", "in paris, 1 would be left"),
-        ("node leave n2", "in paris, 1 would be left"),
-        ("node set n2 --weight 0", "in paris, 1 would be left"),
+        ("layout replicate 1", "in paris would drop from 2 to 1"),
+        ("node leave n2", "in paris would drop from 2 to 1"),
+        ("node set n2 --weight 0", "in paris would drop from 2 to 1"),
         ("node set n3 --dc roma", "no data centre roma"),
     ] {
-        assert_refused(&cluster, command, reason);
+        assert_rejected(&cluster, command, reason);
     }
     assert_eq!(replicas(&cluster, "n3"), Some((16, 16)));
     cluster.run("n1", &["layout", "plan", "replicate", "paris=2", "--force"]);
@@ -87,8 +87,8 @@ fn changes_that_cost_replicas_are_refused_unless_forced_and_plans_agree() {
 
 #[test]
 fn a_node_alone_in_its_rack_is_reported_until_the_suggested_command_moves_it() {
-    let (rack, founder) = (["--rack", "a"], ["--partitions", "16", "--replication", "2"]);
-    let mut cluster = Cluster::found(3, &founder, &rack);
+    let (rack, first) = (["--rack", "a"], ["--partitions", "16", "--replication", "2"]);
+    let mut cluster = Cluster::bootstrap(3, &first, &rack);
     cluster.join(&[]);
     let fix = "`kvctl node set n4 --rack RACK`";
     for command in [&["layout", "show"][..], &["status"]] {
@@ -100,7 +100,7 @@ fn a_node_alone_in_its_rack_is_reported_until_the_suggested_command_moves_it() {
 
 #[test]
 fn the_transfer_rate_reaches_nodes_that_are_down_or_start_later() {
-    let mut cluster = Cluster::found(2, &SMALL, &[]);
+    let mut cluster = Cluster::bootstrap(2, &SMALL, &[]);
     cluster.node_mut("n2").kill();
     let set = cluster.run("n1", &["-o", "json", "layout", "rate", "3MiB"]);
     assert_eq!(serde_json::from_str::<Value>(&set).unwrap()["bytes_per_second"], 3 << 20);
@@ -132,7 +132,7 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn a_removed_node_keeps_the_last_copy_and_brings_it_back_when_it_is_added() {
-        let mut cluster = Cluster::found(3, &["--partitions", "16", "--replication", "1"], &[]);
+        let mut cluster = Cluster::bootstrap(3, &["--partitions", "16", "--replication", "1"], &[]);
         let pairs: String = (0..300).map(|n| format!("key-{n}\tv\n")).collect();
         assert_success(&kvctl(&cluster.node("n1").client, &["import", "-"], pairs.as_bytes()), 0);
         let count =
@@ -164,7 +164,7 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn a_decommissioned_node_rejoins_after_a_quick_restart_unless_it_is_kept_out() {
-        let mut cluster = Cluster::found(2, &["--partitions", "16", "--replication", "1"], &[]);
+        let mut cluster = Cluster::bootstrap(2, &["--partitions", "16", "--replication", "1"], &[]);
         let restart = |cluster: &mut Cluster| {
             let node = cluster.node_mut("n2");
             node.process().signal(Signal::TERM);
@@ -188,7 +188,7 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn data_centres_that_are_added_later_can_decide_without_the_first() {
-        let mut cluster = Cluster::found(3, &SMALL, &["--dc", "paris"]);
+        let mut cluster = Cluster::bootstrap(3, &SMALL, &["--dc", "paris"]);
         cluster.run("n1", &["layout", "replicate", "paris=3,rome=1,oslo=1"]);
         cluster.join(&["--dc", "rome"]);
         cluster.join(&["--dc", "oslo"]);

@@ -20,42 +20,42 @@ use crate::harness::{
 use crate::resources::descriptors::limited;
 
 /// Each fault, and the node whose clients may see errors.
-const TROUBLES: [(&str, Option<&str>); 5] = [
+const FAULTS: [(&str, Option<&str>); 5] = [
     ("there is no fault", None),
     ("the disk of n1 is full", Some("n1")),
     ("n2 has no descriptors left", Some("n2")),
     ("n3 is paused", Some("n3")),
     ("all faults are over", None),
 ];
-const LASTS: Duration = Duration::from_secs(3);
+const FAULT_DURATION: Duration = Duration::from_secs(3);
 const WRITERS: usize = 4;
 /// Longer than any fault, so that a slow test machine causes no timeouts.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One client's acknowledged keys, and its errors during each fault.
 #[derive(Default)]
-struct Book {
+struct Outcomes {
     acknowledged: Vec<String>,
     errors: BTreeMap<usize, Vec<String>>,
 }
 
 /// Writes keys sequentially through one node, until all faults are over.
-async fn write(client: Client, name: String, trouble: Arc<AtomicUsize>) -> Book {
-    let mut book = Book::default();
+async fn write(client: Client, name: String, fault: Arc<AtomicUsize>) -> Outcomes {
+    let mut outcomes = Outcomes::default();
     for n in 0.. {
-        let before = trouble.load(Ordering::Relaxed);
-        if before == TROUBLES.len() {
-            return book;
+        let before = fault.load(Ordering::Relaxed);
+        if before == FAULTS.len() {
+            return outcomes;
         }
         let key = format!("{name}-{n}");
         match client.put(key.clone(), key.clone()).await {
-            Ok(_) => book.acknowledged.push(key),
+            Ok(_) => outcomes.acknowledged.push(key),
             // A write may span two faults. Attribute it to the one during which it started.
-            Err(error) => book.errors.entry(before).or_default().push(error.to_string()),
+            Err(error) => outcomes.errors.entry(before).or_default().push(error.to_string()),
         }
         sleep(Duration::from_millis(10)).await;
     }
-    book
+    outcomes
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
@@ -64,13 +64,13 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn troubles_of_one_machine_are_noticed_by_its_own_clients_alone_and_lose_nothing() {
+    fn host_faults_affect_only_that_node_and_lose_no_write() {
         let temp = tempfile::tempdir().unwrap();
         let Some(disk) = SmallDisk::mount(temp.path(), 400 << 10) else {
             println!("skipped: this process may not mount a small file system");
             return;
         };
-        let mut cluster = Cluster::first_in(temp.path(), 3, &["--memory", "64MiB"]);
+        let mut cluster = Cluster::with_first_data_in(temp.path(), 3, &["--memory", "64MiB"]);
         let node = cluster.node_mut("n2");
         node.kill();
         node.launch_as(|command| limited(command, "-n 128"));
@@ -94,22 +94,22 @@ mod long {
         load.args(["--clients", "8", "--rate", "500", "--duration", "15s", "--timeout", "2s"]);
         let load = Process::start("kvbench", load);
 
-        let trouble = Arc::new(AtomicUsize::new(0));
-        let books = block_on(async {
+        let fault = Arc::new(AtomicUsize::new(0));
+        let all_outcomes = block_on(async {
             let mut writers = JoinSet::new();
             for name in ["n1", "n2", "n3"] {
                 let config = config(&cluster, &[name]).retry(Retry::OnceAround).timeout(TIMEOUT);
                 let through = Client::lazy(config).unwrap();
                 for writer in 0..WRITERS {
-                    let (through, trouble) = (through.clone(), Arc::clone(&trouble));
+                    let (through, fault) = (through.clone(), Arc::clone(&fault));
                     writers.spawn(async move {
-                        (name, write(through, format!("{name}-{writer}"), trouble).await)
+                        (name, write(through, format!("{name}-{writer}"), fault).await)
                     });
                 }
             }
             let mut idle: Vec<TcpStream> = Vec::new();
-            for number in 0..TROUBLES.len() {
-                trouble.store(number, Ordering::Relaxed);
+            for number in 0..FAULTS.len() {
+                fault.store(number, Ordering::Relaxed);
                 match number {
                     1 => disk.fill(10 << 10),
                     2 => idle.extend(
@@ -118,30 +118,30 @@ mod long {
                     3 => cluster.node_mut("n3").process().signal(Signal::STOP),
                     _ => {}
                 }
-                sleep(LASTS).await;
+                sleep(FAULT_DURATION).await;
                 match number {
-                    1 => disk.make_room(),
+                    1 => disk.free_space(),
                     2 => idle.clear(),
                     3 => cluster.node_mut("n3").process().signal(Signal::CONT),
                     _ => {}
                 }
                 // The node's clients may see errors until it has recovered.
-                let is_well =
+                let accepts_writes =
                     |name: &str| cluster.kvctl(name, &["put", "well", "again"]).status.success();
                 wait_for("all nodes accept writes again", || {
-                    ["n1", "n2", "n3"].into_iter().all(is_well).then_some(())
+                    ["n1", "n2", "n3"].into_iter().all(accepts_writes).then_some(())
                 });
             }
-            trouble.store(TROUBLES.len(), Ordering::Relaxed);
+            fault.store(FAULTS.len(), Ordering::Relaxed);
             writers.join_all().await
         });
         drop(load);
 
         let mut acknowledged = Vec::new();
-        for (name, mut book) in books {
-            acknowledged.append(&mut book.acknowledged);
-            for (number, errors) in book.errors {
-                let (what, whose) = TROUBLES[number];
+        for (name, mut outcomes) in all_outcomes {
+            acknowledged.append(&mut outcomes.acknowledged);
+            for (number, errors) in outcomes.errors {
+                let (what, whose) = FAULTS[number];
                 eprintln!(
                     "while {what}: {} errors through {name}, such as: {}",
                     errors.len(),

@@ -29,7 +29,7 @@ fn wait_for_state(cluster: &Cluster, witness: &str, node: &str, state: &str) {
 }
 
 #[test]
-fn with_one_of_three_nodes_killed_every_operation_goes_on_and_its_data_is_there_when_it_returns() {
+fn the_cluster_serves_with_one_of_three_nodes_killed() {
     let mut cluster = Cluster::start(3, &[]);
     put_many(&cluster, "n1", "before-", 300);
     // With W = all, n2 stores this key too.
@@ -58,7 +58,7 @@ fn with_one_of_three_nodes_killed_every_operation_goes_on_and_its_data_is_there_
 }
 
 #[test]
-fn a_hung_node_delays_nobody_and_is_noticed() {
+fn a_hung_node_delays_no_requests_and_is_detected() {
     let mut cluster = Cluster::start(3, &["--engine", "memory"]);
     cluster.node_mut("n3").process().signal(Signal::STOP);
     for n in 0..20 {
@@ -73,7 +73,7 @@ fn a_hung_node_delays_nobody_and_is_noticed() {
 }
 
 #[test]
-fn without_a_quorum_requests_fail_in_time_and_say_how_many_they_need_and_who_is_missing() {
+fn without_a_quorum_requests_fail_in_time_and_name_the_missing_replicas() {
     let mut cluster = Cluster::start(3, &[]);
     for n in 0..4 {
         cluster.run("n1", &["put", &format!("k{n}"), "v", "-w", "all"]);
@@ -155,10 +155,10 @@ fn kill_all_nodes_at_once(engine: &str) {
 }
 
 #[test]
-fn an_engine_that_keeps_nothing_says_so_at_start() {
+fn the_memory_engine_warns_at_startup() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     assert!(
-        cluster.node("n1").log().contains("keeps nothing over a restart"),
+        cluster.node("n1").log().contains("all its data is lost on restart"),
         "{}",
         cluster.node("n1").log()
     );
@@ -170,7 +170,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn all_nodes_killed_at_once_have_lost_nothing_that_was_acknowledged() {
+    fn killing_all_nodes_loses_no_acknowledged_write() {
         for engine in ["lsm", "sled"] {
             kill_all_nodes_at_once(engine);
         }

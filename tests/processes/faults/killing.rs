@@ -50,9 +50,9 @@ fn value(key: usize, version: u64) -> Option<Vec<u8>> {
 #[derive(Clone, Copy, Default)]
 struct Known {
     /// The latest version that was acknowledged or read.
-    surely: u64,
+    confirmed: u64,
     /// The latest version that was sent, whether or not it was acknowledged.
-    perhaps: u64,
+    attempted: u64,
     /// Versions are never used twice.
     next: u64,
     touched: bool,
@@ -62,33 +62,33 @@ impl Known {
     /// Records the result of a read. Fails if it matches none of the possible versions.
     fn observe(&mut self, key: usize, found: Option<&[u8]>) -> Result<(), String> {
         let fits = |version: &u64| value(key, *version).as_deref() == found;
-        let Some(version) = (self.surely..=self.perhaps).rev().find(fits) else {
+        let Some(version) = (self.confirmed..=self.attempted).rev().find(fits) else {
             let found =
                 found.map_or("nothing".to_owned(), |found| format!("{} other bytes", found.len()));
             return Err(format!(
                 "key {key} holds {found}, expected one of versions {}..={}",
-                self.surely, self.perhaps
+                self.confirmed, self.attempted
             ));
         };
-        (self.surely, self.perhaps, self.touched) = (version, version, false);
+        (self.confirmed, self.attempted, self.touched) = (version, version, false);
         Ok(())
     }
 }
 
-type Book = Arc<Mutex<Vec<Known>>>;
+type Model = Arc<Mutex<Vec<Known>>>;
 
 fn name(key: usize) -> String {
     format!("key-{key:05}")
 }
 
 /// Overwrites `KEYS` keys in turn, until the node dies.
-async fn write(client: Client, book: Book, first: usize) {
+async fn write(client: Client, model: Model, first: usize) {
     for key in (first..first + KEYS).cycle() {
         let version = {
-            let mut book = book.lock().unwrap();
-            let known = &mut book[key];
+            let mut model = model.lock().unwrap();
+            let known = &mut model[key];
             (known.next, known.touched) = (known.next + 1, true);
-            known.perhaps = known.next;
+            known.attempted = known.next;
             known.next
         };
         let written = match value(key, version) {
@@ -98,7 +98,7 @@ async fn write(client: Client, book: Book, first: usize) {
         if written.is_err() {
             return;
         }
-        book.lock().unwrap()[key].surely = version;
+        model.lock().unwrap()[key].confirmed = version;
     }
 }
 
@@ -108,9 +108,9 @@ async fn connect(endpoint: &str) -> Client {
 }
 
 /// Checks the keys that were written since their last check, and returns their number.
-async fn check_touched(client: &Client, book: &Book) -> usize {
+async fn check_touched(client: &Client, model: &Model) -> usize {
     let touched: Vec<usize> = (0..)
-        .zip(&*book.lock().unwrap())
+        .zip(&*model.lock().unwrap())
         .filter(|(_, known)| known.touched)
         .map(|(key, _)| key)
         .collect();
@@ -122,14 +122,14 @@ async fn check_touched(client: &Client, book: &Book) -> usize {
     while let Some(read) = reads.join_next().await {
         let (key, got) = read.unwrap();
         let found = got.value().map(|value| value.to_vec());
-        book.lock().unwrap()[key].observe(key, found.as_deref()).unwrap();
+        model.lock().unwrap()[key].observe(key, found.as_deref()).unwrap();
     }
     touched.len()
 }
 
 /// Checks all keys with a scan.
-async fn check_all(client: &Client, book: &Book) {
-    let mut found = vec![None; book.lock().unwrap().len()];
+async fn check_all(client: &Client, model: &Model) {
+    let mut found = vec![None; model.lock().unwrap().len()];
     let mut scan = client.scan(ScanOptions::new());
     while let Some(page) = scan.next_page().await.unwrap() {
         for row in page.rows {
@@ -139,7 +139,7 @@ async fn check_all(client: &Client, book: &Book) {
             found[key] = Some(row.versions[0].value.to_vec());
         }
     }
-    for (key, (known, found)) in book.lock().unwrap().iter_mut().zip(found).enumerate() {
+    for (key, (known, found)) in model.lock().unwrap().iter_mut().zip(found).enumerate() {
         known.observe(key, found.as_deref()).unwrap();
     }
 }
@@ -149,12 +149,12 @@ fn rounds() -> u32 {
 }
 
 #[test]
-fn a_lost_or_wrong_value_is_noticed() {
-    let known = Known { surely: 4, perhaps: 6, next: 6, touched: true };
+fn a_lost_or_wrong_value_is_detected() {
+    let known = Known { confirmed: 4, attempted: 6, next: 6, touched: true };
     for version in 4..=6 {
         let mut known = known;
         assert_eq!(known.observe(1, value(1, version).as_deref()), Ok(()));
-        assert_eq!((known.surely, known.perhaps, known.touched), (version, version, false));
+        assert_eq!((known.confirmed, known.attempted, known.touched), (version, version, false));
     }
     for found in [value(1, 3), value(1, 7), value(2, 5), None, Some(Vec::new())] {
         assert!({ known }.observe(1, found.as_deref()).is_err());
@@ -163,8 +163,11 @@ fn a_lost_or_wrong_value_is_noticed() {
     flipped[100] ^= 1;
     assert!({ known }.observe(1, Some(&flipped)).is_err());
     // A key without an acknowledged write may be absent. An acknowledged delete must be visible.
-    assert_eq!(Known { surely: 0, perhaps: 2, next: 2, touched: true }.observe(1, None), Ok(()));
-    let deleted = Known { surely: 9, perhaps: 9, next: 9, touched: true };
+    assert_eq!(
+        Known { confirmed: 0, attempted: 2, next: 2, touched: true }.observe(1, None),
+        Ok(())
+    );
+    let deleted = Known { confirmed: 9, attempted: 9, next: 9, touched: true };
     assert_eq!({ deleted }.observe(1, None), Ok(()));
     assert!({ deleted }.observe(1, value(1, 8).as_deref()).is_err());
 }
@@ -175,12 +178,13 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_node_killed_again_and_again_keeps_every_write_that_it_acknowledged() {
+    fn repeated_kills_lose_no_acknowledged_write() {
         let mut cluster = Cluster::start(1, &["--memory", "64MiB", "--durability", "always"]);
         let runtime: Runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let book: Book = Arc::new(Mutex::new(vec![Known::default(); CONNECTIONS * WRITERS * KEYS]));
-        let (mut looked_at, rounds) = (0, rounds());
+        let model: Model =
+            Arc::new(Mutex::new(vec![Known::default(); CONNECTIONS * WRITERS * KEYS]));
+        let (mut checked, rounds) = (0, rounds());
         for round in 1..=rounds {
             let endpoint = cluster.node("n1").client.clone();
             let node = cluster.node_mut("n1");
@@ -190,7 +194,7 @@ mod long {
                     let client = connect(&endpoint).await;
                     for writer in 0..WRITERS {
                         let first = (connection * WRITERS + writer) * KEYS;
-                        writers.spawn(write(client.clone(), Arc::clone(&book), first));
+                        writers.spawn(write(client.clone(), Arc::clone(&model), first));
                     }
                 }
                 let life =
@@ -202,17 +206,17 @@ mod long {
             let endpoint = node.client.clone();
             runtime.block_on(async {
                 let client = connect(&endpoint).await;
-                looked_at += check_touched(&client, &book).await;
+                checked += check_touched(&client, &model).await;
                 if round % ROUNDS_BETWEEN_SCANS == 0 || round == rounds {
-                    check_all(&client, &book).await;
+                    check_all(&client, &model).await;
                 }
             });
         }
-        let written: u64 = book.lock().unwrap().iter().map(|known| known.next).sum();
+        let written: u64 = model.lock().unwrap().iter().map(|known| known.next).sum();
         println!(
-            "{rounds} rounds, {written} writes, {looked_at} reads of keys that had been written"
+            "{rounds} rounds, {written} writes, {checked} reads of keys that had been written"
         );
-        assert!(looked_at > rounds as usize * 10, "too few keys were written");
+        assert!(checked > rounds as usize * 10, "too few keys were written");
         let tables = cluster.node("n1").http("/metrics");
         let below = tables
             .lines()

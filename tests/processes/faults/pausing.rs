@@ -22,10 +22,10 @@ const PAUSED: Duration = Duration::from_secs(6);
 const KEYS: u64 = 1000;
 
 /// The scheduled start and the latency of each operation.
-type Book = Arc<Mutex<Vec<(Instant, Duration)>>>;
+type Latencies = Arc<Mutex<Vec<(Instant, Duration)>>>;
 
 /// Alternates quorum writes and reads until `until`.
-async fn work(client: Client, task: u64, until: Instant, book: Book) {
+async fn work(client: Client, task: u64, until: Instant, latencies: Latencies) {
     let mut pace = interval(PACE);
     pace.set_missed_tick_behavior(MissedTickBehavior::Burst);
     let quorum = PutOptions::new().level(Level::Quorum);
@@ -41,15 +41,18 @@ async fn work(client: Client, task: u64, until: Instant, book: Book) {
             client.get(key).await.unwrap();
         }
         // Measure from the scheduled start, to avoid coordinated omission.
-        book.lock().unwrap().push((due, due.elapsed()));
+        latencies.lock().unwrap().push((due, due.elapsed()));
     }
 }
 
 /// The number and the p99 latency of the operations scheduled in `from..until`.
-fn p99(book: &Book, from: Instant, until: Instant) -> (usize, Duration) {
-    let book = book.lock().unwrap();
-    let mut taken: Vec<Duration> =
-        book.iter().filter(|(due, _)| (from..until).contains(due)).map(|(_, took)| *took).collect();
+fn p99(latencies: &Latencies, from: Instant, until: Instant) -> (usize, Duration) {
+    let latencies = latencies.lock().unwrap();
+    let mut taken: Vec<Duration> = latencies
+        .iter()
+        .filter(|(due, _)| (from..until).contains(due))
+        .map(|(_, took)| *took)
+        .collect();
     taken.sort_unstable();
     (taken.len(), taken[taken.len() * 99 / 100])
 }
@@ -60,18 +63,18 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_replica_that_hangs_under_load_delays_nobody_for_long_and_gets_what_it_missed() {
+    fn a_paused_replica_keeps_latency_bounded_and_catches_up() {
         let mut cluster = Cluster::start(3, &[]);
         let others = ["n1", "n2"].map(|name| cluster.node_mut(name).process().id());
         let held = || others.map(|process| memory(process, "VmRSS"));
-        let book = Book::default();
+        let latencies = Latencies::default();
         let (growth, before, first, after) = block_on(async {
             let through = client(&cluster, &["n1", "n2"]);
             let began = Instant::now();
             let (paused, over) = (began + BEFORE, began + BEFORE + PAUSED);
             let mut workers = JoinSet::new();
             for task in 0..TASKS {
-                workers.spawn(work(through.clone(), task, over, Arc::clone(&book)));
+                workers.spawn(work(through.clone(), task, over, Arc::clone(&latencies)));
             }
             tokio::time::sleep_until(paused).await;
             let at_pause = held();
@@ -86,9 +89,9 @@ mod long {
             let second = stopped + Duration::from_secs(1);
             (
                 growth,
-                p99(&book, began, paused),
-                p99(&book, stopped, second),
-                p99(&book, second, over),
+                p99(&latencies, began, paused),
+                p99(&latencies, stopped, second),
+                p99(&latencies, second, over),
             )
         });
         eprintln!(

@@ -23,10 +23,7 @@ async fn write(client: &Client, key: &str) -> Written {
         client.put(key.to_owned(), "v").await.unwrap_or_else(|error| panic!("{key}: {error}"));
     let (minted, after) = (written.timestamp.millis(), unix_ms());
     let is_near = (before.saturating_sub(NEAR_MS)..=after + NEAR_MS).contains(&minted);
-    assert!(
-        is_near,
-        "{key} was written between {before} and {after}, but has timestamp {minted}"
-    );
+    assert!(is_near, "{key} was written between {before} and {after}, but has timestamp {minted}");
     written
 }
 
@@ -45,7 +42,7 @@ fn restart_again_and_again(nodes: usize) {
             assert!(process.wait().success());
         }
         node.launch();
-        wait_for(&format!("{name} is ready"), || node.answers("/readyz").then_some(()));
+        wait_for(&format!("{name} is ready"), || node.returns_ok("/readyz").then_some(()));
         let through = client(&cluster, &[&name]);
         block_on(async {
             write(&through, &format!("first-{round}")).await;
@@ -66,7 +63,7 @@ fn restart_again_and_again(nodes: usize) {
 }
 
 #[test]
-fn a_node_that_is_restarted_writes_as_soon_as_it_is_ready() {
+fn a_restarted_single_node_accepts_writes_once_ready() {
     restart_again_and_again(1);
 }
 
@@ -76,7 +73,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn one_of_three_that_is_restarted_writes_as_soon_as_it_is_ready() {
+    fn a_restarted_member_accepts_writes_once_ready() {
         restart_again_and_again(3);
     }
 }

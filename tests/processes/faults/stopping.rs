@@ -8,9 +8,9 @@ use rustix::process::Signal;
 use crate::harness::{Cluster, Node, Process, block_on, config};
 
 #[test]
-fn a_node_whose_log_cannot_be_written_serves_and_stops_in_good_order() {
+fn a_node_with_an_unwritable_log_starts_and_stops_gracefully() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Node::unready(directory.path(), "n1", &["--engine", "memory"]);
+    let node = Node::configured(directory.path(), "n1", &["--engine", "memory"]);
     let mut command = node.command();
     // Every write to `/dev/full` fails, as on a full disk.
     command.stderr(std::fs::File::create("/dev/full").unwrap());
@@ -20,7 +20,7 @@ fn a_node_whose_log_cannot_be_written_serves_and_stops_in_good_order() {
 }
 
 #[test]
-fn a_node_with_several_shards_answers_all_that_it_has_begun_when_it_stops() {
+fn graceful_shutdown_completes_in_flight_requests_on_all_shards() {
     let mut cluster = Cluster::start(3, &["--engine", "memory", "--shards", "2"]);
     let signal = |node: &str, signal| cluster.node(node).process.as_ref().unwrap().signal(signal);
     let others = |it| ["n1", "n3"].iter().for_each(|node| signal(node, it));
@@ -45,7 +45,7 @@ fn a_node_with_several_shards_answers_all_that_it_has_begun_when_it_stops() {
     });
     assert!(cluster.node_mut("n2").process().wait().success());
     let log = cluster.node("n2").log();
-    assert!(!log.contains("did not end their connections"), "{log}");
+    assert!(!log.contains("did not close their connections"), "{log}");
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
@@ -54,7 +54,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_node_asked_to_stop_finishes_and_ends_within_ten_seconds_though_a_client_stays_connected() {
+    fn shutdown_takes_under_ten_seconds_with_a_client_connected() {
         let mut cluster = Cluster::start(3, &[]);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let config = Config::new([cluster.node("n2").client.clone()]).route(Route::Endpoints);

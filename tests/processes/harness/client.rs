@@ -8,7 +8,7 @@ use kvorum_client::{
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::Instant;
 
-use super::{Cluster, PATIENCE};
+use super::{Cluster, WAIT_TIMEOUT};
 
 pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
@@ -25,10 +25,10 @@ pub(crate) fn client(cluster: &Cluster, nodes: &[&str]) -> Client {
     Client::lazy(config(cluster, nodes)).unwrap()
 }
 
-/// Runs `act` for each number, with at most `at_once` calls in flight.
+/// Runs `act` for each number, with at most `concurrency` calls in flight.
 pub(crate) async fn for_each<T>(
     numbers: std::ops::Range<usize>,
-    at_once: usize,
+    concurrency: usize,
     act: impl Fn(usize) -> T,
 ) where
     T: Future<Output = ()> + 'static,
@@ -36,7 +36,7 @@ pub(crate) async fn for_each<T>(
     let local = LocalSet::new();
     let mut tasks = JoinSet::new();
     for number in numbers {
-        if tasks.len() == at_once {
+        if tasks.len() == concurrency {
             local.run_until(tasks.join_next()).await.unwrap().unwrap();
         }
         tasks.spawn_local_on(act(number), &local);
@@ -65,7 +65,7 @@ pub(crate) async fn wait_until_no_hints(client: &Client) {
         {
             return;
         }
-        assert!(began.elapsed() < PATIENCE, "hints remain: {hints:?}");
+        assert!(began.elapsed() < WAIT_TIMEOUT, "hints remain: {hints:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -96,7 +96,7 @@ pub(crate) async fn scan_one(client: &Client) -> Vec<(String, String)> {
 }
 
 #[test]
-fn replicas_that_differ_are_noticed() {
+fn diverging_replicas_are_detected() {
     let version = |timestamp| WhyVersion {
         actor: 1,
         timestamp: Timestamp(timestamp),

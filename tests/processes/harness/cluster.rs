@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use super::{Network, Node, PATIENCE, assert_success, kvctl};
+use super::{Network, Node, WAIT_TIMEOUT, assert_success, kvctl};
 
 /// A cluster of real processes.
 pub(crate) struct Cluster {
@@ -19,16 +19,16 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a single node with its data under `place`.
-    pub(crate) fn alone_in(place: &Path, flags: &[&str]) -> Self {
-        Self::first_in(place, 1, flags)
+    /// Starts a single node with its data under `parent`.
+    pub(crate) fn single_in(parent: &Path, flags: &[&str]) -> Self {
+        Self::with_first_data_in(parent, 1, flags)
     }
 
-    /// Starts a cluster whose first node has its data under `place`.
-    pub(crate) fn first_in(place: &Path, nodes: usize, flags: &[&str]) -> Self {
+    /// Starts a cluster whose first node has its data under `parent`.
+    pub(crate) fn with_first_data_in(parent: &Path, nodes: usize, flags: &[&str]) -> Self {
         let (directory, count) = (tempfile::tempdir().unwrap(), nodes.to_string());
-        let founding = [&["--initial-nodes", &count][..], flags].concat();
-        let node = Node::start_in(directory.path(), place.join("data"), "n1", &founding);
+        let initial_flags = [&["--initial-nodes", &count][..], flags].concat();
+        let node = Node::start_in(directory.path(), parent.join("data"), "n1", &initial_flags);
         let mut cluster = Self { nodes: vec![node], directory, network: None };
         (1..nodes).for_each(|_| cluster.join(flags));
         cluster.wait_until_up(nodes);
@@ -37,12 +37,12 @@ impl Cluster {
 
     /// Bootstraps a cluster, and waits until every node is up and ready.
     pub(crate) fn start(nodes: usize, flags: &[&str]) -> Self {
-        Self::found(nodes, &[], flags)
+        Self::bootstrap(nodes, &[], flags)
     }
 
     /// Like [`Self::start`], with additional flags for the first node only.
-    pub(crate) fn found(nodes: usize, founder: &[&str], flags: &[&str]) -> Self {
-        Self::of(&vec![flags; nodes], founder, None)
+    pub(crate) fn bootstrap(nodes: usize, first_flags: &[&str], flags: &[&str]) -> Self {
+        Self::of(&vec![flags; nodes], first_flags, None)
     }
 
     /// Starts a cluster on a network that can be partitioned.
@@ -51,12 +51,16 @@ impl Cluster {
     }
 
     /// Starts a cluster with separate flags for each node.
-    pub(crate) fn of(flags: &[&[&str]], founder: &[&str], network: Option<Arc<Network>>) -> Self {
+    pub(crate) fn of(
+        flags: &[&[&str]],
+        first_flags: &[&str],
+        network: Option<Arc<Network>>,
+    ) -> Self {
         let (nodes, count) = (flags.len(), flags.len().to_string());
-        let founding = [&["--initial-nodes", &count][..], founder, flags[0]].concat();
+        let initial_flags = [&["--initial-nodes", &count][..], first_flags, flags[0]].concat();
         let mut cluster =
             Self { nodes: Vec::new(), directory: tempfile::tempdir().unwrap(), network };
-        cluster.add(&founding);
+        cluster.add(&initial_flags);
         for flags in &flags[1..] {
             cluster.join(flags);
         }
@@ -65,7 +69,7 @@ impl Cluster {
     }
 
     /// Starts all initial members concurrently, without waiting for bootstrap to finish.
-    pub(crate) fn at_once(nodes: usize, flags: &[&str]) -> Self {
+    pub(crate) fn start_concurrently(nodes: usize, flags: &[&str]) -> Self {
         let count = nodes.to_string();
         let mut cluster =
             Self { nodes: Vec::new(), directory: tempfile::tempdir().unwrap(), network: None };
@@ -75,7 +79,7 @@ impl Cluster {
                 .as_ref()
                 .map_or(["--initial-nodes", &count], |seed: &String| ["--seeds", seed]);
             let (directory, name) = (cluster.directory.path(), format!("n{number}"));
-            let mut node = Node::unready(directory, &name, &[&role[..], flags].concat());
+            let mut node = Node::configured(directory, &name, &[&role[..], flags].concat());
             node.launch();
             seed.get_or_insert_with(|| node.peer.clone());
             cluster.nodes.push(node);
@@ -94,7 +98,7 @@ impl Cluster {
     /// Starts one more node.
     pub(crate) fn join(&mut self, flags: &[&str]) {
         let seeds =
-            self.nodes.iter().map(|node| node.reached.as_str()).collect::<Vec<_>>().join(",");
+            self.nodes.iter().map(|node| node.advertised.as_str()).collect::<Vec<_>>().join(",");
         self.add(&[&["--seeds", &seeds][..], flags].concat());
     }
 
@@ -114,7 +118,7 @@ impl Cluster {
             };
             while sees_all().is_none() {
                 assert!(
-                    start.elapsed() < PATIENCE,
+                    start.elapsed() < WAIT_TIMEOUT,
                     "{} does not see {nodes} nodes up: {:?}; the logs:\n{}",
                     node.name,
                     self.states(&node.name),

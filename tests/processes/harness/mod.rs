@@ -32,7 +32,7 @@ pub(crate) use terminal::on_terminal;
 pub(crate) use threads::PausedThreads;
 
 /// The timeout for any expected event, generous enough for a slow machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Builds the binaries once, and returns their directory. `cargo test` alone does not build the
 /// binaries of other packages.
@@ -89,7 +89,10 @@ pub(crate) fn wait_for<T>(what: &str, mut condition: impl FnMut() -> Option<T>) 
         if let Some(value) = condition() {
             return value;
         }
-        assert!(start.elapsed() < PATIENCE, "timed out after {PATIENCE:?} waiting until {what}");
+        assert!(
+            start.elapsed() < WAIT_TIMEOUT,
+            "timed out after {WAIT_TIMEOUT:?} waiting until {what}"
+        );
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -100,10 +103,10 @@ pub(crate) fn finish(mut command: Command) -> Output {
     let pid = Pid::from_child(&child);
     let (send, output) = mpsc::channel();
     std::thread::spawn(move || send.send(child.wait_with_output()));
-    output.recv_timeout(PATIENCE).map_or_else(
+    output.recv_timeout(WAIT_TIMEOUT).map_or_else(
         |_| {
             kill_process(pid, Signal::KILL).unwrap();
-            panic!("{command:?} did not exit within {PATIENCE:?}")
+            panic!("{command:?} did not exit within {WAIT_TIMEOUT:?}")
         },
         Result::unwrap,
     )

@@ -19,9 +19,9 @@ use tokio::task::JoinSet;
 use super::free_port;
 
 /// An undirected link between two nodes, with the names in order.
-type Pair = (String, String);
+type Link = (String, String);
 
-fn pair(one: &str, other: &str) -> Pair {
+fn link_between(one: &str, other: &str) -> Link {
     let (first, second) = if one < other { (one, other) } else { (other, one) };
     (first.to_owned(), second.to_owned())
 }
@@ -29,7 +29,7 @@ fn pair(one: &str, other: &str) -> Pair {
 /// The proxies of a cluster. They stop when this is dropped.
 pub(crate) struct Network {
     runtime: tokio::runtime::Handle,
-    cuts: watch::Sender<BTreeSet<Pair>>,
+    cuts: watch::Sender<BTreeSet<Link>>,
     /// The process id and name of each node, including processes that have exited.
     processes: Mutex<Vec<(u32, String)>>,
     /// Dropping this stops the proxy thread.
@@ -47,12 +47,12 @@ impl Network {
     }
 
     /// Registers the process id of a node.
-    pub(super) fn runs(&self, node: &str, process: u32) {
+    pub(super) fn register(&self, node: &str, process: u32) {
         self.processes.lock().unwrap().push((process, node.to_owned()));
     }
 
     /// Starts a proxy for a node's peer port, and returns its address.
-    pub(super) fn stand_before(self: &Arc<Self>, node: &str, peer: &str) -> String {
+    pub(super) fn start_proxy(self: &Arc<Self>, node: &str, peer: &str) -> String {
         let address: SocketAddr = ([127, 0, 0, 1], free_port()).into();
         let listener = std::net::TcpListener::bind(address).unwrap();
         listener.set_nonblocking(true).unwrap();
@@ -69,7 +69,7 @@ impl Network {
                     // If the connecting node has already closed its socket, there is no owner. Drop
                     // the connection.
                     if let Ok(Some(owner)) = owner.await {
-                        carry(stream, peer, pair(&owner, &node), cuts).await;
+                        relay(stream, peer, link_between(&owner, &node), cuts).await;
                     }
                 });
             }
@@ -87,8 +87,9 @@ impl Network {
 
     /// Cuts every link between the two sides.
     pub(crate) fn cut(&self, one_side: &[&str], other_side: &[&str]) {
-        let ways = one_side.iter().flat_map(|one| other_side.iter().map(|other| pair(one, other)));
-        self.cuts.send_modify(|cuts| cuts.extend(ways));
+        let links_to_cut =
+            one_side.iter().flat_map(|one| other_side.iter().map(|other| link_between(one, other)));
+        self.cuts.send_modify(|cuts| cuts.extend(links_to_cut));
     }
 
     pub(crate) fn heal(&self) {
@@ -125,13 +126,13 @@ fn owns(process: u32, inode: &str) -> bool {
 }
 
 /// Relays a connection in both directions, except while its link is cut.
-async fn carry(
+async fn relay(
     stream: TcpStream,
     to: SocketAddr,
-    way: Pair,
-    cuts: watch::Receiver<BTreeSet<Pair>>,
+    link: Link,
+    cuts: watch::Receiver<BTreeSet<Link>>,
 ) {
-    if open(&mut cuts.clone(), &way).await.is_err() {
+    if open(&mut cuts.clone(), &link).await.is_err() {
         return;
     }
     let Ok(onward) = TcpStream::connect(to).await else { return };
@@ -140,8 +141,8 @@ async fn carry(
     let (from_one, to_one) = stream.into_split();
     let (from_other, to_other) = onward.into_split();
     let mut both = JoinSet::new();
-    both.spawn(pump(from_one, to_other, way.clone(), cuts.clone()));
-    both.spawn(pump(from_other, to_one, way, cuts));
+    both.spawn(pump(from_one, to_other, link.clone(), cuts.clone()));
+    both.spawn(pump(from_other, to_one, link, cuts));
     // The connection ends when either direction does. Dropping the set aborts the other pump.
     both.join_next().await;
 }
@@ -149,14 +150,14 @@ async fn carry(
 async fn pump(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
-    way: Pair,
-    mut cuts: watch::Receiver<BTreeSet<Pair>>,
+    link: Link,
+    mut cuts: watch::Receiver<BTreeSet<Link>>,
 ) {
     let mut buffer = vec![0; 64 << 10];
     loop {
         let read = from.read(&mut buffer).await.unwrap_or(0);
         // A partition also holds back the end of the stream.
-        if open(&mut cuts, &way).await.is_err()
+        if open(&mut cuts, &link).await.is_err()
             || read == 0
             || to.write_all(&buffer[..read]).await.is_err()
         {
@@ -167,8 +168,8 @@ async fn pump(
 
 /// Waits until the link is not cut. Fails if the network was dropped.
 async fn open(
-    cuts: &mut watch::Receiver<BTreeSet<Pair>>,
-    way: &Pair,
+    cuts: &mut watch::Receiver<BTreeSet<Link>>,
+    link: &Link,
 ) -> Result<(), watch::error::RecvError> {
-    cuts.wait_for(|cuts| !cuts.contains(way)).await.map(drop)
+    cuts.wait_for(|cuts| !cuts.contains(link)).await.map(drop)
 }

@@ -35,7 +35,7 @@ pub(crate) struct Node {
     pub(crate) http: String,
     pub(crate) peer: String,
     /// The address that other nodes connect to: the peer port, or its proxy.
-    pub(super) reached: String,
+    pub(super) advertised: String,
     network: Option<Arc<Network>>,
     /// Holds the log, and by default the data directory.
     directory: PathBuf,
@@ -56,8 +56,8 @@ impl Node {
     ) -> Self {
         let mut node = Self::new(directory, directory.join(name), name, flags);
         if let Some(network) = network {
-            node.reached = network.stand_before(name, &node.peer);
-            node.flags.extend(["--peer-advertise".to_owned(), node.reached.clone()]);
+            node.advertised = network.start_proxy(name, &node.peer);
+            node.flags.extend(["--peer-advertise".to_owned(), node.advertised.clone()]);
             node.network = Some(Arc::clone(network));
         }
         node.restart();
@@ -66,33 +66,38 @@ impl Node {
 
     /// Starts a node with the data directory `data`.
     pub(super) fn start_in(directory: &Path, data: PathBuf, name: &str, flags: &[&str]) -> Self {
-        let mut node = Self::unready_in(directory, data, name, flags);
+        let mut node = Self::configured_in(directory, data, name, flags);
         node.restart();
         node
     }
 
     /// Configures a node without starting it.
-    pub(crate) fn unready(directory: &Path, name: &str, flags: &[&str]) -> Self {
+    pub(crate) fn configured(directory: &Path, name: &str, flags: &[&str]) -> Self {
         std::fs::create_dir_all(directory).unwrap();
         Self::new(directory, directory.join(name), name, flags)
     }
 
-    /// Like [`Self::unready`], with the data directory `data`.
-    pub(crate) fn unready_in(directory: &Path, data: PathBuf, name: &str, flags: &[&str]) -> Self {
+    /// Like [`Self::configured`], with the data directory `data`.
+    pub(crate) fn configured_in(
+        directory: &Path,
+        data: PathBuf,
+        name: &str,
+        flags: &[&str],
+    ) -> Self {
         Self::new(directory, data, name, flags)
     }
 
     fn new(directory: &Path, data: PathBuf, name: &str, flags: &[&str]) -> Self {
         let [client, peer, http] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
         let flags = flags.iter().map(ToString::to_string).collect();
-        let (name, directory, reached) = (name.to_owned(), directory.to_owned(), peer.clone());
+        let (name, directory, advertised) = (name.to_owned(), directory.to_owned(), peer.clone());
         let (variables, process, network) = (Vec::new(), None, None);
         Self {
             name,
             client,
             http,
             peer,
-            reached,
+            advertised,
             network,
             directory,
             data,
@@ -140,8 +145,9 @@ impl Node {
     /// Waits for the ready line, and takes the node's addresses from it.
     pub(crate) fn wait_until_ready(&mut self) {
         let ready = self.process.as_ref().unwrap().try_line("ready ");
-        let ready = ready
-            .unwrap_or_else(|| panic!("{} did not become ready; its log:\n{}", self.name, self.log()));
+        let ready = ready.unwrap_or_else(|| {
+            panic!("{} did not become ready; its log:\n{}", self.name, self.log())
+        });
         let field = |key: &str| {
             let found =
                 ready.split_whitespace().find_map(|word| word.strip_prefix(key)?.strip_prefix('='));
@@ -158,12 +164,13 @@ impl Node {
 
     /// Launches a duplicate with the same name and flags, but other ports and data. Does not wait
     /// for it to be ready.
-    pub(crate) fn twin(&self, data: PathBuf) -> Self {
+    pub(crate) fn launch_duplicate(&self, data: PathBuf) -> Self {
         let flags: Vec<&str> = self.flags.iter().map(String::as_str).collect();
-        let mut twin = Self::new(data.parent().unwrap(), data.clone(), &self.name, &flags);
-        twin.variables.clone_from(&self.variables);
-        twin.launch();
-        twin
+        let mut launch_duplicate =
+            Self::new(data.parent().unwrap(), data.clone(), &self.name, &flags);
+        launch_duplicate.variables.clone_from(&self.variables);
+        launch_duplicate.launch();
+        launch_duplicate
     }
 
     /// Copies the data directory. The process is paused meanwhile, so that the copy is consistent.
@@ -192,13 +199,13 @@ impl Node {
         command.stderr(log);
         let process = Process::start(&self.name, command);
         if let Some(network) = &self.network {
-            network.runs(&self.name, process.id());
+            network.register(&self.name, process.id());
         }
         self.process = Some(process);
     }
 
     /// Whether the HTTP port is open and returns 200 for `path`.
-    pub(crate) fn answers(&self, path: &str) -> bool {
+    pub(crate) fn returns_ok(&self, path: &str) -> bool {
         TcpStream::connect(&self.http).is_ok() && self.http(path).starts_with("HTTP/1.1 200")
     }
 
@@ -212,13 +219,13 @@ impl Node {
         let mut stream = TcpStream::connect(&self.http).unwrap();
         write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\n{header}\r\nConnection: close\r\n\r\n")
             .unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        answer
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        response
     }
 
     /// The value of a metric, summed over all its series.
-    pub(crate) fn figure(&self, name: &str) -> f64 {
+    pub(crate) fn metric(&self, name: &str) -> f64 {
         let text = self.http("/metrics");
         let of_name = |line: &&str| line.split(['{', ' ']).next() == Some(name);
         let numbers: Vec<f64> = text
@@ -232,7 +239,7 @@ impl Node {
 
     /// The first series of a metric whose labels contain `label`. Returns `None` if there is none
     /// or the node is unreachable.
-    pub(crate) fn figure_of(&self, name: &str, label: &str) -> Option<f64> {
+    pub(crate) fn metric_with(&self, name: &str, label: &str) -> Option<f64> {
         TcpStream::connect(&self.http).ok()?;
         let text = self.http("/metrics");
         let line = text

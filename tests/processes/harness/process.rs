@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{PATIENCE, wait_for};
+use super::{WAIT_TIMEOUT, wait_for};
 
 /// A process whose standard output is read line by line.
 pub(crate) struct Process {
@@ -35,7 +35,7 @@ impl Process {
     }
 
     pub(super) fn try_line(&self, prefix: &str) -> Option<String> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             match self.lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
                 Ok(line) if line.starts_with(prefix) => return Some(line),

@@ -25,7 +25,7 @@ impl SmallDisk {
     }
 
     /// Removes the ballast file.
-    pub(crate) fn make_room(&self) {
+    pub(crate) fn free_space(&self) {
         std::fs::remove_file(self.ballast()).unwrap();
     }
 

@@ -8,7 +8,7 @@ use crate::harness::{Cluster, Process, assert_success, binary, kvctl, wait_for};
 
 /// Four nodes with enough data that a move at 1 KiB/s outlasts any test.
 pub(crate) fn slow_cluster() -> Cluster {
-    let cluster = Cluster::found(4, &["--partitions", "8"], &[]);
+    let cluster = Cluster::bootstrap(4, &["--partitions", "8"], &[]);
     let pairs: String = (0..250).map(|n| format!("key-{n}\t{n:08000}\n")).collect();
     let import = ["import", "-", "--timeout", "1m"];
     let imported = kvctl(&cluster.node("n1").client, &import, pairs.as_bytes());
@@ -40,13 +40,13 @@ fn wait_until_healthy(cluster: &Cluster) -> String {
 }
 
 #[test]
-fn a_join_is_healthy_until_its_node_dies_and_then_every_command_says_so() {
+fn a_join_is_healthy_until_its_node_dies_and_then_reported_as_stuck() {
     let mut cluster = slow_cluster();
     cluster.join(&["--transfer-rate", "1KiB"]);
     wait_for("n5 joins", || {
         cluster.states("n1")?.contains(&("n5".into(), "joining".into())).then_some(())
     });
-    assert!(wait_until_healthy(&cluster).contains("replicas are moving"));
+    assert!(wait_until_healthy(&cluster).contains("rebalancing in progress"));
 
     cluster.node_mut("n5").kill();
     let stall = problem(&cluster, "rebalance_stuck");
@@ -92,12 +92,12 @@ fn wait_reports_a_stall_when_it_arises_and_keeps_waiting() {
 
 #[test]
 fn a_duplicate_name_is_a_problem_and_a_standby_node_is_not() {
-    let mut cluster = Cluster::found(3, &["--partitions", "8"], &[]);
+    let mut cluster = Cluster::bootstrap(3, &["--partitions", "8"], &[]);
     cluster.join(&["--join", "manual"]);
     cluster.wait_until_up(4);
     wait_until_healthy(&cluster);
-    let place = tempfile::tempdir().unwrap();
-    let duplicate = cluster.node("n2").twin(place.path().join("empty"));
+    let temp = tempfile::tempdir().unwrap();
+    let duplicate = cluster.node("n2").launch_duplicate(temp.path().join("empty"));
     let problem = problem(&cluster, "duplicate_name");
     assert_eq!(problem["node"], "n2");
     assert!(problem["message"].as_str().unwrap().contains(&duplicate.peer), "{problem}");
@@ -107,7 +107,8 @@ fn a_duplicate_name_is_a_problem_and_a_standby_node_is_not() {
 
 #[test]
 fn a_configured_data_centre_without_nodes_is_a_problem() {
-    let cluster = Cluster::found(1, &["--replication", "dc1=1,rome=2"], &["--engine", "memory"]);
+    let cluster =
+        Cluster::bootstrap(1, &["--replication", "dc1=1,rome=2"], &["--engine", "memory"]);
     let problem = problem(&cluster, "under_replicated");
     assert!(problem["message"].as_str().unwrap().contains("0 of 2 replicas in rome"), "{problem}");
 }

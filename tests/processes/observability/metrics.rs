@@ -62,7 +62,7 @@ fn parse(text: &str) -> BTreeMap<String, Family> {
 }
 
 #[test]
-fn the_figures_of_the_store_are_told_in_prometheus_text_and_follow_what_happens() {
+fn store_metrics_are_valid_openmetrics_and_track_activity() {
     let mut cluster = Cluster::start(1, &["--memory", "64MiB"]);
     let scrape = |cluster: &Cluster| {
         let answer = cluster
@@ -126,12 +126,12 @@ fn the_figures_of_the_store_are_told_in_prometheus_text_and_follow_what_happens(
     let mut others = (8..2000).map(|n| format!("k{n}"));
     wait_for("a block stays in the cache", || {
         cluster.run("n1", &["get", &others.next().unwrap()]);
-        (cluster.node("n1").figure("kvorum_lsm_cache_bytes") > 0.0).then_some(())
+        (cluster.node("n1").metric("kvorum_lsm_cache_bytes") > 0.0).then_some(())
     });
 }
 
 #[test]
-fn an_engine_without_figures_tells_the_common_ones() {
+fn the_memory_engine_exports_only_common_metrics() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     cluster.run("n1", &["put", "k", "v"]);
     let answer = cluster.node("n1").http_with("/metrics", "Accept: application/openmetrics-text");
@@ -144,7 +144,7 @@ fn an_engine_without_figures_tells_the_common_ones() {
 const RELEASED: [&str; 1] = ["kvorum_clock_offset_ms"];
 
 #[test]
-fn prometheus_own_checker_finds_nothing_to_mend() {
+fn promtool_accepts_all_metrics() {
     if Command::new("promtool").arg("--version").output().is_err() {
         println!("skipped: there is no promtool (it comes with Prometheus)");
         return;
@@ -162,12 +162,12 @@ fn prometheus_own_checker_finds_nothing_to_mend() {
     let mut child = promtool.spawn().unwrap();
     child.stdin.take().unwrap().write_all(body.as_bytes()).unwrap();
     let output = child.wait_with_output().unwrap();
-    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     let is_released = |line: &&str| RELEASED.iter().any(|name| line.starts_with(name));
-    let to_mend: Vec<&str> = said.lines().filter(|line| !is_released(line)).collect();
-    assert!(to_mend.is_empty(), "{to_mend:#?}");
+    let findings: Vec<&str> = printed.lines().filter(|line| !is_released(line)).collect();
+    assert!(findings.is_empty(), "{findings:#?}");
     // promtool exits with 3 if the input is valid but has lint findings.
-    assert!(matches!(output.status.code(), Some(0 | 3)), "{}: {said}", output.status);
+    assert!(matches!(output.status.code(), Some(0 | 3)), "{}: {printed}", output.status);
 }
 
 /// The name of a series without its histogram suffix.
@@ -177,7 +177,7 @@ fn family_of(series: &str) -> String {
 }
 
 #[test]
-fn the_page_for_operators_names_every_metric_and_no_other() {
+fn the_monitoring_page_lists_exactly_the_exported_metrics() {
     let page =
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/monitoring.md"))
             .unwrap();
@@ -194,11 +194,11 @@ fn the_page_for_operators_names_every_metric_and_no_other() {
     let cluster = Cluster::start(1, &[]);
     let text = cluster.node("n1").http("/metrics");
     let lines = text.lines().filter(|line| line.starts_with("kvorum_"));
-    let told: BTreeSet<String> =
+    let exported: BTreeSet<String> =
         lines.filter_map(|line| line.split(['{', ' ']).next()).map(family_of).collect();
     // A single node has no peers to compare its clock and data with.
     let alone = ["kvorum_clock_offset_ms", "kvorum_partition_in_step_seconds"];
-    let differing = told.symmetric_difference(&named);
+    let differing = exported.symmetric_difference(&named);
     let absent: Vec<&String> = differing.filter(|name| !alone.contains(&name.as_str())).collect();
     assert!(absent.is_empty(), "either undocumented or not exported: {absent:?}");
 }

@@ -11,7 +11,7 @@ fn scrape(accept: &str) -> String {
     let node = cluster.node("n1");
     wait_for("a write is counted", || {
         cluster.run("n1", &["put", "k", "v"]);
-        node.figure_of("kvorum_phase_seconds_count", "\"write\"").filter(|count| *count > 0.0)
+        node.metric_with("kvorum_phase_seconds_count", "\"write\"").filter(|count| *count > 0.0)
     });
     let response = node.http_with("/metrics", &format!("Accept: {accept}"));
     response.split_once("\r\n\r\n").unwrap().1.to_owned()

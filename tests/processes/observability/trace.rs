@@ -16,17 +16,25 @@ fn nodes<'a>(trace: &'a Value, event: &str) -> Vec<&'a str> {
 }
 
 #[test]
-fn the_way_of_a_write_and_of_a_read_is_told_step_by_step() {
+fn a_trace_lists_the_steps_of_a_write_and_a_read() {
     let cluster = Cluster::start(3, &[]);
     let written = trace(&cluster, &["k", "v"]);
     assert_eq!(cluster.run("n2", &["get", "k"]), "v\n", "a traced write must be applied");
     let read = trace(&cluster, &["k"]);
-    for told in [&written, &read] {
-        let times = told["steps"].as_array().unwrap().iter().map(|step| step["us"].as_u64());
+    for report in [&written, &read] {
+        let times = report["steps"].as_array().unwrap().iter().map(|step| step["us"].as_u64());
         let times: Vec<u64> = times.map(Option::unwrap).collect();
-        assert!(times.is_sorted() && times[0] == 0, "{told}");
-        assert_eq!((nodes(told, "begun"), nodes(told, "done")), (vec!["n1"], vec!["n1"]), "{told}");
-        assert_eq!((&told["node"], &told["error"]), (&Value::from("n1"), &Value::Null), "{told}");
+        assert!(times.is_sorted() && times[0] == 0, "{report}");
+        assert_eq!(
+            (nodes(report, "begun"), nodes(report, "done")),
+            (vec!["n1"], vec!["n1"]),
+            "{report}"
+        );
+        assert_eq!(
+            (&report["node"], &report["error"]),
+            (&Value::from("n1"), &Value::Null),
+            "{report}"
+        );
     }
     assert_eq!(nodes(&written, "sent"), ["n1"], "{written}");
     assert!(nodes(&written, "answered").len() >= 2, "two replicas must store the write: {written}");
@@ -34,11 +42,14 @@ fn the_way_of_a_write_and_of_a_read_is_told_step_by_step() {
     assert_eq!(nodes(&read, "answered").len(), 1, "one other replica must be read: {read}");
 
     let shown = cluster.run("n1", &["trace", "k", "w"]);
-    assert!(shown.contains("has stored it") && shown.contains("enough replicas"), "{shown}");
+    assert!(
+        shown.contains("stored the write") && shown.contains("consistency level reached"),
+        "{shown}"
+    );
 }
 
 #[test]
-fn a_request_that_fails_tells_how_far_it_came() {
+fn a_failed_request_has_a_partial_trace() {
     let mut cluster = Cluster::start(3, &[]);
     for name in ["n2", "n3"] {
         cluster.node_mut(name).kill();
@@ -48,7 +59,7 @@ fn a_request_that_fails_tells_how_far_it_came() {
         (!output.status.success()).then_some(output)
     });
     assert_eq!(output.status.code(), Some(3), "the exit code must be that of a get: {output:?}");
-    let told: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert!(told["error"].as_str().is_some_and(|error| !error.is_empty()), "{told}");
-    assert_eq!(nodes(&told, "begun"), ["n1"], "{told}");
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert!(report["error"].as_str().is_some_and(|error| !error.is_empty()), "{report}");
+    assert_eq!(nodes(&report, "begun"), ["n1"], "{report}");
 }

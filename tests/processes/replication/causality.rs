@@ -57,7 +57,7 @@ fn nodes(replica: &Value, part: &str) -> Vec<String> {
 }
 
 #[test]
-fn one_replica_is_enough_where_one_is_asked_for() {
+fn level_one_needs_only_one_replica() {
     let mut cluster = cluster();
     cluster.run("n1", &carts(&["put", "cart", "milk", "-w", "all"]));
     cluster.nodes[1..].iter_mut().for_each(Node::kill);
@@ -102,7 +102,7 @@ fn the_history_of_the_dynamo_paper() {
     let shown = cluster.kvctl("n1", &carts(&["get", "cart"]));
     let note = String::from_utf8(shown.stderr).unwrap();
     assert_eq!(String::from_utf8(shown.stdout).unwrap().lines().count(), 2);
-    assert!(note.contains("2 concurrent values") && note.contains("--context"), "{note}");
+    assert!(note.contains("2 siblings") && note.contains("--context"), "{note}");
     // A client reads both, reconciles them, and writes D5, handled by Sx.
     put("n1", "D5", context(&both));
     let d5 = read(&cluster, "n3", "cart", &["-r", "all"]);
@@ -111,12 +111,12 @@ fn the_history_of_the_dynamo_paper() {
         assert_eq!(nodes(&replica, "versions"), ["n1"]);
         assert_eq!(nodes(&replica, "context"), ["n1", "n2", "n3"]);
     }
-    let told = cluster.run("n2", &carts(&["why", "cart"]));
+    let report = cluster.run("n2", &carts(&["why", "cart"]));
     assert!(
-        told.starts_with("mode causal, partition ")
-            && told.contains("a value")
-            && told.contains("replaced"),
-        "{told}"
+        report.starts_with("mode causal, partition ")
+            && report.contains("  value")
+            && report.contains("replaced"),
+        "{report}"
     );
 }
 
@@ -134,7 +134,7 @@ fn in_runtime<T>(future: impl Future<Output = T>) -> T {
 /// A replica that missed a delete and a later write must neither resurrect the deleted value nor
 /// lose the new one (Riak's "doomstone" problem).
 #[test]
-fn deletions_and_new_writes_around_a_node_that_was_away_lose_nothing() {
+fn deletes_and_writes_while_a_node_is_down_lose_nothing() {
     let mut cluster = cluster();
     cluster.run("n1", &carts(&["put", "cart", "old", "-w", "all"]));
     let old = read(&cluster, "n1", "cart", &[]);
@@ -158,7 +158,11 @@ fn deletions_and_new_writes_around_a_node_that_was_away_lose_nothing() {
     let mut siblings = values(&all);
     siblings.sort_unstable();
     siblings.dedup();
-    assert_eq!(siblings, ["late", "new"], "no write may be lost, and the deleted value must stay deleted");
+    assert_eq!(
+        siblings,
+        ["late", "new"],
+        "no write may be lost, and the deleted value must stay deleted"
+    );
     for node in ["n1", "n2"] {
         assert_eq!(read(&cluster, node, "cart", &["-r", "one"])["found"], true);
     }
@@ -167,7 +171,7 @@ fn deletions_and_new_writes_around_a_node_that_was_away_lose_nothing() {
 }
 
 #[test]
-fn a_context_of_another_key_keyspace_or_cluster_is_refused_and_so_is_a_damaged_one() {
+fn a_foreign_or_corrupt_context_is_rejected() {
     let cluster = cluster();
     cluster.run("n1", &["keyspace", "create", "wishes", "--mode", "causal"]);
     for keyspace in ["carts", "wishes", "default"] {
@@ -180,8 +184,11 @@ fn a_context_of_another_key_keyspace_or_cluster_is_refused_and_so_is_a_damaged_o
     let refusals = [
         (vec!["-k", "wishes", "put", "k", "w", "--context", seen], "another keyspace"),
         (vec!["-k", "default", "del", "k", "--context", seen], "another keyspace"),
-        (vec!["-k", "carts", "put", "other", "w", "--context", seen], "of another key or cluster"),
-        (vec!["-k", "carts", "put", "k", "w", "--context", &damaged], "damaged"),
+        (
+            vec!["-k", "carts", "put", "other", "w", "--context", seen],
+            "belongs to another key or cluster",
+        ),
+        (vec!["-k", "carts", "put", "k", "w", "--context", &damaged], "corrupt"),
     ];
     for (arguments, words) in refusals {
         let output = cluster.kvctl("n2", &arguments);
@@ -223,8 +230,8 @@ fn expired_values_are_gone_on_every_replica_and_later_ones_inherit_nothing() {
         assert_eq!(cluster.run(node, &["-k", "codes", "get", "kept", "-r", "one"]), "x\n");
     }
     assert_eq!(cluster.run("n3", &["-k", "codes", "scan", "--keys-only"]), "kept\n");
-    let told = cluster.run("n3", &["-k", "codes", "why", "short"]);
-    assert_eq!(told.matches("a value that has expired").count(), 3, "{told}");
+    let report = cluster.run("n3", &["-k", "codes", "why", "short"]);
+    assert_eq!(report.matches("expired value").count(), 3, "{report}");
     cluster.run("n2", &["keyspace", "alter", "codes", "--no-ttl"]);
     cluster.run("n2", &["-k", "codes", "put", "short", "again"]);
     let again = cluster.kvctl("n2", &["-k", "codes", "-o", "json", "get", "short"]);
@@ -237,7 +244,7 @@ fn expired_values_are_gone_on_every_replica_and_later_ones_inherit_nothing() {
 }
 
 #[test]
-fn what_was_read_is_deleted_and_what_was_not_stays() {
+fn a_delete_removes_only_the_versions_in_its_context() {
     let cluster = cluster();
     in_runtime(async {
         let client = client(&cluster, "n1", "carts");
@@ -263,7 +270,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn blind_writes_end_in_a_typed_error_where_siblings_are_kept_and_in_one_version_elsewhere() {
+    fn blind_writes_hit_the_sibling_limit_only_in_causal_keyspaces() {
         let cluster = cluster();
         in_runtime(async {
             let (causal, lww) =
@@ -274,8 +281,7 @@ mod long {
                     Ok(_) => stored += 1,
                     Err(Error::Precondition { message, .. }) => {
                         assert!(
-                            message.contains("100 concurrent versions")
-                                && message.contains("read it"),
+                            message.contains("100 siblings") && message.contains("read the key"),
                             "{message}"
                         );
                         refused += 1;
@@ -298,7 +304,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn clients_that_write_with_their_own_latest_context_do_not_make_siblings_explode() {
+    fn writes_with_recent_contexts_cause_no_sibling_explosion() {
         let cluster = cluster();
         in_runtime(async {
             let clients = [client(&cluster, "n1", "carts"), client(&cluster, "n2", "carts")];

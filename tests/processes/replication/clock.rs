@@ -3,7 +3,7 @@
 use crate::harness::{Cluster, wait_for};
 
 #[test]
-fn a_node_whose_clock_is_far_ahead_coordinates_no_writes_and_the_others_go_on() {
+fn a_node_with_clock_skew_coordinates_no_writes() {
     let mut cluster = Cluster::start(3, &[]);
     cluster.run("n1", &["put", "k", "before", "-w", "all"]);
     let wrong = cluster.node_mut("n2");
@@ -22,9 +22,12 @@ fn a_node_whose_clock_is_far_ahead_coordinates_no_writes_and_the_others_go_on() 
     assert_eq!(cluster.run("n2", &["get", "k"]), "meanwhile\n", "n2 must still serve reads");
     assert_eq!(cluster.run("n3", &["get", "k", "-r", "all"]), "meanwhile\n");
     cluster.run("n3", &["put", "everywhere", "v", "-w", "all"]);
-    assert!(cluster.run("n2", &["status"]).contains("status must warn of the skew"), "and warns");
-    assert!(cluster.node("n2").figure("kvorum_clock_refusals_total") >= 1.0);
-    let offset = cluster.node("n2").figure("kvorum_clock_offset_ms");
+    assert!(
+        cluster.run("n2", &["status"]).contains("n2's clock is 60."),
+        "status must warn of the skew"
+    );
+    assert!(cluster.node("n2").metric("kvorum_clock_refusals_total") >= 1.0);
+    let offset = cluster.node("n2").metric("kvorum_clock_offset_ms");
     assert!((55_000.0..65_000.0).contains(&offset), "{offset}");
 
     let mended = cluster.node_mut("n2");
@@ -39,7 +42,7 @@ fn a_node_whose_clock_is_far_ahead_coordinates_no_writes_and_the_others_go_on() 
 }
 
 #[test]
-fn after_all_clocks_were_an_hour_ahead_everything_can_be_written_at_once() {
+fn writes_succeed_immediately_after_all_clocks_are_set_back() {
     let mut cluster = Cluster::start(3, &[]);
     let names = ["n1", "n2", "n3"];
     for offset in ["3600000", ""] {

@@ -24,7 +24,7 @@ fn key(task: usize, n: usize) -> String {
 }
 
 /// Asserts that a request fails as unavailable, with one line that names all `missing` nodes.
-fn assert_refused_for_lack_of(cluster: &Cluster, request: &[&str], missing: &[&str]) {
+fn assert_unavailable(cluster: &Cluster, request: &[&str], missing: &[&str]) {
     let output = cluster.kvctl("n1", request);
     let message = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(3), "{request:?}: {message}");
@@ -38,7 +38,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_data_centre_goes_on_alone_while_the_other_is_gone_which_gets_what_it_missed() {
+    fn a_data_centre_serves_alone_and_the_other_catches_up() {
         let (here, there) = (&["--dc", "dc1"][..], &["--dc", "dc2"][..]);
         let mut cluster = Cluster::of(
             &[here, here, here, there, there, there],
@@ -46,14 +46,14 @@ mod long {
             None,
         );
         // The default consistency level is a quorum in the local data centre.
-        let told: serde_json::Value =
+        let report: serde_json::Value =
             serde_json::from_str(&cluster.run("n5", &["-o", "json", "put", "k", "v"]))
                 .expect("the output should be JSON");
-        assert_eq!(told["replicas"]["wanted"], 2, "{told}");
+        assert_eq!(report["replicas"]["wanted"], 2, "{report}");
         for (r, wanted) in [("local_quorum", 2), ("each_quorum", 4), ("all", 6)] {
-            let told = cluster.run("n2", &["-o", "json", "get", "k", "-r", r]);
-            let told: serde_json::Value = serde_json::from_str(&told).unwrap();
-            assert_eq!(told["replicas"]["wanted"], wanted, "{told}");
+            let report = cluster.run("n2", &["-o", "json", "get", "k", "-r", r]);
+            let report: serde_json::Value = serde_json::from_str(&report).unwrap();
+            assert_eq!(report["replicas"]["wanted"], wanted, "{report}");
         }
 
         let (over, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
@@ -97,7 +97,10 @@ mod long {
             }
             lost_at
         });
-        eprintln!("{lost_at} writes with both data centres up, {} in total", written.load(Ordering::Relaxed));
+        eprintln!(
+            "{lost_at} writes with both data centres up, {} in total",
+            written.load(Ordering::Relaxed)
+        );
         wait_for("n1 sees the other data centre down", || {
             let states = cluster.states("n1")?;
             THERE
@@ -112,13 +115,9 @@ mod long {
                 format!("{node}\n")
             );
         }
-        assert_refused_for_lack_of(&cluster, &["put", "k", "w", "-w", "each_quorum"], &THERE);
-        assert_refused_for_lack_of(
-            &cluster,
-            &["put", "k", "w", "-w", "each_quorum", "--strict"],
-            &THERE,
-        );
-        assert_refused_for_lack_of(&cluster, &["get", "k", "-r", "each_quorum"], &THERE);
+        assert_unavailable(&cluster, &["put", "k", "w", "-w", "each_quorum"], &THERE);
+        assert_unavailable(&cluster, &["put", "k", "w", "-w", "each_quorum", "--strict"], &THERE);
+        assert_unavailable(&cluster, &["get", "k", "-r", "each_quorum"], &THERE);
         let kept = block_on(async { hints(&client(&cluster, &["n1"])).await }).unwrap();
         let is_kept =
             |name: &&str| kept.queues.iter().any(|queue| queue.target == *name && queue.count > 0);

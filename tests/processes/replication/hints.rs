@@ -12,9 +12,9 @@ use crate::harness::{
     wait_until_no_hints,
 };
 
-const PAIRS: usize = 50_000;
+const ENTRIES: usize = 50_000;
 /// Enough hints that their node can be killed during delivery.
-const FEWER_PAIRS: usize = 20_000;
+const FEWER_ENTRIES: usize = 20_000;
 
 fn key(n: usize) -> String {
     format!("key-{n:05}")
@@ -25,8 +25,8 @@ fn value(n: usize) -> String {
     format!("{n:020}{}", "-".repeat(n * 7 % 81))
 }
 
-fn import(cluster: &Cluster, node: &str, pairs: usize) {
-    let lines: String = (0..pairs).map(|n| format!("{}\t{}\n", key(n), value(n))).collect();
+fn import(cluster: &Cluster, node: &str, entries: usize) {
+    let lines: String = (0..entries).map(|n| format!("{}\t{}\n", key(n), value(n))).collect();
     assert_success(
         &kvctl(&cluster.node(node).client, &["import", "-"], lines.as_bytes()),
         "import",
@@ -44,7 +44,7 @@ async fn kept(client: &Client) -> Option<(u64, u64)> {
 
 /// Waits until `count` hints are stored, and returns their size in bytes. A write is acknowledged
 /// before its hints are stored.
-fn wait_until_kept(cluster: &Cluster, node: &str, count: usize) -> u64 {
+fn wait_for_hints(cluster: &Cluster, node: &str, count: usize) -> u64 {
     wait_for(&format!("{count} hints are stored"), || {
         let (kept, bytes) = block_on(kept(&client(cluster, &[node])))?;
         assert!(kept <= count as u64, "{kept} hints are stored, expected {count}");
@@ -64,13 +64,13 @@ fn restart_and_deliver(cluster: &mut Cluster, names: &[&str]) -> Duration {
 
 /// Asserts that a node stores exactly these entries. Kills all other nodes, so that a scan with R =
 /// 1 is local.
-fn assert_holds_all_itself(cluster: &mut Cluster, name: &str, pairs: usize) {
+fn assert_stores_all_locally(cluster: &mut Cluster, name: &str, entries: usize) {
     for other in cluster.nodes.iter_mut().filter(|node| node.name != name) {
         other.kill();
     }
-    let expected: BTreeMap<_, _> = (0..pairs).map(|n| (key(n), value(n))).collect();
+    let expected: BTreeMap<_, _> = (0..entries).map(|n| (key(n), value(n))).collect();
     let found = block_on(async { scan_one(&client(cluster, &[name])).await });
-    assert_eq!(found.len(), pairs);
+    assert_eq!(found.len(), entries);
     assert!(BTreeMap::from_iter(found) == expected, "a value differs from the one written");
 }
 
@@ -78,8 +78,8 @@ fn assert_holds_all_itself(cluster: &mut Cluster, name: &str, pairs: usize) {
 async fn replicas_of_all(client: &Client) -> Vec<Vec<String>> {
     let partition = |n: usize| (Token::of(key(n).as_bytes()).0 >> 56) as usize;
     let mut replicas: Vec<Option<Vec<String>>> = vec![None; 256];
-    let mut of_all = Vec::with_capacity(PAIRS);
-    for n in 0..PAIRS {
+    let mut of_all = Vec::with_capacity(ENTRIES);
+    for n in 0..ENTRIES {
         if replicas[partition(n)].is_none() {
             let place = client.ring(Some(key(n).as_bytes())).await.unwrap().place.unwrap();
             assert_eq!(
@@ -100,20 +100,20 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn of_five_nodes_two_that_were_killed_get_every_write_that_they_missed_without_a_read() {
+    fn hinted_handoff_restores_two_of_five_nodes() {
         let mut cluster = Cluster::start(5, &[]);
         let replicas = block_on(replicas_of_all(&client(&cluster, &["n1"])));
         let share = |name: &str| -> Vec<usize> {
-            (0..PAIRS).filter(|n| replicas[*n].iter().any(|replica| replica == name)).collect()
+            (0..ENTRIES).filter(|n| replicas[*n].iter().any(|replica| replica == name)).collect()
         };
         let returning = ["n4", "n5"];
         let shares = returning.map(share);
         for name in returning {
             cluster.node_mut(name).kill();
         }
-        import(&cluster, "n2", PAIRS);
+        import(&cluster, "n2", ENTRIES);
         let missed = shares.iter().map(Vec::len).sum();
-        let bytes = wait_until_kept(&cluster, "n2", missed);
+        let bytes = wait_for_hints(&cluster, "n2", missed);
         let delivered = restart_and_deliver(&mut cluster, &returning);
         eprintln!(
             "{missed} hints of {bytes} bytes delivered {delivered:?} after n4 and n5 were ready"
@@ -148,37 +148,38 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn of_three_nodes_one_that_was_killed_gets_every_write_that_it_missed_without_a_read() {
+    fn hinted_handoff_restores_one_of_three_nodes() {
         let mut cluster = Cluster::start(3, &[]);
         cluster.node_mut("n3").kill();
         let began = Instant::now();
-        import(&cluster, "n1", PAIRS);
+        import(&cluster, "n1", ENTRIES);
         let written = began.elapsed();
-        let bytes = wait_until_kept(&cluster, "n1", PAIRS);
+        let bytes = wait_for_hints(&cluster, "n1", ENTRIES);
         let delivered = restart_and_deliver(&mut cluster, &["n3"]);
         eprintln!(
-            "{PAIRS} entries written in {written:?}; {bytes} bytes of hints delivered {delivered:?} after n3 was ready"
+            "{ENTRIES} entries written in {written:?}; {bytes} bytes of hints delivered \
+             {delivered:?} after n3 was ready"
         );
-        assert_holds_all_itself(&mut cluster, "n3", PAIRS);
+        assert_stores_all_locally(&mut cluster, "n3", ENTRIES);
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_holder_killed_in_the_middle_of_the_delivery_loses_no_hint() {
+    fn a_crash_during_hint_delivery_loses_no_hint() {
         let mut cluster = Cluster::start(3, &[]);
         cluster.node_mut("n3").kill();
-        import(&cluster, "n1", FEWER_PAIRS);
-        wait_until_kept(&cluster, "n1", FEWER_PAIRS);
+        import(&cluster, "n1", FEWER_ENTRIES);
+        wait_for_hints(&cluster, "n1", FEWER_ENTRIES);
         cluster.node_mut("n3").restart();
         let left = wait_for("the delivery has started", || {
             let (left, _) = block_on(kept(&client(&cluster, &["n2"])))?;
-            (left < FEWER_PAIRS as u64).then_some(left)
+            (left < FEWER_ENTRIES as u64).then_some(left)
         });
         cluster.node_mut("n1").kill();
-        eprintln!("n1 was killed with {left} of {FEWER_PAIRS} hints left");
+        eprintln!("n1 was killed with {left} of {FEWER_ENTRIES} hints left");
         assert!(left > 0, "the delivery finished before n1 was killed");
         cluster.node_mut("n1").restart();
         block_on(wait_until_no_hints(&client(&cluster, &["n2"])));
-        assert_holds_all_itself(&mut cluster, "n3", FEWER_PAIRS);
+        assert_stores_all_locally(&mut cluster, "n3", FEWER_ENTRIES);
     }
 }

@@ -22,32 +22,32 @@ const COORDINATOR: &str = "n2";
 const ANOTHER: &str = "n3";
 const KEYS: usize = 24;
 /// The client timeout of the delayed writes.
-const PATIENCE: Duration = Duration::from_secs(1);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The way in which a client sends its writes.
-enum Asker {
+enum Writer {
     Session(Client),
     Unary(KvClient<Channel>),
 }
 
-impl Asker {
+impl Writer {
     /// Connected clients of each kind: a session, a session with retries, and unary calls.
     async fn all(cluster: &Cluster) -> [(&'static str, Self); 3] {
-        let asks = |again| {
+        let session = |again| {
             let config =
                 config(cluster, &[FORWARDER]).retry(Retry::OnceAround).retry_indeterminate(again);
-            Client::lazy(config.timeout(PATIENCE).route(Route::Endpoints)).unwrap()
+            Client::lazy(config.timeout(CLIENT_TIMEOUT).route(Route::Endpoints)).unwrap()
         };
         let endpoint =
             Endpoint::from_shared(format!("http://{}", cluster.node(FORWARDER).client)).unwrap();
         let call = KvClient::new(endpoint.connect().await.unwrap());
         let all = [
-            ("session", Self::Session(asks(false))),
-            ("retry", Self::Session(asks(true))),
+            ("session", Self::Session(session(false))),
+            ("retry", Self::Session(session(true))),
             ("unary", Self::Unary(call)),
         ];
-        for (way, asker) in &all {
-            assert!(asker.put(format!("{way}-connected"), Vec::new()).await);
+        for (kind, writer) in &all {
+            assert!(writer.put(format!("{kind}-connected"), Vec::new()).await);
         }
         all
     }
@@ -68,17 +68,19 @@ impl Asker {
                     consistency,
                     ..Default::default()
                 });
-                put.set_timeout(PATIENCE);
-                timeout(PATIENCE, call.clone().put(put)).await.is_ok_and(|answer| answer.is_ok())
+                put.set_timeout(CLIENT_TIMEOUT);
+                timeout(CLIENT_TIMEOUT, call.clone().put(put))
+                    .await
+                    .is_ok_and(|answer| answer.is_ok())
             }
         }
     }
 }
 
 /// Keys of which the coordinator is a replica and the forwarder is not.
-async fn keys(through: &Client, way: &str) -> Vec<String> {
+async fn keys(through: &Client, kind: &str) -> Vec<String> {
     let mut keys = Vec::new();
-    for key in (0..).map(|n| format!("{way}-{n}")) {
+    for key in (0..).map(|n| format!("{kind}-{n}")) {
         let place = through.ring(Some(key.as_bytes())).await.unwrap().place.unwrap();
         let holds = |name: &str| place.replicas.iter().any(|replica| replica == name);
         if holds(COORDINATOR) && !holds(FORWARDER) {
@@ -91,34 +93,34 @@ async fn keys(through: &Client, way: &str) -> Vec<String> {
     keys
 }
 
-/// In each round, delays writes with `hold_up` until they time out, overwrites their keys through
-/// another node, and then releases them. Asserts that the newer values survive.
-fn newer_writes_stand(
+/// In each round, delays writes with `set_blocked` until they time out, overwrites their keys
+/// through another node, and then releases them. Asserts that the newer values survive.
+fn assert_newer_writes_survive(
     cluster: &Cluster,
     value_bytes: usize,
     rounds: usize,
-    hold_up: impl Fn(bool),
+    set_blocked: impl Fn(bool),
 ) {
     block_on(async {
-        let (askers, another) = (Asker::all(cluster).await, client(cluster, &[ANOTHER]));
-        let askers = askers.map(|(way, asker)| (way, std::sync::Arc::new(asker)));
-        for (round, (way, asker)) in askers.iter().cycle().take(rounds).enumerate() {
-            let keys = keys(&another, &format!("{way}-{round}")).await;
-            hold_up(true);
+        let (writers, another) = (Writer::all(cluster).await, client(cluster, &[ANOTHER]));
+        let writers = writers.map(|(kind, writer)| (kind, std::sync::Arc::new(writer)));
+        for (round, (kind, writer)) in writers.iter().cycle().take(rounds).enumerate() {
+            let keys = keys(&another, &format!("{kind}-{round}")).await;
+            set_blocked(true);
             let mut old = JoinSet::new();
             for key in keys.clone() {
-                let asker = std::sync::Arc::clone(asker);
-                old.spawn(async move { asker.put(key, vec![b'o'; value_bytes]).await });
+                let writer = std::sync::Arc::clone(writer);
+                old.spawn(async move { writer.put(key, vec![b'o'; value_bytes]).await });
             }
             let acknowledged =
                 old.join_all().await.into_iter().filter(|acknowledged| *acknowledged).count();
-            assert!(acknowledged < KEYS, "{way}: no write was delayed");
+            assert!(acknowledged < KEYS, "{kind}: no write was delayed");
             let strict = PutOptions::new().consistency(Consistency::Strict);
             for key in &keys {
                 // This write may take the blocked path too, so retry until it is acknowledged.
                 while another.put_with(key.clone(), "new", &strict).await.is_err() {}
             }
-            hold_up(false);
+            set_blocked(false);
             cluster.wait_until_up(5);
             wait_until_no_hints(&another).await;
             let through = client(cluster, &[FORWARDER, COORDINATOR]);
@@ -128,13 +130,13 @@ fn newer_writes_stand(
                     through.get(key.clone()).await.unwrap().value().unwrap() != &b"new"[..],
                 );
             }
-            eprintln!("{way}: {acknowledged} of {KEYS} acknowledged in time");
-            assert_eq!(undone, 0, "{way}: delayed writes overwrote newer ones");
+            eprintln!("{kind}: {acknowledged} of {KEYS} acknowledged in time");
+            assert_eq!(undone, 0, "{kind}: delayed writes overwrote newer ones");
         }
     });
 }
 
-fn stand_still(cluster: &Cluster, node: &str) -> impl Fn(bool) {
+fn pause(cluster: &Cluster, node: &str) -> impl Fn(bool) {
     let process = cluster.node(node).process.as_ref().unwrap().id();
     move |stopped| {
         let signal = if stopped { Signal::STOP } else { Signal::CONT };
@@ -147,7 +149,7 @@ fn stand_still(cluster: &Cluster, node: &str) -> impl Fn(bool) {
 }
 
 #[test]
-fn a_client_that_stood_still_does_not_send_what_it_has_given_up() {
+fn a_paused_client_does_not_send_expired_writes() {
     let cluster = Cluster::start(3, &[]);
     let mut round = 0;
     wait_for("some clients are stopped at the right moment", || {
@@ -176,12 +178,12 @@ fn a_client_that_stood_still_does_not_send_what_it_has_given_up() {
         let codes: Vec<i32> = stopped.iter_mut().map(end).collect();
         // Some clients had finished before the pause, and others had not started. The rest time
         // out.
-        let given_up: Vec<usize> = (0..codes.len()).filter(|step| codes[*step] == 3).collect();
-        for step in &given_up {
+        let timed_out: Vec<usize> = (0..codes.len()).filter(|step| codes[*step] == 3).collect();
+        for step in &timed_out {
             let found = cluster.run("n2", &["get", &format!("k{round}-{step}")]);
             assert_eq!(found, "new\n", "client paused after {step} steps: {codes:?}");
         }
-        (!given_up.is_empty()).then_some(())
+        (!timed_out.is_empty()).then_some(())
     });
 }
 
@@ -191,32 +193,32 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_coordinator_that_stands_still_again_and_again_does_not_begin_what_was_given_up() {
+    fn a_repeatedly_paused_coordinator_does_not_start_expired_writes() {
         let cluster = Cluster::start(5, &[]);
-        newer_writes_stand(&cluster, 3, 9, stand_still(&cluster, COORDINATOR));
+        assert_newer_writes_survive(&cluster, 3, 9, pause(&cluster, COORDINATOR));
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn what_fills_the_way_to_a_coordinator_is_not_begun_when_it_was_given_up() {
+    fn large_writes_that_expire_in_send_buffers_are_not_started() {
         let cluster = Cluster::start(5, &["--max-pair", "1MiB"]);
-        newer_writes_stand(&cluster, 1_000_000, 3, stand_still(&cluster, COORDINATOR));
+        assert_newer_writes_survive(&cluster, 1_000_000, 3, pause(&cluster, COORDINATOR));
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_cut_that_heals_lets_nothing_through_that_was_given_up() {
+    fn a_healed_partition_delivers_no_expired_writes() {
         let network = Network::new();
         let cluster = Cluster::behind(&network, 5, &[]);
-        newer_writes_stand(&cluster, 3, 3, |cut| {
+        assert_newer_writes_survive(&cluster, 3, 3, |cut| {
             if cut { network.cut(&[FORWARDER], &[COORDINATOR]) } else { network.heal() }
         });
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_forwarder_that_stood_still_does_not_pass_on_what_was_given_up() {
+    fn a_paused_node_does_not_forward_expired_writes() {
         let cluster = Cluster::start(5, &[]);
-        newer_writes_stand(&cluster, 3, 3, stand_still(&cluster, FORWARDER));
+        assert_newer_writes_survive(&cluster, 3, 3, pause(&cluster, FORWARDER));
     }
 }

@@ -32,7 +32,7 @@ fn version(got: &Got) -> Option<usize> {
 }
 
 #[test]
-fn every_pair_of_levels_is_answered_as_asked_and_those_that_overlap_find_what_was_written() {
+fn every_r_and_w_is_honoured_and_overlapping_quorums_read_the_latest_write() {
     let cluster = Cluster::start(3, &[]);
     block_on(async {
         let clients = NODES.map(|node| client(&cluster, &[node]));
@@ -40,39 +40,44 @@ fn every_pair_of_levels_is_answered_as_asked_and_those_that_overlap_find_what_wa
             for (writer, name) in clients.iter().zip(NODES) {
                 let key = format!("{r}-{w}-{name}");
                 for written in 1..=VERSIONS {
-                    let told = writer
+                    let reported = writer
                         .put_with(key.clone(), written.to_string(), &strict_put(w))
                         .await
                         .unwrap()
                         .replicas;
-                    assert_eq!((told.wanted, told.sloppy), (w, false), "{key}: {told:?}");
+                    assert_eq!(
+                        (reported.wanted, reported.sloppy),
+                        (w, false),
+                        "{key}: {reported:?}"
+                    );
                     assert!(
-                        (w..=3).contains(&told.answered)
-                            && (w..=told.answered).contains(&told.agreed),
-                        "{told:?}"
+                        (w..=3).contains(&reported.answered)
+                            && (w..=reported.answered).contains(&reported.agreed),
+                        "{reported:?}"
                     );
                     for (reader, asked) in clients.iter().zip(NODES) {
                         let got = reader.get_with(key.clone(), &strict_get(r)).await.unwrap();
-                        let told = got.replicas;
+                        let reported = got.replicas;
                         assert_eq!(
-                            (told.wanted, told.sloppy),
+                            (reported.wanted, reported.sloppy),
                             (r, false),
-                            "{key} through {asked}: {told:?}"
+                            "{key} through {asked}: {reported:?}"
                         );
                         assert!(
-                            (r..=3).contains(&told.answered),
-                            "{key} through {asked}: {told:?}"
+                            (r..=3).contains(&reported.answered),
+                            "{key} through {asked}: {reported:?}"
                         );
                         assert!(
-                            (1..=told.answered).contains(&told.agreed),
-                            "{key} through {asked}: {told:?}"
+                            (1..=reported.answered).contains(&reported.agreed),
+                            "{key} through {asked}: {reported:?}"
                         );
                         let found = version(&got);
                         let is_right =
                             if r + w > 3 { found == Some(written) } else { found <= Some(written) };
                         assert!(
                             is_right,
-                            "{key} through {asked}: {written} was acknowledged, but the read returned {found:?}"
+                            "{key} through {asked}: {written} was acknowledged, but the read \
+                             returned {found:?}"
                         );
                     }
                 }
@@ -82,13 +87,13 @@ fn every_pair_of_levels_is_answered_as_asked_and_those_that_overlap_find_what_wa
     // `kvctl` reports the same counts.
     for (r, w) in pairs() {
         let (r, w, key) = (r.to_string(), w.to_string(), format!("shell-{r}-{w}"));
-        let told = |node: &str, arguments: &[&str]| {
+        let reported = |node: &str, arguments: &[&str]| {
             let printed = cluster.run(node, &[&["-o", "json"], arguments].concat());
             serde_json::from_str::<Value>(&printed).unwrap()
         };
-        let put = told("n1", &["put", &key, "v", "-w", &w, "--strict"]);
+        let put = reported("n1", &["put", &key, "v", "-w", &w, "--strict"]);
         assert_eq!(put["replicas"]["wanted"].to_string(), w, "{put}");
-        let got = told("n3", &["get", &key, "-r", &r]);
+        let got = reported("n3", &["get", &key, "-r", &r]);
         let replicas = &got["replicas"];
         assert_eq!(replicas["wanted"].to_string(), r, "{got}");
         assert!(
@@ -145,7 +150,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn with_a_node_killed_pairs_that_need_three_replicas_are_refused_and_the_others_go_on() {
+    fn with_a_node_killed_only_requests_for_three_replicas_fail() {
         let mut cluster = Cluster::start(3, &[]);
         let (mut latest, key) = (0, "counted");
         let count_on = |cluster: &Cluster, latest: &mut usize, through: &[&str]| {

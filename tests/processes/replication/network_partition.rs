@@ -21,7 +21,7 @@ fn account(n: usize) -> String {
     format!("account-{n}")
 }
 
-fn strictly() -> (PutOptions, GetOptions) {
+fn strict_options() -> (PutOptions, GetOptions) {
     (
         PutOptions::new().consistency(Consistency::Strict),
         GetOptions::new().consistency(Consistency::Strict),
@@ -29,7 +29,7 @@ fn strictly() -> (PutOptions, GetOptions) {
 }
 
 /// The number of a key's replicas on the minority side.
-fn beyond(place: &Place) -> usize {
+fn on_minority(place: &Place) -> usize {
     place.replicas.iter().filter(|replica| MINORITY.contains(&replica.as_str())).count()
 }
 
@@ -39,8 +39,8 @@ async fn place(client: &Client, n: usize) -> Place {
 
 /// Does a strict read. Returns `None` if it fails because replicas are down, and panics on any
 /// other error.
-async fn told(client: &Client, n: usize) -> Option<String> {
-    match client.get_with(account(n), &strictly().1).await {
+async fn strict_read(client: &Client, n: usize) -> Option<String> {
+    match client.get_with(account(n), &strict_options().1).await {
         Ok(got) => Some(String::from_utf8(got.value().unwrap().to_vec()).unwrap()),
         Err(Error::Rejected { message, .. } | Error::TimedOut { message, .. }) => {
             assert!(message.contains(" down"), "{message}");
@@ -73,7 +73,7 @@ fn heal(cluster: &Cluster, network: &Network) {
 }
 
 #[test]
-fn in_a_cluster_cut_in_two_both_sides_take_writes_of_those_who_do_not_insist_and_agree_later() {
+fn sloppy_writes_succeed_on_both_sides_and_converge() {
     let network = Network::new();
     let cluster = Cluster::behind(&network, 5, &[]);
     cluster.run("n1", &["keyspace", "create", "carts", "--mode", "causal"]);
@@ -84,10 +84,10 @@ fn in_a_cluster_cut_in_two_both_sides_take_writes_of_those_who_do_not_insist_and
         let sides = [of_side("n2"), of_side("n5")];
         let mut with_no_replica_here = 0;
         for n in 0..KEYS {
-            let beyond = beyond(&place(&sides[0][0], n).await);
-            with_no_replica_here += usize::from(beyond == 0);
+            let on_minority = on_minority(&place(&sides[0][0], n).await);
+            with_no_replica_here += usize::from(on_minority == 0);
             for (side, clients) in sides.iter().enumerate() {
-                let here = if side == 0 { 3 - beyond } else { beyond };
+                let here = if side == 0 { 3 - on_minority } else { on_minority };
                 for client in clients {
                     let value = format!("side {side}");
                     let written = client.put(account(n), value.clone()).await.unwrap();
@@ -134,7 +134,7 @@ fn in_a_cluster_cut_in_two_both_sides_take_writes_of_those_who_do_not_insist_and
             let mut siblings: Vec<_> =
                 got.versions.iter().map(|version| version.value.clone()).collect();
             siblings.sort_unstable();
-            assert_eq!(siblings, ["{}: both writes must survive", "side 1"], "{}: nothing is lost", account(n));
+            assert_eq!(siblings, ["side 0", "side 1"], "{}: both writes must survive", account(n));
         }
     });
 }
@@ -145,13 +145,13 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn in_a_cluster_cut_in_two_each_account_is_kept_on_one_side_by_those_who_insist_on_replicas() {
+    fn strict_requests_succeed_on_exactly_one_side() {
         let network = Network::new();
         let cluster = Cluster::behind(&network, 5, &[]);
         block_on(async {
             let through = client(&cluster, "n4", "default");
             for n in 0..KEYS {
-                through.put_with(account(n), "before", &strictly().0).await.unwrap();
+                through.put_with(account(n), "before", &strict_options().0).await.unwrap();
             }
         });
         cut(&cluster, &network);
@@ -159,29 +159,34 @@ mod long {
             let sides = [client(&cluster, "n1", "default"), client(&cluster, "n5", "default")];
             let mut refused = Vec::new();
             for n in 0..KEYS {
-                let beyond = beyond(&place(&sides[0], n).await);
-                let keeper = usize::from(beyond >= 2);
+                let on_minority = on_minority(&place(&sides[0], n).await);
+                let quorum_side = usize::from(on_minority >= 2);
                 for (side, through) in sides.iter().enumerate() {
                     let value = format!("side {side}");
-                    match through.put_with(account(n), value, &strictly().0).await {
+                    match through.put_with(account(n), value, &strict_options().0).await {
                         Ok(written) => assert!(
-                            side == keeper && !written.replicas.sloppy,
+                            side == quorum_side && !written.replicas.sloppy,
                             "{}: {written:?}",
                             account(n)
                         ),
                         Err(Error::Rejected { message, .. }) => {
-                            assert!(side != keeper && message.contains(" down"));
+                            assert!(side != quorum_side && message.contains(" down"));
                         }
                         Err(error) => panic!("{}: {error}", account(n)),
                     }
                 }
                 // A read returns the acknowledged value, or fails.
                 for (side, through) in sides.iter().enumerate() {
-                    let expected = (side == keeper).then(|| format!("side {keeper}"));
-                    assert_eq!(told(through, n).await, expected, "{} on side {side}", account(n));
+                    let expected = (side == quorum_side).then(|| format!("side {quorum_side}"));
+                    assert_eq!(
+                        strict_read(through, n).await,
+                        expected,
+                        "{} on side {side}",
+                        account(n)
+                    );
                 }
-                if keeper == 0 {
-                    refused.push((n, beyond));
+                if quorum_side == 0 {
+                    refused.push((n, on_minority));
                 }
             }
             refused
@@ -192,8 +197,10 @@ mod long {
             refused.len()
         );
         for (here, words) in [(0, "no replica of that key is up"), (1, "needs 2 of 3 replicas")] {
-            let (n, _) =
-                refused.iter().find(|(_, beyond)| *beyond == here).expect("a key should have this placement");
+            let (n, _) = refused
+                .iter()
+                .find(|(_, on_minority)| *on_minority == here)
+                .expect("a key should have this placement");
             let key = account(*n);
             for request in [
                 &["put", &key, "v", "--strict"][..],
@@ -214,10 +221,10 @@ mod long {
         block_on(async {
             let through = client(&cluster, "n4", "default");
             for n in 0..KEYS {
-                let keeper = usize::from(refused.iter().all(|(refused, _)| *refused != n));
+                let quorum_side = usize::from(refused.iter().all(|(refused, _)| *refused != n));
                 assert_eq!(
-                    told(&through, n).await,
-                    Some(format!("side {keeper}")),
+                    strict_read(&through, n).await,
+                    Some(format!("side {quorum_side}")),
                     "{}",
                     account(n)
                 );

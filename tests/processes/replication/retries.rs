@@ -32,14 +32,16 @@ async fn work(
     client: Client,
     task: usize,
     acknowledged: Acknowledged,
-    doubtful: Arc<Mutex<usize>>,
+    indeterminate: Arc<Mutex<usize>>,
 ) {
     let strict = PutOptions::new().level(Level::Quorum).consistency(Consistency::Strict);
     for round in 0..ROUNDS {
         let (key, value) = (format!("cart-{round}-{}", task % KEYS), format!("{task}"));
         match client.put_with(key.clone(), value.clone(), &strict).await {
             Ok(_) => acknowledged.lock().unwrap().entry(key).or_default().push(value),
-            Err(error) if error.outcome() == Outcome::Unknown => *doubtful.lock().unwrap() += 1,
+            Err(error) if error.outcome() == Outcome::Unknown => {
+                *indeterminate.lock().unwrap() += 1
+            }
             Err(_) => {}
         }
         sleep(Duration::from_millis(100)).await;
@@ -52,10 +54,10 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn what_is_asked_for_again_while_nodes_die_and_hang_takes_effect_once() {
+    fn retried_writes_take_effect_once_under_faults() {
         let mut cluster = Cluster::start(3, &[]);
         cluster.run("n2", &["keyspace", "create", "carts", "--mode", "causal", "--strict"]);
-        let (acknowledged, doubtful) = (Acknowledged::default(), Arc::new(Mutex::new(0)));
+        let (acknowledged, indeterminate) = (Acknowledged::default(), Arc::new(Mutex::new(0)));
         block_on(async {
             let through = client(&cluster);
             let mut workers = JoinSet::new();
@@ -64,7 +66,7 @@ mod long {
                     through.clone(),
                     task,
                     Arc::clone(&acknowledged),
-                    Arc::clone(&doubtful),
+                    Arc::clone(&indeterminate),
                 ));
             }
             for name in ["n1", "n2", "n3"] {
@@ -87,7 +89,7 @@ mod long {
         cluster.wait_until_up(3);
         let acknowledged = acknowledged.lock().unwrap();
         let count: usize = acknowledged.values().map(Vec::len).sum();
-        eprintln!("{count} acknowledged, {} indeterminate", doubtful.lock().unwrap());
+        eprintln!("{count} acknowledged, {} indeterminate", indeterminate.lock().unwrap());
         assert!(count > TASKS * ROUNDS / 2, "too few writes were acknowledged: {count}");
         block_on(async {
             let client = client(&cluster);

@@ -38,7 +38,7 @@ const IN_THE_LISTEN_BACKLOG: &[&str] = &[
 
 /// Abandons writes to n1 while it is stalled, and asserts that none overwrites a later write.
 /// `stall` returns a guard that resumes the node when dropped.
-fn later_writes_stand<G>(
+fn assert_later_writes_survive<G>(
     nodes: usize,
     timeout: &str,
     cases: &[&[&str]],
@@ -109,22 +109,26 @@ const ALL: &[&[&str]] = &[ON_OPEN_CONNECTIONS, IN_THE_LISTEN_BACKLOG];
 
 #[test]
 fn a_paused_node_does_not_apply_abandoned_writes() {
-    later_writes_stand(3, "1", ALL, |node| Some(Stopped::new(node, 0)));
+    assert_later_writes_survive(3, "1", ALL, |node| Some(Stopped::new(node, 0)));
 }
 
 #[test]
 fn a_node_that_is_paused_briefly_and_repeatedly_does_not_apply_abandoned_writes() {
-    later_writes_stand(3, "0.15", ALL, |node| Some(Stopped::new(node, 12)));
+    assert_later_writes_survive(3, "0.15", ALL, |node| Some(Stopped::new(node, 12)));
 }
 
 #[test]
 fn stalled_shard_threads_do_not_apply_abandoned_writes() {
-    later_writes_stand(3, "0.5", ALL, |node| PausedThreads::named(node.id(), "kvorum-shard"));
+    assert_later_writes_survive(3, "0.5", ALL, |node| {
+        PausedThreads::named(node.id(), "kvorum-shard")
+    });
 }
 
 #[test]
 fn abandoned_writes_that_waited_for_a_stalled_accept_loop_are_not_applied() {
-    later_writes_stand(3, "0.5", &[IN_THE_LISTEN_BACKLOG], |node| PausedThreads::main(node.id()));
+    assert_later_writes_survive(3, "0.5", &[IN_THE_LISTEN_BACKLOG], |node| {
+        PausedThreads::main(node.id())
+    });
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
@@ -134,6 +138,6 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn a_paused_node_does_not_forward_abandoned_writes() {
-        later_writes_stand(5, "1", ALL, |node| Some(Stopped::new(node, 0)));
+        assert_later_writes_survive(5, "1", ALL, |node| Some(Stopped::new(node, 0)));
     }
 }

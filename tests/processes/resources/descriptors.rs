@@ -21,7 +21,7 @@ pub(crate) fn limited(command: &Command, limit: &str) -> Command {
 
 /// Sends only the preface, and returns whether the node accepted the connection. A rejection
 /// arrives immediately.
-fn is_let_in(mut client: &TcpStream) -> bool {
+fn is_accepted(mut client: &TcpStream) -> bool {
     client.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
     // The node may reject the connection before the write.
     let _ = client.write_all(GREETING);
@@ -31,29 +31,31 @@ fn is_let_in(mut client: &TcpStream) -> bool {
 }
 
 #[test]
-fn with_few_descriptors_idle_clients_are_refused_in_time_and_harm_the_store_never() {
+fn excess_clients_are_rejected_before_the_store_runs_out_of_descriptors() {
     let temp = tempfile::tempdir().unwrap();
-    let mut node = Node::unready(temp.path(), "n1", &["--memory", "64MiB", "--shards", "1"]);
+    let mut node = Node::configured(temp.path(), "n1", &["--memory", "64MiB", "--shards", "1"]);
     node.launch_as(|command| limited(command, "-n 64"));
     node.wait_until_ready();
-    wait_for("the node is ready", || node.http("/readyz").starts_with("HTTP/1.1 200").then_some(()));
-    assert_eq!(node.figure("kvorum_files_limit"), 64.0);
+    wait_for("the node is ready", || {
+        node.http("/readyz").starts_with("HTTP/1.1 200").then_some(())
+    });
+    assert_eq!(node.metric("kvorum_files_limit"), 64.0);
 
     let come = |count| (0..count).map(|_| TcpStream::connect(&node.client).unwrap());
     let mut idle: Vec<TcpStream> = come(60).collect();
-    let let_in = idle.iter().filter(|client| is_let_in(client)).count();
-    assert!((5..50).contains(&let_in), "{let_in} of 60 were accepted");
+    let accepted = idle.iter().filter(|client| is_accepted(client)).count();
+    assert!((5..50).contains(&accepted), "{accepted} of 60 were accepted");
     // The node closes connections that stay idle, so keep opening new ones.
     wait_for("a client is rejected", || {
         idle.extend(come(20));
-        idle.iter().rev().take(20).for_each(|client| _ = is_let_in(client));
+        idle.iter().rev().take(20).for_each(|client| _ = is_accepted(client));
         let refused = kvctl(&node.client, &["put", "k", "v", "--timeout", "1s"], b"");
         (refused.status.code() == Some(3)).then_some(())
     });
-    assert!(node.http("/readyz").starts_with("the HTTP port must stay available"), "who looks after it is served");
-    assert!(node.figure("kvorum_connections_refused_total") >= 1.0);
-    assert!(node.figure("kvorum_files_open") <= 48.0, "16 descriptors are reserved for the store");
-    assert_eq!(node.log().matches("are refused").count(), 1, "{}", node.log());
+    assert!(node.http("/readyz").starts_with("HTTP/1.1 200"), "the HTTP port must stay available");
+    assert!(node.metric("kvorum_connections_refused_total") >= 1.0);
+    assert!(node.metric("kvorum_files_open") <= 48.0, "16 descriptors are reserved for the store");
+    assert_eq!(node.log().matches("are rejected").count(), 1, "{}", node.log());
 
     drop(idle);
     wait_for("clients are accepted again", || {
@@ -65,16 +67,16 @@ fn with_few_descriptors_idle_clients_are_refused_in_time_and_harm_the_store_neve
     // Enough for the store to open files of all kinds.
     let lines: String = (0..3000).map(|n| format!("k{n}\t{}\n", "v".repeat(5000))).collect();
     assert_success(&kvctl(&node.client, &["import", "-"], lines.as_bytes()), "import");
-    assert!(node.figure("kvorum_lsm_flushes_total") >= 1.0);
-    assert_eq!(node.figure("kvorum_store_failed"), 0.0);
+    assert!(node.metric("kvorum_lsm_flushes_total") >= 1.0);
+    assert_eq!(node.metric("kvorum_store_failed"), 0.0);
 }
 
 #[test]
-fn a_node_raises_its_limit_as_far_as_it_may() {
+fn a_node_raises_its_descriptor_limit_to_the_hard_limit() {
     let temp = tempfile::tempdir().unwrap();
-    let mut node = Node::unready(temp.path(), "n1", &["--engine", "memory"]);
+    let mut node = Node::configured(temp.path(), "n1", &["--engine", "memory"]);
     node.launch_as(|command| limited(command, "-S -n 64"));
     node.wait_until_ready();
     let hard = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
-    assert_eq!(node.figure("kvorum_files_limit"), hard.unwrap_or(i32::MAX as u64) as f64);
+    assert_eq!(node.metric("kvorum_files_limit"), hard.unwrap_or(i32::MAX as u64) as f64);
 }

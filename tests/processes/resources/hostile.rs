@@ -147,7 +147,7 @@ fn greeting(port: &str) -> Vec<u8> {
 }
 
 #[test]
-fn garbage_on_any_port_harms_nobody() {
+fn garbage_on_any_port_is_harmless() {
     let mut victim = Victim::start(&["--engine", "memory"]);
     for (port, address) in victim.ports() {
         for seed in 1..=30 {
@@ -162,7 +162,7 @@ fn garbage_on_any_port_harms_nobody() {
 }
 
 #[test]
-fn half_a_handshake_on_any_port_harms_nobody() {
+fn a_partial_handshake_on_any_port_is_harmless() {
     let mut victim = Victim::start(&["--engine", "memory"]);
     let mut held = Vec::new();
     for (port, address) in victim.ports() {
@@ -177,7 +177,7 @@ fn half_a_handshake_on_any_port_harms_nobody() {
 }
 
 #[test]
-fn half_a_handshake_costs_the_node_no_time_while_it_waits() {
+fn pending_handshakes_use_little_cpu() {
     let victim = Victim::start(&["--engine", "memory"]);
     let held: Vec<TcpStream> = (0..500)
         .map(|_| {
@@ -195,7 +195,7 @@ fn half_a_handshake_costs_the_node_no_time_while_it_waits() {
 }
 
 #[test]
-fn a_huge_frame_on_any_port_harms_nobody() {
+fn a_huge_frame_on_any_port_is_harmless() {
     let mut victim = Victim::start(&["--engine", "memory"]);
     for (port, address) in victim.ports() {
         // DATA, HEADERS, SETTINGS, PING, CONTINUATION, and one that does not exist.
@@ -226,7 +226,7 @@ fn a_huge_frame_on_any_port_harms_nobody() {
 }
 
 #[test]
-fn a_million_idle_bytes_on_any_port_harm_nobody() {
+fn a_flood_of_meaningless_bytes_on_any_port_is_harmless() {
     let mut victim = Victim::start(&["--engine", "memory"]);
     for (port, address) in victim.ports() {
         let held: Vec<TcpStream> = (0..20)
@@ -288,7 +288,7 @@ fn load(victim: &Victim, pairs: usize) {
 }
 
 #[test]
-fn clients_that_ask_for_much_and_never_read_hold_bounded_memory_and_delay_nobody() {
+fn sessions_that_never_read_use_bounded_memory() {
     // With this engine, each response has its own copy of the value.
     let mut victim = Victim::start(&["--memory", "64MiB"]);
     load(&victim, 200);
@@ -316,9 +316,9 @@ fn clients_that_ask_for_much_and_never_read_hold_bounded_memory_and_delay_nobody
                     ids.map(get).collect()
                 };
                 // A timeout means that the node has stopped reading.
-                let patience = Duration::from_millis(300);
+                let timeout = Duration::from_millis(300);
                 if requests
-                    .send_timeout(v1::SessionRequest { requests: asked }, patience)
+                    .send_timeout(v1::SessionRequest { requests: asked }, timeout)
                     .await
                     .is_err()
                 {
@@ -347,7 +347,7 @@ fn plain_session(address: &str) -> TcpStream {
 }
 
 #[test]
-fn plain_sessions_that_never_read_or_never_end_a_message_hold_bounded_memory() {
+fn raw_tcp_sessions_that_never_read_or_finish_use_bounded_memory() {
     let mut victim = Victim::start(&["--memory", "64MiB"]);
     load(&victim, 200);
     victim.settle();
@@ -376,7 +376,7 @@ fn plain_sessions_that_never_read_or_never_end_a_message_hold_bounded_memory() {
 }
 
 #[test]
-fn batches_that_nobody_reads_hold_bounded_memory_and_delay_nobody() {
+fn unread_batches_use_bounded_memory() {
     let mut victim = Victim::start(&["--memory", "64MiB"]);
     load(&victim, 200);
     victim.settle();
@@ -421,7 +421,7 @@ fn batches_that_nobody_reads_hold_bounded_memory_and_delay_nobody() {
 }
 
 #[test]
-fn streamed_scans_that_nobody_reads_hold_bounded_memory_and_delay_nobody() {
+fn unread_scans_use_bounded_memory() {
     let mut victim = Victim::start(&["--memory", "64MiB", "--partitions", "2"]);
     load(&victim, 400);
     victim.settle();
@@ -455,7 +455,7 @@ fn streamed_scans_that_nobody_reads_hold_bounded_memory_and_delay_nobody() {
 }
 
 #[test]
-fn a_message_that_is_too_large_is_refused() {
+fn an_oversized_message_is_rejected() {
     let mut victim = Victim::start(&["--engine", "memory"]);
     let other = join(&mut victim);
     let [(_, client), (_, peer), _] = victim.ports();
@@ -538,12 +538,12 @@ fn introduced<T>(message: T, changes: &[(&'static str, &str)]) -> Request<T> {
 }
 
 #[test]
-fn the_peer_port_turns_away_whoever_does_not_belong() {
+fn the_peer_port_rejects_non_members() {
     let mut victim = Victim::start(&["--engine", "memory"]);
     let cluster = cluster_id(&victim);
     let peer = victim.cluster.node("n1").peer.clone();
     block_on(async {
-        let mut stranger = PeerClient::new(channel(&peer).await);
+        let mut outsider = PeerClient::new(channel(&peer).await);
         for (changes, code, word) in [
             (&[("kvorum-protocol", "")][..], Code::InvalidArgument, "client port"),
             (&[("kvorum-protocol", "99")], Code::FailedPrecondition, "protocol"),
@@ -556,7 +556,7 @@ fn the_peer_port_turns_away_whoever_does_not_belong() {
             (&[("kvorum-cluster", &cluster)], Code::Unavailable, "not heard of the caller"),
         ] {
             let refused =
-                stranger.lane(introduced(tokio_stream::empty(), changes)).await.unwrap_err();
+                outsider.lane(introduced(tokio_stream::empty(), changes)).await.unwrap_err();
             assert_eq!(refused.code(), code, "{changes:?}: {refused}");
             assert!(refused.message().contains(word), "{changes:?}: {refused}");
         }
@@ -586,23 +586,23 @@ fn the_peer_port_turns_away_whoever_does_not_belong() {
             bytes.map(|frame| v1::SealedFrame { frame: frame.into(), seal: Bytes::new() });
         let messages =
             tokio_stream::iter(vec![v1::ControlFrames { frames: unsealed.collect() }; 100]);
-        let mut end = stranger.control(introduced(messages, &[])).await.unwrap().into_inner();
+        let mut end = outsider.control(introduced(messages, &[])).await.unwrap().into_inner();
         assert!(matches!(end.message().await, Ok(None)));
         // A malformed frame closes the connection, and so does a MAC if the node has no cluster
         // key.
         for (frame, seal, word) in
-            [(&[0xff; 40][..], &[][..], "understood"), (&[], &[7; 16], "has a cluster key")]
+            [(&[0xff; 40][..], &[][..], "cannot decode"), (&[], &[7; 16], "has a cluster key")]
         {
             let sealed =
                 v1::SealedFrame { frame: frame.to_vec().into(), seal: seal.to_vec().into() };
             let messages =
                 tokio_stream::iter(vec![v1::ControlFrames { frames: vec![sealed] }; 100]);
-            let mut end = stranger.control(introduced(messages, &[])).await.unwrap().into_inner();
+            let mut end = outsider.control(introduced(messages, &[])).await.unwrap().into_inner();
             let refused = end.message().await.unwrap_err();
             assert_eq!(refused.code(), Code::FailedPrecondition, "{refused}");
             assert!(refused.message().contains(word), "{refused}");
         }
-        let sealed = stranger
+        let sealed = outsider
             .lane(introduced(tokio_stream::empty(), &[("kvorum-seal", "4f4f")]))
             .await
             .unwrap_err();
@@ -614,7 +614,7 @@ fn the_peer_port_turns_away_whoever_does_not_belong() {
 }
 
 /// Frames that only a faulty or malicious member would send.
-fn nonsense() -> Vec<v1::Frame> {
+fn invalid_frames() -> Vec<v1::Frame> {
     use v1::frame::Message;
     let stored_key = |keyspace: u32, partition: u16, key: &[u8]| -> Bytes {
         [&keyspace.to_be_bytes()[..], &partition.to_be_bytes(), key].concat().into()
@@ -732,7 +732,7 @@ fn nonsense() -> Vec<v1::Frame> {
 }
 
 #[test]
-fn nonsense_on_a_lane_of_the_cluster_harms_nobody() {
+fn invalid_frames_from_a_member_are_harmless() {
     for shards in ["1", "2"] {
         let mut victim = Victim::start(&["--engine", "memory", "--shards", shards]);
         let other = join(&mut victim);
@@ -740,7 +740,7 @@ fn nonsense_on_a_lane_of_the_cluster_harms_nobody() {
         block_on(async {
             let mut member = PeerClient::new(channel(&peer).await);
             for shard in ["0", "1", "65535"] {
-                let messages: Vec<v1::Frames> = nonsense()
+                let messages: Vec<v1::Frames> = invalid_frames()
                     .chunks(3)
                     .map(|frames| v1::Frames { frames: frames.to_vec() })
                     .collect();
@@ -770,7 +770,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn many_idle_connections_on_any_port_harm_nobody() {
+    fn many_idle_connections_on_any_port_are_harmless() {
         let mut victim = Victim::start(&["--engine", "memory"]);
         for (port, address) in victim.ports() {
             // More than the HTTP port's connection limit. The server crate tests the limits of the

@@ -29,7 +29,7 @@ fn get(cluster: &Cluster, node: &str, key: &[u8]) -> Output {
 }
 
 /// Asserts that a limit rejected the request: exit code 4, and one line that contains `why`.
-fn assert_refused(output: &Output, why: &str) {
+fn assert_rejected(output: &Output, why: &str) {
     let message = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(4), "{message}");
     assert!(message.contains(why), "{message}");
@@ -44,7 +44,7 @@ fn assert_nowhere(cluster: &Cluster, key: &[u8]) {
 }
 
 #[test]
-fn a_pair_may_have_10240_bytes_and_not_one_more() {
+fn an_entry_has_at_most_10240_bytes() {
     let cluster = Cluster::start(3, MEMORY);
     let value = vec![b'v'; 10_240];
     assert_success(&put(&cluster, "n1", b"k", &value[1..]), "an entry of 10,240 bytes");
@@ -53,18 +53,18 @@ fn a_pair_may_have_10240_bytes_and_not_one_more() {
     }
     for (node, key) in [("n1", &b"K"[..]), ("n2", b"L"), ("n3", b"M")] {
         let refused = put(&cluster, node, key, &value);
-        assert_refused(&refused, "10240");
-        assert_refused(&refused, "--max-pair");
+        assert_rejected(&refused, "10240");
+        assert_rejected(&refused, "--max-pair");
         assert_nowhere(&cluster, key);
     }
     // The key counts too.
     let key = [b'x'; 1000];
     assert_success(&put(&cluster, "n2", &key, &value[..9240]), "a long key and its value");
     let key = [b'y'; 1000];
-    assert_refused(&put(&cluster, "n2", &key, &value[..9241]), "10240");
+    assert_rejected(&put(&cluster, "n2", &key, &value[..9241]), "10240");
     assert_nowhere(&cluster, &key);
     // A rejected overwrite leaves the old value.
-    assert_refused(&put(&cluster, "n3", b"k", &value), "10240");
+    assert_rejected(&put(&cluster, "n3", b"k", &value), "10240");
     assert_eq!(get(&cluster, "n1", b"k").stdout.len(), 10_239 + 1);
 }
 
@@ -77,17 +77,17 @@ fn a_key_has_one_to_1024_bytes() {
     assert_success(&cluster.kvctl("n3", &[bytes(b"del"), bytes(&longest)]), "its deletion");
     assert_nowhere(&cluster, &longest);
     for key in [&[b'k'; 1025][..], b""] {
-        assert_refused(&put(&cluster, "n1", key, b"v"), "key");
-        assert_refused(&get(&cluster, "n2", key), "key");
-        assert_refused(&cluster.kvctl("n3", &[bytes(b"del"), bytes(key)]), "key");
+        assert_rejected(&put(&cluster, "n1", key, b"v"), "key");
+        assert_rejected(&get(&cluster, "n2", key), "key");
+        assert_rejected(&cluster.kvctl("n3", &[bytes(b"del"), bytes(key)]), "key");
     }
     let exported = cluster.run("n1", &["export"]);
     assert_eq!(exported, "", "no rejected key may be stored");
 }
 
 #[test]
-fn the_founders_limit_holds_on_every_node_whatever_that_was_given_itself() {
-    let mut cluster = Cluster::found(2, &["--max-pair", "20KiB"], MEMORY);
+fn the_bootstrap_size_limit_applies_on_every_node() {
+    let mut cluster = Cluster::bootstrap(2, &["--max-pair", "20KiB"], MEMORY);
     // n2 is an initial member without the flag. n3 joins later, with a different limit of its own.
     cluster.join(&["--engine", "memory", "--max-pair", "2KiB"]);
     cluster.wait_until_up(3);
@@ -96,7 +96,7 @@ fn the_founders_limit_holds_on_every_node_whatever_that_was_given_itself() {
         let key = node.as_bytes();
         assert_success(&put(&cluster, node, key, &value[2..]), node);
         assert_eq!(cluster.run("n1", &["get", node]).len(), value.len() - 2 + 1);
-        assert_refused(&put(&cluster, node, b"one-more", &value[7..]), "20480");
+        assert_rejected(&put(&cluster, node, b"one-more", &value[7..]), "20480");
     }
     assert_nowhere(&cluster, b"one-more");
 }
@@ -162,7 +162,7 @@ fn parse_jsonl(text_of_lines: &[u8]) -> BTreeMap<Vec<u8>, Vec<u8>> {
 }
 
 #[test]
-fn any_bytes_that_an_argument_can_name_are_put_read_and_deleted_exactly() {
+fn arbitrary_bytes_in_arguments_are_put_read_and_deleted_exactly() {
     let cluster = Cluster::start(1, MEMORY);
     for (key, value) in awkward() {
         assert_success(&put(&cluster, "n1", &key, &value), key.escape_ascii());
@@ -264,9 +264,10 @@ fn import_with_bad_lines(format: &str, lines: &[(&[u8], bool)]) {
     let output = kvctl(&cluster.node("n1").client, &["import", "-", "--format", format], &input);
     let message = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(4), "{message}");
-    let errors = || message.lines().filter(|said| !said.starts_with("kvctl: note: "));
+    let errors = || message.lines().filter(|printed| !printed.starts_with("kvctl: note: "));
     for (number, (line, good)) in (1..).zip(lines) {
-        let reported = errors().filter(|said| said.contains(&format!(" line {number}: "))).count();
+        let reported =
+            errors().filter(|printed| printed.contains(&format!(" line {number}: "))).count();
         assert_eq!(
             reported,
             usize::from(!good),
@@ -279,7 +280,7 @@ fn import_with_bad_lines(format: &str, lines: &[(&[u8], bool)]) {
 }
 
 #[test]
-fn a_bad_line_of_an_import_is_reported_with_its_number_and_the_rest_goes_in() {
+fn an_import_reports_bad_lines_and_stores_the_rest() {
     let too_large = [b"large\t", &[b'v'; 10_240][..]].concat();
     let long_key = [&[b'k'; 1025][..], b"\tv"].concat();
     import_with_bad_lines(

@@ -49,27 +49,27 @@ fn limit_of(process: u32) -> PathBuf {
 }
 
 #[test]
-fn in_a_container_a_node_takes_a_quarter_of_what_that_may_use_and_notices_when_it_gets_less() {
+fn the_default_memory_budget_follows_the_cgroup_limit() {
     if !may_contain() {
         return;
     }
     let temp = tempfile::tempdir().unwrap();
-    let mut node = Node::unready(temp.path(), "n1", &["--engine", "memory"]);
+    let mut node = Node::configured(temp.path(), "n1", &["--engine", "memory"]);
     node.launch_as(|command| contained(command, 400));
     node.wait_until_ready();
-    assert_eq!(node.figure("kvorum_memory_budget_bytes"), f64::from(100 << 20));
-    assert_eq!(node.figure("kvorum_memory_available_bytes"), f64::from(400 << 20));
+    assert_eq!(node.metric("kvorum_memory_budget_bytes"), f64::from(100 << 20));
+    assert_eq!(node.metric("kvorum_memory_available_bytes"), f64::from(400 << 20));
     assert!(!node.log().contains("--memory"), "{}", node.log());
 
     std::fs::write(limit_of(node.process().id()), (110 << 20).to_string()).unwrap();
     wait_for("the new limit is logged", || {
-        node.log().contains("110 MiB of memory may be used here").then_some(())
+        node.log().contains("110 MiB of memory are available").then_some(())
     });
     assert_eq!(node.log().matches("this machine has changed").count(), 1);
 }
 
 #[test]
-fn a_node_says_in_a_line_each_what_about_its_machine_will_hurt() {
+fn each_host_problem_is_logged_once() {
     let temp = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(temp.path(), 60 << 10) else {
         println!("skipped: this process may not mount a small file system");
@@ -78,7 +78,7 @@ fn a_node_says_in_a_line_each_what_about_its_machine_will_hurt() {
     disk.fill(30 << 10);
     let logs = tempfile::tempdir().unwrap();
     let mut node =
-        Node::unready_in(logs.path(), temp.path().join("data"), "n1", &["--memory", "64MiB"]);
+        Node::configured_in(logs.path(), temp.path().join("data"), "n1", &["--memory", "64MiB"]);
     node.launch_as(|command| crate::resources::descriptors::limited(command, "-n 1000"));
     node.wait_until_ready();
     for words in ["at most 1000 files may be open", "MiB free, and below 15", "(tmpfs) is memory"] {

@@ -117,7 +117,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn with_far_more_data_a_node_stays_within_five_quarters_of_its_memory() {
+    fn a_node_stays_within_125_percent_of_its_memory_budget() {
         let chosen = std::env::var("KVORUM_TEST_MEMORY")
             .ok()
             .map(|mebibytes| mebibytes.parse::<u64>().unwrap() * MIB);
@@ -135,7 +135,7 @@ mod long {
             client.put(key(record), value(record)).await.unwrap();
         }));
         watch.assert_kept("loaded");
-        println!("{} MiB on disk", node.figure("kvorum_store_bytes") as u64 / MIB);
+        println!("{} MiB on disk", node.metric("kvorum_store_bytes") as u64 / MIB);
         let phases = ["read at random", "read at random again"];
         for phase in &phases[..if chosen.is_some() { 2 } else { 1 }] {
             runtime.block_on(each(&node.client, records, move |client, record| async move {

@@ -34,7 +34,7 @@ fn put(id: u64) -> v1::Request {
 }
 
 #[test]
-fn what_a_node_cannot_carry_is_refused_at_once_and_others_are_served_when_it_is_over() {
+fn an_overloaded_node_sheds_load_and_recovers() {
     let mut cluster = Cluster::start(3, &["--memory", "64MiB"]);
     cluster.run("n1", &["put", "k", "v", "-w", "all"]);
     cluster.node_mut("n3").process().signal(Signal::STOP);
@@ -65,8 +65,9 @@ fn what_a_node_cannot_carry_is_refused_at_once_and_others_are_served_when_it_is_
         while answered.len() < REQUESTS as usize {
             for (_, answers) in &mut sessions {
                 // A session without responses must not block reading from the others.
-                let said = tokio::time::timeout(Duration::from_millis(20), answers.message()).await;
-                let Ok(message) = said else { continue };
+                let printed =
+                    tokio::time::timeout(Duration::from_millis(20), answers.message()).await;
+                let Ok(message) = printed else { continue };
                 for response in message.unwrap().expect("the session should stay open").responses {
                     let kind = match response.result.unwrap() {
                         v1::response::Result::Error(error) => Some(error.kind()),
@@ -118,9 +119,5 @@ fn what_a_node_cannot_carry_is_refused_at_once_and_others_are_served_when_it_is_
         assert_eq!(cluster.run(node, &["get", "k"]), "v\n");
         cluster.run(node, &["put", "k", "v"]);
     }
-    assert!(
-        began.elapsed() < Duration::from_secs(10),
-        "later requests took {:?}",
-        began.elapsed()
-    );
+    assert!(began.elapsed() < Duration::from_secs(10), "later requests took {:?}", began.elapsed());
 }

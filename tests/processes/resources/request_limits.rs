@@ -10,7 +10,7 @@ use tonic_reflection::pb::v1::ServerReflectionRequest;
 use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 
-use crate::harness::{Cluster, PATIENCE, block_on, finish};
+use crate::harness::{Cluster, WAIT_TIMEOUT, block_on, finish};
 
 async fn connect(cluster: &Cluster) -> Channel {
     let address = format!("http://{}", cluster.node("n1").client);
@@ -24,16 +24,21 @@ fn assert_rejected(status: &Status, code: Code, words: &str) {
 }
 
 #[test]
-fn a_message_of_many_tiny_operations_is_refused_on_every_transport() {
+fn a_message_of_many_tiny_operations_is_rejected_on_every_transport() {
     let cluster = Cluster::start(1, &["--memory", "64MiB"]);
     let requests = v1::SessionRequest { requests: vec![Default::default(); 16_385] };
     block_on(async {
         let mut kv = KvClient::new(connect(&cluster).await);
         let session = kv.session(tokio_stream::once(requests.clone())).await;
-        let status = session.unwrap().into_inner().message().await.expect_err("the message should be rejected");
+        let status = session
+            .unwrap()
+            .into_inner()
+            .message()
+            .await
+            .expect_err("the message should be rejected");
         assert_rejected(&status, Code::InvalidArgument, "16384");
 
-        let socket = plain::connect(&cluster.node("n1").client, PATIENCE).await.unwrap();
+        let socket = plain::connect(&cluster.node("n1").client, WAIT_TIMEOUT).await.unwrap();
         let metadata = MetadataMap::new();
         let call =
             plain::Call::<v1::SessionResponse>::open(socket, plain::SESSION, &metadata, 16 << 20);
@@ -46,7 +51,7 @@ fn a_message_of_many_tiny_operations_is_refused_on_every_transport() {
 }
 
 #[test]
-fn every_refusal_reports_its_outcome() {
+fn every_rejection_reports_its_outcome() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     block_on(async {
         let channel = connect(&cluster).await;

@@ -14,7 +14,7 @@ use crate::harness::{
 };
 use crate::storage::data_loss::readers::Readers;
 use crate::storage::data_loss::{
-    BALLAST, KEYS, assert_holds_all_itself, put_all, put_ballast, wait_until_it_knows,
+    BALLAST, KEYS, assert_stores_all_locally, put_all, put_ballast, wait_until_recovered,
 };
 
 /// The tables of a node, the largest last.
@@ -35,7 +35,7 @@ fn restart_with_tables(node: &mut Node) -> PathBuf {
 }
 
 /// Flips bits in the middle of a file, in place.
-fn damage(table: &Path) {
+fn corrupt(table: &Path) {
     let file: File = OpenOptions::new().read(true).write(true).open(table).unwrap();
     let (mut bytes, middle) = ([0; 16], file.metadata().unwrap().len() / 2);
     file.read_exact_at(&mut bytes, middle).unwrap();
@@ -48,60 +48,63 @@ fn name(table: &Path) -> &str {
 
 fn verify(cluster: &Cluster, through: &str) -> (Option<i32>, Value, String) {
     let Output { status, stdout, stderr } = cluster.kvctl(through, &["verify", "-o", "json"]);
-    let (told, said) = (serde_json::from_slice(&stdout), String::from_utf8(stderr).unwrap());
-    (status.code(), told.unwrap_or_else(|error| panic!("{error}: {said}")), said)
+    let (report, printed) = (serde_json::from_slice(&stdout), String::from_utf8(stderr).unwrap());
+    (status.code(), report.unwrap_or_else(|error| panic!("{error}: {printed}")), printed)
 }
 
-fn assert_sound(cluster: &Cluster, nodes: usize) {
-    let (code, told, said) = verify(cluster, "n1");
-    assert_eq!(code, Some(0), "{told}, {said}");
-    assert_eq!((&told["sound"], told["nodes"].as_array().unwrap().len()), (&true.into(), nodes));
+fn assert_intact(cluster: &Cluster, nodes: usize) {
+    let (code, report, printed) = verify(cluster, "n1");
+    assert_eq!(code, Some(0), "{report}, {printed}");
+    assert_eq!(
+        (&report["sound"], report["nodes"].as_array().unwrap().len()),
+        (&true.into(), nodes)
+    );
 }
 
 /// Asserts that the table was moved to `damaged/`, and that the node logged and counted this once.
 fn assert_set_aside(node: &Node, table: &Path) {
     let log = node.log();
     assert!(!table.exists() && table.with_file_name("damaged").join(name(table)).exists(), "{log}");
-    let told = log.lines().filter(|line| line.contains("the table is set aside")).count();
-    assert_eq!(told, 1, "{log}");
-    assert!(log.contains("in doubt: a table of its store was damaged"), "{log}");
-    assert_eq!(node.figure("kvorum_damaged_tables_total"), 1.0);
+    let report = log.lines().filter(|line| line.contains("the table is set aside")).count();
+    assert_eq!(report, 1, "{log}");
+    assert!(log.contains("recovering: a table of its store was corrupt"), "{log}");
+    assert_eq!(node.metric("kvorum_damaged_tables_total"), 1.0);
 }
 
 /// Waits until a node has reopened its store after corruption, and then until it has recovered.
-fn wait_until_healed(cluster: &Cluster, name: &str) {
+fn wait_until_repaired(cluster: &Cluster, name: &str) {
     wait_for("the node reopens its store and starts recovery", || {
-        let is_anew = cluster.node(name).log().contains("in doubt: a table of its store");
-        (is_anew && cluster.kvctl(name, &["status"]).status.success()).then_some(())
+        let is_reopened = cluster.node(name).log().contains("recovering: a table of its store");
+        (is_reopened && cluster.kvctl(name, &["status"]).status.success()).then_some(())
     });
-    wait_until_it_knows(cluster, name);
+    wait_until_recovered(cluster, name);
 }
 
 #[test]
-fn verify_finds_damage_that_nobody_reads_and_the_node_heals() {
+fn verify_finds_latent_corruption_and_the_node_recovers() {
     let mut cluster = Cluster::start(3, &[]);
     put_all(&cluster, "n1", "v");
     put_ballast(&cluster);
     let table = restart_with_tables(cluster.node_mut("n2"));
     cluster.wait_until_up(3);
-    assert_sound(&cluster, 3);
+    assert_intact(&cluster, 3);
     wait_for("n2 has read all its data for anti-entropy", || {
-        (cluster.node("n2").figure("kvorum_partitions_in_step") == 256.0).then_some(())
+        (cluster.node("n2").metric("kvorum_partitions_in_step") == 256.0).then_some(())
     });
-    damage(&table);
-    let (code, told, said) = verify(&cluster, "n3");
-    assert_eq!((code, &told["sound"]), (Some(5), &false.into()), "{told}, {said}");
-    assert!(said.contains("damage was found on `n2`"), "{said}");
-    let damaged = told["nodes"][1]["damage"][0].as_str().unwrap();
-    assert!(damaged.contains(name(&table)) && damaged.contains("is damaged at byte"), "{told}");
-    wait_until_healed(&cluster, "n2");
+    corrupt(&table);
+    let (code, report, printed) = verify(&cluster, "n3");
+    assert_eq!((code, &report["sound"]), (Some(5), &false.into()), "{report}, {printed}");
+    assert!(printed.contains("corruption found on `n2`"), "{printed}");
+    let damaged = report["nodes"][1]["damage"][0].as_str().unwrap();
+    assert!(damaged.contains(name(&table)) && damaged.contains("is damaged at byte"), "{report}");
+    wait_until_repaired(&cluster, "n2");
     assert_set_aside(cluster.node("n2"), &table);
-    assert_sound(&cluster, 3);
+    assert_intact(&cluster, 3);
 
     let node = cluster.node_mut("n3");
     node.kill();
-    let (code, told, said) = verify(&cluster, "n1");
-    assert_eq!((code, &told["silent"][0]), (Some(3), &"n3".into()), "{told}, {said}");
+    let (code, report, printed) = verify(&cluster, "n1");
+    assert_eq!((code, &report["silent"][0]), (Some(3), &"n3".into()), "{report}, {printed}");
 }
 
 /// Counts the readable and the unreadable keys.
@@ -121,21 +124,21 @@ async fn read_each(client: &Client) -> (usize, usize) {
 }
 
 #[test]
-fn a_node_alone_keeps_a_damaged_table_and_says_what_can_be_done() {
+fn a_single_node_keeps_a_corrupt_table_and_logs_a_remedy() {
     let mut cluster = Cluster::start(1, &[]);
     put_all(&cluster, "n1", "v");
     put_ballast(&cluster);
     let table = restart_with_tables(cluster.node_mut("n1"));
-    damage(&table);
+    corrupt(&table);
     for process in 1..=2 {
-        let (code, told, said) = verify(&cluster, "n1");
-        assert_eq!(code, Some(5), "{told}, {said}");
+        let (code, report, printed) = verify(&cluster, "n1");
+        assert_eq!(code, Some(5), "{report}, {printed}");
         wait_for("each process logs the corruption once", || {
             let log = cluster.node("n1").log();
             (log.matches("no other node holds this data").count() == process).then_some(())
         });
         let log = cluster.node("n1").log();
-        assert!(!log.contains("is set aside") && !log.contains("in doubt"), "{log}");
+        assert!(!log.contains("is set aside") && !log.contains("recovering"), "{log}");
         assert!(table.exists());
         let (read, damaged) = block_on(async {
             let config = config(&cluster, &["n1"]).retry(Retry::OnceAround);
@@ -153,7 +156,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_node_that_lacks_a_table_when_it_starts_heals_too() {
+    fn a_node_recovers_from_a_table_missing_at_startup() {
         let mut cluster = Cluster::start(3, &[]);
         put_all(&cluster, "n1", "v");
         let table = restart_with_tables(cluster.node_mut("n2"));
@@ -161,19 +164,19 @@ mod long {
         node.kill();
         fs::remove_file(&table).unwrap();
         node.restart();
-        wait_until_healed(&cluster, "n2");
+        wait_until_repaired(&cluster, "n2");
         assert!(cluster.node("n2").log().contains("the table is missing"));
-        assert_holds_all_itself(&mut cluster, "n2", "v");
+        assert_stores_all_locally(&mut cluster, "n2", "v");
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_node_heals_from_damage_that_a_compaction_finds() {
+    fn a_node_recovers_from_corruption_found_by_compaction() {
         let mut cluster = Cluster::start(3, &[]);
         put_all(&cluster, "n1", "v");
         put_ballast(&cluster);
         let table = restart_with_tables(cluster.node_mut("n2"));
-        damage(&table);
+        corrupt(&table);
         // Each restart adds a table, until there are enough for a compaction.
         for round in 0.. {
             let log = cluster.node("n2").log();
@@ -185,33 +188,32 @@ mod long {
             put_all(&cluster, "n1", "v");
             restart_with_tables(cluster.node_mut("n2"));
         }
-        wait_until_healed(&cluster, "n2");
+        wait_until_repaired(&cluster, "n2");
         assert_set_aside(cluster.node("n2"), &table);
-        assert_sound(&cluster, 3);
-        assert_holds_all_itself(&mut cluster, "n2", "v");
+        assert_intact(&cluster, 3);
+        assert_stores_all_locally(&mut cluster, "n2", "v");
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn while_a_damaged_table_is_set_aside_clients_get_no_wrong_answer_and_then_replicas_are_equal()
-    {
+    fn reads_stay_correct_during_recovery_from_corruption() {
         let mut cluster = Cluster::start(3, &[]);
         put_all(&cluster, "n1", "v");
         put_ballast(&cluster);
         let table = restart_with_tables(cluster.node_mut("n2"));
         cluster.wait_until_up(3);
         let readers = Readers::start(&cluster, &["n1", "n2", "n3"], "v");
-        damage(&table);
+        corrupt(&table);
         wait_for("a read hits the corruption", || {
             cluster.kvctl("n1", &["export", "-r", "all"]);
             cluster.node("n2").log().contains("the table is set aside").then_some(())
         });
-        wait_until_healed(&cluster, "n2");
-        let (answered, refused) = readers.end();
-        eprintln!("{answered} reads succeeded, errors: {refused:?}");
-        assert!(answered > 0);
+        wait_until_repaired(&cluster, "n2");
+        let (succeeded, errors) = readers.end();
+        eprintln!("{succeeded} reads succeeded, errors: {errors:?}");
+        assert!(succeeded > 0);
         assert_set_aside(cluster.node("n2"), &table);
-        assert_sound(&cluster, 3);
+        assert_intact(&cluster, 3);
         block_on(async {
             let client = client(&cluster, &["n1"]);
             wait_until_no_hints(&client).await;
@@ -219,6 +221,6 @@ mod long {
                 assert_equal_replicas(&key, &client.why(key.clone()).await.unwrap(), 3);
             }
         });
-        assert_holds_all_itself(&mut cluster, "n2", "v");
+        assert_stores_all_locally(&mut cluster, "n2", "v");
     }
 }

@@ -37,8 +37,8 @@ pub(crate) fn put_ballast(cluster: &Cluster) {
 
 /// The status of member `name`, as `witness` reports it.
 fn member(cluster: &Cluster, witness: &str, name: &str) -> Value {
-    let status: Value =
-        serde_json::from_str(&cluster.run(witness, &["-o", "json", "status"])).expect("the output should be JSON");
+    let status: Value = serde_json::from_str(&cluster.run(witness, &["-o", "json", "status"]))
+        .expect("the output should be JSON");
     let members = status["members"].as_array().unwrap();
     let named: Vec<_> = members.iter().filter(|member| member["name"] == name).collect();
     assert_eq!(named.len(), 1, "{status}");
@@ -46,7 +46,7 @@ fn member(cluster: &Cluster, witness: &str, name: &str) -> Value {
 }
 
 /// Waits until a node has recovered and all nodes know it. Prints the progress that it observed.
-pub(crate) fn wait_until_it_knows(cluster: &Cluster, name: &str) {
+pub(crate) fn wait_until_recovered(cluster: &Cluster, name: &str) {
     let mut progress = Vec::new();
     wait_for("the node has recovered", || {
         let member = member(cluster, name, name);
@@ -59,15 +59,18 @@ pub(crate) fn wait_until_it_knows(cluster: &Cluster, name: &str) {
     });
     eprintln!("{name} has resynced; observed progress: {progress:?}");
     assert!(progress.is_sorted(), "{progress:?}");
-    assert_eq!(cluster.node(name).figure("kvorum_in_doubt"), 0.0);
+    assert_eq!(cluster.node(name).metric("kvorum_in_doubt"), 0.0);
     let log = cluster.node(name).log();
-    assert!(log.contains("no longer in doubt: what may have been lost is here"), "{log}");
+    assert!(
+        log.contains("recovery complete: all data that may have been lost is resynced"),
+        "{log}"
+    );
     for witness in ["n1", "n2", "n3"] {
         wait_for("all nodes see the recovery", || {
             (member(cluster, witness, name)["in_doubt"] == false).then_some(())
         });
     }
-    assert!(!cluster.run("n1", &["status"]).contains("in doubt"));
+    assert!(!cluster.run("n1", &["status"]).contains("recovering"));
     // R = all needs every replica to be readable.
     assert_eq!(
         cluster
@@ -80,7 +83,7 @@ pub(crate) fn wait_until_it_knows(cluster: &Cluster, name: &str) {
 }
 
 /// Asserts that a node stores all keys. Kills all other nodes, so that a scan with R = 1 is local.
-pub(crate) fn assert_holds_all_itself(cluster: &mut Cluster, name: &str, value: &str) {
+pub(crate) fn assert_stores_all_locally(cluster: &mut Cluster, name: &str, value: &str) {
     for other in cluster.nodes.iter_mut().filter(|node| node.name != name) {
         other.kill();
     }
@@ -90,7 +93,7 @@ pub(crate) fn assert_holds_all_itself(cluster: &mut Cluster, name: &str, value: 
 }
 
 #[test]
-fn a_node_whose_store_was_deleted_pulls_and_counts_again_and_no_acknowledged_write_is_missed() {
+fn a_node_resyncs_a_deleted_store_and_no_read_misses_a_write() {
     let mut cluster = Cluster::start(3, &[]);
     put_all(&cluster, "n1", "v");
     put_ballast(&cluster);
@@ -102,39 +105,39 @@ fn a_node_whose_store_was_deleted_pulls_and_counts_again_and_no_acknowledged_wri
     node.restart();
     // The recovering node still serves reads, from other replicas.
     let through_it = Readers::start(&cluster, &["n2"], "v");
-    wait_until_it_knows(&cluster, "n2");
+    wait_until_recovered(&cluster, "n2");
     for (readers, which) in [(readers, "n1 and n3"), (through_it, "n2")] {
-        let (answered, refused) = readers.end();
-        eprintln!("{answered} reads through {which}, errors: {refused:?}");
-        assert!(answered > 0, "nothing was read through {which}");
-        assert!(refused.is_empty(), "two replicas were readable throughout: {refused:?}");
+        let (succeeded, errors) = readers.end();
+        eprintln!("{succeeded} reads through {which}, errors: {errors:?}");
+        assert!(succeeded > 0, "nothing was read through {which}");
+        assert!(errors.is_empty(), "two replicas were readable throughout: {errors:?}");
     }
     assert!(
-        cluster.node("n2").log().contains(" in doubt: its store is gone"),
+        cluster.node("n2").log().contains(" recovering: its store is gone"),
         "{}",
         cluster.node("n2").log()
     );
     cluster.wait_until_up(3);
-    assert_holds_all_itself(&mut cluster, "n2", "v");
+    assert_stores_all_locally(&mut cluster, "n2", "v");
 }
 
 #[test]
-fn a_killed_node_pulls_what_sled_had_not_handed_to_the_system() {
+fn a_killed_node_resyncs_writes_that_sled_had_not_flushed() {
     let mut cluster = Cluster::start(3, &["--engine", "sled", "--durability", "interval"]);
-    assert!(cluster.node("n2").log().contains("if the process or the machine goes down"));
+    assert!(cluster.node("n2").log().contains("if the process or the machine crashes"));
     put_all(&cluster, "n1", "v");
     let node = cluster.node_mut("n2");
     node.kill();
     node.restart();
-    wait_until_it_knows(&cluster, "n2");
+    wait_until_recovered(&cluster, "n2");
     let log = cluster.node("n2").log();
-    assert!(log.contains("in doubt: its process was not stopped cleanly"), "{log}");
+    assert!(log.contains("recovering: its process was not stopped cleanly"), "{log}");
     cluster.wait_until_up(3);
-    assert_holds_all_itself(&mut cluster, "n2", "v");
+    assert_stores_all_locally(&mut cluster, "n2", "v");
 }
 
 #[test]
-fn nodes_that_a_power_cut_ended_all_at_once_serve_again_by_themselves() {
+fn nodes_recover_automatically_from_a_cluster_wide_power_failure() {
     let mut cluster = Cluster::start(3, &["--durability", "interval"]);
     put_all(&cluster, "n1", "v");
     for node in &mut cluster.nodes {
@@ -145,21 +148,22 @@ fn nodes_that_a_power_cut_ended_all_at_once_serve_again_by_themselves() {
         let path = node.data().join("identity.toml");
         let identity = fs::read_to_string(&path).unwrap();
         let is_of_machine = |line: &&str| line.starts_with("machine = ");
-        let machine = identity.lines().find(is_of_machine).expect("the file should record the boot id");
+        let machine =
+            identity.lines().find(is_of_machine).expect("the file should record the boot id");
         fs::write(&path, identity.replace(machine, "machine = \"another\"")).unwrap();
         node.launch();
     }
     for name in ["n1", "n2", "n3"] {
         cluster.node_mut(name).wait_until_ready();
         let log = cluster.node(name).log();
-        assert!(log.contains("in doubt: its machine went down"), "{log}");
+        assert!(log.contains("recovering: its machine went down"), "{log}");
     }
     wait_for("no node is recovering", || {
-        let is_sound = |name| member(&cluster, name, name)["in_doubt"] == false;
-        ["n1", "n2", "n3"].into_iter().all(is_sound).then_some(())
+        let is_recovered = |name| member(&cluster, name, name)["in_doubt"] == false;
+        ["n1", "n2", "n3"].into_iter().all(is_recovered).then_some(())
     });
     for name in ["n1", "n2", "n3"] {
-        wait_until_it_knows(&cluster, name);
+        wait_until_recovered(&cluster, name);
     }
     cluster.run("n2", &["put", "k", "v", "-w", "all"]);
 }
@@ -170,7 +174,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_node_set_back_to_an_old_copy_of_its_directory_pulls_what_it_has_forgotten() {
+    fn a_node_restored_from_an_old_backup_resyncs() {
         let mut cluster = Cluster::start(3, &[]);
         put_all(&cluster, "n1", "old");
         let copy = cluster.path("copy");
@@ -182,7 +186,9 @@ mod long {
         // first.
         for _ in 0..2 {
             let before = ceiling(&cluster);
-            wait_for("the clock high-water mark rises", || (ceiling(&cluster) != before).then_some(()));
+            wait_for("the clock high-water mark rises", || {
+                (ceiling(&cluster) != before).then_some(())
+            });
         }
         let readers = Readers::start(&cluster, &["n1", "n3"], "new");
         let node = cluster.node_mut("n2");
@@ -192,20 +198,19 @@ mod long {
         node.restart();
         assert!(cluster.node("n2").log().contains("its data directory is an older copy"));
         let through_it = Readers::start(&cluster, &["n2"], "new");
-        wait_until_it_knows(&cluster, "n2");
-        let ((answered, refused), (through_it, _)) = (readers.end(), through_it.end());
+        wait_until_recovered(&cluster, "n2");
+        let ((succeeded, errors), (through_it, _)) = (readers.end(), through_it.end());
         eprintln!(
-            "{answered} reads through n1 and n3, {through_it} through n2, errors: {refused:?}"
+            "{succeeded} reads through n1 and n3, {through_it} through n2, errors: {errors:?}"
         );
-        assert!(answered > 0 && through_it > 0 && refused.is_empty());
+        assert!(succeeded > 0 && through_it > 0 && errors.is_empty());
         cluster.wait_until_up(3);
-        assert_holds_all_itself(&mut cluster, "n2", "new");
+        assert_stores_all_locally(&mut cluster, "n2", "new");
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn while_a_node_that_may_hold_what_it_lost_is_away_a_node_stays_in_doubt_and_answers_no_reads()
-    {
+    fn recovery_waits_for_a_replica_that_is_down() {
         let mut cluster = Cluster::start(3, &[]);
         put_all(&cluster, "n1", "v");
         for name in ["n2", "n3"] {
@@ -221,10 +226,11 @@ mod long {
                 (member["in_doubt"] == true && member["pulled"] == 0 && member["to_pull"] == 256)
                     .then_some(())
             });
-            assert_eq!(cluster.node("n2").figure("kvorum_in_doubt"), 1.0);
+            assert_eq!(cluster.node("n2").metric("kvorum_in_doubt"), 1.0);
             let status = cluster.run("n1", &["status"]);
             assert!(
-                status.contains("warning: n2 is in doubt: ") && status.contains("pulled 0 of 256"),
+                status.contains("warning: n2 is recovering: ")
+                    && status.contains("resynced 0 of 256"),
                 "{status}"
             );
             for node in ["n1", "n2"] {
@@ -234,10 +240,10 @@ mod long {
                 });
                 // Only one replica is readable.
                 for counting in ["--strict", "--sloppy"] {
-                    let refused = cluster.kvctl(node, &["--timeout", "1s", "get", "k7", counting]);
-                    let message = String::from_utf8(refused.stderr).unwrap();
+                    let output = cluster.kvctl(node, &["--timeout", "1s", "get", "k7", counting]);
+                    let message = String::from_utf8(output.stderr).unwrap();
                     assert!(
-                        refused.status.code() == Some(3) && message.contains("n2 is in doubt"),
+                        output.status.code() == Some(3) && message.contains("n2 is recovering"),
                         "{message}"
                     );
                 }
@@ -257,15 +263,15 @@ mod long {
         }
         cluster.node_mut("n2").restart();
         cluster.node_mut("n3").restart();
-        wait_until_it_knows(&cluster, "n2");
+        wait_until_recovered(&cluster, "n2");
         assert_eq!(cluster.run("n3", &["get", "meanwhile", "--strict"]), "n2\n");
         cluster.wait_until_up(3);
-        assert_holds_all_itself(&mut cluster, "n2", "v");
+        assert_stores_all_locally(&mut cluster, "n2", "v");
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn what_was_on_a_lost_store_and_on_a_node_that_hangs_is_not_said_to_be_absent() {
+    fn a_key_only_on_a_lost_store_and_a_hung_node_is_not_reported_absent() {
         let mut cluster = Cluster::start(3, &[]);
         put_all(&cluster, "n1", "v");
         cluster.node_mut("n3").kill();
@@ -281,7 +287,7 @@ mod long {
         for name in ["n2", "n3"] {
             cluster.node_mut(name).wait_until_ready();
         }
-        let refused = |node: &str| {
+        let rejects = |node: &str| {
             for counting in ["--strict", "--sloppy"] {
                 let output = cluster.kvctl(node, &["--timeout", "1s", "get", "fresh", counting]);
                 let message = String::from_utf8(output.stderr).unwrap();
@@ -290,17 +296,17 @@ mod long {
                     Some(3),
                     "n2 lost the write, and n3 missed it: {message}"
                 );
-                if !message.contains("n2 is in doubt") {
+                if !message.contains("n2 is recovering") {
                     return None;
                 }
             }
             Some(())
         };
         for node in ["n2", "n3"] {
-            wait_for("the error names the recovering node", || refused(node));
+            wait_for("the error names the recovering node", || rejects(node));
         }
         cluster.node_mut("n1").process().signal(Signal::CONT);
-        wait_until_it_knows(&cluster, "n2");
+        wait_until_recovered(&cluster, "n2");
         for node in ["n1", "n2", "n3"] {
             assert_eq!(cluster.run(node, &["get", "fresh", "--strict"]), "v\n");
         }
@@ -308,7 +314,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_node_that_lost_its_whole_directory_takes_its_own_place_and_pulls_all() {
+    fn a_wiped_node_resumes_its_identity_and_resyncs() {
         let mut cluster = Cluster::start(3, &[]);
         put_all(&cluster, "n1", "v");
         let before = member(&cluster, "n1", "n3")["id"].clone();
@@ -323,20 +329,20 @@ mod long {
             "{}",
             cluster.node("n3").log()
         );
-        wait_until_it_knows(&cluster, "n3");
-        let (answered, refused) = readers.end();
+        wait_until_recovered(&cluster, "n3");
+        let (succeeded, errors) = readers.end();
         assert!(
-            answered > 0 && refused.is_empty(),
-            "{answered} reads succeeded, errors: {refused:?}"
+            succeeded > 0 && errors.is_empty(),
+            "{succeeded} reads succeeded, errors: {errors:?}"
         );
         assert_eq!(member(&cluster, "n1", "n3")["id"], before, "the layout must not change");
         cluster.wait_until_up(3);
-        assert_holds_all_itself(&mut cluster, "n3", "v");
+        assert_stores_all_locally(&mut cluster, "n3", "v");
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn when_every_node_has_lost_its_memory_the_cluster_goes_on_with_nothing() {
+    fn a_memory_cluster_serves_again_after_all_nodes_restart() {
         let mut cluster = Cluster::start(3, &["--engine", "memory"]);
         put_all(&cluster, "n1", "v");
         for node in &mut cluster.nodes {
@@ -348,10 +354,10 @@ mod long {
         cluster.wait_until_up(3);
         for name in ["n1", "n2", "n3"] {
             wait_for("the node has recovered", || {
-                (cluster.node(name).figure("kvorum_in_doubt") == 0.0).then_some(())
+                (cluster.node(name).metric("kvorum_in_doubt") == 0.0).then_some(())
             });
             let log = cluster.node(name).log();
-            assert!(log.contains("no longer in doubt"), "{log}");
+            assert!(log.contains("recovery complete"), "{log}");
         }
         cluster.run("n2", &["put", "k", "v", "-w", "all"]);
         assert_eq!(cluster.run("n3", &["get", "k", "-r", "all"]), "v\n");

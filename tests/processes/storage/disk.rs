@@ -28,15 +28,15 @@ fn status(cluster: &Cluster, node: &str) -> serde_json::Value {
 fn wait_for_low(cluster: &Cluster, is_low: bool) {
     let wanted = f64::from(u8::from(is_low));
     wait_for("the node detects the change in free space", || {
-        (cluster.node("n1").figure("kvorum_disk_low") == wanted).then_some(())
+        (cluster.node("n1").metric("kvorum_disk_low") == wanted).then_some(())
     });
 }
 
 #[test]
-fn while_its_disk_is_almost_full_a_node_serves_reads_says_so_everywhere_and_then_goes_on() {
+fn low_disk_space_makes_a_node_read_only_until_space_is_freed() {
     let temp = tempfile::tempdir().unwrap();
     let Some(disk) = mount(temp.path(), 200) else { return };
-    let mut cluster = Cluster::alone_in(temp.path(), FLAGS);
+    let mut cluster = Cluster::single_in(temp.path(), FLAGS);
     let process = cluster.node_mut("n1").process().id();
     cluster.run("n1", &["put", "k", "v"]);
     for _ in 0..2 {
@@ -44,11 +44,12 @@ fn while_its_disk_is_almost_full_a_node_serves_reads_says_so_everywhere_and_then
         wait_for_low(&cluster, true);
         for write in [&["put", "k", "w"][..], &["del", "k"]] {
             let refused = cluster.kvctl("n1", write);
-            let said = String::from_utf8(refused.stderr).unwrap();
-            assert_eq!(refused.status.code(), Some(3), "{said}");
+            let printed = String::from_utf8(refused.stderr).unwrap();
+            assert_eq!(refused.status.code(), Some(3), "{printed}");
             assert!(
-                said.contains("n1: its disk is almost full") && said.contains("make room"),
-                "{said}"
+                printed.contains("n1: its disk is almost full")
+                    && printed.contains("free up space"),
+                "{printed}"
             );
         }
         assert_eq!(cluster.run("n1", &["get", "k"]), "v\n");
@@ -62,7 +63,7 @@ fn while_its_disk_is_almost_full_a_node_serves_reads_says_so_everywhere_and_then
         });
         assert!(cluster.run("n1", &["status"]).contains("warning: n1: its disk is almost full"));
 
-        disk.make_room();
+        disk.free_space();
         wait_for("the node accepts writes", || {
             cluster.kvctl("n1", &["put", "k", "v"]).status.success().then_some(())
         });
@@ -71,7 +72,7 @@ fn while_its_disk_is_almost_full_a_node_serves_reads_says_so_everywhere_and_then
     }
     assert_eq!(cluster.node_mut("n1").process().id(), process);
     assert!(
-        !cluster.node("n1").log().contains("serves no more data"),
+        !cluster.node("n1").log().contains("has stopped serving data"),
         "{}",
         cluster.node("n1").log()
     );
@@ -80,10 +81,10 @@ fn while_its_disk_is_almost_full_a_node_serves_reads_says_so_everywhere_and_then
 }
 
 #[test]
-fn with_the_disk_of_one_node_full_the_others_take_writes_and_it_gets_them_when_there_is_room() {
+fn a_node_with_a_full_disk_catches_up_once_space_is_freed() {
     let temp = tempfile::tempdir().unwrap();
     let Some(disk) = mount(temp.path(), 200) else { return };
-    let cluster = Cluster::first_in(temp.path(), 3, FLAGS);
+    let cluster = Cluster::with_first_data_in(temp.path(), 3, FLAGS);
     cluster.run("n2", &["put", "k", "before", "-w", "all"]);
     disk.fill(10 << 10);
     wait_for_low(&cluster, true);
@@ -104,7 +105,7 @@ fn with_the_disk_of_one_node_full_the_others_take_writes_and_it_gets_them_when_t
         &kvctl(&either, &["put", "k", "elsewhere"], b""),
         "a client with another endpoint writes there",
     );
-    let is_told = || {
+    let reported_low = || {
         status(&cluster, "n3")["members"]
             .as_array()?
             .iter()
@@ -112,9 +113,9 @@ fn with_the_disk_of_one_node_full_the_others_take_writes_and_it_gets_them_when_t
             .get("disk_low")?
             .as_bool()
     };
-    wait_for("another node reports the low disk space", || is_told().filter(|low| *low));
+    wait_for("another node reports the low disk space", || reported_low().filter(|low| *low));
 
-    disk.make_room();
+    disk.free_space();
     block_on(async {
         let client = client(&cluster, &["n2"]);
         wait_until_no_hints(&client).await;
@@ -128,7 +129,7 @@ fn with_the_disk_of_one_node_full_the_others_take_writes_and_it_gets_them_when_t
 
 /// Starts a node, makes its store fail on a full disk, and then frees the space.
 fn after_a_failure(at: &std::path::Path, disk: &SmallDisk, flags: &[&str]) -> Cluster {
-    let cluster = Cluster::alone_in(at, flags);
+    let cluster = Cluster::single_in(at, flags);
     cluster.run("n1", &["keyspace", "create", "old"]);
     cluster.run("n1", &["put", "-k", "old", "k", "v"]);
     cluster.run("n1", &["put", "k", "v"]);
@@ -144,12 +145,12 @@ fn after_a_failure(at: &std::path::Path, disk: &SmallDisk, flags: &[&str]) -> Cl
             .then_some(())
     });
     assert!(cluster.node("n1").log().contains("No space left"), "{}", cluster.node("n1").log());
-    disk.make_room();
+    disk.free_space();
     cluster
 }
 
 #[test]
-fn a_store_that_failed_is_in_doubt_if_it_was_less_durable_than_always() {
+fn a_failed_store_with_relaxed_durability_needs_recovery() {
     let temp = tempfile::tempdir().unwrap();
     let Some(disk) = mount(temp.path(), 200) else { return };
     let flags = [FLAGS, &["--durability", "interval"]].concat();
@@ -157,14 +158,14 @@ fn a_store_that_failed_is_in_doubt_if_it_was_less_durable_than_always() {
     wait_for("the store is reopened and recovers", || {
         // The store reports its failure on the next write.
         cluster.kvctl("n1", &["put", "more", "v", "--timeout", "500ms"]);
-        cluster.node("n1").log().contains("in doubt: its store had failed").then_some(())
+        cluster.node("n1").log().contains("recovering: its store had failed").then_some(())
     });
     drop(cluster);
     drop(disk);
 }
 
 #[test]
-fn a_store_that_failed_for_want_of_room_is_opened_again_when_there_is_some() {
+fn a_store_that_failed_on_a_full_disk_reopens_once_space_is_freed() {
     let temp = tempfile::tempdir().unwrap();
     let Some(disk) = mount(temp.path(), 200) else { return };
     let mut cluster = after_a_failure(temp.path(), &disk, FLAGS);
@@ -174,7 +175,11 @@ fn a_store_that_failed_for_want_of_room_is_opened_again_when_there_is_some() {
     });
     cluster.wait_until_up(1);
     assert_eq!(cluster.run("n1", &["get", "k"]), "v\n");
-    assert!(cluster.node("n1").log().contains("opening it again"), "{}", cluster.node("n1").log());
+    assert!(
+        cluster.node("n1").log().contains("reopening the store"),
+        "{}",
+        cluster.node("n1").log()
+    );
     assert_eq!(cluster.node_mut("n1").process().id(), process);
     drop(cluster);
     drop(disk);
@@ -186,11 +191,11 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_node_that_fills_its_disk_itself_stops_in_time_and_has_lost_nothing() {
+    fn a_node_rejects_writes_before_it_fills_its_disk() {
         let temp = tempfile::tempdir().unwrap();
         let Some(disk) = mount(temp.path(), 400) else { return };
         disk.fill(150 << 10);
-        let cluster = Cluster::alone_in(temp.path(), FLAGS);
+        let cluster = Cluster::single_in(temp.path(), FLAGS);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let node = cluster.node("n1");
         let config = Config::new([node.client.clone()])
@@ -225,16 +230,19 @@ mod long {
             let mut acknowledged = Vec::new();
             while let Some(ended) = writers.join_next().await {
                 let (mut of_writer, error) = ended.unwrap();
-                assert!(matches!(error, Error::Rejected { .. }), "no write may be indeterminate: {error}");
+                assert!(
+                    matches!(error, Error::Rejected { .. }),
+                    "no write may be indeterminate: {error}"
+                );
                 acknowledged.append(&mut of_writer);
             }
             acknowledged
         });
         println!("{} writes were acknowledged", acknowledged.len());
         assert!(acknowledged.len() > 2000);
-        assert_eq!(node.figure("kvorum_store_failed"), 0.0);
+        assert_eq!(node.metric("kvorum_store_failed"), 0.0);
 
-        disk.make_room();
+        disk.free_space();
         wait_for("the node accepts writes", || {
             cluster.kvctl("n1", &["put", "one", "more"]).status.success().then_some(())
         });

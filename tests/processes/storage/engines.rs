@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
-use crate::cli::mistakes::{OTHER, assert_node_refuses, node};
+use crate::cli::mistakes::{OTHER, assert_node_fails, node};
 use crate::harness::{Cluster, assert_success, kvctl};
 
 /// The files of a store whose names end with `end`, oldest first.
@@ -17,7 +17,7 @@ fn files(directory: &Path, end: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_node_keeps_its_data_in_lsm_without_a_warning_unless_told_otherwise() {
+fn the_default_engine_is_lsm_and_logs_no_warning() {
     let cluster = Cluster::start(1, &[]);
     cluster.run("n1", &["put", "k", "v"]);
     let node = cluster.node("n1");
@@ -38,14 +38,14 @@ fn a_node_keeps_its_data_in_lsm_without_a_warning_unless_told_otherwise() {
 }
 
 #[test]
-fn data_of_another_engine_are_not_touched_and_it_is_said_how_to_reach_them() {
+fn data_of_another_engine_is_untouched_and_the_error_names_the_engine() {
     let mut cluster = Cluster::start(1, &["--engine", "sled"]);
     cluster.run("n1", &["put", "k", "v"]);
     cluster.node_mut("n1").process().signal(Signal::TERM);
     assert!(cluster.node_mut("n1").process().wait().success());
     let directory = cluster.node("n1").data().to_owned();
     // Start with the default engine, as a user who omits `--engine` would.
-    assert_node_refuses(
+    assert_node_fails(
         node(&directory, &["--engine", "lsm"]),
         OTHER,
         &["--engine sled", "--data-dir"],
@@ -56,7 +56,7 @@ fn data_of_another_engine_are_not_touched_and_it_is_said_how_to_reach_them() {
 }
 
 #[test]
-fn a_damaged_store_is_not_opened_and_the_place_is_told() {
+fn a_corrupt_store_fails_to_open_with_the_file_and_offset() {
     let mut cluster = Cluster::start(1, &["--memory", "64MiB"]);
     let lines: String = (0..500).map(|n| format!("k{n}\t{}\n", "v".repeat(5000))).collect();
     assert_success(
@@ -83,7 +83,7 @@ fn a_damaged_store_is_not_opened_and_the_place_is_told() {
         damaged[at] ^= 4;
         std::fs::write(&path, &damaged).unwrap();
         let words = [path.to_str().unwrap(), "at byte", "restore"];
-        assert_node_refuses(
+        assert_node_fails(
             node(&directory, &["--engine", "lsm", "--memory", "64MiB"]),
             OTHER,
             &words,

@@ -47,7 +47,7 @@ impl Release {
             if index > 0 {
                 flags.extend(["--seeds", &seed]);
             }
-            let mut node = Node::unready(directory.path(), &format!("n{}", index + 1), &flags);
+            let mut node = Node::configured(directory.path(), &format!("n{}", index + 1), &flags);
             [node.client, node.peer, node.http] = [0, 1, 2].map(|offset| address(index, offset));
             node
         };
@@ -109,7 +109,7 @@ fn report(cluster: &Cluster, command: &[&str]) -> Value {
 }
 
 #[test]
-fn data_directories_of_commit_632ad12_open_whole() {
+fn data_directories_of_commit_632ad12_open_without_loss() {
     let release = Release { commit: "632ad12", nodes: 3, first_port: 19_700, flags: &[] };
     let Some(mut cluster) = release.unpack() else { return };
     start_all_but(&mut cluster, &[]);
@@ -127,7 +127,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn data_directories_of_commit_2819341_open_whole() {
+    fn data_directories_of_commit_2819341_open_without_loss() {
         let flags = &["--memory", "64MiB"];
         let release = Release { commit: "2819341", nodes: 5, first_port: 19_800, flags };
         let Some(mut cluster) = release.unpack() else { return };

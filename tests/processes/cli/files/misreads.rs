@@ -1,6 +1,6 @@
 //! Ambiguous files: each is read as intended, or produces a message.
 
-use super::{Desk, ONE, TWO, assert_success, assert_words, gzip, said, zstd};
+use super::{Fixture, ONE, TWO, assert_success, assert_words, gzip, stderr_of, zstd};
 
 /// A tar archive of one small file, with this magic number.
 fn tar(magic: &[u8], content: &[u8]) -> Vec<u8> {
@@ -22,42 +22,47 @@ fn tar(magic: &[u8], content: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn skippable_frames_and_padding_are_no_data() {
-    let desk = Desk::new();
+fn skippable_frames_and_padding_are_ignored() {
+    let fixture = Fixture::new();
     for (magic, length) in [(0x184d_2a50_u32, 4_u32), (0x184d_2a5f, 100_000)] {
         let skipped = [magic.to_le_bytes(), length.to_le_bytes()].concat();
         let skipped = [skipped, vec![9; length as usize]].concat();
         let file = [skipped.clone(), zstd(b"a\tb\n"), skipped, zstd(b"c\td\n")].concat();
-        desk.gives("parallel.tsv.zst", &file, &[], TWO);
+        fixture.assert_imports("parallel.tsv.zst", &file, &[], TWO);
     }
     let padded = [gzip(b"a\tb\n"), gzip(b"c\td\n"), vec![0; 100_000]].concat();
-    desk.gives("padded.tsv.gz", &padded, &[], TWO);
+    fixture.assert_imports("padded.tsv.gz", &padded, &[], TWO);
     let (_, output) =
-        desk.import("garbage.tsv.gz", &[&padded[..], b"no gzip header"].concat(), &[]);
-    assert_words(&output, &["damaged"]);
+        fixture.import("garbage.tsv.gz", &[&padded[..], b"no gzip header"].concat(), &[]);
+    assert_words(&output, &["corrupt"]);
 }
 
 #[test]
-fn archives_are_refused_and_text_that_resembles_one_is_not() {
-    let desk = Desk::new();
+fn archives_are_rejected_but_similar_text_is_not() {
+    let fixture = Fixture::new();
     for magic in [&b"ustar  "[..], b""] {
         let archive = tar(magic, b"a\tb\n");
         for file in [gzip(&archive), zstd(&archive), archive] {
-            desk.refuses("pairs", &file, &[], &["tar archive", "`tar -xf`"]);
+            fixture.assert_rejects("pairs", &file, &[], &["tar archive", "`tar -xf`"]);
         }
     }
-    desk.refuses("pairs.rar", b"Rar!\x1a\x07\x01\0\t", &[], &["RAR archive"]);
-    desk.refuses("book.xls", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\0\t", &[], &["as CSV"]);
+    fixture.assert_rejects("pairs.rar", b"Rar!\x1a\x07\x01\0\t", &[], &["RAR archive"]);
+    fixture.assert_rejects("book.xls", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\0\t", &[], &["as CSV"]);
     // Earlier versions export these without a byte-order mark.
-    desk.gives("old.tsv", b"P*M\x18\tvalue\n", &[], r#"{"key":"P*M\u0018","value":"value"}"#);
+    fixture.assert_imports(
+        "old.tsv",
+        b"P*M\x18\tvalue\n",
+        &[],
+        r#"{"key":"P*M\u0018","value":"value"}"#,
+    );
     let value = format!("{}ustar{}", "v".repeat(255), "v".repeat(300));
     let pair = format!(r#"{{"key":"a","value":"{value}"}}"#);
-    desk.gives("old.tsv", format!("a\t{value}\n").as_bytes(), &[], &pair);
+    fixture.assert_imports("old.tsv", format!("a\t{value}\n").as_bytes(), &[], &pair);
 }
 
 #[test]
-fn what_may_be_misread_gets_one_note() {
-    let desk = Desk::new();
+fn ambiguous_input_gets_one_note() {
+    let fixture = Fixture::new();
     for (name, file, stored, words) in [
         ("f.csv", "key,value,Remarks\na,b,c\n", ONE, &["Remarks"][..]),
         ("f.csv", "a\tb\t\t\n", ONE, &["each row is a key and its value"]),
@@ -69,27 +74,32 @@ fn what_may_be_misread_gets_one_note() {
         ("f.tsv", "a\t\"two\nlines\tb\"\n", "two", &["line 1", "quotes", "--format csv"]),
         ("f.jsonl", "", "", &["is empty"]),
     ] {
-        let (found, output) = desk.import(name, file.as_bytes(), &[]);
+        let (found, output) = fixture.import(name, file.as_bytes(), &[]);
         assert_success(&output, file);
         assert!(found.contains(stored), "{file}: {found}");
-        assert_eq!(said(&output).lines().count(), 1, "{file}: {}", said(&output));
+        assert_eq!(stderr_of(&output).lines().count(), 1, "{file}: {}", stderr_of(&output));
         assert_words(&output, words);
     }
-    let (_, output) = desk.import("f.tsv", b"id\tname\ttown\n7\tA\tB\n", &["--from-line", "2"]);
+    let (_, output) = fixture.import("f.tsv", b"id\tname\ttown\n7\tA\tB\n", &["--from-line", "2"]);
     assert_words(&output, &["line 2", "3 columns"]);
 }
 
 #[test]
 fn escapes_can_be_turned_off() {
     let pair = r#"{"key":"dir","value":"C:\\temp\\\\new"}"#;
-    Desk::new().gives("paths.tsv", b"dir\tC:\\temp\\\\new\n", &["--no-escapes"], pair);
+    Fixture::new().assert_imports("paths.tsv", b"dir\tC:\\temp\\\\new\n", &["--no-escapes"], pair);
 }
 
 #[test]
 fn json_takes_any_rfc_3339_time_and_names_a_null_value() {
-    let desk = Desk::new();
+    let fixture = Fixture::new();
     let file = br#"{"key":"a","value":"b","expires_at":"2100-01-01 05:30:00+05:30"}"#;
-    desk.gives("offset.jsonl", file, &[], r#"{"key":"a","value":"b","expires_at":4102444800000}"#);
-    let (_, output) = desk.import("null.jsonl", br#"{"key":"a","value":null}"#, &[]);
+    fixture.assert_imports(
+        "offset.jsonl",
+        file,
+        &[],
+        r#"{"key":"a","value":"b","expires_at":4102444800000}"#,
+    );
+    let (_, output) = fixture.import("null.jsonl", br#"{"key":"a","value":null}"#, &[]);
     assert_words(&output, &["\"value\" is null"]);
 }

@@ -5,21 +5,21 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{Desk, ONE, TWO, assert_success, assert_words, said};
+use super::{Fixture, ONE, TWO, assert_success, assert_words, stderr_of};
 use crate::harness::{binaries, binary, wait_for};
 
-fn start(desk: &Desk, mut command: Command, arguments: &[&str]) -> Child {
-    command.args(["-e", &desk.cluster.node("n1").client]).args(arguments);
+fn start(fixture: &Fixture, mut command: Command, arguments: &[&str]) -> Child {
+    command.args(["-e", &fixture.cluster.node("n1").client]).args(arguments);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
 /// Starts an import from a pipe and waits until its first line is stored. Returns the process and
 /// its keyspace.
-fn importing(desk: &Desk, command: Command) -> (Child, String) {
-    let keyspace = desk.keyspace(&[]);
-    let mut child = start(desk, command, &["-k", &keyspace, "import", "-"]);
+fn importing(fixture: &Fixture, command: Command) -> (Child, String) {
+    let keyspace = fixture.keyspace(&[]);
+    let mut child = start(fixture, command, &["-k", &keyspace, "import", "-"]);
     child.stdin.as_mut().unwrap().write_all(b"a\tb\n").unwrap();
-    wait_for("the first entry is stored", || (desk.export(&keyspace) == ONE).then_some(()));
+    wait_for("the first entry is stored", || (fixture.export(&keyspace) == ONE).then_some(()));
     (child, keyspace)
 }
 
@@ -27,7 +27,7 @@ fn assert_stops(mut child: Child, signal: Signal, words: &str) {
     kill_process(Pid::from_child(&child), signal).unwrap();
     wait_for("kvctl exits", || child.try_wait().unwrap());
     let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(5), "{}", said(&output));
+    assert_eq!(output.status.code(), Some(5), "{}", stderr_of(&output));
     assert_words(&output, &[words]);
 }
 
@@ -40,31 +40,31 @@ fn is_hangup_ignored() -> bool {
 
 #[test]
 fn a_stopped_import_prints_how_to_resume() {
-    let desk = Desk::new();
+    let fixture = Fixture::new();
     for signal in [Signal::TERM].into_iter().chain((!is_hangup_ignored()).then_some(Signal::HUP)) {
-        assert_stops(importing(&desk, binary("kvctl")).0, signal, "--from-line 2");
+        assert_stops(importing(&fixture, binary("kvctl")).0, signal, "--from-line 2");
     }
 }
 
 #[test]
 fn an_import_that_was_started_to_ignore_hangups_continues() {
-    let desk = Desk::new();
+    let fixture = Fixture::new();
     let mut shell = Command::new("/bin/sh");
     shell.env_clear().args(["-c", "trap '' HUP; exec \"$0\" \"$@\""]).arg(binaries().join("kvctl"));
-    let (mut child, keyspace) = importing(&desk, shell);
+    let (mut child, keyspace) = importing(&fixture, shell);
     kill_process(Pid::from_child(&child), Signal::HUP).unwrap();
     child.stdin.take().unwrap().write_all(b"c\td\n").unwrap();
     assert_success(&child.wait_with_output().unwrap(), "import");
-    assert_eq!(desk.export(&keyspace), TWO);
+    assert_eq!(fixture.export(&keyspace), TWO);
 }
 
 #[test]
 fn an_export_into_a_full_pipe_can_be_stopped() {
-    let desk = Desk::new();
-    let keyspace = desk.keyspace(&[]);
+    let fixture = Fixture::new();
+    let keyspace = fixture.keyspace(&[]);
     let file: String = (0..200).map(|n| format!("k{n}\t{}\n", "v".repeat(8000))).collect();
-    assert_success(&desk.import_into(&keyspace, "large.tsv", file.as_bytes(), &[]), "import");
-    let mut child = start(&desk, binary("kvctl"), &["-k", &keyspace, "export"]);
+    assert_success(&fixture.import_into(&keyspace, "large.tsv", file.as_bytes(), &[]), "import");
+    let mut child = start(&fixture, binary("kvctl"), &["-k", &keyspace, "export"]);
     child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
-    assert_stops(child, Signal::TERM, "is not whole");
+    assert_stops(child, Signal::TERM, "is incomplete");
 }

@@ -105,20 +105,20 @@ fn a_client_does_not_follow_its_endpoint_into_a_new_cluster() {
 fn a_session_with_a_node_that_joins_another_cluster_later_is_not_used() {
     let home = Cluster::start(1, MEMORY);
     let temp = tempfile::tempdir().unwrap();
-    let mut founder = Node::unready(temp.path(), "b1", MEMORY);
-    let mut late = Node::unready(temp.path(), "b2", &["--seeds", &founder.peer]);
+    let mut first = Node::configured(temp.path(), "b1", MEMORY);
+    let mut late = Node::configured(temp.path(), "b2", &["--seeds", &first.peer]);
     late.launch();
-    wait_for("the node's ports are open", || late.answers("/livez").then_some(()));
+    wait_for("the node's ports are open", || late.returns_ok("/livez").then_some(()));
     let config = Config::new([&late.client, &home.node("n1").client]).route(Route::InOrder);
     block_on(async {
         let client = Client::lazy(config.timeout(Duration::from_secs(20))).unwrap();
         client.put("before", "v").await.unwrap();
-        founder.restart();
+        first.restart();
         wait_for("the other cluster accepts writes through the node", || {
             kvctl(&late.client, &["put", "probe", "v"], b"").status.success().then_some(())
         });
         client.put("after", "v").await.unwrap();
     });
     assert_eq!(count(&home), 2);
-    assert_eq!(kvctl(&founder.client, &["get", "after"], b"").status.code(), Some(1));
+    assert_eq!(kvctl(&first.client, &["get", "after"], b"").status.code(), Some(1));
 }

@@ -4,24 +4,24 @@ use super::logged;
 use crate::harness::{Cluster, Node, wait_for};
 
 const TAKEOVER: &str = "this node takes its place";
-const REFUSAL: &str = "another member has this node's name";
+const NAME_CONFLICT: &str = "another member has this node's name";
 
 /// Waits until the duplicate has logged the name conflict twice more, five seconds apart, and
 /// asserts that it has not taken over.
-fn keeps_refusing(duplicate: &Node) {
-    let before = duplicate.log().matches(REFUSAL).count();
+fn assert_stays_out(duplicate: &Node) {
+    let before = duplicate.log().matches(NAME_CONFLICT).count();
     wait_for("the duplicate logs the conflict again", || {
         let log = duplicate.log();
         assert!(!log.contains(TAKEOVER), "{log}");
-        (log.matches(REFUSAL).count() >= before + 2).then_some(())
+        (log.matches(NAME_CONFLICT).count() >= before + 2).then_some(())
     });
 }
 
 fn with_duplicate_of_n2(directory: &std::path::Path) -> (Cluster, Node) {
     let cluster = Cluster::start(3, &[]);
     cluster.run("n1", &["put", "-w", "all", "k", "v"]);
-    let duplicate = cluster.node("n2").twin(directory.join("empty"));
-    assert!(logged(&duplicate, REFUSAL).contains("another --name"));
+    let duplicate = cluster.node("n2").launch_duplicate(directory.join("empty"));
+    assert!(logged(&duplicate, NAME_CONFLICT).contains("another --name"));
     (cluster, duplicate)
 }
 
@@ -57,7 +57,7 @@ mod long {
         wait_until_n2_is_down(&cluster);
         duplicate.kill();
         duplicate.launch();
-        keeps_refusing(&duplicate);
+        assert_stays_out(&duplicate);
 
         duplicate.kill();
         std::fs::remove_dir_all(duplicate.data()).unwrap();

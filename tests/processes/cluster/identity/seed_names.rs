@@ -8,7 +8,7 @@ use std::time::Instant;
 use tempfile::TempDir;
 
 use super::{cluster_id, logged};
-use crate::harness::{Node, PATIENCE, free_port, kvctl, wait_for};
+use crate::harness::{Node, WAIT_TIMEOUT, free_port, kvctl, wait_for};
 
 const NAME: &str = "kvorum.test";
 
@@ -36,7 +36,7 @@ impl Pods {
         let port = free_port();
         let seed = format!("{NAME}:{port}");
         let flags = [&["--seeds", &seed, "--partitions", "8"], flags].concat();
-        let node = |pod| Node::unready(directory.path(), &format!("n{pod}"), &flags);
+        let node = |pod| Node::configured(directory.path(), &format!("n{pod}"), &flags);
         let mut pods = Self { nodes: (0..3).map(node).collect(), port, directory };
         for pod in 0..3 {
             pods.place(pod, pod);
@@ -86,8 +86,13 @@ impl Pods {
             let started = Instant::now();
             wait_for("the node has a cluster", || {
                 let logs = || self.nodes.iter().map(Node::log).collect::<Vec<_>>().join("\n");
-                assert!(started.elapsed() < PATIENCE / 2, "{} has no cluster:\n{}", node.name, logs());
-                (node.answers("/livez") && !cluster_id(node).is_empty()).then_some(())
+                assert!(
+                    started.elapsed() < WAIT_TIMEOUT / 2,
+                    "{} has no cluster:\n{}",
+                    node.name,
+                    logs()
+                );
+                (node.returns_ok("/livez") && !cluster_id(node).is_empty()).then_some(())
             });
         }
         let ids: BTreeSet<String> = self.nodes.iter().map(cluster_id).collect();

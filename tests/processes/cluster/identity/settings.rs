@@ -4,7 +4,7 @@ use super::logged;
 use crate::harness::{Cluster, Node, binary, finish};
 
 #[test]
-fn a_mistyped_variable_gets_a_suggestion_and_injected_ones_are_silent() {
+fn a_mistyped_variable_gets_a_suggestion_and_injected_ones_are_ignored() {
     let variables = [
         ("KVORUM_SEED", "127.0.0.1:1"),
         ("KVORUM_PORT", "tcp://127.0.0.1:7400"),
@@ -13,7 +13,7 @@ fn a_mistyped_variable_gets_a_suggestion_and_injected_ones_are_silent() {
         ("KVORUM_ENDPOINT", "127.0.0.1:7400"),
     ];
     let temp = tempfile::tempdir().unwrap();
-    let mut node = Node::unready(temp.path(), "n1", &["--engine", "memory"]);
+    let mut node = Node::configured(temp.path(), "n1", &["--engine", "memory"]);
     node.variables.extend(variables.map(|(name, value)| (name, value.to_owned())));
     node.restart();
     let mut config = binary("kvnode");
@@ -29,7 +29,7 @@ fn a_mistyped_variable_gets_a_suggestion_and_injected_ones_are_silent() {
 
 #[test]
 fn bootstrap_settings_that_differ_from_the_cluster_get_a_warning() {
-    let mut cluster = Cluster::found(1, &["--partitions", "8"], &[]);
+    let mut cluster = Cluster::bootstrap(1, &["--partitions", "8"], &[]);
     // Defaults are not compared, and dc1=3 means the same as 3 here.
     cluster.join(&["--replication", "dc1=3", "--max-pair", "10240", "--initial-nodes", "2"]);
     logged(cluster.node("n2"), "--initial-nodes 2 is ignored");

@@ -49,13 +49,13 @@ async fn read_until(
 ) -> (usize, Vec<String>) {
     let (get, put) = (GetOptions::new().consistency(Consistency::Strict), PutOptions::new());
     let put = put.consistency(Consistency::Strict);
-    let (mut answered, mut refused) = (0, Vec::new());
+    let (mut succeeded, mut errors) = (0, Vec::new());
     // For each private key, the last acknowledged and the last attempted version.
     let mut own = [(0, 0); OWN_KEYS];
     for round in 1_u64.. {
         for n in 0..KEYS {
             if over.load(Ordering::Relaxed) {
-                return (answered, refused);
+                return (succeeded, errors);
             }
             match client.get_with(format!("k{n}"), &get).await {
                 Ok(got) => {
@@ -65,16 +65,16 @@ async fn read_until(
                         Some(value.as_bytes()),
                         "k{n} through {node} in round {round}"
                     );
-                    answered += 1;
+                    succeeded += 1;
                 }
-                Err(error) => refused.push(refusal(&error)),
+                Err(error) => errors.push(error_message(&error)),
             }
             let (key, (acknowledged, written)) =
                 (format!("{node}-{}", n % OWN_KEYS), &mut own[n % OWN_KEYS]);
             *written += 1;
             match client.put_with(key.clone(), written.to_string(), &put).await {
                 Ok(_) => *acknowledged = *written,
-                Err(error) => refused.push(refusal(&error)),
+                Err(error) => errors.push(error_message(&error)),
             }
             match client.get_with(key.clone(), &get).await {
                 Ok(got) => {
@@ -86,9 +86,9 @@ async fn read_until(
                         "{key}: {found}, not {acknowledged}..={written}"
                     );
                     *acknowledged = found;
-                    answered += 1;
+                    succeeded += 1;
                 }
-                Err(error) => refused.push(refusal(&error)),
+                Err(error) => errors.push(error_message(&error)),
             }
         }
     }
@@ -96,7 +96,7 @@ async fn read_until(
 }
 
 /// Asserts that an error is of a kind that unavailable replicas cause, and returns its message.
-fn refusal(error: &Error) -> String {
+fn error_message(error: &Error) -> String {
     let fits = matches!(
         error,
         Error::Rejected { .. } | Error::TimedOut { .. } | Error::Indeterminate { .. }
