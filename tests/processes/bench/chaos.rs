@@ -25,7 +25,7 @@ fn chaos_kills_starts_and_pauses_dev_cluster_nodes() {
     let output = verify("kill n2 at 100ms; start n2 at 1s; pause n3 at 3s for 1s");
     assert_success(&output, "verify");
     dev.line("n2 has stopped (signal: 9");
-    dev.line("n2 is started again");
+    dev.line("n2 restarted");
     let output = verify("kill n4 at 1s");
     assert_eq!(output.status.code(), Some(2));
     assert!(

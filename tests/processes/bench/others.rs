@@ -55,7 +55,11 @@ fn redis_and_etcd_are_targets_too() {
         }
         let output = run(kind, port, "--workload a -w all", &path);
         assert_eq!(output.status.code(), Some(2));
-        assert!(stderr_of(&output).contains("knows no levels"), "{}", stderr_of(&output));
+        assert!(
+            stderr_of(&output).contains("does not support consistency levels"),
+            "{}",
+            stderr_of(&output)
+        );
     }
 }
 

@@ -163,7 +163,7 @@ fn logs_of_two_runs_merge_into_one_report() {
     merge.arg("merge").arg(at("a.hlog")).arg(at("b.hlog")).arg("--report").arg(at("all.json"));
     let output = finish(merge);
     assert_success(&output, "merge");
-    assert!(table(&output).starts_with("2 runs together\n"), "{}", table(&output));
+    assert!(table(&output).starts_with("2 runs merged\n"), "{}", table(&output));
     let report = report(&at("all.json"));
     assert_eq!((&report["ops"], &report["errors"]), (&400.into(), &0.into()), "{report:#}");
 }

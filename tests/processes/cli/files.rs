@@ -264,7 +264,7 @@ fn many_small_entries_import_under_a_large_size_limit() {
     let file: String = (0..20_000).map(|n| format!("k{n}\tv\n")).collect();
     let output = kvctl(&cluster.node("n1").client, &["import", "-"], file.as_bytes());
     assert_success(&output, "import");
-    assert!(String::from_utf8_lossy(&output.stdout).contains("imported 20000 pairs"));
+    assert!(String::from_utf8_lossy(&output.stdout).contains("imported 20000 entries"));
 }
 
 #[test]

@@ -263,7 +263,7 @@ fn corrupt_files_in_a_data_directory_are_named() {
             .collect();
         for damaged in [&whole[..middle], b"", &flipped, &[0xff; 100]] {
             std::fs::write(&path, damaged).unwrap();
-            assert_node_fails(node(&directory, &[]), OTHER, &[name, "damaged", "restore it"]);
+            assert_node_fails(node(&directory, &[]), OTHER, &[name, "corrupt", "restore it"]);
         }
         std::fs::write(&path, &whole).unwrap();
     }

@@ -131,7 +131,7 @@ fn without_a_quorum_requests_fail_in_time_and_name_the_missing_replicas() {
     }
 }
 
-fn kill_all_nodes_at_once(engine: &str) {
+fn kill_all_nodes(engine: &str) {
     let mut cluster = Cluster::start(3, &["--engine", engine]);
     put_many(&cluster, "n1", "a-", 500);
     put_many(&cluster, "n3", "b-", 500);
@@ -172,7 +172,7 @@ mod long {
     #[ignore = "cargo xtask ci runs it"]
     fn killing_all_nodes_loses_no_acknowledged_write() {
         for engine in ["lsm", "sled"] {
-            kill_all_nodes_at_once(engine);
+            kill_all_nodes(engine);
         }
     }
 }

@@ -15,13 +15,13 @@ impl SmallDisk {
         mount.output().is_ok_and(|output| output.status.success()).then(|| Self(at.to_owned()))
     }
 
-    /// Fills the file system with a ballast file, leaving `but` KiB free.
-    pub(crate) fn fill(&self, but: usize) {
+    /// Fills the file system with a ballast file, leaving `free_kib` KiB free.
+    pub(crate) fn fill(&self, free_kib: usize) {
         let mut ballast = std::fs::File::create(self.ballast()).unwrap();
         // Write until the disk is full, because the reported free space may be inexact.
         while std::io::Write::write_all(&mut ballast, &[1; 4096]).is_ok() {}
         let written = ballast.metadata().unwrap().len();
-        ballast.set_len(written - (but * 1024) as u64).unwrap();
+        ballast.set_len(written - (free_kib * 1024) as u64).unwrap();
     }
 
     /// Removes the ballast file.

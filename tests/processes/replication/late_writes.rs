@@ -17,7 +17,7 @@ use crate::harness::{
 
 /// Receives the delayed writes, and is not a replica of their keys.
 const FORWARDER: &str = "n1";
-/// A replica of every key, so many requests are forwarded to it.
+/// A replica of every key, and therefore the target of many forwarded requests.
 const COORDINATOR: &str = "n2";
 const ANOTHER: &str = "n3";
 const KEYS: usize = 24;

@@ -238,7 +238,7 @@ fn a_flood_of_meaningless_bytes_on_any_port_is_harmless() {
             })
             .collect();
         victim.assert_unharmed(&format!(
-            "a million zeros at once, {} times, on the {port} port",
+            "a burst of a million zeros, {} times, on the {port} port",
             held.len()
         ));
 

@@ -96,7 +96,7 @@ fn verify_finds_latent_corruption_and_the_node_recovers() {
     assert_eq!((code, &report["sound"]), (Some(5), &false.into()), "{report}, {printed}");
     assert!(printed.contains("corruption found on `n2`"), "{printed}");
     let damaged = report["nodes"][1]["damage"][0].as_str().unwrap();
-    assert!(damaged.contains(name(&table)) && damaged.contains("is damaged at byte"), "{report}");
+    assert!(damaged.contains(name(&table)) && damaged.contains("is corrupt at byte"), "{report}");
     wait_until_repaired(&cluster, "n2");
     assert_set_aside(cluster.node("n2"), &table);
     assert_intact(&cluster, 3);
