@@ -349,7 +349,7 @@ Members that do not report their hints are listed on standard error, or as
 `silent` with -o json. At most 64 members are queried, starting with those most
 likely to hold hints.")]
     Why {
-        /// Key to read or write
+        /// Key to inspect
         key: OsString,
     },
     /// Read or write a key, and show the timing of each step
@@ -364,7 +364,7 @@ replica's event is recorded when its response arrives. Responses that the
 request does not wait for are not shown. For the latencies of all requests, see
 `kvorum_phase_seconds` in a node's /metrics.")]
     Trace {
-        /// The key
+        /// Key to read or write
         key: OsString,
         /// Value to write; omit it to read the key
         value: Option<OsString>,
