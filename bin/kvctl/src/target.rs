@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use crate::args::{Global, Output};
 use crate::output::quoted;
 
-/// How long to wait for the remaining nodes once one has confirmed the cluster ID.
+/// How long to wait for the remaining nodes once one has confirmed the cluster id.
 const CLUSTER_CHECK_GRACE: Duration = Duration::from_millis(300);
 
 /// The client, and the global flags that it was built from.
@@ -25,7 +25,7 @@ pub(crate) struct Target {
 
 impl Target {
     /// Builds a client that uses only the given endpoints, so that results come from the nodes the
-    /// user named. If a cluster ID was given, first checks that they belong to that cluster.
+    /// user named. If a cluster id was given, first checks that they belong to that cluster.
     ///
     /// # Errors
     /// If an endpoint belongs to another cluster, or none responds.
@@ -129,7 +129,7 @@ fn merge_errors(first: Error, second: Error) -> Error {
     }
 }
 
-/// Splits the cluster ID off endpoints such as `4f2a@10.0.0.1:7400`.
+/// Splits the cluster id off endpoints such as `4f2a@10.0.0.1:7400`.
 fn split_cluster_id(endpoints: Vec<String>) -> Result<(Option<String>, Vec<String>), Failure> {
     let mut named: Option<String> = None;
     let mut addresses = Vec::new();

@@ -17,7 +17,7 @@ const STALE_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(crate) struct Departures {
-    /// The cluster's ID, once its layout has been seen.
+    /// The cluster's id, once its layout has been seen.
     cluster: Option<String>,
     /// The highest epoch seen.
     epoch: u64,

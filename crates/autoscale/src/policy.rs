@@ -234,7 +234,7 @@ impl Policy {
         if load.disk_permille >= 10 * self.disk_percent {
             return Some(format!("the disk of {name} is {}% full", load.disk_permille / 10));
         }
-        let operations = self.operations.filter(|most| load.operations >= *most);
+        let operations = self.operations.filter(|limit| load.operations >= *limit);
         operations.map(|_| format!("{name} serves {} operations per second", load.operations))
     }
 
@@ -243,7 +243,7 @@ impl Policy {
     fn why_needed(&self, node: &Member, nodes: usize) -> Option<String> {
         let load = node.load;
         // The remaining nodes share the removed node's load, and must keep 20% headroom.
-        let fits = |now: u64, most: u64| now * nodes as u64 * 5 <= most * (nodes as u64 - 1) * 4;
+        let fits = |now: u64, limit: u64| now * nodes as u64 * 5 <= limit * (nodes as u64 - 1) * 4;
         // Only the store's share of the disk usage moves. If unknown, assume that is all of it.
         let disk = u64::from(load.disk_permille);
         let store = node.bytes.saturating_mul(1000).checked_div(load.disk_bytes).unwrap_or(disk);
@@ -253,7 +253,7 @@ impl Policy {
             () if nodes == 1 => return Some("there is only one node".to_owned()),
             () if Duration::from_micros(load.queue_us) * 4 > self.queue => "--queue",
             () if !fits(store, capacity) => "--disk",
-            () if self.operations.is_some_and(|most| !fits(load.operations, most)) => {
+            () if self.operations.is_some_and(|limit| !fits(load.operations, limit)) => {
                 "--operations"
             }
             () => return None,

@@ -101,8 +101,8 @@ impl Client {
         Client { core, _refreshing: refreshing }
     }
 
-    /// The ID of the cluster that this client is pinned to: [`Config::cluster`], or else the ID
-    /// that the first node reported. `None` until then, and with older nodes, which report no ID.
+    /// The id of the cluster that this client is pinned to: [`Config::cluster`], or else the id
+    /// that the first node reported. `None` until then, and with older nodes, which report no id.
     #[must_use]
     pub fn cluster_id(&self) -> Option<&str> {
         self.core.routes.cluster.id()
@@ -206,13 +206,13 @@ impl Client {
         key: impl Into<Bytes>,
         options: &DeleteOptions,
     ) -> Result<Written, Error> {
-        let begin = Instant::now();
+        let started = Instant::now();
         let timeout = self.timeout_of(options.timeout)?;
         let key = key.into();
         match self.delete_seen(&key, options, options.context.clone(), timeout).await {
             // A causal keyspace requires a context, so read the key first.
             Err(Error::Precondition { .. }) if options.context.is_empty() => {
-                let left = || timeout.saturating_sub(begin.elapsed()).max(MIN_TIMEOUT);
+                let left = || timeout.saturating_sub(started.elapsed()).max(MIN_TIMEOUT);
                 let read = GetOptions::new().level(options.level).consistency(options.consistency);
                 let read = read.timeout(left());
                 let seen = self.get_with(key.clone(), &read).await?;
@@ -330,7 +330,7 @@ impl Client {
         own.map_or(Ok(self.core.config.timeout), |own| check_timeout(own).map(|()| own))
     }
 
-    /// Returns the attempt ID that makes it safe to retry an indeterminate write, if that is
+    /// Returns the attempt id that makes it safe to retry an indeterminate write, if that is
     /// enabled.
     fn attempt(&self) -> Result<Option<v1::Attempt>, Error> {
         let id = || {

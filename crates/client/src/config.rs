@@ -106,13 +106,13 @@ impl Config {
     /// indeterminate, that gets no response, or whose connection breaks. Off by default, in which
     /// case the call fails with [`Error::Indeterminate`].
     ///
-    /// When enabled, every attempt of a write carries the same random ID. The nodes use it to apply
+    /// When enabled, every attempt of a write carries the same random id. The nodes use it to apply
     /// the write at most once, and never on top of a later write that it did not know about. If
     /// they cannot determine the outcome, the call still fails with [`Error::Indeterminate`], at
     /// its timeout at the latest. That includes the case where the first coordinator is down and
     /// its peers do not have the write.
     ///
-    /// Each write costs its coordinator an extra read. Nodes that predate these IDs ignore them, so
+    /// Each write costs its coordinator an extra read. Nodes that predate these ids ignore them, so
     /// leave this off with such nodes.
     #[must_use]
     pub fn retry_indeterminate(mut self, retry_indeterminate: bool) -> Config {
@@ -159,7 +159,7 @@ impl Config {
         self
     }
 
-    /// Pins the client to a cluster ID, as shown by `kvctl status`, or to at least its first four
+    /// Pins the client to a cluster id, as shown by `kvctl status`, or to at least its first four
     /// digits. Nodes of other clusters count as unreachable. By default the client is pinned to the
     /// cluster of the first node that responds.
     #[must_use]

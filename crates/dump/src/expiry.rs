@@ -65,9 +65,9 @@ fn rfc3339(text: &str) -> Option<u64> {
     if !text.is_ascii() || !matches!(text.get(10..11)?, "T" | "t" | " ") {
         return None;
     }
-    let number = |digits: &str, most: i64| {
+    let number = |digits: &str, max: i64| {
         let is_digits = digits.bytes().all(|byte| byte.is_ascii_digit());
-        digits.parse::<i64>().ok().filter(|number| is_digits && *number <= most)
+        digits.parse::<i64>().ok().filter(|number| is_digits && *number <= max)
     };
     let (local, minutes_ahead) = if let Some(local) = text.strip_suffix(['Z', 'z']) {
         (local, 0)

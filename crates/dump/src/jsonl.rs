@@ -81,7 +81,7 @@ impl<R: BufRead> JsonReader<R> {
         loop {
             match &mut self.objects {
                 Objects::Unread(text) => {
-                    self.objects = Objects::begin(text.take().expect("the input is taken once"))?;
+                    self.objects = Objects::detect(text.take().expect("the input is taken once"))?;
                 }
                 Objects::Spread(documents) => return documents.next(),
                 Objects::Lines(lines) => {
@@ -97,7 +97,7 @@ impl<R: BufRead> JsonReader<R> {
 
 impl<R: BufRead> Objects<R> {
     /// Chooses the layout from the first non-blank line.
-    fn begin(mut text: R) -> io::Result<Objects<R>> {
+    fn detect(mut text: R) -> io::Result<Objects<R>> {
         let mut first = Vec::new();
         let mut blank = 0;
         while first.trim_ascii().is_empty() {

@@ -50,8 +50,8 @@ impl<R: BufRead> Lines<R> {
             return Ok(None);
         }
         self.number += 1;
-        let is_whole = text.last() == Some(&b'\n') || length < bound;
-        if !is_whole {
+        let is_complete = text.last() == Some(&b'\n') || length < bound;
+        if !is_complete {
             length += self.input.by_ref().take(MAX_SKIPPED_BYTES).skip_until(b'\n')? as u64;
             if length > MAX_SKIPPED_BYTES {
                 return Err(endless(self.number));
@@ -64,7 +64,7 @@ impl<R: BufRead> Lines<R> {
                 text.pop();
             }
         }
-        let fits = is_whole && text.len() <= self.longest;
+        let fits = is_complete && text.len() <= self.longest;
         Ok(Some(Line { number: self.number, length, text: fits.then_some(text) }))
     }
 }

@@ -228,7 +228,7 @@ impl EngineKind {
     }
 }
 
-/// The key prefix of a keyspace, and that of the next keyspace ID if there is one.
+/// The key prefix of a keyspace, and that of the next keyspace id if there is one.
 fn keyspace_bounds(keyspace: KeyspaceId) -> ([u8; 4], Option<[u8; 4]>) {
     (keyspace.0.to_be_bytes(), keyspace.0.checked_add(1).map(u32::to_be_bytes))
 }

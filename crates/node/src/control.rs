@@ -326,7 +326,7 @@ impl Control {
         let topo = Topology::new(members, consensus.state(), cx);
         if from != topo.me {
             self.clock.record(from, clock_ms, cx.now());
-            identity.duplicate_name_mut().heard_directly(topo, from);
+            identity.duplicate_name_mut().on_direct_message(topo, from);
         }
         match body {
             ControlBody::Gossip(message) => self.gossip(Input::Message(message)),

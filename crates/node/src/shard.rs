@@ -191,8 +191,8 @@ impl Shard {
         while let Some(next) = self.common.next() {
             match next {
                 Next::Message { until, message } => self.deliver_local(until, *message),
-                Next::Begin(pending) => self.begin(*pending),
-                Next::Load(load) => self.begin(Pending::BaseLoad(load)),
+                Next::Spawn(pending) => self.spawn(*pending),
+                Next::Load(load) => self.spawn(Pending::BaseLoad(load)),
                 Next::Coordinate(request) => self.coordinate(*request),
                 Next::Notify(op, result) => {
                     self.dispatch(op, |it, common| it.on_child_result(common, result))
@@ -222,10 +222,10 @@ impl Shard {
         self.receive(self.common.me, until, message);
     }
 
-    fn begin(&mut self, pending: Pending) {
+    fn spawn(&mut self, pending: Pending) {
         self.background += usize::from(pending.is_background());
         let op = self.ops.insert(pending);
-        self.dispatch(op, |it, common| it.begin(common, op));
+        self.dispatch(op, |it, common| it.on_start(common, op));
     }
 
     /// Delivers an event to `op`; ignored if it has finished.
@@ -239,7 +239,7 @@ impl Shard {
                 Disposition::Restart => op = self.ops.rename(op),
             }
             let Some(pending) = self.ops.get_mut(op) else { return };
-            pending.operation().begin(&mut self.common, op);
+            pending.operation().on_start(&mut self.common, op);
         }
     }
 
@@ -271,7 +271,7 @@ impl Shard {
             self.coordinate(Coordinated { origin, preference, request, deadline });
         } else {
             let forward = forward::Forward::new(origin, preference, request, deadline);
-            self.begin(Pending::Forward(Box::new(forward)));
+            self.spawn(Pending::Forward(Box::new(forward)));
         }
     }
 
@@ -296,7 +296,7 @@ impl Shard {
         }
         let partition = preference.partition();
         let stored = |key: &Bytes| StoredKey::new(keyspace, partition, key);
-        let begun = match operation {
+        let created = match operation {
             Operation::Get { key, level, consistency } => {
                 let (key, asked) = (stored(&key), (level, consistency));
                 get::Get::new(common, origin, preference, key, asked, deadline)
@@ -350,8 +350,8 @@ impl Shard {
                 Ok(Pending::Why(why::Why::new(common, origin, preference, stored(&key), deadline)))
             }
         };
-        match begun {
-            Ok(pending) => self.begin(pending),
+        match created {
+            Ok(pending) => self.spawn(pending),
             Err(failure) => common.respond(origin, Response::Failed(failure)),
         }
     }
@@ -406,18 +406,18 @@ impl Shard {
             }
             Message::Read { key, stand_in_for: Some(_), .. } => {
                 let read = hints::FallbackRead::new(common, requester, &key, until);
-                self.begin(Pending::FallbackRead(read));
+                self.spawn(Pending::FallbackRead(read));
             }
             Message::Read { key, known, .. } => {
-                self.begin(Pending::ReplicaRead(ReplicaRead { requester, key, known, until }));
+                self.spawn(Pending::ReplicaRead(ReplicaRead { requester, key, known, until }));
             }
             Message::ReadHints { key, .. } => {
                 let lookup = hints::HintLookup::new(common, requester, &key, until);
-                self.begin(Pending::HintLookup(lookup));
+                self.spawn(Pending::HintLookup(lookup));
             }
             Message::Scan { range, limit_bytes, fetches, .. } => {
                 let scan = ReplicaScan::new(requester, range, limit_bytes, fetches, until);
-                self.begin(Pending::ReplicaScan(scan));
+                self.spawn(Pending::ReplicaScan(scan));
             }
             Message::Compare { partition, questions, .. } => {
                 common.compare(requester, partition, &questions);
@@ -425,7 +425,7 @@ impl Shard {
             Message::Fetch { range, parts, held, limit_bytes, .. } => {
                 let wanted = (parts, held);
                 let fetch = repair::ReplicaFetch::new(requester, range, wanted, limit_bytes, until);
-                self.begin(Pending::ReplicaFetch(Box::new(fetch)));
+                self.spawn(Pending::ReplicaFetch(Box::new(fetch)));
             }
             Message::Forward { mut request, .. } => {
                 let left = until.saturating_sub(common.now.elapsed);
@@ -433,7 +433,7 @@ impl Shard {
                 self.request(Origin::Peer(requester), request);
             }
             Message::Refused { op, failure } => self.dispatch(op, |it, common| {
-                it.on_no_response(common, from.node, NoResponse::Refused(failure));
+                it.on_no_response(common, from.node, NoResponse::Rejected(failure));
             }),
             Message::RowChanged { op } => {
                 common.report_newer_replica_set(from.node);

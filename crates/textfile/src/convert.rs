@@ -28,9 +28,9 @@ impl<R: BufRead> Converted<R> {
         let bytes = self.source.fill_buf()?;
         let is_last = bytes.is_empty();
         // Large enough to make progress, and bounded by a multiple of the input buffer.
-        let most =
+        let max_len =
             self.decoder.max_utf8_buffer_length_without_replacement(bytes.len()).unwrap_or(1 << 16);
-        self.text.resize(most, 0);
+        self.text.resize(max_len, 0);
         let (result, read, written) =
             self.decoder.decode_to_utf8_without_replacement(bytes, &mut self.text, is_last);
         self.source.consume(read);

@@ -26,7 +26,7 @@ impl<R: BufRead> Frames<R> {
     }
 
     /// Starts the next non-skippable frame, and returns whether there is one.
-    fn begin(&mut self) -> io::Result<bool> {
+    fn start_frame(&mut self) -> io::Result<bool> {
         while !self.source.fill_buf()?.is_empty() {
             match self.decoder.init(&mut self.source) {
                 Ok(()) => return Ok(true),
@@ -64,7 +64,7 @@ impl<R: BufRead> Read for Frames<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         loop {
             if !self.is_within {
-                self.is_within = self.begin()?;
+                self.is_within = self.start_frame()?;
                 if !self.is_within {
                     return Ok(0);
                 }

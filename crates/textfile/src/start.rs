@@ -124,7 +124,7 @@ mod tests {
                 prop_oneof![Just(0), Just(b'a'), Just(0xff), Just(0xfe), any::<u8>()],
                 4..20,
             ),
-            behind in prop::collection::vec(prop_oneof![Just(0), Just(b'a'), any::<u8>()], 0..44),
+            suffix in prop::collection::vec(prop_oneof![Just(0), Just(b'a'), any::<u8>()], 0..44),
         ) {
             prop_assume!(!needs_mark(&first));
             // Signatures longer than four bytes do not start a line of text.
@@ -133,7 +133,7 @@ mod tests {
                     && !first.starts_with(b"7z")
                     && !first.starts_with(b"\xfd7zX")
             );
-            prop_assert_eq!(Start::of(&[first, behind].concat()).unwrap(), Start::Plain);
+            prop_assert_eq!(Start::of(&[first, suffix].concat()).unwrap(), Start::Plain);
         }
     }
 }

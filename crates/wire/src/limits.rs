@@ -84,10 +84,10 @@ const fn lowest_limit(fields: &[Field]) -> usize {
         if a < b { a } else { b }
     }
     let [field, rest @ ..] = fields else { return usize::MAX };
-    let elements = if let Some((_, most)) = field.elements { most } else { usize::MAX };
+    let elements = if let Some((_, max)) = field.elements { max } else { usize::MAX };
     let content = match field.content {
         Content::Message(fields) => lowest_limit(fields),
-        Content::Bytes(most) => most,
+        Content::Bytes(max) => max,
         Content::Fixed(_) | Content::Varint => usize::MAX,
     };
     min(min(elements, content), lowest_limit(rest))
@@ -106,10 +106,10 @@ fn check(fields: &[Field], mut bytes: &[u8], counts: &mut [usize; COUNTERS]) -> 
             let value = &value[..value.len() - bytes.len()];
             match field.content {
                 Content::Message(fields) => check(fields, value, counts)?,
-                Content::Bytes(most) if value.len() > most => {
+                Content::Bytes(max) if value.len() > max => {
                     let (name, length) = (field.name, value.len());
                     return Err(rejected(Status::invalid_argument(format!(
-                        "{name} may have at most {most} bytes, not {length}"
+                        "{name} may have at most {max} bytes, not {length}"
                     ))));
                 }
                 Content::Bytes(_) => {}
@@ -117,11 +117,11 @@ fn check(fields: &[Field], mut bytes: &[u8], counts: &mut [usize; COUNTERS]) -> 
                 Content::Varint => elements = value.iter().filter(|byte| **byte < 0x80).count(),
             }
         }
-        if let Some((counter, most)) = field.elements {
+        if let Some((counter, max)) = field.elements {
             counts[counter] += elements;
-            if counts[counter] > most {
+            if counts[counter] > max {
                 return Err(rejected(Status::invalid_argument(format!(
-                    "a message may have at most {most} elements in {}; send fewer at a time",
+                    "a message may have at most {max} elements in {}; send fewer at a time",
                     field.name
                 ))));
             }

@@ -2,7 +2,7 @@
 //! Messages, metadata and statuses are those of gRPC, so one handler serves both transports.
 //! "Plain" in the API refers to this framing, not to the absence of TLS.
 //!
-//! Sessions and peer data streams have their own connection and their own request IDs, so HTTP/2
+//! Sessions and peer data streams have their own connection and their own request ids, so HTTP/2
 //! would only add CPU cost.
 //!
 //! Each side sends the call's preface, its metadata, any number of messages, and an end frame:
@@ -118,7 +118,7 @@ impl<A: Message + Default, S: AsyncRead + AsyncWrite + Unpin> Call<A, S> {
         let (reading, writing) = Shared::pair(stream);
         let mut incoming = Incoming::new(reading, limit_bytes, CALLER_TIMEOUT_TICKS);
         let mut outgoing = Outgoing::new(writing, preface);
-        outgoing.begin(metadata);
+        outgoing.send_headers(metadata);
         if outgoing.flush().await.is_err() || !incoming.read_preface(preface).await? {
             return Ok(None);
         }
@@ -189,7 +189,7 @@ pub async fn serve_stream<R, A, S, T>(
     let mut outgoing = Outgoing::new(writing, preface);
     let sent = match incoming.metadata().await.and_then(|metadata| handler(&metadata, incoming)) {
         Ok(response) => {
-            outgoing.begin(response.metadata());
+            outgoing.send_headers(response.metadata());
             let mut answers = response.into_inner();
             poll_fn(|cx| outgoing.poll_send(cx, |cx| Pin::new(&mut answers).poll_next(cx))).await
         }

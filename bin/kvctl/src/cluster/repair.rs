@@ -16,57 +16,60 @@ const COUNT_DELAY: Duration = Duration::from_millis(1100);
 pub(crate) async fn run(target: &Target, args: Repair) -> Result<(), Failure> {
     let (begin, bytes_per_second) = (args.rate.is_none(), args.rate);
     let options = RepairOptions { begin, bytes_per_second, ..RepairOptions::default() };
-    let mut found = fetch(target, options).await?;
+    let mut report = fetch(target, options).await?;
     if args.watch {
-        found = wait(target, found).await?;
+        report = wait(target, report).await?;
     } else if options.begin {
         // Nodes count their pending comparisons shortly after the repair starts.
         tokio::time::sleep(COUNT_DELAY).await;
-        found = fetch(target, RepairOptions::default()).await?;
+        report = fetch(target, RepairOptions::default()).await?;
     }
-    for member in &found.unanswered {
+    for member in &report.unanswered {
         KVCTL.complain(&unresponsive_note(member));
     }
-    let failure = failure(&found, args.watch);
-    let shown =
-        if target.wants_json() { print_json(&found) } else { print(text(&found.nodes).as_bytes()) };
-    shown.and(failure.map_or(Ok(()), Err))
+    let failure = failure(&report, args.watch);
+    let printed = if target.wants_json() {
+        print_json(&report)
+    } else {
+        print(text(&report.nodes).as_bytes())
+    };
+    printed.and(failure.map_or(Ok(()), Err))
 }
 
 async fn fetch(target: &Target, options: RepairOptions) -> Result<Repairs, Failure> {
-    let found = target.client.repair(options).await;
-    found.map_err(|error| Failure::of("list the members", &error))
+    let report = target.client.repair(options).await;
+    report.map_err(|error| Failure::of("list the members", &error))
 }
 
 /// Waits until no comparisons are pending.
-async fn wait(target: &Target, found: Repairs) -> Result<Repairs, Failure> {
+async fn wait(target: &Target, report: Repairs) -> Result<Repairs, Failure> {
     let line = ProgressLine::new(KVCTL, None);
     let (started, mut first) = (Instant::now(), None);
-    let show = |found: &Repairs| {
-        if found.nodes.iter().all(|node| node.counted) {
-            let waiting: u64 = found.nodes.iter().map(|node| node.waiting).sum();
-            let (most, since) = *first.get_or_insert((waiting, started.elapsed()));
-            line.say(|| progress(&found.nodes, most, started.elapsed() - since));
+    let show = |report: &Repairs| {
+        if report.nodes.iter().all(|node| node.counted) {
+            let waiting: u64 = report.nodes.iter().map(|node| node.waiting).sum();
+            let (total, since) = *first.get_or_insert((waiting, started.elapsed()));
+            line.say(|| progress(&report.nodes, total, started.elapsed() - since));
         }
     };
-    let found = target.client.wait_for_repair(found, show).await;
+    let report = target.client.wait_for_repair(report, show).await;
     line.clear();
-    found.map_err(|error| Failure::of("list the members", &error))
+    report.map_err(|error| Failure::of("list the members", &error))
 }
 
 /// Formats the pending comparisons, and an estimate of the remaining time at the rate so far.
-fn progress(nodes: &[NodeRepair], most: u64, elapsed: Duration) -> String {
+fn progress(nodes: &[NodeRepair], total: u64, elapsed: Duration) -> String {
     let sum = |of: fn(&NodeRepair) -> u64| nodes.iter().map(of).sum::<u64>();
     let (waiting, keys, bytes) =
         (sum(|node| node.waiting), sum(|node| node.keys), sum(|node| node.bytes));
-    let left = match most.checked_sub(waiting) {
+    let left = match total.checked_sub(waiting) {
         Some(done) if done > 0 => {
             let left = elapsed.as_millis() as u64 * waiting / done;
             format!(", about {} left", age(left))
         }
         _ => String::new(),
     };
-    format!("{waiting} of {most} to compare{left}; {keys} keys fetched, {} read", size(bytes))
+    format!("{waiting} of {total} to compare{left}; {keys} keys fetched, {} read", size(bytes))
 }
 
 fn text(nodes: &[NodeRepair]) -> String {
@@ -112,8 +115,8 @@ fn unresponsive_note(member: &Unanswered) -> String {
     format!("note: {}, which is {state}, did not respond: {error}", quoted(name.as_bytes()))
 }
 
-fn failure(found: &Repairs, is_over: bool) -> Option<Failure> {
-    let up = found.unanswered.iter().filter(|member| member.is_live());
+fn failure(report: &Repairs, is_finished: bool) -> Option<Failure> {
+    let up = report.unanswered.iter().filter(|member| member.is_live());
     let names: Vec<String> = up.map(|member| quoted(member.name.as_bytes())).collect();
     if !names.is_empty() {
         let message =
@@ -124,7 +127,8 @@ fn failure(found: &Repairs, is_over: bool) -> Option<Failure> {
         let summary = node.sync_summary();
         summary.in_sync < summary.partitions
     };
-    let differing: Vec<&str> = found.nodes.iter().filter(differs).map(|node| &*node.name).collect();
+    let differing: Vec<&str> =
+        report.nodes.iter().filter(differs).map(|node| &*node.name).collect();
     let message = || {
         format!(
             "some replicas of {} differ, or could not be compared: they are being written to, or a \
@@ -132,7 +136,7 @@ fn failure(found: &Repairs, is_over: bool) -> Option<Failure> {
             differing.join(", ")
         )
     };
-    (is_over && !differing.is_empty()).then(|| Failure::new(Exit::Nothing, message()))
+    (is_finished && !differing.is_empty()).then(|| Failure::new(Exit::Nothing, message()))
 }
 
 #[cfg(test)]
@@ -174,10 +178,10 @@ mod tests {
             "n2     1 of 2  80.0 s           0            12  34.0 MB  67.1 MB/s\n",
         );
         assert_eq!(text(&nodes), expected);
-        let found = |nodes: &[NodeRepair]| Repairs { nodes: nodes.to_vec(), unanswered: vec![] };
-        assert!(failure(&found(&nodes[..1]), true).is_none());
-        assert!(failure(&found(&nodes), true).is_some());
-        assert!(failure(&found(&nodes), false).is_none());
+        let report = |nodes: &[NodeRepair]| Repairs { nodes: nodes.to_vec(), unanswered: vec![] };
+        assert!(failure(&report(&nodes[..1]), true).is_none());
+        assert!(failure(&report(&nodes), true).is_some());
+        assert!(failure(&report(&nodes), false).is_none());
     }
 
     #[test]

@@ -25,7 +25,7 @@ struct ScanOutput {
 }
 
 pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> {
-    let mut shown = ScanOutput::new(target.wants_json(), args.keys_only);
+    let mut printer = ScanOutput::new(target.wants_json(), args.keys_only);
     let prefix = args.prefix.map(args::bytes).unwrap_or_default();
     let mut options = ScanOptions::new().prefix(prefix).limit(args.limit).level(args.read);
     if args.keys_only {
@@ -33,37 +33,37 @@ pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> 
     }
     let mut scan = target.client.scan(options);
     // Print nothing if the first page fails.
-    let mut page = next_page(&mut scan, &shown).await?;
-    print(shown.begin())?;
+    let mut page = next_page(&mut scan, &printer).await?;
+    print(printer.header())?;
     while let Some(current) = page {
-        let is_first = shown.rows == 0;
-        let mut rows = shown.page(&current);
+        let is_first = printer.rows == 0;
+        let mut rows = printer.page(&current);
         // As in `export`: keep a first key that resembles a byte-order mark or magic number from
         // being misread on import.
-        if is_first && !shown.json && !shown.keys_only {
+        if is_first && !printer.json && !printer.keys_only {
             add_bom_if_ambiguous(&mut rows);
         }
-        if shown.json {
+        if printer.json {
             print_json_text(&String::from_utf8_lossy(&rows))
         } else {
             print_data(&rows)
         }?;
-        page = next_page(&mut scan, &shown).await?;
+        page = next_page(&mut scan, &printer).await?;
     }
-    print(shown.end())?;
-    if shown.siblings_hidden > 0 {
+    print(printer.end())?;
+    if printer.siblings_hidden > 0 {
         KVCTL.complain(&format!(
             "siblings of {} are hidden: only the newest value is shown; -o json shows all",
-            number_of_keys(shown.siblings_hidden)
+            number_of_keys(printer.siblings_hidden)
         ));
     }
     Ok(())
 }
 
-async fn next_page(scan: &mut Scan, shown: &ScanOutput) -> Result<Option<Page>, Failure> {
+async fn next_page(scan: &mut Scan, printer: &ScanOutput) -> Result<Option<Page>, Failure> {
     let page = scan.next_page().await;
     page.map_err(|error| {
-        let what = match shown.rows {
+        let what = match printer.rows {
             0 => "scan the keys".to_owned(),
             rows => format!("continue the scan after {rows} keys"),
         };
@@ -77,7 +77,7 @@ impl ScanOutput {
     }
 
     /// Returns the output that precedes the first page.
-    fn begin(&self) -> &'static [u8] {
+    fn header(&self) -> &'static [u8] {
         if self.json { br#"{"rows":["# } else { b"" }
     }
 
@@ -148,11 +148,11 @@ mod tests {
         }
     }
 
-    fn shown(mut shown: ScanOutput, pages: &[Page]) -> (Vec<u8>, ScanOutput) {
-        let mut out = shown.begin().to_vec();
-        pages.iter().for_each(|page| out.extend(shown.page(page)));
-        out.extend(shown.end());
-        (out, shown)
+    fn printer(mut printer: ScanOutput, pages: &[Page]) -> (Vec<u8>, ScanOutput) {
+        let mut out = printer.header().to_vec();
+        pages.iter().for_each(|page| out.extend(printer.page(page)));
+        out.extend(printer.end());
+        (out, printer)
     }
 
     fn pages() -> [Page; 3] {
@@ -165,21 +165,21 @@ mod tests {
 
     #[test]
     fn text_is_tsv_with_the_newest_value_of_each_key() {
-        let (out, shown) = shown(ScanOutput::new(false, false), &pages());
+        let (out, printer) = printer(ScanOutput::new(false, false), &pages());
         assert_eq!(out, b"a\\tb\t1\n\xff\tx\\ny\n");
-        assert_eq!((shown.rows, shown.siblings_hidden), (2, 1));
+        assert_eq!((printer.rows, printer.siblings_hidden), (2, 1));
     }
 
     #[test]
     fn keys_alone_are_escaped_as_in_tsv() {
-        let (out, shown) = shown(ScanOutput::new(false, true), &pages());
+        let (out, printer) = printer(ScanOutput::new(false, true), &pages());
         assert_eq!(out, b"a\\tb\n\xff\n");
-        assert_eq!(shown.siblings_hidden, 0);
+        assert_eq!(printer.siblings_hidden, 0);
     }
 
     #[test]
     fn json_has_all_entries_and_the_lowest_replica_counts() {
-        let (out, _) = shown(ScanOutput::new(true, false), &pages());
+        let (out, _) = printer(ScanOutput::new(true, false), &pages());
         let json: serde_json::Value = serde_json::from_slice(&out).unwrap();
         let value = |value: &str| {
             serde_json::json!({"value": value, "encoding": "utf8", "actor": "00000000000000ab",
@@ -191,16 +191,16 @@ mod tests {
             "replicas": {"wanted": 2, "answered": 2, "agreed": 2, "sloppy": false},
         });
         assert_eq!(json, expected);
-        let (keys, _) = shown(ScanOutput::new(true, true), &pages()[..1]);
+        let (keys, _) = printer(ScanOutput::new(true, true), &pages()[..1]);
         let keys: serde_json::Value = serde_json::from_slice(&keys).unwrap();
         assert_eq!(keys["rows"], serde_json::json!([{"key": "a\tb"}]));
     }
 
     #[test]
     fn an_empty_scan_gives_valid_output() {
-        assert_eq!(shown(ScanOutput::new(false, false), &[page(Vec::new(), 2)]).0, b"");
+        assert_eq!(printer(ScanOutput::new(false, false), &[page(Vec::new(), 2)]).0, b"");
         assert_eq!(
-            shown(ScanOutput::new(true, false), &[]).0,
+            printer(ScanOutput::new(true, false), &[]).0,
             b"{\"rows\":[],\"replicas\":null}\n"
         );
     }

@@ -12,20 +12,20 @@ pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     let line = ProgressLine::new(KVCTL, None);
     let shown = line.clone();
     let progress = move |read, of| shown.say(|| format!("{} of {}", size(read), size(of)));
-    let found = target.client.verify(progress).await;
+    let report = target.client.verify(progress).await;
     line.clear();
-    let found = found.map_err(|error| Failure::of("list the members", &error))?;
-    for member in &found.unanswered {
+    let report = report.map_err(|error| Failure::of("list the members", &error))?;
+    for member in &report.unanswered {
         KVCTL.complain(&unresponsive_note(member));
     }
-    let failure = failure(&found);
+    let failure = failure(&report);
     let printed =
-        if target.wants_json() { print_json(&found) } else { print(text(&found).as_bytes()) };
+        if target.wants_json() { print_json(&report) } else { print(text(&report).as_bytes()) };
     printed.and(failure.map_or(Ok(()), Err))
 }
 
-fn text(found: &Verification) -> String {
-    if found.nodes.is_empty() {
+fn text(report: &Verification) -> String {
+    if report.nodes.is_empty() {
         return String::new();
     }
     let mut table = Table::new([
@@ -35,7 +35,7 @@ fn text(found: &Verification) -> String {
         ("RESULT", Align::Left),
     ]);
     let mut lines = String::new();
-    for VerifiedNode { name, tables, bytes, damage, note } in &found.nodes {
+    for VerifiedNode { name, tables, bytes, damage, note } in &report.nodes {
         let result = match damage.len() {
             0 => "ok".to_owned(),
             count => format!("{count} corrupt"),
@@ -55,12 +55,12 @@ fn unresponsive_note(member: &Unanswered) -> String {
 }
 
 /// Corruption takes precedence over unresponsive members, because retrying does not fix it.
-fn failure(found: &Verification) -> Option<Failure> {
+fn failure(report: &Verification) -> Option<Failure> {
     let names = |names: Vec<&String>| {
         let quoted: Vec<String> = names.iter().map(|name| quoted(name.as_bytes())).collect();
         quoted.join(", ")
     };
-    let corrupt = found.nodes.iter().filter(|node| !node.damage.is_empty());
+    let corrupt = report.nodes.iter().filter(|node| !node.damage.is_empty());
     let corrupt: Vec<&String> = corrupt.map(|node| &node.name).collect();
     if !corrupt.is_empty() {
         let message = format!(
@@ -70,10 +70,10 @@ fn failure(found: &Verification) -> Option<Failure> {
         );
         return Some(Failure::new(Exit::Other, message));
     }
-    let unresponsive: Vec<&String> = found.unanswered.iter().map(|member| &member.name).collect();
+    let unresponsive: Vec<&String> = report.unanswered.iter().map(|member| &member.name).collect();
     let message =
         || format!("cannot check {}; see kvctl status, and try again", names(unresponsive));
-    (!found.unanswered.is_empty()).then(|| Failure::new(Exit::Unavailable, message()))
+    (!report.unanswered.is_empty()).then(|| Failure::new(Exit::Unavailable, message()))
 }
 
 #[cfg(test)]
@@ -82,7 +82,7 @@ mod tests {
 
     use super::*;
 
-    fn found(damage: &[&str], unresponsive: &[&str]) -> Verification {
+    fn report(damage: &[&str], unresponsive: &[&str]) -> Verification {
         let node = |name: &str, damage: &[&str], note: &str| VerifiedNode {
             name: name.into(),
             tables: 12,
@@ -101,8 +101,8 @@ mod tests {
         }
     }
 
-    fn exit(found: &Verification) -> u8 {
-        failure(found).map_or(0, |failure| match failure {
+    fn exit(report: &Verification) -> u8 {
+        failure(report).map_or(0, |failure| match failure {
             Failure::Said(exit, _) => exit as u8,
             other => panic!("{other:?}"),
         })
@@ -117,24 +117,24 @@ mod tests {
             "n1: a note\n",
             "n2: 000007.table is corrupt at byte 9\n",
         );
-        assert_eq!(text(&found(&["000007.table is corrupt at byte 9"], &[])), expected);
+        assert_eq!(text(&report(&["000007.table is corrupt at byte 9"], &[])), expected);
     }
 
     #[test]
     fn corruption_outranks_unresponsive_members_in_the_exit_code() {
-        assert_eq!(exit(&found(&[], &[])), 0);
-        assert_eq!(exit(&found(&[], &["n3"])), 3);
-        assert_eq!(exit(&found(&["bad"], &["n3"])), 5);
+        assert_eq!(exit(&report(&[], &[])), 0);
+        assert_eq!(exit(&report(&[], &["n3"])), 3);
+        assert_eq!(exit(&report(&["bad"], &["n3"])), 5);
     }
 
     #[test]
     fn json_shape_is_stable() {
-        let found = found(&["bad"], &["n3"]);
+        let report = report(&["bad"], &["n3"]);
         let expected = concat!(
             r#"{"sound":false,"nodes":[{"name":"n1","tables":12,"bytes":34000000,"damage":[],"#,
             r#""note":"a note"},{"name":"n2","tables":12,"bytes":34000000,"damage":["bad"],"#,
             r#""note":""}],"silent":["n3"]}"#
         );
-        assert_eq!(serde_json::to_string(&found).unwrap(), expected);
+        assert_eq!(serde_json::to_string(&report).unwrap(), expected);
     }
 }

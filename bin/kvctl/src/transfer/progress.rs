@@ -15,7 +15,7 @@ use crate::output::{print, print_json, size};
 #[derive(Debug)]
 pub(crate) struct Progress {
     line: ProgressLine,
-    begin: Instant,
+    started: Instant,
 }
 
 /// The totals of the summary line.
@@ -30,7 +30,7 @@ impl Progress {
     /// `length` is the size of the input, if known.
     pub(crate) fn new(length: Option<u64>) -> Progress {
         let line = ProgressLine::new(KVCTL, length);
-        Progress { line, begin: Instant::now() }
+        Progress { line, started: Instant::now() }
     }
 
     /// Sets the total number of input bytes read so far.
@@ -56,7 +56,7 @@ impl Progress {
     }
 
     pub(crate) fn summary(&self, totals: Totals) -> Summary {
-        let milliseconds = self.begin.elapsed().as_millis() as f64;
+        let milliseconds = self.started.elapsed().as_millis() as f64;
         Summary { pairs: totals.records, bytes: totals.bytes, seconds: milliseconds / 1000.0 }
     }
 }

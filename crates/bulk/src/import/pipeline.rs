@@ -61,7 +61,7 @@ pub async fn import(
     let position = reader.input_position();
     let mut batches = input::read(reader);
     let mut read_error = None;
-    while !pipeline.is_over() {
+    while !pipeline.is_finished() {
         let batch = tokio::select! {
             batch = batches.recv() => batch,
             () = pipeline.stop.requested() => { pipeline.stop_requests += 1; None }
@@ -104,7 +104,7 @@ struct Pipeline<F> {
 }
 
 impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
-    fn is_over(&self) -> bool {
+    fn is_finished(&self) -> bool {
         self.failed.is_some() || self.stop_requests > 0
     }
 
@@ -118,7 +118,7 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
                 Ok(record) => self.accept(line, record).await,
                 Err(bad) => self.bad_line(line, &bad.to_string()),
             }
-            if self.is_over() {
+            if self.is_finished() {
                 return;
             }
             self.next_line = next_line;
@@ -144,7 +144,7 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
         }
         let unspecified = record.values.iter().filter(|it| it.expiry == Expiry::Unspecified);
         self.summary.unspecified_expiries += unspecified.count() as u64;
-        self.begin(line, record, now_ms).await;
+        self.start_write(line, record, now_ms).await;
     }
 
     fn bad_line(&mut self, line: u64, reason: &str) {
@@ -153,14 +153,14 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
     }
 
     /// Starts a write as soon as there is capacity and none of the same key is in flight.
-    async fn begin(&mut self, line: u64, record: Record, now_ms: u64) {
+    async fn start_write(&mut self, line: u64, record: Record, now_ms: u64) {
         let size = record.size();
         while self.writes.len() >= MAX_IN_FLIGHT
             || (self.bytes + size > MAX_BYTES_IN_FLIGHT && !self.writes.is_empty())
             || self.keys.contains(&record.key)
         {
             self.settle_one().await;
-            if self.is_over() {
+            if self.is_finished() {
                 return;
             }
         }

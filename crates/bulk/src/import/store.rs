@@ -39,13 +39,13 @@ impl Store {
         let mut pause = INITIAL_BACKOFF;
         loop {
             let attempt = async {
-                let begin = Instant::now();
+                let started = Instant::now();
                 let result = if self.is_causal {
                     self.add(record, now_ms, left).await
                 } else {
                     self.put(record, left).await
                 };
-                left = left.saturating_sub(begin.elapsed()).saturating_sub(pause);
+                left = left.saturating_sub(started.elapsed()).saturating_sub(pause);
                 result
             };
             let result = self.window.pass(attempt).await;

@@ -271,12 +271,12 @@ fn convert_result<T>(
     match answer {
         Ok(Ok(answer)) => Ok(answer.into_inner()),
         Ok(Err(status)) => Err(refused(node.address(), status)),
-        Err(_) => Err(silent(node, wait)),
+        Err(_) => Err(no_response(node, wait)),
     }
 }
 
 /// Returns the error for a node that did not respond within `wait`, and avoids that node.
-pub(crate) fn silent(node: &Node, wait: Duration) -> Error {
+pub(crate) fn no_response(node: &Node, wait: Duration) -> Error {
     node.avoid();
     let message = format!("{}. {TRY_ANOTHER}", silence(node, wait));
     Error::TimedOut { endpoint: node.address().into(), message }

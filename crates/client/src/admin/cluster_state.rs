@@ -10,7 +10,7 @@ use crate::{Client, Error};
 /// The cluster metadata, as known to one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterState {
-    /// The cluster's ID; empty if the node has not joined a cluster.
+    /// The cluster's id; empty if the node has not joined a cluster.
     pub cluster: String,
     /// The metadata version. Increases with every change; 0 before bootstrap.
     pub version: u64,
@@ -31,7 +31,7 @@ pub struct ClusterState {
 pub struct ClusterMember {
     /// The member's name.
     pub name: String,
-    /// The member's ID.
+    /// The member's id.
     pub id: String,
     /// As in [`Member::state`](crate::Member::state).
     pub state: String,

@@ -27,7 +27,7 @@ pub struct Keyspaces {
 pub struct Keyspace {
     /// The keyspace's name.
     pub name: String,
-    /// The keyspace's ID. It is never reused, even after a drop.
+    /// The keyspace's id. It is never reused, even after a drop.
     pub id: u32,
     /// How concurrent writes are resolved: `lww` or `causal`. It never changes.
     pub mode: String,

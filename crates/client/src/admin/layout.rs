@@ -44,7 +44,7 @@ pub struct Layout {
 pub struct LayoutNode {
     /// The node's name.
     pub name: String,
-    /// The node's ID.
+    /// The node's id.
     pub id: String,
     /// The node's data centre.
     pub dc: String,

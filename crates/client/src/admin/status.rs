@@ -7,7 +7,7 @@ use kvorum_ring::Token;
 /// The cluster as the responding node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// The cluster's ID in hexadecimal; empty if the node has not joined a cluster.
+    /// The cluster's id in hexadecimal; empty if the node has not joined a cluster.
     pub cluster: String,
     /// The layout's version; 0 if there is no layout yet.
     pub epoch: u64,
@@ -44,7 +44,7 @@ pub struct InStep {
 pub struct Member {
     /// The member's name, unique in the cluster.
     pub name: String,
-    /// The member's ID, which stays the same if its address changes.
+    /// The member's id, which stays the same if its address changes.
     pub id: String,
     /// The address for clients and operators.
     pub client: String,

@@ -85,12 +85,12 @@ async fn ask(
 ) -> Result<VerifiedNode, Error> {
     let channel = calls::channel(node, Instant::now() + CONNECT_TIMEOUT).await?;
     let mut client = MaintenanceClient::new(channel);
-    let silent = || calls::silent(node, silence);
+    let no_response = || calls::no_response(node, silence);
     let started = timeout(silence, client.verify(v1::VerifyRequest {})).await;
     let refused = |status: Status| calls::refused(node.address(), status);
-    let mut stream = started.map_err(|_| silent())?.map_err(refused)?.into_inner();
+    let mut stream = started.map_err(|_| no_response())?.map_err(refused)?.into_inner();
     loop {
-        let response = timeout(silence, stream.message()).await.map_err(|_| silent())?;
+        let response = timeout(silence, stream.message()).await.map_err(|_| no_response())?;
         let Some(response) = response.map_err(refused)? else {
             return Err(refused(Status::unavailable(
                 "the stream ended before the check was complete",

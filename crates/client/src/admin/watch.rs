@@ -37,7 +37,7 @@ pub struct MemberEvent {
     pub at_ms: u64,
     /// The member's name.
     pub name: String,
-    /// The member's ID.
+    /// The member's id.
     pub id: String,
     /// `joined`, `changed` (from one state to another), `restarted` or `forgotten`.
     pub kind: String,

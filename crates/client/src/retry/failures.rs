@@ -65,7 +65,7 @@ pub(crate) fn plain(message: String) -> String {
 mod tests {
     use super::*;
 
-    fn said(variant: fn(String, String) -> Error, message: &str) -> Error {
+    fn error_with(variant: fn(String, String) -> Error, message: &str) -> Error {
         variant("a:1".into(), message.into())
     }
 
@@ -80,11 +80,11 @@ mod tests {
     #[test]
     fn an_indeterminate_failure_outranks_later_failures() {
         let mut failures = Failures::default();
-        failures.add(said(rejected, "first"));
+        failures.add(error_with(rejected, "first"));
         assert!(!failures.has_indeterminate());
-        failures.add(said(indeterminate, "second"));
-        failures.add(said(indeterminate, "third"));
-        failures.add(said(rejected, "fourth"));
+        failures.add(error_with(indeterminate, "second"));
+        failures.add(error_with(indeterminate, "third"));
+        failures.add(error_with(rejected, "fourth"));
         failures.add(unreachable("b:2", Failure::Ended));
         assert!(failures.has_indeterminate());
         let error = failures.into_error();
@@ -97,7 +97,7 @@ mod tests {
     #[test]
     fn a_nodes_error_outranks_connection_failures() {
         let mut failures = Failures::default();
-        failures.add(said(rejected, "said"));
+        failures.add(error_with(rejected, "said"));
         failures.add(unreachable("b:2", Failure::Ended));
         assert!(matches!(failures.into_error(), Error::Rejected { .. }));
         let mut failures = Failures::default();

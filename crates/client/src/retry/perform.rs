@@ -3,7 +3,7 @@
 //!
 //! Reads are always safe to retry. A write is safe to retry if it was definitely not applied: the
 //! node rejected it or never received it. The first indeterminate failure ends the call, unless the
-//! write carries an ID that lets the nodes deduplicate it.
+//! write carries an id that lets the nodes deduplicate it.
 //!
 //! Every attempt after one that reached a node is charged to the client's retry budget. Unsent
 //! requests are free: they cause no load, `routing/node.rs` backs off between connection attempts,
@@ -48,8 +48,8 @@ pub(crate) async fn perform(
     operation: Operation,
     timeout: Duration,
 ) -> Result<Answer, Error> {
-    let begin = Instant::now();
-    let deadline = begin + timeout;
+    let started = Instant::now();
+    let deadline = started + timeout;
     let idempotency = Idempotency::of(&operation);
     let mut delays = Delays::until(deadline);
     let mut failures = Failures::default();
@@ -77,7 +77,7 @@ pub(crate) async fn perform(
         };
         let (node_timeout, wait) =
             split_timeout(left, idempotency != Idempotency::Write && has_next);
-        let age_ms = failures.has_indeterminate().then(|| millis(begin.elapsed()));
+        let age_ms = failures.has_indeterminate().then(|| millis(started.elapsed()));
         let request = request(&operation, node_timeout, age_ms, first_asked);
         let (answer, process) =
             attempt(&node, session, request, (accept_timeout, wait), idempotency, &mut opening)
@@ -133,7 +133,7 @@ enum Idempotency {
     Read,
     /// Unsafe: it might be applied twice, or after a later write.
     Write,
-    /// Safe: the nodes deduplicate it by its ID.
+    /// Safe: the nodes deduplicate it by its id.
     WriteWithId,
 }
 
@@ -200,7 +200,7 @@ enum RetryAction {
     AfterBackoff,
 }
 
-/// Sends one request to one node. For a write with an ID, also returns the node's process ID. A
+/// Sends one request to one node. For a write with an id, also returns the node's process id. A
 /// node that does not accept the session in time is added to `opening`.
 async fn attempt(
     node: &Arc<Node>,

@@ -26,7 +26,7 @@ impl ClusterPin {
         self.id()?.parse().ok()
     }
 
-    /// Checks the cluster ID that a node reports. An empty one is accepted.
+    /// Checks the cluster id that a node reports. An empty one is accepted.
     pub(crate) fn check(&self, reported: &str) -> Result<(), Status> {
         if reported.is_empty() {
             return Ok(());

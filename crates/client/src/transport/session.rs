@@ -117,12 +117,13 @@ impl Session {
         if bytes > MAX_REQUEST_BYTES {
             return Err(Lost::TooLong(bytes));
         }
-        let begin = Instant::now();
-        let mut call = match self.shared.push(operation, begin)? {
+        let started = Instant::now();
+        let mut call = match self.shared.push(operation, started)? {
             Ok(call) => call,
             Err(operation) => {
                 // Box the rarely awaited futures, so that their state does not enlarge every call.
-                match Box::pin(timeout_at(deadline, self.push_when_ready(operation, begin))).await {
+                match Box::pin(timeout_at(deadline, self.push_when_ready(operation, started))).await
+                {
                     Ok(call) => call?,
                     Err(_) => return Err(Lost::Unsent(self.shared.unsent_reason())),
                 }
@@ -158,7 +159,7 @@ impl Session {
         state.over.clone().map(|failure| (failure, state.open))
     }
 
-    /// The ID of the node's process; unknown until the node has accepted the session.
+    /// The id of the node's process; unknown until the node has accepted the session.
     pub(crate) fn process(&self) -> Option<u64> {
         self.shared.lock().handshake.process
     }
@@ -182,13 +183,13 @@ impl Session {
     async fn push_when_ready(
         &self,
         mut operation: Operation,
-        begin: Instant,
+        started: Instant,
     ) -> Result<Call<'_>, Lost> {
         loop {
             let mut capacity = core::pin::pin!(self.shared.capacity.notified());
             // Register before checking, so that no notification is missed.
             capacity.as_mut().enable();
-            match self.shared.push(operation, begin)? {
+            match self.shared.push(operation, started)? {
                 Ok(call) => return Ok(call),
                 Err(back) => operation = back,
             }

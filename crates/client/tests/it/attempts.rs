@@ -28,7 +28,7 @@ fn attempts(fake: &Fake) -> Vec<Option<v1::Attempt>> {
     fake.log().operations().filter_map(attempt).collect()
 }
 
-/// The IDs of those writes, and the time since their first attempts.
+/// The ids of those writes, and the time since their first attempts.
 fn ids_and_ages(fake: &Fake) -> (Vec<u64>, Vec<Option<u64>>) {
     attempts(fake)
         .into_iter()
@@ -50,13 +50,13 @@ async fn an_indeterminate_write_is_retried_with_its_id_and_age() {
     for delete in [false, true] {
         let fake = first(indeterminate()).await;
         let client = client([&fake.address]);
-        let begin = Instant::now();
+        let started = Instant::now();
         if delete {
             client.delete("key").await.unwrap()
         } else {
             client.put("key", "value").await.unwrap()
         };
-        let took_ms = u64::try_from(begin.elapsed().as_millis()).unwrap() + 1;
+        let took_ms = u64::try_from(started.elapsed().as_millis()).unwrap() + 1;
         let (ids, ages) = ids_and_ages(&fake);
         assert_eq!(ids, [ids[0]; 5]);
         assert_eq!(ages[0], None);
@@ -82,17 +82,20 @@ fn first_asked(fake: &Fake) -> Vec<Option<u64>> {
 
 #[tokio::test]
 async fn retries_name_the_process_that_may_have_started_the_write() {
-    let refusing = Fake::start(|_| error(Kind::Rejected)).await;
-    let (begun, other) = (
+    let rejecting = Fake::start(|_| error(Kind::Rejected)).await;
+    let (coordinator, other) = (
         first([error(Kind::Indeterminate), Reply::Break]).await,
         first([error(Kind::Rejected)]).await,
     );
-    for (fake, process) in [(&refusing, 1), (&begun, u64::MAX), (&other, 3)] {
+    for (fake, process) in [(&rejecting, 1), (&coordinator, u64::MAX), (&other, 3)] {
         fake.process(process);
     }
-    client([&refusing.address, &begun.address, &other.address]).put("key", "value").await.unwrap();
+    client([&rejecting.address, &coordinator.address, &other.address])
+        .put("key", "value")
+        .await
+        .unwrap();
     let all: Vec<Option<u64>> =
-        [&refusing, &begun, &other].iter().flat_map(|fake| first_asked(fake)).collect();
+        [&rejecting, &coordinator, &other].iter().flat_map(|fake| first_asked(fake)).collect();
     assert_eq!(
         all.iter().filter(|asked| asked.is_none()).count(),
         2,
@@ -103,7 +106,7 @@ async fn retries_name_the_process_that_may_have_started_the_write() {
         all.len() - 2,
         "{all:?}"
     );
-    assert!(first_asked(&begun).len() > 1 || first_asked(&other).len() > 1, "{all:?}");
+    assert!(first_asked(&coordinator).len() > 1 || first_asked(&other).len() > 1, "{all:?}");
 }
 
 #[tokio::test]
@@ -179,12 +182,12 @@ async fn a_write_stays_indeterminate_despite_later_rejections() {
         error(if asked == 1 { Kind::Indeterminate } else { Kind::Rejected })
     })
     .await;
-    let begin = Instant::now();
+    let started = Instant::now();
     let config = config([&fake.address]).timeout(Duration::from_millis(300));
     let error = Client::lazy(config).unwrap().put("key", "value").await.unwrap_err();
     assert!(matches!(error, Error::Indeterminate { .. }), "{error}");
     assert_eq!(error.outcome(), Outcome::Unknown);
-    assert!(begin.elapsed() < Duration::from_secs(2), "{:?}", begin.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
     assert!(fake.log().count() > 2, "{}", fake.log().count());
 }
 

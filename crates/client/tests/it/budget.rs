@@ -14,7 +14,7 @@ fn client<'a>(endpoints: impl IntoIterator<Item = &'a String>) -> Client {
 }
 
 #[tokio::test]
-async fn a_node_that_is_always_overloaded_gets_ten_retries_and_one_for_ten_calls() {
+async fn retries_are_limited_to_the_reserve_plus_a_tenth_of_calls() {
     let fake = Fake::start(|_| error(Kind::Overloaded)).await;
     let client = client([&fake.address]);
     for call in 0..100 {
@@ -44,7 +44,7 @@ async fn failover_and_read_retries_are_charged_too() {
 }
 
 #[tokio::test]
-async fn another_client_has_a_budget_of_its_own() {
+async fn each_client_has_a_separate_budget() {
     let fake = Fake::start(|_| error(Kind::Overloaded)).await;
     for client in [client([&fake.address]), client([&fake.address])] {
         client.put("key", "value").await.unwrap_err();
@@ -53,7 +53,7 @@ async fn another_client_has_a_budget_of_its_own() {
 }
 
 #[tokio::test]
-async fn nodes_that_cannot_be_reached_cost_nothing() {
+async fn unreachable_nodes_are_not_charged() {
     let fake = Fake::healthy().await;
     let dead = [unused_address().await, unused_address().await, unused_address().await];
     let client = client(dead.iter().chain([&fake.address]));

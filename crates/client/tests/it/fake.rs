@@ -82,7 +82,7 @@ struct Inner {
     /// Bumped to break all sessions.
     breaks: watch::Sender<u64>,
     reversed: Mutex<bool>,
-    /// The process ID that the node reports.
+    /// The process id that the node reports.
     process: Mutex<Option<u64>>,
     offers_plain: Mutex<bool>,
 }
@@ -149,7 +149,7 @@ impl Fake {
         *self.inner.reversed.lock().unwrap() = true;
     }
 
-    /// Sets the process ID that later sessions report.
+    /// Sets the process id that later sessions report.
     pub(crate) fn process(&self, process: u64) {
         *self.inner.process.lock().unwrap() = Some(process);
     }

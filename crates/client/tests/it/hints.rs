@@ -82,11 +82,11 @@ async fn an_unresponsive_member_times_out_without_blocking_others() {
     silent.hints(None);
     keeps(&n1, "n1", &["n2"]);
     keeps(&n3, "n3", &["n2"]);
-    let begin = Instant::now();
+    let started = Instant::now();
     let members =
         [("n2", "up", &silent.address), ("n1", "up", &n1.address), ("n3", "up", &n3.address)];
     let hints = hints(&n1, &members).await.unwrap();
-    assert!(begin.elapsed() < 3 * TIMEOUT, "{:?}", begin.elapsed());
+    assert!(started.elapsed() < 3 * TIMEOUT, "{:?}", started.elapsed());
     assert_eq!(hints.queues, [queue("n1", "n2"), queue("n3", "n2")]);
     assert_eq!(unanswered(&hints), [("n2", "up")]);
     assert!(matches!(hints.unanswered[0].error, Error::TimedOut { .. }), "{hints:?}");

@@ -141,11 +141,11 @@ async fn a_write_without_a_response_is_indeterminate_at_the_timeout() {
     let (silent, other) = (Fake::start(|_| Reply::Silence).await, Fake::healthy().await);
     let client = client([&silent.address, &other.address]);
     let options = PutOptions::new().timeout(Duration::from_millis(100)).level(Level::All);
-    let begin = Instant::now();
+    let started = Instant::now();
     let error = client.put_with("key", "value", &options).await.unwrap_err();
     assert!(matches!(error, Error::Indeterminate { .. }), "{error}");
-    assert!(begin.elapsed() >= Duration::from_millis(100));
-    assert!(begin.elapsed() < Duration::from_secs(5), "{:?}", begin.elapsed());
+    assert!(started.elapsed() >= Duration::from_millis(100));
+    assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
     assert_eq!(other.log().count(), 0);
     let log = silent.log();
     let Some(Operation::Put(put)) = log.operations().next() else { panic!("{log:?}") };
@@ -243,10 +243,10 @@ async fn retries_end_with_the_timeout() {
     let fake = Fake::start(|_| error(Kind::Rejected)).await;
     let config = Config::new([&fake.address]).route(Route::Endpoints);
     let client = Client::lazy(config.timeout(Duration::from_millis(200))).unwrap();
-    let begin = Instant::now();
+    let started = Instant::now();
     let error = client.put("key", "value").await.unwrap_err();
     assert!(matches!(error, Error::Rejected { .. }), "{error}");
-    assert!(begin.elapsed() < Duration::from_secs(2), "{:?}", begin.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
     assert!(fake.log().count() > 1);
 }
 

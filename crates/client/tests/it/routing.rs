@@ -59,7 +59,7 @@ async fn a_request_goes_to_a_replica_of_its_key() {
 }
 
 #[tokio::test]
-async fn replicas_are_asked_although_another_node_has_no_address_yet() {
+async fn routing_skips_a_node_without_an_address() {
     let (endpoint, high) = (Fake::healthy().await, Fake::healthy().await);
     let mut topology = halves("", &high.address);
     topology.rows[1].nodes.push(0);
@@ -74,7 +74,7 @@ async fn replicas_are_asked_although_another_node_has_no_address_yet() {
 }
 
 #[tokio::test]
-async fn only_the_endpoints_are_used_in_turn_if_so_configured() {
+async fn endpoint_routing_is_round_robin() {
     let (low, high) = (Fake::healthy().await, Fake::healthy().await);
     low.topology(halves(&high.address, &high.address));
     let config = Config::new([&low.address]).route(Route::Endpoints);
@@ -93,7 +93,7 @@ async fn only_the_endpoints_are_used_in_turn_if_so_configured() {
 }
 
 #[tokio::test]
-async fn another_node_is_asked_when_the_replica_is_gone() {
+async fn a_request_fails_over_when_the_replica_is_down() {
     let low = Fake::healthy().await;
     low.topology(halves(&low.address, &unused_address().await));
     let client = Client::connect(Config::new([&low.address])).await.unwrap();
@@ -120,7 +120,7 @@ async fn a_broken_session_refreshes_the_topology() {
 }
 
 #[tokio::test]
-async fn a_client_follows_partitions_that_move_without_waiting_for_its_next_refresh() {
+async fn a_client_follows_moved_partitions_before_its_next_refresh() {
     let (old, new) = (Fake::healthy().await, Fake::healthy().await);
     old.topology(halves(&old.address, &old.address));
     let client = Client::connect(Config::new([&old.address])).await.unwrap();

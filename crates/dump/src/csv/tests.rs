@@ -108,13 +108,15 @@ fn a_row_that_does_not_match_the_header_is_reported() {
 
 #[test]
 fn a_column_error_lists_the_available_columns() {
-    let refused =
+    let error_of =
         |file: &str, columns| read(Format::Csv, file.as_bytes(), columns).unwrap_err().to_string();
     assert!(
-        refused("id,name,mail\n1,2,3", Columns::default()).contains("with --key: id, name, mail")
+        error_of("id,name,mail\n1,2,3", Columns::default()).contains("with --key: id, name, mail")
     );
-    assert!(refused("id,name\n1,2", by("nr", None)).contains("`nr`; line 1 has: id, name"));
-    assert!(refused("id,name\n1,2", by("id", Some("x"))).contains("`x`; the header has: id, name"));
-    assert!(refused("id,a,a\n1,2,3", by("id", None)).contains("two columns are called `a`"));
+    assert!(error_of("id,name\n1,2", by("nr", None)).contains("`nr`; line 1 has: id, name"));
+    assert!(
+        error_of("id,name\n1,2", by("id", Some("x"))).contains("`x`; the header has: id, name")
+    );
+    assert!(error_of("id,a,a\n1,2,3", by("id", None)).contains("two columns are called `a`"));
     assert_eq!(csv(""), []);
 }

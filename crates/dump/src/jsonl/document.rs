@@ -50,21 +50,21 @@ impl<R: BufRead> Documents<R> {
             if bytes.is_empty() {
                 break;
             }
-            let (mut taken, mut is_whole) = (0, false);
+            let (mut taken, mut is_complete) = (0, false);
             for &byte in bytes {
                 if cut.ends_before(byte) {
-                    is_whole = true;
+                    is_complete = true;
                     break;
                 }
                 taken += 1;
                 self.line += u64::from(byte == b'\n');
                 if cut.take(byte) {
-                    is_whole = true;
+                    is_complete = true;
                     break;
                 }
             }
             self.text.consume(taken);
-            if is_whole {
+            if is_complete {
                 break;
             }
             length += taken as u64;

@@ -247,7 +247,7 @@ mod tests {
                     scope.spawn(|| {
                         let mut hits = 0_u64;
                         while !done.load(Ordering::Relaxed) {
-                            let least = reported.load(Ordering::Acquire);
+                            let lower_bound = reported.load(Ordering::Acquire);
                             let seen = match hot.get(&key) {
                                 Some(record) => {
                                     hits += 1;
@@ -260,8 +260,8 @@ mod tests {
                                 }
                             };
                             assert!(
-                                seen.time().to_bits() >= least,
-                                "{seen:?} after {least} was reported"
+                                seen.time().to_bits() >= lower_bound,
+                                "{seen:?} after {lower_bound} was reported"
                             );
                         }
                         hits

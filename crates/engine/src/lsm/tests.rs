@@ -197,7 +197,7 @@ fn threads_that_hammer_one_key_see_every_write_that_was_reported() {
             let (engine, journal, done) = (&engine, &journal, &done);
             scope.spawn(move || {
                 while !done.load(Ordering::Relaxed) {
-                    let least = journal.durable();
+                    let lower_bound = journal.durable();
                     let seen = match engine.try_get(&key("k")) {
                         TryGet::Hit(record) if reader > 0 => record,
                         // One reader goes to the disk and fills the cache each time.
@@ -206,11 +206,14 @@ fn threads_that_hammer_one_key_see_every_write_that_was_reported() {
                         }
                         other => panic!("{other:?}"),
                     };
-                    assert!(seen.time().to_bits() >= least, "{seen:?} after {least} was reported");
+                    assert!(
+                        seen.time().to_bits() >= lower_bound,
+                        "{seen:?} after {lower_bound} was reported"
+                    );
                     if let Some(hot) = engine.hot.get(&key("k")) {
                         assert!(
-                            hot.time().to_bits() >= least,
-                            "{hot:?} is hot after {least} was reported"
+                            hot.time().to_bits() >= lower_bound,
+                            "{hot:?} is hot after {lower_bound} was reported"
                         );
                     }
                 }

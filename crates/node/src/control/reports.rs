@@ -24,7 +24,7 @@ use crate::{
 #[derive(Debug, Default)]
 pub struct MergedReports {
     store_failure: Option<StoreError>,
-    writes_refused: u64,
+    writes_rejected: u64,
     clock_drifts: u64,
     /// The coordinator of the latest write from the future, and its lead in milliseconds.
     latest_drift: Option<(NodeId, u64)>,
@@ -45,7 +45,7 @@ impl MergedReports {
     pub fn add(&mut self, report: Report) {
         match report {
             Report::StoreFailed(error) => self.store_failure = Some(error),
-            Report::WriteRefused => self.writes_refused += 1,
+            Report::WriteRefused => self.writes_rejected += 1,
             Report::ClockDrift { from, ahead_ms } => {
                 self.clock_drifts += 1;
                 self.latest_drift = Some((from, ahead_ms));
@@ -128,7 +128,7 @@ impl ShardReports {
             members.update(cx, |own| own.store_failed = true);
             cx.note(Note::StoreFailed { error });
         }
-        self.clock_refusals += reports.writes_refused;
+        self.clock_refusals += reports.writes_rejected;
         self.clock_drifts += reports.clock_drifts;
         if let Some((from, ahead_ms)) = reports.latest_drift
             && due(&mut self.last_drift_warning, now.elapsed, REPEAT_INTERVAL)

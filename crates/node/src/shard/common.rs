@@ -91,7 +91,7 @@ pub(super) enum Next {
     /// Deliver a message from this shard to itself, for example as a fallback.
     Message { until: Duration, message: Box<Message> },
     /// Start another operation.
-    Begin(Box<Pending>),
+    Spawn(Box<Pending>),
     /// Load a stored record on behalf of its waiters.
     Load(BaseLoad),
     /// Coordinate a request here, although this node is not a replica.
@@ -141,7 +141,7 @@ pub(super) struct Requester {
 /// The reason why a node will not respond.
 #[derive(Clone, Debug)]
 pub(super) enum NoResponse {
-    Refused(Failure),
+    Rejected(Failure),
     /// The request never left this node.
     Unsent,
     /// The connection broke after the request was sent.
@@ -217,8 +217,8 @@ impl Common {
         self.next.push_back(next);
     }
 
-    pub(super) fn begin(&mut self, pending: Pending) {
-        self.then(Next::Begin(Box::new(pending)));
+    pub(super) fn spawn(&mut self, pending: Pending) {
+        self.then(Next::Spawn(Box::new(pending)));
     }
 
     pub(super) fn next(&mut self) -> Option<Next> {

@@ -200,15 +200,15 @@ impl HintStore {
     }
 
     /// Accounts for an erased hint that had grown by `grown` bytes.
-    pub(super) fn gone(
+    pub(super) fn on_erased(
         &mut self,
         common: &mut Common,
         (target, partition, seq): (NodeId, PartitionId, Seq),
         grown: i64,
     ) {
         // The growth may have happened in an earlier process.
-        let least = if grown > 0 { self.grown.min(0) } else { i64::MIN };
-        self.grown = (self.grown - grown).max(least);
+        let lower_bound = if grown > 0 { self.grown.min(0) } else { i64::MIN };
+        self.grown = (self.grown - grown).max(lower_bound);
         self.handle(common, HintInput::Delivered { target, partition, seq });
         if self.hints.bytes() == 0 {
             self.grown = 0;
@@ -217,7 +217,7 @@ impl HintStore {
 
     fn execute(&mut self, common: &mut Common, wanted: Vec<hints::Effect<NodeId, PartitionId>>) {
         for effect in wanted {
-            common.begin(match effect {
+            common.spawn(match effect {
                 hints::Effect::Read { target, partition, after, limit } => {
                     Pending::HintPage(HintPage::new(target, partition, after, limit))
                 }
@@ -273,8 +273,8 @@ impl HintStore {
             }
             None => i64::from(bytes),
         };
-        let most = if kind == Kind::Spare { self.best_effort_bytes } else { self.bytes };
-        if more > 0 && self.size().saturating_add_signed(more) > most {
+        let max_bytes = if kind == Kind::Spare { self.best_effort_bytes } else { self.bytes };
+        if more > 0 && self.size().saturating_add_signed(more) > max_bytes {
             return reject_missed(common, &missed, TOO_MANY);
         }
         if kept.0.is_some() {
@@ -326,7 +326,7 @@ fn missed(common: &mut Common, target: NodeId, partition: PartitionId) {
 }
 
 fn reject_request(common: &mut Common, then: Merged, why: &str) {
-    if let Merged::Answer(requester) = then {
+    if let Merged::Reply(requester) = then {
         common.reject_request(requester, FailureKind::Rejected, why);
     }
 }

@@ -11,7 +11,7 @@ use crate::{Failure, FailureKind, Message, NodeId, Op, Record, Replicas, StoredK
 pub(super) trait InFlight {
     /// Starts the operation with the id `op`, which routes results back to it. Called again with a
     /// new id after [`Common::restart`], so that results still in flight are ignored.
-    fn begin(&mut self, common: &mut Common, op: Op);
+    fn on_start(&mut self, common: &mut Common, op: Op);
 
     /// Whether a request to `node` is outstanding.
     fn waits_for(&self, _node: NodeId) -> bool {
@@ -19,7 +19,7 @@ pub(super) trait InFlight {
     }
 
     /// Called when a node responds.
-    fn on_response(&mut self, _common: &mut Common, _from: NodeId, _answer: Message) {}
+    fn on_response(&mut self, _common: &mut Common, _from: NodeId, _response: Message) {}
 
     /// Called when a request to a node has failed.
     fn on_no_response(&mut self, _common: &mut Common, _from: NodeId, _why: NoResponse) {}
@@ -29,7 +29,7 @@ pub(super) trait InFlight {
     fn on_newer_replica_set(&mut self, common: &mut Common, from: NodeId) {
         let message = format!("{} has a newer cluster state", common.view.name_of(from));
         let failure = Failure::new(FailureKind::Rejected, message);
-        self.on_no_response(common, from, NoResponse::Refused(failure));
+        self.on_no_response(common, from, NoResponse::Rejected(failure));
     }
 
     /// Called when the layout changes, possibly including this operation's replica set. Responses
@@ -101,11 +101,11 @@ pub(super) enum Pending {
 pub(super) struct BaseLoad {
     pub(super) key: StoredKey,
     /// Whether this is a background load.
-    pub(super) quietly: bool,
+    pub(super) in_background: bool,
 }
 
 impl InFlight for BaseLoad {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         common.emit(Effect::Load { op, key: self.key.clone(), until: Duration::MAX });
     }
 }
@@ -145,7 +145,7 @@ impl Pending {
         match self {
             Self::HintRecovery(_) | Self::HintPage(_) | Self::Delivery(_) => true,
             _ if self.is_repair() => true,
-            Self::BaseLoad(load) => load.quietly,
+            Self::BaseLoad(load) => load.in_background,
             _ => false,
         }
     }

@@ -156,9 +156,10 @@ impl Repair {
         self.scheduler.adopt(common);
         self.cleanup.adopt(common);
         let is_useless = self.streaming.adopt(common);
-        let is_over = is_useless && self.current.is_some_and(|step| step.of == Task::Streaming);
+        let should_abort =
+            is_useless && self.current.is_some_and(|step| step.of == Task::Streaming);
         self.wake(common);
-        is_over
+        should_abort
     }
 
     /// Records that the step in progress was aborted.
@@ -291,14 +292,14 @@ impl Repair {
         let took = self.current.map_or(Duration::ZERO, |step| now.saturating_sub(step.since));
         // Back off less at under one request per millisecond.
         let requests = u32::try_from(requests).unwrap_or(u32::MAX);
-        let most = Duration::from_millis(1).saturating_mul(requests);
+        let cap = Duration::from_millis(1).saturating_mul(requests);
         let moves = match self.current.map(|step| step.of) {
             Some(Task::Streaming) => !self.streaming.is_urgent(common),
             // Cleanup is urgent on a node that rejects writes for lack of space.
             Some(Task::Cleanup) => !common.disk_is_low,
             Some(Task::Scheduler) | None => false,
         };
-        pause.max(took.min(most) * if moves { REBALANCE_BACKOFF_FACTOR } else { BACKOFF_FACTOR })
+        pause.max(took.min(cap) * if moves { REBALANCE_BACKOFF_FACTOR } else { BACKOFF_FACTOR })
     }
 }
 

@@ -61,7 +61,7 @@ impl Common {
             }
             return self.reject_request(requester, FailureKind::Rejected, &error.to_string());
         }
-        let then = Merged::Answer(requester);
+        let then = Merged::Reply(requester);
         match stand_in_for.filter(|target| *target != self.me.node) {
             Some(target) => {
                 let kind = Kind::Owed;
@@ -111,7 +111,7 @@ pub(super) struct ReplicaRead {
 }
 
 impl InFlight for ReplicaRead {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         let Self { requester, known, until, .. } = *self;
         let refused = match () {
             () if common.view.is_silent(self.key.partition()) => Some(RECOVERING),
@@ -178,7 +178,7 @@ impl ReplicaScan {
 }
 
 impl InFlight for ReplicaScan {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         let place = self.range.place().filter(|(keyspace, _)| *keyspace != HINTS_KEYSPACE);
         let refused = match () {

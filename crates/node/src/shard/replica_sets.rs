@@ -50,8 +50,8 @@ impl Shard {
         }
         if !before.has_same_layout(&view) {
             let partitions = before.layout.iter().flat_map(|layout| layout.partitions().iter());
-            let is_left = |it: &PartitionId| before.holds(*it) && !view.holds(*it);
-            for partition in partitions.filter(is_left) {
+            let was_dropped = |it: &PartitionId| before.holds(*it) && !view.holds(*it);
+            for partition in partitions.filter(was_dropped) {
                 let actor = self.common.clock.draw();
                 self.common.left.insert(partition, actor);
             }
@@ -159,7 +159,7 @@ impl Common {
     /// Returns whether the replica set has changed since a waiting write arrived. If so, notifies
     /// its coordinator, and the write must not be stored.
     pub(super) fn reject_if_outdated(&mut self, then: &Merged, partition: PartitionId) -> bool {
-        let Merged::Answer(Requester { shard, op, row: before }) = *then else { return false };
+        let Merged::Reply(Requester { shard, op, row: before }) = *then else { return false };
         let has_changed = self.view.row_version(partition) != before;
         if has_changed {
             self.send(shard, Message::RowChanged { op });

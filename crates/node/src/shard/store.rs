@@ -58,7 +58,7 @@ impl Common {
         // A merge that originates locally is background work: a repair, or a hint for a departed
         // node.
         let is_asked_for =
-            matches!(then, Merged::Answer(requester) if requester.shard.node != self.me.node);
+            matches!(then, Merged::Reply(requester) if requester.shard.node != self.me.node);
         let waiter = || Waiter::Merge { record: record.clone(), then };
         if let Some(newest) = self.newest_or_wait(key, waiter, !is_asked_for) {
             self.merge_into(newest, &key.detached(), record, then);
@@ -88,17 +88,17 @@ impl Common {
     }
 
     /// Returns a key's newest record if the overlay has it. Otherwise loads it and notifies the
-    /// waiter; `quietly` marks the load as background work.
+    /// waiter; `in_background` marks the load as background work.
     pub(super) fn newest_or_wait(
         &mut self,
         key: &StoredKey,
         waiter: impl FnOnce() -> Waiter,
-        quietly: bool,
+        in_background: bool,
     ) -> Option<Newest> {
         match self.overlay.base_for(key, waiter) {
             Base::Known(newest, seq) => return Some((newest, Some(seq))),
             Base::Waiting => {}
-            Base::Unknown(key) => self.then(Next::Load(BaseLoad { key, quietly })),
+            Base::Unknown(key) => self.then(Next::Load(BaseLoad { key, in_background })),
         }
         None
     }

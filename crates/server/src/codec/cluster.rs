@@ -166,11 +166,11 @@ fn exclusion_from_wire(exclusion: v1::Exclusion) -> Exclusion {
 
 /// Encodes replica slots as a bit mask, with the first slot in the lowest bit.
 fn bits(slots: ReplicaSet) -> u64 {
-    slots.iter().fold(0, |bits, place| bits | 1 << place)
+    slots.iter().fold(0, |bits, slot| bits | 1 << slot)
 }
 
 fn slots(bits: u64) -> ReplicaSet {
-    (0..64).filter(|place| bits >> place & 1 == 1).collect()
+    (0..64).filter(|slot| bits >> slot & 1 == 1).collect()
 }
 
 fn layout_from_wire(layout: v1::Layout) -> Result<Layout, BadCluster> {
@@ -202,13 +202,13 @@ fn layout_from_wire(layout: v1::Layout) -> Result<Layout, BadCluster> {
     let rows = replicas.into_iter().map(indexes).collect::<Result<_, _>>()?;
     let fallbacks = fallbacks.into_iter().map(indexes).collect::<Result<_, _>>()?;
     let members = layout.members.into_iter().map(member_from_wire).collect();
-    let found =
+    let decoded =
         Layout::from_parts(layout.epoch, replication, members, partitions, rows, fallbacks)?;
-    let found = found.with_rows(states).with_plan(wanted, removed)?;
+    let decoded = decoded.with_rows(states).with_plan(wanted, removed)?;
     let exclusions = layout.exclusions.into_iter().map(exclusion_from_wire).collect();
     let rate = layout.transfer_rate.map(|it| TransferRate::new(it.bytes_per_second, it.version));
-    let found = found.with_exclusions(exclusions).with_transfer_rate(rate);
-    Ok(found.with_pair_bytes(layout.pair_bytes)?)
+    let decoded = decoded.with_exclusions(exclusions).with_transfer_rate(rate);
+    Ok(decoded.with_pair_bytes(layout.pair_bytes)?)
 }
 
 pub(crate) fn member_to_wire(member: &LayoutMember) -> v1::LayoutMember {
@@ -355,7 +355,7 @@ pub(crate) fn saved_state_from_wire(mut saved: v1::SavedState) -> Result<SavedSt
 }
 
 /// Reads the cluster state from format 1, in which the bootstrap node decided alone. That node
-/// becomes the only voter, with no directory ID. Without a layout no node held data, so the cluster
+/// becomes the only voter, with no directory id. Without a layout no node held data, so the cluster
 /// bootstraps again.
 fn cluster_from_format_1(saved: v1::SavedState) -> Result<Option<Cluster>, BadCluster> {
     let v1::SavedState { cluster: Some(id), layout: Some(layout), catalog, .. } = saved else {

@@ -56,7 +56,7 @@ pub(crate) async fn serve(
 ) {
     const COMPILED: &str = "the descriptors were compiled with this crate";
     let (reporter, health_service) = tonic_health::server::health_reporter();
-    health::begin(&reporter).await;
+    health::init(&reporter).await;
     let reflection = || {
         tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(kvorum_wire::CLIENT_DESCRIPTORS)

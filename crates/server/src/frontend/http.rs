@@ -112,7 +112,7 @@ impl axum::serve::Listener for Bounded {
                 left: MAX_READ_BYTES,
                 end: Box::pin(sleep(MAX_CONNECTION_AGE)),
                 ended,
-                is_over: false,
+                has_expired: false,
             },
             from,
         )
@@ -131,7 +131,7 @@ struct LimitedConnection {
     end: Pin<Box<Sleep>>,
     /// Completes when the listener evicts this connection.
     ended: oneshot::Receiver<()>,
-    is_over: bool,
+    has_expired: bool,
 }
 
 impl LimitedConnection {
@@ -139,10 +139,10 @@ impl LimitedConnection {
     /// The connection has reached its maximum age or was evicted.
     fn poll_alive(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         // A channel must not be polled again once it has completed.
-        self.is_over = self.is_over
+        self.has_expired = self.has_expired
             || self.end.as_mut().poll(cx).is_ready()
             || Pin::new(&mut self.ended).poll(cx).is_ready();
-        if self.is_over { Err(io::ErrorKind::TimedOut.into()) } else { Ok(()) }
+        if self.has_expired { Err(io::ErrorKind::TimedOut.into()) } else { Ok(()) }
     }
 }
 

@@ -105,8 +105,8 @@ impl<F> Outbox<F> {
     /// size.
     pub(crate) fn push(&self, weight: usize, frame: F) -> bool {
         let mut state = self.state();
-        let has_room = state.bytes == 0 || state.bytes + weight <= self.limit_bytes;
-        if !has_room || !state.open && !(self.may_wait)(&frame) {
+        let fits = state.bytes == 0 || state.bytes + weight <= self.limit_bytes;
+        if !fits || !state.open && !(self.may_wait)(&frame) {
             return false;
         }
         let closings = state.closings;

@@ -28,7 +28,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The minimum interval between logged errors about a peer that keeps rejecting this node.
 const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The control connections, keyed by address because a seed's ID is unknown until it responds.
+/// The control connections, keyed by address because a seed's id is unknown until it responds.
 pub(crate) struct ControlConnections {
     me: NodeId,
     watch: SeedWatch,
@@ -43,7 +43,7 @@ pub(crate) struct ControlConnections {
 /// Collects the outcomes of connections to seeds, from any task.
 #[derive(Clone)]
 pub(crate) struct SeedWatch {
-    /// The ID of this process, as its own peer port reports it.
+    /// The id of this process, as its own peer port reports it.
     pub(crate) process: ActorId,
     pub(crate) clock: Clock,
     pub(crate) seeds: Arc<Mutex<Seeds>>,

@@ -307,7 +307,7 @@ mod tests {
     use super::*;
     use crate::net::outbox::ResponseStream;
 
-    /// A gRPC-only peer that ends each stream with an error containing its first operation ID.
+    /// A gRPC-only peer that ends each stream with an error containing its first operation id.
     struct OnlyGrpc;
 
     type Opened = Result<Response<ResponseStream<v1::Nothing>>, Status>;

@@ -116,12 +116,12 @@ impl ControlLoop {
             ControlEvent::ChangeCatalog { reply, .. } | ControlEvent::ChangeNodes { reply, .. }
                 if reply.is_closed() => {}
             ControlEvent::ChangeCatalog { change, timeout, reply } => {
-                let ticket = self.changes.begin(reply);
+                let ticket = self.changes.start(reply);
                 let input = ControlInput::ChangeCatalog { ticket, change, timeout };
                 control.handle(self.clock.now(), input, effects);
             }
             ControlEvent::ChangeNodes { change, timeout, reply } => {
-                let ticket = self.changes.begin(reply);
+                let ticket = self.changes.start(reply);
                 control.change_layout(self.clock.now(), ticket, change, timeout, effects);
             }
             ControlEvent::SeedResolved { seed, addresses } => {
@@ -151,7 +151,7 @@ impl ControlLoop {
                 drop(reply.send(control.stalls(&layout)));
             }
             ControlEvent::Hints(reply) => drop(reply.send(control.hints().0)),
-            ControlEvent::Verify(reply) => drop(reply.send(self.verifier.begin())),
+            ControlEvent::Verify(reply) => drop(reply.send(self.verifier.start())),
             ControlEvent::Events { after, reply } => {
                 drop(reply.send(control.events().after(after)));
             }
@@ -229,15 +229,15 @@ impl ControlLoop {
     }
 
     /// Applies an operator's repair settings, dividing the rate among the shards.
-    fn change_repair(&mut self, begin: bool, bytes_per_second: Option<u64>) {
-        self.repair.0 += u64::from(begin);
+    fn change_repair(&mut self, start: bool, bytes_per_second: Option<u64>) {
+        self.repair.0 += u64::from(start);
         let run = self.repair.0;
         if let Some(rate) = bytes_per_second {
             self.repair.1 = Some(rate).filter(|rate| *rate > 0);
             let part = self.repair.1.map(|rate| self.part(rate));
             self.post(|| Input::RepairRate(part));
         }
-        if begin {
+        if start {
             self.post(|| Input::Repair { run });
         }
     }
@@ -285,7 +285,7 @@ impl ControlLoop {
         });
     }
 
-    /// Saves the ID of the member that this node replaces. The node then restarts with that
+    /// Saves the id of the member that this node replaces. The node then restarts with that
     /// identity.
     fn take_over(&self, id: NodeId, boot: u64) {
         match self.saves.change_identity(|identity| identity.take_over(id, boot)) {

@@ -17,7 +17,7 @@ impl Tickets {
         Self { next: first, waiting: BTreeMap::new() }
     }
 
-    pub(crate) fn begin(&mut self, reply: oneshot::Sender<ChangeOutcome>) -> u64 {
+    pub(crate) fn start(&mut self, reply: oneshot::Sender<ChangeOutcome>) -> u64 {
         let ticket = self.next;
         self.next = self.next.wrapping_add(1);
         self.waiting.insert(ticket, reply);
@@ -43,7 +43,7 @@ mod tests {
         let mut changes = Tickets::new(u64::MAX);
         let (first, mut of_first) = oneshot::channel();
         let (second, mut of_second) = oneshot::channel();
-        let tickets = [changes.begin(first), changes.begin(second)];
+        let tickets = [changes.start(first), changes.start(second)];
         assert_eq!(tickets, [u64::MAX, 0]);
         let outcome = Err(ChangeError { kind: ChangeErrorKind::Missing, message: "no".to_owned() });
         changes.end(0, outcome.clone());

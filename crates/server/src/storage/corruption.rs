@@ -26,13 +26,13 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(crate) struct CorruptTables {
     /// Corrupt tables that are still in the store, by name.
-    found: watch::Sender<BTreeMap<String, Found>>,
+    found: watch::Sender<BTreeMap<String, CorruptTable>>,
     count: AtomicU64,
     backoff: Mutex<ReopenBackoff>,
 }
 
 #[derive(Debug)]
-struct Found {
+struct CorruptTable {
     what: String,
     /// Whether other nodes had the data when this was last logged.
     logged: Option<bool>,
@@ -47,7 +47,7 @@ impl CorruptTables {
             if is_new {
                 self.count.fetch_add(1, Ordering::Relaxed);
                 let what = damage.what.clone();
-                found.insert(table.clone(), Found { what, logged: None });
+                found.insert(table.clone(), CorruptTable { what, logged: None });
             }
             is_new
         });
@@ -150,13 +150,13 @@ fn has_other_replicas(layout: &Layout, me: NodeId) -> bool {
     let mut rows = layout.table().rows();
     let is_held = |(partition, replicas): (PartitionId, &[u16])| {
         let row = layout.row(partition);
-        let is_whole = |place| !row.silent.contains(place) && !row.joining.contains(place);
+        let is_complete = |slot| !row.silent.contains(slot) && !row.joining.contains(slot);
         let stays = |other: u16| {
             let member = layout.members().get(usize::from(other));
             other != index && member.is_some_and(|member| !layout.is_removed(member.id))
         };
         let mut others = (0..).zip(replicas).filter(|(_, other)| stays(**other));
-        !replicas.contains(&index) || others.any(|(place, _)| is_whole(place))
+        !replicas.contains(&index) || others.any(|(slot, _)| is_complete(slot))
     };
     layout.share(me) > 0 && rows.all(is_held)
 }
@@ -171,8 +171,8 @@ mod tests {
     use crate::codec::cluster::tests::cluster;
 
     /// The data directory of node 1, in a cluster with this replication factor.
-    fn data_dir(place: &tempfile::TempDir, replicas: u8) -> DataDir {
-        let data_dir = DataDir::open(place.path()).unwrap();
+    fn data_dir(slot: &tempfile::TempDir, replicas: u8) -> DataDir {
+        let data_dir = DataDir::open(slot.path()).unwrap();
         let identity = DataDir::new_identity(NodeId(1), "lsm".to_owned());
         data_dir.save_identity(&identity).unwrap();
         let cluster = Some(Arc::new(cluster(replicas)));
@@ -187,14 +187,14 @@ mod tests {
 
     #[tokio::test]
     async fn replicated_tables_are_recorded_and_set_aside_with_backoff() {
-        let place = tempfile::tempdir().unwrap();
-        let (data_dir, corrupt_tables) = (data_dir(&place, 2), CorruptTables::default());
-        let begun = std::time::Instant::now();
+        let slot = tempfile::tempdir().unwrap();
+        let (data_dir, corrupt_tables) = (data_dir(&slot, 2), CorruptTables::default());
+        let started = std::time::Instant::now();
         for (number, seconds) in [(1, 0), (2, 1)] {
             let table = format!("{number:06}.table");
             (0..3).for_each(|_| corrupt_tables.note(&damage(&table)));
             corrupt_tables.wait_to_set_aside(&data_dir).await;
-            assert!(begun.elapsed().as_secs() >= seconds);
+            assert!(started.elapsed().as_secs() >= seconds);
             let identity = data_dir.identity().unwrap().unwrap();
             assert_eq!(identity.in_doubt.as_deref(), Some("a table of its store was corrupt"));
             assert_eq!(identity.damaged, std::slice::from_ref(&table));
@@ -206,8 +206,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_table_without_other_replicas_is_kept() {
-        let place = tempfile::tempdir().unwrap();
-        let (data_dir, corrupt_tables) = (data_dir(&place, 1), CorruptTables::default());
+        let slot = tempfile::tempdir().unwrap();
+        let (data_dir, corrupt_tables) = (data_dir(&slot, 1), CorruptTables::default());
         corrupt_tables.note(&damage("000001.table"));
         assert!(!corrupt_tables.mark_after_failed_open(&data_dir));
         let waited = tokio::time::timeout(
@@ -237,8 +237,8 @@ mod tests {
 
     #[test]
     fn opening_is_retried_only_once_per_corrupt_table() {
-        let place = tempfile::tempdir().unwrap();
-        let (data_dir, corrupt_tables) = (data_dir(&place, 2), CorruptTables::default());
+        let slot = tempfile::tempdir().unwrap();
+        let (data_dir, corrupt_tables) = (data_dir(&slot, 2), CorruptTables::default());
         assert!(!corrupt_tables.mark_after_failed_open(&data_dir), "no table is corrupt");
         corrupt_tables.note(&damage("000001.table"));
         assert!(corrupt_tables.mark_after_failed_open(&data_dir));

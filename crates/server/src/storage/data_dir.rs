@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! LOCK            held while a node runs on the directory
-//! identity.toml   the node's ID, its boot count, and whether it may have lost
+//! identity.toml   the node's id, its boot count, and whether it may have lost
 //!                 acknowledged writes
 //! cluster.state   the agreed cluster state, this node's votes since then, and the last known
 //!                 addresses of the other members
@@ -141,7 +141,7 @@ pub struct Identity {
     pub engine: String,
     /// Number of times that the node has been started.
     pub boot: u64,
-    /// The ID of the store, which is also recorded in the store's directory.
+    /// The id of the store, which is also recorded in the store's directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
     /// If the node is recovering from possible data loss, the reason.
@@ -150,7 +150,7 @@ pub struct Identity {
     /// Corrupt tables that have yet to be set aside.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub damaged: Vec<String>,
-    /// The OS boot ID under which the last process ran.
+    /// The OS boot id under which the last process ran.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<String>,
     /// The kind of crash in which the last process could lose acknowledged writes.
@@ -159,7 +159,7 @@ pub struct Identity {
     /// Whether the last process made all writes durable before it exited.
     #[serde(default)]
     pub stopped_cleanly: bool,
-    /// The ID of this directory, to which the node's votes are tied.
+    /// The id of this directory, to which the node's votes are tied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directory: Option<String>,
     /// The bootstrap node's decisions in format 1. No longer used.
@@ -180,7 +180,7 @@ impl Identity {
         NodeId(u64::from_str_radix(&self.node, 16).expect("checked when it was read"))
     }
 
-    /// The ID of the data directory, or 0 if it has none yet.
+    /// The id of the data directory, or 0 if it has none yet.
     #[must_use]
     pub fn directory(&self) -> DirectoryId {
         let digits = self.directory.as_deref().unwrap_or_default();
@@ -248,7 +248,7 @@ impl DataDir {
         }
     }
 
-    fn damaged(&self, name: &str, why: impl Into<String>) -> DataDirError {
+    fn corrupt_file(&self, name: &str, why: impl Into<String>) -> DataDirError {
         DataDirError::Damaged { path: self.path.join(name), why: why.into() }
     }
 
@@ -263,15 +263,16 @@ impl DataDir {
     pub fn identity(&self) -> Result<Option<Identity>, DataDirError> {
         let name = "identity.toml";
         let Some(bytes) = self.read(name)? else { return Ok(None) };
-        let text = String::from_utf8(bytes).map_err(|_| self.damaged(name, "it is not UTF-8"))?;
+        let text =
+            String::from_utf8(bytes).map_err(|_| self.corrupt_file(name, "it is not UTF-8"))?;
         let identity: Identity =
-            toml::from_str(&text).map_err(|error| self.damaged(name, error.message()))?;
+            toml::from_str(&text).map_err(|error| self.corrupt_file(name, error.message()))?;
         if !(OLDEST_FORMAT..=FORMAT).contains(&identity.format) {
             return Err(DataDirError::Format { path: self.path.clone(), format: identity.format });
         }
         let hexadecimal = |digits: &str| u64::from_str_radix(digits, 16).is_ok();
         if !hexadecimal(&identity.node) || !identity.directory.as_deref().is_none_or(hexadecimal) {
-            return Err(self.damaged(name, "an id is not hexadecimal"));
+            return Err(self.corrupt_file(name, "an id is not hexadecimal"));
         }
         Ok(Some(identity))
     }
@@ -320,7 +321,7 @@ impl DataDir {
     pub fn change_identity(&self, change: impl FnOnce(&mut Identity)) -> Result<(), DataDirError> {
         let _whole =
             self.changing_identity.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        let missing = || self.damaged("identity.toml", "it is missing");
+        let missing = || self.corrupt_file("identity.toml", "it is missing");
         let mut identity = self.identity()?.ok_or_else(missing)?;
         change(&mut identity);
         self.save_identity(&identity)
@@ -334,8 +335,8 @@ impl DataDir {
         let name = "cluster.state";
         let Some(content) = self.checked(name)? else { return Ok(SavedState::default()) };
         let state = v1::SavedState::decode(&content[..])
-            .map_err(|error| self.damaged(name, error.to_string()))?;
-        saved_state_from_wire(state).map_err(|bad| self.damaged(name, bad.to_string()))
+            .map_err(|error| self.corrupt_file(name, error.to_string()))?;
+        saved_state_from_wire(state).map_err(|bad| self.corrupt_file(name, bad.to_string()))
     }
 
     /// Whether there is a saved state.
@@ -359,7 +360,7 @@ impl DataDir {
         let name = "clock.ceiling";
         let Some(content) = self.checked(name)? else { return Ok(Timestamp::MIN) };
         let bits = <[u8; 8]>::try_from(&content[..])
-            .map_err(|_| self.damaged(name, "it is not eight bytes long"))?;
+            .map_err(|_| self.corrupt_file(name, "it is not eight bytes long"))?;
         Ok(Timestamp::from_bits(u64::from_be_bytes(bits)))
     }
 
@@ -375,7 +376,7 @@ impl DataDir {
     pub(crate) fn duplicate_of(&self) -> Result<Option<NodeId>, DataDirError> {
         let Some(bytes) = self.read(DUPLICATE_OF)? else { return Ok(None) };
         let id = u64::from_str_radix(String::from_utf8_lossy(&bytes).trim(), 16);
-        let id = id.map_err(|_| self.damaged(DUPLICATE_OF, "it is not a hexadecimal id"))?;
+        let id = id.map_err(|_| self.corrupt_file(DUPLICATE_OF, "it is not a hexadecimal id"))?;
         Ok(Some(NodeId(id)))
     }
 
@@ -384,7 +385,7 @@ impl DataDir {
         let Some(mut bytes) = self.read(name)? else { return Ok(None) };
         let content = bytes.split_off(CHECKSUM.min(bytes.len()));
         if bytes != checksum(&content) {
-            return Err(self.damaged(name, "its checksum does not match"));
+            return Err(self.corrupt_file(name, "its checksum does not match"));
         }
         Ok(Some(content))
     }

@@ -2,7 +2,7 @@
 //! machine. The control plane separately checks the peers' records. Writes may be lost if:
 //!
 //! - The store does not match the identity, because its directory was deleted, is new, or was
-//!   copied from elsewhere. A marker file in the store holds an ID that is also in `identity.toml`.
+//!   copied from elsewhere. A marker file in the store holds an id that is also in `identity.toml`.
 //! - The engine is `memory`, so every process starts empty.
 //! - Durability is weaker than `always` and the node did not stop cleanly. A killed process loses
 //!   no data that it had passed to the OS, so this also requires a machine crash. sled is the
@@ -19,11 +19,11 @@ use crate::storage::data_dir::{DataDirError, Identity, replace_in};
 
 /// The name of the marker file in the store's directory.
 const MARKER: &str = "STORE-ID";
-/// The file with the kernel's boot ID.
+/// The file with the kernel's boot id.
 const MACHINE: &str = "/proc/sys/kernel/random/boot_id";
 
 /// The recovery reason after a table is set aside.
-const DAMAGED: &str = "a table of its store was corrupt";
+const CORRUPT_TABLE: &str = "a table of its store was corrupt";
 
 /// The conditions under which a node starts.
 pub(crate) struct StartConditions<'a> {
@@ -33,13 +33,13 @@ pub(crate) struct StartConditions<'a> {
     pub(crate) store: &'a Path,
     /// Whether the node has adopted a layout, and so may have held data.
     pub(crate) has_layout: bool,
-    /// The ID to assign if the store is new.
+    /// The id to assign if the store is new.
     pub(crate) new_id: u64,
-    /// The OS boot ID, if available.
+    /// The OS boot id, if available.
     pub(crate) machine: Option<String>,
 }
 
-/// The OS boot ID, if available.
+/// The OS boot id, if available.
 pub(crate) fn machine() -> Option<String> {
     fs::read_to_string(MACHINE).ok().map(|id| id.trim().to_owned())
 }
@@ -93,7 +93,7 @@ pub(crate) fn record_store_failure(identity: &mut Identity) {
 
 /// Records corrupt tables and marks the node as recovering. The next start sets them aside.
 pub(crate) fn record_corrupt_tables(identity: &mut Identity, mut tables: Vec<String>) {
-    identity.in_doubt.get_or_insert_with(|| DAMAGED.to_owned());
+    identity.in_doubt.get_or_insert_with(|| CORRUPT_TABLE.to_owned());
     tables.retain(|table| !identity.damaged.contains(table));
     identity.damaged.append(&mut tables);
 }
@@ -112,7 +112,7 @@ fn cause(identity: &Identity, conditions: &StartConditions<'_>) -> Option<String
         (None, _) => return Some("its store is gone".to_owned()),
     }
     if !identity.damaged.is_empty() {
-        return Some(DAMAGED.to_owned());
+        return Some(CORRUPT_TABLE.to_owned());
     }
     let went_down = identity.machine.is_none() || identity.machine != *machine;
     match identity.lossy {
@@ -136,7 +136,7 @@ fn marker(store: &Path) -> Option<String> {
     Some(str::from_utf8(&id).ok()?.trim().to_owned())
 }
 
-/// Writes the identity's store ID to the marker file.
+/// Writes the identity's store id to the marker file.
 ///
 /// # Errors
 /// The marker cannot be written.

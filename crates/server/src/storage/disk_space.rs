@@ -75,7 +75,9 @@ impl DiskSpace {
         self.free.store(reading.free, Ordering::Relaxed);
         self.total.store(reading.total, Ordering::Relaxed);
         let was_low = self.is_low();
-        let margin = |least: u64| if was_low { least + least / MARGIN_DIVISOR } else { least };
+        let margin = |threshold: u64| {
+            if was_low { threshold + threshold / MARGIN_DIVISOR } else { threshold }
+        };
         let is_low = reading.free < margin(self.reserve_of(reading.total))
             || reading.free_files.is_some_and(|files| files < margin(RESERVED_FILES));
         self.is_low.store(is_low, Ordering::Relaxed);

@@ -1,7 +1,7 @@
 //! Deletes the data of dropped keyspaces from the store, on a blocking thread.
 //!
-//! An ID that the catalog has allocated but no longer contains always belongs to a dropped
-//! keyspace. No state is therefore needed: after a crash, the next start finds the same IDs and
+//! An id that the catalog has allocated but no longer contains always belongs to a dropped
+//! keyspace. No state is therefore needed: after a crash, the next start finds the same ids and
 //! repeats the deletion, which is cheap if no data is left.
 
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ use crate::engine::Engine;
 
 /// The delay before a second deletion pass. By then, writes that were in flight during the drop
 /// have arrived, whether from a shard's log or from a member that had not learned of it. Later
-/// writes from a member that was down for longer stay hidden, since IDs are never reused, and are
+/// writes from a member that was down for longer stay hidden, since ids are never reused, and are
 /// deleted at the next start.
 const SECOND_PASS_DELAY: Duration = Duration::from_secs(10);
 

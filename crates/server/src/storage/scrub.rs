@@ -36,7 +36,7 @@ impl Verifier {
     }
 
     /// Starts a scrub. Returns `None` if one is already running.
-    pub(crate) fn begin(&self) -> Option<watch::Receiver<Progress>> {
+    pub(crate) fn start(&self) -> Option<watch::Receiver<Progress>> {
         if self.is_busy.swap(true, Ordering::AcqRel) {
             return None;
         }
@@ -77,9 +77,9 @@ mod tests {
     use crate::engine::{Batch, Completions, Durability, EngineKind, Expiry, Opening};
     use crate::memory::{MIN_MEMORY, Shares};
 
-    struct Silent;
+    struct NoCompletions;
 
-    impl Completions for Silent {
+    impl Completions for NoCompletions {
         fn durable(&self, _: ShardIndex, _: LogSeq) {}
 
         fn failed(&self, error: &StoreError) {
@@ -94,7 +94,7 @@ mod tests {
             durability: Durability::Never,
             memory: Shares::of(MIN_MEMORY),
             expiry: Expiry { unix_ms: Arc::new(|| 0), grace_ms: 0 },
-            completions: Arc::new(Silent),
+            completions: Arc::new(NoCompletions),
             damaged: &[],
         };
         let engine = EngineKind::Lsm.open(opening).unwrap();
@@ -116,11 +116,11 @@ mod tests {
     async fn one_scrub_runs_at_a_time_and_ends_with_its_receiver() {
         let directory = tempfile::tempdir().unwrap();
         let verifier = Verifier::new(engine(directory.path()), Arc::default());
-        let first = verifier.begin().expect("no scrub is running yet");
-        assert!(verifier.begin().is_none());
+        let first = verifier.start().expect("no scrub is running yet");
+        assert!(verifier.start().is_none());
         drop(first);
         let mut second = loop {
-            match verifier.begin() {
+            match verifier.start() {
                 Some(receiver) => break receiver,
                 None => tokio::time::sleep(Duration::from_millis(1)).await,
             }

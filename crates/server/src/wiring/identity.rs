@@ -37,7 +37,7 @@ pub(crate) fn take(
         .into());
     }
     identity.boot += 1;
-    // Without the saved state, earlier votes are lost, so the directory needs a new ID.
+    // Without the saved state, earlier votes are lost, so the directory needs a new id.
     if identity.directory.is_none() || !data_dir.has_state() {
         identity.directory = Some(DirectoryId(random()?).to_string());
     }
@@ -58,7 +58,7 @@ pub(crate) fn take(
     Ok(identity)
 }
 
-/// The cluster ID, secret and plan to use if this node bootstraps a cluster.
+/// The cluster id, secret and plan to use if this node bootstraps a cluster.
 pub(crate) fn founding(config: &Config) -> Result<Founding, ServerError> {
     let secret = random::secret().map_err(no_randomness)?;
     let plan = config.founding.clone();

@@ -91,7 +91,7 @@ impl Running {
         let ports_opened = Instant::now();
         let key = config.cluster_key_file.as_deref().map(ClusterKey::read).transpose()?;
         let (cluster_key, key_warning) = key.unzip();
-        let saves = Run::begin(&data_dir);
+        let saves = Run::start(&data_dir);
         let saved = data_dir.state()?;
         let has_layout = saved.cluster.as_ref().is_some_and(|cluster| cluster.layout.is_some());
         let process = Process::new(config, &ports, &data_dir, has_layout)?;

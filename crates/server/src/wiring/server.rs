@@ -69,7 +69,7 @@ pub enum ServerError {
 pub struct Ready {
     /// The node's name.
     pub name: String,
-    /// The node's ID.
+    /// The node's id.
     pub id: NodeId,
     /// The bound address for clients.
     pub client: SocketAddr,

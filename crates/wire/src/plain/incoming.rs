@@ -38,7 +38,7 @@ pub struct Incoming<M, S = TcpStream> {
     /// Ticks since data was last received, and the limit on them.
     silence: u32,
     timeout_ticks: u32,
-    is_over: bool,
+    has_ended: bool,
     message: PhantomData<fn() -> M>,
 }
 
@@ -53,7 +53,7 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
             ticks: heartbeats(),
             silence: 0,
             timeout_ticks,
-            is_over: false,
+            has_ended: false,
             message: PhantomData,
         }
     }
@@ -142,7 +142,7 @@ impl<M: Message + Default, S: AsyncRead + Unpin> Stream for Incoming<M, S> {
     type Item = Result<M, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        if self.is_over {
+        if self.has_ended {
             return Poll::Ready(None);
         }
         let end = match ready!(self.poll_frame(cx)) {
@@ -154,7 +154,7 @@ impl<M: Message + Default, S: AsyncRead + Unpin> Stream for Incoming<M, S> {
             Ok(_) => frame::malformed(),
             Err(status) => status,
         };
-        self.is_over = true;
+        self.has_ended = true;
         Poll::Ready((end.code() != Code::Ok).then_some(Err(end)))
     }
 }

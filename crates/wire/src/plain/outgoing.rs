@@ -36,7 +36,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Outgoing<S> {
         Self { socket, buffer, written: 0, ticks, stalled: 0, has_ended: false }
     }
 
-    pub(super) fn begin(&mut self, metadata: &MetadataMap) {
+    pub(super) fn send_headers(&mut self, metadata: &MetadataMap) {
         frame::put(&mut self.buffer, frame::METADATA, |to| frame::put_metadata(to, metadata));
     }
 

@@ -7,7 +7,7 @@ use kvorum_wire::v1::response::Result as Answer;
 
 use super::{Failure, Lost};
 
-/// The slots. A request ID combines a slot's index and generation, so a late response to a
+/// The slots. A request id combines a slot's index and generation, so a late response to a
 /// cancelled call matches no slot.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
@@ -32,7 +32,7 @@ enum Stage {
 }
 
 impl Calls {
-    /// Allocates a slot for a new call, and returns its ID.
+    /// Allocates a slot for a new call, and returns its id.
     pub(crate) fn insert(&mut self) -> u64 {
         let index = self.free.pop().unwrap_or_else(|| {
             let index = u32::try_from(self.slots.len()).expect("calls in flight fit in 32 bits");
@@ -55,7 +55,7 @@ impl Calls {
         true
     }
 
-    /// Stores a response, and returns the caller's waker. Ignores IDs that are not in flight.
+    /// Stores a response, and returns the caller's waker. Ignores ids that are not in flight.
     pub(crate) fn complete(&mut self, id: u64, answer: Answer) -> Option<Waker> {
         let slot = self.slot(id)?;
         let Stage::Sent(waker) = &mut slot.stage else { return None };

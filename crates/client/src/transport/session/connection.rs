@@ -16,7 +16,7 @@ use super::{CONNECT_TIMEOUT, Failure, Outgoing, Shared};
 use crate::transport::channel::Channel;
 use crate::transport::identity::{ClusterPin, reported};
 
-/// The header in which a node reports its process ID.
+/// The header in which a node reports its process id.
 const PROCESS_HEADER: &str = "kvorum-process";
 /// The maximum size of a message from a node.
 const RECEIVE_BYTES: usize = 64 * 1024 * 1024;
@@ -32,7 +32,7 @@ pub(crate) enum Transport {
 /// The metadata that a node sends when it accepts a session.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Handshake {
-    /// The node's process ID, if reported.
+    /// The node's process id, if reported.
     pub(super) process: Option<u64>,
     /// Whether the node offers the raw TCP transport.
     pub(super) offers_plain: bool,

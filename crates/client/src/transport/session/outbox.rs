@@ -92,7 +92,7 @@ fn stamp_start_time(
     timeout_ms == 0 || now - since < Duration::from_millis(timeout_ms.into())
 }
 
-/// Upper bound on a request's encoding overhead: tags, lengths, IDs, options and the cursor's
+/// Upper bound on a request's encoding overhead: tags, lengths, ids, options and the cursor's
 /// partition.
 pub(super) const FRAME_BYTES: usize = 96;
 

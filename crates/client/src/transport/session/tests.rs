@@ -78,11 +78,11 @@ fn an_ended_session_rejects_requests_and_ends_its_stream() {
 fn requests_carry_their_start_time_and_expired_ones_are_dropped() {
     let shared = shared();
     let mut outgoing = Outgoing { shared: Arc::clone(&shared), greeted: true };
-    let begin = Instant::now().checked_sub(Duration::from_millis(1_050)).unwrap();
-    let after = |ms| begin + Duration::from_millis(ms);
+    let started = Instant::now().checked_sub(Duration::from_millis(1_050)).unwrap();
+    let after = |ms| started + Duration::from_millis(ms);
     let put = |timeout_ms| Operation::Put(PutRequest { timeout_ms, ..Default::default() });
     let _before =
-        [1_000, 60_000].map(|timeout_ms| shared.push(put(timeout_ms), begin).unwrap().unwrap());
+        [1_000, 60_000].map(|timeout_ms| shared.push(put(timeout_ms), started).unwrap().unwrap());
     shared.lock().asked = Some(after(100));
     let _after = shared.push(put(60_000), after(150)).unwrap().unwrap();
     shared.accepted(Handshake::default());

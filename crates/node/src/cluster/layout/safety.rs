@@ -167,10 +167,10 @@ impl Layout {
             let racks: BTreeSet<&str> = local.clone().map(|member| &*member.rack).collect();
             Spread { replicas: local.count(), racks: racks.len() }
         };
-        let least = |a: Spread, b: Spread| Spread {
+        let weakest = |a: Spread, b: Spread| Spread {
             replicas: a.replicas.min(b.replicas),
             racks: a.racks.min(b.racks),
         };
-        self.wanted.iter().map(of_partition).reduce(least).unwrap_or_default()
+        self.wanted.iter().map(of_partition).reduce(weakest).unwrap_or_default()
     }
 }

@@ -92,9 +92,9 @@ pub(super) fn upgraded_state(topo: Topology<'_>) -> Option<Cluster> {
         current.version.line == 0 && current.voters.iter().any(|voter| voter.node == topo.me)
     };
     let current = topo.current().filter(is_mine).filter(|_| !topo.state.is_changing())?;
-    let heard = |id: NodeId| id == topo.me || topo.members.get(&id).is_some();
+    let is_known = |id: NodeId| id == topo.me || topo.members.get(&id).is_some();
     let all = current.members().len();
-    let known = current.members().iter().filter(|member| heard(member.id)).count();
+    let known = current.members().iter().filter(|member| is_known(member.id)).count();
     let is_newest = topo.members.iter().all(|(_, meta)| meta.version <= current.version);
     let is_due =
         is_newest && (known == all || !topo.members.is_in_grace(topo.now) && 2 * known > all);

@@ -29,8 +29,8 @@ pub(in crate::control) struct Ceiling {
 
 impl Ceiling {
     /// Starts from the mark found on disk.
-    pub(in crate::control) fn new(found: Timestamp) -> Self {
-        Self { durable: found, submitted: found, is_saving: false, saved_at: None }
+    pub(in crate::control) fn new(persisted: Timestamp) -> Self {
+        Self { durable: persisted, submitted: persisted, is_saving: false, saved_at: None }
     }
 
     /// The mark to save now, if a raise is due.
@@ -82,15 +82,15 @@ mod tests {
 
     #[test]
     fn the_mark_rises_minimally_after_the_clock_goes_back() {
-        let found = Timestamp::from_parts(50_000, 7);
-        let mut ceiling = Ceiling::new(found);
-        let mut last = found;
+        let persisted = Timestamp::from_parts(50_000, 7);
+        let mut ceiling = Ceiling::new(persisted);
+        let mut last = persisted;
         for round in 0..100 {
             let next = ceiling.due(at(round * 5_000, 1_000)).unwrap();
             assert!(next > last);
             last = ceiling.saved(next, Duration::from_millis(round * 5_000));
         }
-        assert!(last.millis() <= found.millis() + 1);
+        assert!(last.millis() <= persisted.millis() + 1);
     }
 
     #[test]

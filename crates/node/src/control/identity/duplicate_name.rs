@@ -61,7 +61,7 @@ impl DuplicateName {
     }
 
     /// Records a message that came directly from another node, which proves that it is alive.
-    pub(in crate::control) fn heard_directly(&mut self, topo: Topology<'_>, from: NodeId) {
+    pub(in crate::control) fn on_direct_message(&mut self, topo: Topology<'_>, from: NodeId) {
         if topo.members.meta_of(&from).is_some_and(|meta| meta.name == topo.own().name) {
             self.seen_alive.insert(from);
         }

@@ -49,8 +49,9 @@ pub(in crate::control) fn size_has_changed(announced: u64, bytes: u64) -> bool {
 
 /// Whether the load has changed enough to be announced: by about a quarter, or to zero.
 pub(in crate::control) fn load_has_changed(announced: Load, load: Load) -> bool {
-    let differs =
-        |announced: u64, now: u64, least: u64| announced.abs_diff(now) > (announced / 4).max(least);
+    let differs = |announced: u64, now: u64, threshold: u64| {
+        announced.abs_diff(now) > (announced / 4).max(threshold)
+    };
     differs(announced.operations, load.operations, 50)
         || announced.operations > 0 && load.operations == 0
         || differs(announced.queue_us, load.queue_us, 500)

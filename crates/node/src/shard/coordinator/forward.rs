@@ -89,11 +89,11 @@ impl Forward {
     }
 
     /// Tries the next replica. Only call this if the previous attempt certainly had no effect.
-    fn send_elsewhere(&mut self, common: &mut Common, what_happened: &str) {
+    fn send_elsewhere(&mut self, common: &mut Common, cause: &str) {
         if !self.send(common, self.asked + 1) {
             common.started_writes.undo(self.request.operation.attempt());
             let name = common.view.name_of(self.preference.replica(self.asked).id);
-            let why = format!("{name}, a replica of that key, {what_happened}. Try again");
+            let why = format!("{name}, a replica of that key, {cause}. Try again");
             self.stay(common, why);
         }
     }
@@ -126,7 +126,7 @@ impl Forward {
 }
 
 impl InFlight for Forward {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         if let Origin::Peer(_) = self.origin {
             let why = format!("{} holds no replica of that key. Try again", common.my_name());
@@ -145,7 +145,7 @@ impl InFlight for Forward {
             return self.stay(common, why);
         }
         let attempt = self.request.operation.attempt();
-        if let Err(failure) = common.started_writes.begin(attempt, common.now.elapsed) {
+        if let Err(failure) = common.started_writes.start(attempt, common.now.elapsed) {
             return self.respond(common, Response::Failed(failure));
         }
         common.deadlines.add(common.now.elapsed, self.deadline, op);
@@ -179,7 +179,7 @@ impl InFlight for Forward {
         let is_write = self.request.operation.is_write();
         match why {
             _ if !self.waits_for(from) => {}
-            NoResponse::Refused(failure) => {
+            NoResponse::Rejected(failure) => {
                 let response = Response::Failed(failure);
                 self.on_response(common, from, Message::ForwardReply { op: self.op, response });
             }

@@ -95,19 +95,26 @@ impl Get {
         let fallbacks = preference.fallback_count(consistency);
         // A strict read needs a write quorum to hold its result, so the error must not suggest a
         // lower level.
-        let (strict, least) = match consistency {
+        let (strict, min_replicas) = match consistency {
             Consistency::Sloppy => (None, Some(settings.min_read)),
             Consistency::Strict => {
-                let (own, least) = (settings.write, settings.min_write);
-                (Some(Need::RequestedLevel(RequestedLevel { level: None, own, least })), None)
+                let (keyspace_level, min_replicas) = (settings.write, settings.min_write);
+                (
+                    Some(Need::RequestedLevel(RequestedLevel {
+                        level: None,
+                        keyspace_level,
+                        min_replicas,
+                    })),
+                    None,
+                )
             }
         };
         let need = Need::RequestedLevel(RequestedLevel {
             level,
-            own: settings.read,
-            least: settings.min_read,
+            keyspace_level: settings.read,
+            min_replicas: settings.min_read,
         });
-        let reading = Reading::new(common, preference, (need, least), fallbacks, deadline)?;
+        let reading = Reading::new(common, preference, (need, min_replicas), fallbacks, deadline)?;
         Ok(Self::start(origin, key, reading, strict))
     }
 
@@ -294,7 +301,7 @@ impl Get {
         common.end();
         self.reading.time_unresponsive(common);
         let found = match outcome {
-            Outcome::Reached => Ok(self.found(common)),
+            Outcome::Reached => Ok(self.merge_and_repair(common)),
             Outcome::Impossible | Outcome::TimedOut => Err(match &self.repair {
                 Some(repair) => self.repair_failure(repair, outcome),
                 None => self.reading.failure(common, outcome),
@@ -314,7 +321,7 @@ impl Get {
     }
 
     /// Returns the merged record and the replica counts, and starts read repair for stale replicas.
-    fn found(&mut self, common: &mut Common) -> (Option<Record>, Replicas) {
+    fn merge_and_repair(&mut self, common: &mut Common) -> (Option<Record>, Replicas) {
         common.report_pruned(&self.key, take(&mut self.pruned));
         self.repair_behind(common);
         let agreed = self.repair.as_ref().map_or(self.holders, |repair| repair.answered());
@@ -351,7 +358,7 @@ fn fail(common: &mut Common, origin: Origin, failure: Failure) {
 }
 
 impl InFlight for Get {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         (self.op, self.reading.wake) = (op, Duration::MAX);
         let decided = core::mem::take(&mut self.decided);
         self.execute(common, decided);

@@ -24,9 +24,10 @@ const ORDERED: usize = 16;
 pub(in crate::shard) struct RequestedLevel {
     /// The level specified in the request.
     pub(in crate::shard) level: Option<Level>,
-    /// The keyspace's default level. `least` is its minimum number of replicas.
-    pub(in crate::shard) own: Option<Level>,
-    pub(in crate::shard) least: u8,
+    /// The keyspace's default level.
+    pub(in crate::shard) keyspace_level: Option<Level>,
+    /// The keyspace's minimum number of replicas.
+    pub(in crate::shard) min_replicas: u8,
 }
 
 #[derive(Clone, Debug)]
@@ -248,7 +249,8 @@ impl Preference {
         &self,
         asked: RequestedLevel,
     ) -> Result<Requirement, Failure> {
-        let level = asked.level.or(asked.own).unwrap_or_else(|| self.view.default_level());
+        let level =
+            asked.level.or(asked.keyspace_level).unwrap_or_else(|| self.view.default_level());
         let resolve = |is_counted: fn(&Replica) -> bool| self.resolve_for(level, asked, is_counted);
         let requirement = if self.is_changing {
             resolve(|replica| !replica.joins).and_then(|before| {
@@ -267,12 +269,12 @@ impl Preference {
             }
             error => Failure::new(FailureKind::Invalid, error.to_string()),
         })?;
-        if requirement.minimum() < usize::from(asked.least) {
+        if requirement.minimum() < usize::from(asked.min_replicas) {
             let message = format!(
                 "level `{level}` requires {} of the replicas, but the keyspace requires at least \
                  {}; use a higher level",
                 requirement.minimum(),
-                asked.least
+                asked.min_replicas
             );
             return Err(Failure::new(FailureKind::Invalid, message));
         }
@@ -288,7 +290,7 @@ impl Preference {
         is_counted: fn(&Replica) -> bool,
     ) -> Result<Requirement, quorum::Error> {
         let resolve = |level| self.resolve(level, is_counted);
-        let is_default = asked.level.or(asked.own).is_none();
+        let is_default = asked.level.or(asked.keyspace_level).is_none();
         let mut requirement = match resolve(level) {
             Err(quorum::Error::NoLocalReplica) if is_default || self.is_changing => {
                 resolve(Level::Quorum)?
@@ -298,17 +300,21 @@ impl Preference {
         if asked.level.is_some() {
             return Ok(requirement);
         }
-        let least = usize::from(asked.least);
+        let min_replicas = usize::from(asked.min_replicas);
         if level == Level::LocalQuorum {
             let is_one_copy = is_default && requirement.minimum() == 1;
-            if requirement.minimum() < least || is_one_copy && self.local_factor() > 1 {
+            if requirement.minimum() < min_replicas || is_one_copy && self.local_factor() > 1 {
                 requirement = resolve(Level::Quorum)?;
             }
         }
-        Ok(match NonZeroU8::new(asked.least).filter(|_| requirement.minimum() < least) {
-            Some(least) => resolve(Level::Number(least)).unwrap_or(requirement),
-            None => requirement,
-        })
+        Ok(
+            match NonZeroU8::new(asked.min_replicas)
+                .filter(|_| requirement.minimum() < min_replicas)
+            {
+                Some(min_replicas) => resolve(Level::Number(min_replicas)).unwrap_or(requirement),
+                None => requirement,
+            },
+        )
     }
 
     /// The replication factor of this node's data centre.

@@ -132,7 +132,7 @@ impl Put {
         let asked = wanted.asked(common);
         let requirement = preference.requirement(asked)?;
         let fallbacks = preference.fallback_count(consistency);
-        preference.enough_are_up(&requirement, fallbacks, Some(asked.least))?;
+        preference.enough_are_up(&requirement, fallbacks, Some(asked.min_replicas))?;
         let intent = Intent::new(common, wanted)?;
         Ok(Box::new(Self {
             op: Op::UNNAMED,
@@ -198,7 +198,7 @@ impl Put {
                 return self.reject(common, format!("cannot write: this node's clock: {why}"));
             }
         };
-        if let Err(failure) = common.started_writes.begin(self.intent.attempt, now.elapsed) {
+        if let Err(failure) = common.started_writes.start(self.intent.attempt, now.elapsed) {
             return self.abort(common, failure);
         }
         let since_left = common.left.get(&self.preference.partition()).copied();
@@ -231,7 +231,11 @@ impl Put {
         if self.preference.refresh(common) {
             self.requirement = self.preference.requirement(self.asked)?;
             let fallbacks = self.preference.fallback_count(self.consistency);
-            self.preference.enough_are_up(&self.requirement, fallbacks, Some(self.asked.least))?;
+            self.preference.enough_are_up(
+                &self.requirement,
+                fallbacks,
+                Some(self.asked.min_replicas),
+            )?;
         }
         Ok(())
     }
@@ -323,7 +327,7 @@ impl Put {
 }
 
 impl InFlight for Put {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         (self.op, self.wake) = (op, Duration::MAX);
         match (&self.stage, self.intent.attempt) {
             (Stage::Resending(_), _) => self.resend(common),

@@ -34,7 +34,7 @@ pub(in crate::shard) struct Reading {
     pub(in crate::shard) deadline: Duration,
     need: Need,
     /// The lowest level to suggest on failure; `None` if a lower level would not help.
-    least: Option<u8>,
+    min_replicas: Option<u8>,
     /// Number of usable fallbacks.
     fallbacks: usize,
     pub(in crate::shard) asked_at: Duration,
@@ -50,12 +50,12 @@ impl Reading {
     pub(in crate::shard) fn new(
         common: &mut Common,
         preference: Preference,
-        (need, least): (Need, Option<u8>),
+        (need, min_replicas): (Need, Option<u8>),
         fallbacks: usize,
         deadline: Duration,
     ) -> Result<(Self, Vec<quorum::Effect>), Failure> {
         let requirement = need.of(&preference)?;
-        preference.enough_are_up(&requirement, fallbacks, least)?;
+        preference.enough_are_up(&requirement, fallbacks, min_replicas)?;
         let first = 0..requirement.minimum().min(preference.len());
         let others = first.filter(|position| !preference.is_me(*position));
         let hedge = common.peers.hedge(others.map(|position| preference.replica(position).id));
@@ -73,7 +73,7 @@ impl Reading {
         let tally = quorum::Read::start(asked_at, config, &mut decisions);
         let wake = Duration::MAX;
         Ok((
-            Self { preference, tally, deadline, need, least, fallbacks, asked_at, wake },
+            Self { preference, tally, deadline, need, min_replicas, fallbacks, asked_at, wake },
             decisions,
         ))
     }
@@ -93,7 +93,7 @@ impl Reading {
     ) -> Result<(Self, Vec<quorum::Effect>), Failure> {
         let (mut preference, need) = (self.preference.clone(), self.need.clone());
         preference.refresh(common);
-        Self::new(common, preference, (need, self.least), self.fallbacks, self.deadline)
+        Self::new(common, preference, (need, self.min_replicas), self.fallbacks, self.deadline)
     }
 
     /// Whether a request to `node` is outstanding.
@@ -165,7 +165,7 @@ impl Reading {
         let kind = if is_late { FailureKind::TimedOut } else { FailureKind::Rejected };
         let (need, answered) = (tally.requirement().minimum(), tally.answered());
         let standing = Standing { answered, failed: tally.failed(), silent, outcome };
-        let level = lower_level(answered.len(), need, self.least);
+        let level = lower_level(answered.len(), need, self.min_replicas);
         let account = self.preference.too_few_answered(need, standing);
         Failure::new(kind, format!("{account}. Try again{level}"))
     }

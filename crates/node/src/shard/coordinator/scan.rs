@@ -48,10 +48,14 @@ impl Scan {
         deadline: Duration,
     ) -> Result<Self, Failure> {
         let settings = common.settings(keyspace);
-        let (own, least) = (settings.read, settings.min_read);
-        let need = Need::RequestedLevel(RequestedLevel { level: scan.level, own, least });
+        let (keyspace_level, min_replicas) = (settings.read, settings.min_read);
+        let need = Need::RequestedLevel(RequestedLevel {
+            level: scan.level,
+            keyspace_level,
+            min_replicas,
+        });
         let (reading, decided) =
-            Reading::new(common, preference, (need, Some(least)), 0, deadline)?;
+            Reading::new(common, preference, (need, Some(min_replicas)), 0, deadline)?;
         let after = scan.after.as_deref();
         Ok(Self {
             op: Op::UNNAMED,
@@ -123,8 +127,8 @@ impl Scan {
             Outcome::Reached => {
                 let (partition, as_of_ms) = (self.reading.preference.partition(), common.unix_ms());
                 let replicas = self.reading.replicas(self.pages.len());
-                let most_rows = self.limit_rows.map_or(usize::MAX, |rows| rows as usize);
-                let limits = (self.limit_bytes as usize, most_rows);
+                let max_entries = self.limit_rows.map_or(usize::MAX, |rows| rows as usize);
+                let limits = (self.limit_bytes as usize, max_entries);
                 let pages = core::mem::take(&mut self.pages);
                 let on_pruned = |key: &StoredKey, pruned| common.report_pruned(key, pruned);
                 let (rows, next) = merge_pages(pages, as_of_ms, self.keys_only, limits, on_pruned);
@@ -139,7 +143,7 @@ impl Scan {
 }
 
 impl InFlight for Scan {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         let decided = core::mem::take(&mut self.decided);
         self.execute(common, decided);

@@ -25,38 +25,39 @@ impl Preference {
     /// quorum.
     ///
     /// # Errors
-    /// Names the replicas that are down, and the remedy. `least` is the lowest level to suggest, if
-    /// a lower level would help.
+    /// Names the replicas that are down, and the remedy. `min_replicas` is the lowest level to
+    /// suggest, if a lower level would help.
     pub(in crate::shard) fn enough_are_up(
         &self,
         requirement: &Requirement,
         fallbacks: usize,
-        least: Option<u8>,
+        min_replicas: Option<u8>,
     ) -> Result<(), Failure> {
         let up = self.all().difference(self.down());
         if requirement.is_met(up) {
             return Ok(());
         }
-        let lacking = requirement.missing(up);
-        if lacking <= fallbacks {
+        let shortfall = requirement.missing(up);
+        if shortfall <= fallbacks {
             return Ok(());
         }
-        let message = self.too_few_are_up(requirement.minimum(), lacking - fallbacks, least);
+        let message =
+            self.too_few_are_up(requirement.minimum(), shortfall - fallbacks, min_replicas);
         Err(Failure::new(FailureKind::Rejected, message))
     }
 
-    /// The message for a request that needs `need` replicas and is `lacking` short. `least` is the
-    /// lowest level to suggest, if a lower level would help.
-    fn too_few_are_up(&self, need: usize, lacking: usize, least: Option<u8>) -> String {
+    /// The message for a request that needs `need` replicas and is `shortfall` short.
+    /// `min_replicas` is the lowest level to suggest, if a lower level would help.
+    fn too_few_are_up(&self, need: usize, shortfall: usize, min_replicas: Option<u8>) -> String {
         let down = self.down();
         let up = self.all().difference(down);
-        let start = match (down.len(), lacking) {
+        let start = match (down.len(), shortfall) {
             (0 | 1, _) => "Start it".to_owned(),
             (_, 0 | 1) => "Start one".to_owned(),
-            (all, lacking) if lacking >= all => "Start them".to_owned(),
-            (_, lacking) => format!("Start {lacking} of them"),
+            (all, shortfall) if shortfall >= all => "Start them".to_owned(),
+            (_, shortfall) => format!("Start {shortfall} of them"),
         };
-        let level = lower_level(up.len(), need, least);
+        let level = lower_level(up.len(), need, min_replicas);
         format!("needs {need} of {} replicas; {}. {start}{level}", self.len(), self.describe_down())
     }
 
@@ -126,17 +127,22 @@ fn are(members: ReplicaSet) -> &'static str {
     if members.len() == 1 { "is" } else { "are" }
 }
 
-/// Suggests a lower level that `able` replicas can meet, if the keyspace allows it.
-pub(in crate::shard) fn lower_level(able: usize, need: usize, least: Option<u8>) -> String {
-    let able = u8::try_from(able).ok().and_then(NonZeroU8::new);
-    let able = able.filter(|able| {
-        usize::from(able.get()) < need && least.is_some_and(|least| able.get() >= least)
+/// Suggests a lower level that `available` replicas can meet, if the keyspace allows it.
+pub(in crate::shard) fn lower_level(
+    available: usize,
+    need: usize,
+    min_replicas: Option<u8>,
+) -> String {
+    let available = u8::try_from(available).ok().and_then(NonZeroU8::new);
+    let available = available.filter(|available| {
+        usize::from(available.get()) < need
+            && min_replicas.is_some_and(|min_replicas| available.get() >= min_replicas)
     });
-    let level = able.map(|able| match able.get() {
+    let level = available.map(|available| match available.get() {
         1 => Level::One,
         2 => Level::Two,
         3 => Level::Three,
-        _ => Level::Number(able),
+        _ => Level::Number(available),
     });
     level.map(|level| format!(", or use level `{level}`")).unwrap_or_default()
 }
@@ -149,9 +155,14 @@ mod tests {
     fn a_lower_level_is_offered_only_where_it_helps_and_is_allowed() {
         assert_eq!(lower_level(1, 2, Some(1)), ", or use level `one`");
         assert_eq!(lower_level(4, 5, Some(1)), ", or use level `4`");
-        for (able, need, least) in [(0, 2, Some(1)), (1, 2, Some(2)), (1, 2, None), (2, 2, Some(1))]
+        for (available, need, min_replicas) in
+            [(0, 2, Some(1)), (1, 2, Some(2)), (1, 2, None), (2, 2, Some(1))]
         {
-            assert_eq!(lower_level(able, need, least), "", "{able} of {need}, at least {least:?}");
+            assert_eq!(
+                lower_level(available, need, min_replicas),
+                "",
+                "{available} of {need}, at least {min_replicas:?}"
+            );
         }
     }
 }

@@ -38,7 +38,7 @@ impl StartedWrites {
     ///
     /// # Errors
     /// Another request has already claimed the id.
-    pub(in crate::shard) fn begin(
+    pub(in crate::shard) fn start(
         &mut self,
         attempt: Option<Attempt>,
         now: Duration,

@@ -76,18 +76,19 @@ impl Why {
             Holding { node, held, hints: hints.kept_for(node) }
         });
         let replicas = holdings.collect();
-        let result = Explanation { replicas, silent: hints.silent(), unasked: hints.unasked() };
+        let result =
+            Explanation { replicas, silent: hints.unresponsive(), unasked: hints.unasked() };
         common.respond(self.origin, Response::Why(result));
         common.end();
     }
 }
 
 impl InFlight for Why {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         common.deadlines.add(common.now.elapsed, self.until, op);
         let hints = WhyHints::new(common, op, &self.preference, self.key.clone(), self.until);
-        common.begin(Pending::WhyHints(hints));
+        common.spawn(Pending::WhyHints(hints));
         for replica in 0..self.preference.len() {
             self.ask(common, replica);
         }
@@ -110,7 +111,7 @@ impl InFlight for Why {
 
     fn on_no_response(&mut self, common: &mut Common, from: NodeId, why: NoResponse) {
         let why = match why {
-            NoResponse::Refused(failure) => failure.message,
+            NoResponse::Rejected(failure) => failure.message,
             NoResponse::Unsent | NoResponse::Lost => {
                 "it was unreachable or disconnected".to_owned()
             }

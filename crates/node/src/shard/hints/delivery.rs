@@ -55,7 +55,7 @@ impl HintPage {
 impl InFlight for HintPage {
     /// Waits for the WAL first: the scan would miss hints that are not yet durable, and they would
     /// be considered lost.
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         if common.all_is_durable(op) {
             self.scan(common);
@@ -224,7 +224,7 @@ impl Delivery {
 }
 
 impl InFlight for Delivery {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         common.deadlines.add(common.now.elapsed, self.deadline, op);
         let key = order_key(self.target, self.partition, self.seq);
@@ -270,7 +270,7 @@ impl InFlight for Delivery {
         match (why, &self.stage) {
             // The keyspace was dropped, or has a different mode on the target, so the hint is
             // undeliverable.
-            (NoResponse::Refused(failure), Stage::Sent(_, named, record))
+            (NoResponse::Rejected(failure), Stage::Sent(_, named, record))
                 if failure.kind == FailureKind::Invalid =>
             {
                 self.erase(common, named.clone(), Some(record.clone()));

@@ -52,7 +52,7 @@ impl FallbackRead {
 }
 
 impl InFlight for FallbackRead {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         self.read_next(common);
     }

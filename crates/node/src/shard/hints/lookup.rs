@@ -53,7 +53,7 @@ impl HintLookup {
 }
 
 impl InFlight for HintLookup {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         self.read_next(common);
     }

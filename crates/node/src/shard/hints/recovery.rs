@@ -25,7 +25,7 @@ pub(in crate::shard) struct HintRecovery {
 }
 
 impl InFlight for HintRecovery {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         let after = self.after.as_deref();
         let range = KeyRange::of_partition(HINTS_KEYSPACE, self.partition, &[0], after);
         common.emit(Effect::Scan { op, range, limit_bytes: PAGE_BYTES, until: Duration::MAX });
@@ -61,7 +61,7 @@ impl HintStore {
     fn recover_next(&mut self, common: &mut Common, after: Option<Bytes>) {
         let left = self.recovering.as_ref();
         if let Some(partition) = left.and_then(|left| left.last()).copied() {
-            common.begin(Pending::HintRecovery(HintRecovery { partition, after }));
+            common.spawn(Pending::HintRecovery(HintRecovery { partition, after }));
         }
     }
 

@@ -122,7 +122,7 @@ impl Cleanup {
                 let searches = after.is_none();
                 let (op, cursor) = (Op::UNNAMED, (partition, after));
                 let clear = Clear { op, keyspace, cursor, row, is_first: is_new, searches };
-                common.begin(Pending::Clear(clear));
+                common.spawn(Pending::Clear(clear));
                 return Turn::Started;
             }
             (_, round.next) = (round.keyspaces.pop(), START);
@@ -187,7 +187,7 @@ impl Clear {
 }
 
 impl InFlight for Clear {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         if !self.is_first || common.all_is_durable(op) {
             self.read(common);

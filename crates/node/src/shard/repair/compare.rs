@@ -61,7 +61,7 @@ impl Compare {
 
 impl InFlight for Compare {
     /// Sends the next request, or finishes.
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         // The operation id is the salt: it differs for each request, and the peer knows it.
         let (partition, trees, salt) = (self.partition, &common.trees, op.to_bits());

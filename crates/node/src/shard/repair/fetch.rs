@@ -156,7 +156,7 @@ impl Fetch {
 }
 
 impl InFlight for Fetch {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         common.deadlines.add(common.now.elapsed, self.deadline, op);
         match self.wanted {
@@ -187,10 +187,10 @@ impl InFlight for Fetch {
         let up_to = rows.last().map(|(key, _)| key.clone()).filter(|_| more);
         // At a low rate, a large read would cause a long pause.
         let rate = common.limits.repair_rate.unwrap_or(u64::MAX);
-        let most_read = MAX_READ_BYTES.min(rate.saturating_mul(4));
+        let max_read = MAX_READ_BYTES.min(rate.saturating_mul(4));
         let is_late = common.now.elapsed.saturating_add(FETCH_TIMEOUT / 2) >= self.deadline;
         let is_enough =
-            self.is_dense || is_late || *read >= most_read || held.len() >= MAX_LISTED_KEYS;
+            self.is_dense || is_late || *read >= max_read || held.len() >= MAX_LISTED_KEYS;
         if up_to.is_some() && !is_enough {
             return self.read(common, up_to.as_ref());
         }

@@ -189,7 +189,7 @@ impl Scheduler {
             return Turn::Wait(now.saturating_add(RETRY_DELAY));
         }
         if let Some(tree) = common.trees.next_unread(now, None) {
-            common.begin(Pending::Sweep(Sweep::new(tree)));
+            common.spawn(Pending::Sweep(Sweep::new(tree)));
             return Turn::Started;
         }
         loop {
@@ -200,7 +200,7 @@ impl Scheduler {
                 !common.holds(session.partition) || !replicas.any(|it| it.id == session.node)
             });
             if let Some((session, _)) = &mut self.session {
-                if common.view.is_up(session.node) && session.begin(common) {
+                if common.view.is_up(session.node) && session.start(common) {
                     return Turn::Started;
                 }
                 self.end_session(common);

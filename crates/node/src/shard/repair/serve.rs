@@ -85,7 +85,7 @@ impl ReplicaFetch {
 }
 
 impl InFlight for ReplicaFetch {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         let now = common.now.elapsed;
         self.half_time = now.saturating_add(self.until.saturating_sub(now) / 2);

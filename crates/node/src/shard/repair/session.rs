@@ -114,19 +114,19 @@ impl Session {
     }
 
     /// Starts the next step, and returns false if there is none.
-    pub(super) fn begin(&mut self, common: &mut Common) -> bool {
+    pub(super) fn start(&mut self, common: &mut Common) -> bool {
         if let Some(gap) = self.gaps.front() {
             let place = (gap.keyspace, self.partition);
             let (wanted, after) = (&gap.wanted, gap.after.as_ref());
             let fetch = Fetch::new(common, self.node, place, wanted, after, gap.is_dense);
-            common.begin(Pending::Fetch(Box::new(fetch)));
+            common.spawn(Pending::Fetch(Box::new(fetch)));
             return true;
         }
         if self.compare.is_empty() {
             return false;
         }
         let compare = Compare::new(common, self.node, self.partition, &self.compare);
-        common.begin(Pending::Compare(Box::new(compare)));
+        common.spawn(Pending::Compare(Box::new(compare)));
         true
     }
 
@@ -177,10 +177,10 @@ impl Session {
             self.left.retain(|left| *left != keyspace);
         }
         if self.gaps.is_empty() {
-            let lacked_nothing = core::mem::take(&mut self.rows) == 0;
+            let fetched_nothing = core::mem::take(&mut self.rows) == 0;
             self.standing = match self.left.is_empty() {
                 true => Finding::Same,
-                false if lacked_nothing => Finding::InSync,
+                false if fetched_nothing => Finding::InSync,
                 false => Finding::Lacking,
             };
             self.end_round();

@@ -118,7 +118,7 @@ impl Streaming {
         let (partition, row) = (sync.partition, sync.row);
         let unread = common.trees.next_unread(common.now.elapsed, Some(partition));
         if let Some(tree) = unread.filter(|_| common.trees.are_kept()) {
-            common.begin(Pending::Sweep(Sweep::new(tree)));
+            common.spawn(Pending::Sweep(Sweep::new(tree)));
             self.queue.push_front(sync);
             return Some(Turn::Started);
         }
@@ -130,12 +130,12 @@ impl Streaming {
         }
         if let Some(up) = sessions.iter().position(|session| common.view.is_up(session.node)) {
             sessions.swap(0, up);
-            let has_begun = sessions[0].begin(common);
-            if !has_begun {
+            let has_started = sessions[0].start(common);
+            if !has_started {
                 sessions.pop_front(); // This source has nothing more to fetch.
             }
             self.queue.push_front(sync);
-            return has_begun.then_some(Turn::Started);
+            return has_started.then_some(Turn::Started);
         }
         self.queue.push_back(sync);
         self.postponed += 1;

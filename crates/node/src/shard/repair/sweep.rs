@@ -70,7 +70,7 @@ impl Sweep {
 }
 
 impl InFlight for Sweep {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         if common.trees.search(self.tree) {
             self.read_when_durable(common);

@@ -33,7 +33,7 @@ impl Shard {
                 self.common.respond_to_read(requester, Some(record), known);
             }
             AfterDurable::HintGone { target, partition, seq, grown } => {
-                self.hints.gone(&mut self.common, (target, partition, seq), grown);
+                self.hints.on_erased(&mut self.common, (target, partition, seq), grown);
             }
             AfterDurable::Nothing => {}
         }
@@ -78,7 +78,7 @@ impl Shard {
         found: Result<Option<Record>, StoreError>,
     ) {
         let Some(Pending::BaseLoad(load)) = self.ops.remove(op) else { return };
-        self.background -= usize::from(load.quietly);
+        self.background -= usize::from(load.in_background);
         let failure = self.common.log.failure().cloned();
         let stored = failure.map_or(found, Err);
         for waiter in self.common.overlay.loaded(&load.key) {
@@ -116,13 +116,13 @@ impl Shard {
                     common.merge_into(newest, key, record, then);
                 }
             }
-            (Waiter::Merge { then: Merged::Answer(requester), .. }, Err(error)) => {
+            (Waiter::Merge { then: Merged::Reply(requester), .. }, Err(error)) => {
                 common.reject_request(requester, error.kind(), &error.to_string());
             }
             (Waiter::Merge { then: Merged::Notify(op), .. }, Err(error)) => {
                 self.dispatch(op, |it, common| it.on_stored(common, Err(error)));
             }
-            (Waiter::Merge { then: Merged::Quietly, .. }, Err(_)) => {}
+            (Waiter::Merge { then: Merged::NoReply, .. }, Err(_)) => {}
             (Waiter::Hint(missed), Ok(kept)) => {
                 if !common.reject_if_outdated(&missed.then, missed.key.partition()) {
                     self.hints.keep_merged(common, key, missed, kept);

@@ -31,22 +31,22 @@ pub(in crate::shard) enum Merged {
     /// An operation of this shard.
     Notify(Op),
     /// The write's coordinator, which receives the newest version.
-    Answer(Requester),
+    Reply(Requester),
     /// No notification.
-    Quietly,
+    NoReply,
 }
 
 impl Merged {
     /// Whether the merge is for another node's write.
     pub(in crate::shard) fn is_for_others(&self, me: NodeId) -> bool {
-        matches!(self, Self::Answer(requester) if requester.shard.node != me)
+        matches!(self, Self::Reply(requester) if requester.shard.node != me)
     }
 
     pub(in crate::shard) fn when_durable(self, merged: &Record) -> AfterDurable {
         match self {
             Self::Notify(op) => AfterDurable::Stored(op),
-            Self::Answer(requester) => AfterDurable::Written { requester, newest: merged.dot() },
-            Self::Quietly => AfterDurable::Nothing,
+            Self::Reply(requester) => AfterDurable::Written { requester, newest: merged.dot() },
+            Self::NoReply => AfterDurable::Nothing,
         }
     }
 }
@@ -259,7 +259,7 @@ mod tests {
         let op = |slot| Op { slot, generation: 0 };
         let write = |node, slot| {
             let shard = PeerShard { node: NodeId(node), shard: ShardIndex(0) };
-            let then = Merged::Answer(Requester { shard, op: op(slot), row: RowVersion(0) });
+            let then = Merged::Reply(Requester { shard, op: op(slot), row: RowVersion(0) });
             move || Waiter::Merge { record: record(1), then }
         };
         let bytes = record(1).as_bytes().len();

@@ -111,8 +111,8 @@ impl Results {
     fn add(&mut self, expected: usize, response: v1::Response) {
         self.expected -= expected;
         let bytes = response.encoded_len();
-        let has_room = self.bytes == 0 || self.bytes + bytes <= MAX_RESULTS_BYTES;
-        if has_room || !matches!(response.result, Some(Answer::Get(_))) {
+        let is_within_limit = self.bytes == 0 || self.bytes + bytes <= MAX_RESULTS_BYTES;
+        if is_within_limit || !matches!(response.result, Some(Answer::Get(_))) {
             self.bytes += bytes;
             self.results.push(response);
         } else {

@@ -15,7 +15,7 @@ const OVERALL: &str = "";
 
 /// Sets the initial status to `NOT_SERVING`. Otherwise the node would report `SERVING` until
 /// [`follow`] first runs.
-pub(crate) async fn begin(health: &HealthReporter) {
+pub(crate) async fn init(health: &HealthReporter) {
     set_status(health, false).await;
 }
 

@@ -180,7 +180,7 @@ impl SessionStream {
         });
     }
 
-    fn is_over(&self) -> bool {
+    fn is_finished(&self) -> bool {
         (self.ended || data::is_draining()) && self.session.is_idle()
     }
 }
@@ -213,7 +213,7 @@ impl Stream for SessionStream {
                 self.turns.has_responded = true;
                 Poll::Ready(Some(Ok(v1::SessionResponse { responses })))
             }
-            Poll::Pending if self.is_over() => Poll::Ready(self.too_long.take().map(Err)),
+            Poll::Pending if self.is_finished() => Poll::Ready(self.too_long.take().map(Err)),
             Poll::Pending => Poll::Pending,
         }
     }

@@ -33,7 +33,7 @@ struct Pile {
 }
 
 impl Pile {
-    fn is_over(&self, at: Moment) -> bool {
+    fn has_expired(&self, at: Moment) -> bool {
         let has_settled = |drained: Moment| {
             let grace = ((self.noticed - self.since) / 4).min(GRACE);
             at.round >= drained.round + SETTLE_ROUNDS
@@ -59,7 +59,7 @@ impl Backlog {
         bytes: impl Fn() -> usize,
     ) -> Instant {
         let at = self.watch.moment();
-        self.piles.retain(|pile| !pile.is_over(at));
+        self.piles.retain(|pile| !pile.has_expired(at));
         for since in at.stalled_since.into_iter().chain(delayed_since) {
             match self.piles.iter_mut().find(|pile| pile.since == since) {
                 Some(pile) => pile.drained = None,
@@ -90,7 +90,7 @@ impl Backlog {
     /// delayed.
     pub(crate) fn delayed_since(&self) -> Option<Instant> {
         let at = self.watch.moment();
-        let piles = self.piles.iter().filter(|pile| !pile.is_over(at));
+        let piles = self.piles.iter().filter(|pile| !pile.has_expired(at));
         piles.map(|pile| pile.since).chain(at.stalled_since).min()
     }
 
@@ -138,22 +138,22 @@ mod tests {
     #[test]
     fn a_small_backlog_ends_when_the_calls_that_it_started_have_run() {
         let now = Instant::now();
-        assert!(!pile(now, 100, true).is_over(moment(now + GRACE, SETTLE_ROUNDS - 1)));
-        assert!(pile(now, 100, true).is_over(moment(now, SETTLE_ROUNDS)));
+        assert!(!pile(now, 100, true).has_expired(moment(now + GRACE, SETTLE_ROUNDS - 1)));
+        assert!(pile(now, 100, true).has_expired(moment(now, SETTLE_ROUNDS)));
     }
 
     #[test]
     fn a_backlog_that_may_have_filled_a_window_waits_for_the_rest() {
         let now = Instant::now();
-        assert!(!pile(now, WINDOW_BYTES, true).is_over(moment(now + GRACE / 2, 100)));
-        assert!(pile(now, WINDOW_BYTES, true).is_over(moment(now + GRACE, 100)));
+        assert!(!pile(now, WINDOW_BYTES, true).has_expired(moment(now + GRACE / 2, 100)));
+        assert!(pile(now, WINDOW_BYTES, true).has_expired(moment(now + GRACE, 100)));
     }
 
     #[test]
     fn a_connection_that_is_never_empty_recovers_once_its_buffers_have_turned_over() {
         let now = Instant::now();
-        assert!(!pile(now, MAX_BYTES, false).is_over(moment(now + GRACE * 100, 1000)));
-        assert!(pile(now, MAX_BYTES + 1, false).is_over(moment(now, 0)));
+        assert!(!pile(now, MAX_BYTES, false).has_expired(moment(now + GRACE * 100, 1000)));
+        assert!(pile(now, MAX_BYTES + 1, false).has_expired(moment(now, 0)));
     }
 
     #[tokio::test]

@@ -19,7 +19,7 @@ pub(crate) struct Run {
 
 impl Run {
     /// Starts a run. Saves by earlier runs fail from now on.
-    pub(crate) fn begin(directory: &Arc<DataDir>) -> Self {
+    pub(crate) fn start(directory: &Arc<DataDir>) -> Self {
         let mut runs = directory.runs.lock().unwrap_or_else(PoisonError::into_inner);
         *runs += 1;
         Self { directory: Arc::clone(directory), number: *runs }

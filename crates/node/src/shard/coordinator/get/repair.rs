@@ -33,7 +33,7 @@ impl Get {
     pub(super) fn repair_behind(&self, common: &mut Common) {
         if self.repair.is_none() {
             for replica in self.behind.iter() {
-                self.repair_replica(common, replica, Merged::Quietly);
+                self.repair_replica(common, replica, Merged::NoReply);
             }
         }
     }

@@ -83,7 +83,7 @@ impl Put {
     ) {
         let (preference, key) = (self.preference.clone(), self.intent.key.clone());
         match Get::for_write(common, self.op, preference, key, (read, hold), until) {
-            Ok(get) => common.begin(Pending::Get(Box::new(get))),
+            Ok(get) => common.spawn(Pending::Get(Box::new(get))),
             Err(failure) => self.on_pre_read(common, Err(failure)),
         }
     }

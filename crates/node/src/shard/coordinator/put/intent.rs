@@ -61,7 +61,11 @@ impl NewValue {
     /// The requested consistency level, with the keyspace's default and minimum.
     pub(super) fn asked(&self, common: &Common) -> RequestedLevel {
         let settings = keyspace(common, &self.key).settings;
-        RequestedLevel { level: self.level, own: settings.write, least: settings.min_write }
+        RequestedLevel {
+            level: self.level,
+            keyspace_level: settings.write,
+            min_replicas: settings.min_write,
+        }
     }
 
     /// Verifies and decodes the client's causal context.

@@ -101,7 +101,7 @@ impl Put {
         if node == common.me.node {
             // This node selected the replicas and minted the version, so the checks on peer writes
             // are unnecessary.
-            let then = Merged::Answer(Requester { shard: common.me, op, row });
+            let then = Merged::Reply(Requester { shard: common.me, op, row });
             let missed = Missed { target, key, record, kind: Kind::Owed, then };
             return common.then(Next::KeepHint(missed));
         }
@@ -119,7 +119,7 @@ impl Put {
             return; // A failed local write cannot be hinted locally.
         }
         let (target, key) = (self.preference.replica(replica).id, self.intent.key.clone());
-        let (record, kind, then) = (record.clone(), Kind::Spare, Merged::Quietly);
+        let (record, kind, then) = (record.clone(), Kind::Spare, Merged::NoReply);
         common.then(Next::KeepHint(Missed { target, key, record, kind, then }));
     }
 }

@@ -117,8 +117,8 @@ impl Put {
             Outcome::Impossible | Outcome::TimedOut if is_unsent => {
                 // Nothing was sent, so a retry may start the write.
                 common.started_writes.undo(self.intent.attempt);
-                let least = common.settings(self.intent.key.keyspace()).min_write;
-                let level = lower_level(answered.len(), wanted, Some(least));
+                let min_replicas = common.settings(self.intent.key.keyspace()).min_write;
+                let level = lower_level(answered.len(), wanted, Some(min_replicas));
                 let message = format!("{}. Try again{level}", too_few());
                 Response::Failed(Failure::new(FailureKind::Rejected, message))
             }

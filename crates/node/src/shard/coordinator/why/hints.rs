@@ -67,7 +67,7 @@ impl HintsOfKey {
     }
 
     /// The members that did not respond.
-    pub(super) fn silent(&self) -> Vec<NodeId> {
+    pub(super) fn unresponsive(&self) -> Vec<NodeId> {
         let silent =
             self.members.iter().filter(|(_, reply)| !matches!(reply, HintReply::Received(_)));
         silent.map(|(id, _)| *id).collect()
@@ -119,7 +119,7 @@ impl WhyHints {
 }
 
 impl InFlight for WhyHints {
-    fn begin(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         common.deadlines.add(common.now.elapsed, self.until, op);
         let row = common.view.row_version(self.key.partition());

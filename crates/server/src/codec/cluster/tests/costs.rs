@@ -121,16 +121,16 @@ impl Net {
 
     /// Runs until `done` holds, and returns the elapsed virtual time.
     fn run_until(&mut self, done: impl Fn(&Self) -> bool) -> Duration {
-        let (begin, mut poll_at) = (self.now, self.now);
+        let (started, mut poll_at) = (self.now, self.now);
         loop {
             if self.now >= poll_at {
                 if done(self) {
-                    return self.now - begin;
+                    return self.now - started;
                 }
                 poll_at = self.now + POLL_INTERVAL;
             }
             assert!(
-                self.now - begin < Duration::from_secs(60),
+                self.now - started < Duration::from_secs(60),
                 "the condition did not hold within 60 s"
             );
             let timers = self.nodes.iter().enumerate();
@@ -183,10 +183,10 @@ fn a_change_reaches_a_hundred_members() {
     let (mode, settings) = (Mode::Lww, Settings::default());
     let change = CatalogChange::Create { name: "carts".into(), mode, settings };
     let timeout = Duration::from_secs(5);
-    let (begin, mut effects) = (net.now(), Vec::new());
+    let (started, mut effects) = (net.now(), Vec::new());
     net.bytes = 0;
     let input = ControlInput::ChangeCatalog { ticket: 1, change, timeout };
-    net.nodes[50].handle(begin, input, &mut effects);
+    net.nodes[50].handle(started, input, &mut effects);
     net.perform(50, effects);
     let decided = net.run_until(|net| net.answered);
     let known = decided + net.run_until(|net| net.versions().len() == 1);

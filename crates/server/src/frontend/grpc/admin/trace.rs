@@ -38,9 +38,9 @@ pub(super) async fn trace(
     let request =
         Request { keyspace: keyspace.id, timeout: time.remaining(timeout(timeout_ms)), operation };
     let Traced { response, steps } = admin.trace(request).await?;
-    let begin = steps.first().map_or(Duration::ZERO, |step| step.at);
+    let start = steps.first().map_or(Duration::ZERO, |step| step.at);
     let steps = steps.into_iter().map(|TraceStep { at, event, node }| v1::TraceStep {
-        at_us: u64::try_from((at - begin).as_micros()).unwrap_or(u64::MAX),
+        at_us: u64::try_from((at - start).as_micros()).unwrap_or(u64::MAX),
         event: event_to_wire(event).into(),
         node: view.name_of(node),
     });

@@ -35,7 +35,7 @@ pub(super) async fn why(
     })
 }
 
-/// Resolves node and actor IDs to names for the operator.
+/// Resolves node and actor ids to names for the operator.
 struct Names<'a> {
     view: &'a View,
     /// Milliseconds since the Unix epoch.
