@@ -116,8 +116,8 @@ pub(crate) enum Command {
   kvctl put user:1 Ada
   kvctl put code:17 839201 --ttl 10m
   kvctl put config - -w all < config.json      read the value from stdin
-  kvctl put balance:1 500 --strict             strict quorum: no fallback nodes
-  kvctl put balance:1 500 --retry              retry an indeterminate write
+  kvctl put city:1 London --strict           strict quorum: no fallback nodes
+  kvctl put city:1 London --retry            retry an indeterminate write
   kvctl put cart milk -k carts --context AQAAAAIB...   replace the versions read
   kvctl put -- -key -value                     arguments that start with a dash
 
@@ -129,7 +129,7 @@ replicas count, and a read returns only values that are durable on a write
 quorum.
 
 An indeterminate write (one that may or may not have been applied) is an error.
-With --retry it is resent with the same request ID, so it takes effect at most
+With --retry it is resent with the same request id, so it takes effect at most
 once. If the nodes cannot determine the outcome, it is still an error.")]
     Put(PutArgs),
     /// Read a key
@@ -138,7 +138,7 @@ once. If the nodes cannot determine the outcome, it is still an error.")]
   kvctl get user:1 -r all -o json
   kvctl get user:1 user:2                      one key<TAB>value line per key
   kvctl get photo --raw > photo.jpg            value only, no trailing newline
-  kvctl get balance:1 --strict                 strict quorum: no fallback nodes
+  kvctl get city:1 --strict                    strict quorum: no fallback nodes
   kvctl get cart --sloppy                      use fallback nodes if necessary
   kvctl put cart milk -k carts --context \"$(kvctl get cart -k carts --show-context)\"
 
@@ -284,7 +284,7 @@ is reported, but never removed. JSON output is one object per line, with at
     #[command(after_help = "Examples:
   kvctl status
   kvctl status -e n2:7400 -o json
-  kvctl status --wide                          include racks, addresses and IDs
+  kvctl status --wide                          include racks, addresses and ids
   kvctl status --watch                         list members, then each change
   kvctl status --watch -o json | jq .to
 

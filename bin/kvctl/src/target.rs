@@ -113,7 +113,7 @@ async fn endpoints_in_cluster(
         }
     }
     match failures.into_iter().reduce(merge_errors) {
-        Some(error) if confirmed.is_empty() => Err(Failure::of("check the cluster ID", &error)),
+        Some(error) if confirmed.is_empty() => Err(Failure::of("check the cluster id", &error)),
         _ => Ok(confirmed.into_values().collect()),
     }
 }
@@ -142,7 +142,7 @@ fn split_cluster_id(endpoints: Vec<String>) -> Result<(Option<String>, Vec<Strin
         let cluster = cluster.to_ascii_lowercase();
         if !is_id || named.as_ref().is_some_and(|named| *named != cluster) {
             let what =
-                "expected a single cluster's ID, or at least its first four digits, before the @";
+                "expected a single cluster's id, or at least its first four digits, before the @";
             return Err(Failure::new(Exit::Usage, format!("endpoint `{endpoint}`: {what}")));
         }
         named = Some(cluster);

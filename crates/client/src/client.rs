@@ -335,7 +335,7 @@ impl Client {
     fn attempt(&self) -> Result<Option<v1::Attempt>, Error> {
         let id = || {
             let why = |error| {
-                format!("cannot generate the random ID that a retryable write needs: {error}")
+                format!("cannot generate the random id that a retryable write needs: {error}")
             };
             getrandom::u64().map_err(|error| Error::Config(why(error)))
         };

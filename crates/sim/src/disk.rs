@@ -314,7 +314,7 @@ impl Disk {
     pub(crate) fn end_file(&mut self, outcome: SaveOutcome) -> (ControlInput, bool) {
         let file = self.files.pop_front().expect("a state file must be pending");
         let version = if let File::State { version, .. } = &file { Some(*version) } else { None };
-        let error = "the disk refused".to_owned();
+        let error = "disk I/O failed".to_owned();
         let failed = match &file {
             File::Identity { .. } => ControlInput::IdentitySaved(Err(error)),
             File::State { .. } | File::Ceiling(_) => ControlInput::SaveFailed { version, error },

@@ -97,7 +97,7 @@ struct Ids(Vec<u32>);
 
 fn parse_ids(text: &str) -> Result<Ids, String> {
     let ids = text.split(',').filter(|id| !id.is_empty()).map(str::parse).collect::<Result<_, _>>();
-    ids.map(Ids).map_err(|_| format!("`{text}` is not a list of fault IDs, such as 3,17"))
+    ids.map(Ids).map_err(|_| format!("`{text}` is not a list of fault ids, such as 3,17"))
 }
 
 fn parse_consistency(text: &str) -> Result<Consistency, String> {

@@ -248,7 +248,7 @@ impl fmt::Display for Stats {
         if self.asked_again > 0 {
             write!(
                 f,
-                "\nretries   {} by write ID, {} writes acknowledged on retry",
+                "\nretries   {} by write id, {} writes acknowledged on retry",
                 self.asked_again, self.confirmed
             )?;
         }

@@ -233,7 +233,7 @@ impl fmt::Display for Violation {
             Self::MintedAgain { write, versions } => {
                 write!(
                     f,
-                    "{write:?} has a write ID but was assigned {} versions: {versions:?}",
+                    "{write:?} has a write id but was assigned {} versions: {versions:?}",
                     versions.len()
                 )
             }

@@ -30,7 +30,7 @@ pub enum Error {
     ///
     /// This is routine: persist a higher ceiling, call
     /// [`Hlc::raise_ceiling`](crate::Hlc::raise_ceiling), and retry.
-    #[error("the clock needs {needed}, which is above its ceiling")]
+    #[error("the clock needs {needed}, which is above its high-water mark")]
     CeilingReached {
         /// The timestamp that would have been issued, and so the lowest ceiling that lets the call
         /// succeed.

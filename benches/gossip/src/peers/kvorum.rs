@@ -94,12 +94,12 @@ impl Kvorum {
     ) -> Result<()> {
         match event {
             Event::StateChanged { id, to, .. } => {
-                let member = named(&id).context("unknown member ID")?;
+                let member = named(&id).context("unknown member id")?;
                 let gone = Change::Gone { member, sure: to != State::Unreachable };
                 out.changes.push(if to.is_live() { Change::Live(member) } else { gone });
             }
             Event::Joined { id } => {
-                out.changes.push(Change::Live(named(&id).context("unknown member ID")?));
+                out.changes.push(Change::Live(named(&id).context("unknown member id")?));
                 self.take_metadata(&id, out)?;
             }
             Event::Restarted { id } | Event::MetaChanged { id, .. } => {
@@ -116,7 +116,7 @@ impl Kvorum {
     fn take_metadata(&self, id: &Arc<str>, out: &mut Outbox<Vec<u8>>) -> Result<()> {
         let bytes = self.gossip.member(id).and_then(|member| member.get(KEY));
         if let Some(version) = bytes.and_then(version_of) {
-            let member = named(id).context("unknown member ID")?;
+            let member = named(id).context("unknown member id")?;
             out.changes.push(Change::Version { member, version });
         }
         Ok(())

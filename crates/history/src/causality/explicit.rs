@@ -86,7 +86,7 @@ impl<I: Ord + Clone> ExplicitRegister<I> {
     /// # Panics
     /// If the register or the context has already seen `id`.
     pub fn write(&mut self, id: I, context: &CausalHistory<I>) -> ExplicitVersion<I> {
-        assert!(!self.has_seen(&id) && !context.contains(&id), "write IDs must be unique");
+        assert!(!self.has_seen(&id) && !context.contains(&id), "write ids must be unique");
         let version = ExplicitVersion { id, past: context.clone() };
         self.insert(version.clone());
         version

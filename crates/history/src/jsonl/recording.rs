@@ -305,7 +305,10 @@ impl Recorder {
             .ok_or_else(|| format!("process {process} has no operation in flight to complete"))?;
         let operation = &mut self.operations[last.key][last.number];
         let invoked_with = |what: &str| {
-            format!("the operation of process {process} began on line {} {what}", operation.invoked)
+            format!(
+                "the operation of process {process} was invoked on line {} {what}",
+                operation.invoked
+            )
         };
         if operation.function != function {
             return Err(invoked_with(&format!(

@@ -215,7 +215,10 @@ fn malformed_events_are_rejected_with_their_line_number() {
         (r#"{"process":0,"type":"ok","f":"add"}"#, "read, write, cas"),
         (r#"{"process":0,"type":"ok","f":"push"}"#, "read, write, cas"),
         (r#"{"process":1,"type":"ok","f":"write"}"#, "process 1 has no operation"),
-        (r#"{"process":0,"type":"ok","f":"read","value":1}"#, "began on line 1 as write, not read"),
+        (
+            r#"{"process":0,"type":"ok","f":"read","value":1}"#,
+            "was invoked on line 1 as write, not read",
+        ),
         (r#"{"process":0,"type":"ok","f":"write","key":"l"}"#, "another key"),
         (r#"{"process":0,"type":"ok","f":"write","value":2}"#, "another value"),
         (r#"{"process":0,"type":"ok","f":"write","value":null}"#, "another value"),

@@ -318,7 +318,7 @@ impl<'a, A: Abstraction> Search<'a, A> {
         assert_eq!(
             pending.first(),
             Some(&self.returning[at]),
-            "the first to return is the one to be passed"
+            "the first pending call must be the next to return"
         );
         let by_hash = ByHash::with_hasher(self.hasher.clone());
         self.layers[at] = Some(Layer {

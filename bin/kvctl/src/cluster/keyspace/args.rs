@@ -24,8 +24,8 @@ Creating a keyspace that already exists succeeds if the settings are the same,
 and is rejected otherwise.
 
 --sloppy (the default) uses a sloppy quorum: if too few replicas are reachable,
-fallback nodes are used instead. Writes stay available during failures, but R +
-W > N no longer guarantees that reads see them. With --strict, only replicas
+fallback nodes are used instead. Writes stay available during failures, but
+R + W > N no longer guarantees that reads see them. With --strict, only replicas
 count, and a read returns only values that are durable on a write quorum. An
 individual put, get or del can override this setting.")]
     Create(CreateArgs),

@@ -40,7 +40,7 @@ fn a_context_covers_superseded_versions() {
 }
 
 #[test]
-#[should_panic(expected = "write IDs must be unique")]
+#[should_panic(expected = "write ids must be unique")]
 fn a_reused_write_id_panics() {
     let mut register = Register::default();
     register.write(1, &CausalHistory::default());

@@ -86,7 +86,7 @@ proptest! {
         let after = updated.context();
         prop_assert!(
             matches!(context.compare(&after), Causality::Before),
-            "the context, and the new dot"
+            "the new context must dominate the old one"
         );
         prop_assert_eq!(record.compare(&updated), Causality::Before);
         // Covered versions cannot be merged back in.
