@@ -116,8 +116,8 @@ pub(crate) enum Command {
   kvctl put user:1 Ada
   kvctl put code:17 839201 --ttl 10m
   kvctl put config - -w all < config.json      read the value from stdin
-  kvctl put city:1 London --strict           strict quorum: no fallback nodes
-  kvctl put city:1 London --retry            retry an indeterminate write
+  kvctl put city:1 London --strict             strict quorum: no fallback nodes
+  kvctl put city:1 London --retry              retry an indeterminate write
   kvctl put cart milk -k carts --context AQAAAAIB...   replace the versions read
   kvctl put -- -key -value                     arguments that start with a dash
 

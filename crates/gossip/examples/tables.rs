@@ -40,7 +40,9 @@ fn main() {
         "split" => split(n as usize, loss, seeds),
         "memory" => memory(n as usize),
         _ => {
-            eprintln!("specify a table: spread, detect, false, pauses, split, rest, busy or memory")
+            eprintln!(
+                "specify a table: spread, detect, false, pauses, split, rest, busy or memory"
+            );
         }
     }
 }

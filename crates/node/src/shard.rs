@@ -141,7 +141,7 @@ impl Shard {
             }
             Input::Loading { op } => self.dispatch(op, |it, common| it.on_slow_read(common)),
             Input::Scanned { op, result } => {
-                self.dispatch(op, |it, common| it.on_scanned(common, result))
+                self.dispatch(op, |it, common| it.on_scanned(common, result));
             }
             Input::Durable(seq) => self.durable(seq),
             Input::LogFailed(error) => self.log_failed(&error),
@@ -195,7 +195,7 @@ impl Shard {
                 Next::Load(load) => self.spawn(Pending::BaseLoad(load)),
                 Next::Coordinate(request) => self.coordinate(*request),
                 Next::Notify(op, result) => {
-                    self.dispatch(op, |it, common| it.on_child_result(common, result))
+                    self.dispatch(op, |it, common| it.on_child_result(common, result));
                 }
                 Next::Due(then) => self.run_after_durable(then),
                 Next::KeepHint(missed) => self.hints.keep(&mut self.common, missed),
@@ -440,7 +440,7 @@ impl Shard {
                 self.dispatch(op, |it, common| it.on_newer_replica_set(common, from.node));
             }
             answer => {
-                self.dispatch(requester.op, |it, common| it.on_response(common, from.node, answer))
+                self.dispatch(requester.op, |it, common| it.on_response(common, from.node, answer));
             }
         }
     }

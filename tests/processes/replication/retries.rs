@@ -40,7 +40,7 @@ async fn work(
         match client.put_with(key.clone(), value.clone(), &strict).await {
             Ok(_) => acknowledged.lock().unwrap().entry(key).or_default().push(value),
             Err(error) if error.outcome() == Outcome::Unknown => {
-                *indeterminate.lock().unwrap() += 1
+                *indeterminate.lock().unwrap() += 1;
             }
             Err(_) => {}
         }

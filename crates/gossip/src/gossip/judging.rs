@@ -186,7 +186,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
             let down_at_heartbeat =
                 last.map(|accusation| accusation.heartbeat).fold(slot.heartbeat, u64::max);
             self.roster.change(index, |slot| {
-                (slot.is_down, slot.down_at_heartbeat) = (true, down_at_heartbeat)
+                (slot.is_down, slot.down_at_heartbeat) = (true, down_at_heartbeat);
             });
         }
         if from == to {

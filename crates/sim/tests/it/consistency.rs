@@ -96,7 +96,7 @@ mod long {
                 let found = stale_reads_with(read, write, 0..12);
                 match (r + w > 3, w + w > 3) {
                     (true, true) => {
-                        assert_eq!(found, 0, "R = {read}, W = {write} must not allow stale reads")
+                        assert_eq!(found, 0, "R = {read}, W = {write} must not allow stale reads");
                     }
                     (false, _) => {
                         assert!(found > 0, "R = {read}, W = {write} should allow stale reads");

@@ -335,7 +335,7 @@ impl InFlight for Put {
                 self.find_earlier_attempts(common);
             }
             (Stage::Checking, Some(_)) if self.intent.mode == Mode::Lww => {
-                self.pre_read_timestamp(common)
+                self.pre_read_timestamp(common);
             }
             _ => self.load(common),
         }

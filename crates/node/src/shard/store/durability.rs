@@ -21,7 +21,7 @@ impl Shard {
     pub(in crate::shard) fn run_after_durable(&mut self, then: AfterDurable) {
         match then {
             AfterDurable::Stored(op) => {
-                self.dispatch(op, |it, common| it.on_stored(common, Ok(())))
+                self.dispatch(op, |it, common| it.on_stored(common, Ok(())));
             }
             AfterDurable::Loaded { op, record } => {
                 self.dispatch(op, |it, common| it.on_loaded(common, Ok(Some(record))));
@@ -109,7 +109,7 @@ impl Shard {
                     // This node is no longer a replica.
                     if let Merged::Notify(op) = then {
                         self.dispatch(op, |it, common| {
-                            it.on_stored(common, Err(StoreError::TooLate))
+                            it.on_stored(common, Err(StoreError::TooLate));
                         });
                     }
                 } else if !is_outdated {

@@ -268,7 +268,7 @@ fn a_hint_of_a_keyspace_that_was_dropped_is_erased() {
     bench.sent();
     let change = CatalogChange::Drop { name: "carts".into() };
     bench.update_view(|view_spec| {
-        view_spec.catalog = view_spec.catalog.changed(&change).unwrap().0.into()
+        view_spec.catalog = view_spec.catalog.changed(&change).unwrap().0.into();
     });
     bench.down(&[]);
     assert_eq!(bench.sent(), []);

@@ -205,7 +205,7 @@ fn a_partition_is_erased_only_after_it_has_moved_away() {
     assert_eq!(bench.pairs(), []);
     // The partition moves back and accepts new writes.
     bench.update_view(|view_spec| {
-        (view_spec.layout, view_spec.row) = (Some(layout(3, false)), RowVersion(4))
+        (view_spec.layout, view_spec.row) = (Some(layout(3, false)), RowVersion(4));
     });
     bench.peer_under_version(1, RowVersion(4), their_write(7, key("a"), record(9, "new")));
     bench.sync();
@@ -287,7 +287,7 @@ fn slow_cleanup_does_not_erase_writes_to_a_returned_partition() {
 
         bench.hold_reads = false;
         bench.update_view(|view_spec| {
-            (view_spec.layout, view_spec.row) = (Some(layout(3, false)), BACK)
+            (view_spec.layout, view_spec.row) = (Some(layout(3, false)), BACK);
         });
         let present = [
             (key("deleted"), Record::lww(dot(9), None, None)),
@@ -358,7 +358,7 @@ fn a_hint_is_kept_while_its_partition_has_no_replica() {
     bench.sync();
     assert_eq!(bench.hint_rows(), 2);
     bench.update_view(|view_spec| {
-        (view_spec.layout, view_spec.row) = (Some(Arc::clone(&after)), MOVING)
+        (view_spec.layout, view_spec.row) = (Some(Arc::clone(&after)), MOVING);
     });
     for _ in 0..5 {
         bench.wait(ms(1000));
@@ -481,10 +481,10 @@ fn a_returning_replica_uses_one_new_actor_for_all_its_writes() {
         }
         let others = without_the_first();
         bench.update_view(|view_spec| {
-            (view_spec.layout, view_spec.row) = (Some(others), RowVersion(row + 10))
+            (view_spec.layout, view_spec.row) = (Some(others), RowVersion(row + 10));
         });
         bench.update_view(|view_spec| {
-            (view_spec.layout, view_spec.row) = (Some(layout(3, false)), ROW)
+            (view_spec.layout, view_spec.row) = (Some(layout(3, false)), ROW);
         });
     }
     let [a, b, c, d, e, f] = dots[..] else { panic!("{dots:?}") };

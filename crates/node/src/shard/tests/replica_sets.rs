@@ -15,7 +15,7 @@ impl Bench {
     /// Marks `nodes` as recovering, under a new replica set version.
     fn lost(&mut self, nodes: &[u64]) {
         self.update_view(|view_spec| {
-            (view_spec.recovering, view_spec.row) = (nodes.to_vec(), NEWER)
+            (view_spec.recovering, view_spec.row) = (nodes.to_vec(), NEWER);
         });
     }
 

@@ -339,7 +339,7 @@ fn a_keyspace_that_is_created_later_is_compared_too() {
         crate::CatalogChange::Create { name: "new".into(), mode: crate::Mode::Lww, settings };
     for node in &mut trio.nodes {
         node.update_view(|view_spec| {
-            view_spec.catalog = view_spec.catalog.changed(&create).unwrap().0.into()
+            view_spec.catalog = view_spec.catalog.changed(&create).unwrap().0.into();
         });
     }
     trio.wait(1);

@@ -189,7 +189,7 @@ fn streaming_restarts_when_a_source_loses_data() {
     let (node, op, _) = page(&mut bench);
     assert_eq!(node, 3);
     bench.update_view(|view_spec| {
-        (view_spec.recovering, view_spec.row) = (vec![1, 3], crate::RowVersion(2))
+        (view_spec.recovering, view_spec.row) = (vec![1, 3], crate::RowVersion(2));
     });
     assert_eq!(page(&mut bench).0, 2, "node 2 may have since received writes that node 3 lost");
     bench.peer(3, page_of(op, vec![(key("a"), record(0, "v"))], false));
