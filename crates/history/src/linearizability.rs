@@ -155,7 +155,7 @@ pub fn linearize<M: Model>(
 /// ];
 /// assert_eq!(check(&Register { initial: 0 }, &calls), Ok(vec![0, 1]));
 ///
-/// But then no later read may see the old value.
+/// // But then no later read may see the old value.
 /// calls.push(call(3, Input::Read, 3, 4, Output::Value(0)));
 /// let Err(Unexplained::Stuck(stuck)) = check(&Register { initial: 0 }, &calls) else { panic!() };
 /// assert_eq!((stuck.call, stuck.prefix, stuck.linearized), (2, vec![0, 1, 2], vec![0, 1]));

@@ -363,7 +363,7 @@ fn a_null_expiry_overrides_the_keyspace_ttl() {
     let (keyspace, output) = import(&earlier, &[]);
     assert!(end(&keyspace, "a").is_null());
     assert_eq!(end(&keyspace, "c"), 4_102_444_800_000_u64);
-    assert_words(&output, &["never expire (1 of them)"]);
+    assert_words(&output, &["never expire, because others in the file have one (1 of them)"]);
 }
 
 #[test]

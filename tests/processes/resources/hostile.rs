@@ -591,7 +591,7 @@ fn the_peer_port_rejects_non_members() {
         // A malformed frame closes the connection, and so does a MAC if the node has no cluster
         // key.
         for (frame, seal, word) in
-            [(&[0xff; 40][..], &[][..], "cannot decode"), (&[], &[7; 16], "has a cluster key")]
+            [(&[0xff; 40][..], &[][..], "is malformed"), (&[], &[7; 16], "has a cluster key")]
         {
             let sealed =
                 v1::SealedFrame { frame: frame.to_vec().into(), seal: seal.to_vec().into() };

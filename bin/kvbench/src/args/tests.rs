@@ -23,8 +23,8 @@ fn run_flags_are_parsed() {
                 64 --duration 5s --warm-up 0s --rate 5000 --distribution uniform -r one -w all \
                 --own-connections --report x.json";
     let words: Vec<&str> = line.split_whitespace().collect();
-    let Command::Run(run) = parse(&words.join("expected the run command")).unwrap().command else {
-        panic!("it is a run")
+    let Command::Run(run) = parse(&words.join(" ")).unwrap().command else {
+        panic!("expected the run command")
     };
     assert_eq!(run.target.cluster.endpoints, ["a:1", "b:2"]);
     assert_eq!(

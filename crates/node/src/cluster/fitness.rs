@@ -62,7 +62,7 @@ impl fmt::Display for Bar {
                  same data directory; stop one of the two"
             }
             Self::NameTaken => {
-                "this node's name belongs to another member; choose a different --name. To replace \
+                "this node's name belongs to another member; choose another --name. To replace \
                  that member, start this node with an empty data directory while the member is down"
             }
             Self::Losses => {

@@ -54,7 +54,7 @@ pub(crate) enum Rejection {
     )]
     NoKeyHere,
     /// The frame or MAC cannot be decoded.
-    #[error("it is malformed")]
+    #[error("the frame or its MAC is malformed")]
     Malformed,
 }
 
