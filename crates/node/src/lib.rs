@@ -13,6 +13,7 @@
 mod cluster;
 pub mod control;
 mod data;
+mod gc;
 mod id;
 mod message;
 mod now;
@@ -45,6 +46,7 @@ pub use data::record::{
     BadRecord, CONTEXT_ENTRIES, MAX_SIBLINGS, Outline, RECORD_OVERHEAD, Record, Unwritable,
     Version, merge,
 };
+pub use gc::{GC_PROTOCOL, GcMutant, GcReport, GcTimes};
 pub use id::{
     ActorId, ClusterId, DirectoryId, KeyspaceId, NodeId, PeerShard, Phase, RowVersion, ShardIndex,
 };

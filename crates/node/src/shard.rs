@@ -123,6 +123,16 @@ impl Shard {
         self.common.log.undurable_bytes()
     }
 
+    /// The state of garbage collection, if it has changed since the last call. The I/O layer polls
+    /// this after each turn, and passes it to the control plane.
+    pub fn take_gc_report(&mut self) -> Option<crate::GcReport> {
+        None
+    }
+
+    /// Switches off one rule of garbage collection. Only for simulations.
+    #[doc(hidden)]
+    pub fn mutate_gc(&mut self, _mutant: crate::GcMutant) {}
+
     /// Handles one input and appends the resulting effects to `out`.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut impl Extend<Effect>) {
         self.common.now = now;

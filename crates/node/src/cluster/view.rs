@@ -10,7 +10,8 @@ use kvorum_ring::{PartitionId, Token};
 
 use crate::cluster::layout::MemberIndex;
 use crate::{
-    ActorId, Address, Catalog, ClusterId, Fitness, Keyspace, KeyspaceId, Layout, NodeId, RowVersion,
+    ActorId, Address, Catalog, ClusterId, Fitness, GcTimes, Keyspace, KeyspaceId, Layout, NodeId,
+    RowVersion,
 };
 
 /// An immutable snapshot of the cluster.
@@ -32,6 +33,7 @@ pub struct View {
     centres: usize,
     waiting_for: Option<(usize, usize)>,
     fitness: Fitness,
+    gc: Option<GcTimes>,
 }
 
 /// The member attributes that request handling needs.
@@ -71,6 +73,21 @@ pub struct Replica {
     pub leaves: bool,
     /// Whether the node was removed as permanently lost, so that no request waits for it.
     pub removed: bool,
+}
+
+impl Replica {
+    /// Whether the replica is expected to have the partition's data: it is not recovering, pending
+    /// or removed.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        !(self.silent || self.joins || self.removed)
+    }
+
+    /// Whether the replica prevents checkpoints of its partition, and so the purging of tombstones.
+    #[must_use]
+    pub fn prevents_checkpoints(&self) -> bool {
+        !self.up || self.leaves || !self.is_complete()
+    }
 }
 
 impl PartialEq for View {
@@ -130,6 +147,7 @@ impl View {
             centres,
             waiting_for,
             fitness,
+            gc: None,
         }
     }
 
@@ -142,6 +160,7 @@ impl View {
             && self.members == other.members
             && self.waiting_for == other.waiting_for
             && self.fitness == other.fitness
+            && self.gc == other.gc
     }
 
     /// Whether both views have the same layout.
@@ -163,6 +182,19 @@ impl View {
     #[must_use]
     pub fn fitness(&self) -> Fitness {
         self.fitness
+    }
+
+    /// Sets the times of garbage collection. `None` switches it off.
+    #[must_use]
+    pub fn with_gc(mut self, gc: Option<GcTimes>) -> Self {
+        self.gc = gc;
+        self
+    }
+
+    /// The times of garbage collection, once all members support it.
+    #[must_use]
+    pub fn gc(&self) -> Option<GcTimes> {
+        self.gc
     }
 
     /// The version of a partition's replica set, which messages about the partition carry.

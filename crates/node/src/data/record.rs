@@ -16,6 +16,7 @@
 mod attempts;
 mod causal;
 mod cell;
+mod garbage;
 mod outline;
 #[cfg(test)]
 mod tests;

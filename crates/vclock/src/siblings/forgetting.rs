@@ -52,6 +52,15 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
         forgotten
     }
 
+    /// Keeps only the live values for which `keep` is true, and all discard timestamps. A removed
+    /// value returns if a copy of the record that still has it is merged. O(n).
+    pub fn retain(&mut self, mut keep: impl FnMut(Dot<A>, &V) -> bool) {
+        for Entry { actor, live, .. } in &mut self.entries {
+            live.retain(|(time, value)| keep(Dot { time: *time, actor: actor.clone() }, value));
+        }
+        self.entries.retain(|entry| !entry.is_vacant());
+    }
+
     /// Drops the oldest discard timestamps, by (time, actor), until at most `keep` are left.
     /// Returns the number dropped. Never drops a live value. O(n log n).
     ///

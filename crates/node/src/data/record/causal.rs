@@ -69,7 +69,7 @@ fn encode_cell(cell: Cell<'_>) -> Vec<u8> {
     bytes
 }
 
-fn encode<V: AsRef<[u8]>>(siblings: &Siblings<u64, V>, capacity: usize) -> Record {
+pub(super) fn encode<V: AsRef<[u8]>>(siblings: &Siblings<u64, V>, capacity: usize) -> Record {
     let mut bytes = Vec::with_capacity(capacity);
     bytes.push(CAUSAL);
     siblings.encode(&mut bytes);
