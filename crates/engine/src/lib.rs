@@ -8,9 +8,11 @@ mod shares;
 mod sled;
 
 use std::fmt;
+use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kvorum_node::{
     KeyRange, KeyspaceId, LogSeq, Page, Phases, Record, ShardIndex, StoreError, StoredKey,
 };
@@ -113,6 +115,36 @@ pub trait Engine: Send + Sync {
     /// # Errors
     /// The data may not have been deleted, or not durably.
     fn drop_keyspace(&self, keyspace: KeyspaceId) -> Result<bool, StoreError>;
+
+    /// Deletes all keys in these ranges, and returns whether there were any. May block. A range may
+    /// span partitions, and empty ranges cost no write. Writes to a range during the call may or
+    /// may not be deleted. On return, the deletion is as durable as any other write; if
+    /// interrupted, it may be partial.
+    ///
+    /// # Errors
+    /// The data may not have been deleted, or not durably. The default implementation always fails.
+    fn drop_ranges(&self, _ranges: &[KeyRange]) -> Result<bool, StoreError> {
+        Err(StoreError::Io("this storage engine cannot delete key ranges".to_owned()))
+    }
+
+    /// Reclaims the space of deleted, overwritten and expired data now, as far as the free disk
+    /// space allows. Blocks until it is done.
+    ///
+    /// # Errors
+    /// A read or write fails, or the data is corrupt.
+    fn compact(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    /// Reports the free space on the engine's disk, so that the engine starts only compactions that
+    /// fit. Call it about once a second. Does not block on disk I/O.
+    fn limit_space(&self, _free_bytes: u64) {}
+
+    /// The free disk space that the engine needs to keep flushing and compacting at its current
+    /// size. It uses more if more is free. Cheap and non-blocking.
+    fn scratch_bytes(&self) -> u64 {
+        0
+    }
 
     /// Scrubs the store by reading and verifying all data, which is slow. `pace` is called with a
     /// byte count before or after each read. It may block to throttle the scrub, and returns
@@ -228,10 +260,25 @@ impl EngineKind {
     }
 }
 
-/// The key prefix of a keyspace, and that of the next keyspace id if there is one.
-fn keyspace_bounds(keyspace: KeyspaceId) -> ([u8; 4], Option<[u8; 4]>) {
-    (keyspace.0.to_be_bytes(), keyspace.0.checked_add(1).map(u32::to_be_bytes))
+/// The range of all keys of a keyspace.
+fn keyspace_range(keyspace: KeyspaceId) -> KeyRange {
+    let prefix = |id: u32| Bytes::copy_from_slice(&id.to_be_bytes());
+    let end = keyspace.0.checked_add(1).map(prefix);
+    KeyRange { start: prefix(keyspace.0), after_start: false, end }
 }
+
+/// The bounds of a range, or `None` if it is empty. A peer may send an inverted range, on which
+/// `BTreeSet::range` panics.
+fn bounds(range: &KeyRange) -> Option<Bounds<'_>> {
+    let start: &[u8] = &range.start;
+    let lower = if range.after_start { Bound::Excluded(start) } else { Bound::Included(start) };
+    match range.end.as_deref() {
+        Some(end) => (start < end).then_some((lower, Bound::Excluded(end))),
+        None => Some((lower, Bound::Unbounded)),
+    }
+}
+
+type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
 /// Collects entries into a page until it reaches the limit.
 fn fill_page(

@@ -16,7 +16,6 @@ mod hot;
 mod tests;
 
 use std::fmt;
-use std::ops::Bound;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -35,7 +34,7 @@ use self::hot::HotRecords;
 use super::{
     Batch, Checked, Completions, Damage, Durability, Engine, Figure, Opening, Submitted, TryGet,
 };
-use crate::Shares;
+use crate::{Shares, bounds, keyspace_range};
 
 /// The maximum time between log syncs with durability `interval`.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
@@ -231,10 +230,8 @@ impl Engine for LsmEngine {
     }
 
     fn scan(&self, range: &KeyRange, limit_bytes: u32) -> Result<Page, StoreError> {
-        let start: &[u8] = &range.start;
-        let start = if range.after_start { Bound::Excluded(start) } else { Bound::Included(start) };
-        let end = range.end.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-        let rows = self.db.range::<[u8]>((start, end)).map(|row| {
+        let Some(range) = bounds(range) else { return Ok(Page::default()) };
+        let rows = self.db.range::<[u8]>(range).map(|row| {
             let (key, value) = row.map_err(|error| self.reports.error(&error))?;
             let record = parse(&key, value)?;
             let key = StoredKey::parse(key.into())
@@ -264,17 +261,24 @@ impl Engine for LsmEngine {
     }
 
     fn drop_keyspace(&self, keyspace: KeyspaceId) -> Result<bool, StoreError> {
-        let (start, end) = super::keyspace_bounds(keyspace);
-        let end = end.as_ref().map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..]));
-        let range = (Bound::Included(&start[..]), end);
-        // An unreadable entry also counts, since it can still be dropped. Skip empty ranges,
-        // because dropping a range flushes the memtables.
-        let found = self.db.range::<[u8]>(range).next().is_some();
-        if found {
-            self.db.drop_range::<[u8]>(range).map_err(|error| store_error(&error))?;
-            self.hot.forget(&start);
+        self.drop_ranges(&[keyspace_range(keyspace)])
+    }
+
+    fn drop_ranges(&self, ranges: &[KeyRange]) -> Result<bool, StoreError> {
+        let mut found = false;
+        for range in ranges.iter().filter_map(bounds) {
+            // An unreadable entry also counts, since it can still be dropped.
+            if self.db.range::<[u8]>(range).next().is_some() {
+                found = true;
+                self.db.drop_range::<[u8]>(range).map_err(|error| store_error(&error))?;
+                self.hot.all_written();
+            }
         }
         Ok(found)
+    }
+
+    fn compact(&self) -> Result<(), StoreError> {
+        self.db.compact_range::<[u8]>(..).map_err(|error| self.reports.error(&error))
     }
 
     fn check(&self, pace: &mut dyn FnMut(u64) -> bool) -> Result<Checked, StoreError> {

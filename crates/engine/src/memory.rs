@@ -3,16 +3,18 @@
 //! serves scans, and is updated only for new keys.
 
 use std::collections::{BTreeSet, HashMap};
-use std::ops::Bound;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use kvorum_node::{KeyRange, KeyspaceId, Page, Record, StoreError, StoredKey};
 
-use super::{Batch, Checked, Engine, Submitted, TryGet, fill_page, keyspace_bounds};
+use super::{Batch, Checked, Engine, Submitted, TryGet, bounds, fill_page, keyspace_range};
 
 /// Number of keys removed per lock acquisition.
 const DROP_BATCH_KEYS: usize = 256;
+
+/// A map with at most this capacity is not worth shrinking.
+const MIN_CAPACITY: usize = 1024;
 
 /// An in-memory engine. All data is lost on restart.
 #[derive(Debug, Default)]
@@ -33,6 +35,11 @@ impl Content {
         self.order.remove(key);
         if let Some(record) = self.records.remove(key) {
             self.bytes -= (key.len() + record.as_bytes().len()) as u64;
+        }
+        // A hash map never shrinks by itself. Waiting until it is mostly empty keeps the cost per
+        // removal constant.
+        if self.records.capacity() > MIN_CAPACITY.max(8 * self.records.len()) {
+            self.records.shrink_to(2 * self.records.len());
         }
     }
 }
@@ -58,13 +65,8 @@ impl Engine for MemoryEngine {
 
     fn scan(&self, range: &KeyRange, limit_bytes: u32) -> Result<Page, StoreError> {
         let content = self.content();
-        let start = Bytes::clone(&range.start);
-        let start = if range.after_start { Bound::Excluded(start) } else { Bound::Included(start) };
-        let end = range.end.clone().map_or(Bound::Unbounded, Bound::Excluded);
-        if is_empty(&start, &end) {
-            return Ok(Page::default());
-        }
-        let rows = content.order.range((start, end)).map(|key| {
+        let Some(range) = bounds(range) else { return Ok(Page::default()) };
+        let rows = content.order.range::<[u8], _>(range).map(|key| {
             let record = &content.records[key];
             let key = StoredKey::parse(Bytes::clone(key))
                 .map_err(|bad| StoreError::Corruption(bad.to_string()))?;
@@ -92,20 +94,25 @@ impl Engine for MemoryEngine {
     }
 
     fn drop_keyspace(&self, keyspace: KeyspaceId) -> Result<bool, StoreError> {
-        let (start, end) = keyspace_bounds(keyspace);
-        let end = end.as_ref().map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..]));
+        self.drop_ranges(&[keyspace_range(keyspace)])
+    }
+
+    fn drop_ranges(&self, ranges: &[KeyRange]) -> Result<bool, StoreError> {
         let mut found = false;
-        loop {
-            // Shards block on this lock, so hold it for only a few keys at a time.
-            let mut content = self.content();
-            let range = content.order.range::<[u8], _>((Bound::Included(&start[..]), end));
-            let keys: Vec<Bytes> = range.take(DROP_BATCH_KEYS).cloned().collect();
-            if keys.is_empty() {
-                return Ok(found);
+        for range in ranges.iter().filter_map(bounds) {
+            loop {
+                // Shards block on this lock, so hold it for only a few keys at a time.
+                let mut content = self.content();
+                let keys = content.order.range::<[u8], _>(range);
+                let keys: Vec<Bytes> = keys.take(DROP_BATCH_KEYS).cloned().collect();
+                if keys.is_empty() {
+                    break;
+                }
+                found = true;
+                keys.iter().for_each(|key| content.remove(key));
             }
-            found = true;
-            keys.iter().for_each(|key| content.remove(key));
         }
+        Ok(found)
     }
 
     fn check(&self, _: &mut dyn FnMut(u64) -> bool) -> Result<Checked, StoreError> {
@@ -119,13 +126,5 @@ impl Engine for MemoryEngine {
 
     fn close(&self) -> Result<(), StoreError> {
         Ok(())
-    }
-}
-
-/// Whether a range is empty. `BTreeSet::range` panics on an inverted range, which a peer may send.
-fn is_empty(start: &Bound<Bytes>, end: &Bound<Bytes>) -> bool {
-    match (start, end) {
-        (Bound::Excluded(start) | Bound::Included(start), Bound::Excluded(end)) => start >= end,
-        _ => false,
     }
 }

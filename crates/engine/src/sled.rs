@@ -12,7 +12,6 @@
 //! startup.
 
 use std::fmt;
-use std::ops::Bound;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -21,8 +20,8 @@ use bytes::Bytes;
 use kvorum_node::{KeyRange, KeyspaceId, Page, Record, StoreError, StoredKey};
 
 use super::{
-    Batch, Checked, Completions, Damage, Durability, Engine, Opening, Submitted, TryGet, fill_page,
-    keyspace_bounds,
+    Batch, Checked, Completions, Damage, Durability, Engine, Opening, Submitted, TryGet, bounds,
+    fill_page, keyspace_range,
 };
 
 /// Number of keys removed per batch.
@@ -174,10 +173,8 @@ impl Engine for SledEngine {
     }
 
     fn scan(&self, range: &KeyRange, limit_bytes: u32) -> Result<Page, StoreError> {
-        let start: &[u8] = &range.start;
-        let start = if range.after_start { Bound::Excluded(start) } else { Bound::Included(start) };
-        let end = range.end.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-        let rows = self.db.range::<&[u8], _>((start, end)).map(|row| {
+        let Some(range) = bounds(range) else { return Ok(Page::default()) };
+        let rows = self.db.range::<&[u8], _>(range).map(|row| {
             let (key, value) = row.map_err(|error| io_error(&error))?;
             let record = record(&key, &value)?;
             let key = StoredKey::parse(Bytes::copy_from_slice(&key))
@@ -194,31 +191,31 @@ impl Engine for SledEngine {
     }
 
     fn drop_keyspace(&self, keyspace: KeyspaceId) -> Result<bool, StoreError> {
-        let (start, end) = keyspace_bounds(keyspace);
-        let end = end.as_ref().map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..]));
+        self.drop_ranges(&[keyspace_range(keyspace)])
+    }
+
+    fn drop_ranges(&self, ranges: &[KeyRange]) -> Result<bool, StoreError> {
         let mut found = false;
-        loop {
-            let mut removal = ::sled::Batch::default();
-            let mut count = 0;
-            for key in self
-                .db
-                .range::<&[u8], _>((Bound::Included(&start[..]), end))
-                .keys()
-                .take(DROP_BATCH_KEYS)
-            {
-                removal.remove(key.map_err(|error| io_error(&error))?);
-                count += 1;
+        for range in ranges.iter().filter_map(bounds) {
+            let mut keys = self.db.range::<&[u8], _>(range).keys().peekable();
+            while keys.peek().is_some() {
+                let mut removal = ::sled::Batch::default();
+                for key in keys.by_ref().take(DROP_BATCH_KEYS) {
+                    removal.remove(key.map_err(|error| io_error(&error))?);
+                }
+                found = true;
+                self.db.apply_batch(removal).map_err(|error| io_error(&error))?;
             }
-            if count == 0 {
-                break;
-            }
-            found = true;
-            self.db.apply_batch(removal).map_err(|error| io_error(&error))?;
         }
         if found {
             self.db.flush().map_err(|error| io_error(&error))?;
         }
         Ok(found)
+    }
+
+    fn compact(&self) -> Result<(), StoreError> {
+        // sled has no manual compaction. A flush lets it reuse the segments that deletes emptied.
+        self.db.flush().map(|_| ()).map_err(|error| io_error(&error))
     }
 
     fn check(&self, pace: &mut dyn FnMut(u64) -> bool) -> Result<Checked, StoreError> {

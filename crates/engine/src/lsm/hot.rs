@@ -139,12 +139,12 @@ impl HotRecords {
         }
     }
 
-    /// Evicts all records with this key prefix. A concurrent read may insert one afterwards, but
-    /// that entry is never looked up again.
-    pub(super) fn forget(&self, prefix: &[u8]) {
-        for (key, _) in self.entries.iter().filter(|(key, _)| key.starts_with(prefix)) {
-            self.entries.invalidate(&*key);
+    /// Invalidates every stripe, after a change to more keys than are worth listing.
+    pub(super) fn all_written(&self) {
+        for stripe in &self.stripes {
+            stripe.fetch_add(1, Ordering::Release);
         }
+        self.entries.invalidate_all();
     }
 
     pub(super) fn figures(&self) -> HotMetrics {
@@ -211,15 +211,15 @@ mod tests {
     }
 
     #[test]
-    fn forget_evicts_only_the_prefix() {
+    fn a_fill_that_races_with_a_range_delete_is_invalid() {
         let hot = HotRecords::new(1 << 20);
-        let neighbour = StoredKey::new(KeyspaceId(2), PartitionId(0), b"a");
-        for key in [&key("a"), &key("b"), &neighbour] {
-            fill(&hot, key, record(1, 10));
-        }
-        hot.forget(&1_u32.to_be_bytes());
+        fill(&hot, &key("a"), record(1, 10));
+        let read = || {
+            hot.all_written();
+            Ok::<_, Infallible>(Some(record(1, 10)))
+        };
+        hot.fill(&key("b"), read).unwrap();
         assert_eq!((hot.get(&key("a")), hot.get(&key("b"))), (None, None));
-        assert_eq!(hot.get(&neighbour), Some(record(1, 10)));
     }
 
     #[test]
