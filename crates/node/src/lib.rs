@@ -63,8 +63,8 @@ pub use request::{
 };
 pub use shard::{
     Agreement, ClientRef, DISK_LOW, Effect, HINTS_KEYSPACE, HintQueue, Input, Limits, LogSeq, Page,
-    PullProgress, RepairProgress, Report, Shard, ShardConfig, StoreError, TraceEvent, TraceStep,
-    partition_of_message, partition_of_request,
+    PullProgress, RangeDelete, RepairProgress, Report, Shard, ShardConfig, StoreError, TraceEvent,
+    TraceStep, partition_of_message, partition_of_request,
 };
 
 /// A node's network address, as `host:port`.

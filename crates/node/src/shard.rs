@@ -12,6 +12,7 @@ mod clock;
 mod common;
 mod coordinator;
 mod deadlines;
+mod disk_space;
 mod hints;
 mod in_flight;
 mod io;
@@ -36,10 +37,10 @@ use crate::{
     Response, RowVersion, StoredKey, View,
 };
 
-pub use admission::DISK_LOW;
+pub use disk_space::DISK_LOW;
 pub use hints::{HINTS_KEYSPACE, HintQueue};
 pub use io::{ClientRef, Effect, Input, Limits, LogSeq, Page, Report, ShardConfig, StoreError};
-pub use repair::{Agreement, PullProgress, RepairProgress};
+pub use repair::{Agreement, PullProgress, RangeDelete, RepairProgress};
 pub use trace::{TraceEvent, TraceStep};
 
 use common::{Common, Coordinated, Disposition, Next, NoResponse, Origin, Requester};
@@ -202,7 +203,7 @@ impl Shard {
             match next {
                 Next::Message { until, message } => self.deliver_local(until, *message),
                 Next::Spawn(pending) => self.spawn(*pending),
-                Next::Load(load) => self.spawn(Pending::BaseLoad(load)),
+                Next::Load(load) => self.load_base(load),
                 Next::Coordinate(request) => self.coordinate(*request),
                 Next::Notify(op, result) => {
                     self.dispatch(op, |it, common| it.on_child_result(common, result));
@@ -300,8 +301,7 @@ impl Shard {
             let failure = Failure::new(FailureKind::Rejected, fault.account(&common.my_name()));
             return common.respond(origin, Response::Failed(failure));
         }
-        if operation.is_write() && common.disk_is_low {
-            let failure = common.disk_low();
+        if let Err(failure) = common.admit_to_disk(&operation) {
             return common.respond(origin, Response::Failed(failure));
         }
         let partition = preference.partition();
@@ -395,13 +395,16 @@ impl Shard {
         let requester = Requester { shard: from, op: message.op(), row };
         match message {
             // The write is not relayed either. The coordinator treats the relay as failed.
-            Message::Write { op, .. } if common.disk_is_low => {
-                let failure = common.disk_low();
-                common.send(from, Message::Refused { op, failure });
+            Message::Write { ref record, .. }
+                if let Some(why) = common.shortage_for_record(record) =>
+            {
+                common.reject_request(requester, FailureKind::Rejected, why);
             }
-            Message::Relayed { coordinator, op, .. } if common.disk_is_low => {
-                let failure = common.disk_low();
-                common.send(coordinator, Message::Refused { op, failure });
+            Message::Relayed { coordinator, ref record, .. }
+                if let Some(why) = common.shortage_for_record(record) =>
+            {
+                let requester = Requester { shard: coordinator, ..requester };
+                common.reject_request(requester, FailureKind::Rejected, why);
             }
             Message::Write { key, record, minted, stand_in_for, relay, .. } => {
                 let write = replica::Write { key, record, minted };

@@ -1,11 +1,7 @@
 //! Admission control: the checks that reject a request before any work is done on it.
 
 use super::{Common, Shard};
-use crate::{Bar, Failure, FailureKind, KeyspaceId, Operation, Request};
-
-/// The reason and remedy reported when a node rejects writes for lack of disk space.
-pub const DISK_LOW: &str = "its disk is almost full, so it rejects writes but still serves \
-    reads; free up space there and writes resume automatically";
+use crate::{Bar, Failure, FailureKind, KeyspaceId, Operation, Record, Request};
 
 impl Shard {
     /// Whether the operation limit is reached. Besides operations in flight, this counts replica
@@ -99,18 +95,9 @@ impl Common {
     }
 
     /// The reason to turn down writes that can be stored later or elsewhere, if there is one.
-    pub(super) fn write_backpressure(&self) -> Option<&'static str> {
-        match () {
-            () if self.disk_is_low => Some(DISK_LOW),
-            () if self.is_full() => Some("its disk cannot keep up"),
-            () => None,
-        }
-    }
-
-    /// The error for writes while disk space is low.
-    pub(super) fn disk_low(&self) -> Failure {
-        let message = format!("{}: {DISK_LOW}; write through another node", self.my_name());
-        Failure::new(FailureKind::Rejected, message)
+    pub(super) fn write_backpressure(&self, record: &Record) -> Option<&'static str> {
+        let shortage = self.shortage_for_merge(None, record);
+        shortage.or_else(|| self.is_full().then_some("its disk cannot keep up"))
     }
 
     /// Checks that the keyspace exists in this node's catalog.

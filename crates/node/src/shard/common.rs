@@ -53,8 +53,11 @@ pub(super) struct Common {
     pub(super) settling: usize,
     /// Total size of the settling writes' records.
     pub(super) settling_bytes: usize,
-    /// Whether the disk is almost full, in which case writes are rejected.
+    /// Whether the disk is almost full, in which case only deletes are stored.
     pub(super) disk_is_low: bool,
+    /// Whether it is so full that deletes are rejected too.
+    pub(super) disk_is_critical: bool,
+    pub(super) range_deletes: repair::RangeDeletes,
     pub(super) clock: Clock,
     /// `store.rs` keeps `overlay` and `log` in sync.
     pub(super) overlay: Overlay,
@@ -167,6 +170,8 @@ impl Common {
             settling: 0,
             settling_bytes: 0,
             disk_is_low: false,
+            disk_is_critical: false,
+            range_deletes: repair::RangeDeletes::default(),
             clock: Clock::new(config.actor, config.max_drift_ms, config.seed),
             overlay: Overlay::new(config.seed, me.node),
             log: Log::new(me.node),

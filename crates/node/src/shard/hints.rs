@@ -238,7 +238,7 @@ impl HintStore {
             let why = error.to_string();
             return reject_request(common, missed.then, &why);
         }
-        if let Some(why) = common.write_backpressure() {
+        if let Some(why) = common.write_backpressure(&missed.record) {
             return reject_missed(common, &missed, why);
         }
         let content = content_key(missed.target, missed.kind, &missed.key);

@@ -16,9 +16,9 @@ use super::in_flight::BaseLoad;
 use super::repair::trees::Before;
 use super::store::log::AfterDurable;
 use super::store::overlay::{Base, Merged, Waiter};
-use super::{Common, Effect, LogSeq, StoreError};
+use super::{Common, Effect, HINTS_KEYSPACE, LogSeq, StoreError};
 use crate::data::record;
-use crate::{Op, Record, StoredKey};
+use crate::{FailureKind, Op, Record, StoredKey};
 
 /// A key's newest record, if any, and its log sequence number if it is not yet durable.
 pub(super) type Newest = (Option<Record>, Option<LogSeq>);
@@ -73,6 +73,13 @@ impl Common {
         record: Record,
         then: Merged,
     ) {
+        if let Merged::Reply(requester) = then
+            && record.is_causal()
+            && key.keyspace() != HINTS_KEYSPACE
+            && let Some(why) = self.shortage_for_merge(newest.as_ref(), &record)
+        {
+            return self.reject_request(requester, FailureKind::Rejected, why);
+        }
         let (merged, pruned) = record::merge_telling(newest.clone(), Some(record));
         let merged = merged.expect("merging with a record yields a record");
         self.report_pruned(key, pruned);

@@ -1,7 +1,10 @@
-//! Cleanup: erases, page by page, the partitions that this node no longer replicates. It waits
-//! until the cluster has agreed on the new replicas and they are all up and fully synced, because
-//! after recovery from an older cluster state this node may have the last copy. If the node becomes
-//! a replica again, new writes are appended after the erasures.
+//! Cleanup: removes the partitions that this node no longer replicates. It waits until the cluster
+//! has agreed on the new replicas and they are all up and fully synced, because after recovery from
+//! an older cluster state this node may have the last copy.
+//!
+//! It uses one range delete per keyspace if the I/O layer supports them (`range_delete.rs`).
+//! Otherwise it erases page by page; if the node becomes a replica again, new writes are appended
+//! after the erasures.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -118,10 +121,12 @@ impl Cleanup {
             let (from, after) = &mut round.next;
             if let Some(partition) = round.partitions.range(*from..).next().copied() {
                 let after = after.take().filter(|_| partition == *from);
-                let row = common.view.row_version(partition);
-                let searches = after.is_none();
+                let step = if after.is_none() { Step::Searching } else { Step::Erasing };
+                let count = if common.range_deletes.are_enabled { usize::MAX } else { 1 };
+                let rows = round.partitions.range(partition..).take(count);
+                let rows = rows.map(|it| (*it, common.view.row_version(*it))).collect();
                 let (op, cursor) = (Op::UNNAMED, (partition, after));
-                let clear = Clear { op, keyspace, cursor, row, is_first: is_new, searches };
+                let clear = Clear { op, keyspace, cursor, rows, is_first: is_new, step };
                 common.spawn(Pending::Clear(clear));
                 return Turn::Started;
             }
@@ -151,25 +156,36 @@ fn others_have(common: &Common, partition: PartitionId) -> bool {
     common.view.replicas(partition).all(has_it)
 }
 
-/// Erases the next page of leftover data.
+/// Removes the next page of leftover data, or all of it in one keyspace.
 #[derive(Debug)]
 pub(in crate::shard) struct Clear {
     op: Op,
     keyspace: KeyspaceId,
     cursor: Cursor,
-    /// The replica set version when the step started.
-    row: RowVersion,
+    /// The partitions that the step may remove, from the cursor's on, with their replica set
+    /// versions when it started.
+    rows: Vec<(PartitionId, RowVersion)>,
     /// Whether to wait for the WAL first, because the scan would miss appends that are not yet
     /// durable.
     is_first: bool,
-    /// Whether the step is seeking the next non-empty partition.
-    searches: bool,
+    step: Step,
+}
+
+/// The result that a [`Clear`] is waiting for.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Step {
+    /// The next non-empty partition.
+    Searching,
+    /// A page to erase.
+    Erasing,
+    /// The end of a range delete.
+    Dropping,
 }
 
 impl Clear {
     fn read(&self, common: &mut Common) {
         let (partition, after) = &self.cursor;
-        let (range, limit_bytes) = match self.searches {
+        let (range, limit_bytes) = match self.step == Step::Searching {
             true => (KeyRange::from_partition(self.keyspace, *partition), 1),
             false => {
                 let after = after.as_deref();
@@ -178,6 +194,26 @@ impl Clear {
             }
         };
         common.emit(Effect::Scan { op: self.op, range, limit_bytes, until: Duration::MAX });
+    }
+
+    /// Whether the data can still be removed. This node may have become a replica since the step
+    /// started, and even stopped being one again.
+    fn may_remove(&self, common: &Common) -> bool {
+        let is_left_over = |&(partition, row): &(PartitionId, RowVersion)| {
+            common.view.row_version(partition) == row
+                && !common.holds(partition)
+                && others_have(common, partition)
+        };
+        common.log.failure().is_none() && self.rows.iter().all(is_left_over)
+    }
+
+    fn drop_partitions(&mut self, common: &mut Common) {
+        if !self.may_remove(common) {
+            return self.end(common, None);
+        }
+        self.step = Step::Dropping;
+        let partitions = self.rows.iter().map(|(partition, _)| *partition).collect();
+        common.range_deletes.start(self.op, self.keyspace, partitions);
     }
 
     fn end(&self, common: &mut Common, cleared: Option<Cleared>) {
@@ -202,21 +238,26 @@ impl InFlight for Clear {
     }
 
     fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+        if self.step == Step::Dropping {
+            common.range_deletes.finish();
+            let cleared = Cleared { bytes: 0, next: None, is_left: false };
+            return self.end(common, page.is_ok().then_some(cleared));
+        }
         let Ok(Page { rows, more }) = page else { return self.end(common, None) };
         let partition = self.cursor.0;
-        if self.searches {
+        if self.step == Step::Searching {
             let found = rows.first().map(|(key, _)| key.partition());
             if found == Some(partition) {
-                self.searches = false;
+                if common.range_deletes.are_enabled {
+                    return self.drop_partitions(common);
+                }
+                self.step = Step::Erasing;
                 return self.read(common);
             }
             let next = found.map(|found| (found, None));
             return self.end(common, Some(Cleared { bytes: 0, next, is_left: false }));
         }
-        // This node may have become a replica meanwhile, and even stopped being one again.
-        let is_same = common.view.row_version(partition) == self.row;
-        let may_erase = is_same && !common.holds(partition) && others_have(common, partition);
-        if !may_erase || common.log.failure().is_some() {
+        if !self.may_remove(common) {
             return self.end(common, None);
         }
         let next = match rows.last().filter(|_| more) {

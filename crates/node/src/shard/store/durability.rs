@@ -4,7 +4,7 @@
 use super::Newest;
 use super::log::AfterDurable;
 use super::overlay::{Merged, Waiter};
-use crate::shard::in_flight::Pending;
+use crate::shard::in_flight::{BaseLoad, Pending};
 use crate::shard::{LogSeq, Report, Shard, StoreError, hints};
 use crate::{FailureKind, Message, Op, Record, StoredKey};
 
@@ -70,6 +70,15 @@ impl Shard {
         }
     }
 
+    /// Starts loading a base record. Every write needs one, so this is where the writes that a
+    /// range delete in flight could remove are rejected.
+    pub(in crate::shard) fn load_base(&mut self, load: BaseLoad) {
+        if self.common.range_deletes.covers(&load.key) {
+            return self.resume_waiters(&load.key, &Err(StoreError::TooLate));
+        }
+        self.spawn(Pending::BaseLoad(load));
+    }
+
     /// Resumes the waiters of a base record in arrival order. Merging into a corrupt record is not
     /// allowed, because it may hide an acknowledged version.
     pub(in crate::shard) fn base_loaded(
@@ -80,14 +89,19 @@ impl Shard {
         let Some(Pending::BaseLoad(load)) = self.ops.remove(op) else { return };
         self.background -= usize::from(load.in_background);
         let failure = self.common.log.failure().cloned();
-        let stored = failure.map_or(found, Err);
-        for waiter in self.common.overlay.loaded(&load.key) {
+        let is_deleted = self.common.range_deletes.covers(&load.key);
+        let failure = failure.or(is_deleted.then_some(StoreError::TooLate));
+        self.resume_waiters(&load.key, &failure.map_or(found, Err));
+    }
+
+    fn resume_waiters(&mut self, key: &StoredKey, stored: &Result<Option<Record>, StoreError>) {
+        for waiter in self.common.overlay.loaded(key) {
             // An earlier waiter may have written the key.
             let newest = stored.clone().map(|stored| {
-                let newest = self.common.overlay.newest(&load.key);
+                let newest = self.common.overlay.newest(key);
                 newest.map_or((stored, None), |(record, seq)| (record.cloned(), Some(seq)))
             });
-            self.resume_waiter(newest, &load.key, waiter);
+            self.resume_waiter(newest, key, waiter);
         }
     }
 

@@ -50,7 +50,8 @@ impl Get {
         let Some(record) = self.newest.clone() else { return true };
         let preference = &self.reading.preference;
         if preference.is_me(replica) {
-            let can_store = common.log.failure().is_none() && common.write_backpressure().is_none();
+            let can_store =
+                common.log.failure().is_none() && common.write_backpressure(&record).is_none();
             if can_store {
                 common.merge(&self.key, record, then);
             }

@@ -1,10 +1,13 @@
-//! Low disk space: writes are rejected, reads are served, and writes resume once space is freed.
+//! Low disk space: values are rejected, reads and deletes are served, and writes resume once space
+//! is freed.
 
 use kvorum_quorum::Level;
+use kvorum_ring::PartitionId;
+use kvorum_vclock::Context;
 
 use crate::shard::Input;
 use crate::shard::tests::bench::*;
-use crate::{FailureKind, Message, NodeId, Response};
+use crate::{FailureKind, Message, NodeId, Record, Response, StoredKey};
 
 /// The recipient and kind of each rejection sent. Other messages are ignored.
 fn rejections(bench: &mut Bench) -> Vec<(u64, FailureKind)> {
@@ -24,6 +27,7 @@ fn low_disk_space_rejects_writes_but_not_reads_until_space_is_freed() {
     let stored = record(-50, "v");
     bench.store.insert(key("k"), stored.clone());
     bench.handle(Input::DiskLow(true));
+    bench.shard.set_disk_critical(true);
 
     for write in [put("k", "w", Level::One), delete("k", Level::One)] {
         bench.ask(write);
@@ -116,4 +120,45 @@ fn a_write_rejected_for_low_disk_space_is_hinted() {
     assert!(matches!(bench.reply(), Response::Written { .. }));
     bench.wait(ms(1000));
     assert_eq!(bench.queues.iter().map(|queue| queue.target).collect::<Vec<_>>(), [NodeId(2)]);
+}
+
+#[test]
+fn deletes_are_stored_and_hinted_until_disk_space_is_critical() {
+    let mut bench = crate::shard::tests::hints::started(Setup::default());
+    bench.handle(Input::DiskLow(true));
+    bench.down(&[3]);
+    bench.ask(put("k", "v", Level::One));
+    assert!(failure(&bench.reply()).message.contains("delete keys"));
+    bench.ask(delete("k", Level::One));
+    bench.sync();
+    assert!(matches!(bench.reply(), Response::Written { .. }));
+    bench.wait(ms(1000));
+    bench.sync();
+    assert!(bench.queues.iter().any(|queue| queue.target == NodeId(3)));
+
+    bench.sent();
+    let tombstone = |name| their_write(1, key(name), Record::lww(dot(0), None, None));
+    bench.peer(2, tombstone("a"));
+    bench.peer(2, their_write(2, key("b"), record(0, "v")));
+    assert_eq!((rejections(&mut bench).len(), bench.log.len()), (1, 1));
+    bench.shard.set_disk_critical(true);
+    bench.peer(2, tombstone("c"));
+    assert_eq!((rejections(&mut bench).len(), bench.log.len()), (1, 1));
+}
+
+#[test]
+fn a_causal_delete_may_carry_only_siblings_that_are_already_stored() {
+    let cart = StoredKey::new(CARTS, PartitionId(0), b"k");
+    let write = |stored: Option<&Record>, at, value| {
+        Record::causal(stored, &Context::default(), dot(at), value, None, usize::MAX).unwrap().0
+    };
+    let sibling = write(None, -20, Some(b"sibling"));
+    let deleted = write(Some(&sibling), -10, None);
+    let mut bench = Bench::node(1);
+    bench.handle(Input::DiskLow(true));
+    bench.peer(2, their_write(1, cart.clone(), deleted.clone()));
+    assert_eq!((rejections(&mut bench).len(), bench.log.len()), (1, 0));
+    bench.store.insert(cart.clone(), sibling);
+    bench.peer(2, their_write(2, cart, deleted));
+    assert_eq!((rejections(&mut bench).len(), bench.log.len()), (0, 1));
 }
