@@ -5,18 +5,20 @@
 //! from earlier rows of this table:
 //!
 //! | module | owns |
-//! | module | owns |
+//! |---|---|
 //! | `context` | the time, random numbers and requested effects |
 //! | `membership` | gossip, member metadata and addresses, clock offsets |
 //! | `agreed`, `topology` | the decided cluster state, and queries that join it with membership |
 //! | `identity` | incarnation, data loss, duplicate names, split brain |
 //! | `consensus` | proposer, acceptor, bootstrap, and the sources of proposals |
+//! | `horizon` | the times that govern garbage collection |
 //! | `reports`, `publisher` | the shards' latest reports, and the view published to them |
 //! | `status` | nothing: it computes status, health and metrics from the others |
 
 mod agreed;
 mod consensus;
 mod context;
+mod horizon;
 mod identity;
 mod io;
 mod membership;
@@ -33,10 +35,11 @@ use core::time::Duration;
 
 use kvorum_gossip::{Evidence, Input, Setup};
 
-use crate::{Address, ControlBody, ControlMessage, NodeId, Now, Secret};
+use crate::{Address, ControlBody, ControlMessage, GcReport, NodeId, Now, Secret};
 use consensus::Consensus;
 use consensus::changes::ChangeKind;
 use context::Context;
+use horizon::Horizon;
 use identity::Identity;
 use identity::duplicate_name::NameAction;
 use identity::split_brain::locate;
@@ -72,6 +75,7 @@ pub struct Control {
     transfer: Transfer,
     identity: Identity,
     consensus: Consensus,
+    horizon: Horizon,
     reports: ShardReports,
     publisher: Publisher,
 }
@@ -83,6 +87,30 @@ impl Control {
     /// If the gossip settings are out of range, or this node's address is longer than
     /// [`MAX_ADDRESS_BYTES`](kvorum_gossip::MAX_ADDRESS_BYTES). The I/O layer must check both.
     pub fn new(config: ControlConfig, now: Now, out: &mut impl Extend<ControlEffect>) -> Self {
+        Self::start(config, None, now, out)
+    }
+
+    /// As [`Control::new`], but with garbage collection: `grace` is the minimum age of a tombstone
+    /// before it is purged. This is a constructor because the first view must already carry the
+    /// fence. The caller must pass the shards' reports to [`Control::handle_gc_report`].
+    ///
+    /// # Panics
+    /// As [`Control::new`].
+    pub fn with_gc_grace(
+        config: ControlConfig,
+        grace: Duration,
+        now: Now,
+        out: &mut impl Extend<ControlEffect>,
+    ) -> Self {
+        Self::start(config, Some(grace), now, out)
+    }
+
+    fn start(
+        config: ControlConfig,
+        gc_grace: Option<Duration>,
+        now: Now,
+        out: &mut impl Extend<ControlEffect>,
+    ) -> Self {
         let identity = Identity::new(&config, now.elapsed);
         let consensus = Consensus::new(&config);
         let ControlConfig { me, peer, mut meta, saved, .. } = config;
@@ -113,6 +141,7 @@ impl Control {
             transfer: Transfer::default(),
             identity,
             consensus,
+            horizon: Horizon::new(gc_grace, config.shards, config.clock_floor),
             reports: ShardReports::new(config.shards),
             publisher: Publisher::default(),
         };
@@ -186,6 +215,18 @@ impl Control {
         for id in failed_peers {
             self.gossip(Input::Evidence { id, evidence: Evidence::Failed });
         }
+        self.settle(out);
+    }
+
+    /// Takes the result of [`Shard::take_gc_report`](crate::Shard::take_gc_report).
+    pub fn handle_gc_report(
+        &mut self,
+        now: Now,
+        report: GcReport,
+        out: &mut impl Extend<ControlEffect>,
+    ) {
+        self.cx.set_now(now);
+        self.horizon.record(report);
         self.settle(out);
     }
 
@@ -412,7 +453,7 @@ impl Control {
             None => {}
         }
 
-        let Self { cx, members, identity, consensus, clock, publisher, .. } = self;
+        let Self { cx, members, identity, consensus, clock, horizon, publisher, .. } = self;
         identity.save(members.own().directory, cx);
         clock.settle(members, consensus.state().layout(), cx);
         identity.raise_ceiling(cx);
@@ -422,7 +463,9 @@ impl Control {
         {
             cx.emit(ControlEffect::Save { version, state: consensus.to_save(members) });
         }
-        publisher.publish(Topology::new(members, consensus.state(), cx), identity, clock, cx);
+        horizon.settle(members, consensus.state(), clock.fitness(None), cx);
+        let topo = Topology::new(members, consensus.state(), cx);
+        publisher.publish(topo, identity, clock, horizon.times(), cx);
         cx.flush(out);
     }
 }

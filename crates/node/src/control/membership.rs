@@ -3,6 +3,7 @@
 
 pub(super) mod clock;
 pub(super) mod events;
+pub(super) mod gc;
 pub(super) mod meta;
 pub(super) mod transfer;
 

@@ -8,7 +8,7 @@ use super::context::Context;
 use super::identity::Identity;
 use super::membership::clock::PeerClocks;
 use super::topology::Topology;
-use crate::{ActorId, Address, ClusterId, Layout, NodeId, View, ViewMember};
+use crate::{ActorId, Address, ClusterId, GcTimes, Layout, NodeId, View, ViewMember};
 
 /// The last published view.
 #[derive(Debug, Default)]
@@ -29,6 +29,7 @@ impl Publisher {
         topo: Topology<'_>,
         identity: &Identity,
         clock: &PeerClocks,
+        gc: Option<GcTimes>,
         cx: &mut Context,
     ) {
         let is_past = !topo.members.is_in_grace(topo.now);
@@ -36,8 +37,9 @@ impl Publisher {
         if !cx.take_view_is_stale() && !grace_ended {
             return;
         }
-        let view =
-            build_view(topo, cx.cluster(), identity).with_fitness(identity.fitness(topo, clock));
+        let view = build_view(topo, cx.cluster(), identity)
+            .with_fitness(identity.fitness(topo, clock))
+            .with_gc(gc);
         if self.published.as_deref().is_none_or(|published| !published.same_as(&view)) {
             let view = Arc::new(view);
             self.published = Some(Arc::clone(&view));
