@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 pub use cluster::catalog::{
     Alteration, Catalog, CatalogChange, CatalogError, DEFAULT_KEYSPACE, DEFAULT_KEYSPACE_NAME,
-    KEYSPACE_NAME_BYTES, Keyspace, MAX_KEYSPACES, Mode, Secret, Settings,
+    KEYSPACE_NAME_BYTES, Keyspace, KeyspaceChange, MAX_KEYSPACES, Mode, Secret, Settings,
 };
 pub use cluster::fitness::{Bar, ClockFault, Fitness, MAX_DRIFT};
 pub use cluster::layout::{

@@ -176,6 +176,12 @@ impl Operation {
         }
     }
 
+    /// The size of the key and the value that the request carries.
+    pub(crate) fn entry_bytes(&self) -> usize {
+        let value = if let Self::Put { value, .. } = self { value.len() } else { 0 };
+        self.key().map_or(0, Bytes::len) + value
+    }
+
     /// The operation's key; `None` for a scan.
     #[must_use]
     pub fn key(&self) -> Option<&Bytes> {

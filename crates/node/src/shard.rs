@@ -24,6 +24,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod trace;
+mod truncation;
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -59,6 +60,8 @@ pub struct Shard {
     ops: Slab<Pending>,
     /// Number of background operations in `ops`, such as hint delivery and resync.
     background: usize,
+    /// The sum of [`InFlight::held_bytes`] over `ops`.
+    held_bytes: usize,
     /// Whether [`Input::Started`] has signalled that the store is open.
     is_started: bool,
     hints: hints::HintStore,
@@ -75,6 +78,7 @@ impl Shard {
             common: Common::new(&config, view),
             ops: Slab::new((config.seed >> 32) as u32),
             background: 0,
+            held_bytes: 0,
             is_started: false,
             hints: hints::HintStore::new(config.limits.hints, config.clock_floor),
             repair: repair::Repair::new(),
@@ -233,7 +237,8 @@ impl Shard {
         self.receive(self.common.me, until, message);
     }
 
-    fn spawn(&mut self, pending: Pending) {
+    fn spawn(&mut self, mut pending: Pending) {
+        self.held_bytes += pending.operation().held_bytes();
         self.background += usize::from(pending.is_background());
         let op = self.ops.insert(pending);
         self.dispatch(op, |it, common| it.on_start(common, op));
@@ -242,7 +247,8 @@ impl Shard {
     /// Delivers an event to `op`; ignored if it has finished.
     fn dispatch(&mut self, mut op: Op, event: impl FnOnce(&mut dyn InFlight, &mut Common)) {
         let Some(pending) = self.ops.get_mut(op) else { return };
-        event(pending.operation(), &mut self.common);
+        let operation = pending.operation();
+        admission::metered(operation, &mut self.common, &mut self.held_bytes, event);
         loop {
             match self.common.take_disposition() {
                 Disposition::Continue => return,
@@ -250,13 +256,15 @@ impl Shard {
                 Disposition::Restart => op = self.ops.rename(op),
             }
             let Some(pending) = self.ops.get_mut(op) else { return };
-            pending.operation().on_start(&mut self.common, op);
+            let start = |it: &mut dyn InFlight, common: &mut Common| it.on_start(common, op);
+            admission::metered(pending.operation(), &mut self.common, &mut self.held_bytes, start);
         }
     }
 
     fn end(&mut self, op: Op) {
-        let ended = self.ops.remove(op);
-        self.background -= usize::from(ended.is_some_and(|ended| ended.is_background()));
+        let Some(mut ended) = self.ops.remove(op) else { return };
+        self.background -= usize::from(ended.is_background());
+        self.held_bytes -= ended.operation().held_bytes();
     }
 
     /// Handles a client request, received directly or forwarded by a peer.
@@ -291,9 +299,10 @@ impl Shard {
         let common = &mut self.common;
         let Request { keyspace, operation, .. } = request;
         // The keyspace may have been dropped since admission, during an attempt to forward.
-        if let Err(failure) = common.admit_keyspace(keyspace) {
-            return common.respond(origin, Response::Failed(failure));
-        }
+        let keyspace = match common.storage_id(keyspace) {
+            Ok(storage_id) => storage_id,
+            Err(failure) => return common.respond(origin, Response::Failed(failure)),
+        };
         if operation.is_write()
             && let Some(fault) = common.view.fitness().clock
         {

@@ -1,17 +1,23 @@
 //! The catalog: the cluster's keyspaces and shared secret, and the rules for changing them. It is
 //! part of the agreed state (`cluster.rs`).
 
+mod change;
 mod settings;
+mod storage_ids;
 #[cfg(test)]
 mod tests;
 
 use core::fmt;
 use core::str::FromStr;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvorum_quorum::Level;
 
 use crate::{Consistency, KeyspaceId};
+
+pub use change::KeyspaceChange;
+use storage_ids::StorageIds;
 
 /// The keyspace that exists from the start.
 pub const DEFAULT_KEYSPACE: KeyspaceId = KeyspaceId(1);
@@ -58,7 +64,8 @@ impl FromStr for Mode {
 /// A keyspace: how its keys are read and written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keyspace {
-    /// Carried in stored keys, contexts and messages; never used again for another keyspace.
+    /// Identifies the keyspace in requests, and is never used for another one. Stored keys carry
+    /// the [storage id](Catalog::storage_id), which is the same until the first truncation.
     pub id: KeyspaceId,
     /// The name that clients use.
     pub name: Arc<str>,
@@ -106,6 +113,9 @@ pub struct Catalog {
     keyspaces: Vec<Keyspace>,
     /// Indices into `keyspaces`, sorted by name, because every request looks up a name.
     by_name: Vec<u16>,
+    storage: StorageIds,
+    /// The size limits of the keyspaces that have their own.
+    pair_bytes: BTreeMap<KeyspaceId, u32>,
 }
 
 /// A keyspace change requested by an operator.
@@ -196,6 +206,12 @@ pub enum CatalogError {
     /// The TTL is zero.
     #[error("the TTL must be at least 1 ms; omit it for values that never expire")]
     NoLifetime,
+    /// The size limit is outside [`PAIR_BYTES_RANGE`](crate::PAIR_BYTES_RANGE).
+    #[error("a keyspace's size limit must be 1 KiB to 1 MiB, not {bytes} bytes")]
+    PairBytes {
+        /// The requested limit.
+        bytes: u32,
+    },
     /// The minimum R or W exceeds the number of replicas.
     #[error(
         "min_{kind} {minimum} exceeds the number of replicas ({replicas}); choose a lower minimum"
@@ -255,6 +271,8 @@ impl Default for Catalog {
             next_id: DEFAULT_KEYSPACE.0 + 1,
             keyspaces: vec![default],
             by_name: vec![0],
+            storage: StorageIds::default(),
+            pair_bytes: BTreeMap::new(),
         }
     }
 }
@@ -277,6 +295,7 @@ impl Catalog {
         Self {
             secret: self.secret.or(Some(secret)),
             next_id: self.next_id.saturating_add(jump).min(MAX_KEYSPACE_ID),
+            storage: self.storage.recovered(jump),
             ..self.clone()
         }
     }
@@ -315,7 +334,7 @@ impl Catalog {
             return invalid("the default keyspace is missing");
         }
         keyspaces.iter().try_for_each(|keyspace| check_name(&keyspace.name))?;
-        Ok(Self { version, secret, next_id, keyspaces, by_name })
+        Ok(Self { version, secret, next_id, keyspaces, by_name, ..Self::default() })
     }
 
     /// The cluster version that this catalog belongs to; 0 until that is known.
@@ -415,6 +434,8 @@ impl Catalog {
                     return Err(CatalogError::Permanent);
                 }
                 let keyspace = next.keyspaces.remove(index);
+                next.storage.retire(keyspace.id);
+                next.pair_bytes.remove(&keyspace.id);
                 next.by_name = name_order(&next.keyspaces);
                 Ok((next, keyspace))
             }

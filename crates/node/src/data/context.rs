@@ -3,7 +3,7 @@
 //! versions that no client has seen.
 //!
 //! ```text
-//! 1 | keyspace id (4, BE) | entries, as `kvorum-vclock` encodes a context | MAC (8)
+//! 1 | storage id (4, BE) | entries, as `kvorum-vclock` encodes a context | MAC (8)
 //! MAC: the first 8 bytes of blake3, keyed with the cluster's secret, over "kvorum context", the
 //! length of the stored key (4, BE), the stored key, and all that stands before the MAC
 //! ```

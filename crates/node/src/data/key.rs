@@ -66,6 +66,11 @@ impl StoredKey {
         &self.0
     }
 
+    /// The same key under another storage id.
+    pub(crate) fn under(&self, id: KeyspaceId) -> Self {
+        Self::new(id, self.partition(), &self.0[PREFIX..])
+    }
+
     /// Copies the key into its own allocation. A key decoded from a message is a slice of the whole
     /// receive buffer, so it must be copied if it outlives the request.
     #[must_use]

@@ -1,7 +1,14 @@
 //! Admission control: the checks that reject a request before any work is done on it.
 
+use super::in_flight::InFlight;
 use super::{Common, Shard};
-use crate::{Bar, Failure, FailureKind, KeyspaceId, Operation, Record, Request};
+use crate::{
+    Bar, DEFAULT_PAIR_BYTES, Failure, FailureKind, KeyspaceId, Operation, Record, Request,
+};
+
+/// Operations with entries above the default size limit leave one part in this many of the memory
+/// budget to smaller ones.
+const SMALL_SHARE_DIVISOR: usize = 4;
 
 impl Shard {
     /// Whether the operation limit is reached. Besides operations in flight, this counts replica
@@ -9,7 +16,7 @@ impl Shard {
     fn is_busy(&self) -> bool {
         let (waiting_writes, _) = self.common.overlay.waiting();
         let others = waiting_writes + self.common.log.answers();
-        self.operations() + others >= self.common.operations_limit()
+        self.operations() + others >= self.common.limits.operations
     }
 
     /// Admission control for client requests.
@@ -28,14 +35,9 @@ impl Shard {
             let message = format!("{} is not ready: {bar}", common.my_name());
             return reject(FailureKind::Rejected, message);
         }
-        common.admit_keyspace(request.keyspace)?;
+        common.storage_id(request.keyspace)?;
         if let Some(key) = request.operation.key() {
-            let value = match &request.operation {
-                Operation::Put { value, .. } => value.len(),
-                _ => 0,
-            };
-            let entry_limit = layout.pair_bytes() as usize;
-            check_entry_size(common.limits.key_bytes, entry_limit, key.len(), value)?;
+            common.check_entry_size(request.keyspace, key.len(), &request.operation)?;
         }
         if let Operation::Scan(scan) = &request.operation
             && !layout.partitions().contains(scan.partition)
@@ -56,6 +58,7 @@ impl Shard {
             );
             return reject(FailureKind::Overloaded, message);
         }
+        common.admit_bytes(self.held_bytes, request.operation.entry_bytes())?;
         if request.operation.is_write() && common.is_full() {
             let message = "this node's disk cannot keep up with writes; slow down and retry";
             return reject(FailureKind::Overloaded, message.to_owned());
@@ -80,12 +83,34 @@ impl Shard {
 }
 
 impl Common {
-    /// Maximum number of operations in flight, given that each may hold an entry of the maximum
-    /// size.
-    pub(super) fn operations_limit(&self) -> usize {
-        let layout = self.view.layout.as_ref();
-        let pair_bytes = layout.map_or(1, |layout| layout.pair_bytes() as usize);
-        self.limits.operations.min((self.limits.operation_bytes / pair_bytes).max(1))
+    /// Checks that an operation may hold `bytes` while the others hold `others`. One operation
+    /// always fits.
+    fn admit_bytes(&self, others: usize, bytes: usize) -> Result<(), Failure> {
+        let mut budget = self.limits.operation_bytes;
+        if bytes > DEFAULT_PAIR_BYTES as usize {
+            budget -= budget / SMALL_SHARE_DIVISOR;
+        }
+        if others == 0 || others + bytes <= budget {
+            return Ok(());
+        }
+        let message = format!(
+            "this node is at its memory limit, with {others} bytes of operations in flight; slow \
+             down and retry"
+        );
+        Err(Failure::new(FailureKind::Overloaded, message))
+    }
+
+    /// The maximum entry size of a keyspace: key plus value.
+    fn pair_bytes(&self, keyspace: KeyspaceId) -> usize {
+        let cluster = self.view.layout.as_ref().map_or(DEFAULT_PAIR_BYTES, |it| it.pair_bytes());
+        self.view.catalog.pair_bytes(keyspace).unwrap_or(cluster) as usize
+    }
+
+    /// The limit on the total size of a key's siblings, under a storage id.
+    pub(super) fn sibling_bytes(&self, id: KeyspaceId) -> usize {
+        let cluster = self.view.layout.as_ref().map_or(0, |layout| layout.sibling_bytes());
+        let keyspace = self.view.catalog.by_storage_id(id);
+        cluster.max(keyspace.map_or(0, |keyspace| 2 * self.pair_bytes(keyspace.id)))
     }
 
     /// Whether the limit on accepted but not yet durable bytes is reached.
@@ -100,40 +125,51 @@ impl Common {
         shortage.or_else(|| self.is_full().then_some("its disk cannot keep up"))
     }
 
-    /// Checks that the keyspace exists in this node's catalog.
-    pub(super) fn admit_keyspace(&self, keyspace: KeyspaceId) -> Result<(), Failure> {
-        let catalog = &self.view.catalog;
-        if catalog.by_id(keyspace).is_some() {
-            return Ok(());
-        }
-        Err(if keyspace.0 >= catalog.next_id() {
-            let name = self.my_name();
-            let message = format!("{name} does not know keyspace {} yet; retry", keyspace.0);
-            Failure::new(FailureKind::Rejected, message)
+    /// The size limit applies to puts only, so entries stay readable after it has been lowered.
+    fn check_entry_size(
+        &self,
+        keyspace: KeyspaceId,
+        key: usize,
+        operation: &Operation,
+    ) -> Result<(), Failure> {
+        let (key_limit, entry) = (self.limits.key_bytes, operation.entry_bytes());
+        let message = if key == 0 {
+            "the key is empty; a key must have at least one byte".to_owned()
+        } else if key > key_limit {
+            format!("the key has {key} bytes; at most {key_limit} are allowed")
+        } else if matches!(operation, Operation::Put { .. }) && entry > self.pair_bytes(keyspace) {
+            let limit = self.pair_bytes(keyspace);
+            let name = self.view.keyspace(keyspace).map_or("NAME", |keyspace| &keyspace.name);
+            let remedy = match entry <= *crate::PAIR_BYTES_RANGE.end() as usize {
+                true => format!("raise the limit with `kvctl keyspace alter {name} --max-pair`"),
+                false => "split the value, because `--max-pair` cannot exceed 1 MiB".to_owned(),
+            };
+            format!(
+                "key and value together have {entry} bytes; at most {limit} are allowed; {remedy}"
+            )
         } else {
-            Failure::new(FailureKind::Invalid, format!("keyspace {} was dropped", keyspace.0))
-        })
+            return Ok(());
+        };
+        Err(Failure::new(FailureKind::Invalid, message))
     }
 }
 
-fn check_entry_size(
-    key_limit: usize,
-    entry_limit: usize,
-    key: usize,
-    value: usize,
-) -> Result<(), Failure> {
-    let message = if key == 0 {
-        "the key is empty; a key must have at least one byte".to_owned()
-    } else if key > key_limit {
-        format!("the key has {key} bytes; at most {key_limit} are allowed")
-    } else if key + value > entry_limit {
-        format!(
-            "key and value together have {} bytes; at most {entry_limit} are allowed (--max-pair, \
-             set when the cluster was bootstrapped)",
-            key + value
-        )
-    } else {
-        return Ok(());
-    };
-    Err(Failure::new(FailureKind::Invalid, message))
+/// Delivers an event to an operation, and updates `held`, the bytes that all operations hold. The
+/// size of a read is unknown at admission, so it is checked when its records arrive.
+pub(super) fn metered(
+    operation: &mut dyn InFlight,
+    common: &mut Common,
+    held: &mut usize,
+    event: impl FnOnce(&mut dyn InFlight, &mut Common),
+) {
+    let before = operation.held_bytes();
+    event(operation, common);
+    let (others, after) = (*held - before, operation.held_bytes());
+    *held = others + after;
+    if after > before
+        && common.continues()
+        && let Err(failure) = common.admit_bytes(others, after)
+    {
+        operation.on_over_budget(common, failure);
+    }
 }

@@ -337,8 +337,10 @@ impl Common {
         usize::from(partition.0) % self.shards == usize::from(self.me.shard.0)
     }
 
-    pub(super) fn settings(&self, keyspace: KeyspaceId) -> Settings {
-        self.view.keyspace(keyspace).map(|keyspace| keyspace.settings).unwrap_or_default()
+    /// The settings of a keyspace, given its id or its storage id.
+    pub(super) fn settings(&self, id: KeyspaceId) -> Settings {
+        let keyspace = self.view.keyspace(id).or_else(|| self.view.catalog.by_storage_id(id));
+        keyspace.map(|keyspace| keyspace.settings).unwrap_or_default()
     }
 
     /// The request's consistency mode, or else the keyspace's default.

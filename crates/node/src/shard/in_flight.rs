@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use super::coordinator::{forward, get, put, scan, why};
 use super::{Common, Effect, NoResponse, Page, StoreError, hints, repair, replica};
-use crate::{Failure, FailureKind, Message, NodeId, Op, Record, Replicas, StoredKey};
+use crate::{Failure, FailureKind, KeyspaceId, Message, NodeId, Op, Record, Replicas, StoredKey};
 
 /// The event handlers of an operation. Unexpected events are ignored.
 pub(super) trait InFlight {
@@ -35,6 +35,24 @@ pub(super) trait InFlight {
     /// Called when the layout changes, possibly including this operation's replica set. Responses
     /// from before and after such a change must not be counted together.
     fn on_layout_change(&mut self, _common: &mut Common) {}
+
+    /// The storage id of a client's request, if the operation coordinates one.
+    fn storage_id(&self) -> Option<KeyspaceId> {
+        None
+    }
+
+    /// Called when that storage id is retired: with its successor if the keyspace was truncated, or
+    /// with the client's error if it was dropped.
+    fn on_retired(&mut self, _common: &mut Common, _successor: Result<KeyspaceId, Failure>) {}
+
+    /// The size of the keys and records that count against the memory budget of requests.
+    fn held_bytes(&self) -> usize {
+        0
+    }
+
+    /// Called when the operation has grown beyond the budget. It ends if it safely can, and must
+    /// leave [`Self::held_bytes`] unchanged.
+    fn on_over_budget(&mut self, _common: &mut Common, _failure: Failure) {}
 
     /// Called with the result of a load.
     fn on_loaded(&mut self, _common: &mut Common, _found: Result<Option<Record>, StoreError>) {}

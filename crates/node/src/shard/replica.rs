@@ -45,7 +45,7 @@ impl Common {
         if let Err(failure) = self.admit_keyspace(key.keyspace()) {
             return self.send(requester.shard, Message::Refused { op: requester.op, failure });
         }
-        let mode = self.view.keyspace(key.keyspace()).map(|keyspace| keyspace.mode);
+        let mode = self.view.catalog.by_storage_id(key.keyspace()).map(|keyspace| keyspace.mode);
         if mode.is_some_and(|mode| record.is_causal() != (mode == Mode::Causal)) {
             let why = "has that keyspace in another mode";
             return self.reject_request(requester, FailureKind::Invalid, why);

@@ -44,6 +44,10 @@ impl Shard {
     pub(super) fn adopt(&mut self, view: Arc<View>) {
         let before = core::mem::replace(&mut self.common.view, Arc::clone(&view));
         self.common.peers.retain_members(&view);
+        let has_new_ids = !before.catalog.storage_ids().eq(view.catalog.storage_ids());
+        if has_new_ids {
+            self.leave_retired_ids(&before.catalog);
+        }
         let members = view.members.keys();
         for node in members.filter(|id| before.is_up(**id) && !view.is_up(**id)) {
             self.peer_lost(*node);
@@ -58,6 +62,8 @@ impl Shard {
             for op in self.ops.iter_mut().map(|(op, _)| op).collect::<Vec<_>>() {
                 self.dispatch(op, |it, common| it.on_layout_change(common));
             }
+        }
+        if has_new_ids || !before.has_same_layout(&view) {
             for Parked { from, row, until, message, .. } in core::mem::take(&mut self.parked) {
                 if until > self.common.now.elapsed {
                     self.peer(from, row, until, message);
@@ -86,8 +92,8 @@ impl Shard {
         self.repair.advance(&mut self.common);
     }
 
-    /// Returns the request if its replica set version matches this node's. Otherwise parks it or
-    /// notifies `coordinator`.
+    /// Returns the request if its replica set version and storage id match this node's. Otherwise
+    /// parks it or notifies `coordinator`.
     pub(super) fn check_replica_set_version(
         &mut self,
         (from, coordinator): (PeerShard, PeerShard),
@@ -105,10 +111,11 @@ impl Shard {
         let exists = |it: &PartitionId| layout.is_none_or(|all| all.partitions().contains(*it));
         let partition = partition.filter(exists);
         let mine = partition.map_or(row, |partition| common.view.row_version(partition));
-        if row == mine {
+        let order = row.cmp(&mine).then_with(|| common.compare_storage_id(&message));
+        if order.is_eq() {
             return Some(message);
         }
-        if row < mine {
+        if order.is_lt() {
             common.send(coordinator, Message::RowChanged { op: message.op() });
             return None;
         }

@@ -152,6 +152,10 @@ impl InFlight for Forward {
         self.send(common, 0);
     }
 
+    fn held_bytes(&self) -> usize {
+        self.request.operation.entry_bytes()
+    }
+
     fn waits_for(&self, node: NodeId) -> bool {
         self.preference.replica(self.asked).id == node
     }

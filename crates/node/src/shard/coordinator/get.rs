@@ -25,8 +25,8 @@ use crate::shard::in_flight::{ChildResult, InFlight};
 use crate::shard::trace::TraceEvent;
 use crate::shard::{Preference, StoreError};
 use crate::{
-    Consistency, Failure, FailureKind, Message, NodeId, Op, Record, Replicas, RequestPhase,
-    Response, StoredKey,
+    Consistency, Failure, FailureKind, KeyspaceId, Message, NodeId, Op, Record, Replicas,
+    RequestPhase, Response, StoredKey,
 };
 
 /// Records up to this size are transferred instead of compared by digest.
@@ -157,6 +157,24 @@ impl Get {
             fallbacks: Fallbacks::default(),
             strict: strict.map(Box::new),
             repair: None,
+        }
+    }
+
+    /// Discards all responses and reads `key` under the current view.
+    fn start_again(&mut self, common: &mut Common, key: Result<StoredKey, Failure>) {
+        if let Origin::Write(_) = self.origin {
+            return common.end(); // The write restarts with a new pre-read.
+        }
+        match key.and_then(|key| Ok((key, self.reading.again(common)?))) {
+            Ok((key, reading)) => {
+                let strict = self.strict.take().map(|strict| *strict);
+                *self = Self::start(self.origin, key, reading, strict);
+                common.restart();
+            }
+            Err(failure) => {
+                fail(common, self.origin, failure);
+                common.end();
+            }
         }
     }
 
@@ -378,23 +396,29 @@ impl InFlight for Get {
     fn on_newer_replica_set(&mut self, _: &mut Common, _: NodeId) {}
 
     fn on_layout_change(&mut self, common: &mut Common) {
-        if !self.reading.is_outdated(common) {
-            return;
+        if self.reading.is_outdated(common) {
+            self.start_again(common, Ok(self.key.clone()));
         }
-        if let Origin::Write(_) = self.origin {
-            return common.end(); // The write restarts with a new pre-read.
-        }
-        match self.reading.again(common) {
-            Ok(reading) => {
-                let strict = self.strict.take().map(|strict| *strict);
-                *self = Self::start(self.origin, self.key.clone(), reading, strict);
-                common.restart();
-            }
-            Err(failure) => {
-                fail(common, self.origin, failure);
-                common.end();
-            }
-        }
+    }
+
+    fn storage_id(&self) -> Option<KeyspaceId> {
+        Some(self.key.keyspace())
+    }
+
+    fn on_retired(&mut self, common: &mut Common, successor: Result<KeyspaceId, Failure>) {
+        self.start_again(common, successor.map(|id| self.key.under(id)));
+    }
+
+    fn held_bytes(&self) -> usize {
+        let own = if let Own::Known(own) = &self.own { own.as_ref() } else { None };
+        let size = |record: Option<&Record>| record.map_or(0, |record| record.as_bytes().len());
+        // The two are usually the same record, and share their memory.
+        self.key.as_bytes().len() + size(own).max(size(self.newest.as_ref()))
+    }
+
+    fn on_over_budget(&mut self, common: &mut Common, failure: Failure) {
+        fail(common, self.origin, failure);
+        common.end();
     }
 
     /// The local read is slow, so query the other replicas without a digest.

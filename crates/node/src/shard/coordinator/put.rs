@@ -36,8 +36,8 @@ use crate::shard::store::overlay::Waiter;
 use crate::shard::trace::TraceEvent;
 use crate::shard::{Preference, READ_FIRST, StoreError};
 use crate::{
-    ActorId, Attempt, Consistency, Failure, FailureKind, Message, Mode, NodeId, Op, Record,
-    RequestPhase, Response,
+    ActorId, Attempt, Consistency, Failure, FailureKind, KeyspaceId, Message, Mode, NodeId, Op,
+    Record, RequestPhase, Response,
 };
 
 use intent::Intent;
@@ -206,7 +206,7 @@ impl Put {
         let actor = self.preference.contains_me().then_some(actor);
         let name = self.intent.name;
         let dot = name.unwrap_or_else(|| common.clock.name(time, stored, actor));
-        let max_bytes = common.view.layout.as_ref().map_or(0, |layout| layout.sibling_bytes());
+        let max_bytes = common.sibling_bytes(self.intent.key.keyspace());
         let record = match self.intent.record(stored, dot, max_bytes, now.unix_ms) {
             Ok((record, pruned)) => {
                 common.report_pruned(&self.intent.key, pruned);
@@ -428,6 +428,41 @@ impl InFlight for Put {
                 Err(failure) => self.end(common, Response::Failed(failure)),
             },
             Stage::Loading | Stage::Resending(_) => {}
+        }
+    }
+
+    fn storage_id(&self) -> Option<KeyspaceId> {
+        Some(self.intent.key.keyspace())
+    }
+
+    /// Starts from scratch, because a record that was already built may contain old siblings.
+    fn on_retired(&mut self, common: &mut Common, successor: Result<KeyspaceId, Failure>) {
+        let stage = core::mem::replace(&mut self.stage, Stage::Checking);
+        if let (None, Stage::Writing(Writing { version, .. })) = (self.origin, &stage) {
+            // The write has responded, and no replica needs a hint for it any more.
+            common.settling -= 1;
+            common.settling_bytes -= version.record.as_bytes().len();
+            return common.end();
+        }
+        if self.was_sent || matches!(stage, Stage::Writing(_)) {
+            common.started_writes.undo(self.intent.attempt);
+        }
+        (self.above, self.lost_to, self.pre_read_done, self.was_sent) = (None, None, false, false);
+        let moved = successor.map(|id| self.intent.move_to(id));
+        match moved.and_then(|()| self.refresh_quorum(common)) {
+            Ok(()) => common.restart(),
+            Err(failure) => self.end(common, Response::Failed(failure)),
+        }
+    }
+
+    /// A write that has responded counts towards `settling_bytes` instead.
+    fn held_bytes(&self) -> usize {
+        match &self.stage {
+            _ if self.origin.is_none() => 0,
+            Stage::Writing(Writing { version, .. }) | Stage::Resending(version) => {
+                self.intent.key.as_bytes().len() + version.record.as_bytes().len()
+            }
+            Stage::Checking | Stage::Loading => self.intent.entry_bytes(),
         }
     }
 

@@ -29,6 +29,9 @@ pub(in crate::shard) struct Scan {
     reading: Reading,
     /// Quorum decisions to execute when the operation starts.
     decided: Vec<quorum::Effect>,
+    keyspace: KeyspaceId,
+    prefix: Bytes,
+    after: Option<Bytes>,
     range: KeyRange,
     limit_bytes: u32,
     limit_rows: Option<u32>,
@@ -62,12 +65,32 @@ impl Scan {
             origin,
             reading,
             decided,
+            keyspace,
+            prefix: scan.prefix.clone(),
+            after: scan.after.clone(),
             range: KeyRange::of_partition(keyspace, scan.partition, &scan.prefix, after),
             limit_bytes: scan.limit_bytes.clamp(1, PAGE_BYTES),
             limit_rows: scan.limit_rows,
             keys_only: scan.keys_only,
             pages: Vec::new(),
         })
+    }
+
+    /// Discards all pages and reads the range under the current view.
+    fn start_again(&mut self, common: &mut Common) {
+        match self.reading.again(common) {
+            Ok((reading, decided)) => {
+                (self.reading, self.decided) = (reading, decided);
+                self.pages.clear();
+                common.restart();
+            }
+            Err(failure) => self.fail(common, failure),
+        }
+    }
+
+    fn fail(&self, common: &mut Common, failure: Failure) {
+        common.respond(self.origin, Response::Failed(failure));
+        common.end();
     }
 
     fn execute(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
@@ -178,20 +201,35 @@ impl InFlight for Scan {
     fn on_newer_replica_set(&mut self, _: &mut Common, _: NodeId) {}
 
     fn on_layout_change(&mut self, common: &mut Common) {
-        if !self.reading.is_outdated(common) {
-            return;
+        if self.reading.is_outdated(common) {
+            self.start_again(common);
         }
-        match self.reading.again(common) {
-            Ok((reading, decided)) => {
-                (self.reading, self.decided) = (reading, decided);
-                self.pages.clear();
-                common.restart();
+    }
+
+    fn storage_id(&self) -> Option<KeyspaceId> {
+        Some(self.keyspace)
+    }
+
+    fn on_retired(&mut self, common: &mut Common, successor: Result<KeyspaceId, Failure>) {
+        match successor {
+            Ok(id) => {
+                let (partition, after) =
+                    (self.reading.preference.partition(), self.after.as_deref());
+                self.range = KeyRange::of_partition(id, partition, &self.prefix, after);
+                self.keyspace = id;
+                self.start_again(common);
             }
-            Err(failure) => {
-                common.respond(self.origin, Response::Failed(failure));
-                common.end();
-            }
+            Err(failure) => self.fail(common, failure),
         }
+    }
+
+    fn held_bytes(&self) -> usize {
+        let rows = self.pages.iter().flat_map(|page| &page.rows);
+        rows.map(|(key, record)| row_weight(key, record)).sum()
+    }
+
+    fn on_over_budget(&mut self, common: &mut Common, failure: Failure) {
+        self.fail(common, failure);
     }
 
     fn on_timeout(&mut self, common: &mut Common) {

@@ -111,7 +111,7 @@ impl Cleanup {
                 let next = settled.iter().map(|(_, at)| *at).filter(|at| *at > now).min();
                 return Turn::Wait(next.unwrap_or(Duration::MAX));
             }
-            let keyspaces = common.view.catalog.keyspaces().iter().map(|keyspace| keyspace.id);
+            let keyspaces = common.view.catalog.storage_ids();
             let keyspaces = keyspaces.collect();
             self.round = Some(Round { partitions, keyspaces, next: START, is_left: false });
         }

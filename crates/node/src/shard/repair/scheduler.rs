@@ -223,9 +223,8 @@ impl Scheduler {
         if let Some((_, session)) = self.later.pop_front_if(|(at, _)| *at <= now) {
             return Some((session, true));
         }
-        let keyspaces = |common: &Common| -> Vec<KeyspaceId> {
-            common.view.catalog.keyspaces().iter().map(|keyspace| keyspace.id).collect()
-        };
+        let keyspaces =
+            |common: &Common| -> Vec<KeyspaceId> { common.view.catalog.storage_ids().collect() };
         let count = common.trees.partitions().len();
         let interval = every / u32::try_from(count.max(1)).unwrap_or(u32::MAX);
         // Serve the nodes round-robin.

@@ -202,8 +202,7 @@ impl Streaming {
 
 /// One session over all keyspaces for each other replica of the partition.
 fn sessions(common: &Common, partition: PartitionId) -> VecDeque<Session> {
-    let keyspaces = common.view.catalog.keyspaces().iter();
-    let keyspaces: Vec<KeyspaceId> = keyspaces.map(|keyspace| keyspace.id).collect();
+    let keyspaces: Vec<KeyspaceId> = common.view.catalog.storage_ids().collect();
     let is_other = |it: &Replica| it.id != common.me.node && !it.removed;
     let others = common.view.replicas(partition).filter(is_other);
     let session = |node| {

@@ -101,7 +101,7 @@ impl Trees {
             hash.finalize_xof().fill(&mut secret);
             self.secret = Some(Secret::new(&secret));
         }
-        let keyspaces = || view.catalog.keyspaces().iter().map(|keyspace| keyspace.id);
+        let keyspaces = || view.catalog.storage_ids();
         let is_known = keyspaces().all(|id| self.slots.contains_key(&id));
         if is_known && self.slots.len() == keyspaces().count() && partitions == self.partitions {
             return;
@@ -116,9 +116,9 @@ impl Trees {
             self.slots.values_mut().for_each(|slots| slots.forget(index));
             self.searched = None;
         }
-        self.slots.retain(|id, _| view.catalog.by_id(*id).is_some());
+        self.slots.retain(|id, _| view.catalog.by_storage_id(*id).is_some());
         let is_known = |(id, partition): &TreeName| {
-            view.catalog.by_id(*id).is_some() && after.contains(partition)
+            view.catalog.by_storage_id(*id).is_some() && after.contains(partition)
         };
         self.crowded.retain(is_known);
         for id in keyspaces() {

@@ -76,16 +76,29 @@ fn operations_in_flight_are_bounded() {
 }
 
 #[test]
-fn operations_in_flight_are_bounded_by_the_maximum_entry_size() {
-    let limits =
-        Limits { operation_bytes: 3 * crate::DEFAULT_PAIR_BYTES as usize, ..Limits::default() };
+fn operations_in_flight_are_bounded_by_their_actual_size() {
+    let limits = Limits { operation_bytes: 30_500, ..Limits::default() };
     let mut bench = Bench::new(Setup { limits, ..Setup::default() });
-    for _ in 0..3 {
+    let large = "v".repeat(9000);
+    for _ in 0..100 {
         bench.ask(get("k", Level::Quorum));
         assert_eq!(refused(&mut bench), None);
     }
-    bench.ask(get("k", Level::Quorum));
+    for key in ["a", "b", "c"] {
+        bench.ask(put(key, &large, Level::Quorum));
+        assert_eq!(refused(&mut bench), None);
+    }
+    bench.sync();
+    bench.ask(put("d", &large, Level::Quorum));
     assert_eq!(refused(&mut bench), Some(FailureKind::Overloaded));
+    bench.ask(get("a", Level::Quorum));
+    assert_eq!(refused(&mut bench), Some(FailureKind::Overloaded), "its record does not fit");
+    bench.ask(put("d", "small", Level::Quorum));
+    assert_eq!(refused(&mut bench), None);
+    bench.wait(ms(1010));
+    bench.replies();
+    bench.ask(put("d", &large, Level::Quorum));
+    assert_eq!(refused(&mut bench), None, "the memory is available again");
 }
 
 #[test]

@@ -5,13 +5,13 @@ use kvorum_quorum::Level;
 use kvorum_vclock::{Context, Dot};
 
 use super::copy;
-use crate::data::context;
+use crate::data::context::{self, BadContext};
 use crate::data::record::{Attempted, Pruned};
 use crate::shard::Common;
 use crate::shard::coordinator::preference::RequestedLevel;
 use crate::{
-    ActorId, Attempt, Consistency, Copied, Failure, FailureKind, Keyspace, Mode, Record, StoredKey,
-    Unwritable,
+    ActorId, Attempt, Consistency, Copied, Failure, FailureKind, Keyspace, KeyspaceId, Mode,
+    Record, StoredKey, Unwritable,
 };
 
 /// The local record may not contain the versions that the client means to delete, so a blind delete
@@ -70,11 +70,24 @@ impl NewValue {
 
     /// Verifies and decodes the client's causal context.
     fn open_context(&self, common: &Common) -> Result<Option<Context<u64>>, Failure> {
-        match common.view.catalog.secret() {
+        let catalog = &common.view.catalog;
+        let invalid = |bad: BadContext| Failure::new(FailureKind::Invalid, bad.to_string());
+        let is_ours = |id| catalog.may_store(keyspace(common, &self.key).id, KeyspaceId(id));
+        match catalog.secret() {
             _ if self.context.is_empty() => Ok(None),
-            Some(secret) => context::open(secret, &self.key, &self.context)
-                .map(Some)
-                .map_err(|bad| Failure::new(FailureKind::Invalid, bad.to_string())),
+            Some(secret) => match context::open(secret, &self.key, &self.context) {
+                Err(BadContext::Keyspace { theirs, .. }) if is_ours(theirs) => {
+                    let id = KeyspaceId(theirs);
+                    context::open(secret, &self.key.under(id), &self.context).map_err(invalid)?;
+                    match common.admit_keyspace(id) {
+                        // The context is from after a truncation that this node does not know yet.
+                        Err(failure) if failure.kind == FailureKind::Rejected => Err(failure),
+                        // A truncation has removed all versions that the context covers.
+                        _ => Ok(Some(Context::default())),
+                    }
+                }
+                opened => opened.map(Some).map_err(invalid),
+            },
             None => {
                 let message = format!(
                     "{} does not have the cluster secret yet and cannot verify the context; retry",
@@ -87,7 +100,7 @@ impl NewValue {
 }
 
 fn keyspace<'a>(common: &'a Common, key: &StoredKey) -> &'a Keyspace {
-    let keyspace = common.view.keyspace(key.keyspace());
+    let keyspace = common.view.catalog.by_storage_id(key.keyspace());
     keyspace.expect("a request is admitted only for an existing keyspace")
 }
 
@@ -122,6 +135,16 @@ impl Intent {
         let name =
             copy.map(|(copy, value)| copy::name(now, value, expires_at_ms, copy)).transpose()?;
         Ok(Self { key, mode, value, expires_at_ms, context, attempt, name })
+    }
+
+    /// Redirects the write to the storage id that a truncation has assigned.
+    pub(super) fn move_to(&mut self, id: KeyspaceId) {
+        self.key = self.key.under(id);
+        self.context = self.context.as_ref().map(|_| Context::default());
+    }
+
+    pub(super) fn entry_bytes(&self) -> usize {
+        self.key.as_bytes().len() + self.value.as_ref().map_or(0, Bytes::len)
     }
 
     /// Builds the record to store and returns it with the pruned context entries. The value moves
@@ -166,15 +189,12 @@ impl Intent {
                     }
                     copy::replace_earlier(&mut context, name);
                 }
-                let value = self.value.take();
-                Record::causal(
-                    stored,
-                    &context,
-                    dot,
-                    value.as_deref(),
-                    self.expires_at_ms,
-                    max_bytes,
-                )
+                let (value, expiry) = (self.value.as_deref(), self.expires_at_ms);
+                let (record, pruned) =
+                    Record::causal(stored, &context, dot, value, expiry, max_bytes)?;
+                let own = record.versions().find(|version| version.dot == dot);
+                self.value = own.and_then(|version| version.value).or(self.value.take());
+                Ok((record, pruned))
             }
         }
     }

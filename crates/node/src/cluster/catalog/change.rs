@@ -1,0 +1,119 @@
+//! Keyspace changes, including those that [`CatalogChange`] cannot express: size limits and
+//! truncation.
+
+use std::sync::Arc;
+
+use super::{Catalog, CatalogChange, CatalogError, Keyspace};
+use crate::{KeyspaceId, PAIR_BYTES_RANGE};
+
+/// A change of the catalog that is decided as a whole.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum KeyspaceChange {
+    /// Creates, alters or drops a keyspace.
+    Define {
+        /// The change of everything but the size limit.
+        change: CatalogChange,
+        /// The new maximum entry size, where `Some(None)` is the cluster's limit. `None` leaves it
+        /// unchanged.
+        pair_bytes: Option<Option<u32>>,
+    },
+    /// Removes all keys of the keyspaces, and keeps their settings.
+    Truncate {
+        /// The names of one or more keyspaces.
+        names: Vec<Arc<str>>,
+    },
+}
+
+impl From<CatalogChange> for KeyspaceChange {
+    fn from(change: CatalogChange) -> Self {
+        Self::Define { change, pair_bytes: None }
+    }
+}
+
+impl KeyspaceChange {
+    /// The name of the feature, if the change needs [`GC_PROTOCOL`](crate::GC_PROTOCOL).
+    pub(crate) fn new_feature(&self) -> Option<&'static str> {
+        match self {
+            Self::Define { pair_bytes, .. } => pair_bytes.flatten().map(|_| "a size limit"),
+            Self::Truncate { .. } => Some("truncation"),
+        }
+    }
+}
+
+impl Catalog {
+    /// Applies a change. Returns the catalog at the next version, or the current one if the change
+    /// is a no-op, and the first affected keyspace.
+    ///
+    /// # Errors
+    /// Fails if the change is invalid.
+    pub fn apply(&self, change: &KeyspaceChange) -> Result<(Self, Keyspace), CatalogError> {
+        match change {
+            KeyspaceChange::Define { change, pair_bytes } => self.define(change, *pair_bytes),
+            KeyspaceChange::Truncate { names } => self.truncate(names),
+        }
+    }
+
+    fn define(
+        &self,
+        change: &CatalogChange,
+        pair_bytes: Option<Option<u32>>,
+    ) -> Result<(Self, Keyspace), CatalogError> {
+        let (mut next, keyspace) = self.changed(change)?;
+        let before = self.pair_bytes(keyspace.id);
+        let wanted = match change {
+            CatalogChange::Create { .. } => pair_bytes.flatten(),
+            CatalogChange::Alter { .. } => pair_bytes.unwrap_or(before),
+            CatalogChange::Drop { .. } => before,
+        };
+        if wanted == before {
+            return Ok((next, keyspace));
+        }
+        wanted.map(check_pair_bytes).transpose()?;
+        if matches!(change, CatalogChange::Create { .. }) && self.by_id(keyspace.id).is_some() {
+            return Err(CatalogError::Exists { name: keyspace.name.to_string() });
+        }
+        match wanted {
+            Some(bytes) => next.pair_bytes.insert(keyspace.id, bytes),
+            None => next.pair_bytes.remove(&keyspace.id),
+        };
+        next.version = self.version + 1;
+        Ok((next, keyspace))
+    }
+
+    fn truncate(&self, names: &[Arc<str>]) -> Result<(Self, Keyspace), CatalogError> {
+        let first = self.index_of(names.first().map_or("", |name| name))?;
+        let mut next = self.at(self.version + 1);
+        for name in names {
+            next.storage.renew(self.keyspaces[self.index_of(name)?].id);
+        }
+        Ok((next, self.keyspaces[first].clone()))
+    }
+
+    /// The maximum entry size (key plus value) of the keyspace `id`; `None` if the cluster's limit
+    /// applies.
+    #[must_use]
+    pub fn pair_bytes(&self, id: KeyspaceId) -> Option<u32> {
+        self.pair_bytes.get(&id).copied()
+    }
+
+    /// Adds received or stored size limits to a catalog from [`Self::from_parts`].
+    ///
+    /// # Errors
+    /// Fails if a limit is out of range or belongs to no keyspace.
+    pub fn with_pair_bytes(
+        mut self,
+        limits: impl IntoIterator<Item = (KeyspaceId, u32)>,
+    ) -> Result<Self, CatalogError> {
+        for (id, bytes) in limits {
+            check_pair_bytes(bytes)?;
+            self.by_id(id).ok_or(CatalogError::Unfit { what: "a size limit has no keyspace" })?;
+            self.pair_bytes.insert(id, bytes);
+        }
+        Ok(self)
+    }
+}
+
+fn check_pair_bytes(bytes: u32) -> Result<(), CatalogError> {
+    if PAIR_BYTES_RANGE.contains(&bytes) { Ok(()) } else { Err(CatalogError::PairBytes { bytes }) }
+}

@@ -1,0 +1,172 @@
+//! Storage ids: the ids in stored keys. A keyspace starts with its own id as its storage id, and
+//! each truncation gives it a fresh one. The old one is then *retired*, like the id of a dropped
+//! keyspace: replicas refuse it and delete its data.
+//!
+//! Fresh ids come from a ring above the keyspace ids, so truncation never runs out of them.
+
+use core::ops::RangeInclusive;
+use std::collections::BTreeMap;
+
+use super::{Catalog, CatalogError, MAX_KEYSPACE_ID};
+use crate::{Keyspace, KeyspaceId};
+
+/// The number of ids in the ring, which starts at [`MAX_KEYSPACE_ID`] and excludes `u32::MAX`.
+const RING: u64 = (u32::MAX - MAX_KEYSPACE_ID) as u64;
+/// This many ids ahead of the counter never count as retired: a later catalog may use them.
+const AHEAD: u64 = 1 << 26;
+/// Truncations are more frequent than new keyspaces, so a recovery skips this many times more ids.
+const JUMP_FACTOR: u64 = 1 << 8;
+
+/// The storage ids of the keyspaces that have been truncated.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct StorageIds {
+    /// The number of ring positions used or skipped so far. It does not wrap.
+    counter: u64,
+    by_keyspace: BTreeMap<KeyspaceId, KeyspaceId>,
+    /// The inverse of `by_keyspace`.
+    owners: BTreeMap<KeyspaceId, KeyspaceId>,
+}
+
+impl StorageIds {
+    /// Gives a keyspace a fresh storage id.
+    pub(super) fn renew(&mut self, keyspace: KeyspaceId) {
+        self.retire(keyspace);
+        while self.owners.contains_key(&id_at(self.counter)) {
+            self.counter += 1;
+        }
+        self.by_keyspace.insert(keyspace, id_at(self.counter));
+        self.owners.insert(id_at(self.counter), keyspace);
+        self.counter += 1;
+    }
+
+    /// Retires a keyspace's storage id, if it is from the ring.
+    pub(super) fn retire(&mut self, keyspace: KeyspaceId) {
+        let Some(id) = self.by_keyspace.remove(&keyspace) else { return };
+        self.owners.remove(&id);
+        // The counter has come around and is about to reach the id. Skip it, so that its data is
+        // deleted long before it is used again.
+        let distance = self.distance_to(id);
+        if distance < AHEAD {
+            self.counter += distance + 1;
+        }
+    }
+
+    /// Skips the ids that lost voters may have assigned, given the jump of the keyspace ids.
+    pub(super) fn recovered(&self, jump: u32) -> Self {
+        Self { counter: self.counter + u64::from(jump) * JUMP_FACTOR, ..self.clone() }
+    }
+
+    /// How far the counter must advance to reach an id of the ring.
+    fn distance_to(&self, id: KeyspaceId) -> u64 {
+        (u64::from(id.0 - MAX_KEYSPACE_ID) + RING - self.counter % RING) % RING
+    }
+
+    /// The ids of the ring that are live or retired, in ascending order.
+    fn assigned(&self) -> impl Iterator<Item = RangeInclusive<u32>> {
+        let count = self.counter.min(RING - AHEAD);
+        let ends = (count > 0).then(|| (id_at(self.counter - count).0, id_at(self.counter - 1).0));
+        let ranges = match ends {
+            None => [None, None],
+            Some((first, last)) if first <= last => [Some(first..=last), None],
+            Some((first, last)) => [Some(MAX_KEYSPACE_ID..=last), Some(first..=u32::MAX - 1)],
+        };
+        ranges.into_iter().flatten()
+    }
+}
+
+fn id_at(counter: u64) -> KeyspaceId {
+    KeyspaceId(MAX_KEYSPACE_ID + (counter % RING) as u32)
+}
+
+impl Catalog {
+    /// The id in the stored keys of the keyspace `id`, if that exists.
+    #[must_use]
+    pub fn storage_id(&self, id: KeyspaceId) -> Option<KeyspaceId> {
+        self.storage.by_keyspace.get(&id).copied().or_else(|| self.by_id(id).map(|it| it.id))
+    }
+
+    /// Looks a keyspace up by its current storage id.
+    #[must_use]
+    pub fn by_storage_id(&self, id: KeyspaceId) -> Option<&Keyspace> {
+        match self.storage.owners.get(&id) {
+            Some(owner) => self.by_id(*owner),
+            None => self.by_id(id).filter(|_| !self.storage.by_keyspace.contains_key(&id)),
+        }
+    }
+
+    /// The storage id of every keyspace, in ascending order.
+    pub fn storage_ids(&self) -> impl Iterator<Item = KeyspaceId> + Clone + '_ {
+        let ids = self.keyspaces.iter().map(|keyspace| keyspace.id);
+        let original = ids.filter(|id| !self.storage.by_keyspace.contains_key(id));
+        original.chain(self.storage.owners.keys().copied())
+    }
+
+    /// Whether the data under a storage id belongs to a dropped or truncated keyspace. An id that
+    /// is neither live nor retired may come from a later catalog.
+    #[must_use]
+    pub fn is_retired(&self, id: KeyspaceId) -> bool {
+        self.by_storage_id(id).is_none() && self.assigned().any(|range| range.contains(&id.0))
+    }
+
+    /// All retired storage ids, as ranges in ascending order. Their number depends on the number of
+    /// keyspaces, not on the number of truncations.
+    #[must_use]
+    pub fn retired_ids(&self) -> Vec<RangeInclusive<u32>> {
+        let mut gaps = Vec::new();
+        for range in self.assigned() {
+            let mut start = *range.start();
+            for live in self.storage_ids().filter(|id| range.contains(&id.0)) {
+                gaps.push(start..=live.0 - 1);
+                start = live.0 + 1;
+            }
+            gaps.push(start..=*range.end());
+        }
+        gaps.retain(|gap| !gap.is_empty());
+        gaps
+    }
+
+    fn assigned(&self) -> impl Iterator<Item = RangeInclusive<u32>> {
+        core::iter::once(1..=self.next_id - 1).chain(self.storage.assigned())
+    }
+
+    /// Whether a truncation, in this catalog or a later one, may have assigned or retired the id.
+    pub(crate) fn is_from_truncation(&self, id: KeyspaceId) -> bool {
+        id.0 >= MAX_KEYSPACE_ID || self.storage.by_keyspace.contains_key(&id)
+    }
+
+    /// Whether the keyspace `keyspace` may have had, or may later have, the storage id `id`.
+    pub(crate) fn may_store(&self, keyspace: KeyspaceId, id: KeyspaceId) -> bool {
+        id == keyspace || (id.0 >= MAX_KEYSPACE_ID && !self.storage.owners.contains_key(&id))
+    }
+
+    /// The counter from which truncations take fresh storage ids.
+    #[must_use]
+    pub fn storage_counter(&self) -> u64 {
+        self.storage.counter
+    }
+
+    /// Adds received or stored storage ids to a catalog from [`Self::from_parts`]. `ids` has the id
+    /// and the storage id of each truncated keyspace.
+    ///
+    /// # Errors
+    /// Fails if the parts are inconsistent.
+    pub fn with_storage_ids(
+        self,
+        counter: u64,
+        ids: impl IntoIterator<Item = (KeyspaceId, KeyspaceId)>,
+    ) -> Result<Self, CatalogError> {
+        let mut storage = StorageIds { counter, ..StorageIds::default() };
+        let assigned = u64::from(MAX_KEYSPACE_ID)..u64::from(MAX_KEYSPACE_ID) + counter.min(RING);
+        let mut is_valid = counter <= u64::MAX / 2;
+        for (keyspace, id) in ids {
+            is_valid &= self.by_id(keyspace).is_some()
+                && assigned.contains(&u64::from(id.0))
+                && storage.by_keyspace.insert(keyspace, id).is_none()
+                && storage.owners.insert(id, keyspace).is_none();
+        }
+        match is_valid {
+            true => Ok(Self { storage, ..self }),
+            false => Err(CatalogError::Unfit { what: "the storage ids are inconsistent" }),
+        }
+    }
+}
