@@ -408,6 +408,24 @@ to check.
 Exits with 0 if all data is intact, with 5 if corruption was found, and with 3
 if a member did not respond.")]
     Verify,
+    /// Reclaim the disk space of deleted, overwritten and expired data now
+    #[command(after_help = "Examples:
+  kvctl compact
+  kvctl compact n1 n2
+  kvctl compact -o json | jq '.nodes[] | .bytes_before - .bytes_after'
+
+Nodes reclaim space automatically; this command makes them do it now, also on a
+full disk. They rewrite their data in parallel and keep serving requests.
+Tombstones stay until garbage collection has purged them. --timeout does not
+apply, and Ctrl-C stops the waiting but not the compactions.
+
+Exits with 0 if all nodes have finished, with 1 if a name is unknown, with 3 if
+a node did not respond, and with 5 if one failed or is too old for this command.")]
+    Compact {
+        /// The nodes to compact [default: all]
+        #[arg(value_name = "NODE")]
+        nodes: Vec<String>,
+    },
     /// Print a shell completion script
     #[command(after_help = "Examples:
   kvctl completions bash > /etc/bash_completion.d/kvctl

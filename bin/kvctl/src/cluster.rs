@@ -1,6 +1,8 @@
-//! Commands that change the cluster: keyspaces, nodes, the layout, repair and autoscaling.
+//! Commands that change the cluster: keyspaces, nodes, the layout, repair, compaction and
+//! autoscaling.
 
 pub(crate) mod autoscale;
+pub(crate) mod compact;
 pub(crate) mod keyspace;
 pub(crate) mod layout;
 pub(crate) mod metadata;

@@ -14,6 +14,7 @@ mod routing;
 mod transport;
 
 pub use admin::cluster_state::{ClusterMember, ClusterState};
+pub use admin::compact::{CompactedNode, Compaction};
 pub use admin::health::{Health, HealthReport, Problem};
 pub use admin::hints::{HintQueue, Hints};
 pub use admin::keyspace::{Keyspace, KeyspaceAlteration, Keyspaces, NewKeyspace};

@@ -1,6 +1,7 @@
 //! The data directory and the health of the store: corruption, failures, free space and data loss.
 
 pub(crate) mod bounded_file;
+pub(crate) mod compaction;
 pub(crate) mod corruption;
 pub mod data_dir;
 pub(crate) mod data_loss;
@@ -9,3 +10,4 @@ pub(crate) mod dropped_data;
 pub(crate) mod scrub;
 pub(crate) mod split_brain;
 pub(crate) mod store_failure;
+pub(crate) mod write_budget;

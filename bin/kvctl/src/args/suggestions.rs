@@ -25,6 +25,7 @@ const COMMANDS: &[(&[&str], &str)] = &[
     (&["netstats", "rebalance"], "kvctl layout show"),
     (&["setstreamthroughput"], "kvctl layout rate SIZE"),
     (&["scrub", "hashkv"], "kvctl verify"),
+    (&["defrag", "garbagecollect", "cleanup", "vacuum"], "kvctl compact"),
     (&["statushandoff", "listpendinghints"], "kvctl hints"),
     (&["save", "bgsave", "dump", "snapshot"], "kvctl export FILE"),
     (&["load", "sstableloader"], "kvctl import FILE"),

@@ -3,9 +3,10 @@
 use core::time::Duration;
 
 use crate::{
-    Agreement, ClusterMember, ClusterState, HealthReport, HintQueue, Hints, InStep, Keyspace,
-    Keyspaces, LayoutNode, LayoutReport, Load, Member, MemberEvent, NodeRepair, Place, Problem,
-    Repairs, ReplicaMove, Ring, Share, Status, Unanswered, Verification, VerifiedNode,
+    Agreement, ClusterMember, ClusterState, CompactedNode, Compaction, HealthReport, HintQueue,
+    Hints, InStep, Keyspace, Keyspaces, LayoutNode, LayoutReport, Load, Member, MemberEvent,
+    NodeRepair, Place, Problem, Repairs, ReplicaMove, Ring, Share, Status, Unanswered,
+    Verification, VerifiedNode,
 };
 
 shape!(Status, |it| {
@@ -194,6 +195,17 @@ shape!(VerifiedNode, |it| {
     bytes: it.bytes,
     damage: it.damage,
     note: it.note,
+});
+
+shape!(Compaction, |it| {
+    nodes: it.nodes,
+    failed: names(&it.unanswered),
+});
+
+shape!(CompactedNode, |it| {
+    name: it.name,
+    bytes_before: it.bytes_before,
+    bytes_after: it.bytes_after,
 });
 
 fn millis(duration: Duration) -> u64 {

@@ -1,6 +1,7 @@
 //! Operator actions, one function each. None of them is on the path of a data request.
 
 mod changes;
+mod compact;
 mod inspect;
 mod layout;
 #[cfg(test)]
@@ -18,6 +19,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use super::principal::{Principal, Right};
 use crate::host::clock::Clock;
 use crate::runtime::control_loop::{ControlEvent, RepairChange, RepairStatus, Snapshot};
+use crate::storage::compaction::Compactor;
 
 pub(crate) use layout::LayoutReport;
 pub(crate) use verify::VerifyProgress;
@@ -76,6 +78,7 @@ pub(crate) struct NodeHandle {
     pub(crate) warnings: Vec<String>,
     /// The number of the latest membership event.
     pub(crate) last_event: watch::Receiver<u64>,
+    pub(crate) compactor: Compactor,
     pub(crate) stopped: watch::Receiver<bool>,
 }
 

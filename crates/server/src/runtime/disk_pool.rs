@@ -1,29 +1,32 @@
 //! A thread pool for reads that may block on disk I/O. Shard admission bounds the queue, since each
 //! operation has at most a few reads in flight. Reads whose deadline has passed are skipped.
+//!
+//! Range deletes, at most one per shard, have their own thread, so that they never delay reads.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kvorum_node::{Input, KeyRange, Op, StoreError, StoredKey};
+use kvorum_node::{Input, KeyRange, Op, Page, StoreError, StoredKey};
 
 use crate::engine::Engine;
 use crate::host::clock::Clock;
 use crate::runtime::mailbox::{Mail, Mailbox};
 
-/// A read on behalf of an operation.
+/// Disk work on behalf of an operation.
 pub(crate) struct Job {
     pub(crate) op: Op,
-    pub(crate) read: Read,
+    pub(crate) work: Work,
     /// The deadline.
     pub(crate) until: Duration,
     /// Receives the result.
     pub(crate) to: Arc<Mailbox>,
 }
 
-pub(crate) enum Read {
+pub(crate) enum Work {
     Get(StoredKey),
     Scan(KeyRange, u32),
+    DropRanges(Vec<KeyRange>),
 }
 
 #[derive(Default)]
@@ -38,9 +41,10 @@ impl Queue {
     }
 }
 
-/// The reader threads, which exit when the pool is dropped.
+/// The threads, which exit when the pool is dropped.
 pub(crate) struct DiskPool {
-    queue: Arc<Queue>,
+    reads: Arc<Queue>,
+    deletes: Arc<Queue>,
 }
 
 impl DiskPool {
@@ -49,26 +53,35 @@ impl DiskPool {
         clock: Clock,
         threads: usize,
     ) -> std::io::Result<Self> {
-        let queue = Arc::new(Queue::default());
-        for number in 0..threads {
-            let (engine, queue) = (Arc::clone(engine), Arc::clone(&queue));
+        let pool = Self { reads: Arc::default(), deletes: Arc::default() };
+        let queues = std::iter::repeat_n(&pool.reads, threads).chain([&pool.deletes]);
+        for (number, queue) in queues.enumerate() {
+            let (engine, queue) = (Arc::clone(engine), Arc::clone(queue));
             std::thread::Builder::new()
                 .name(format!("kvorum-disk-{number}"))
-                .spawn(move || work(&*engine, clock, &queue))?;
+                .spawn(move || serve(&*engine, clock, &queue))?;
         }
-        Ok(Self { queue })
+        Ok(pool)
     }
 
     pub(crate) fn submit(&self, job: Job) {
-        self.queue.jobs().0.push_back(job);
-        self.queue.filled.notify_one();
+        let queue = match job.work {
+            Work::Get(_) | Work::Scan(..) => &self.reads,
+            Work::DropRanges(_) => &self.deletes,
+        };
+        queue.jobs().0.push_back(job);
+        queue.filled.notify_one();
     }
 }
 
 impl Drop for DiskPool {
     fn drop(&mut self) {
-        self.queue.jobs().1 = true;
-        self.queue.filled.notify_all();
+        // The next run of the node finds the partitions again, and may by then be their replica.
+        self.deletes.jobs().0.clear();
+        for queue in [&self.reads, &self.deletes] {
+            queue.jobs().1 = true;
+            queue.filled.notify_all();
+        }
     }
 }
 
@@ -83,7 +96,7 @@ fn weight(input: &Input) -> usize {
     }
 }
 
-fn work(engine: &dyn Engine, clock: Clock, queue: &Queue) {
+fn serve(engine: &dyn Engine, clock: Clock, queue: &Queue) {
     loop {
         let job = {
             let mut jobs = queue.jobs();
@@ -97,17 +110,23 @@ fn work(engine: &dyn Engine, clock: Clock, queue: &Queue) {
                 jobs = queue.filled.wait(jobs).unwrap_or_else(PoisonError::into_inner);
             }
         };
-        let Job { op, read, until, to } = job;
-        let input = match read {
-            Read::Get(_) if until <= clock.now().elapsed => {
+        let Job { op, work, until, to } = job;
+        let input = match work {
+            Work::Get(_) if until <= clock.now().elapsed => {
                 Input::Loaded { op, result: Err(StoreError::TooLate) }
             }
-            Read::Scan(..) if until <= clock.now().elapsed => {
+            Work::Scan(..) if until <= clock.now().elapsed => {
                 Input::Scanned { op, result: Err(StoreError::TooLate) }
             }
-            Read::Get(key) => Input::Loaded { op, result: engine.get(&key) },
-            Read::Scan(range, limit_bytes) => {
+            Work::Get(key) => Input::Loaded { op, result: engine.get(&key) },
+            Work::Scan(range, limit_bytes) => {
                 Input::Scanned { op, result: engine.scan(&range, limit_bytes) }
+            }
+            Work::DropRanges(ranges) => {
+                let result = engine.drop_ranges(&ranges).inspect_err(|error| {
+                    tracing::warn!("cannot remove partitions that have moved away yet: {error}");
+                });
+                Input::Scanned { op, result: result.map(|_| Page::default()) }
             }
         };
         let bytes = weight(&input);
@@ -130,9 +149,9 @@ mod tests {
         let key = || StoredKey::new(KeyspaceId(1), PartitionId(0), b"k");
         let range = || KeyRange::of_partition(KeyspaceId(1), PartitionId(0), b"", None);
         for (until, is_read) in [(Duration::ZERO, false), (Duration::MAX, true)] {
-            for read in [Read::Get(key()), Read::Scan(range(), 1000)] {
+            for work in [Work::Get(key()), Work::Scan(range(), 1000)] {
                 let to = Arc::new(Mailbox::default());
-                pool.submit(Job { op: Op::from_bits(7), read, until, to: Arc::clone(&to) });
+                pool.submit(Job { op: Op::from_bits(7), work, until, to: Arc::clone(&to) });
                 let mail = runtime.block_on(to.take());
                 let [Mail::Input(input)] = &mail[..] else { panic!("expected exactly one result") };
                 match input {

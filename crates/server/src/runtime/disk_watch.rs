@@ -1,5 +1,5 @@
-//! Polls the free disk space, and notifies the shards and the control plane when it becomes low or
-//! recovers.
+//! Polls the free disk space and passes it to the engine. Notifies the shards and the control plane
+//! when it becomes low or recovers.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,51 +8,77 @@ use std::time::Duration;
 use kvorum_node::{ControlInput, Input};
 use tokio::sync::mpsc;
 
+use crate::engine::Engine;
 use crate::runtime::mailbox::{Mail, Mailbox};
-use crate::storage::disk_space::{DiskSpace, Reading};
+use crate::storage::disk_space::{DiskSpace, Level, Reading};
 
-/// The polling interval. The disk reserve includes the data that can be written in this time.
+/// The polling interval. Writes that use up their budget cause an earlier reading.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Polls the disk while the node runs, and reports when free space becomes low or recovers.
-pub(crate) async fn watch(
-    disk_space: Arc<DiskSpace>,
-    directory: PathBuf,
-    mailboxes: Arc<[Arc<Mailbox>]>,
-    control: mpsc::Sender<ControlInput>,
-) {
-    let mut ticks = tokio::time::interval(POLL_INTERVAL);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        let path = directory.clone();
-        // A hung disk must not block gossip.
-        let Ok(Ok(reading)) = tokio::task::spawn_blocking(move || Reading::of(&path)).await else {
-            continue;
-        };
-        if !disk_space.update(reading) {
-            continue;
+/// Watches the disk of a store during one run of a node.
+pub(crate) struct DiskWatch {
+    pub(crate) disk_space: Arc<DiskSpace>,
+    pub(crate) directory: PathBuf,
+    pub(crate) engine: Arc<dyn Engine>,
+    pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
+    pub(crate) control: mpsc::Sender<ControlInput>,
+}
+
+impl DiskWatch {
+    pub(crate) async fn run(self) {
+        let budget = &self.disk_space.budget;
+        loop {
+            let before = self.disk_space.level();
+            let path = self.directory.clone();
+            // A hung disk must not block gossip.
+            if let Ok(Ok(reading)) = tokio::task::spawn_blocking(move || Reading::of(&path)).await {
+                self.disk_space.set_scratch(self.engine.scratch_bytes());
+                self.disk_space.update(reading);
+                self.engine.limit_space(self.disk_space.free_for_engine());
+            }
+            let level = self.disk_space.level();
+            if level != before {
+                self.announce(before, level);
+            }
+            budget.renew(self.disk_space.write_allowance());
+            let is_low = level != Level::Enough;
+            if is_low != (before != Level::Enough)
+                && self.control.send(ControlInput::DiskLow(is_low)).await.is_err()
+            {
+                return budget.renew(u64::MAX);
+            }
+            let _ = tokio::time::timeout(POLL_INTERVAL, budget.exhausted()).await;
         }
-        let is_low = disk_space.is_low();
-        for mailbox in mailboxes.iter() {
-            mailbox.post([Mail::Input(Input::DiskLow(is_low))]);
+    }
+
+    /// Notifies the shards of a new level, and logs it.
+    fn announce(&self, before: Level, level: Level) {
+        for mailbox in self.mailboxes.iter() {
+            let low = Mail::Input(Input::DiskLow(level != Level::Enough));
+            mailbox.post([Mail::DiskCritical(level == Level::Critical), low]);
         }
-        let (free, reserved) = disk_space.free_and_reserved().unwrap_or_default();
-        let (path, free, reserved) = (directory.display(), free >> 20, reserved >> 20);
-        if is_low {
-            tracing::error!(
-                "the disk of {path} is almost full: {free} MiB are free, and {reserved} MiB are \
-                 needed to flush data from memory; this node rejects writes but still serves \
-                 reads; free up space, and it resumes automatically"
-            );
-        } else {
-            tracing::info!(
+        let (free, reserved) = self.disk_space.free_and_reserved().unwrap_or_default();
+        let (path, free, reserved) = (self.directory.display(), free >> 20, reserved >> 20);
+        match (before, level) {
+            (_, Level::Enough) => tracing::info!(
                 "the disk of {path} has enough free space again, {free} MiB: this node accepts \
                  writes"
-            );
-        }
-        if control.send(ControlInput::DiskLow(is_low)).await.is_err() {
-            return;
+            ),
+            (Level::Critical, Level::Low) => tracing::info!(
+                "the disk of {path} has {free} MiB free: this node accepts deletes again"
+            ),
+            (_, Level::Low) => tracing::error!(
+                "the disk of {path} is almost full: {free} MiB are free, and {reserved} MiB are \
+                 reserved for flushes and compactions; this node rejects writes but still serves \
+                 reads and deletes; delete keys, truncate a keyspace, run `kvctl compact`, add \
+                 nodes or free up space, and it resumes automatically"
+            ),
+            (_, Level::Critical) => tracing::error!(
+                "the disk of {path} is almost full: only {free} MiB of the {reserved} MiB reserved \
+                 for flushes and compactions are free; this node rejects writes and deletes but \
+                 still serves reads; truncate a keyspace or free up space, and it resumes \
+                 automatically"
+            ),
         }
     }
 }

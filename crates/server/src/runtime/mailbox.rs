@@ -27,6 +27,8 @@ pub(crate) enum Mail {
     Reply(ClientRef, Response),
     /// A request to be traced, and its deadline.
     Trace(Request, Duration, oneshot::Sender<Traced>),
+    /// Whether disk space is too low even for deletes.
+    DiskCritical(bool),
     /// A load probe.
     Probe(Probe),
     /// Finish in-flight requests and accept no new ones.

@@ -25,8 +25,9 @@ use crate::engine::{Engine, Submitted, TryGet};
 use crate::host::clock::Clock;
 use crate::peer::seal::Seal;
 use crate::runtime::control_inbox::ReportSlots;
-use crate::runtime::disk_pool::{DiskPool, Job, Read};
+use crate::runtime::disk_pool::{DiskPool, Job, Work};
 use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::storage::disk_space::DiskSpace;
 
 mod next_batch;
 mod peers;
@@ -52,6 +53,7 @@ pub(crate) struct Shared {
     pub(crate) clock: Clock,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) disks: Arc<DiskPool>,
+    pub(crate) disk_space: Arc<DiskSpace>,
     /// The mailbox of each shard, by index.
     pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
     pub(crate) reports: Arc<ReportSlots>,
@@ -88,7 +90,9 @@ pub(crate) fn with<T>(f: impl FnOnce(&mut ShardLoop) -> T) -> T {
 
 /// Makes this thread a shard thread, and spawns the tasks that read its mail, submit its batches
 /// and run its timers.
-pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
+pub(crate) fn install(index: ShardIndex, mut shard: Shard, shared: Shared) {
+    shard.use_range_deletes();
+    let disk_space = Arc::clone(&shared.disk_space);
     let (rearm, changed) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let mailbox = Arc::clone(&shared.mailboxes[usize::from(index.0)]);
     let clock = shared.clock;
@@ -119,7 +123,7 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
             with(|this| this.read(mail));
         }
     });
-    tokio::spawn(submit_batches(changed));
+    tokio::spawn(submit_batches(changed, disk_space));
     tokio::spawn(async move {
         loop {
             let at = with(|this| this.armed);
@@ -132,7 +136,7 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
 }
 
 /// Submits each batch to the engine when it is due.
-async fn submit_batches(changed: Arc<Notify>) {
+async fn submit_batches(changed: Arc<Notify>, disk_space: Arc<DiskSpace>) {
     loop {
         match with(|this| this.next_batch.wait(Instant::now())) {
             None => changed.notified().await,
@@ -140,6 +144,7 @@ async fn submit_batches(changed: Arc<Notify>) {
                 // Let writes to peers go out first, since they take longer. Appends that arrive
                 // meanwhile share the sync.
                 tokio::task::yield_now().await;
+                disk_space.budget.available().await;
                 with(ShardLoop::submit);
             }
             Some(wait) => drop(tokio::time::timeout(wait, changed.notified()).await),
@@ -203,6 +208,7 @@ impl ShardLoop {
                 }
                 Mail::Reply(to, response) => self.reply(to, response),
                 Mail::Trace(request, until, reply) => self.trace_here(request, until, reply),
+                Mail::DiskCritical(is_critical) => self.shard.set_disk_critical(is_critical),
                 Mail::Probe(probe) => {
                     probe.answer(self.shard.served(), self.shard.phases());
                 }
@@ -265,11 +271,11 @@ impl ShardLoop {
                     }
                     TryGet::WouldBlock => {
                         self.inputs.push_back(Input::Loading { op });
-                        self.read_disk(op, Read::Get(key), until);
+                        self.use_disk(op, Work::Get(key), until);
                     }
                 },
                 Effect::Scan { op, range, limit_bytes, until } => {
-                    self.read_disk(op, Read::Scan(range, limit_bytes), until);
+                    self.use_disk(op, Work::Scan(range, limit_bytes), until);
                 }
                 Effect::Report(report) => self.shared.reports.add(self.index.0.into(), report),
             }
@@ -277,15 +283,19 @@ impl ShardLoop {
         self.effects = effects;
     }
 
-    fn read_disk(&self, op: kvorum_node::Op, read: Read, until: Duration) {
+    fn use_disk(&self, op: kvorum_node::Op, work: Work, until: Duration) {
         let to = Arc::clone(&self.shared.mailboxes[usize::from(self.index.0)]);
-        self.shared.disks.submit(Job { op, read, until, to });
+        self.shared.disks.submit(Job { op, work, until, to });
     }
 
     /// Submits the pending batch to the engine.
     pub(crate) fn submit(&mut self) {
         let Some((batch, waited)) = self.next_batch.take() else { return };
         self.shard.phases().add(RequestPhase::LogBatch, waited);
+        let sizes = batch.changes.iter().map(|(key, record)| {
+            key.as_bytes().len() + record.as_ref().map_or(0, |record| record.as_bytes().len())
+        });
+        self.shared.disk_space.budget.spend(sizes.sum::<usize>() as u64);
         let seq = batch.seq;
         if self.shared.engine.submit(batch) == Submitted::Durable {
             self.durable(seq);
@@ -300,6 +310,9 @@ impl ShardLoop {
 
     /// Ends a turn by posting its mail, in one batch per thread.
     pub(crate) fn end_turn(&mut self) {
+        if let Some(delete) = self.shard.take_range_delete() {
+            self.use_disk(delete.op, Work::DropRanges(delete.ranges), Duration::MAX);
+        }
         for (shard, mail) in std::mem::take(&mut self.mail) {
             self.shared.mailboxes[usize::from(shard.0)].post(mail);
         }

@@ -1,24 +1,46 @@
 //! Tracks whether the disk has enough free space. It must never fill up, because a failed write
-//! fails the store. Below a reserve the node rejects writes, which leaves space to flush memtables
-//! and to compact tombstones.
+//! fails the store. Below a reserve the node rejects writes, which leaves space to delete keys, to
+//! flush memtables and to compact. Near the end of the reserve it rejects deletes too.
 //!
 //! [`DiskSpace::update`] makes that decision from a [`Reading`].
 
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use super::write_budget::WriteBudget;
 use crate::memory::Shares;
 
 /// The reserve, in memtables. It covers three that await a flush, their logs, the output of two
-/// compactions before their inputs are deleted, and writes that arrive before the next reading.
+/// compactions before their inputs are deleted, writes in flight, and tombstones.
 const RESERVED_MEMTABLES: u64 = 32;
 /// Divisor that caps the reserve relative to the disk size, so that a small disk stays usable.
 const MAX_RESERVE_DIVISOR: u64 = 4;
+/// Memtables on a small disk shrink until the reserve holds this many.
+const MIN_RESERVED_MEMTABLES: u64 = 16;
+const MIN_MEMTABLE_BYTES: u64 = 128 << 10;
+/// Divisor for the part of the reserve that is always left for deletes, and for the part that they
+/// may never use.
+const DELETES_DIVISOR: u64 = 4;
+/// Divisor for the part of the reserve that is allowed for each of: writes in flight, writes between
+/// two readings, and files outside the store such as the cluster state.
+const SLICE_DIVISOR: u64 = 16;
 /// Number of inodes that must also be free, if the file system limits them.
 const RESERVED_FILES: u64 = 256;
-/// Divisor for the hysteresis margin: this fraction of the reserve must additionally be free before
-/// writes resume.
+/// Divisor for the hysteresis margin: this fraction of a threshold must additionally be free before
+/// writes or deletes resume.
 const MARGIN_DIVISOR: u64 = 4;
+
+/// Which writes the free space allows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Level {
+    /// All writes.
+    #[default]
+    Enough,
+    /// Only deletes.
+    Low,
+    /// None.
+    Critical,
+}
 
 /// File system statistics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,61 +71,126 @@ impl Reading {
     }
 }
 
+/// Shrinks the memtables if the disk is too small for a reserve that holds their logs, flushes and
+/// compactions. The block cache gets the difference.
+pub(crate) fn fit_to_disk(memory: Shares, disk_bytes: u64) -> Shares {
+    let memtable = disk_bytes / MAX_RESERVE_DIVISOR / MIN_RESERVED_MEMTABLES;
+    let all = memtable.max(MIN_MEMTABLE_BYTES) * memory.memtable_count() as u64;
+    let memtables = memory.memtables.min(all);
+    Shares { memtables, blocks: memory.blocks + memory.memtables - memtables, ..memory }
+}
+
+/// The limit on writes that all shards together have accepted and the disk does not show yet.
+pub(crate) fn max_in_flight_bytes(disk_bytes: u64) -> u64 {
+    (disk_bytes / MAX_RESERVE_DIVISOR / SLICE_DIVISOR).max(MIN_MEMTABLE_BYTES)
+}
+
 /// The latest disk space state, shared with the components that report it.
 #[derive(Debug)]
 pub(crate) struct DiskSpace {
-    reserve: u64,
-    is_low: AtomicBool,
-    free: AtomicU64,
-    total: AtomicU64,
+    state: Mutex<State>,
+    pub(crate) budget: WriteBudget,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct State {
+    /// The reserve on a large disk.
+    wanted: u64,
+    /// The space that the engine needs to flush and compact.
+    scratch: u64,
+    level: Level,
+    free: u64,
+    /// Zero before the first reading.
+    total: u64,
+}
+
+impl State {
+    /// The reserve, unless the engine needs more.
+    fn base(&self) -> u64 {
+        self.wanted.min(self.total / MAX_RESERVE_DIVISOR)
+    }
+
+    /// The free space below which deletes are rejected.
+    fn critical(&self) -> u64 {
+        self.scratch.min(self.total / MAX_RESERVE_DIVISOR).max(self.base() / DELETES_DIVISOR)
+    }
+
+    /// The free space below which other writes are rejected.
+    fn reserve(&self) -> u64 {
+        self.base().max(self.critical() + self.base() / DELETES_DIVISOR)
+    }
 }
 
 impl DiskSpace {
     /// Computes the reserve for a store with this memory budget.
     pub(crate) fn for_store(memory: &Shares) -> Self {
-        let reserve = RESERVED_MEMTABLES * memory.memtable_bytes();
-        Self {
-            reserve,
-            is_low: AtomicBool::new(false),
-            free: AtomicU64::new(0),
-            total: AtomicU64::new(0),
-        }
+        let state =
+            State { wanted: RESERVED_MEMTABLES * memory.memtable_bytes(), ..State::default() };
+        Self { state: Mutex::new(state), budget: WriteBudget::default() }
     }
 
-    /// Applies a reading, and returns whether the low-space state has changed.
-    pub(crate) fn update(&self, reading: Reading) -> bool {
-        self.free.store(reading.free, Ordering::Relaxed);
-        self.total.store(reading.total, Ordering::Relaxed);
-        let was_low = self.is_low();
-        let margin = |threshold: u64| {
-            if was_low { threshold + threshold / MARGIN_DIVISOR } else { threshold }
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets the space that the engine needs to flush and compact. It applies from the next reading.
+    pub(crate) fn set_scratch(&self, bytes: u64) {
+        self.state().scratch = bytes;
+    }
+
+    /// Applies a reading.
+    pub(crate) fn update(&self, reading: Reading) {
+        let mut state = self.state();
+        (state.free, state.total) = (reading.free, reading.total);
+        let is_below = |level: Level, bytes: u64, files: u64| {
+            let margin = |it: u64| if state.level >= level { it + it / MARGIN_DIVISOR } else { it };
+            reading.free < margin(bytes) || reading.free_files.is_some_and(|it| it < margin(files))
         };
-        let is_low = reading.free < margin(self.reserve_of(reading.total))
-            || reading.free_files.is_some_and(|files| files < margin(RESERVED_FILES));
-        self.is_low.store(is_low, Ordering::Relaxed);
-        is_low != was_low
+        state.level =
+            if is_below(Level::Critical, state.critical(), RESERVED_FILES / DELETES_DIVISOR) {
+                Level::Critical
+            } else if is_below(Level::Low, state.reserve(), RESERVED_FILES) {
+                Level::Low
+            } else {
+                Level::Enough
+            };
     }
 
-    fn reserve_of(&self, total: u64) -> u64 {
-        self.reserve.min(total / MAX_RESERVE_DIVISOR)
+    pub(crate) fn level(&self) -> Level {
+        self.state().level
     }
 
-    /// Whether writes must be rejected.
+    /// Whether writes other than deletes must be rejected.
     pub(crate) fn is_low(&self) -> bool {
-        self.is_low.load(Ordering::Relaxed)
+        self.level() != Level::Enough
+    }
+
+    /// The bytes that may be written before the next reading. Each is stored twice: in the log, and
+    /// in a table.
+    pub(crate) fn write_allowance(&self) -> u64 {
+        let state = self.state();
+        let allowance =
+            state.free.saturating_sub(state.reserve()).max(state.base() / SLICE_DIVISOR);
+        if state.total == 0 { u64::MAX } else { allowance / 2 }
+    }
+
+    /// The free space that compactions may use. The rest lets the node save the cluster state, which
+    /// a truncate or a drop needs.
+    pub(crate) fn free_for_engine(&self) -> u64 {
+        let state = self.state();
+        state.free - (state.base() / SLICE_DIVISOR).min(state.free / DELETES_DIVISOR)
     }
 
     /// Used and total bytes, or `None` before the first reading.
     pub(crate) fn used(&self) -> Option<(u64, u64)> {
-        let total = self.total.load(Ordering::Relaxed);
-        let free = self.free.load(Ordering::Relaxed);
+        let State { free, total, .. } = *self.state();
         (total > 0).then(|| (total.saturating_sub(free), total))
     }
 
     /// Free and reserved bytes, or `None` before the first reading.
     pub(crate) fn free_and_reserved(&self) -> Option<(u64, u64)> {
-        let total = self.total.load(Ordering::Relaxed);
-        (total > 0).then(|| (self.free.load(Ordering::Relaxed), self.reserve_of(total)))
+        let state = self.state();
+        (state.total > 0).then(|| (state.free, state.reserve()))
     }
 }
 
@@ -127,26 +214,54 @@ mod tests {
     }
 
     #[test]
-    fn low_disk_space_has_hysteresis() {
+    fn both_thresholds_have_hysteresis() {
         let disk_space = DiskSpace::for_store(&Shares::of(64 * MIB));
-        let (reserve, more) = (disk_space.reserve, disk_space.reserve / 8);
+        let reserve = disk_space.state().wanted;
         assert!((32 * MIB..128 * MIB).contains(&reserve), "{reserve}");
         let steps = [
-            (reserve, false),
-            (reserve - 1, true),
-            (reserve + more, true),
-            (2 * reserve, false),
-            (reserve, false),
+            (reserve, Level::Enough),
+            (reserve - 1, Level::Low),
+            (reserve / 4, Level::Low),
+            (reserve / 4 - 1, Level::Critical),
+            (reserve / 4 + reserve / 32, Level::Critical),
+            (reserve / 2, Level::Low),
+            (reserve + reserve / 8, Level::Low),
+            (2 * reserve, Level::Enough),
+            (reserve, Level::Enough),
         ];
-        let mut was_low = false;
-        for (free, is_low) in steps {
-            assert_eq!(
-                (disk_space.update(reading(free)), disk_space.is_low()),
-                (is_low != was_low, is_low),
-                "{free}"
-            );
-            was_low = is_low;
+        for (free, level) in steps {
+            disk_space.update(reading(free));
+            assert_eq!(disk_space.level(), level, "{free}");
         }
+    }
+
+    #[test]
+    fn the_reserve_grows_with_the_scratch_space_and_leaves_space_for_deletes() {
+        let disk_space = DiskSpace::for_store(&Shares::of(64 * MIB));
+        disk_space.set_scratch(500 * MIB);
+        for (free, level) in [(600, Level::Enough), (510, Level::Low), (499, Level::Critical)] {
+            disk_space.update(reading(free * MIB));
+            assert_eq!(disk_space.level(), level, "{free}");
+        }
+    }
+
+    #[test]
+    fn writes_between_readings_use_little_of_the_reserve() {
+        let disk_space = DiskSpace::for_store(&Shares::of(64 * MIB));
+        assert_eq!(disk_space.write_allowance(), u64::MAX);
+        for free in [48, 20, 13, 12].map(|free| free * MIB) {
+            disk_space.update(Reading { free, total: 48 * MIB, free_files: None });
+            let left = free - 2 * (disk_space.write_allowance() + max_in_flight_bytes(48 * MIB));
+            assert!(left > 9 * MIB, "{left} of {free}");
+        }
+    }
+
+    #[test]
+    fn memtables_shrink_on_a_small_disk() {
+        let memory = Shares::of(16 << 30);
+        assert_eq!(fit_to_disk(memory, 1 << 40), memory);
+        let fitted = fit_to_disk(memory, 64 * MIB);
+        assert_eq!((fitted.memtable_bytes(), fitted.total()), (MIB, memory.total()));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use kvorum_node::StoreError;
 use rustix::io::Errno;
 use tokio::sync::watch;
 
-use crate::storage::disk_space::DiskSpace;
+use crate::storage::disk_space::{DiskSpace, Level};
 
 /// Transient errors: out of disk space, over quota, or out of process or system file descriptors.
 const TRANSIENT_ERRORS: [Errno; 4] = [Errno::NOSPC, Errno::DQUOT, Errno::MFILE, Errno::NFILE];
@@ -82,7 +82,8 @@ impl StoreFailure {
         let _ = state.wait_for(|state| *state == State::Transient).await;
         let pause = backoff.lock().unwrap_or_else(std::sync::PoisonError::into_inner).next();
         tokio::time::sleep(pause).await;
-        while disk_space.is_low() {
+        // Only an open store can serve reads and give space back, so low space is enough.
+        while disk_space.level() == Level::Critical {
             tokio::time::sleep(FIRST_BACKOFF / 4).await;
         }
     }

@@ -15,7 +15,6 @@ use crate::config::{Config, Tuning, default_hints};
 use crate::engine::EngineKind;
 use crate::frontend::http::metrics::Sources;
 use crate::frontend::peer::PeerService;
-use crate::memory::Shares;
 use crate::net::accept::Rejections;
 use crate::net::wrong_port::WrongPort;
 use crate::peer::cluster_key::ClusterKey;
@@ -25,7 +24,7 @@ use crate::peer::seeds::{SeedNotice, Seeds};
 use crate::peer::traffic::Traffic;
 use crate::runtime::control_inbox::ControlInbox;
 use crate::runtime::control_loop::{ControlLoop, Snapshot};
-use crate::runtime::disk_watch;
+use crate::runtime::disk_watch::DiskWatch;
 use crate::runtime::duplicate;
 use crate::runtime::load::{LoadMeter, Shards};
 use crate::runtime::mailbox::{Mail, Mailbox};
@@ -33,10 +32,11 @@ use crate::runtime::seed_names;
 use crate::runtime::shard_loop::Shared;
 use crate::runtime::tickets::Tickets;
 use crate::runtime::transfer_rate::TransferLimit;
+use crate::storage::compaction::Compactor;
 use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::{DataDir, Run};
 use crate::storage::data_loss;
-use crate::storage::disk_space::DiskSpace;
+use crate::storage::disk_space::{self, DiskSpace};
 use crate::storage::dropped_data::DroppedData;
 use crate::storage::scrub::Verifier;
 use crate::storage::store_failure::{ReopenBackoff, StoreFailure};
@@ -170,6 +170,7 @@ impl Running {
             clock,
             engine: Arc::clone(&store.engine),
             disks: Arc::clone(&store.disks),
+            disk_space: Arc::clone(&disk_space),
             mailboxes: Arc::clone(&mailboxes),
             reports: to_control.reports,
             seal: seal.clone(),
@@ -183,6 +184,7 @@ impl Running {
             clock,
             warnings,
             last_event: last_event_receiver,
+            compactor: Compactor::new(Arc::downgrade(&store.engine)),
             stopped: stopped.clone(),
         };
         let peers = PeerService {
@@ -199,7 +201,7 @@ impl Running {
             wrong_port: wrong_port.clone(),
             all_drained: Arc::new(Barrier::new(config.shards)),
         };
-        let limits = limits(config, tuning, &store.memory);
+        let limits = limits(config, tuning, &store);
         let threads = start_threads(config, &process, limits, &unpublished, shared, services)?;
 
         let mut tasks = vec![tokio::spawn(control_loop.run(control, first_effects))];
@@ -217,14 +219,14 @@ impl Running {
             tasks.push(tokio::spawn(report));
         }
         if config.engine != EngineKind::Memory {
-            let directory = data_dir.path().join(config.engine.to_string());
-            let (disk_space, mailboxes) = (Arc::clone(&disk_space), Arc::clone(&mailboxes));
-            tasks.push(tokio::spawn(disk_watch::watch(
-                disk_space,
-                directory,
-                mailboxes,
-                to_control.local,
-            )));
+            let watch = DiskWatch {
+                disk_space: Arc::clone(&disk_space),
+                directory: data_dir.path().join(config.engine.to_string()),
+                engine: Arc::clone(&store.engine),
+                mailboxes: Arc::clone(&mailboxes),
+                control: to_control.local,
+            };
+            tasks.push(tokio::spawn(watch.run()));
         }
         let sources = Sources {
             node: [
@@ -364,11 +366,14 @@ async fn note_failure(failure: &StoreFailure, saves: &Run) -> Infallible {
 }
 
 /// The limits of each shard.
-fn limits(config: &Config, tuning: &Tuning, memory: &Shares) -> Limits {
+fn limits(config: &Config, tuning: &Tuning, store: &Store) -> Limits {
     let part = |rate: u64| (rate / config.shards.max(1) as u64).max(1);
     let (repair_rate, transfer_rate) =
         (tuning.repair_rate.map(part), tuning.transfer_rate.map(part));
-    Limits { hints: hints(config), repair_rate, transfer_rate, ..memory.limits(config.shards) }
+    let limits = store.memory.limits(config.shards);
+    let in_flight = part(disk_space::max_in_flight_bytes(store.disk_bytes));
+    let undurable_bytes = limits.undurable_bytes.min(in_flight.try_into().unwrap_or(usize::MAX));
+    Limits { hints: hints(config), repair_rate, transfer_rate, undurable_bytes, ..limits }
 }
 
 /// Starts the shard threads, which take ownership of the shared state.

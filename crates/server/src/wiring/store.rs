@@ -6,13 +6,14 @@ use std::time::Instant;
 use kvorum_node::{Input, MAX_DRIFT, ShardIndex, StoreError};
 
 use crate::config::Config;
-use crate::engine::{Completions, Damage, Engine, Expiry, Opening};
+use crate::engine::{Completions, Damage, Engine, EngineKind, Expiry, Opening};
 use crate::host::clock::{Clock, VerifiedClock};
 use crate::memory::Shares;
 use crate::runtime::disk_pool::DiskPool;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::DataDir;
+use crate::storage::disk_space::{self, Reading};
 use crate::storage::store_failure::StoreFailure;
 use crate::wiring::server::ServerError;
 
@@ -25,6 +26,8 @@ pub(crate) struct Store {
     pub(crate) failure: Arc<StoreFailure>,
     pub(crate) corrupt_tables: Arc<CorruptTables>,
     pub(crate) memory: Shares,
+    /// The size of the disk; `u64::MAX` if it is unknown or the engine uses none.
+    pub(crate) disk_bytes: u64,
     pub(crate) verified_clock: Arc<VerifiedClock>,
 }
 
@@ -40,7 +43,10 @@ impl Store {
         let failure = Arc::new(StoreFailure::default());
         let (mailboxes, store_failure) = (Arc::clone(mailboxes), Arc::clone(&failure));
         let grace_ms = 2 * u64::try_from(MAX_DRIFT.as_millis()).unwrap_or(u64::MAX);
-        let memory = Shares::of(config.memory);
+        let disk = Reading::of(data_dir.path()).ok();
+        let disk = disk.filter(|disk| disk.total > 0 && config.engine != EngineKind::Memory);
+        let disk_bytes = disk.map_or(u64::MAX, |disk| disk.total);
+        let memory = disk_space::fit_to_disk(Shares::of(config.memory), disk_bytes);
         let verified_clock = Arc::new(VerifiedClock::new(clock));
         let expiring = Arc::clone(&verified_clock);
         let engine = config.engine.open(Opening {
@@ -57,7 +63,15 @@ impl Store {
         })?;
         let disks = DiskPool::start(&engine, clock, DISK_THREADS)
             .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
-        Ok(Self { engine, disks: Arc::new(disks), failure, corrupt_tables, memory, verified_clock })
+        Ok(Self {
+            engine,
+            disks: Arc::new(disks),
+            failure,
+            corrupt_tables,
+            memory,
+            disk_bytes,
+            verified_clock,
+        })
     }
 }
 

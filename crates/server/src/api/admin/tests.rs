@@ -43,6 +43,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         clock: Clock::start(),
         warnings: vec![],
         last_event,
+        compactor: Compactor::new(std::sync::Weak::<crate::engine::MemoryEngine>::new()),
         stopped,
     };
     (Arc::new(node), Control { events, last, stop, _snapshot })
@@ -158,6 +159,7 @@ async fn every_action_checks_its_right_before_it_reaches_the_node() {
         not_admin.change_layout(change(), timeout).await.err(),
         not_admin.recover(true).await.err(),
         not_admin.verify().await.err(),
+        not_admin.compact().err(),
         not_manage.change_keyspace(CatalogChange::Drop { name: "k".into() }, timeout).await.err(),
         not_read.trace(Request { keyspace: KeyspaceId(1), timeout, operation }).await.err(),
     ];

@@ -1,4 +1,4 @@
-//! The `Maintenance` service: scrubbing, anti-entropy repair and request tracing.
+//! The `Maintenance` service: scrubbing, compaction, anti-entropy repair and request tracing.
 
 use kvorum_node::Agreement;
 use kvorum_wire::v1;
@@ -12,10 +12,12 @@ use crate::engine::Checked;
 use crate::frontend::grpc::call_time::CallTime;
 use crate::net::outbox::ResponseStream;
 use crate::runtime::control_loop::RepairChange;
+use crate::storage::compaction::Compacted;
 
 #[tonic::async_trait]
 impl v1::maintenance_server::Maintenance for AdminService {
     type VerifyStream = ResponseStream<v1::VerifyResponse>;
+    type CompactStream = ResponseStream<v1::CompactResponse>;
 
     async fn verify(
         &self,
@@ -24,6 +26,15 @@ impl v1::maintenance_server::Maintenance for AdminService {
         let admin = self.admin(&request);
         let reports = ReceiverStream::new(admin.verify().await?);
         Ok(Response::new(Box::pin(reports.map(move |it| Ok(progress_to_wire(&admin, it?))))))
+    }
+
+    async fn compact(
+        &self,
+        request: Request<v1::CompactRequest>,
+    ) -> Result<Response<Self::CompactStream>, Status> {
+        let admin = self.admin(&request);
+        let reports = ReceiverStream::new(admin.compact()?);
+        Ok(Response::new(Box::pin(reports.map(move |it| Ok(compacted_to_wire(&admin, it?))))))
     }
 
     async fn repair(
@@ -72,6 +83,15 @@ fn progress_to_wire(admin: &Admin, progress: VerifyProgress) -> v1::VerifyRespon
         tables,
         damage: damage.into_iter().map(|damage| damage.what).collect(),
         note: note.to_owned(),
+    }
+}
+
+fn compacted_to_wire(admin: &Admin, result: Option<Compacted>) -> v1::CompactResponse {
+    v1::CompactResponse {
+        name: admin.node_name(),
+        done: result.is_some(),
+        bytes_before: result.map_or(0, |it| it.bytes_before),
+        bytes_after: result.map_or(0, |it| it.bytes_after),
     }
 }
 

@@ -1,0 +1,56 @@
+//! Starts a compaction of the store and reports on it until it is done.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvorum_node::control::ChangeErrorKind;
+use kvorum_node::{Failure, FailureKind, StoreError};
+use tokio::sync::mpsc;
+
+use super::{Admin, AdminError, NodeHandle, Right};
+use crate::storage::compaction::Compacted;
+
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// `None` while the compaction is waiting or running.
+type Report = Result<Option<Compacted>, AdminError>;
+
+impl Admin {
+    /// Compacts all data on this node.
+    pub(crate) fn compact(&self) -> Result<mpsc::Receiver<Report>, AdminError> {
+        let node = self.authorize(Right::Admin)?;
+        let compaction = node.compactor.request().ok_or_else(|| {
+            let name = &node.name;
+            let message = format!("{name} has too many compactions waiting; retry when they end");
+            Failure::new(FailureKind::Overloaded, message)
+        })?;
+        let (sender, reports) = mpsc::channel(1);
+        tokio::spawn(feed(Arc::clone(node), compaction, sender));
+        Ok(reports)
+    }
+}
+
+/// Sends reports until the compaction finishes, the client disconnects or the node stops.
+async fn feed(
+    node: Arc<NodeHandle>,
+    compaction: impl Future<Output = Result<Compacted, StoreError>>,
+    out: mpsc::Sender<Report>,
+) {
+    tokio::pin!(compaction);
+    let mut ticks = tokio::time::interval(REPORT_INTERVAL);
+    let last = loop {
+        tokio::select! {
+            () = node.until_stopped() => {
+                let message = "the node stopped or restarted before the compaction finished";
+                break Err(AdminError::change(ChangeErrorKind::Rejected, message));
+            }
+            () = out.closed() => return,
+            result = &mut compaction => break result.map(Some).map_err(|error| {
+                AdminError::change(ChangeErrorKind::Refused, format!("compaction failed: {error}"))
+            }),
+            // A client that does not read must not hold up the compaction.
+            _ = ticks.tick() => drop(out.try_send(Ok(None))),
+        }
+    };
+    let _ = out.send(last).await;
+}
