@@ -343,7 +343,8 @@ If no node responds, prints only the kvctl version and exits with 3.")]
 For each replica, shows its versions with their dots (actor and timestamp),
 including tombstones and expired values; its causal context (per actor, the
 timestamp up to which it has seen every write); and the hints that other members
-hold for it.
+hold for it. For a tombstone or an expired value, it also shows what garbage
+collection waits for. Once that is purged, the key is simply absent.
 
 Members that do not report their hints are listed on standard error, or as
 `silent` with -o json. At most 64 members are queried, starting with those most

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::ops::RangeInclusive;
 
 use anyhow::{Context, Result, anyhow};
-use kvorum_server::config::{Validated, unknown_variable_warnings};
+use kvorum_server::config::unknown_variable_warnings;
 use kvorum_server::{BootstrapSetting, ServerError};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -17,18 +17,17 @@ const PROTOCOLS: &str = "KVORUM_TEST_PEER_PROTOCOLS";
 
 pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
     let settings = args.layers.load().map_err(Failure::usage)?;
-    let Validated { config, mut tuning, log_filter, log_json, .. } =
-        settings.validate().map_err(Failure::usage)?;
+    let mut validated = settings.validate().map_err(Failure::usage)?;
     if let Some(range) = std::env::var_os(PROTOCOLS) {
-        tuning.peer_protocols = protocols(&range).map_err(Failure::usage)?;
+        validated.tuning.peer_protocols = protocols(&range).map_err(Failure::usage)?;
     }
-    start_log(&log_filter, log_json)?;
+    start_log(&validated.log_filter, validated.log_json)?;
     for warning in unknown_variable_warnings(std::env::vars_os()) {
         tracing::warn!("{warning}");
     }
     stop_on_panic();
     raise_file_limit();
-    config.warn_about_seeds();
+    validated.config.warn_about_seeds();
     let stop_with_stdin = args.stop_with_stdin;
     let stop = async move {
         tokio::select! {
@@ -45,8 +44,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
     };
     let mut explicit = BootstrapSetting::ALL.to_vec();
     explicit.retain(|setting| settings.get(setting.key()).is_some());
-    kvorum_server::run_checked(config, &tuning, &explicit, ready, stop).map_err(|error| match error
-    {
+    kvorum_server::run_validated(validated, &explicit, ready, stop).map_err(|error| match error {
         // A setting points to an invalid key file, so this is a usage error.
         ServerError::ClusterKey(_) => Failure::usage(error),
         error => error.into(),

@@ -5,6 +5,7 @@ pub(crate) mod calls;
 pub(crate) mod change;
 pub(crate) mod cluster_state;
 pub(crate) mod compact;
+pub(crate) mod gc;
 pub(crate) mod health;
 pub(crate) mod hints;
 pub(crate) mod keyspace;

@@ -23,7 +23,7 @@ use crate::routing::refresh::{refresh, refresh_loop};
 use crate::routing::route::{Routes, Target};
 use crate::{
     Config, DeleteOptions, Error, GetOptions, Got, PutOptions, Ring, Route, Scan, ScanOptions,
-    Status, Trace, Why, Written,
+    Status, StatusWithGc, Trace, Why, WhyWithGc, Written,
 };
 
 const RESPONSE_MATCHES: &str = "a mismatched response has already been turned into an error";
@@ -256,8 +256,16 @@ impl Client {
     /// # Errors
     /// As [`Client::get`]. Every endpoint is tried once.
     pub async fn status(&self) -> Result<Status, Error> {
+        self.status_with_gc().await.map(|it| it.status)
+    }
+
+    /// Like [`Client::status`], with the nodes that hold garbage collection back.
+    ///
+    /// # Errors
+    /// As [`Client::status`].
+    pub async fn status_with_gc(&self) -> Result<StatusWithGc, Error> {
         let core = &self.core;
-        calls::status(&core.routes, core.config.timeout).await.map(Status::from)
+        calls::status(&core.routes, core.config.timeout).await.map(StatusWithGc::from)
     }
 
     /// Returns the placement of a key or, without a key, the balance of the layout.
@@ -276,10 +284,18 @@ impl Client {
     /// As [`Client::status`]. An unresponsive replica is not an error, and is reported in its own
     /// entry. Members that do not report their hints are listed in [`Why::silent`].
     pub async fn why(&self, key: impl Into<Bytes>) -> Result<Why, Error> {
+        self.why_with_gc(key).await.map(|it| it.why)
+    }
+
+    /// Like [`Client::why`], with what the purge of a tombstone or an expired value waits for.
+    ///
+    /// # Errors
+    /// As [`Client::why`].
+    pub async fn why_with_gc(&self, key: impl Into<Bytes>) -> Result<WhyWithGc, Error> {
         let core = &self.core;
         calls::why(&core.routes, core.config.timeout, self.keyspace(), key.into())
             .await
-            .map(Why::from)
+            .map(WhyWithGc::from)
     }
 
     /// Reads a key, or writes `value`, and returns the timeline of the request. A traced write is a

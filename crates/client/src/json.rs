@@ -25,6 +25,8 @@ macro_rules! shape {
 }
 
 mod admin;
+mod gc;
 mod keys;
 
+pub use gc::why_with_gc;
 pub use keys::{decode_context, delete, encode_context, get, key, put, row, trace, why};

@@ -15,6 +15,7 @@ mod transport;
 
 pub use admin::cluster_state::{ClusterMember, ClusterState};
 pub use admin::compact::{CompactedNode, Compaction};
+pub use admin::gc::{GcStatus, GcWait, StatusWithGc, WhyWithGc};
 pub use admin::health::{Health, HealthReport, Problem};
 pub use admin::hints::{HintQueue, Hints};
 pub use admin::keyspace::{Keyspace, KeyspaceAlteration, Keyspaces, NewKeyspace};

@@ -246,7 +246,9 @@ impl Control {
         self.cx.set_now(now);
         self.query_peers();
         let layout = self.consensus.state().layout();
-        self.transfer.watch(now.elapsed, &mut self.members, layout, self.reports.owed_hints());
+        let owed_hints = self.reports.owed_hints();
+        self.transfer.watch(now.elapsed, &mut self.members, layout, owed_hints);
+        self.horizon.watch(now.elapsed, &mut self.members, layout, owed_hints > 0);
         if !self.identity.incarnation().is_fenced() {
             let effects = self.members.handle_timeout(now.elapsed);
             self.apply_gossip(effects);

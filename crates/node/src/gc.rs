@@ -3,9 +3,15 @@
 //! The control plane determines the *horizon*, below which no acknowledged write is still on its
 //! way to a replica. The shards run checkpoints up to the horizon, and purge the garbage below them.
 
+mod status;
+mod why;
+
 use core::time::Duration;
 
 use crate::{NodeId, ShardIndex};
+
+pub use status::{GcCounts, GcHoldup, GcStatus, HoldupReason};
+pub use why::{PurgeWait, purge_waits};
 
 /// The first peer protocol with garbage collection, truncation and per-keyspace size limits.
 pub const GC_PROTOCOL: u32 = 9;
@@ -54,6 +60,11 @@ pub struct GcReport {
     /// The replicas that prevent a checkpoint of a partition with garbage below the horizon, or
     /// that have not responded in one for a long time.
     pub waiting_for: Vec<NodeId>,
+}
+
+/// A duration in whole milliseconds.
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// A rule of garbage collection that a simulation switches off, to prove that it notices.

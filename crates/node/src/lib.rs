@@ -46,7 +46,10 @@ pub use data::record::{
     BadRecord, CONTEXT_ENTRIES, MAX_SIBLINGS, Outline, RECORD_OVERHEAD, Record, Unwritable,
     Version, merge,
 };
-pub use gc::{GC_PROTOCOL, GcMutant, GcReport, GcTimes};
+pub use gc::{
+    GC_PROTOCOL, GcCounts, GcHoldup, GcMutant, GcReport, GcStatus, GcTimes, HoldupReason,
+    PurgeWait, purge_waits,
+};
 pub use id::{
     ActorId, ClusterId, DirectoryId, KeyspaceId, NodeId, PeerShard, Phase, RowVersion, ShardIndex,
 };

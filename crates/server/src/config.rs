@@ -85,6 +85,9 @@ pub struct Config {
     pub shards: usize,
 }
 
+/// The default minimum age of a tombstone before it is purged.
+pub const DEFAULT_GC_GRACE: Duration = Duration::from_secs(10 * 60);
+
 /// The original name of [`Plan`].
 pub type FoundingConfig = Plan;
 

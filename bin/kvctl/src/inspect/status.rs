@@ -15,13 +15,17 @@ use crate::target::Target;
 pub(crate) const WIDTH: usize = 80;
 
 pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
-    let status = target.client.status().await;
+    let status = target.client.status_with_gc().await;
     let status = status.map_err(|error| Failure::of("get the status", &error))?;
     let width = if wide { usize::MAX } else { WIDTH };
     if target.wants_json() {
         print_json(&status)
     } else {
-        print(text(&status, width, supports_colour()).as_bytes())
+        let mut text = text(&status.status, width, supports_colour());
+        for holdup in status.gc.iter().flat_map(|gc| &gc.held_back_by) {
+            text += &wrapped(&format!("note: {}", one_line(&holdup.message)), width);
+        }
+        print(text.as_bytes())
     }
 }
 

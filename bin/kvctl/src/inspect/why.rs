@@ -5,7 +5,9 @@ use std::fmt::Write as _;
 use std::time::{Duration, UNIX_EPOCH};
 
 use kvorum_cli::{Failure, one_line};
-use kvorum_client::{Agreement, Timestamp, Why, WhyEntry, WhyHint, WhyReplica, WhyVersion, json};
+use kvorum_client::{
+    Agreement, GcWait, Timestamp, Why, WhyEntry, WhyHint, WhyReplica, WhyVersion, json,
+};
 
 use crate::KVCTL;
 use crate::args;
@@ -14,15 +16,26 @@ use crate::target::{Target, key_action};
 
 pub(crate) async fn run(target: &Target, key: OsString) -> Result<(), Failure> {
     let key = args::bytes(key);
-    let why = target.client.why(key.clone()).await;
+    let why = target.client.why_with_gc(key.clone()).await;
     let why = why.map_err(|error| Failure::of(&key_action("explain", &key), &error))?;
     if target.wants_json() {
-        return print_json(&json::why(&key, &why));
+        return print_json(&json::why_with_gc(&key, &why));
     }
-    for note in missing(&why) {
+    for note in missing(&why.why) {
         KVCTL.complain(&note);
     }
-    print(text(&why, unix_ms()).as_bytes())
+    let now_ms = unix_ms();
+    let waits: String = why.purge_waits_for.iter().map(|wait| purge_wait(wait, now_ms)).collect();
+    print((text(&why.why, now_ms) + &waits).as_bytes())
+}
+
+/// Formats one reason why a tombstone or an expired value is still stored.
+fn purge_wait(wait: &GcWait, unix_ms: u64) -> String {
+    let until = wait.until_ms.map_or_else(String::new, |until_ms| {
+        let time = clock(Timestamp(until_ms.saturating_mul(1 << 16)));
+        format!(", until {time} UTC (in {})", age(until_ms.saturating_sub(unix_ms)))
+    });
+    format!("not purged yet: {}{until}\n", one_line(&wait.message))
 }
 
 fn text(why: &Why, unix_ms: u64) -> String {

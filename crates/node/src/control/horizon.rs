@@ -11,6 +11,8 @@
 //! Nothing is saved for this. The candidate stays below the durable clock high-water mark, from
 //! which the next process derives a fence at or above all that this one has announced.
 
+mod delays;
+
 use core::time::Duration;
 use std::collections::BTreeMap;
 
@@ -19,14 +21,19 @@ use kvorum_vclock::Timestamp;
 use super::agreed::AgreedState;
 use super::context::{Context, due};
 use super::membership::Membership;
+use super::membership::gc::Obstacles;
+use crate::gc::millis;
 use crate::{
-    ClockFault, Fitness, GC_PROTOCOL, GcReport, GcTimes, Layout, MAX_DRIFT, NodeId, ShardIndex,
+    ClockFault, Fitness, GC_PROTOCOL, GcCounts, GcReport, GcTimes, Layout, MAX_DRIFT, NodeId,
+    ShardIndex,
 };
+use delays::Delays;
 
 /// How far the candidate stays below the clock high-water mark, which is up to ten seconds ahead
 /// of the wall clock. The fence of a restarted process is thus in the past.
 const BELOW_MARK_MS: u64 = 15_000;
 const MAX_STEP: Duration = Duration::from_secs(30);
+const OBSERVE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Horizon {
@@ -44,6 +51,8 @@ pub(super) struct Horizon {
     computed_at: Option<Duration>,
     /// The layout epoch for which `times` was computed.
     epoch: Option<u64>,
+    delays: Delays,
+    observed_at: Option<Duration>,
 }
 
 #[derive(Debug, Default)]
@@ -67,11 +76,38 @@ impl Horizon {
             advanced_at: None,
             computed_at: None,
             epoch: None,
+            delays: Delays::default(),
+            observed_at: None,
         }
     }
 
     pub(super) fn times(&self) -> Option<GcTimes> {
         self.times
+    }
+
+    pub(super) fn grace(&self) -> Option<Duration> {
+        self.grace
+    }
+
+    pub(super) fn candidate_ms(&self) -> u64 {
+        self.candidate_ms
+    }
+
+    pub(super) fn delays(&self) -> &Delays {
+        &self.delays
+    }
+
+    pub(super) fn counts(&self) -> GcCounts {
+        let sum = |count: fn(&GcReport) -> u64| {
+            self.shards.values().map(|shard| count(&shard.report)).sum()
+        };
+        GcCounts {
+            tombstones: sum(|it| it.tombstones),
+            expiring: sum(|it| it.expiring),
+            purged: sum(|it| it.purged),
+            purged_bytes: sum(|it| it.purged_bytes),
+            checkpoints: sum(|it| it.checkpoints),
+        }
     }
 
     pub(super) fn record(&mut self, report: GcReport) {
@@ -108,6 +144,24 @@ impl Horizon {
             self.announced_ms = announcement;
             members.announce_gc(announcement);
         }
+    }
+
+    /// Measures delays, and gossips what is in this node's way. Only operators use this.
+    pub(super) fn watch(
+        &mut self,
+        now: Duration,
+        members: &mut Membership,
+        layout: Option<&Layout>,
+        holds_counted_hints: bool,
+    ) {
+        let Some((times, layout)) = self.times.zip(layout) else { return };
+        if !due(&mut self.observed_at, now, OBSERVE_INTERVAL) {
+            return;
+        }
+        let awaited = self.shards.values().flat_map(|shard| &shard.report.waiting_for);
+        self.delays.observe(now, announcements(members, layout), awaited.copied());
+        let replicas = self.delays.lasting_replicas(now, patience(times.grace));
+        members.announce_gc_obstacles(&Obstacles { holds_counted_hints, replicas });
     }
 
     /// The times for the view. Between steps they change only with the layout or a wrong clock.
@@ -177,8 +231,13 @@ pub(super) fn announcements<'a>(
 }
 
 /// How often the candidate advances.
-pub(super) fn step_interval(grace: Duration) -> Duration {
+fn step_interval(grace: Duration) -> Duration {
     (grace / 4).min(MAX_STEP)
+}
+
+/// How long a member may delay collection before it is reported: two steps and a restart.
+pub(super) fn patience(grace: Duration) -> Duration {
+    2 * step_interval(grace) + Duration::from_secs(10)
 }
 
 /// A later time comes from a wrong clock. If this node's own clock is known to be behind, its
@@ -189,8 +248,4 @@ fn latest_plausible_ms(wall_ms: u64, fault: Option<ClockFault>) -> u64 {
         _ => 0,
     };
     wall_ms.saturating_add(behind_ms).saturating_add(millis(MAX_DRIFT))
-}
-
-pub(super) fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -13,7 +13,7 @@ use super::{
     ChangeError, ClusterStatus, Control, EventLog, Figures, Health, LayoutRequest, NodeChange,
     Problem, Status,
 };
-use crate::{Agreement, Cluster, HintQueue, Layout, NodeId, RepairProgress};
+use crate::{Agreement, Cluster, GcStatus, HintQueue, Layout, NodeId, RepairProgress};
 
 impl Control {
     /// Whether this node responds to requests, if only to report that the cluster is waiting for
@@ -63,6 +63,12 @@ impl Control {
     #[must_use]
     pub fn cluster_status(&self) -> ClusterStatus {
         self.inspector().cluster_status()
+    }
+
+    /// The state of garbage collection; `None` without [`Control::with_gc_grace`].
+    #[must_use]
+    pub fn gc_status(&self) -> Option<GcStatus> {
+        self.inspector().gc_status()
     }
 
     /// The control plane's metrics.
@@ -160,6 +166,7 @@ impl Control {
             clock: &self.clock,
             identity: &self.identity,
             consensus: &self.consensus,
+            horizon: &self.horizon,
             reports: &self.reports,
             publisher: &self.publisher,
         }

@@ -2,6 +2,7 @@
 
 mod addresses;
 pub(super) mod figures;
+mod gc;
 pub(super) mod health;
 mod stalls;
 pub(super) mod voters;
@@ -15,6 +16,7 @@ use super::consensus::Consensus;
 use super::consensus::joining::why_not_admitted;
 use super::consensus::quorum::why_undecidable_by;
 use super::context::Context;
+use super::horizon::Horizon;
 use super::identity::Identity;
 use super::membership::clock::PeerClocks;
 use super::membership::{Member, STARTUP_GRACE};
@@ -117,6 +119,7 @@ pub(super) struct Inspector<'a> {
     pub(super) clock: &'a PeerClocks,
     pub(super) identity: &'a Identity,
     pub(super) consensus: &'a Consensus,
+    pub(super) horizon: &'a Horizon,
     pub(super) reports: &'a ShardReports,
     pub(super) publisher: &'a Publisher,
 }

@@ -42,7 +42,7 @@ pub(super) enum Fallback {
 const ADDRESS: &str = "HOST:PORT, such as 127.0.0.1:7400";
 const WORD: &str = "a word of at most 255 bytes, without spaces, commas or equals signs";
 
-pub(super) static SETTINGS: [Setting; 27] = [
+pub(super) static SETTINGS: [Setting; 28] = [
     Setting {
         key: "name",
         kind: Kind::Text,
@@ -231,6 +231,15 @@ pub(super) static SETTINGS: [Setting; 27] = [
                   expire",
         allowed: "a duration, such as 30m or 3h",
         fallback: Fallback::Value("3h"),
+    },
+    Setting {
+        key: "gc-grace",
+        kind: Kind::Text,
+        placeholder: "DURATION",
+        meaning: "Minimum age of a tombstone or an expired value before it is purged; use the same \
+                  value on all nodes",
+        allowed: "a duration from 10s to 365d, such as 10m",
+        fallback: Fallback::Value("10m"),
     },
     Setting {
         key: "repair-rate",

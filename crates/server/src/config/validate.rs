@@ -3,7 +3,9 @@
 
 use std::fmt::Display;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::ops::RangeInclusive;
 use std::str::FromStr;
+use std::time::Duration;
 
 use bytesize::ByteSize;
 use kvorum_engine::{Durability, EngineKind, MIN_MEMORY};
@@ -23,6 +25,10 @@ const HTTP_PORT: u16 = 7402;
 /// The allowed form of a seed, for error messages.
 const SEED: &str = "HOST:PORT, such as 10.0.0.1:7401";
 
+/// Below this range, a write that is still within its deadline could fall behind the horizon.
+const GC_GRACE_RANGE: RangeInclusive<Duration> =
+    Duration::from_secs(10)..=Duration::from_secs(365 * 24 * 60 * 60);
+
 /// The result of [`Settings::validate`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -31,6 +37,8 @@ pub struct Validated {
     pub config: Config,
     /// Its rate limits and join mode.
     pub tuning: Tuning,
+    /// The minimum age of a tombstone before it is purged.
+    pub gc_grace: Duration,
     /// The log filter, in the syntax of `tracing_subscriber::EnvFilter`.
     pub log_filter: String,
     /// Whether to log JSON instead of text.
@@ -49,6 +57,9 @@ impl Settings {
             log_json: parse(self, "log-format", |text| one_of(&formats, text))?,
             config: config(self)?,
             tuning: tuning(self)?,
+            gc_grace: parse(self, "gc-grace", |text| {
+                humantime::parse_duration(text).ok().filter(|grace| GC_GRACE_RANGE.contains(grace))
+            })?,
         })
     }
 }

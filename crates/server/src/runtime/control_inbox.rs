@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kvorum_node::control::MergedReports;
-use kvorum_node::{ControlInput, ControlMessage, Report};
+use kvorum_node::{ControlInput, ControlMessage, GcReport, Report};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
@@ -22,6 +22,7 @@ pub(crate) enum Received {
     Operator(ControlEvent),
     Input(ControlInput),
     Reports(Box<MergedReports>),
+    GcReport(GcReport),
 }
 
 /// The sending ends of a [`ControlInbox`].
@@ -40,35 +41,53 @@ pub(crate) struct ControlInbox {
     peers: mpsc::Receiver<ControlMessage>,
     local: mpsc::Receiver<ControlInput>,
     reports: Arc<ReportSlots>,
-    /// Reports that were collected and not yet received, at most one entry for each shard.
-    collected: Vec<MergedReports>,
+    /// Reports that were collected and not yet received, at most two entries for each shard.
+    collected: Vec<Received>,
     next_collection: Instant,
 }
 
 /// The reports that the control thread has not collected yet, with one slot for each shard.
 #[derive(Debug)]
 pub(crate) struct ReportSlots {
-    slots: Box<[Mutex<Option<MergedReports>>]>,
+    slots: Box<[Mutex<Slot>]>,
     filled: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Slot {
+    merged: Option<MergedReports>,
+    gc: Option<GcReport>,
 }
 
 impl ReportSlots {
     pub(crate) fn add(&self, shard: usize, report: Report) {
+        self.fill(shard, |slot| slot.merged.get_or_insert_default().add(report));
+    }
+
+    /// Replaces the shard's previous garbage collection report.
+    pub(crate) fn set_gc(&self, shard: usize, report: GcReport) {
+        self.fill(shard, |slot| slot.gc = Some(report));
+    }
+
+    fn fill(&self, shard: usize, change: impl FnOnce(&mut Slot)) {
         let mut slot = self.slots[shard].lock().unwrap_or_else(PoisonError::into_inner);
-        if slot.is_none() {
+        if slot.merged.is_none() && slot.gc.is_none() {
             self.filled.notify_one();
         }
-        slot.get_or_insert_default().add(report);
+        change(&mut slot);
     }
 
     /// Empties the slots once one is filled, but not before `earliest`. Cancel-safe.
-    async fn collect(&self, earliest: Instant) -> Vec<MergedReports> {
+    async fn collect(&self, earliest: Instant) -> Vec<Received> {
         tokio::time::sleep_until(earliest).await;
         self.filled.notified().await;
-        let slots = self.slots.iter();
-        slots
-            .filter_map(|slot| slot.lock().unwrap_or_else(PoisonError::into_inner).take())
-            .collect()
+        let mut collected = Vec::new();
+        for slot in &self.slots {
+            let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
+            collected.extend(slot.merged.take().map(Box::new).map(Received::Reports));
+            collected.extend(slot.gc.take().map(Received::GcReport));
+        }
+        collected
     }
 }
 
@@ -93,7 +112,7 @@ impl ControlInbox {
     pub(crate) async fn receive(&mut self) -> Received {
         loop {
             if let Some(reports) = self.collected.pop() {
-                return Received::Reports(Box::new(reports));
+                return reports;
             }
             tokio::select! {
                 Some(event) = self.operators.recv() => return Received::Operator(event),
@@ -123,6 +142,18 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_gc_report_replaces_the_one_that_was_not_collected() {
+        let (senders, mut inbox) = ControlInbox::new(1);
+        for purged in 1..=3 {
+            let mut report = GcReport::default();
+            report.purged = purged;
+            senders.reports.set_gc(0, report);
+        }
+        assert!(matches!(inbox.receive().await, Received::GcReport(GcReport { purged: 3, .. })));
+        assert!(inbox.collected.is_empty());
+    }
+
+    #[tokio::test]
     async fn a_member_and_a_save_get_through_floods_from_all_other_sources() {
         let (senders, mut inbox) = ControlInbox::new(1);
         let ControlSenders { operators, peers, local, reports } = senders;
@@ -147,7 +178,7 @@ mod tests {
                 }
                 Received::Input(_) => is_saved = true,
                 Received::Reports(_) => is_reported = true,
-                Received::Operator(_) => {}
+                Received::Operator(_) | Received::GcReport(_) => {}
             }
             tokio::task::yield_now().await;
         }

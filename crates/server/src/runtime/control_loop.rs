@@ -85,6 +85,9 @@ impl ControlLoop {
                     Received::Reports(reports) => {
                         control.handle_reports(self.clock.now(), *reports, &mut effects);
                     }
+                    Received::GcReport(report) => {
+                        control.handle_gc_report(self.clock.now(), report, &mut effects);
+                    }
                     Received::Operator(event) => self.answer(event, &mut control, &mut effects),
                 },
                 () = self.clock.sleep_until(control.next_timeout()) => {
@@ -92,6 +95,7 @@ impl ControlLoop {
                 }
                 _ = store_size.tick() => {
                     self.measure_store();
+                    self.publish_gc_status(&control);
                     let load = self.load.measure(&self.mailboxes);
                     control.handle(self.clock.now(), ControlInput::Load(load), &mut effects);
                 }
@@ -164,6 +168,7 @@ impl ControlLoop {
                 drop(reply.send(recovered));
             }
             ControlEvent::Status(reply) => {
+                self.publish_gc_status(control);
                 drop(reply.send(control.status(self.clock.now().elapsed)));
             }
         }
@@ -209,7 +214,12 @@ impl ControlLoop {
                     self.post(|| Input::View(Arc::clone(&view)));
                     self.dropped_data.on_catalog(&view.catalog);
                     self.verified_clock.update(view.fitness());
-                    self.snapshot.send_modify(|snapshot| snapshot.view = view);
+                    // A step of the horizon concerns only the shards.
+                    self.snapshot.send_if_modified(|snapshot| {
+                        let previous = std::mem::replace(&mut snapshot.view, view);
+                        let previous = Arc::unwrap_or_clone(previous).with_gc(snapshot.view.gc());
+                        previous != *snapshot.view
+                    });
                 }
                 ControlEffect::Changed { ticket, outcome } => {
                     self.changes.end(ticket, outcome);
@@ -310,6 +320,15 @@ impl ControlLoop {
         let (engine, own) = (Arc::clone(&self.engine), self.own.clone());
         tokio::task::spawn_blocking(move || {
             let _ = own.blocking_send(ControlInput::StoreSize(engine.size_bytes()));
+        });
+    }
+
+    /// Refreshes the snapshot's garbage collection status, without waking its watchers.
+    fn publish_gc_status(&self, control: &Control) {
+        let status = control.gc_status();
+        self.snapshot.send_if_modified(|snapshot| {
+            snapshot.gc = status;
+            false
         });
     }
 

@@ -316,6 +316,9 @@ impl ShardLoop {
         for (shard, mail) in std::mem::take(&mut self.mail) {
             self.shared.mailboxes[usize::from(shard.0)].post(mail);
         }
+        if let Some(report) = self.shard.take_gc_report() {
+            self.shared.reports.set_gc(self.index.0.into(), report);
+        }
         self.arm();
     }
 

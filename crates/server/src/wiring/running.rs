@@ -84,6 +84,7 @@ impl Running {
     /// Starts all components. The ports are already bound, so connections queue in the meantime.
     pub(crate) fn start(
         (config, tuning): (&Config, &Tuning),
+        gc_grace: Duration,
         ports: Ports,
         data_dir: Arc<DataDir>,
         corrupt_tables: Arc<CorruptTables>,
@@ -131,7 +132,8 @@ impl Running {
         let is_new = saved.cluster.is_none();
         let control_config = process.control_config(config, tuning, seeds, saved)?;
         let mut first_effects = Vec::new();
-        let mut control = Control::new(control_config, clock.now(), &mut first_effects);
+        let mut control =
+            Control::with_gc_grace(control_config, gc_grace, clock.now(), &mut first_effects);
         let duplicate_of = data_dir.duplicate_of()?;
         if let Some(member) = duplicate_of {
             control.restore_duplicate_of(member);

@@ -5,11 +5,12 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use kvorum_gossip::MAX_ADDRESS_BYTES;
 use kvorum_node::{NodeId, StoreError};
 
-use crate::config::{Config, Tuning};
+use crate::config::{Config, DEFAULT_GC_GRACE, Tuning, Validated};
 use crate::peer::cluster_key::ClusterKeyError;
 use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::{DataDir, DataDirError};
@@ -116,6 +117,31 @@ pub fn run_checked(
     ready: impl FnOnce(&Ready),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
+    run_node(config, tuning, DEFAULT_GC_GRACE, explicit, ready, stop)
+}
+
+/// Like [`run_checked`], with all settings, including those that [`Config`] and [`Tuning`] do not
+/// have. The other functions use their defaults. The caller sets up logging.
+///
+/// # Errors
+/// The node cannot start, or its store cannot be closed.
+pub fn run_validated(
+    settings: Validated,
+    explicit: &[BootstrapSetting],
+    ready: impl FnOnce(&Ready),
+    stop: impl Future<Output = ()>,
+) -> Result<(), ServerError> {
+    run_node(settings.config, &settings.tuning, settings.gc_grace, explicit, ready, stop)
+}
+
+fn run_node(
+    config: Config,
+    tuning: &Tuning,
+    gc_grace: Duration,
+    explicit: &[BootstrapSetting],
+    ready: impl FnOnce(&Ready),
+    stop: impl Future<Output = ()>,
+) -> Result<(), ServerError> {
     let runtime = runtime("kvorum-control")?;
     runtime.block_on(async {
         let data_dir = Arc::new(DataDir::open(&config.data_dir)?);
@@ -134,7 +160,7 @@ pub fn run_checked(
                 let (data_dir, corrupt_tables) =
                     (Arc::clone(&data_dir), Arc::clone(&corrupt_tables));
                 let mut running =
-                    Running::start((&config, tuning), ports, data_dir, corrupt_tables)?;
+                    Running::start((&config, tuning), gc_grace, ports, data_dir, corrupt_tables)?;
                 running.check_bootstrap_settings(&config, explicit);
                 let ended = running.serve(&mut on_ready, &mut stop, &backoff).await;
                 running.stop(ended).await.map(|()| ended)

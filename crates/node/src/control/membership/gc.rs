@@ -1,4 +1,4 @@
-//! The gossip entry in which a member announces how far garbage may be collected.
+//! The gossip entries of garbage collection: how far a member allows it, and what is in its way.
 
 use kvorum_gossip::{Codec, Reader};
 
@@ -6,7 +6,12 @@ use super::Membership;
 use crate::NodeId;
 
 /// The key of the announcement: a time in Unix milliseconds.
-pub(super) const ANNOUNCEMENT: &str = "gc";
+const ANNOUNCEMENT: &str = "gc";
+/// The key of the [`Obstacles`], which is absent in a healthy cluster.
+const OBSTACLES: &str = "gc-wait";
+pub(super) const KEYS: [&str; 2] = [ANNOUNCEMENT, OBSTACLES];
+/// The most replicas that the entry names.
+const MAX_REPLICAS: usize = 16;
 
 impl Membership {
     /// Announces that this node holds no counted hint up to `time_ms`, and will accept none.
@@ -20,5 +25,42 @@ impl Membership {
     pub(in crate::control) fn gc_announcement(&self, id: NodeId) -> Option<u64> {
         let member = self.gossip.member(&id)?;
         Reader::new(member.record().get(ANNOUNCEMENT)?).number().ok()
+    }
+}
+
+/// What keeps a member from collecting garbage, so that any node can report it.
+#[derive(Debug, Default)]
+pub(in crate::control) struct Obstacles {
+    pub(in crate::control) holds_counted_hints: bool,
+    /// Replicas that have prevented the member's checkpoints for a while.
+    pub(in crate::control) replicas: Vec<NodeId>,
+}
+
+impl Membership {
+    /// Sets this node's entry, or removes it if there are no obstacles.
+    pub(in crate::control) fn announce_gc_obstacles(&mut self, obstacles: &Obstacles) {
+        if !obstacles.holds_counted_hints && obstacles.replicas.is_empty() {
+            self.gossip.remove(OBSTACLES);
+            return;
+        }
+        let replicas = &obstacles.replicas[..obstacles.replicas.len().min(MAX_REPLICAS)];
+        let head = [u64::from(obstacles.holds_counted_hints), replicas.len() as u64];
+        let mut value = Vec::new();
+        for number in head.into_iter().chain(replicas.iter().map(|id| id.0)) {
+            number.encode(&mut value);
+        }
+        self.gossip.set(OBSTACLES, value).expect("the entry is within gossip's size limits");
+    }
+
+    pub(in crate::control) fn gc_obstacles(&self, id: NodeId) -> Obstacles {
+        let decode = || {
+            let member = self.gossip.member(&id)?;
+            let mut reader = Reader::new(member.record().get(OBSTACLES)?);
+            let holds_counted_hints = reader.number().ok()? > 0;
+            let count = reader.number().ok()?.min(MAX_REPLICAS as u64);
+            let replicas = (0..count).map_while(|_| reader.number().ok().map(NodeId)).collect();
+            Some(Obstacles { holds_counted_hints, replicas })
+        };
+        decode().unwrap_or_default()
     }
 }

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_node::{
-    Agreement, Explanation, Failure, FailureKind, KeyspaceId, Operation, Request, Response,
+    Agreement, Explanation, Failure, FailureKind, KeyspaceId, Operation, PurgeWait, Request,
+    Response, purge_waits,
 };
 use kvorum_ring::Token;
 
-use super::{Admin, AdminError, layout_of};
+use super::{Admin, AdminError, StatusReport, layout_of};
 use crate::api::data::{self, RequestKind};
 use crate::runtime::control_loop::{ControlEvent, RepairChange};
 use crate::runtime::mailbox::Traced;
@@ -42,6 +43,21 @@ impl Admin {
         let mut agreements = repair.agreements;
         agreements.retain(|agreement| agreement.partition == partition);
         Ok((explanation, agreements))
+    }
+
+    /// What the purge of a key's tombstone or expired value waits for.
+    pub(crate) async fn purge_waits(
+        &self,
+        key: &[u8],
+        explanation: &Explanation,
+    ) -> Result<Vec<PurgeWait>, AdminError> {
+        let StatusReport { snapshot, unix_ms, .. } = self.node.status().await?;
+        let partition = layout_of(&snapshot.view)?.partitions().of(Token::of(key));
+        let records = explanation.replicas.iter().filter_map(|it| it.held.as_ref().ok()?.as_ref());
+        let newest = records.max_by_key(|record| record.time());
+        Ok(newest.zip(snapshot.gc).map_or_else(Vec::new, |(record, gc)| {
+            purge_waits(record, partition, &snapshot.view, &gc, unix_ms)
+        }))
     }
 
     /// Executes a request and records its steps.

@@ -20,6 +20,7 @@ fn every_default_is_allowed_and_the_table_agrees_with_the_constants() {
     assert_eq!(config.shards, crate::config::default_shards());
     let hints = crate::config::default_hints();
     assert_eq!((config.hint_bytes, config.hint_age), (hints.bytes, hints.max_age));
+    assert_eq!(Settings::default().validate().unwrap().gc_grace, crate::config::DEFAULT_GC_GRACE);
     let allowed = |key: &str| setting(key).allowed;
     assert!(allowed("weight").ends_with(&format!(" {MAX_WEIGHT}")));
     assert!(allowed("memory").contains(&format!(" {}MiB,", MIN_MEMORY >> 20)));
@@ -52,6 +53,7 @@ fn invalid_values_are_rejected_with_the_allowed_values() {
         ("max-pair", &["1023", "1025KiB", "10 apples", "99999999999GB"]),
         ("memory", &["0", "512", "67108863", "a lot"]),
         ("hint-bytes", &["", "much"]),
+        ("gc-grace", &["", "10", "0s", "9s", "366d"]),
         ("hint-age", &["", "3", "long"]),
         ("shards", &["0", "257"]),
         ("log", &["inof", "info,loud", "kvorum_server=loud", ""]),

@@ -1,6 +1,7 @@
 //! Prometheus metrics. Values are collected on each scrape.
 
 mod exposition;
+mod gc;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -182,6 +183,9 @@ impl Sources {
         figures.extend(self.membership(&control));
         figures.extend(self.connections());
         figures.extend(self.disk());
+        if let Some(status) = &self.snapshot.borrow().gc {
+            figures.extend(gc::figures(status, self.clock.now().unix_ms));
+        }
         if let Some(offset_ms) = clock_offset_ms {
             figures.push(
                 Figure::gauge(

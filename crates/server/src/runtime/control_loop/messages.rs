@@ -8,8 +8,8 @@ use kvorum_node::control::{
     Problem, Status,
 };
 use kvorum_node::{
-    Address, Agreement, CatalogChange, Cluster, HintQueue, Layout, NodeId, RepairProgress, Secret,
-    View,
+    Address, Agreement, CatalogChange, Cluster, GcStatus, HintQueue, Layout, NodeId,
+    RepairProgress, Secret, View,
 };
 use kvorum_ring::PartitionId;
 use tokio::sync::{oneshot, watch};
@@ -87,6 +87,8 @@ pub(crate) struct Snapshot {
     /// The peer protocol that the cluster uses, once it is known.
     pub(crate) protocol: Option<u32>,
     pub(crate) figures: Figures,
+    /// Refreshed every few seconds, and for each [`ControlEvent::Status`].
+    pub(crate) gc: Option<GcStatus>,
     /// The cluster state, once this node has one.
     pub(crate) cluster: Option<Arc<Cluster>>,
     /// See [`kvorum_node::Control::duplicate_of`].
@@ -110,6 +112,7 @@ impl Snapshot {
             protocol,
             figures,
             in_step,
+            gc: None,
             cluster: None,
             duplicate_of: None,
         }

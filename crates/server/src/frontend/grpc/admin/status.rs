@@ -1,6 +1,7 @@
 //! The status and membership events in protobuf.
 
 use kvorum_node::control::{MemberChange, MemberEvent};
+use kvorum_node::{GcHoldup, GcStatus};
 use kvorum_ring::PartitionId;
 use kvorum_wire::v1;
 use v1::watch_status_response::Update;
@@ -38,7 +39,7 @@ pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse
             disk_bytes: member.load.disk_bytes,
         }),
     });
-    let Snapshot { view, ready, in_step, .. } = snapshot;
+    let Snapshot { view, ready, in_step, gc, .. } = snapshot;
     let in_step_for = |(partition, since): &(PartitionId, Option<u64>)| v1::PartitionInStep {
         partition: partition.0.into(),
         for_ms: since.map(|since| unix_ms.saturating_sub(since)),
@@ -55,6 +56,22 @@ pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse
         version: env!("CARGO_PKG_VERSION").to_owned(),
         ready,
         in_step: in_step.iter().map(in_step_for).collect(),
+        gc: gc.map(|gc| gc_to_wire(&gc, unix_ms)),
+    }
+}
+
+fn gc_to_wire(gc: &GcStatus, unix_ms: u64) -> v1::GcStatus {
+    let wait = |holdup: &GcHoldup| v1::GcWait {
+        reason: holdup.reason.name().to_owned(),
+        node: holdup.node.clone(),
+        until: None,
+        message: holdup.message(),
+    };
+    v1::GcStatus {
+        started: gc.is_started,
+        grace_ms: u64::try_from(gc.grace.as_millis()).unwrap_or(u64::MAX),
+        horizon_age_ms: gc.horizon_ms.map(|horizon_ms| unix_ms.saturating_sub(horizon_ms)),
+        held_back_by: gc.lasting_holdups().map(wait).collect(),
     }
 }
 

@@ -18,7 +18,14 @@ pub(super) async fn why(
     let view = &*admin.view();
     let place = place(layout_of(view)?, &key);
     let keyspace = data::keyspace(view, &keyspace)?;
-    let (explanation, agreements) = admin.explain(keyspace.id, key, timeout(timeout_ms)).await?;
+    let (explanation, agreements) =
+        admin.explain(keyspace.id, key.clone(), timeout(timeout_ms)).await?;
+    let waits = admin.purge_waits(&key, &explanation).await?.into_iter().map(|wait| v1::GcWait {
+        reason: wait.reason.to_owned(),
+        node: wait.node.unwrap_or_default(),
+        until: wait.until_ms,
+        message: wait.message,
+    });
     let Explanation { replicas, silent, unasked } = explanation;
     let names = Names {
         view,
@@ -32,6 +39,7 @@ pub(super) async fn why(
         silent: silent.into_iter().map(|node| view.name_of(node)).collect(),
         unasked: u32::try_from(unasked).unwrap_or(u32::MAX),
         agreements: agreements_to_wire(admin, agreements),
+        purge_waits_for: waits.collect(),
     })
 }
 

@@ -1,0 +1,84 @@
+//! Garbage collection: the nodes that hold it back, and what the purge of one key waits for.
+
+use core::time::Duration;
+
+use kvorum_wire::v1;
+
+use crate::{Status, Why};
+
+/// A [`Status`] with the state of garbage collection.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StatusWithGc {
+    /// The cluster as the responding node sees it.
+    pub status: Status,
+    /// `None` if the responding node runs a version without garbage collection.
+    pub gc: Option<GcStatus>,
+}
+
+/// A [`Why`] with the reasons why the key's tombstone or expired value is still stored.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WhyWithGc {
+    /// The state of the key on each replica.
+    pub why: Why,
+    /// Empty if there is nothing to purge, or the responding node has no garbage collection.
+    pub purge_waits_for: Vec<GcWait>,
+}
+
+/// Garbage collection as the responding node sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GcStatus {
+    /// Whether collection has started, which it does once all members support it.
+    pub started: bool,
+    /// The node's grace period: the minimum age of a tombstone before it is purged.
+    pub grace: Duration,
+    /// The age of the horizon; `None` until every member has announced a time.
+    pub horizon_age: Option<Duration>,
+    /// The members that hold collection back; empty in a healthy cluster.
+    pub held_back_by: Vec<GcWait>,
+}
+
+/// A condition that garbage collection waits for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GcWait {
+    /// A stable name, such as `grace_period` or `down`. Later versions may add names.
+    pub reason: String,
+    /// The name of the member that is waited for, if any.
+    pub node: Option<String>,
+    /// When the wait ends, in milliseconds since the Unix epoch, if that is known.
+    pub until_ms: Option<u64>,
+    /// A human-readable description, with the remedy if there is one.
+    pub message: String,
+}
+
+impl From<v1::StatusResponse> for StatusWithGc {
+    fn from(mut response: v1::StatusResponse) -> Self {
+        let gc = response.gc.take().map(|gc| GcStatus {
+            started: gc.started,
+            grace: Duration::from_millis(gc.grace_ms),
+            horizon_age: gc.horizon_age_ms.map(Duration::from_millis),
+            held_back_by: waits(gc.held_back_by),
+        });
+        Self { status: response.into(), gc }
+    }
+}
+
+impl From<v1::WhyResponse> for WhyWithGc {
+    fn from(mut response: v1::WhyResponse) -> Self {
+        let purge_waits_for = waits(core::mem::take(&mut response.purge_waits_for));
+        Self { why: response.into(), purge_waits_for }
+    }
+}
+
+fn waits(waits: Vec<v1::GcWait>) -> Vec<GcWait> {
+    let wait = |wait: v1::GcWait| GcWait {
+        reason: wait.reason,
+        node: Some(wait.node).filter(|node| !node.is_empty()),
+        until_ms: wait.until,
+        message: wait.message,
+    };
+    waits.into_iter().map(wait).collect()
+}

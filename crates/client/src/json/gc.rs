@@ -1,0 +1,44 @@
+//! The shapes of results about garbage collection, which extend those of `status` and `why`.
+
+use core::time::Duration;
+
+use serde::{Serialize, Serializer};
+
+use crate::{GcStatus, GcWait, Status, StatusWithGc, WhyWithGc};
+
+/// As [`why`](super::why), with the field `purge_waits_for`.
+#[must_use]
+pub fn why_with_gc(key: &[u8], why: &WhyWithGc) -> impl Serialize {
+    #[derive(Serialize)]
+    struct Shape<'a, T> {
+        #[serde(flatten)]
+        why: T,
+        purge_waits_for: &'a [GcWait],
+    }
+    Shape { why: super::why(key, &why.why), purge_waits_for: &why.purge_waits_for }
+}
+
+impl Serialize for StatusWithGc {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct Shape<'a> {
+            #[serde(flatten)]
+            status: &'a Status,
+            gc: Option<&'a GcStatus>,
+        }
+        Shape { status: &self.status, gc: self.gc.as_ref() }.serialize(serializer)
+    }
+}
+
+shape!(GcStatus, |it| {
+    started: it.started,
+    grace_ms: millis(it.grace),
+    horizon_age_ms: it.horizon_age.map(millis),
+    held_back_by: it.held_back_by,
+});
+
+shape!(GcWait, |it| { reason: it.reason, node: it.node, until: it.until_ms, message: it.message });
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
