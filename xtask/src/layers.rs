@@ -21,6 +21,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-hints", &[]),
     ("kvorum-merkle", &[]),
     ("kvorum-paxos", &[]),
+    ("kvorum-checkpoint", &[]),
     ("kvorum-history", &[]),
     ("kvorum-lsm", &[]),
     // Text file encodings and compression.
@@ -59,6 +60,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-gossip",
             "kvorum-merkle",
             "kvorum-paxos",
+            "kvorum-checkpoint",
         ],
     ),
     // `quorum` provides `Level`, so that consistency levels are parsed and printed in one place.
@@ -91,6 +93,7 @@ const CONCEPTS: &[&str] = &[
     "kvorum-hints",
     "kvorum-merkle",
     "kvorum-paxos",
+    "kvorum-checkpoint",
 ];
 
 pub(crate) fn check(root: &Path) -> Result<()> {

@@ -58,7 +58,7 @@ enum Task {
 
 /// The publishable crates without workspace dependencies, which build from their package before any
 /// other crate is published.
-const STANDALONE: [&str; 10] = [
+const STANDALONE: [&str; 11] = [
     "kvorum-ring",
     "kvorum-vclock",
     "kvorum-quorum",
@@ -68,6 +68,7 @@ const STANDALONE: [&str; 10] = [
     "kvorum-lsm",
     "kvorum-merkle",
     "kvorum-paxos",
+    "kvorum-checkpoint",
     "kvorum-textfile",
 ];
 
