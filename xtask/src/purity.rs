@@ -5,8 +5,19 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-const PURE: [&str; 11] =
-    ["ring", "vclock", "quorum", "gossip", "hints", "merkle", "paxos", "checkpoint", "history", "node", "sim"];
+const PURE: [&str; 11] = [
+    "ring",
+    "vclock",
+    "quorum",
+    "gossip",
+    "hints",
+    "merkle",
+    "paxos",
+    "checkpoint",
+    "history",
+    "node",
+    "sim",
+];
 
 pub(crate) fn check(root: &Path) -> Result<()> {
     let read = |name: &str, file: &str| {

@@ -113,7 +113,10 @@ fn versions_of_a_lost_replica_are_not_settled_while_it_may_return() {
     let mut round = Round::new(1, 20);
     round.awaits_lost_replica = true;
     replica.start(round, [], 0, out);
-    assert_eq!([10, 11, 20, 21].map(|it| replica.marks().is_settled(it)), [false, true, true, false]);
+    assert_eq!(
+        [10, 11, 20, 21].map(|it| replica.marks().is_settled(it)),
+        [false, true, true, false]
+    );
     replica.start(Round::new(2, 30), [], 0, out);
     assert!(replica.marks().is_settled(10));
 }

@@ -4,7 +4,7 @@
 //!
 //! This file dispatches the inputs. Each kind of operation has its own type (`in_flight`):
 //! `coordinator` runs client requests, `replica` serves other coordinators, `store` merges and
-//! persists records, and `hints` and `repair` restore missed writes. They share `common`. The shard
+//! persists records, `hints` and `repair` restore missed writes, and `gc` purges tombstones. They share `common`. The shard
 //! performs no I/O and reads no clock.
 
 mod admission;
@@ -13,6 +13,7 @@ mod common;
 mod coordinator;
 mod deadlines;
 mod disk_space;
+mod gc;
 mod hints;
 mod in_flight;
 mod io;
@@ -66,6 +67,7 @@ pub struct Shard {
     is_started: bool,
     hints: hints::HintStore,
     repair: repair::Repair,
+    collector: gc::Collector,
     /// Peer requests parked until this node learns of their newer replica set version.
     parked: Vec<replica_sets::Parked>,
 }
@@ -82,6 +84,7 @@ impl Shard {
             is_started: false,
             hints: hints::HintStore::new(config.limits.hints, config.clock_floor),
             repair: repair::Repair::new(),
+            collector: gc::Collector::default(),
             parked: Vec::new(),
         }
     }
@@ -127,16 +130,6 @@ impl Shard {
     pub fn undurable_bytes(&self) -> usize {
         self.common.log.undurable_bytes()
     }
-
-    /// The state of garbage collection, if it has changed since the last call. The I/O layer polls
-    /// this after each turn, and passes it to the control plane.
-    pub fn take_gc_report(&mut self) -> Option<crate::GcReport> {
-        None
-    }
-
-    /// Switches off one rule of garbage collection. Only for simulations.
-    #[doc(hidden)]
-    pub fn mutate_gc(&mut self, _mutant: crate::GcMutant) {}
 
     /// Handles one input and appends the resulting effects to `out`.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut impl Extend<Effect>) {
@@ -184,7 +177,8 @@ impl Shard {
     #[must_use]
     pub fn next_timeout(&self) -> Option<Duration> {
         let all = self.common.deadlines.next().into_iter().chain(self.hints.next_timeout());
-        all.chain(self.repair.next_timeout()).chain(self.next_parked_deadline()).min()
+        let all = all.chain(self.repair.next_timeout()).chain(self.collector.next_timeout());
+        all.chain(self.next_parked_deadline()).min()
     }
 
     /// Fires all due timers, which time out or hedge operations.
@@ -194,6 +188,9 @@ impl Shard {
         self.expire_parked_requests();
         if self.repair.next_timeout().is_some_and(|at| at <= now.elapsed) {
             self.repair.advance(&mut self.common);
+        }
+        if self.collector.next_timeout().is_some_and(|at| at <= now.elapsed) {
+            self.collector.advance(&mut self.common, self.hints.may_owe());
         }
         for op in self.common.deadlines.due(now.elapsed) {
             self.dispatch(op, |it, common| it.on_timeout(common));
@@ -216,6 +213,11 @@ impl Shard {
                 Next::KeepHint(missed) => self.hints.keep(&mut self.common, missed),
                 Next::Hints(input) => self.hints.handle(&mut self.common, input),
                 Next::HintsRecovered(page) => self.hints.recovered(&mut self.common, page),
+                Next::NotStored(op) => {
+                    self.dispatch(op, |it, common| it.on_stored(common, Err(StoreError::TooLate)));
+                }
+                Next::WakeCollector => self.collector.wake(&self.common),
+                Next::Purged(purged) => self.collector.on_purged(&mut self.common, purged),
                 Next::Repair(outcome) => self.repair.done(&mut self.common, outcome),
             }
         }
@@ -377,7 +379,9 @@ impl Shard {
 
     /// Handles a message from another node's shard. For a request, `until` is the deadline.
     fn peer(&mut self, from: PeerShard, row: RowVersion, until: Duration, message: Message) {
-        self.common.served += u64::from(message.is_request() && message.lane() == Lane::Requests);
+        let is_checkpoint = matches!(&message, Message::Write { key, .. } if gc::is_marks_key(key));
+        let is_load = message.is_request() && message.lane() == Lane::Requests && !is_checkpoint;
+        self.common.served += u64::from(is_load);
         let coordinator = match &message {
             Message::Relayed { coordinator, .. } => Some(*coordinator),
             message => message.is_request().then_some(from),
@@ -403,6 +407,9 @@ impl Shard {
         let row = partition.map_or(RowVersion::default(), |it| common.view.row_version(it));
         let requester = Requester { shard: from, op: message.op(), row };
         match message {
+            Message::Write { key, record, .. } if gc::is_marks_key(&key) => {
+                common.on_checkpoint_message(from.node, key.partition(), &record);
+            }
             // The write is not relayed either. The coordinator treats the relay as failed.
             Message::Write { ref record, .. }
                 if let Some(why) = common.shortage_for_record(record) =>

@@ -42,7 +42,7 @@ impl Clock {
         self.hlc.observe(time, unix_ms)
     }
 
-    /// Issues a timestamp higher than `above`. `judged` is the wall-clock time at monotonic time 0,
+    /// Issues a timestamp higher than `above` and `closed`. `judged` is the wall-clock time at monotonic time 0,
     /// as of the last clock check against the peers.
     ///
     /// # Errors
@@ -51,7 +51,7 @@ impl Clock {
         &mut self,
         now: Now,
         judged: Option<i64>,
-        above: Timestamp,
+        (above, closed): (Timestamp, Timestamp),
         mode: Mode,
     ) -> Result<Minted, String> {
         let jump_ms = judged.map_or(0, |judged| now.wall_at_zero_ms() - judged);
@@ -66,13 +66,21 @@ impl Clock {
             // all further timestamps.
             self.hlc = Hlc::new(Timestamp::MIN, Timestamp::MAX, self.max_drift_ms);
         }
+        let above = above.max(closed);
         let minted = match (self.hlc.mint_above(above, now.unix_ms), mode) {
             (Err(Error::ClockDrift { .. }), Mode::Lww) if above < Timestamp::MAX => {
                 return Ok(Minted { time: above.next(), is_fresh: false });
             }
             // Siblings are distinguished by their dots, so there is no need to exceed a future
-            // timestamp.
-            (Err(Error::ClockDrift { .. }), Mode::Causal) => self.hlc.mint(now.unix_ms),
+            // timestamp, unless that time is closed.
+            (Err(Error::ClockDrift { .. }), Mode::Causal) => {
+                match self.hlc.mint_above(closed, now.unix_ms) {
+                    Err(Error::ClockDrift { .. }) => {
+                        return Ok(Minted { time: closed.next(), is_fresh: false });
+                    }
+                    minted => minted,
+                }
+            }
             (minted, _) => minted,
         };
         minted.map(|time| Minted { time, is_fresh: true }).map_err(|error| error.to_string())

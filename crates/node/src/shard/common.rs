@@ -14,6 +14,7 @@ use super::clock::{Clock, Minted};
 use super::coordinator::scan::PAGE_BYTES;
 use super::coordinator::started_writes::StartedWrites;
 use super::deadlines::Deadlines;
+use super::gc::{self, Purged};
 use super::hints::Missed;
 use super::in_flight::{BaseLoad, ChildResult, Pending};
 use super::peers::Peers;
@@ -63,6 +64,7 @@ pub(super) struct Common {
     pub(super) overlay: Overlay,
     pub(super) log: Log,
     pub(super) trees: Trees,
+    pub(super) gc: gc::Partitions,
     /// Number of requests received from clients and other coordinators.
     pub(super) served: u64,
     /// Latencies of the request phases.
@@ -111,6 +113,12 @@ pub(super) enum Next {
     HintsRecovered(Result<Page, StoreError>),
     /// Handle a completed repair step or a request for repair.
     Repair(repair::Outcome),
+    /// Notify an operation that its write was rejected as too old.
+    NotStored(Op),
+    /// Look for garbage collection work soon, because a partition's marks have changed.
+    WakeCollector,
+    /// Handle a completed purge step.
+    Purged(Purged),
 }
 
 /// A request that is ready to be coordinated.
@@ -176,6 +184,7 @@ impl Common {
             overlay: Overlay::new(config.seed, me.node),
             log: Log::new(me.node),
             trees: Trees::new(tree_bytes, config.shards),
+            gc: gc::Partitions::default(),
             served: 0,
             phases: Phases::default(),
             traces: Traces::default(),
@@ -361,11 +370,20 @@ impl Common {
         self.now.unix_ms.saturating_add_signed(ahead_ms.saturating_neg())
     }
 
-    /// Issues the timestamp of a new version.
+    /// Issues the timestamp of a new version, which is never in a closed period.
     ///
     /// # Errors
     /// The reason why no timestamp can be issued now.
-    pub(super) fn mint(&mut self, above: Timestamp, mode: Mode) -> Result<Minted, String> {
-        self.clock.mint(self.now, self.view.fitness().wall_at_zero_ms, above, mode)
+    pub(super) fn mint(
+        &mut self,
+        partition: PartitionId,
+        above: Timestamp,
+        mode: Mode,
+    ) -> Result<Minted, String> {
+        let closed = match self.closed_ms(partition) {
+            0 => Timestamp::MIN,
+            closed_ms => Timestamp::from_parts(closed_ms, u16::MAX),
+        };
+        self.clock.mint(self.now, self.view.fitness().wall_at_zero_ms, (above, closed), mode)
     }
 }

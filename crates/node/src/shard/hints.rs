@@ -27,15 +27,16 @@ use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
 use super::common::Next;
+use super::gc::rules::Change;
 use super::in_flight::Pending;
 use super::repair::Outcome;
-use super::repair::trees::Before;
-use super::store::Newest;
+use super::replica::TOO_OLD;
 use super::store::log::AfterDurable;
 use super::store::overlay::{Merged, Waiter};
+use super::store::{Before, Newest};
 use super::{Common, Report};
 use crate::data::record;
-use crate::{FailureKind, KeyspaceId, NodeId, Record, StoredKey};
+use crate::{FailureKind, GcMutant, KeyspaceId, NodeId, Record, StoredKey};
 
 pub(super) use delivery::{Delivery, HintPage};
 pub(super) use fallback::FallbackRead;
@@ -156,6 +157,12 @@ impl HintStore {
         }
     }
 
+    /// Whether this shard holds a counted hint, or has not finished looking for them.
+    pub(super) fn may_owe(&self) -> bool {
+        self.recovering.as_ref().is_none_or(|left| !left.is_empty())
+            || self.hints.summaries().any(|summary| summary.owed > 0)
+    }
+
     /// The hint queue of each target.
     fn queues(&self) -> Vec<HintQueue> {
         let queue = |summary: hints::Summary<NodeId>| HintQueue {
@@ -265,6 +272,13 @@ impl HintStore {
     ) {
         let Missed { target, key, record, kind, then } = &missed;
         let (target, partition, kind) = (*target, key.partition(), *kind);
+        // A checkpoint could close the write's time before this hint is delivered.
+        if matches!(then, Merged::Reply(_))
+            && common.is_fenced(record)
+            && !common.gc.omits(GcMutant::FallbackNotFenced)
+        {
+            return reject_request(common, *then, TOO_OLD);
+        }
         let bytes = weight(content, record);
         let more = match &kept.0 {
             Some(kept) => {
@@ -295,7 +309,7 @@ impl HintStore {
             common.append(&order, Before::default(), &row, AfterDurable::Nothing);
         }
         self.changed();
-        common.merge_into(kept, content, missed.record, missed.then);
+        common.apply(kept, content, Change::Write(missed.record), missed.then);
     }
 
     /// Reports dropped and rejected hints, whose writes only anti-entropy can now restore.

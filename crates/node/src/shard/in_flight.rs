@@ -4,7 +4,9 @@
 use core::time::Duration;
 
 use super::coordinator::{forward, get, put, scan, why};
-use super::{Common, Effect, NoResponse, Page, StoreError, hints, repair, replica};
+use super::{
+    Common, Effect, HINTS_KEYSPACE, NoResponse, Page, StoreError, gc, hints, repair, replica,
+};
 use crate::{Failure, FailureKind, KeyspaceId, Message, NodeId, Op, Record, Replicas, StoredKey};
 
 /// The event handlers of an operation. Unexpected events are ignored.
@@ -111,6 +113,9 @@ pub(super) enum Pending {
     Compare(Box<repair::Compare>),
     Fetch(Box<repair::Fetch>),
     ReplicaFetch(Box<repair::ReplicaFetch>),
+    SourceMarks(Box<repair::SourceMarks>),
+    MarksLoad(gc::MarksLoad),
+    Purge(Box<gc::Purge>),
     BaseLoad(BaseLoad),
 }
 
@@ -120,11 +125,16 @@ pub(super) struct BaseLoad {
     pub(super) key: StoredKey,
     /// Whether this is a background load.
     pub(super) in_background: bool,
+    /// Whether the partition's checkpoint marks are being read first.
+    pub(super) reads_marks: bool,
 }
 
 impl InFlight for BaseLoad {
     fn on_start(&mut self, common: &mut Common, op: Op) {
-        common.emit(Effect::Load { op, key: self.key.clone(), until: Duration::MAX });
+        let partition = self.key.partition();
+        self.reads_marks = common.needs_marks(partition) && self.key.keyspace() != HINTS_KEYSPACE;
+        let key = if self.reads_marks { gc::marks_key(partition) } else { self.key.clone() };
+        common.emit(Effect::Load { op, key, until: Duration::MAX });
     }
 }
 
@@ -149,19 +159,30 @@ impl Pending {
             Self::Compare(compare) => &mut **compare,
             Self::Fetch(fetch) => &mut **fetch,
             Self::ReplicaFetch(fetch) => &mut **fetch,
+            Self::SourceMarks(marks) => &mut **marks,
+            Self::MarksLoad(load) => load,
+            Self::Purge(purge) => &mut **purge,
             Self::BaseLoad(load) => load,
         }
     }
 
     /// Whether it is a step of this node's repair.
     pub(super) fn is_repair(&self) -> bool {
-        matches!(self, Self::Sweep(_) | Self::Clear(_) | Self::Compare(_) | Self::Fetch(_))
+        matches!(
+            self,
+            Self::Sweep(_)
+                | Self::Clear(_)
+                | Self::Compare(_)
+                | Self::Fetch(_)
+                | Self::SourceMarks(_)
+        )
     }
 
     /// Whether this is background work, which does not count towards the operation limit.
     pub(super) fn is_background(&self) -> bool {
         match self {
             Self::HintRecovery(_) | Self::HintPage(_) | Self::Delivery(_) => true,
+            Self::MarksLoad(_) | Self::Purge(_) => true,
             _ if self.is_repair() => true,
             Self::BaseLoad(load) => load.in_background,
             _ => false,

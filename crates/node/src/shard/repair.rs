@@ -6,11 +6,13 @@
 //! | becomes a replica, or may have lost writes | resync from all other replicas (`streaming`) |
 //! | startup, or a peer comes back | compare all shared partitions (`scheduler`) |
 //! | stops being a replica | erase the partition's data (`cleanup`) |
+//! | a checkpoint | fetch all differences from one replica (`checkpoint_pulls`) |
 //! | otherwise | compare each partition in turn with a random replica (`scheduler`) |
 //!
 //! A *session* compares one partition with one peer and fetches the differences (`session`). Repair
 //! runs one step at a time, is rate-limited, and slows down under request load.
 
+mod checkpoint_pulls;
 mod cleanup;
 mod compare;
 mod fetch;
@@ -19,12 +21,14 @@ mod range_delete;
 mod scheduler;
 mod serve;
 mod session;
+mod source_marks;
 mod streaming;
 mod sweep;
 pub(super) mod trees;
 
 use core::time::Duration;
 
+use kvorum_checkpoint::Pull;
 use kvorum_ring::PartitionId;
 
 use super::Common;
@@ -38,9 +42,11 @@ pub use range_delete::RangeDelete;
 pub(super) use range_delete::RangeDeletes;
 pub use scheduler::{Agreement, RepairProgress};
 pub(super) use serve::ReplicaFetch;
+pub(super) use source_marks::SourceMarks;
 pub use streaming::PullProgress;
 pub(super) use sweep::Sweep;
 
+use checkpoint_pulls::CheckpointPulls;
 use cleanup::{Cleanup, Cleared};
 use meter::Meter;
 use scheduler::Scheduler;
@@ -81,6 +87,10 @@ pub(super) enum Outcome {
     Wanted(NodeId, PartitionId),
     /// A peer has compared a partition with this node and found it identical.
     Agreed(NodeId, PartitionId),
+    /// Whether the checkpoint marks of a partition's sources were taken over.
+    MarksTaken(bool),
+    /// A checkpoint needs a pull.
+    Pull(PartitionId, Pull<NodeId>),
 }
 
 /// The result of polling a task for its next step.
@@ -98,6 +108,7 @@ pub(super) struct Repair {
     /// The progress of streaming.
     meter: Meter,
     cleanup: Cleanup,
+    pulls: CheckpointPulls,
     scheduler: Scheduler,
     /// Totals since startup.
     done: RepairProgress,
@@ -124,6 +135,7 @@ struct Step {
 enum Task {
     Streaming,
     Cleanup,
+    Checkpoints,
     Scheduler,
 }
 
@@ -140,6 +152,7 @@ impl Repair {
             streaming,
             meter,
             cleanup,
+            pulls: CheckpointPulls::default(),
             scheduler,
             done,
             current,
@@ -200,13 +213,16 @@ impl Repair {
         let now = common.now.elapsed;
         if self.current.is_none() && self.next <= now {
             let has_failed = common.log.failure().is_some();
-            // Streaming has priority, and the other two alternate. Cleanup runs even on an almost
-            // full disk, because it frees space.
+            // Streaming has priority, and the others take turns. Cleanup and checkpoints run even on
+            // an almost full disk, because they free space.
+            let (streaming, cleanup) = (Task::Streaming, Task::Cleanup);
+            let (checkpoints, scheduler) = (Task::Checkpoints, Task::Scheduler);
             let tasks: &[Task] = match self.last {
                 _ if has_failed => &[],
-                _ if common.disk_is_low => &[Task::Cleanup],
-                Some(Task::Cleanup) => &[Task::Streaming, Task::Scheduler, Task::Cleanup],
-                _ => &[Task::Streaming, Task::Cleanup, Task::Scheduler],
+                _ if common.disk_is_low => &[cleanup, checkpoints],
+                Some(Task::Cleanup) => &[streaming, checkpoints, scheduler, cleanup],
+                Some(Task::Checkpoints) => &[streaming, scheduler, cleanup, checkpoints],
+                _ => &[streaming, cleanup, checkpoints, scheduler],
             };
             self.next = Duration::MAX;
             if has_failed || common.disk_is_low {
@@ -217,6 +233,7 @@ impl Repair {
                 let next = match of {
                     Task::Streaming => self.streaming.advance(common),
                     Task::Cleanup => self.cleanup.advance(common),
+                    Task::Checkpoints => self.pulls.advance(common),
                     Task::Scheduler => self.scheduler.advance(common),
                 };
                 match next {
@@ -242,6 +259,11 @@ impl Repair {
             Outcome::Agreed(node, partition) => {
                 return self.scheduler.agree(common, *node, *partition);
             }
+            Outcome::Pull(partition, pull) => {
+                self.pulls.add(*partition, pull.clone());
+                return self.wake(common);
+            }
+            Outcome::MarksTaken(is_taken) => is_taken.then_some(0),
             Outcome::Swept(bytes) => *bytes,
             Outcome::Compared(compared) => compared.as_ref().map(|compared| compared.bytes),
             Outcome::Fetched(fetched) => fetched.as_ref().map(|fetched| fetched.bytes),
@@ -264,6 +286,7 @@ impl Repair {
                 cleared.into_iter().for_each(|cleared| self.cleanup.done(cleared));
             }
             (Some(Task::Streaming), outcome) => self.streaming.done(outcome),
+            (Some(Task::Checkpoints), outcome) => self.pulls.done(common.now.elapsed, outcome),
             (_, outcome) => self.scheduler.done(common, outcome),
         }
         self.advance(common);
@@ -300,7 +323,7 @@ impl Repair {
             Some(Task::Streaming) => !self.streaming.is_urgent(common),
             // Cleanup is urgent on a node that rejects writes for lack of space.
             Some(Task::Cleanup) => !common.disk_is_low,
-            Some(Task::Scheduler) | None => false,
+            Some(Task::Checkpoints | Task::Scheduler) | None => false,
         };
         pause.max(took.min(cap) * if moves { REBALANCE_BACKOFF_FACTOR } else { BACKOFF_FACTOR })
     }

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use kvorum_hints::Kind;
-use kvorum_vclock::Timestamp;
+use kvorum_vclock::{Dot, Timestamp};
 
 use super::common::{Common, Next, Requester};
 use super::coordinator::scan::PAGE_BYTES;
@@ -12,12 +12,18 @@ use super::in_flight::InFlight;
 use super::store::log::AfterDurable;
 use super::store::overlay::Merged;
 use super::{Effect, Page, Report, StoreError};
-use crate::{Digest, FailureKind, KeyRange, Message, Mode, NodeId, Op, Record, StoredKey};
+use crate::{
+    ActorId, Digest, FailureKind, KeyRange, Message, Mode, NodeId, Op, Record, Replica, StoredKey,
+};
 
 pub(super) const NO_REPLICA: &str = "holds no replica of that partition";
 const NO_SUCH_REPLICA: &str = "does not know that node as a replica of that partition";
 /// The reason why a recovering replica rejects reads.
 pub(super) const RECOVERING: &str = "recovering: may have lost acknowledged writes";
+
+/// The reason why a write from a closed period is rejected.
+pub(super) const TOO_OLD: &str = "the write is older than the garbage collection grace period \
+    (--gc-grace); check the coordinator's clock";
 
 /// A record sent to a replica.
 #[derive(Debug)]
@@ -60,6 +66,14 @@ impl Common {
                 self.report(Report::ClockDrift { from: requester.shard.node, ahead_ms });
             }
             return self.reject_request(requester, FailureKind::Rejected, &error.to_string());
+        }
+        // An incomplete replica may not know yet which period is closed.
+        let is_incomplete = |it: Replica| it.id == self.me.node && !it.is_complete();
+        if minted.is_some()
+            && self.is_fenced(&record)
+            && self.view.replicas(key.partition()).any(is_incomplete)
+        {
+            return self.reject_request(requester, FailureKind::Rejected, TOO_OLD);
         }
         let then = Merged::Reply(requester);
         match stand_in_for.filter(|target| *target != self.me.node) {
@@ -129,8 +143,12 @@ impl InFlight for ReplicaRead {
                 common.reject_request(requester, error.kind(), &error.to_string());
                 return common.end();
             }
-            let then = AfterDurable::Read { requester, record: record.clone(), known };
-            common.log.wait(seq, then);
+            match common.readable(&self.key, record.clone()) {
+                Some(record) => {
+                    common.log.wait(seq, AfterDurable::Read { requester, record, known })
+                }
+                None => common.respond_to_read(requester, None, known),
+            }
             return common.end();
         }
         common.emit(Effect::Load { op, key: self.key.clone(), until });
@@ -138,7 +156,10 @@ impl InFlight for ReplicaRead {
 
     fn on_loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
         match found {
-            Ok(record) => common.respond_to_read(self.requester, record, self.known),
+            Ok(record) => {
+                let record = record.and_then(|record| common.readable(&self.key, record));
+                common.respond_to_read(self.requester, record, self.known);
+            }
             Err(StoreError::TooLate) => {}
             Err(error) => common.reject_request(self.requester, error.kind(), &error.to_string()),
         }
@@ -213,7 +234,13 @@ impl InFlight for ReplicaScan {
 
     fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
         match page {
-            Ok(Page { rows, more }) => {
+            Ok(Page { mut rows, more }) => {
+                // A hidden entry stays in the page, which it may end, as the oldest tombstone.
+                let oldest =
+                    || Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(0) }, None, None);
+                for (key, record) in rows.iter_mut().filter(|_| !self.fetches) {
+                    *record = common.readable(key, record.clone()).unwrap_or_else(oldest);
+                }
                 let digest = self.fetches.then(|| Digest::of_rows(&rows));
                 let op = self.requester.op;
                 common.send(self.requester.shard, Message::ScanReply { op, rows, more, digest });

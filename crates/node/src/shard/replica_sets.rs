@@ -44,6 +44,7 @@ impl Shard {
     pub(super) fn adopt(&mut self, view: Arc<View>) {
         let before = core::mem::replace(&mut self.common.view, Arc::clone(&view));
         self.common.peers.retain_members(&view);
+        self.common.adopt_gc_view();
         let has_new_ids = !before.catalog.storage_ids().eq(view.catalog.storage_ids());
         if has_new_ids {
             self.leave_retired_ids(&before.catalog);
@@ -79,6 +80,7 @@ impl Shard {
     pub(super) fn adopt_in_background(&mut self) {
         self.hints.recover(&mut self.common);
         self.hints.adopt_view(&mut self.common);
+        self.collector.wake(&self.common);
         if self.repair.adopt(&mut self.common) {
             let is_step =
                 |(op, pending): (_, &mut super::Pending)| pending.is_repair().then_some(op);

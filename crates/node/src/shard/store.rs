@@ -12,18 +12,33 @@ pub(super) mod overlay;
 use core::time::Duration;
 
 use super::common::Next;
+use super::gc::index::Garbage;
+use super::gc::rules::{Change, Rejection};
 use super::in_flight::BaseLoad;
-use super::repair::trees::Before;
+use super::repair::Outcome;
+use super::repair::trees::Contribution;
+use super::replica::TOO_OLD;
 use super::store::log::AfterDurable;
 use super::store::overlay::{Base, Merged, Waiter};
 use super::{Common, Effect, HINTS_KEYSPACE, LogSeq, StoreError};
-use crate::data::record;
-use crate::{FailureKind, Op, Record, StoredKey};
+use crate::{FailureKind, GcMutant, Op, Record, StoredKey};
 
 /// A key's newest record, if any, and its log sequence number if it is not yet durable.
 pub(super) type Newest = (Option<Record>, Option<LogSeq>);
 
+/// A record's share in the structures that summarise the store, which its successor takes over.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Before {
+    tree: Contribution,
+    garbage: Option<Garbage>,
+}
+
 impl Common {
+    /// Captures a stored record before it is replaced.
+    pub(super) fn before(&self, key: &StoredKey, stored: Option<&Record>) -> Before {
+        Before { tree: self.trees.contribution(key, stored), garbage: self.garbage_in(stored) }
+    }
+
     /// Appends a record that replaces the previous one, and runs `then` once it is durable.
     pub(super) fn append(
         &mut self,
@@ -32,8 +47,9 @@ impl Common {
         record: &Record,
         then: AfterDurable,
     ) {
+        self.track_garbage(key, before.garbage, Some(record));
         let seq = self.log.append(key.as_bytes().len() + record.as_bytes().len(), then);
-        self.trees.appended(key, before, record, seq);
+        self.trees.appended(key, before.tree, Some(record), seq);
         self.overlay.appended(key.clone(), Some(record.clone()), seq);
         self.emit(Effect::Append { seq, key: key.clone(), record: record.clone() });
     }
@@ -46,51 +62,118 @@ impl Common {
         last.is_none()
     }
 
-    /// Appends the removal of a key, and runs `then` once it is durable.
+    /// Runs `then` once all appends so far are durable.
+    pub(super) fn when_all_is_durable(&mut self, then: AfterDurable) {
+        match self.log.undurable() {
+            Some(seq) => self.log.wait(seq, then),
+            None => self.then(Next::Due(then)),
+        }
+    }
+
+    /// Appends the removal of a record from a partition that this node replicates.
+    fn remove(&mut self, key: &StoredKey, before: Before, then: AfterDurable) {
+        self.track_garbage(key, before.garbage, None);
+        self.erase(key, then);
+        self.trees.appended(key, before.tree, None, self.log.appended());
+    }
+
+    /// Appends the removal of a key that is in no Merkle tree, and runs `then` once it is durable.
     pub(super) fn erase(&mut self, key: &StoredKey, then: AfterDurable) {
         let seq = self.log.append(key.as_bytes().len(), then);
         self.overlay.appended(key.clone(), None, seq);
         self.emit(Effect::Erase { seq, key: key.clone() });
     }
 
-    /// Merges a record into the stored one, and notifies `then` once the result is durable.
+    /// Merges a written record into the stored one, and notifies `then` once the result is durable.
     pub(super) fn merge(&mut self, key: &StoredKey, record: Record, then: Merged) {
+        self.change(key, Change::Write(record), then);
+    }
+
+    /// Changes a key's record, and notifies `then` once the result is durable.
+    pub(super) fn change(&mut self, key: &StoredKey, change: Change, then: Merged) {
         // A merge that originates locally is background work: a repair, or a hint for a departed
         // node.
         let is_asked_for =
             matches!(then, Merged::Reply(requester) if requester.shard.node != self.me.node);
-        let waiter = || Waiter::Merge { record: record.clone(), then };
+        let waiter = || Waiter::Merge { change: change.clone(), then };
         if let Some(newest) = self.newest_or_wait(key, waiter, !is_asked_for) {
-            self.merge_into(newest, &key.detached(), record, then);
+            self.apply(newest, &key.detached(), change, then);
         }
     }
 
-    /// Merges the record into a known base. The key is retained, so it must be detached.
-    pub(super) fn merge_into(
+    /// Applies a change to a known base. The key is retained, so it must be detached.
+    pub(super) fn apply(
         &mut self,
         (newest, durable_at): Newest,
         key: &StoredKey,
-        record: Record,
+        change: Change,
         then: Merged,
     ) {
-        if let Merged::Reply(requester) = then
+        if let (Merged::Reply(requester), Some(record)) = (then, change.record())
             && record.is_causal()
             && key.keyspace() != HINTS_KEYSPACE
-            && let Some(why) = self.shortage_for_merge(newest.as_ref(), &record)
+            && let Some(why) = self.shortage_for_merge(newest.as_ref(), record)
         {
             return self.reject_request(requester, FailureKind::Rejected, why);
         }
-        let (merged, pruned) = record::merge_telling(newest.clone(), Some(record));
-        let merged = merged.expect("merging with a record yields a record");
-        self.report_pruned(key, pruned);
-        let then = then.when_durable(&merged);
-        match durable_at {
-            _ if newest.as_ref().is_none_or(|newest| *newest != merged) => {
-                let before = self.trees.before(key, newest.as_ref());
-                self.append(key, before, &merged.detached(), then);
+        let mut rules = self.rules_for(key);
+        if let Change::Write(record) = &change {
+            let is_settled = record.time().millis() <= rules.marks.floor;
+            if self.gc.omits(GcMutant::NotClosed) {
+                rules.marks.closed = rules.marks.floor;
+            } else if self.gc.omits(GcMutant::LateCopies) && is_settled {
+                rules = super::gc::rules::Rules::default();
             }
-            Some(seq) => self.log.wait(seq, then),
-            None => self.then(Next::Due(then)),
+        }
+        let (is_purge, is_mirror) =
+            (matches!(change, Change::Purge), matches!(change, Change::Mirror(_)));
+        let (merged, pruned) = match rules.apply(newest.as_ref(), change) {
+            Ok(applied) => applied,
+            Err(rejection) => return self.reject_closed(key, rejection, then),
+        };
+        self.report_pruned(key, pruned);
+        let then = then.when_durable(merged.as_ref());
+        if merged == newest {
+            return match durable_at {
+                Some(seq) => self.log.wait(seq, then),
+                None => self.then(Next::Due(then)),
+            };
+        }
+        if is_purge {
+            let size = |it: &Option<Record>| {
+                it.as_ref().map_or(0, |it| key.as_bytes().len() + it.as_bytes().len())
+            };
+            self.gc.count_purged(size(&newest).saturating_sub(size(&merged)));
+        }
+        let mut before = self.before(key, newest.as_ref());
+        let Some(merged) = merged else { return self.remove(key, before, then) };
+        if is_mirror && newest.is_some_and(|newest| !merged.covers(&newest)) {
+            // Only an erasure may take a key back to an older version.
+            self.remove(key, before, AfterDurable::Nothing);
+            before = self.before(key, None);
+        }
+        self.append(key, before, &merged.detached(), then);
+    }
+
+    /// Rejects a write that would add a closed version. Repair supplies it, if it is to exist.
+    fn reject_closed(&mut self, key: &StoredKey, rejection: Rejection, then: Merged) {
+        match (then, rejection) {
+            // This kind of failure makes the sender drop its hint.
+            (Merged::Reply(requester), Rejection::TooOld) => {
+                self.reject_request(requester, FailureKind::Invalid, TOO_OLD);
+            }
+            (Merged::Reply(requester), Rejection::MissingSibling) => {
+                let why = "is missing an older sibling of that key, which it is fetching; retry";
+                self.reject_request(requester, FailureKind::Rejected, why);
+                let from = requester.shard.node;
+                if from != self.me.node
+                    && self.view.replicas(key.partition()).any(|it| it.id == from)
+                {
+                    self.then(Next::Repair(Outcome::Wanted(from, key.partition())));
+                }
+            }
+            (Merged::Notify(op), _) => self.then(Next::NotStored(op)),
+            (Merged::NoReply, _) => {}
         }
     }
 
@@ -105,7 +188,9 @@ impl Common {
         match self.overlay.base_for(key, waiter) {
             Base::Known(newest, seq) => return Some((newest, Some(seq))),
             Base::Waiting => {}
-            Base::Unknown(key) => self.then(Next::Load(BaseLoad { key, in_background })),
+            Base::Unknown(key) => {
+                self.then(Next::Load(BaseLoad { key, in_background, reads_marks: false }))
+            }
         }
         None
     }

@@ -31,7 +31,7 @@ use super::shortage::facts;
 use crate::shard::clock::Minted;
 use crate::shard::common::{Common, NoResponse, Origin};
 use crate::shard::in_flight::{ChildResult, InFlight};
-use crate::shard::repair::trees::Before;
+use crate::shard::store::Before;
 use crate::shard::store::overlay::Waiter;
 use crate::shard::trace::TraceEvent;
 use crate::shard::{Preference, READ_FIRST, StoreError};
@@ -192,7 +192,13 @@ impl Put {
         let seen = self.intent.context.iter().flat_map(Context::iter).map(|(_, time)| time).max();
         let above = stored.map(Record::time).max(self.above).max(self.lost_to).max(seen);
         let above = above.unwrap_or(Timestamp::MIN);
-        let Minted { time, is_fresh } = match common.mint(above, self.intent.mode) {
+        if let Some(name) = self.intent.name
+            && let Err(failure) = copy::check_age(common, &self.intent.key, stored, name)
+        {
+            return self.abort(common, failure);
+        }
+        let partition = self.preference.partition();
+        let Minted { time, is_fresh } = match common.mint(partition, above, self.intent.mode) {
             Ok(minted) => minted,
             Err(why) => {
                 return self.reject(common, format!("cannot write: this node's clock: {why}"));
@@ -201,7 +207,7 @@ impl Put {
         if let Err(failure) = common.started_writes.start(self.intent.attempt, now.elapsed) {
             return self.abort(common, failure);
         }
-        let since_left = common.left.get(&self.preference.partition()).copied();
+        let since_left = common.left.get(&partition).copied();
         let actor = since_left.unwrap_or(common.actor);
         let actor = self.preference.contains_me().then_some(actor);
         let name = self.intent.name;
@@ -219,7 +225,7 @@ impl Put {
             }
         };
         let minted = is_fresh.then_some(time);
-        let before = Some(common.trees.before(&self.intent.key, stored));
+        let before = Some(common.before(&self.intent.key, stored));
         self.send_everywhere(common, requirement, NewVersion { dot, minted, record, before });
     }
 

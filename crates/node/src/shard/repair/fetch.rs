@@ -1,5 +1,8 @@
 //! Fetches missing entries in a range: lists the local keys, sends the listing to the peer, then
 //! verifies and stores the response.
+//!
+//! To mirror a peer, the keys with settled versions are left out of the listing. The peer then sends
+//! its records for them, and those that it does not send have been purged.
 
 use core::time::Duration;
 
@@ -7,12 +10,17 @@ use kvorum_merkle::{KeyHash, Listing, Part};
 use kvorum_ring::PartitionId;
 
 use super::Outcome;
+use super::session::Purpose;
 use crate::shard::common::{Common, Next, NoResponse};
 use crate::shard::coordinator::scan::PAGE_BYTES;
+use crate::shard::gc::rules::Change;
 use crate::shard::in_flight::InFlight;
 use crate::shard::store::overlay::Merged;
 use crate::shard::{Effect, Page, StoreError};
-use crate::{Digest, KeyRange, KeyspaceId, Message, NodeId, Op, Rows, StoredKey, row_weight};
+use crate::{
+    Digest, GcMutant, KeyRange, KeyspaceId, Message, NodeId, Op, Record, RowVersion, Rows,
+    StoredKey, row_weight,
+};
 
 /// Timeout for one fetch.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,6 +45,13 @@ pub(super) enum Selection {
 pub(in crate::shard) struct Fetch {
     op: Op,
     from: NodeId,
+    partition: PartitionId,
+    /// The replica set version when the fetch started.
+    row: RowVersion,
+    /// Turns a received record into a change.
+    change: fn(Record) -> Change,
+    /// The local keys with settled versions, in order, if the peer is mirrored.
+    settled: Option<Vec<StoredKey>>,
     range: KeyRange,
     wanted: Selection,
     /// Whether the previous step found many keys missing.
@@ -72,7 +87,7 @@ pub(in crate::shard) struct Fetched {
 impl Fetch {
     pub(super) fn new(
         common: &Common,
-        from: NodeId,
+        (from, purpose): (NodeId, Purpose),
         (keyspace, partition): (KeyspaceId, PartitionId),
         wanted: &Selection,
         after: Option<&StoredKey>,
@@ -83,7 +98,29 @@ impl Fetch {
         let deadline = common.now.elapsed.saturating_add(FETCH_TIMEOUT);
         let stage = Stage::Reading { held: Listing::new(0), read: 0 };
         let wanted = wanted.clone();
-        Self { op: Op::UNNAMED, from, range, wanted, is_dense, deadline, stage }
+        let is_complete =
+            common.view.replicas(partition).any(|it| it.id == from && it.is_complete());
+        let is_trusted = is_complete || common.gc.omits(GcMutant::RepairFromRecovering);
+        let change = match purpose {
+            Purpose::Mirror => |record| Change::Mirror(Some(record)),
+            Purpose::Routine if !is_trusted => Change::Leftover,
+            _ => Change::Pull,
+        };
+        let settled = (purpose == Purpose::Mirror).then(Vec::new);
+        let row = common.view.row_version(partition);
+        Self {
+            op: Op::UNNAMED,
+            from,
+            partition,
+            row,
+            change,
+            settled,
+            range,
+            wanted,
+            is_dense,
+            deadline,
+            stage,
+        }
     }
 
     fn ask(&mut self, common: &mut Common, up_to: Option<StoredKey>, read: u64, held: Listing) {
@@ -96,9 +133,7 @@ impl Fetch {
                 Message::Fetch { op, range, parts, held, limit_bytes }
             }
         };
-        let partition = self.range.place().map(|(_, partition)| partition);
-        let row = partition.map(|partition| common.view.row_version(partition));
-        common.ask(self.from, row.unwrap_or_default(), self.deadline, message);
+        common.ask(self.from, self.row, self.deadline, message);
     }
 
     fn end(&self, common: &mut Common, fetched: Option<Fetched>) {
@@ -127,7 +162,7 @@ impl Fetch {
     fn store(
         &mut self,
         common: &mut Common,
-        rows: Rows,
+        mut rows: Rows,
         next: Option<StoredKey>,
         digest: Digest,
         sum: Option<u64>,
@@ -136,21 +171,36 @@ impl Fetch {
         let is_intact = digest == Digest::of_rows(&rows)
             && rows.iter().map(|(key, _)| key).chain(&next).all(is_within)
             && rows.is_sorted_by(|(a, _), (b, _)| a < b);
-        if !is_intact || common.log.failure().is_some() {
+        let has_value = |(_, record): &(_, Record)| record.versions().any(|it| it.value.is_some());
+        let has_no_space = common.disk_shortage(|| !rows.iter().any(has_value)).is_some();
+        if !is_intact || has_no_space || common.log.failure().is_some() {
             return self.end(common, None);
         }
         let Stage::Asking { up_to, read } = &mut self.stage else { return };
         let next = next.or_else(|| up_to.take());
         let came: u64 = rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();
-        let (bytes, count) = (*read + came, rows.len());
-        let fetched = Fetched { bytes, rows: count as u64, next, is_same: false };
-        if rows.is_empty() {
+        let mut purged = self.settled.take().unwrap_or_else(|| {
+            let rules = common.rules(self.partition);
+            rows.retain(|(_, record)| !record.versions().all(|it| rules.is_settled(&it)));
+            Vec::new()
+        });
+        purged.retain(|key| {
+            next.as_ref().is_none_or(|last| key <= last)
+                && rows.binary_search_by(|(sent, _)| sent.cmp(key)).is_err()
+                && !common.gc.omits(GcMutant::NoMirror)
+        });
+        let (bytes, count) = (*read + came, rows.len() + purged.len());
+        let fetched = Fetched { bytes, rows: rows.len() as u64, next, is_same: false };
+        if count == 0 {
             let is_same = self.has_sum(common, sum);
             return self.end(common, Some(Fetched { is_same, ..fetched }));
         }
         self.stage = Stage::Storing(count, fetched, sum);
         for (key, record) in rows {
-            common.merge(&key, record, Merged::Notify(self.op));
+            common.change(&key, (self.change)(record), Merged::Notify(self.op));
+        }
+        for key in purged {
+            common.change(&key, Change::Mirror(None), Merged::Notify(self.op));
         }
     }
 }
@@ -160,8 +210,10 @@ impl InFlight for Fetch {
         self.op = op;
         common.deadlines.add(common.now.elapsed, self.deadline, op);
         match self.wanted {
-            Selection::Everything => self.ask(common, None, 0, Listing::new(0)),
-            Selection::Parts(_) => {
+            Selection::Everything if self.settled.is_none() => {
+                self.ask(common, None, 0, Listing::new(0));
+            }
+            _ => {
                 let held = Listing::new(common.draw());
                 self.stage = Stage::Reading { held, read: 0 };
                 self.read(common, None);
@@ -171,26 +223,33 @@ impl InFlight for Fetch {
 
     /// Adds a local page to the listing, and sends the request once the listing is large enough.
     fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
-        let (Ok(Page { rows, more }), Selection::Parts(parts), Stage::Reading { held, read }) =
-            (page, &self.wanted, &mut self.stage)
+        let (Ok(Page { rows, more }), Stage::Reading { held, read }) = (page, &mut self.stage)
         else {
             return self.end(common, None);
         };
+        let rules = common.rules(self.partition);
         for (key, record) in &rows {
             *read += row_weight(key, record) as u64;
-            if let Some(item) = common.trees.item(key, record)
-                && is_in(parts, item.key())
+            let item = common.trees.item(key, record);
+            if let (Selection::Parts(parts), Some(item)) = (&self.wanted, item)
+                && !is_in(parts, item.key())
             {
-                held.add(item, record.rank());
+                continue;
+            }
+            match &mut self.settled {
+                Some(settled) if record.versions().any(|it| rules.is_settled(&it)) => {
+                    settled.push(key.detached());
+                }
+                _ => item.into_iter().for_each(|item| held.add(item, record.rank())),
             }
         }
+        let keys = held.len() + self.settled.as_ref().map_or(0, Vec::len);
         let up_to = rows.last().map(|(key, _)| key.clone()).filter(|_| more);
         // At a low rate, a large read would cause a long pause.
         let rate = common.limits.repair_rate.unwrap_or(u64::MAX);
         let max_read = MAX_READ_BYTES.min(rate.saturating_mul(4));
         let is_late = common.now.elapsed.saturating_add(FETCH_TIMEOUT / 2) >= self.deadline;
-        let is_enough =
-            self.is_dense || is_late || *read >= max_read || held.len() >= MAX_LISTED_KEYS;
+        let is_enough = self.is_dense || is_late || *read >= max_read || keys >= MAX_LISTED_KEYS;
         if up_to.is_some() && !is_enough {
             return self.read(common, up_to.as_ref());
         }
@@ -209,8 +268,9 @@ impl InFlight for Fetch {
         if !self.waits_for(from) {
             return;
         }
-        // The partition has moved away, and cleanup would miss entries stored now.
-        if self.range.place().is_some_and(|(_, partition)| !common.holds(partition)) {
+        // The partition may have moved away, and cleanup would miss entries stored now. Or the peer
+        // may have lost data since it responded.
+        if common.view.row_version(self.partition) != self.row || !common.holds(self.partition) {
             return self.end(common, None);
         }
         match answer {

@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kvorum_ring::PartitionId;
 
-use super::session::{Finding, Session};
+use super::session::{Finding, Purpose, Session};
 use super::{Outcome, RETRY_DELAY, Sweep, Turn};
 use crate::shard::in_flight::Pending;
 use crate::shard::{Common, Report};
-use crate::{ActorId, KeyspaceId, NodeId, Replica};
+use crate::{ActorId, NodeId, Replica};
 
 /// Delay before rechecking a difference.
 const RECHECK_DELAY: Duration = Duration::from_secs(3);
@@ -223,8 +223,6 @@ impl Scheduler {
         if let Some((_, session)) = self.later.pop_front_if(|(at, _)| *at <= now) {
             return Some((session, true));
         }
-        let keyspaces =
-            |common: &Common| -> Vec<KeyspaceId> { common.view.catalog.storage_ids().collect() };
         let count = common.trees.partitions().len();
         let interval = every / u32::try_from(count.max(1)).unwrap_or(u32::MAX);
         // Serve the nodes round-robin.
@@ -253,7 +251,7 @@ impl Scheduler {
             }
             self.last_served_node = Some(node);
             self.next = self.next.max(now.saturating_add(interval));
-            return Some((Session::new(node, partition, keyspaces(common), false), false));
+            return Some((Session::new(common, node, partition, Purpose::Routine), false));
         }
         if count == 0 {
             self.next = now.saturating_add(every);
@@ -270,7 +268,7 @@ impl Scheduler {
         let nodes: Vec<NodeId> = replicas.map(|replica| replica.id).collect();
         let drawn = common.draw() % nodes.len().max(1) as u64;
         let node = *nodes.get(drawn as usize)?;
-        Some((Session::new(node, partition, keyspaces(common), false), false))
+        Some((Session::new(common, node, partition, Purpose::Routine), false))
     }
 
     /// Records the result of the current session, which has finished or cannot continue.
@@ -342,8 +340,7 @@ impl Scheduler {
                     self.want(session.node, session.partition);
                 }
             }
-            Outcome::Swept(_) | Outcome::Cleared(_) | Outcome::Wanted(..) | Outcome::Agreed(..) => {
-            }
+            _ => {}
         }
     }
 

@@ -23,9 +23,7 @@ const MAX_PARTS: usize = 1024;
 pub(super) struct Session {
     pub(super) partition: PartitionId,
     pub(super) node: NodeId,
-    /// Whether to repeat until no difference can have been missed. Otherwise the session fetches
-    /// once.
-    is_thorough: bool,
+    purpose: Purpose,
     /// The keyspaces not yet known to be identical.
     left: Vec<KeyspaceId>,
     /// The parts to compare next.
@@ -36,6 +34,18 @@ pub(super) struct Session {
     /// Number of entries fetched since the last comparison.
     rows: u64,
     standing: Finding,
+}
+
+/// Why a session runs. All but a routine one are *thorough*: they repeat until no difference can
+/// have been missed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// Anti-entropy, which fetches once.
+    Routine,
+    Checkpoint,
+    Streaming,
+    /// Streaming that also makes the settled versions exactly those of the source.
+    Mirror,
 }
 
 /// The result of a session.
@@ -67,28 +77,30 @@ impl Gap {
 }
 
 impl Session {
-    /// Creates a session that compares the given keyspaces.
+    /// Creates a session that compares all keyspaces.
     pub(super) fn new(
+        common: &Common,
         node: NodeId,
         partition: PartitionId,
-        keyspaces: Vec<KeyspaceId>,
-        is_thorough: bool,
+        purpose: Purpose,
     ) -> Self {
-        Self {
+        let keyspaces: Vec<KeyspaceId> = common.view.catalog.storage_ids().collect();
+        let session = Self {
             partition,
             node,
-            is_thorough,
+            purpose,
             compare: keyspaces.iter().map(|keyspace| (*keyspace, Part::WHOLE)).collect(),
             left: keyspaces,
             gaps: VecDeque::new(),
             rounds: 0,
             rows: 0,
             standing: Finding::Lacking,
-        }
+        };
+        if common.trees.are_kept() { session } else { session.everything() }
     }
 
     /// Fetches all of the peer's data without comparing.
-    pub(super) fn everything(mut self) -> Self {
+    fn everything(mut self) -> Self {
         self.compare.clear();
         let gap = |keyspace: &KeyspaceId| Gap::new(*keyspace, Selection::Everything);
         self.gaps = self.left.iter().map(gap).collect();
@@ -102,6 +114,11 @@ impl Session {
     /// Whether differences remain to be fetched.
     pub(super) fn has_gaps(&self) -> bool {
         !self.gaps.is_empty()
+    }
+
+    /// Whether there are differences, and all of them were found by comparing trees.
+    pub(super) fn can_recheck(&self) -> bool {
+        self.has_gaps() && self.gaps.iter().all(|gap| matches!(gap.wanted, Selection::Parts(_)))
     }
 
     /// Rechecks the differences before fetching them.
@@ -118,7 +135,8 @@ impl Session {
         if let Some(gap) = self.gaps.front() {
             let place = (gap.keyspace, self.partition);
             let (wanted, after) = (&gap.wanted, gap.after.as_ref());
-            let fetch = Fetch::new(common, self.node, place, wanted, after, gap.is_dense);
+            let fetch =
+                Fetch::new(common, (self.node, self.purpose), place, wanted, after, gap.is_dense);
             common.spawn(Pending::Fetch(Box::new(fetch)));
             return true;
         }
@@ -135,12 +153,14 @@ impl Session {
     pub(super) fn compared(&mut self, compared: Compared) {
         let is_whole = self.compare.iter().all(|(_, part)| *part == Part::WHOLE);
         self.compare.clear();
-        if compared.is_same {
+        let is_thorough = self.purpose != Purpose::Routine;
+        // A recheck covers only the differences that the last descent happened to find.
+        if compared.is_same && (is_whole || !is_thorough) {
             self.standing = if is_whole { Finding::Same } else { Finding::InSync };
             return self.left.clear();
         }
         self.standing = Finding::Lacking;
-        if !self.is_thorough && self.rounds > 0 {
+        if !is_thorough && self.rounds > 0 {
             return; // The remaining differences are ongoing writes, or will be found later.
         }
         let mut by_keyspace: BTreeMap<KeyspaceId, Vec<Part>> = BTreeMap::new();
@@ -152,7 +172,7 @@ impl Session {
             let parts = if parts.len() > MAX_PARTS { vec![Part::WHOLE] } else { parts };
             self.gaps.push_back(Gap::new(keyspace, Selection::Parts(parts)));
         }
-        if self.is_thorough {
+        if is_thorough {
             let gap = |keyspace| Gap::new(keyspace, Selection::Everything);
             self.gaps.extend(compared.unknown.into_iter().map(gap));
         } else {

@@ -7,7 +7,8 @@
 //! meanwhile, the replica set gets a new version and streaming restarts, because that source may
 //! already have been queried.
 //!
-//! **Method.** The partition's Merkle trees are built, if enabled, and compared with each source's.
+//! **Method.** This node takes over the checkpoint marks of the complete sources. The partition's
+//! Merkle trees are built, if enabled, and compared with each source's.
 //! The differences are fetched, or all data if the source has no trees. A failed step resumes later
 //! from the same position. After a restart, the unfinished partitions start over.
 
@@ -17,11 +18,11 @@ use std::collections::{BTreeMap, VecDeque};
 use kvorum_ring::PartitionId;
 
 use super::meter::Meter;
-use super::session::Session;
-use super::{Outcome, RETRY_DELAY, Sweep, Turn};
+use super::session::{Purpose, Session};
+use super::{Outcome, RETRY_DELAY, SourceMarks, Sweep, Turn};
 use crate::shard::in_flight::Pending;
 use crate::shard::{Common, LogSeq, Report};
-use crate::{KeyspaceId, Replica, RowVersion};
+use crate::{Replica, RowVersion};
 
 /// Polling interval while the last fetched entries become durable.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -56,6 +57,8 @@ pub(super) struct Streaming {
 struct PartitionSync {
     partition: PartitionId,
     row: RowVersion,
+    /// Whether the checkpoint marks of the sources have been taken over.
+    has_marks: bool,
     /// The remaining sessions, one per source; `None` until the partition is first processed.
     sessions: Option<VecDeque<Session>>,
 }
@@ -86,7 +89,8 @@ impl Streaming {
         for partition in known.chain(self.queue.iter().map(|it| it.partition)) {
             pending.remove(&partition);
         }
-        let sync = |(partition, row)| PartitionSync { partition, row, sessions: None };
+        let sync =
+            |(partition, row)| PartitionSync { partition, row, has_marks: false, sessions: None };
         self.queue.extend(pending.into_iter().map(sync));
         self.reported_filled = self.reported_filled.min(self.filled.len());
         self.of = self.of.max(self.queue.len() + self.filled.len());
@@ -122,6 +126,14 @@ impl Streaming {
             self.queue.push_front(sync);
             return Some(Turn::Started);
         }
+        if common.view.gc().is_some() && !sync.has_marks {
+            let Some(marks) = SourceMarks::new(common, partition) else {
+                return self.postpone(common, sync);
+            };
+            common.spawn(Pending::SourceMarks(Box::new(marks)));
+            self.queue.push_front(sync);
+            return Some(Turn::Started);
+        }
         let sessions = sync.sessions.get_or_insert_with(|| sessions(common, partition));
         if sessions.is_empty() {
             self.postponed = 0;
@@ -137,6 +149,11 @@ impl Streaming {
             self.queue.push_front(sync);
             return has_started.then_some(Turn::Started);
         }
+        self.postpone(common, sync)
+    }
+
+    /// Moves a partition whose sources are down to the end of the queue.
+    fn postpone(&mut self, common: &Common, sync: PartitionSync) -> Option<Turn> {
         self.queue.push_back(sync);
         self.postponed += 1;
         if self.postponed < self.queue.len() {
@@ -171,12 +188,19 @@ impl Streaming {
                     session.fetched(fetched);
                 }
             }
+            Outcome::MarksTaken(true) => {
+                self.queue.front_mut().into_iter().for_each(|sync| sync.has_marks = true);
+            }
             Outcome::Swept(Some(_))
+            | Outcome::Pull(..)
             | Outcome::Cleared(_)
             | Outcome::Wanted(..)
             | Outcome::Agreed(..) => {}
             // Other partitions may be able to make progress.
-            Outcome::Compared(None) | Outcome::Fetched(None) | Outcome::Swept(None) => {
+            Outcome::Compared(None)
+            | Outcome::Fetched(None)
+            | Outcome::Swept(None)
+            | Outcome::MarksTaken(false) => {
                 self.queue.rotate_left(usize::from(!self.queue.is_empty()));
             }
         }
@@ -202,12 +226,13 @@ impl Streaming {
 
 /// One session over all keyspaces for each other replica of the partition.
 fn sessions(common: &Common, partition: PartitionId) -> VecDeque<Session> {
-    let keyspaces: Vec<KeyspaceId> = common.view.catalog.storage_ids().collect();
     let is_other = |it: &Replica| it.id != common.me.node && !it.removed;
     let others = common.view.replicas(partition).filter(is_other);
-    let session = |node| {
-        let session = Session::new(node, partition, keyspaces.clone(), true);
-        if common.trees.are_kept() { session } else { session.everything() }
+    let rules = common.rules(partition);
+    let session = |source: Replica| {
+        let mirrors = rules.is_incomplete && rules.marks.floor > 0 && source.is_complete();
+        let purpose = if mirrors { Purpose::Mirror } else { Purpose::Streaming };
+        Session::new(common, source.id, partition, purpose)
     };
-    others.map(|replica| session(replica.id)).collect()
+    others.map(session).collect()
 }

@@ -61,13 +61,13 @@ struct Unfinished {
     tree: Tree,
     /// The last key that was read.
     after: Option<StoredKey>,
-    /// Appends to keys beyond `after` that the scan may not see.
-    recent: BTreeMap<StoredKey, (LogSeq, Item)>,
+    /// Appends to keys beyond `after` that the scan may not see. An erasure has no item.
+    recent: BTreeMap<StoredKey, (LogSeq, Option<Item>)>,
 }
 
 /// A key's contribution to its tree before a write.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::shard) struct Before {
+pub(in crate::shard) struct Contribution {
     key: Option<KeyHash>,
     item: Option<Item>,
 }
@@ -164,24 +164,28 @@ impl Trees {
     }
 
     /// Captures a key's contribution to its tree before it is overwritten.
-    pub(in crate::shard) fn before(&self, key: &StoredKey, stored: Option<&Record>) -> Before {
-        let Some(secret) = &self.secret else { return Before::default() };
+    pub(in crate::shard) fn contribution(
+        &self,
+        key: &StoredKey,
+        stored: Option<&Record>,
+    ) -> Contribution {
+        let Some(secret) = &self.secret else { return Contribution::default() };
         let index = self.index(key.partition());
         let is_followed = |slots: &&Slots| slots.get(index).is_some() || slots.is_empty(index);
         if self.slots.get(&key.keyspace()).filter(is_followed).is_none() {
-            return Before::default();
+            return Contribution::default();
         }
         let hash = secret.key(key.as_bytes());
         let item = |record: &Record| record.with_dots(|dots| secret.item(hash, dots));
-        Before { key: Some(hash), item: stored.map(item) }
+        Contribution { key: Some(hash), item: stored.map(item) }
     }
 
-    /// Updates the tree for an appended record.
+    /// Updates the tree for an appended record, or for an erasure if there is none.
     pub(in crate::shard) fn appended(
         &mut self,
         key: &StoredKey,
-        Before { key: hash, item: before }: Before,
-        record: &Record,
+        Contribution { key: hash, item: before }: Contribution,
+        record: Option<&Record>,
         seq: LogSeq,
     ) {
         let (Some(secret), Some(hash)) = (&self.secret, hash) else {
@@ -190,7 +194,7 @@ impl Trees {
             }
             return;
         };
-        let item = record.with_dots(|dots| secret.item(hash, dots));
+        let item = record.map(|record| record.with_dots(|dots| secret.item(hash, dots)));
         let name = (key.keyspace(), key.partition());
         let finest = self.finest;
         let tree = match self.slot(name) {
@@ -204,9 +208,10 @@ impl Trees {
         };
         if let Some(before) = before {
             tree.remove(before);
-            return tree.insert(item);
+            return item.into_iter().for_each(|item| tree.insert(item));
         }
-        let was_empty = tree.is_empty();
+        let Some(item) = item else { return };
+        let was_empty = tree.heap_bytes() == 0;
         tree.insert(item);
         let (level, keys, bytes) = (tree.level(), tree.len(), tree.heap_bytes());
         if was_empty {
@@ -329,15 +334,16 @@ impl Trees {
         let Some(Slot::Unfinished(reading)) = self.slot(name) else { return };
         let last = page.rows.last().map(|(key, _)| key).filter(|_| page.more);
         for (key, item) in rows {
-            let newer = reading.recent.remove(key).map(|(_, item)| item);
-            reading.tree.insert(newer.unwrap_or(item));
+            if let Some(item) = reading.recent.remove(key).map_or(Some(item), |(_, newer)| newer) {
+                reading.tree.insert(item);
+            }
         }
         // Add new keys within the page's range, and keep appends that the next page may not show
         // yet.
         let is_within = |key: &StoredKey| last.is_none_or(|last| key <= last);
         for (key, (_, item)) in &reading.recent {
-            if is_within(key) {
-                reading.tree.insert(*item);
+            if let Some(item) = item.filter(|_| is_within(key)) {
+                reading.tree.insert(item);
             }
         }
         reading.recent.retain(|key, (seq, _)| !is_within(key) && *seq > durable);

@@ -1,6 +1,8 @@
 //! Resumes waiters when appends become durable, when a base record is loaded, and when the
 //! write-ahead log fails.
 
+use core::time::Duration;
+
 use super::Newest;
 use super::log::AfterDurable;
 use super::overlay::{Merged, Waiter};
@@ -35,6 +37,9 @@ impl Shard {
             AfterDurable::HintGone { target, partition, seq, grown } => {
                 self.hints.on_erased(&mut self.common, (target, partition, seq), grown);
             }
+            AfterDurable::Send { to, row, message } => {
+                self.common.ask(to, row, Duration::MAX, *message);
+            }
             AfterDurable::Nothing => {}
         }
     }
@@ -61,7 +66,9 @@ impl Shard {
                         &error.to_string(),
                     );
                 }
-                AfterDurable::HintGone { .. } | AfterDurable::Nothing => {}
+                AfterDurable::HintGone { .. }
+                | AfterDurable::Send { .. }
+                | AfterDurable::Nothing => {}
             }
         }
         let loads = self.ops.iter_mut().filter(|(_, it)| matches!(it, Pending::BaseLoad(_)));
@@ -86,6 +93,12 @@ impl Shard {
         op: Op,
         found: Result<Option<Record>, StoreError>,
     ) {
+        if let (Some(Pending::BaseLoad(load)), Ok(marks)) = (self.ops.get_mut(op), &found)
+            && load.reads_marks
+        {
+            self.common.on_marks_loaded(load.key.partition(), marks.as_ref());
+            return self.dispatch(op, |it, common| it.on_start(common, op));
+        }
         let Some(Pending::BaseLoad(load)) = self.ops.remove(op) else { return };
         self.background -= usize::from(load.in_background);
         let failure = self.common.log.failure().cloned();
@@ -117,7 +130,7 @@ impl Shard {
                 let stored = newest.map(|(record, _)| record);
                 self.dispatch(op, |it, common| it.on_base_record(common, stored));
             }
-            (Waiter::Merge { record, then }, Ok(newest)) => {
+            (Waiter::Merge { change, then }, Ok(newest)) => {
                 let is_outdated = common.reject_if_outdated(&then, key.partition());
                 if !is_outdated && !common.holds(key.partition()) {
                     // This node is no longer a replica.
@@ -127,7 +140,7 @@ impl Shard {
                         });
                     }
                 } else if !is_outdated {
-                    common.merge_into(newest, key, record, then);
+                    common.apply(newest, key, change, then);
                 }
             }
             (Waiter::Merge { then: Merged::Reply(requester), .. }, Err(error)) => {

@@ -9,7 +9,7 @@ use kvorum_vclock::Dot;
 
 use crate::shard::common::Requester;
 use crate::shard::{LogSeq, StoreError};
-use crate::{ActorId, Digest, NodeId, Op, Record};
+use crate::{ActorId, Digest, Message, NodeId, Op, Record, RowVersion};
 
 /// An action to run once a sequence number is durable.
 #[derive(Debug)]
@@ -24,6 +24,8 @@ pub(in crate::shard) enum AfterDurable {
     Read { requester: Requester, record: Record, known: Option<Digest> },
     /// Account for an erased hint that had grown by `grown` bytes.
     HintGone { target: NodeId, partition: PartitionId, seq: Seq, grown: i64 },
+    /// Send a request that no operation waits for.
+    Send { to: NodeId, row: RowVersion, message: Box<Message> },
     /// No action.
     Nothing,
 }

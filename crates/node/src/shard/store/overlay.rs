@@ -8,19 +8,21 @@ use std::collections::VecDeque;
 use std::collections::hash_map::Entry;
 
 use foldhash::fast::FixedState;
+use kvorum_vclock::{Dot, Timestamp};
 
 use super::log::AfterDurable;
 use crate::shard::common::Requester;
+use crate::shard::gc::rules::Change;
 use crate::shard::hints::Missed;
-use crate::{LogSeq, NodeId, Op, Record, StoredKey};
+use crate::{ActorId, LogSeq, NodeId, Op, Record, StoredKey};
 
 /// A waiter for a key's base record.
 #[derive(Debug)]
 pub(in crate::shard) enum Waiter {
     /// An operation to resume.
     Operation(Op),
-    /// A record to merge into the base.
-    Merge { record: Record, then: Merged },
+    /// A change to apply to the base.
+    Merge { change: Change, then: Merged },
     /// A missed write to merge into the stored hint.
     Hint(Missed),
 }
@@ -42,10 +44,13 @@ impl Merged {
         matches!(self, Self::Reply(requester) if requester.shard.node != me)
     }
 
-    pub(in crate::shard) fn when_durable(self, merged: &Record) -> AfterDurable {
+    pub(in crate::shard) fn when_durable(self, newest: Option<&Record>) -> AfterDurable {
         match self {
             Self::Notify(op) => AfterDurable::Stored(op),
-            Self::Reply(requester) => AfterDurable::Written { requester, newest: merged.dot() },
+            Self::Reply(requester) => {
+                let none = Dot { time: Timestamp::MIN, actor: ActorId(0) };
+                AfterDurable::Written { requester, newest: newest.map_or(none, Record::dot) }
+            }
             Self::NoReply => AfterDurable::Nothing,
         }
     }
@@ -56,7 +61,7 @@ impl Waiter {
     fn record_bytes(&self, me: NodeId) -> Option<usize> {
         let (record, then) = match self {
             Self::Operation(_) => return None,
-            Self::Merge { record, then } => (record, then),
+            Self::Merge { change, then } => (change.record()?, then),
             Self::Hint(missed) => (&missed.record, &missed.then),
         };
         then.is_for_others(me).then(|| record.as_bytes().len())
@@ -260,7 +265,7 @@ mod tests {
         let write = |node, slot| {
             let shard = PeerShard { node: NodeId(node), shard: ShardIndex(0) };
             let then = Merged::Reply(Requester { shard, op: op(slot), row: RowVersion(0) });
-            move || Waiter::Merge { record: record(1), then }
+            move || Waiter::Merge { change: Change::Write(record(1)), then }
         };
         let bytes = record(1).as_bytes().len();
         overlay.base_for(&key("k"), || Waiter::Operation(op(1)));

@@ -10,7 +10,8 @@
 use kvorum_vclock::{Context, Dot, Timestamp};
 
 use crate::cluster::fitness::MAX_DRIFT;
-use crate::{ActorId, Copied, Failure, FailureKind, Now, Record};
+use crate::shard::Common;
+use crate::{ActorId, Copied, Failure, FailureKind, Now, Record, StoredKey};
 
 /// Derives the version's dot. The actor is a hash, so a client cannot impersonate a process and
 /// replace its writes.
@@ -35,6 +36,30 @@ pub(super) fn name(
     let mut actor = [0; 8];
     actor.copy_from_slice(&hasher.finalize().as_bytes()[..8]);
     Ok(Dot { time: Timestamp::from_parts(at_ms, 0), actor: ActorId(u64::from_be_bytes(actor)) })
+}
+
+/// Rejects a version whose time may be closed: it would be acknowledged, and then ignored by the
+/// other replicas.
+pub(super) fn check_age(
+    common: &Common,
+    key: &StoredKey,
+    stored: Option<&Record>,
+    name: Dot<ActorId>,
+) -> Result<(), Failure> {
+    let rules = common.rules_for(key);
+    let closed_ms = match common.holds(key.partition()) && !rules.is_incomplete {
+        true => rules.marks.closed,
+        false => common.closed_ms(key.partition()),
+    };
+    if closed_ms == 0 || name.time.millis() > closed_ms || absorbed(stored, name).is_some() {
+        return Ok(());
+    }
+    let age = common.now.unix_ms.saturating_sub(name.time.millis()) / 1000;
+    let message = format!(
+        "the entry's import time is {age} s old, which is beyond the garbage collection grace \
+         period (--gc-grace); check the client's clock, and import the entry again"
+    );
+    Err(Failure::new(FailureKind::Invalid, message))
 }
 
 /// Returns the stored record if it contains this version or has already replaced it.

@@ -1,0 +1,181 @@
+//! One step of the purge: takes due keys from the indexes or from a scan, and removes their garbage.
+//! Each key is read again like any other write's, because it may have been written meanwhile.
+
+use core::time::Duration;
+
+use kvorum_ring::PartitionId;
+
+use super::rules::Change;
+use crate::shard::common::Next;
+use crate::shard::coordinator::scan::PAGE_BYTES;
+use crate::shard::in_flight::InFlight;
+use crate::shard::store::overlay::Merged;
+use crate::shard::{Common, Effect, Page, StoreError};
+use crate::{KeyRange, KeyspaceId, Op, StoredKey};
+
+/// Maximum number of keys in one step. They share a sync of the log.
+const MAX_KEYS: usize = 1024;
+
+#[derive(Debug)]
+pub(in crate::shard) struct Purge {
+    op: Op,
+    keys: Vec<StoredKey>,
+    /// The scan that finds the keys, if they were not listed.
+    scan: Option<Scan>,
+    /// Number of keys whose change is not durable yet; `None` until they are known.
+    waiting: Option<usize>,
+    result: Purged,
+}
+
+/// The position of a scan through one keyspace of a partition.
+#[derive(Debug)]
+pub(super) struct Scan {
+    keyspace: KeyspaceId,
+    partition: PartitionId,
+    after: Option<StoredKey>,
+}
+
+/// The result of a step.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::shard) struct Purged {
+    /// Number of entries that were scanned.
+    pub(super) scanned: u64,
+    /// Number of keys that were due.
+    pub(super) found: u64,
+    pub(super) has_failed: bool,
+}
+
+impl Purge {
+    /// The next step. Listed keys come first, because they are cheaper.
+    pub(super) fn next(common: &mut Common, may_scan: bool) -> Option<Self> {
+        let due = common.gc.iter().filter(|(_, state)| {
+            let floor = state.replica.marks().floor;
+            state.is_complete && state.index.earliest_ms().is_some_and(|due| due <= floor)
+        });
+        let due: Vec<PartitionId> = due.map(|(partition, _)| partition).collect();
+        let mut keys = Vec::new();
+        for partition in &due {
+            let Some(state) = common.gc.get_mut(*partition) else { continue };
+            let floor = state.replica.marks().floor;
+            keys.extend(
+                core::iter::from_fn(|| state.index.pop_due(floor)).take(MAX_KEYS - keys.len()),
+            );
+        }
+        let scan = match keys.is_empty() {
+            false => None,
+            true if may_scan => Some(common.gc.scan.take().or_else(|| next_scan(common, &due))?),
+            true => return None,
+        };
+        Some(Self { op: Op::UNNAMED, keys, scan, waiting: None, result: Purged::default() })
+    }
+
+    fn read(&self, common: &mut Common) {
+        let Some(Scan { keyspace, partition, after }) = &self.scan else { return };
+        let after = after.as_ref().map(StoredKey::key);
+        let range = KeyRange::of_partition(*keyspace, *partition, &[], after.as_deref());
+        let (op, until) = (self.op, Duration::MAX);
+        common.emit(Effect::Scan { op, range, limit_bytes: PAGE_BYTES, until });
+    }
+
+    fn purge_keys(&mut self, common: &mut Common) {
+        self.result.found = self.keys.len() as u64;
+        self.waiting = Some(self.keys.len());
+        if self.keys.is_empty() || common.log.failure().is_some() {
+            return self.end(common);
+        }
+        for key in &self.keys {
+            common.change(key, Change::Purge, Merged::Notify(self.op));
+        }
+    }
+
+    fn end(&mut self, common: &mut Common) {
+        let place = |key: &StoredKey| (key.keyspace(), key.partition());
+        let scanned = self.scan.as_ref().map(|scan| (scan.keyspace, scan.partition));
+        let mut places: Vec<_> = self.keys.iter().map(place).chain(scanned).collect();
+        places.dedup();
+        let finished = scanned.filter(|_| common.gc.scan.is_none());
+        if let Some(state) = finished.and_then(|(_, partition)| common.gc.get_mut(partition)) {
+            state.is_scanning = false;
+        }
+        for (keyspace, partition) in places {
+            match common.gc.get_mut(partition) {
+                Some(state) if self.result.has_failed => state.index.scan_at(keyspace, 0),
+                _ if common.log.failure().is_some() => {}
+                _ => common.note_if_clean(partition, self.result.scanned > 0),
+            }
+        }
+        common.then(Next::Purged(self.result));
+        common.end();
+    }
+}
+
+/// Starts scanning the partition whose unlisted garbage has waited longest.
+fn next_scan(common: &mut Common, due: &[PartitionId]) -> Option<Scan> {
+    let mut due = due.to_vec();
+    due.sort_by_cached_key(|it| common.gc.get(*it).and_then(|state| state.index.earliest_ms()));
+    due.into_iter().find_map(|partition| {
+        // Appends that are not in a tree yet were indexed on their way.
+        let is_shared = common.view.replicas(partition).count() > 1;
+        let is_empty = |keyspace: &KeyspaceId| {
+            is_shared && common.trees.tree((*keyspace, partition)).is_some_and(|it| it.is_empty())
+        };
+        let candidates = common.view.catalog.storage_ids().filter(|it| !is_empty(it));
+        let state = common.gc.get_mut(partition)?;
+        let keyspace = state.index.start_scan(state.replica.marks().floor, candidates)?;
+        state.is_scanning = true;
+        Some(Scan { keyspace, partition, after: None })
+    })
+}
+
+impl InFlight for Purge {
+    /// A scan waits for the log first. It would miss earlier appends, and the index has just
+    /// forgotten them.
+    fn on_start(&mut self, common: &mut Common, op: Op) {
+        self.op = op;
+        match &self.scan {
+            None => self.purge_keys(common),
+            Some(scan) if scan.after.is_some() || common.all_is_durable(op) => self.read(common),
+            Some(_) => {}
+        }
+    }
+
+    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+        let (Ok(Page { rows, more }), Some(scan)) = (page, &self.scan) else {
+            self.result.has_failed = true;
+            return self.end(common);
+        };
+        let Scan { keyspace, partition, .. } = *scan;
+        let is_wanted =
+            common.view.catalog.by_storage_id(keyspace).is_some() && common.holds(partition);
+        let mut last = rows.last().filter(|_| more && is_wanted).map(|(key, _)| key.clone());
+        let (floor, limit_bytes) = (common.rules(partition).marks.floor, common.gc.index_bytes);
+        for (key, record) in rows.into_iter().filter(|_| is_wanted) {
+            self.result.scanned += 1;
+            let garbage = common.garbage_in(Some(&record));
+            let (Some(garbage), Some(state)) = (garbage, common.gc.get_mut(partition)) else {
+                continue;
+            };
+            if garbage.due_ms > floor {
+                state.index.add(&key, garbage, limit_bytes);
+                continue;
+            }
+            state.index.count(keyspace, garbage);
+            self.keys.push(key);
+            if self.keys.len() == MAX_KEYS {
+                last = self.keys.last().cloned();
+                break;
+            }
+        }
+        common.gc.scan = last.map(|after| Scan { keyspace, partition, after: Some(after) });
+        self.purge_keys(common);
+    }
+
+    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+        self.result.has_failed |= result.is_err();
+        match &mut self.waiting {
+            None if result.is_ok() => self.read(common),
+            None | Some(1) => self.end(common),
+            Some(waiting) => *waiting -= 1,
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Decides what a change does to a stored record, given the marks of its partition. These rules keep
+//! the complete replicas identical below the floor.
+
+use core::time::Duration;
+
+use kvorum_checkpoint::Marks;
+
+use crate::data::record::{Pruned, merge_telling};
+use crate::{Record, Version};
+
+/// A change to a key's record, by its origin.
+#[derive(Clone, Debug)]
+pub(in crate::shard) enum Change {
+    /// A client's write, a hint or a read repair.
+    Write(Record),
+    /// A record fetched from a replica that may add closed versions.
+    Pull(Record),
+    /// A record that anti-entropy fetched from a recovering or pending replica. That replica may
+    /// run on an old data directory, so the record counts as a write, but is never rejected.
+    Leftover(Record),
+    /// A complete replica's record, which replaces the settled versions of an incomplete one.
+    Mirror(Option<Record>),
+    /// Removes the garbage below the floor.
+    Purge,
+}
+
+/// Why a write is not stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::shard) enum Rejection {
+    /// It is closed, so it will never be accepted.
+    TooOld,
+    /// It includes a closed sibling that this replica has to pull first.
+    MissingSibling,
+}
+
+/// The conditions under which a replica applies changes to a partition.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::shard) struct Rules {
+    pub(in crate::shard) marks: Marks,
+    /// Whether the replica is recovering or pending. No checkpoint can finish meanwhile, so it
+    /// accepts all versions above the floor.
+    pub(in crate::shard) is_incomplete: bool,
+    pub(in crate::shard) grace: Duration,
+}
+
+/// The new record, if any, and the context entries that were pruned from it.
+pub(in crate::shard) type Applied = (Option<Record>, Pruned);
+
+impl Change {
+    /// The incoming record, if there is one.
+    pub(in crate::shard) fn record(&self) -> Option<&Record> {
+        match self {
+            Self::Write(record) | Self::Pull(record) | Self::Leftover(record) => Some(record),
+            Self::Mirror(record) => record.as_ref(),
+            Self::Purge => None,
+        }
+    }
+}
+
+impl Rules {
+    /// # Errors
+    /// The change is a write that would add a closed version.
+    pub(in crate::shard) fn apply(
+        &self,
+        stored: Option<&Record>,
+        change: Change,
+    ) -> Result<Applied, Rejection> {
+        Ok(match change {
+            Change::Write(record) => {
+                self.check(stored, &record)?;
+                self.merge(stored, record)
+            }
+            Change::Leftover(record) if self.check(stored, &record).is_err() => {
+                (stored.cloned(), Pruned::new())
+            }
+            Change::Pull(record) | Change::Leftover(record) => self.merge(stored, record),
+            Change::Mirror(theirs) => {
+                merge_telling(stored.and_then(|it| it.without(|it| self.is_settled(it))), theirs)
+            }
+            Change::Purge => {
+                let floor = if self.is_incomplete { 0 } else { self.marks.floor };
+                (stored.and_then(|it| it.purged(floor, self.grace)), Pruned::new())
+            }
+        })
+    }
+
+    /// Whether a version exists only if the complete replicas have it.
+    pub(in crate::shard) fn is_settled(&self, version: &Version) -> bool {
+        self.marks.is_settled(version.dot.time.millis())
+    }
+
+    /// Whether this replica has purged a version, or would do so next.
+    fn is_purged(&self, version: &Version, stored: Option<&Record>) -> bool {
+        // In `lww` mode, an absent record proves that the tombstone has nothing left to delete.
+        stored.is_none_or(Record::is_causal)
+            && version.garbage_since_ms().is_some_and(|at| at <= self.marks.floor)
+    }
+
+    /// Merges the versions that are not settled. A causal record can carry a purged sibling beside
+    /// a new one.
+    fn merge(&self, stored: Option<&Record>, record: Record) -> Applied {
+        let record = match self.marks.floor {
+            0 => Some(record),
+            _ if self.is_recent(&record) => Some(record),
+            _ => record.without(|it| {
+                self.is_settled(it) || stored.is_none() && self.is_purged(it, stored)
+            }),
+        };
+        merge_telling(stored.cloned(), record)
+    }
+
+    /// The common case, which needs no look at the versions.
+    fn is_recent(&self, record: &Record) -> bool {
+        !record.is_causal() && record.time().millis() > self.marks.closed
+    }
+
+    /// Checks that a write adds no closed version.
+    fn check(&self, stored: Option<&Record>, record: &Record) -> Result<(), Rejection> {
+        if self.marks.closed == 0 || self.is_incomplete || self.is_recent(record) {
+            return Ok(());
+        }
+        let is_closed = |it: &Version| it.dot.time.millis() <= self.marks.closed;
+        let is_missing = |it: &Version| {
+            is_closed(it)
+                && !stored.is_some_and(|stored| stored.has_seen(it.dot))
+                && !self.is_purged(it, stored)
+        };
+        let mut missing = record.versions().filter(is_missing);
+        if record.versions().all(|it| is_closed(&it)) {
+            missing.next().map_or(Ok(()), |_| Err(Rejection::TooOld))
+        } else if missing.any(|it| !self.is_settled(&it)) {
+            // Storing only the new sibling would break the prefix rule.
+            Err(Rejection::MissingSibling)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

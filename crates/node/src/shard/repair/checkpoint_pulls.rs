@@ -1,0 +1,85 @@
+//! The pulls of checkpoints: thorough sessions with one peer each. Replicas differ briefly while
+//! writes are in flight, and a fetch reads the whole partition, so a difference is rechecked first.
+
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use kvorum_checkpoint::Pull;
+use kvorum_ring::PartitionId;
+
+use super::session::{Purpose, Session};
+use super::{Outcome, RETRY_DELAY, Turn};
+use crate::NodeId;
+use crate::shard::Common;
+
+/// How often a difference is rechecked before it is fetched, and the delay before each recheck.
+const MAX_RECHECKS: u8 = 3;
+const RECHECK_DELAY: Duration = Duration::from_millis(100);
+
+/// The pulls in progress. A checkpoint needs at most two for each partition and peer.
+#[derive(Debug, Default)]
+pub(super) struct CheckpointPulls {
+    /// The first one has the step in progress.
+    queue: VecDeque<Job>,
+}
+
+#[derive(Debug)]
+struct Job {
+    partition: PartitionId,
+    pull: Pull<NodeId>,
+    /// `None` until this node has the catalog that the pull must cover.
+    session: Option<Session>,
+    not_before: Duration,
+    rechecks: u8,
+}
+
+impl CheckpointPulls {
+    pub(super) fn add(&mut self, partition: PartitionId, pull: Pull<NodeId>) {
+        let not_before = Duration::ZERO;
+        self.queue.push_back(Job { partition, pull, session: None, not_before, rechecks: 0 });
+    }
+
+    /// Starts the next step.
+    pub(super) fn advance(&mut self, common: &mut Common) -> Turn {
+        let now = common.now.elapsed;
+        self.queue.retain(|job| common.needs_pull(job.partition, &job.pull));
+        while let Some(at) = self.queue.iter().position(|job| job.not_before <= now) {
+            self.queue.rotate_left(at);
+            let Job { partition, pull, session, not_before, .. } = &mut self.queue[0];
+            if common.view.catalog.version() < pull.schema {
+                *not_before = now.saturating_add(RETRY_DELAY);
+                continue;
+            }
+            let thorough = || Session::new(common, pull.from, *partition, Purpose::Checkpoint);
+            if session.get_or_insert_with(thorough).start(common) {
+                return Turn::Started;
+            }
+            common.on_pulled(*partition, pull);
+            self.queue.pop_front();
+        }
+        Turn::Wait(self.queue.iter().map(|job| job.not_before).min().unwrap_or(Duration::MAX))
+    }
+
+    /// Handles the result of a step.
+    pub(super) fn done(&mut self, now: Duration, outcome: Outcome) {
+        let Some(Job { session: Some(session), not_before, rechecks, .. }) = self.queue.front_mut()
+        else {
+            return;
+        };
+        match outcome {
+            Outcome::Compared(Some(compared)) => {
+                session.compared(compared);
+                if session.can_recheck() && *rechecks < MAX_RECHECKS {
+                    session.recheck();
+                    *rechecks += 1;
+                    *not_before = now.saturating_add(RECHECK_DELAY * u32::from(*rechecks));
+                } else {
+                    *rechecks = 0;
+                }
+            }
+            Outcome::Fetched(Some(fetched)) => session.fetched(fetched),
+            // Give the other tasks a turn before the retry.
+            _ => *not_before = now.saturating_add(RETRY_DELAY * 5),
+        }
+    }
+}
