@@ -11,3 +11,4 @@ mod keyspaces;
 mod membership;
 mod placement;
 mod seeds;
+mod truncation;

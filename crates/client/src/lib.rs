@@ -18,7 +18,10 @@ pub use admin::compact::{CompactedNode, Compaction};
 pub use admin::gc::{GcStatus, GcWait, StatusWithGc, WhyWithGc};
 pub use admin::health::{Health, HealthReport, Problem};
 pub use admin::hints::{HintQueue, Hints};
-pub use admin::keyspace::{Keyspace, KeyspaceAlteration, Keyspaces, NewKeyspace};
+pub use admin::keyspace::truncate::Truncation;
+pub use admin::keyspace::{
+    Keyspace, KeyspaceAlteration, KeyspaceDescription, KeyspaceDescriptions, Keyspaces, NewKeyspace,
+};
 pub use admin::layout::estimate::RebalanceEstimate;
 pub use admin::layout::rebalance::{LayoutReport, RebalanceError};
 pub use admin::layout::{Layout, LayoutNode, NodeChange, NodeChangeOptions, ReplicaMove};

@@ -18,8 +18,8 @@ use kvorum_ring::{PartitionId, Partitions, Replication};
 pub use voters::{Candidate, Voter};
 
 use crate::{
-    Catalog, CatalogChange, CatalogError, ClusterId, DirectoryId, Keyspace, Layout, LayoutChange,
-    LayoutError, LayoutMember, NodeId, RowVersion, Secret,
+    Catalog, CatalogChange, CatalogError, ClusterId, DirectoryId, Keyspace, KeyspaceChange, Layout,
+    LayoutChange, LayoutError, LayoutMember, NodeId, RowVersion, Secret,
 };
 
 /// Number of recent change ids kept for deduplication.
@@ -192,11 +192,24 @@ impl Cluster {
         id: ChangeId,
         change: &CatalogChange,
     ) -> Result<(Self, Keyspace), CatalogError> {
-        let (catalog, keyspace) = self.catalog.changed(change)?;
+        self.apply(id, &change.clone().into())
+    }
+
+    /// Like [`Self::changed`], for any keyspace change. The caller checks the peer protocol.
+    ///
+    /// # Errors
+    /// Fails if the change is invalid, or if the layout cannot satisfy the keyspace's settings.
+    pub fn apply(
+        &self,
+        id: ChangeId,
+        change: &KeyspaceChange,
+    ) -> Result<(Self, Keyspace), CatalogError> {
+        let (catalog, keyspace) = self.catalog.apply(change)?;
         if catalog == *self.catalog {
             return Ok((self.clone(), keyspace));
         }
         if let Some(layout) = &self.layout
+            && let KeyspaceChange::Define { change, .. } = change
             && !matches!(change, CatalogChange::Drop { .. })
         {
             keyspace.settings.check(layout)?;

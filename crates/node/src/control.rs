@@ -159,7 +159,9 @@ impl Control {
             ControlInput::Message(message) => self.message(message),
             ControlInput::Saved { version } => {
                 cx.finish_save();
-                consensus.saved(version, members, identity, cx);
+                if let Some(waiting) = consensus.saved(version, members, identity, cx) {
+                    self.gossip(Input::Contact(waiting));
+                }
             }
             ControlInput::SaveFailed { version: Some(_), error } => {
                 cx.finish_save();
@@ -184,7 +186,7 @@ impl Control {
             ControlInput::LaneUp(address) => self.connection_changed(&address, true),
             ControlInput::LaneDown(address) => self.connection_changed(&address, false),
             ControlInput::ChangeCatalog { ticket, change, timeout } => {
-                consensus.request(ticket, ChangeKind::Keyspace(change), timeout, cx);
+                consensus.request(ticket, ChangeKind::Keyspace(change.into()), timeout, cx);
             }
             ControlInput::ChangeNodes { ticket, change, timeout } => {
                 consensus.request(ticket, ChangeKind::Layout(change.into()), timeout, cx);
@@ -253,6 +255,21 @@ impl Control {
             let effects = self.members.handle_timeout(now.elapsed);
             self.apply_gossip(effects);
         }
+        self.settle(out);
+    }
+
+    /// Requests a keyspace change, like [`ControlInput::ChangeCatalog`] but of any kind. The
+    /// outcome is a [`ControlEffect::Changed`] with this ticket.
+    pub fn change_keyspaces(
+        &mut self,
+        now: Now,
+        ticket: u64,
+        change: crate::KeyspaceChange,
+        timeout: Duration,
+        out: &mut impl Extend<ControlEffect>,
+    ) {
+        self.cx.set_now(now);
+        self.consensus.request(ticket, ChangeKind::Keyspace(change), timeout, &mut self.cx);
         self.settle(out);
     }
 

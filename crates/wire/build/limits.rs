@@ -13,6 +13,7 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("BatchPutRequest.puts", 1000),
     ("SessionRequest.requests", 1 << 14),
     ("AlterKeyspaceRequest.fields", 64),
+    ("TruncateKeyspacesRequest.names", 1000),
     ("LeaveNodes.names", 1 << 12),
     ("Frames.frames", 1 << 14),
     ("Write.relay", 1 << 20),

@@ -5,7 +5,7 @@ mod args;
 use std::time::Duration;
 
 use kvorum_cli::{Exit, Failure, one_line};
-use kvorum_client::{Error, Keyspace, Keyspaces, Level};
+use kvorum_client::{Error, KeyspaceDescription, KeyspaceDescriptions, Level};
 
 pub(crate) use args::KeyspaceCommand;
 
@@ -17,18 +17,23 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
     match command {
         KeyspaceCommand::Create(create) => {
             let name = create.name.clone();
-            let made = target.client.create_keyspace(&create.into_keyspace()).await;
+            let made = target.client.create_and_describe_keyspace(&create.into_keyspace()).await;
             let made = made.map_err(|error| failure("create", &name, &error))?;
             print_one(target, made)
         }
         KeyspaceCommand::List { names } => {
             let all = list(target).await?;
             if names && target.wants_json() {
-                return print_json(&all.keyspaces.iter().map(|it| &it.name).collect::<Vec<_>>());
+                return print_json(
+                    &all.keyspaces.iter().map(|it| &it.keyspace.name).collect::<Vec<_>>(),
+                );
             }
             if names {
-                let names: String =
-                    all.keyspaces.iter().map(|it| format!("{}\n", one_line(&it.name))).collect();
+                let names: String = all
+                    .keyspaces
+                    .iter()
+                    .map(|it| format!("{}\n", one_line(&it.keyspace.name)))
+                    .collect();
                 return print(names.as_bytes());
             }
             if target.wants_json() {
@@ -39,7 +44,7 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
         }
         KeyspaceCommand::Show { name } => {
             let found =
-                list(target).await?.keyspaces.into_iter().find(|keyspace| keyspace.name == name);
+                list(target).await?.keyspaces.into_iter().find(|it| it.keyspace.name == name);
             let missing = || {
                 let message = format!(
                     "there is no keyspace {}; see kvctl keyspace list",
@@ -50,10 +55,13 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
             print_one(target, found.ok_or_else(missing)?)
         }
         KeyspaceCommand::Alter(alter) => {
-            let altered =
-                target.client.alter_keyspace(&alter.name, &alter.settings.into_alteration()).await;
+            let altered = target
+                .client
+                .alter_and_describe_keyspace(&alter.name, &alter.settings.into_alteration())
+                .await;
             print_one(target, altered.map_err(|error| failure("alter", &alter.name, &error))?)
         }
+        KeyspaceCommand::Truncate(args) => truncate(target, &args.name, args.yes).await,
         KeyspaceCommand::Drop(drop) => {
             let question =
                 format!("drop keyspace {} and all its data?", quoted(drop.name.as_bytes()));
@@ -71,8 +79,29 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
     }
 }
 
-async fn list(target: &Target) -> Result<Keyspaces, Failure> {
-    let all = target.client.keyspaces().await;
+async fn truncate(target: &Target, name: &str, is_confirmed: bool) -> Result<(), Failure> {
+    let question = format!("remove all keys of keyspace {}?", quoted(name.as_bytes()));
+    if !is_confirmed && ask::is_possible() && !ask::confirmed(question).await? {
+        return Err(Failure::new(Exit::Refused, "nothing was truncated"));
+    }
+    let action = format!("truncate keyspace {}", quoted(name.as_bytes()));
+    let done = target.client.truncate_keyspaces([name]).await;
+    let unconfirmed = done.map_err(|error| Failure::of(&action, &error))?.unconfirmed;
+    if target.wants_json() {
+        return print_json(&serde_json::json!({ "truncated": name, "unconfirmed": unconfirmed }));
+    }
+    let mut text = format!("truncated {}\n", one_line(name));
+    if !unconfirmed.is_empty() {
+        text += &format!(
+            "not confirmed by {}; a node discards its data as soon as it reaches another node\n",
+            one_line(&unconfirmed.join(", "))
+        );
+    }
+    print(text.as_bytes())
+}
+
+async fn list(target: &Target) -> Result<KeyspaceDescriptions, Failure> {
+    let all = target.client.describe_keyspaces().await;
     all.map_err(|error| Failure::of("list the keyspaces", &error))
 }
 
@@ -85,7 +114,7 @@ fn failure(verb: &str, name: &str, error: &Error) -> Failure {
     }
 }
 
-fn print_one(target: &Target, keyspace: Keyspace) -> Result<(), Failure> {
+fn print_one(target: &Target, keyspace: KeyspaceDescription) -> Result<(), Failure> {
     if target.wants_json() { print_json(&keyspace) } else { print(lines(&keyspace).as_bytes()) }
 }
 
@@ -97,7 +126,16 @@ fn ttl_text(ttl: Option<Duration>) -> String {
     ttl.map_or_else(|| "none".to_owned(), |ttl| humantime::format_duration(ttl).to_string())
 }
 
-fn table(keyspaces: &[Keyspace]) -> String {
+fn size_text(bytes: Option<u32>) -> String {
+    match bytes {
+        None => "unknown".to_owned(),
+        Some(bytes) if bytes.is_multiple_of(1 << 20) => format!("{}MiB", bytes >> 20),
+        Some(bytes) if bytes.is_multiple_of(1 << 10) => format!("{}KiB", bytes >> 10),
+        Some(bytes) => format!("{bytes}B"),
+    }
+}
+
+fn table(keyspaces: &[KeyspaceDescription]) -> String {
     let mut table = Table::new([
         ("NAME", Align::Left),
         ("ID", Align::Right),
@@ -109,8 +147,9 @@ fn table(keyspaces: &[Keyspace]) -> String {
         ("MIN W", Align::Right),
         ("TTL", Align::Left),
         ("CONSISTENCY", Align::Left),
+        ("MAX PAIR", Align::Left),
     ]);
-    for keyspace in keyspaces {
+    for KeyspaceDescription { keyspace, max_pair_bytes, .. } in keyspaces {
         table.row([
             Cell::from(&keyspace.name),
             Cell::from(keyspace.id),
@@ -122,15 +161,18 @@ fn table(keyspaces: &[Keyspace]) -> String {
             Cell::from(keyspace.min_write),
             Cell::from(ttl_text(keyspace.ttl)),
             Cell::from(keyspace.consistency),
+            Cell::from(size_text(*max_pair_bytes)),
         ]);
     }
     table.render(false)
 }
 
-fn lines(keyspace: &Keyspace) -> String {
+fn lines(description: &KeyspaceDescription) -> String {
+    let keyspace = &description.keyspace;
     format!(
         "name         {}\nid           {}\nmode         {}\nreplication  {}\nread         \
-         {}\nwrite        {}\nmin r        {}\nmin w        {}\nttl          {}\nconsistency  {}\n",
+         {}\nwrite        {}\nmin r        {}\nmin w        {}\nttl          {}\nconsistency  {}\n\
+         max pair     {}\n",
         one_line(&keyspace.name),
         keyspace.id,
         one_line(&keyspace.mode),
@@ -141,12 +183,13 @@ fn lines(keyspace: &Keyspace) -> String {
         keyspace.min_write,
         ttl_text(keyspace.ttl),
         keyspace.consistency,
+        size_text(description.max_pair_bytes),
     )
 }
 
 #[cfg(test)]
 mod tests {
-    use kvorum_client::Consistency;
+    use kvorum_client::{Consistency, Keyspace, Keyspaces};
 
     use super::*;
 
@@ -165,8 +208,15 @@ mod tests {
         }
     }
 
+    fn limited(keyspace: Keyspace, bytes: u32) -> KeyspaceDescription {
+        let mut description = KeyspaceDescription::from(keyspace);
+        description.max_pair_bytes = Some(bytes);
+        description
+    }
+
     #[test]
     fn json_shape_is_stable() {
+        let carts_keyspace = carts();
         let all = Keyspaces { keyspaces: vec![carts()], version: 4 };
         let text = serde_json::to_string(&all).unwrap();
         let carts = concat!(
@@ -174,22 +224,27 @@ mod tests {
             r#""write":"all","min_read":1,"min_write":2,"ttl_ms":5400000,"consistency":"strict"}"#
         );
         assert_eq!(text, format!(r#"{{"keyspaces":[{carts}],"version":4}}"#));
+        let described = serde_json::to_string(&limited(carts_keyspace, 2048)).unwrap();
+        assert_eq!(described, carts.replace('}', r#","max_pair_bytes":2048}"#));
     }
 
     #[test]
     fn text_output_is_aligned() {
         let mut plain = Keyspace { name: "default".into(), id: 1, mode: "lww".into(), ..carts() };
         (plain.write, plain.ttl, plain.consistency) = (None, None, Consistency::Sloppy);
-        let text = table(&[plain, carts()]);
+        let text = table(&[limited(plain, 10 << 10), limited(carts(), 1 << 20)]);
         let expected = concat!(
             "NAME     ID  MODE    REPLICATION  READ     WRITE    MIN R  MIN W  TTL     \
-             CONSISTENCY\n",
-            "default   1  lww     3            default  default      1      2  none    sloppy\n",
-            "carts     2  causal  3            default  all          1      2  1h 30m  strict\n",
+             CONSISTENCY  MAX PAIR\n",
+            "default   1  lww     3            default  default      1      2  none    sloppy       \
+             10KiB\n",
+            "carts     2  causal  3            default  all          1      2  1h 30m  strict       \
+             1MiB\n",
         );
         assert_eq!(text, expected);
         assert!(
-            lines(&carts()).ends_with("min w        2\nttl          1h 30m\nconsistency  strict\n")
+            lines(&limited(carts(), 2000))
+                .ends_with("1h 30m\nconsistency  strict\nmax pair     2000B\n")
         );
     }
 }

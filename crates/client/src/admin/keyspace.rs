@@ -1,16 +1,20 @@
 //! Listing, creating, altering and dropping keyspaces. `change.rs` submits the changes.
 
+pub(crate) mod truncate;
+
 use core::time::Duration;
 
 use kvorum_wire::v1;
 use kvorum_wire::v1::admin_client::AdminClient;
-use tonic::{Response, Status};
+use tonic::metadata::MetadataValue;
+use tonic::{Code, Response, Status};
 
 use crate::admin::{calls, change};
 use crate::convert::millis;
 use crate::data::{consistency, level};
 use crate::error::Error;
 use crate::transport::channel::Channel;
+use crate::transport::identity::is_wrong_cluster;
 use crate::{Client, Consistency, Level};
 
 /// All keyspaces, as known to one node.
@@ -45,6 +49,27 @@ pub struct Keyspace {
     pub ttl: Option<Duration>,
     /// Whether requests use a sloppy or a strict quorum by default.
     pub consistency: Consistency,
+}
+
+/// All keyspaces with their size limits, as known to one node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeyspaceDescriptions {
+    /// The keyspaces, in order of creation.
+    pub keyspaces: Vec<KeyspaceDescription>,
+    /// A version number that increases with every change.
+    pub version: u64,
+}
+
+/// A keyspace with the settings that [`Keyspace`] has no field for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeyspaceDescription {
+    /// The keyspace and its other settings.
+    pub keyspace: Keyspace,
+    /// The size limit of a key and its value together: the keyspace's own, or else the cluster's.
+    /// `None` if the responding node is too old to report it.
+    pub max_pair_bytes: Option<u32>,
 }
 
 /// The settings of a keyspace to create. Unset ones get the cluster's defaults.
@@ -119,6 +144,13 @@ impl NewKeyspace {
         self.keyspace.consistency = consistency::to_wire(consistency.into());
         self
     }
+
+    /// Sets the size limit of a key and its value together, 1 KiB to 1 MiB; the cluster's limit
+    /// unless set.
+    pub fn max_pair_bytes(mut self, bytes: impl Into<Option<u32>>) -> NewKeyspace {
+        self.keyspace.max_pair_bytes = bytes.into();
+        self
+    }
 }
 
 /// Changes to a keyspace's settings. Unset ones stay unchanged.
@@ -180,6 +212,13 @@ impl KeyspaceAlteration {
         self.field("consistency")
     }
 
+    /// Sets the size limit of a key and its value together, 1 KiB to 1 MiB; `None` resets it to the
+    /// cluster's limit. Stored entries above a lowered limit stay readable.
+    pub fn max_pair_bytes(mut self, bytes: impl Into<Option<u32>>) -> KeyspaceAlteration {
+        self.keyspace.max_pair_bytes = bytes.into();
+        self.field("max_pair_bytes")
+    }
+
     fn field(mut self, field: &str) -> KeyspaceAlteration {
         self.fields.push(field.to_owned());
         self
@@ -195,6 +234,16 @@ impl Client {
         calls::keyspaces(&self.core().routes, self.core().config.timeout).await.map(Keyspaces::from)
     }
 
+    /// Like [`Client::keyspaces`], with the size limits.
+    ///
+    /// # Errors
+    /// As [`Client::status`].
+    pub async fn describe_keyspaces(&self) -> Result<KeyspaceDescriptions, Error> {
+        let list = calls::keyspaces(&self.core().routes, self.core().config.timeout).await?;
+        let keyspaces = list.keyspaces.into_iter().map(KeyspaceDescription::from).collect();
+        Ok(KeyspaceDescriptions { keyspaces, version: list.version })
+    }
+
     /// Creates a keyspace. On return, it can be used through any node that is up. The call is
     /// idempotent: an existing keyspace with the same name, mode and settings is returned.
     ///
@@ -203,11 +252,26 @@ impl Client {
     /// [`Error::Rejected`] if a majority of the voters is unavailable. [`Error::outcome`] indicates
     /// whether the keyspace may still have been created.
     pub async fn create_keyspace(&self, new: &NewKeyspace) -> Result<Keyspace, Error> {
+        self.create_and_describe_keyspace(new).await.map(|it| it.keyspace)
+    }
+
+    /// Like [`Client::create_keyspace`], and also returns the size limit.
+    ///
+    /// # Errors
+    /// As [`Client::create_keyspace`].
+    pub async fn create_and_describe_keyspace(
+        &self,
+        new: &NewKeyspace,
+    ) -> Result<KeyspaceDescription, Error> {
         let call = async |mut node: AdminClient<Channel>, timeout_ms| {
+            // An older node would ignore the limit and create the keyspace.
+            if new.keyspace.max_pair_bytes.is_some() {
+                require_protocol_9(&mut node, "a size limit").await?;
+            }
             let keyspace = Some(new.keyspace.clone());
             node.create_keyspace(v1::CreateKeyspaceRequest { keyspace, timeout_ms }).await
         };
-        self.change(call).await.map(Keyspace::from)
+        self.change(call).await.map(KeyspaceDescription::from)
     }
 
     /// Alters a keyspace, and returns its new settings.
@@ -219,12 +283,27 @@ impl Client {
         name: impl Into<String>,
         alteration: &KeyspaceAlteration,
     ) -> Result<Keyspace, Error> {
+        self.alter_and_describe_keyspace(name, alteration).await.map(|it| it.keyspace)
+    }
+
+    /// Like [`Client::alter_keyspace`], and also returns the size limit.
+    ///
+    /// # Errors
+    /// As [`Client::alter_keyspace`].
+    pub async fn alter_and_describe_keyspace(
+        &self,
+        name: impl Into<String>,
+        alteration: &KeyspaceAlteration,
+    ) -> Result<KeyspaceDescription, Error> {
         let keyspace = v1::Keyspace { name: name.into(), ..alteration.keyspace.clone() };
         let call = async |mut node: AdminClient<Channel>, timeout_ms| {
+            if keyspace.max_pair_bytes.is_some() {
+                require_protocol_9(&mut node, "a size limit").await?;
+            }
             let (keyspace, fields) = (Some(keyspace.clone()), alteration.fields.clone());
             node.alter_keyspace(v1::AlterKeyspaceRequest { keyspace, fields, timeout_ms }).await
         };
-        self.change(call).await.map(Keyspace::from)
+        self.change(call).await.map(KeyspaceDescription::from)
     }
 
     /// Drops a keyspace and its data.
@@ -245,6 +324,39 @@ impl Client {
     ) -> Result<T, Error> {
         let core = self.core();
         change::change(&core.routes, core.config.timeout, AdminClient::new, call).await
+    }
+}
+
+/// Fails if the node's build predates peer protocol 9, in which case it reports no size limits.
+async fn require_protocol_9(node: &mut AdminClient<Channel>, feature: &str) -> Result<(), Status> {
+    let list = node.list_keyspaces(v1::ListKeyspacesRequest {}).await.map_err(|status| {
+        if status.code() == Code::Unimplemented || is_wrong_cluster(&status) {
+            return status;
+        }
+        // No change has been submitted, so another node may be tried.
+        let mut rejected = Status::unavailable(status.message());
+        rejected.metadata_mut().insert("kvorum-outcome", MetadataValue::from_static("rejected"));
+        rejected
+    })?;
+    if list.get_ref().keyspaces.iter().any(|keyspace| keyspace.effective_max_pair_bytes > 0) {
+        return Ok(());
+    }
+    Err(Status::failed_precondition(format!(
+        "{feature} needs peer protocol 9: upgrade all nodes first; `kvctl status` names the old ones"
+    )))
+}
+
+impl From<v1::Keyspace> for KeyspaceDescription {
+    fn from(keyspace: v1::Keyspace) -> KeyspaceDescription {
+        let max_pair_bytes = Some(keyspace.effective_max_pair_bytes).filter(|bytes| *bytes > 0);
+        KeyspaceDescription { keyspace: keyspace.into(), max_pair_bytes }
+    }
+}
+
+impl From<Keyspace> for KeyspaceDescription {
+    /// A description whose size limit is unknown.
+    fn from(keyspace: Keyspace) -> KeyspaceDescription {
+        KeyspaceDescription { keyspace, max_pair_bytes: None }
     }
 }
 

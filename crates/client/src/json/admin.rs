@@ -4,9 +4,9 @@ use core::time::Duration;
 
 use crate::{
     Agreement, ClusterMember, ClusterState, CompactedNode, Compaction, HealthReport, HintQueue,
-    Hints, InStep, Keyspace, Keyspaces, LayoutNode, LayoutReport, Load, Member, MemberEvent,
-    NodeRepair, Place, Problem, Repairs, ReplicaMove, Ring, Share, Status, Unanswered,
-    Verification, VerifiedNode,
+    Hints, InStep, Keyspace, KeyspaceDescription, KeyspaceDescriptions, Keyspaces, LayoutNode,
+    LayoutReport, Load, Member, MemberEvent, NodeRepair, Place, Problem, Repairs, ReplicaMove,
+    Ring, Share, Status, Unanswered, Verification, VerifiedNode,
 };
 
 shape!(Status, |it| {
@@ -149,6 +149,22 @@ shape!(Keyspace, |it| {
     min_write: it.min_write,
     ttl_ms: it.ttl.map(millis),
     consistency: it.consistency.to_string(),
+});
+
+shape!(KeyspaceDescriptions, |it| { keyspaces: it.keyspaces, version: it.version });
+
+shape!(KeyspaceDescription, |it| {
+    name: it.keyspace.name,
+    id: it.keyspace.id,
+    mode: it.keyspace.mode,
+    replication: it.keyspace.replication,
+    read: it.keyspace.read.map(|level| level.to_string()),
+    write: it.keyspace.write.map(|level| level.to_string()),
+    min_read: it.keyspace.min_read,
+    min_write: it.keyspace.min_write,
+    ttl_ms: it.keyspace.ttl.map(millis),
+    consistency: it.keyspace.consistency.to_string(),
+    max_pair_bytes: it.max_pair_bytes,
 });
 
 shape!(Hints, |it| { hints: it.queues, silent: names(&it.unanswered) });

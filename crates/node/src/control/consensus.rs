@@ -3,6 +3,7 @@
 pub(super) mod acceptor;
 pub(super) mod bootstrap;
 pub(super) mod changes;
+mod confirmation;
 pub(super) mod joining;
 pub(super) mod layout_requests;
 mod maintenance;
@@ -227,14 +228,15 @@ impl Consensus {
         }
     }
 
-    /// Handles a durable save: sends the votes and applies the state that it contains.
+    /// Handles a durable save: sends the votes and applies the state that it contains. Returns the
+    /// address of a member that waits to learn of this through gossip.
     pub(super) fn saved(
         &mut self,
         save: u64,
         members: &mut Membership,
         identity: &mut Identity,
         cx: &mut Context,
-    ) {
+    ) -> Option<Address> {
         for (to, vote) in self.acceptor.take_saved(save) {
             match vote {
                 ControlBody::Vote { version, answer } if to == *members.own_address() => {
@@ -243,11 +245,12 @@ impl Consensus {
                 vote => cx.send(to, vote),
             }
         }
-        if let Some(cluster) = self.state.saved(save, members, cx) {
-            self.bootstrap.end();
-            self.acceptor.advance(cluster.version.next());
-            self.changes.complete(members.me(), &cluster, cx);
-        }
+        let before = self.state.current().cloned();
+        let cluster = self.state.saved(save, members, cx)?;
+        self.bootstrap.end();
+        self.acceptor.advance(cluster.version.next());
+        self.changes.complete(members.me(), &cluster, cx);
+        confirmation::on_adopted(before.as_deref()?, &cluster, members, cx)
     }
 
     /// Starts to adopt a state if it is newer.

@@ -9,6 +9,8 @@ use crate::{
 /// Operations with entries above the default size limit leave one part in this many of the memory
 /// budget to smaller ones.
 const SMALL_SHARE_DIVISOR: usize = 4;
+/// Room for a record's metadata, so that two siblings of the maximum size fit.
+const SIBLING_OVERHEAD_BYTES: usize = 4 << 10;
 
 impl Shard {
     /// Whether the operation limit is reached. Besides operations in flight, this counts replica
@@ -110,7 +112,8 @@ impl Common {
     pub(super) fn sibling_bytes(&self, id: KeyspaceId) -> usize {
         let cluster = self.view.layout.as_ref().map_or(0, |layout| layout.sibling_bytes());
         let keyspace = self.view.catalog.by_storage_id(id);
-        cluster.max(keyspace.map_or(0, |keyspace| 2 * self.pair_bytes(keyspace.id)))
+        let own = keyspace.and_then(|keyspace| self.view.catalog.pair_bytes(keyspace.id));
+        cluster.max(own.map_or(0, |bytes| 2 * bytes as usize + SIBLING_OVERHEAD_BYTES))
     }
 
     /// Whether the limit on accepted but not yet durable bytes is reached.

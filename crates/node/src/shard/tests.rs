@@ -16,3 +16,4 @@ mod repair;
 mod replica;
 mod replica_sets;
 mod store;
+mod truncation;

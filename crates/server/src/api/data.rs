@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use super::principal::{Principal, Right};
 use crate::runtime::shard_loop::{self, Destination, SessionId, ShardLoop};
 pub(crate) use crate::runtime::shard_loop::{
-    CallReply, Reply, ReplySink, RequestKind, SESSION_BYTES, Ticket, Unread,
+    CallReply, Reply, ReplySink, RequestKind, Ticket, Unread,
 };
 
 /// The timeout of a request that specifies none.
@@ -91,10 +91,11 @@ impl<'a> Turn<'a> {
         self.shard.clock().elapsed_at(instant)
     }
 
-    /// Admits a request whose reply will carry `id`. If the session is overloaded or the node is
-    /// stopping, sends a rejection to the sink and returns `None`.
-    pub(crate) fn reserve(&mut self, id: u64, kind: RequestKind) -> Option<Ticket> {
-        self.shard.reserve(self.session, id, kind, self.now.elapsed)
+    /// Admits a request whose reply will carry `id`, and that writes an entry of `bytes`. If the
+    /// session is overloaded or the node is stopping, sends a rejection to the sink and returns
+    /// `None`.
+    pub(crate) fn reserve(&mut self, id: u64, kind: RequestKind, bytes: usize) -> Option<Ticket> {
+        self.shard.reserve(self.session, id, kind, bytes, self.now.elapsed)
     }
 
     /// Authorises a request and routes it to the shard that owns its key.
@@ -126,7 +127,7 @@ pub(crate) fn call(
     shard_loop::with(|shard| {
         let session = shard.sessions.open(Destination::Call(sender, principal.address));
         Turn::run(shard, session, principal, |turn| {
-            let Some(ticket) = turn.reserve(0, kind) else { return };
+            let Some(ticket) = turn.reserve(0, kind, 0) else { return };
             match decode(turn) {
                 Ok((request, deadline)) => turn.submit(ticket, request, deadline),
                 Err(failure) => turn.fail(ticket, failure),
@@ -146,9 +147,13 @@ pub(crate) fn is_draining() -> bool {
     shard_loop::with(|shard| shard.is_draining())
 }
 
-/// The maximum entry size: key plus value.
-pub(crate) fn max_pair_bytes() -> usize {
-    shard_loop::with(|shard| shard.pair_bytes())
+/// The maximum entry size of a keyspace: key plus value.
+pub(crate) fn max_pair_bytes(keyspace: &str) -> usize {
+    shard_loop::with(|shard| {
+        let catalog = &shard.view().catalog;
+        let own = catalog.by_name(keyspace).and_then(|keyspace| catalog.pair_bytes(keyspace.id));
+        own.map_or_else(|| shard.pair_bytes(), |bytes| bytes as usize)
+    })
 }
 
 /// Looks up a keyspace by name.

@@ -2,7 +2,8 @@
 //! saved state and the `Admin` service share these messages.
 
 use kvorum_node::{
-    Alteration, Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceId, Mode, Secret, Settings,
+    Alteration, Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceChange, KeyspaceId, Mode,
+    Secret, Settings,
 };
 use kvorum_wire::v1;
 
@@ -21,8 +22,8 @@ pub(crate) enum BadCatalog {
     Minimum { kind: &'static str, minimum: u32 },
     /// An alteration names a field that cannot be altered.
     #[error(
-        "`{0}` cannot be altered; `read`, `write`, `min_read`, `min_write`, `ttl_ms` and \
-         `consistency` can"
+        "`{0}` cannot be altered; `read`, `write`, `min_read`, `min_write`, `ttl_ms`, \
+         `consistency` and `max_pair_bytes` can"
     )]
     Field(String),
     /// The secret has the wrong length.
@@ -39,12 +40,12 @@ pub(crate) fn keyspace_to_wire(keyspace: &Keyspace) -> v1::Keyspace {
     v1::Keyspace { id: id.0, mode: mode.to_string(), ..settings_to_wire(name, settings) }
 }
 
-fn keyspace_from_wire(keyspace: v1::Keyspace) -> Result<Keyspace, BadCatalog> {
+fn keyspace_from_wire(keyspace: &v1::Keyspace) -> Result<Keyspace, BadCatalog> {
     Ok(Keyspace {
         id: KeyspaceId(keyspace.id),
         mode: keyspace.mode.parse()?,
-        settings: settings_from_wire(&keyspace)?,
-        name: keyspace.name.into(),
+        settings: settings_from_wire(keyspace)?,
+        name: keyspace.name.as_str().into(),
     })
 }
 
@@ -81,19 +82,20 @@ fn settings_from_wire(keyspace: &v1::Keyspace) -> Result<Settings, BadCatalog> {
 }
 
 /// Decodes a request to create a keyspace. An empty mode selects the default.
-pub(crate) fn creation_from_wire(keyspace: v1::Keyspace) -> Result<CatalogChange, BadCatalog> {
+pub(crate) fn creation_from_wire(keyspace: v1::Keyspace) -> Result<KeyspaceChange, BadCatalog> {
     let mode = if keyspace.mode.is_empty() { Mode::default() } else { keyspace.mode.parse()? };
     let settings = settings_from_wire(&keyspace)?;
-    Ok(CatalogChange::Create { name: keyspace.name.into(), mode, settings })
+    let change = CatalogChange::Create { name: keyspace.name.into(), mode, settings };
+    Ok(KeyspaceChange::Define { change, pair_bytes: Some(keyspace.max_pair_bytes) })
 }
 
 /// Decodes a request to alter the given fields of a keyspace.
 pub(crate) fn alteration_from_wire(
     keyspace: v1::Keyspace,
     fields: &[String],
-) -> Result<CatalogChange, BadCatalog> {
+) -> Result<KeyspaceChange, BadCatalog> {
     let settings = settings_from_wire(&keyspace)?;
-    let mut alteration = Alteration::default();
+    let (mut alteration, mut pair_bytes) = (Alteration::default(), None);
     for field in fields {
         match field.as_str() {
             "read" => alteration.read = Some(settings.read),
@@ -102,19 +104,27 @@ pub(crate) fn alteration_from_wire(
             "min_write" => alteration.min_write = Some(settings.min_write),
             "ttl_ms" => alteration.ttl_ms = Some(settings.ttl_ms),
             "consistency" => alteration.consistency = Some(settings.consistency),
+            "max_pair_bytes" => pair_bytes = Some(keyspace.max_pair_bytes),
             _ => return Err(BadCatalog::Field(field.chars().take(64).collect())),
         }
     }
-    Ok(CatalogChange::Alter { name: keyspace.name.into(), alteration })
+    let change = CatalogChange::Alter { name: keyspace.name.into(), alteration };
+    Ok(KeyspaceChange::Define { change, pair_bytes })
 }
 
 pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
+    let to_wire = |keyspace: &Keyspace| v1::Keyspace {
+        max_pair_bytes: catalog.pair_bytes(keyspace.id),
+        storage_id: catalog.storage_id(keyspace.id).filter(|id| *id != keyspace.id).map(|id| id.0),
+        ..keyspace_to_wire(keyspace)
+    };
     v1::Catalog {
         version: catalog.version(),
         charter: None,
         secret: catalog.secret().map(|secret| secret.0.to_vec().into()).unwrap_or_default(),
         next_id: catalog.next_id(),
-        keyspaces: catalog.keyspaces().iter().map(keyspace_to_wire).collect(),
+        keyspaces: catalog.keyspaces().iter().map(to_wire).collect(),
+        storage_counter: catalog.storage_counter(),
     }
 }
 
@@ -128,9 +138,12 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
             Some(Secret(secret.map_err(|_| BadCatalog::Secret(length))?))
         }
     };
-    let keyspaces =
-        catalog.keyspaces.into_iter().map(keyspace_from_wire).collect::<Result<_, _>>()?;
-    Ok(Catalog::from_parts(catalog.version, secret, catalog.next_id, keyspaces)?)
+    let all = || catalog.keyspaces.iter().map(|it| (KeyspaceId(it.id), it));
+    let storage_ids = all().filter_map(|(id, it)| Some((id, KeyspaceId(it.storage_id?))));
+    let limits = all().filter_map(|(id, it)| Some((id, it.max_pair_bytes?)));
+    let keyspaces = all().map(|(_, it)| keyspace_from_wire(it)).collect::<Result<_, _>>()?;
+    let decoded = Catalog::from_parts(catalog.version, secret, catalog.next_id, keyspaces)?;
+    Ok(decoded.with_storage_ids(catalog.storage_counter, storage_ids)?.with_pair_bytes(limits)?)
 }
 
 #[cfg(test)]
@@ -163,6 +176,9 @@ mod tests {
         let (catalog, _) =
             founded.changed(&create("plain", Mode::Lww, Settings::default())).unwrap();
         let (catalog, _) = catalog.changed(&create("carts", Mode::Causal, settings())).unwrap();
+        let (catalog, _) =
+            catalog.apply(&KeyspaceChange::Truncate { names: vec!["carts".into()] }).unwrap();
+        let catalog = catalog.with_pair_bytes([(KeyspaceId(1), 4096)]).unwrap();
         catalog.changed(&CatalogChange::Drop { name: "plain".into() }).unwrap().0
     }
 
@@ -185,6 +201,10 @@ mod tests {
             |wire: &mut v1::Catalog| wire.next_id = 3,
             |wire: &mut v1::Catalog| wire.keyspaces.reverse(),
             |wire: &mut v1::Catalog| wire.keyspaces.clear(),
+            |wire: &mut v1::Catalog| wire.storage_counter = 0,
+            |wire: &mut v1::Catalog| wire.keyspaces[1].storage_id = Some(1),
+            |wire: &mut v1::Catalog| wire.keyspaces[0].storage_id = wire.keyspaces[1].storage_id,
+            |wire: &mut v1::Catalog| wire.keyspaces[0].max_pair_bytes = Some(1023),
             |wire: &mut v1::Catalog| wire.keyspaces[1].name = "default".to_owned(),
             |wire: &mut v1::Catalog| wire.keyspaces[1].name = "a/b".to_owned(),
             |wire: &mut v1::Catalog| wire.keyspaces[1].mode = "strong".to_owned(),

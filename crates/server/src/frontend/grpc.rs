@@ -25,6 +25,7 @@ use tonic::transport::Server;
 use tower::util::MapResponseLayer;
 use v1::admin_server::AdminServer;
 use v1::cluster_server::ClusterServer;
+use v1::keyspaces_server::KeyspacesServer;
 use v1::kv_server::KvServer;
 use v1::maintenance_server::MaintenanceServer;
 
@@ -94,6 +95,7 @@ pub(crate) async fn serve(
         .layer(MapResponseLayer::new(outcome::mark_rejection))
         .add_service(InterceptedService::new(kv, call_time::note))
         .add_service(AdminServer::new(admin.clone()))
+        .add_service(KeyspacesServer::new(admin.clone()))
         .add_service(ClusterServer::new(admin.clone()))
         .add_service(MaintenanceServer::with_interceptor(admin, call_time::note))
         .add_service(health_service.max_decoding_message_size(MAX_LOOKUP))

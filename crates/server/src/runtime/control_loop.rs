@@ -121,8 +121,7 @@ impl ControlLoop {
                 if reply.is_closed() => {}
             ControlEvent::ChangeCatalog { change, timeout, reply } => {
                 let ticket = self.changes.start(reply);
-                let input = ControlInput::ChangeCatalog { ticket, change, timeout };
-                control.handle(self.clock.now(), input, effects);
+                control.change_keyspaces(self.clock.now(), ticket, change, timeout, effects);
             }
             ControlEvent::ChangeNodes { change, timeout, reply } => {
                 let ticket = self.changes.start(reply);

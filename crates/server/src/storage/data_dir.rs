@@ -57,8 +57,12 @@ const VOLUME_ENTRIES: [&str; 9] = [
     "quota.group",
 ];
 
-/// In format 2 the cluster state is agreed by vote. In format 1 the bootstrap node decided alone.
-const FORMAT: u32 = 2;
+/// Format 3 marks a directory whose cluster uses peer protocol 9. Earlier builds would ignore its
+/// storage ids, and serve truncated data.
+const FORMAT: u32 = 3;
+/// The format until then, so that an upgrade can be rolled back. In format 2 the cluster state is
+/// agreed by vote. In format 1 the bootstrap node decided alone.
+const ROLLBACK_FORMAT: u32 = 2;
 const OLDEST_FORMAT: u32 = 1;
 const CHECKSUM: usize = 16;
 
@@ -281,7 +285,7 @@ impl DataDir {
     #[must_use]
     pub fn new_identity(node: NodeId, engine: String) -> Identity {
         Identity {
-            format: FORMAT,
+            format: ROLLBACK_FORMAT,
             node: node.to_string(),
             engine,
             boot: 0,
@@ -302,7 +306,10 @@ impl DataDir {
     /// The file cannot be written.
     pub fn save_identity(&self, identity: &Identity) -> Result<(), DataDirError> {
         let name = "identity.toml";
-        let identity = Identity { format: FORMAT, ..identity.clone() };
+        // The format never decreases, even if `identity` was read before it was raised.
+        let saved = self.identity().ok().flatten().map_or(0, |saved| saved.format);
+        let format = identity.format.max(saved).max(ROLLBACK_FORMAT);
+        let identity = Identity { format, ..identity.clone() };
         let text = toml::to_string(&identity).expect("an identity is a table of plain values");
         let text = format!(
             "# This node's identity. Do not edit, and do not copy to another node.\n{text}"
@@ -349,7 +356,21 @@ impl DataDir {
     /// # Errors
     /// The file cannot be written.
     pub fn save_state(&self, state: &SavedState) -> io::Result<()> {
+        let accepted = state.votes.as_ref().and_then(|votes| votes.acceptor().accepted());
+        let mut states = state.cluster.iter().chain(accepted.map(|(_, cluster)| cluster));
+        if states.any(|cluster| cluster.protocol >= kvorum_node::GC_PROTOCOL) {
+            self.raise_format().map_err(io::Error::other)?;
+        }
         self.replace("cluster.state", &with_checksum(&saved_state_to_wire(state).encode_to_vec()))
+    }
+
+    fn raise_format(&self) -> Result<(), DataDirError> {
+        match self.identity()? {
+            Some(identity) if identity.format < FORMAT => {
+                self.change_identity(|identity| identity.format = FORMAT)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Reads the clock high-water mark, which is zero in a new directory.

@@ -1,84 +1,101 @@
-//! Deletes the data of dropped keyspaces from the store, on a blocking thread.
+//! Deletes the data of dropped and truncated keyspaces from the store, on a blocking thread.
 //!
-//! An id that the catalog has allocated but no longer contains always belongs to a dropped
-//! keyspace. No state is therefore needed: after a crash, the next start finds the same ids and
-//! repeats the deletion, which is cheap if no data is left.
+//! The catalog determines all retired storage ids, so no state is needed: after a crash, the next
+//! start finds the same ids and repeats the deletion, which is cheap if no data is left. Each pass
+//! covers all of them, so changes that arrive during a pass share the next one.
 
-use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_node::{Catalog, KeyspaceId};
+use bytes::Bytes;
+use kvorum_node::{Catalog, KeyRange};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::engine::Engine;
 
-/// The delay before a second deletion pass. By then, writes that were in flight during the drop
-/// have arrived, whether from a shard's log or from a member that had not learned of it. Later
-/// writes from a member that was down for longer stay hidden, since ids are never reused, and are
-/// deleted at the next start.
+/// The delay before a second deletion pass. By then, writes that were in flight during the change
+/// have left the shards' logs. Anything later stays hidden, and is deleted by the next pass.
 const SECOND_PASS_DELAY: Duration = Duration::from_secs(10);
 
-/// Tracks dropped keyspaces and the tasks that delete their data.
+/// Ranges of retired storage ids.
+type Retired = Vec<RangeInclusive<u32>>;
+
+/// Follows the catalog, and owns the task that deletes the data.
 pub(crate) struct DroppedData {
     engine: Arc<dyn Engine>,
     /// The version of the last catalog that was checked.
     version: u64,
-    gone: BTreeSet<KeyspaceId>,
-    /// Aborted on drop, which releases the store. The next start finishes their work.
-    tasks: JoinSet<()>,
+    retired: watch::Sender<Retired>,
+    /// Aborted on drop, which releases the store. The next start finishes its work.
+    task: JoinSet<()>,
 }
 
 impl DroppedData {
     pub(crate) fn new(engine: Arc<dyn Engine>) -> Self {
-        Self { engine, version: 0, gone: BTreeSet::new(), tasks: JoinSet::new() }
+        Self { engine, version: 0, retired: watch::Sender::default(), task: JoinSet::new() }
     }
 
-    /// Starts deleting the data of keyspaces that are no longer in the catalog.
+    /// Starts deleting the data under the storage ids that the catalog has retired.
     pub(crate) fn on_catalog(&mut self, catalog: &Catalog) {
         if catalog.version() == self.version {
             return;
         }
         self.version = catalog.version();
-        let allocated = (1..catalog.next_id()).map(KeyspaceId);
-        let missing = allocated.filter(|id| catalog.by_id(*id).is_none());
-        let dropped: Vec<KeyspaceId> = missing.filter(|id| self.gone.insert(*id)).collect();
-        if dropped.is_empty() {
+        let retired = catalog.retired_ids();
+        if retired == *self.retired.borrow() {
             return;
         }
-        self.tasks.spawn(remove_twice(Arc::clone(&self.engine), dropped.into(), SECOND_PASS_DELAY));
-    }
-}
-
-async fn remove_twice(engine: Arc<dyn Engine>, dropped: Arc<[KeyspaceId]>, again: Duration) {
-    for pause in [Duration::ZERO, again] {
-        tokio::time::sleep(pause).await;
-        let (engine, dropped) = (Arc::clone(&engine), Arc::clone(&dropped));
-        // This fails only on a panic, which has already been reported.
-        let _ = tokio::task::spawn_blocking(move || remove(&*engine, &dropped)).await;
-    }
-}
-
-fn remove(engine: &dyn Engine, dropped: &[KeyspaceId]) {
-    for keyspace in dropped {
-        match engine.drop_keyspace(*keyspace) {
-            Ok(true) => tracing::info!(id = keyspace.0, "removed the data of a dropped keyspace"),
-            Ok(false) => {}
-            Err(error) => {
-                tracing::warn!(
-                    id = keyspace.0,
-                    "cannot remove the data of a dropped keyspace: {error}; it is hidden, and \
-                     removed when this node is next started"
-                );
-            }
+        self.retired.send_replace(retired);
+        if self.task.is_empty() {
+            let (engine, retired) = (Arc::clone(&self.engine), self.retired.subscribe());
+            self.task.spawn(follow(engine, retired, SECOND_PASS_DELAY));
         }
     }
+}
+
+/// Runs a pass after each change, and another once there has been no change for `again`.
+async fn follow(engine: Arc<dyn Engine>, mut retired: watch::Receiver<Retired>, again: Duration) {
+    let (mut is_second_pass, mut has_logged) = (false, false);
+    loop {
+        let ranges: Vec<KeyRange> = retired.borrow_and_update().iter().map(keys_of).collect();
+        let engine = Arc::clone(&engine);
+        let removed = tokio::task::spawn_blocking(move || engine.drop_ranges(&ranges)).await;
+        // This fails only on a panic, which has already been reported.
+        let removed = removed.unwrap_or(Ok(false));
+        match &removed {
+            // Once per series, because some applications truncate many times per second.
+            Ok(true) if !std::mem::replace(&mut has_logged, true) => {
+                tracing::info!("removed the data of a dropped keyspace, or of a truncated one");
+            }
+            Ok(_) => {}
+            Err(error) => tracing::warn!(
+                "cannot remove the data of a dropped or truncated keyspace: {error}; it is hidden, \
+                 and the removal will be retried"
+            ),
+        }
+        let is_done = is_second_pass && removed.is_ok();
+        has_logged &= !is_done;
+        is_second_pass = tokio::select! {
+            changed = retired.changed() => if changed.is_ok() { false } else { return },
+            () = tokio::time::sleep(again), if !is_done => true,
+        };
+    }
+}
+
+/// The stored keys under a range of storage ids.
+fn keys_of(ids: &RangeInclusive<u32>) -> KeyRange {
+    let prefix = |id: u32| Bytes::copy_from_slice(&id.to_be_bytes());
+    let end = ids.end().checked_add(1).map(prefix);
+    KeyRange { start: prefix(*ids.start()), after_start: false, end }
 }
 
 #[cfg(test)]
 mod tests {
     use kvorum_node::{
-        ActorId, CatalogChange, LogSeq, Mode, Record, Secret, ShardIndex, StoredKey,
+        ActorId, CatalogChange, KeyspaceChange, KeyspaceId, LogSeq, Mode, Record, Secret,
+        ShardIndex, StoredKey,
     };
     use kvorum_ring::PartitionId;
     use kvorum_vclock::{Dot, Timestamp};
@@ -150,14 +167,36 @@ mod tests {
         let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::default());
         let keyspace = KeyspaceId(2);
         store(&*engine, keyspace);
-        let removal = tokio::spawn(remove_twice(
-            Arc::clone(&engine),
-            [keyspace].into(),
-            Duration::from_secs(1),
-        ));
+        let (_retired, changes) = watch::channel(vec![2..=2]);
+        tokio::spawn(follow(Arc::clone(&engine), changes, Duration::from_secs(1)));
         until_gone(&*engine, keyspace).await;
         store(&*engine, keyspace);
-        removal.await.unwrap();
-        assert_eq!(engine.get(&key(keyspace)), Ok(None));
+        until_gone(&*engine, keyspace).await;
+    }
+
+    #[tokio::test]
+    async fn truncations_share_one_task_and_spare_live_and_newer_ids() {
+        let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::default());
+        let truncate = |catalog: &Catalog, name: &str| {
+            catalog.apply(&KeyspaceChange::Truncate { names: vec![name.into()] }).unwrap().0
+        };
+        let (mut dropped, mut catalog) = (DroppedData::new(Arc::clone(&engine)), catalog());
+        let mut retired = Vec::new();
+        for name in ["first", "second"].into_iter().chain(["default"; 100]) {
+            let id = catalog.storage_id(catalog.by_name(name).unwrap().id).unwrap();
+            store(&*engine, id);
+            retired.push(id);
+            catalog = truncate(&catalog, name);
+            dropped.on_catalog(&catalog);
+        }
+        let newer = truncate(&catalog, "default").storage_id(KeyspaceId(1));
+        let kept: Vec<_> =
+            catalog.storage_ids().chain(newer).chain([0, 4].map(KeyspaceId)).collect();
+        kept.iter().for_each(|id| store(&*engine, *id));
+        for id in retired {
+            until_gone(&*engine, id).await;
+        }
+        assert!(kept.iter().all(|id| engine.get(&key(*id)).unwrap().is_some()));
+        assert_eq!((dropped.task.len(), dropped.retired.borrow().len()), (1, 2));
     }
 }

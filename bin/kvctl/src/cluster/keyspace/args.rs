@@ -15,6 +15,7 @@ pub(crate) enum KeyspaceCommand {
   kvctl keyspace create sessions --ttl 30m
   kvctl keyspace create carts --mode causal -w all
   kvctl keyspace create ledger --min-r 2 --min-w 2
+  kvctl keyspace create pages --max-pair 1MiB
   kvctl keyspace create accounts --strict        never use fallback nodes
   kvctl put -k sessions user:1 token             use it, through any node
 
@@ -55,12 +56,25 @@ Exits with 1 if the keyspace does not exist.")]
   kvctl keyspace alter carts -r one -w all
   kvctl keyspace alter carts -r default          reset to a majority
   kvctl keyspace alter ledger --min-w 1
+  kvctl keyspace alter pages --max-pair 256KiB
+  kvctl keyspace alter pages --max-pair default  reset to the cluster's limit
   kvctl keyspace alter ledger --strict           never use fallback nodes
   kvctl keyspace alter ledger --sloppy           use fallback nodes if necessary
 
-A new TTL applies only to values written afterwards. For --strict and --sloppy,
-see kvctl keyspace create --help.")]
+A new TTL or size limit applies only to values written afterwards. For --strict
+and --sloppy, see kvctl keyspace create --help.")]
     Alter(AlterArgs),
+    /// Remove all keys of a keyspace, and keep its settings
+    #[command(after_help = "Examples:
+  kvctl keyspace truncate sessions
+  kvctl keyspace truncate default --yes
+  kvctl keyspace truncate sessions --yes -o json
+
+Asks for confirmation on a terminal, unless --yes is given. Returns once all
+live nodes have applied the change, and names the nodes that did not confirm.
+Those discard their data as soon as they reach another node. Disk space is
+reclaimed in the background.")]
+    Truncate(RemoveArgs),
     /// Delete a keyspace and all its data
     #[command(after_help = "Examples:
   kvctl keyspace drop sessions
@@ -68,7 +82,7 @@ see kvctl keyspace create --help.")]
 
 Asks for confirmation on a terminal, unless --yes is given. A keyspace created
 later with the same name starts empty.")]
-    Drop(DropArgs),
+    Drop(RemoveArgs),
 }
 
 #[derive(Debug, Args)]
@@ -97,6 +111,9 @@ pub(crate) struct CreateArgs {
     /// Default TTL for values, such as 500ms, 30s, 5m or 2h
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
     pub(crate) ttl: Option<Duration>,
+    /// Size limit of a key and its value together, 1KiB to 1MiB [default: the cluster's limit]
+    #[arg(long, value_name = "SIZE", value_parser = size_or_default)]
+    pub(crate) max_pair: Option<SizeOrDefault>,
     #[command(flatten)]
     pub(crate) quorum: QuorumArgs,
 }
@@ -146,6 +163,10 @@ pub(crate) struct AlterSettings {
     /// Remove the default TTL
     #[arg(long)]
     pub(crate) no_ttl: bool,
+    /// Size limit of a key and its value together, 1KiB to 1MiB; `default` resets it to the
+    /// cluster's limit
+    #[arg(long, value_name = "SIZE|default", value_parser = size_or_default)]
+    pub(crate) max_pair: Option<SizeOrDefault>,
     // Not a flattened `QuorumArgs`, whose flags would not be part of the required group.
     /// Strict quorum: count only the key's replicas, never fallback nodes
     #[arg(long, conflicts_with = "sloppy")]
@@ -156,7 +177,7 @@ pub(crate) struct AlterSettings {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct DropArgs {
+pub(crate) struct RemoveArgs {
     /// Keyspace name
     pub(crate) name: String,
     /// Do not ask for confirmation
@@ -187,6 +208,21 @@ fn level_or_default(text: &str) -> Result<LevelOrDefault, String> {
     Ok(LevelOrDefault(Some(level)))
 }
 
+/// A size limit in bytes, or `None` for the cluster's limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SizeOrDefault(pub(crate) Option<u32>);
+
+fn size_or_default(text: &str) -> Result<SizeOrDefault, String> {
+    if text.eq_ignore_ascii_case("default") {
+        return Ok(SizeOrDefault(None));
+    }
+    let size = text.parse::<bytesize::ByteSize>().ok();
+    match size.and_then(|size| u32::try_from(size.as_u64()).ok()) {
+        Some(bytes) if (1 << 10..=1 << 20).contains(&bytes) => Ok(SizeOrDefault(Some(bytes))),
+        _ => Err("expected a size from 1KiB to 1MiB, such as 256KiB, or `default`".to_owned()),
+    }
+}
+
 impl CreateArgs {
     pub(crate) fn into_keyspace(self) -> NewKeyspace {
         let mode = match self.mode {
@@ -198,6 +234,7 @@ impl CreateArgs {
             NewKeyspace::new(self.name).mode(mode).read(self.read).write(self.write).ttl(self.ttl);
         let new = new.min_read(self.min_read.unwrap_or(0)).min_write(self.min_write.unwrap_or(0));
         let new = new.consistency(self.quorum.consistency());
+        let new = new.max_pair_bytes(self.max_pair.and_then(|size| size.0));
         if let Some(replication) = self.replication { new.replication(replication) } else { new }
     }
 }
@@ -219,6 +256,9 @@ impl AlterSettings {
         }
         if self.ttl.is_some() || self.no_ttl {
             alteration = alteration.ttl(self.ttl);
+        }
+        if let Some(SizeOrDefault(bytes)) = self.max_pair {
+            alteration = alteration.max_pair_bytes(bytes);
         }
         let quorum = QuorumArgs { strict: self.strict, sloppy: self.sloppy };
         if let Some(consistency) = quorum.consistency() {
@@ -262,6 +302,10 @@ mod tests {
             "alter a -r most",
             "alter a --strict --sloppy",
             "create a --strict --sloppy",
+            "create a --max-pair 1023",
+            "alter a --max-pair 1025KiB",
+            "alter a --max-pair big",
+            "truncate",
             "drop",
             "show",
             "list a",

@@ -170,3 +170,71 @@ impl Catalog {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{CatalogChange, DEFAULT_KEYSPACE, KeyspaceChange, Mode, Secret, Settings};
+
+    const CARTS: KeyspaceId = KeyspaceId(2);
+    const FIRST: u32 = MAX_KEYSPACE_ID;
+
+    fn catalog() -> Catalog {
+        let (name, mode, settings) = ("carts".into(), Mode::Lww, Settings::default());
+        let create = CatalogChange::Create { name, mode, settings };
+        Catalog::found(Secret([7; 32])).changed(&create).unwrap().0
+    }
+
+    fn truncate(catalog: &Catalog, names: &[&str]) -> Result<Catalog, CatalogError> {
+        let names = names.iter().map(|name| (*name).into()).collect();
+        Ok(catalog.apply(&KeyspaceChange::Truncate { names })?.0)
+    }
+
+    #[test]
+    fn truncations_use_no_keyspace_ids_and_their_gaps_coalesce() {
+        let mut catalog = truncate(&catalog(), &["carts", "default"]).unwrap();
+        for _ in 0..1000 {
+            catalog = truncate(&catalog, &["default"]).unwrap();
+        }
+        assert_eq!(catalog.next_id(), 3);
+        assert!(catalog.storage_ids().eq([FIRST, FIRST + 1001].map(KeyspaceId)));
+        assert_eq!(catalog.retired_ids(), [1..=2, FIRST + 1..=FIRST + 1000]);
+        assert!(!catalog.is_retired(KeyspaceId(FIRST + 1002)));
+        assert_eq!(catalog.by_storage_id(KeyspaceId(FIRST)), catalog.by_id(CARTS));
+        assert_eq!(catalog.by_storage_id(CARTS), None);
+        let dropped = catalog.changed(&CatalogChange::Drop { name: "carts".into() }).unwrap().0;
+        assert_eq!(dropped.retired_ids(), [1..=2, FIRST..=FIRST + 1000]);
+        assert!(truncate(&dropped, &["default", "carts"]).is_err());
+        assert!(truncate(&dropped, &[]).is_err());
+    }
+
+    #[test]
+    fn the_counter_wraps_and_skips_live_ids() {
+        let mut catalog =
+            catalog().with_storage_ids(RING - 1, [(CARTS, KeyspaceId(FIRST))]).unwrap();
+        for expected in [u32::MAX - 1, FIRST + 1, FIRST + 2] {
+            assert!(!catalog.is_retired(KeyspaceId(expected)));
+            catalog = truncate(&catalog, &["default"]).unwrap();
+            assert_eq!(catalog.storage_id(DEFAULT_KEYSPACE), Some(KeyspaceId(expected)));
+        }
+        let behind = FIRST + 3 + AHEAD as u32;
+        assert_eq!(catalog.retired_ids(), [1..=1, FIRST + 1..=FIRST + 1, behind..=u32::MAX - 1]);
+    }
+
+    #[test]
+    fn an_id_just_ahead_of_the_counter_is_retired_and_not_reused() {
+        let old = KeyspaceId(FIRST + 5);
+        let catalog = catalog().with_storage_ids(RING, [(CARTS, old)]).unwrap();
+        let catalog = truncate(&catalog, &["carts"]).unwrap();
+        assert!(catalog.is_retired(old));
+        assert_eq!(catalog.storage_id(CARTS), Some(KeyspaceId(FIRST + 6)));
+    }
+
+    #[test]
+    fn a_recovery_retires_the_ids_that_lost_voters_may_have_assigned() {
+        let lost = truncate(&catalog(), &["carts"]).unwrap().storage_id(CARTS).unwrap();
+        let recovered = catalog().recovered(1, Secret([7; 32]));
+        assert!(recovered.is_retired(lost));
+        assert!(truncate(&recovered, &["carts"]).unwrap().storage_id(CARTS) > Some(lost));
+    }
+}

@@ -10,8 +10,10 @@ use super::proposer::Proposer;
 use super::quorum::why_undecidable;
 use crate::control::context::Context;
 use crate::control::topology::Topology;
-use crate::control::{ChangeError, ChangeOutcome, Changed, ControlEffect, LayoutRequest};
-use crate::{CatalogChange, ChangeId, Cluster, ClusterVersion, Keyspace, NodeId};
+use crate::control::{
+    ChangeError, ChangeErrorKind, ChangeOutcome, Changed, ControlEffect, LayoutRequest,
+};
+use crate::{ChangeId, Cluster, ClusterVersion, GC_PROTOCOL, Keyspace, KeyspaceChange, NodeId};
 
 /// Maximum number of pending changes on this node.
 const MAX_PENDING: usize = 64;
@@ -19,7 +21,7 @@ const MAX_PENDING: usize = 64;
 /// A change requested by an operator.
 #[derive(Clone, Debug)]
 pub(in crate::control) enum ChangeKind {
-    Keyspace(CatalogChange),
+    Keyspace(KeyspaceChange),
     Layout(LayoutRequest),
 }
 
@@ -148,7 +150,18 @@ fn changed(
 ) -> Result<(Cluster, Option<Keyspace>), ChangeError> {
     match kind {
         ChangeKind::Keyspace(change) => {
-            let (next, keyspace) = current.changed(id, change)?;
+            let (mut next, keyspace) = current.apply(id, change)?;
+            if let Some(feature) = change.new_feature().filter(|_| current.protocol < GC_PROTOCOL) {
+                // Older nodes would ignore the new fields, so the same decision must exclude them.
+                next.protocol = topo.common_protocol(current);
+                if next.protocol < GC_PROTOCOL {
+                    let message = format!(
+                        "{feature} needs peer protocol {GC_PROTOCOL}: upgrade all nodes first; \
+                         `kvctl status` names the old ones"
+                    );
+                    return Err(ChangeError { kind: ChangeErrorKind::Refused, message });
+                }
+            }
             Ok((next, Some(keyspace)))
         }
         ChangeKind::Layout(request) => Ok((with_request(topo, current, id, request)?, None)),

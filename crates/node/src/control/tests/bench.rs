@@ -247,6 +247,12 @@ impl Bench {
         self.perform(address(n), effects);
     }
 
+    pub(super) fn change_keyspaces(&mut self, n: u64, ticket: u64, change: crate::KeyspaceChange) {
+        let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
+        self.at(n).control.change_keyspaces(now, ticket, change, seconds(5), &mut effects);
+        self.perform(address(n), effects);
+    }
+
     fn give(&mut self, to: Address, input: ControlInput) {
         let (now, mut effects) = (self.clock_of(&to), Vec::new());
         let Some(process) = self.processes.get_mut(&to) else { return };

@@ -2,7 +2,7 @@
 
 use super::super::*;
 use super::bench::*;
-use crate::{Alteration, KeyspaceId, Mode, Settings};
+use crate::{Alteration, KeyspaceChange, KeyspaceId, Mode, Settings};
 
 fn create(name: &str, mode: Mode) -> CatalogChange {
     CatalogChange::Create { name: name.into(), mode, settings: Settings::default() }
@@ -422,4 +422,32 @@ fn a_recent_copy_of_the_only_voter_catches_up_before_it_votes() {
             assert_eq!(names(&mut bench, n), ["default", "carts", "users"]);
         }
     }
+}
+
+#[test]
+fn a_truncation_is_confirmed_without_waiting_for_gossip_rounds() {
+    let mut bench = Bench::default();
+    for config in [founder(1, 4), new_node(2), new_node(3), new_node(4)] {
+        bench.start(ControlConfig { protocols: 7..=9, ..config });
+    }
+    bench.run(seconds(10));
+    for n in 1..=4 {
+        bench.change_keyspaces(n, 1, KeyspaceChange::Truncate { names: vec!["default".into()] });
+        let version = outcome(&mut bench, n, 1).expect("no time needs to pass").unwrap().version;
+        assert!(bench.at(n).view().members.values().all(|member| member.catalog == version));
+    }
+}
+
+#[test]
+fn a_truncation_is_refused_while_a_member_has_an_older_protocol() {
+    let mut bench = upgraded();
+    let left = bench.kill(1);
+    bench.is_upgraded = false;
+    bench.start(ControlConfig { protocols: 7..=9, ..again(1, &left) });
+    bench.run(seconds(5));
+    bench.change_keyspaces(1, 1, KeyspaceChange::Truncate { names: vec!["default".into()] });
+    bench.run(seconds(1));
+    let error = error(&mut bench, 1, 1);
+    assert_eq!(error.kind, ChangeErrorKind::Refused);
+    assert!(error.message.contains("needs peer protocol 9"), "{error:?}");
 }

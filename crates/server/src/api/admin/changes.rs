@@ -2,11 +2,12 @@
 //! `kvorum-node` defines their semantics.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_gossip::State;
 use kvorum_node::control::{ChangeErrorKind, ChangeOutcome, Changed, ClusterStatus};
-use kvorum_node::{CatalogChange, Keyspace, Layout, View};
+use kvorum_node::{Keyspace, KeyspaceChange, Layout, View};
 use kvorum_ring::Replication;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
@@ -28,14 +29,36 @@ impl Admin {
     /// Creates, alters or drops a keyspace.
     pub(crate) async fn change_keyspace(
         &self,
-        change: CatalogChange,
+        change: impl Into<KeyspaceChange>,
         timeout: Duration,
     ) -> Result<Keyspace, AdminError> {
+        let change = change.into();
         let event = |timeout, reply| ControlEvent::ChangeCatalog { change, timeout, reply };
         let changed = self.authorize(Right::Manage)?.propose(event, timeout).await?;
         changed.keyspace.ok_or_else(|| {
             AdminError::Internal("the keyspace change returned no keyspace".to_owned())
         })
+    }
+
+    /// Removes all keys of the keyspaces. Returns the names of the members that have not confirmed.
+    pub(crate) async fn truncate_keyspaces(
+        &self,
+        names: Vec<Arc<str>>,
+        timeout: Duration,
+    ) -> Result<Vec<String>, AdminError> {
+        let node = self.authorize(Right::Manage)?;
+        if names.is_empty() {
+            return Err(AdminError::invalid("there is nothing to truncate: name a keyspace"));
+        }
+        let change = KeyspaceChange::Truncate { names };
+        let event = |timeout, reply| ControlEvent::ChangeCatalog { change, timeout, reply };
+        let version = node.propose(event, timeout).await?.version;
+        let view = self.view();
+        let lagging =
+            view.members.values().filter(|it| it.state != State::Left && it.catalog < version);
+        let mut names: Vec<String> = lagging.map(|member| member.name.to_string()).collect();
+        names.sort_unstable();
+        Ok(names)
     }
 
     /// Keyspaces have the cluster's replication factor. Rejects a request for a different one.

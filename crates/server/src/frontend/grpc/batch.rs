@@ -4,6 +4,7 @@
 
 use std::collections::VecDeque;
 
+use kvorum_node::DEFAULT_PAIR_BYTES;
 use kvorum_wire::v1;
 use prost::Message as _;
 use tokio::sync::Mutex;
@@ -16,7 +17,7 @@ use super::call::Call;
 use super::call_time::CallTime;
 use super::session::PART;
 use crate::api::Principal;
-use crate::api::data::{self, SESSION_BYTES, Unread};
+use crate::api::data::{self, Unread};
 
 /// The maximum number of operations in one call.
 const MAX_BATCH: usize = 1000;
@@ -54,28 +55,20 @@ pub(crate) async fn batch(
             "a batch has at most {MAX_BATCH} operations, not {count}"
         )));
     }
-    let pair_bytes = data::max_pair_bytes();
-    let expected = |operation: &Operation| match operation {
-        Operation::Get(_) => pair_bytes,
-        _ => WRITE_RESULT_BYTES,
-    };
-    // Limit concurrency as for a session, assuming that every operation has the maximum entry size.
-    let max_in_flight = (SESSION_BYTES / pair_bytes).max(1);
     let (mut collected, mut unread) = (Results::default(), Unread::default());
     let mut in_flight = VecDeque::new();
     let mut waiting = operations.into_iter().peekable();
     // Number of operations that may still start in this turn.
     let mut part = if count <= SMALL_BATCH { SMALL_BATCH } else { 0 };
     loop {
-        while in_flight.len() < max_in_flight
-            && let Some(operation) = waiting.next_if(|next| collected.try_reserve(expected(next)))
+        while let Some(bytes) = waiting.peek().map(|next| collected.expected_bytes(next))
+            && let Some(operation) = waiting.next_if(|_| collected.try_reserve(bytes))
         {
             if part == 0 {
                 turnstile.pass().await;
                 part = PART;
             }
             part -= 1;
-            let bytes = expected(&operation);
             in_flight.push_back((bytes, Call::start(operation, time, principal)));
         }
         let Some((bytes, call)) = in_flight.pop_front() else { break };
@@ -95,9 +88,19 @@ struct Results {
     bytes: usize,
     /// Bytes reserved for the results of in-flight operations.
     expected: usize,
+    /// The size of the largest result of a get so far.
+    largest_get: Option<usize>,
 }
 
 impl Results {
+    /// The size to reserve for a result. Gets start at their keyspace's limit and then follow the
+    /// actual results, so that a high limit does not slow down a batch of small entries.
+    fn expected_bytes(&self, operation: &Operation) -> usize {
+        let Operation::Get(get) = operation else { return WRITE_RESULT_BYTES };
+        let seen = self.largest_get.map_or(usize::MAX, |it| it.max(DEFAULT_PAIR_BYTES as usize));
+        data::max_pair_bytes(&get.keyspace).min(seen)
+    }
+
     /// Reserves `bytes` for a result, and returns whether the operation may start. The first one
     /// always may.
     fn try_reserve(&mut self, bytes: usize) -> bool {
@@ -111,6 +114,9 @@ impl Results {
     fn add(&mut self, expected: usize, response: v1::Response) {
         self.expected -= expected;
         let bytes = response.encoded_len();
+        if matches!(response.result, Some(Answer::Get(_))) {
+            self.largest_get = self.largest_get.max(Some(bytes));
+        }
         let is_within_limit = self.bytes == 0 || self.bytes + bytes <= MAX_RESULTS_BYTES;
         if is_within_limit || !matches!(response.result, Some(Answer::Get(_))) {
             self.bytes += bytes;

@@ -33,6 +33,14 @@ pub(super) fn kind_of(operation: &v1::request::Operation) -> RequestKind {
     }
 }
 
+/// The size of the entry that an operation writes.
+pub(super) fn entry_bytes(operation: &v1::request::Operation) -> usize {
+    match operation {
+        v1::request::Operation::Put(put) => put.key.len() + put.value.len(),
+        _ => 0,
+    }
+}
+
 /// When the timeout of an operation started, given the earliest time at which it may have arrived.
 pub(super) fn timeout_start(
     operation: &v1::request::Operation,

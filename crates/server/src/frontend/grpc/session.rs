@@ -147,7 +147,8 @@ impl SessionStream {
             let arrived = turn.time_of(arrived);
             for v1::Request { id, operation } in requests {
                 let kind = operation.as_ref().map_or(RequestKind::Get, convert::kind_of);
-                let Some(ticket) = turn.reserve(id, kind) else { continue };
+                let bytes = operation.as_ref().map_or(0, convert::entry_bytes);
+                let Some(ticket) = turn.reserve(id, kind, bytes) else { continue };
                 let Some(operation) = operation else {
                     let why = "the request has no operation";
                     turn.fail(ticket, Failure::new(FailureKind::Invalid, why));

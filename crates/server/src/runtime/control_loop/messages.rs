@@ -8,7 +8,7 @@ use kvorum_node::control::{
     Problem, Status,
 };
 use kvorum_node::{
-    Address, Agreement, CatalogChange, Cluster, GcStatus, HintQueue, Layout, NodeId,
+    Address, Agreement, Cluster, GcStatus, HintQueue, KeyspaceChange, Layout, NodeId,
     RepairProgress, Secret, View,
 };
 use kvorum_ring::PartitionId;
@@ -40,9 +40,9 @@ pub(crate) enum ControlEvent {
     ClusterStatus(oneshot::Sender<ClusterStatus>),
     /// Recovers from the loss of a majority of voters.
     Recover { is_forced: bool, secret: Secret, reply: oneshot::Sender<Result<(), String>> },
-    /// Creates, alters or drops a keyspace.
+    /// Creates, alters, truncates or drops keyspaces.
     ChangeCatalog {
-        change: CatalogChange,
+        change: KeyspaceChange,
         timeout: Duration,
         reply: oneshot::Sender<ChangeOutcome>,
     },

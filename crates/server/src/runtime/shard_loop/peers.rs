@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvorum_node::{
-    Input, Lane, Message, NodeId, Op, PeerShard, RowVersion, ShardIndex, View, partition_of_message,
+    Failure, FailureKind, Input, Lane, Message, NodeId, Op, PeerShard, Response, RowVersion,
+    ShardIndex, View, partition_of_message,
 };
 
 use super::{ShardLoop, with};
@@ -66,8 +67,24 @@ impl Peers {
         message: Message,
     ) -> bool {
         let Some(connections) = self.members.get(&to.node) else { return false };
-        let (weight, frame) = (message.weight(), codec::data::frame(to, row, message));
-        connections.outbox(lane).push(weight, Outgoing { until, frame })
+        let push = |message: Message| {
+            let (weight, frame) = (message.weight(), codec::data::frame(to, row, message));
+            connections.outbox(lane).push(weight, Outgoing { until, frame })
+        };
+        let op = message.op();
+        let is_read_reply = matches!(
+            message,
+            Message::ReadReply { .. }
+                | Message::ScanReply { .. }
+                | Message::ForwardReply { response: Response::Value { .. }, .. }
+        );
+        let is_queued = push(message);
+        if !is_queued && is_read_reply {
+            // A refusal usually still fits, and saves the coordinator from waiting for a timeout.
+            let why = "too many responses are queued between two nodes; slow down and retry";
+            push(Message::Refused { op, failure: Failure::new(FailureKind::Overloaded, why) });
+        }
+        is_queued
     }
 }
 

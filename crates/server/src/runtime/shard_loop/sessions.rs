@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use kvorum_node::{
-    ClientRef, Failure, FailureKind, Input, Now, Request, RequestPhase, Response, ShardIndex,
-    TraceStep, View, partition_of_request,
+    ClientRef, DEFAULT_PAIR_BYTES, Failure, FailureKind, Input, Now, Request, RequestPhase,
+    Response, ShardIndex, TraceStep, View, partition_of_request,
 };
 use slab::Slab;
 use tokio::sync::oneshot;
@@ -16,9 +16,9 @@ use super::ShardLoop;
 use super::unread::{Unread, UnreadBytes};
 use crate::runtime::mailbox::{Mail, Traced};
 
-/// The memory that one session may reserve for replies: 1,024 entries of 10 KiB. Further requests
+/// The memory that one session may reserve for requests: 1,024 entries of 10 KiB. Further requests
 /// are rejected immediately, because retrying them elsewhere or later is better than queueing them.
-pub(crate) const SESSION_BYTES: usize = 10 << 20;
+const SESSION_BYTES: usize = 10 << 20;
 /// The size of a scan page, not counting its last entry.
 const SCAN_BYTES: usize = 256 << 10;
 const STOPPING: &str = "this node is stopping; try another node";
@@ -211,16 +211,19 @@ impl Reply {
 }
 
 impl ShardLoop {
-    /// Admits a request, or replies with a rejection.
+    /// Admits a request that writes an entry of `bytes`, or replies with a rejection. Replies above
+    /// the default entry size are not reserved: they are limited when they arrive (`unread.rs`).
     pub(crate) fn reserve(
         &mut self,
         session: SessionId,
         id: u64,
         kind: RequestKind,
+        bytes: usize,
         now: Duration,
     ) -> Option<Ticket> {
         let page = if kind == RequestKind::Scan { SCAN_BYTES } else { 0 };
-        let pending = Pending { id, kind, reserved_bytes: page + self.pair_bytes() };
+        let least = self.pair_bytes().min(DEFAULT_PAIR_BYTES as usize);
+        let pending = Pending { id, kind, reserved_bytes: page + bytes.max(least) };
         let (from, fits) = self.sessions.register(session, pending)?;
         let rejection = if self.draining {
             Failure::new(FailureKind::Rejected, STOPPING)

@@ -1,14 +1,29 @@
 //! Keyspace requests and responses in protobuf.
 
-use kvorum_node::{CatalogChange, Keyspace, View};
+use kvorum_node::{DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, View};
 use kvorum_ring::Replication;
 use kvorum_wire::v1;
+use tonic::{Request, Response, Status};
 
-use super::timeout;
+use super::{AdminService, timeout};
 use crate::api::admin::{Admin, AdminError};
 use crate::codec::catalog::{
     BadCatalog, alteration_from_wire, creation_from_wire, keyspace_to_wire,
 };
+
+#[tonic::async_trait]
+impl v1::keyspaces_server::Keyspaces for AdminService {
+    async fn truncate_keyspaces(
+        &self,
+        request: Request<v1::TruncateKeyspacesRequest>,
+    ) -> Result<Response<v1::TruncateKeyspacesResponse>, Status> {
+        let admin = self.admin(&request);
+        let v1::TruncateKeyspacesRequest { names, timeout_ms } = request.into_inner();
+        let names = names.into_iter().map(Into::into).collect();
+        let unconfirmed = admin.truncate_keyspaces(names, timeout(timeout_ms)).await?;
+        Ok(Response::new(v1::TruncateKeyspacesResponse { unconfirmed }))
+    }
+}
 
 pub(super) fn list(view: &View) -> v1::ListKeyspacesResponse {
     let keyspaces = view.catalog.keyspaces().iter().map(|it| to_wire(view, it)).collect();
@@ -47,7 +62,7 @@ pub(super) async fn alter(
 
 pub(super) async fn apply(
     admin: &Admin,
-    change: CatalogChange,
+    change: KeyspaceChange,
     timeout_ms: u32,
 ) -> Result<v1::Keyspace, AdminError> {
     let keyspace = admin.change_keyspace(change, timeout(timeout_ms)).await?;
@@ -57,7 +72,15 @@ pub(super) async fn apply(
 fn to_wire(view: &View, keyspace: &Keyspace) -> v1::Keyspace {
     let replication =
         view.layout.as_ref().map(|layout| layout.replication().to_string()).unwrap_or_default();
-    v1::Keyspace { replication, ..keyspace_to_wire(keyspace) }
+    let max_pair_bytes = view.catalog.pair_bytes(keyspace.id);
+    let cluster = view.layout.as_ref().map_or(DEFAULT_PAIR_BYTES, |layout| layout.pair_bytes());
+    let effective_max_pair_bytes = max_pair_bytes.unwrap_or(cluster);
+    v1::Keyspace {
+        replication,
+        max_pair_bytes,
+        effective_max_pair_bytes,
+        ..keyspace_to_wire(keyspace)
+    }
 }
 
 impl From<BadCatalog> for AdminError {
