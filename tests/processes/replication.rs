@@ -3,6 +3,7 @@
 mod causality;
 mod clock;
 mod data_centres;
+pub(crate) mod gc;
 mod hints;
 mod late_writes;
 mod levels;

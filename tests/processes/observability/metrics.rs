@@ -196,8 +196,14 @@ fn the_monitoring_page_lists_exactly_the_exported_metrics() {
     let lines = text.lines().filter(|line| line.starts_with("kvorum_"));
     let exported: BTreeSet<String> =
         lines.filter_map(|line| line.split(['{', ' ']).next()).map(family_of).collect();
-    // A single node has no peers to compare its clock and data with.
-    let alone = ["kvorum_clock_offset_ms", "kvorum_partition_in_step_seconds"];
+    // A single node has no peers to compare its clock and data with, or to wait for. It has a
+    // horizon only after its second step.
+    let alone = [
+        "kvorum_clock_offset_ms",
+        "kvorum_partition_in_step_seconds",
+        "kvorum_gc_held_back",
+        "kvorum_gc_horizon_age_seconds",
+    ];
     let differing = exported.symmetric_difference(&named);
     let absent: Vec<&String> = differing.filter(|name| !alone.contains(&name.as_str())).collect();
     assert!(absent.is_empty(), "either undocumented or not exported: {absent:?}");

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use flate2::read::GzDecoder;
+use kvorum_client::WhyReplica;
 use serde_json::{Value, json};
 
 use crate::harness::{Cluster, Node, block_on, client, missing, wait_for};
@@ -92,13 +93,14 @@ fn start_all_but(cluster: &mut Cluster, except: &[&str]) {
 
 /// Waits until the three replicas agree on each of the keys `{prefix}1` to `{prefix}50`.
 fn wait_until_replicas_agree(cluster: &Cluster, prefix: &str) {
+    // The tombstones are older than the grace period, so they may have been purged already.
+    let is_stored = |it: &WhyReplica| it.found || prefix == "deleted" && it.error.is_none();
     for key in (1..=50).map(|number| format!("{prefix}{number}")) {
         wait_for(&format!("the replicas of {key} agree"), || {
             let why = block_on(async { client(cluster, &["n1"]).why(key.clone()).await }).unwrap();
-            let agreeing = why
-                .replicas
-                .iter()
-                .filter(|replica| replica.found && replica.versions == why.replicas[0].versions);
+            let agreeing = why.replicas.iter().filter(|replica| {
+                is_stored(replica) && replica.versions == why.replicas[0].versions
+            });
             (agreeing.count() == 3).then_some(())
         });
     }
@@ -118,6 +120,38 @@ fn data_directories_of_commit_632ad12_open_without_loss() {
     for keyspace in ["default", "carts", "sessions"] {
         release.assert_exports(&cluster, keyspace, &["n1", "n3"]);
         cluster.run("n2", &["-k", keyspace, "put", "new", "value", "-w", "all"]);
+    }
+}
+
+/// Tests that are too slow for CI.
+mod acceptance {
+    use super::*;
+    use crate::replication::gc::wait_until_absent;
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn the_cluster_of_commit_2819341_collects_its_tombstones() {
+        let flags = &["--memory", "64MiB", "--gc-grace", "10s"];
+        let release = Release { commit: "2819341", nodes: 5, first_port: 19_800, flags };
+        let Some(mut cluster) = release.unpack() else { return };
+        start_all_but(&mut cluster, &[]);
+        cluster.wait_until_up(5);
+        let deleted = || (1..=50).map(|number| format!("deleted{number}"));
+        deleted().for_each(|key| wait_until_absent(&cluster, "default", &key));
+
+        // n3 had the deleted values on disk.
+        let node = cluster.node_mut("n3");
+        node.kill();
+        node.restart();
+        cluster.wait_until_up(5);
+        cluster.run("n1", &["repair", "--watch"]);
+        for key in deleted() {
+            let read = cluster.kvctl("n3", &["get", &key, "-r", "all"]);
+            assert_eq!(read.status.code(), Some(1), "{key}: {read:?}");
+        }
+        for keyspace in ["default", "carts", "sessions", "accounts"] {
+            release.assert_exports(&cluster, keyspace, &["n1", "n3", "n5"]);
+        }
     }
 }
 

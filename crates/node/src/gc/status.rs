@@ -115,7 +115,7 @@ impl HoldupReason {
             Self::OlderVersion => {
                 "it runs an older version, so collection has not started; upgrade it"
             }
-            Self::Down => "it is down; restart it, or run `kvctl node remove` if it is lost",
+            Self::Down => "it is down; restart it, or run `kvctl node remove --lost` if it is lost",
             Self::CountedHints => {
                 "it holds hints that counted towards a write quorum; `kvctl hints` shows the \
                  nodes that must return, or be removed"

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_node::{
     Agreement, Explanation, Failure, FailureKind, KeyspaceId, Operation, PurgeWait, Request,
-    Response, purge_waits,
+    Response, merge, purge_waits,
 };
 use kvorum_ring::Token;
 
@@ -54,9 +54,9 @@ impl Admin {
         let StatusReport { snapshot, unix_ms, .. } = self.node.status().await?;
         let partition = layout_of(&snapshot.view)?.partitions().of(Token::of(key));
         let records = explanation.replicas.iter().filter_map(|it| it.held.as_ref().ok()?.as_ref());
-        let newest = records.max_by_key(|record| record.time());
-        Ok(newest.zip(snapshot.gc).map_or_else(Vec::new, |(record, gc)| {
-            purge_waits(record, partition, &snapshot.view, &gc, unix_ms)
+        let merged = records.cloned().fold(None, |merged, record| merge(merged, Some(record)));
+        Ok(merged.zip(snapshot.gc).map_or_else(Vec::new, |(record, gc)| {
+            purge_waits(&record, partition, &snapshot.view, &gc, unix_ms)
         }))
     }
 

@@ -23,6 +23,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         Arc::new(View::new(NodeId(1), None, None, Arc::default(), Default::default(), "dc", None));
     let figures = Figures::default();
     let (_snapshot, snapshot) = watch::channel(Snapshot {
+        gc: None,
         cluster: None,
         duplicate_of: None,
         view,
