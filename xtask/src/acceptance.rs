@@ -3,6 +3,7 @@
 //! To add a part, write a module with a function `run(&Context)`, and give it a variant in `Part`.
 //! `cluster` and `process` start real programs for it.
 
+mod churn;
 mod cluster;
 mod process;
 mod upgrade;
@@ -35,6 +36,10 @@ pub(crate) struct Args {
 enum Part {
     /// Upgrades a cluster of the released commit node by node, under `kvbench verify`.
     Upgrade,
+    /// Runs the tests in modules named `acceptance`, always on a debug build of the working tree.
+    Tests,
+    /// Writes expiring keys for twenty minutes; disk use, memory and scan time must stay level.
+    Churn,
 }
 
 /// The inputs of a part.
@@ -73,9 +78,15 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
         let context = Context { root, args, directory };
         let run = match part {
             Part::Upgrade => upgrade::run,
+            Part::Tests => tests,
+            Part::Churn => churn::run,
         };
         println!("data and logs: {}", context.directory.display());
         crate::step(name.get_name(), || run(&context))?;
     }
     Ok(())
+}
+
+fn tests(context: &Context<'_>) -> Result<()> {
+    crate::ignored_tests(context.root, "acceptance::")
 }

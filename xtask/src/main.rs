@@ -116,16 +116,18 @@ fn ci(root: &Path) -> Result<()> {
     // After the docs, whose checked dependencies it reuses.
     step("api", || api::check(root, None))?;
     step("tests", || cargo(root, &["test", "--workspace", "--locked"], &[]))?;
-    // Tests in modules named `long`, which `cargo test` skips. They are CPU-bound, so run at most
-    // one per CPU.
+    step("long tests", || ignored_tests(root, "long::"))
+}
+
+/// Runs the tests of modules that `cargo test` skips. They are CPU-bound, so at most one runs per
+/// CPU.
+fn ignored_tests(root: &Path, module: &str) -> Result<()> {
     let cpus = std::thread::available_parallelism().map_or(1, usize::from).to_string();
-    step("long tests", || {
-        cargo(
-            root,
-            &["test", "--workspace", "--locked", "--tests", "--", "--ignored", "long::"],
-            &[("RUST_TEST_THREADS", &cpus)],
-        )
-    })
+    cargo(
+        root,
+        &["test", "--workspace", "--locked", "--tests", "--", "--ignored", module],
+        &[("RUST_TEST_THREADS", &cpus)],
+    )
 }
 
 fn publish_check(root: &Path) -> Result<()> {

@@ -75,12 +75,12 @@ fn verify_does_not_pass_an_unreachable_cluster() {
     assert_eq!((code, &verdict["clean"]), (Some(3), &false.into()), "{verdict:#}");
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn verify_terminates_if_the_cluster_never_returns() {
         let mut cluster = Cluster::start(3, &["--engine", "memory"]);
         let directory = tempfile::tempdir().unwrap();
@@ -95,7 +95,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn verify_passes_under_kills_pauses_and_partitions() {
         let network = Network::new();
         let mut cluster = Cluster::behind(&network, 3, &[]);

@@ -71,13 +71,13 @@ fn line_with(process: &Process, text: &str) -> String {
     wait_for(text, || Some(process.line("")).filter(|line| line.contains(text)))
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
     use super::line_with;
     use crate::harness::{Process, assert_success, binaries, binary, kvctl};
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn the_cluster_scales_out_under_load_and_in_when_idle() {
         let directory = tempfile::tempdir().unwrap();
         let start = |program: &str, words: &str, more: &[&str]| {

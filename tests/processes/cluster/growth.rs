@@ -80,14 +80,19 @@ fn joining_and_decommissioning_rebalance_the_data() {
     let plan = cluster.run("n1", &["layout", "plan", "set", "n1", "--weight", "1"]);
     assert!(plan.contains("no rebalancing in progress"), "{plan}");
     cluster.join(&[]);
-    cluster.wait_until_rebalanced("n1", 4);
+    for node in ["n1", "n4"] {
+        cluster.wait_until_rebalanced(node, 4);
+    }
     let layout = cluster.layout("n4").unwrap();
     let shares = layout["nodes"].as_array().unwrap().iter().map(|node| &node["partitions"]);
     assert!(shares.clone().all(|share| *share == 192), "{layout}");
     cluster.assert_filled("n4", 500);
     // Each entry was streamed once, although three nodes had it.
-    let fetched = cluster.node("n4").metric("kvorum_repair_keys_total");
-    assert_eq!(fetched, cluster.entries_on("n4", 500) as f64);
+    let held = cluster.entries_on("n4", 500) as f64;
+    let fetched = wait_for("n4 has reported the streamed entries", || {
+        Some(cluster.node("n4").metric("kvorum_repair_keys_total")).filter(|it| *it >= held)
+    });
+    assert_eq!(fetched, held);
 
     cluster.run("n1", &["layout", "rate", "8MiB"]);
     let leave = cluster.run("n1", &["layout", "plan", "leave", "n2"]);
@@ -102,8 +107,11 @@ fn joining_and_decommissioning_rebalance_the_data() {
     assert!(leave.contains("192 replicas to move") && leave.contains("from n2 to"), "{leave}");
     cluster.run("n3", &["node", "leave", "n2"]);
     cluster.wait_until_rebalanced("n1", 3);
-    let states = || cluster.states("n1").unwrap();
-    assert!(states().contains(&("n2".to_owned(), "left".to_owned())), "{:?}", states());
+    for node in ["n1", "n2", "n3", "n4"] {
+        wait_for(&format!("{node} knows that n2 has left"), || {
+            cluster.states(node)?.contains(&("n2".to_owned(), "left".to_owned())).then_some(())
+        });
+    }
     // The decommissioned node still serves requests, by forwarding them.
     assert_eq!(cluster.run("n2", &["get", "key-7"]), "value-7\n");
     cluster.node_mut("n2").kill();
@@ -169,8 +177,8 @@ fn a_dead_node_is_replaced_by_an_empty_one() {
     assert_eq!(names.collect::<Vec<_>>(), ["n1", "n2", "n4"]);
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
     use super::*;
 
     const VERIFY: &str = "verify -o json --duration 30m";
@@ -187,7 +195,7 @@ mod long {
     /// Scales from three nodes to six and back, at half the throughput of three. One joining node
     /// is killed twice; other nodes are killed, paused and partitioned.
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn scaling_under_load_and_faults_loses_no_write() {
         let network = Network::new();
         let mut cluster = Cluster::behind(&network, 3, &["--transfer-rate", "2MiB"]);
@@ -231,7 +239,7 @@ mod long {
     /// handles the replacement is killed too. Another node takes over the replicas, and the first
     /// deletes its partial data.
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_joining_node_that_dies_can_be_replaced() {
         let mut cluster = Cluster::bootstrap(3, &["--partitions", "16"], &[]);
         cluster.fill(5000);
@@ -270,7 +278,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn two_of_five_nodes_recover_from_simultaneous_disk_loss() {
         let mut cluster = Cluster::start(5, &[]);
         cluster.fill(1000);
@@ -292,7 +300,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_data_centre_is_added_and_decommissioned() {
         let mut cluster = Cluster::start(3, &["--dc", "paris"]);
         cluster.fill(500);

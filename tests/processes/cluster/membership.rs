@@ -142,12 +142,12 @@ fn status_watch_reports_changes_and_fails_over() {
     assert_eq!(lines.interrupt(), Some(0));
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_large_cluster_converges_in_time_and_idles_cheaply() {
         let flags = ["--engine", "memory", "--memory", "64MiB", "--shards", "1"];
         let start = Instant::now();

@@ -58,12 +58,12 @@ async fn write(client: Client, name: String, fault: Arc<AtomicUsize>) -> Outcome
     outcomes
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn host_faults_affect_only_that_node_and_lose_no_write() {
         let temp = tempfile::tempdir().unwrap();
         let Some(disk) = SmallDisk::mount(temp.path(), 400 << 10) else {

@@ -172,12 +172,12 @@ fn a_lost_or_wrong_value_is_detected() {
     assert!({ deleted }.observe(1, value(1, 8).as_deref()).is_err());
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn repeated_kills_lose_no_acknowledged_write() {
         let mut cluster = Cluster::start(1, &["--memory", "64MiB", "--durability", "always"]);
         let runtime: Runtime =

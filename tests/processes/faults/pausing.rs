@@ -57,12 +57,12 @@ fn p99(latencies: &Latencies, from: Instant, until: Instant) -> (usize, Duration
     (taken.len(), taken[taken.len() * 99 / 100])
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_paused_replica_keeps_latency_bounded_and_catches_up() {
         let mut cluster = Cluster::start(3, &[]);
         let others = ["n1", "n2"].map(|name| cluster.node_mut(name).process().id());

@@ -113,8 +113,8 @@ fn a_configured_data_centre_without_nodes_is_a_problem() {
     assert!(problem["message"].as_str().unwrap().contains("0 of 2 replicas in rome"), "{problem}");
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
     use std::time::{Duration, Instant};
 
     use super::*;
@@ -122,7 +122,7 @@ mod long {
 
     /// Gossip routes around the broken link, so no node is down.
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_move_over_a_broken_link_is_reported_as_stuck() {
         let network = Network::new();
         // Each further partition adds a timeout, after which n4 progresses with another source.
@@ -143,7 +143,7 @@ mod long {
 
     /// At this rate, the pause after one page is longer than the stall timeout of 30 s.
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_rate_limited_move_is_never_reported_as_stuck() {
         let cluster = slow_cluster();
         cluster.run("n1", &["node", "leave", "n4"]);

@@ -187,26 +187,26 @@ fn a_paused_client_does_not_send_expired_writes() {
     });
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_repeatedly_paused_coordinator_does_not_start_expired_writes() {
         let cluster = Cluster::start(5, &[]);
         assert_newer_writes_survive(&cluster, 3, 9, pause(&cluster, COORDINATOR));
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn large_writes_that_expire_in_send_buffers_are_not_started() {
         let cluster = Cluster::start(5, &["--max-pair", "1MiB"]);
         assert_newer_writes_survive(&cluster, 1_000_000, 3, pause(&cluster, COORDINATOR));
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_healed_partition_delivers_no_expired_writes() {
         let network = Network::new();
         let cluster = Cluster::behind(&network, 5, &[]);
@@ -216,7 +216,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_paused_node_does_not_forward_expired_writes() {
         let cluster = Cluster::start(5, &[]);
         assert_newer_writes_survive(&cluster, 3, 3, pause(&cluster, FORWARDER));

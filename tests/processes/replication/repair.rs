@@ -70,18 +70,18 @@ fn repair_transfers_only_missed_writes() {
     assert_repairs_only_missed_writes(3000, 2000);
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn repair_transfers_exactly_20_000_missed_writes() {
         assert_repairs_only_missed_writes(ENTRIES, 20_000);
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_wiped_node_fetches_each_entry_once() {
         let mut cluster = Cluster::start(3, FLAGS);
         import(&cluster, "n1", (0..ENTRIES).map(|n| (n, format!("value {n}"))));

@@ -48,12 +48,12 @@ async fn work(
     }
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn retried_writes_take_effect_once_under_faults() {
         let mut cluster = Cluster::start(3, &[]);
         cluster.run("n2", &["keyspace", "create", "carts", "--mode", "causal", "--strict"]);

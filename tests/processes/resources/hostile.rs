@@ -764,12 +764,12 @@ fn invalid_frames_from_a_member_are_harmless() {
     }
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn many_idle_connections_on_any_port_are_harmless() {
         let mut victim = Victim::start(&["--engine", "memory"]);
         for (port, address) in victim.ports() {

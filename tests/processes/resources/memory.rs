@@ -111,12 +111,12 @@ where
     }
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_node_stays_within_125_percent_of_its_memory_budget() {
         let chosen = std::env::var("KVORUM_TEST_MEMORY")
             .ok()

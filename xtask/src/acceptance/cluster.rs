@@ -15,6 +15,8 @@ const PORTS: std::ops::Range<u16> = 30_000..32_000;
 
 pub(super) struct Cluster {
     directory: PathBuf,
+    /// Additional flags for every node.
+    flags: &'static [&'static str],
     nodes: Vec<Node>,
 }
 
@@ -27,11 +29,16 @@ struct Node {
 
 impl Cluster {
     /// Starts nodes named `n1`, `n2` and so on, and waits until the cluster is healthy.
-    pub(super) fn start(programs: &Programs, size: usize, directory: &Path) -> Result<Self> {
+    pub(super) fn start(
+        programs: &Programs,
+        size: usize,
+        directory: &Path,
+        flags: &'static [&'static str],
+    ) -> Result<Self> {
         let addresses = PORTS.map(|port| format!("127.0.0.1:{port}"));
         let mut free = addresses.filter(|address| TcpListener::bind(address).is_ok());
         let mut next = || free.next().with_context(|| format!("no port in {PORTS:?} is free"));
-        let mut cluster = Self { directory: directory.to_owned(), nodes: Vec::new() };
+        let mut cluster = Self { directory: directory.to_owned(), flags, nodes: Vec::new() };
         for _ in 0..size {
             cluster.nodes.push(Node {
                 client: next()?,
@@ -54,7 +61,7 @@ impl Cluster {
         let mut command = programs.command("kvnode");
         command.args(["run", "--name", &name, "--memory", "256MiB", "--listen", &node.client]);
         command.args(["--peer-listen", &node.peer, "--http-listen", &node.http]);
-        command.arg("--data-dir").arg(&data);
+        command.arg("--data-dir").arg(&data).args(self.flags);
         match index {
             0 => command.args(["--initial-nodes", &self.nodes.len().to_string()]),
             _ => command.args(["--seeds", &self.nodes[0].peer]),
@@ -72,6 +79,11 @@ impl Cluster {
 
     pub(super) fn stop_node(&mut self, index: usize) -> Result<()> {
         self.nodes[index].process.take().context("the node is not running")?.stop().map(drop)
+    }
+
+    /// The resident memory of the node at this index.
+    pub(super) fn resident_bytes(&self, index: usize) -> Result<u64> {
+        self.nodes[index].process.as_ref().context("the node is not running")?.resident_bytes()
     }
 
     /// The client addresses, as `--endpoint` takes them.

@@ -66,6 +66,13 @@ impl Process {
         Ok(fs::read_to_string(self.files.with_extension("out"))?)
     }
 
+    pub(super) fn resident_bytes(&self) -> Result<u64> {
+        let mut ps = Command::new("ps");
+        let kib =
+            crate::cargo::output(ps.args(["-o", "rss=", "-p", &self.child.id().to_string()]))?;
+        Ok(String::from_utf8(kib)?.trim().parse::<u64>()? << 10)
+    }
+
     pub(super) fn ensure_running(&mut self) -> Result<()> {
         match self.child.try_wait()? {
             Some(status) => bail!("{}.log: the process ended with {status}", self.files.display()),

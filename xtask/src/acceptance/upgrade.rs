@@ -29,7 +29,7 @@ pub(super) fn run(context: &Context<'_>) -> Result<()> {
     let (old, new) = (&context.old_programs()?, &context.new_programs()?);
     let directory = &context.directory;
     println!("starting {NODES} nodes of the old version");
-    let mut cluster = Cluster::start(old, NODES, directory)?;
+    let mut cluster = Cluster::start(old, NODES, directory, &[])?;
     let mut expected = import(&cluster, old, directory)?;
     let mut loads = [
         Load::start(&cluster, old, "register", &directory.join("old-kvbench"))?,

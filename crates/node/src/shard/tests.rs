@@ -6,6 +6,7 @@ mod bench;
 mod coordinator;
 mod expired;
 mod fitness;
+mod gc;
 mod hints;
 mod keyspaces;
 mod limits;

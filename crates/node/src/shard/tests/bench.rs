@@ -30,6 +30,8 @@ pub(super) struct Bench {
     /// Loads and scans wait for [`Bench::release`].
     pub(super) hold_reads: bool,
     pub(super) held: VecDeque<Effect>,
+    /// Number of scans that the shard has requested.
+    pub(super) scans: usize,
     requests: u64,
     replies: Vec<(u64, Response)>,
     sent: Vec<(u64, Lane, Message)>,
@@ -77,6 +79,7 @@ impl Bench {
             last_seq: LogSeq(0),
             hold_reads: false,
             held: VecDeque::new(),
+            scans: 0,
             requests: 0,
             replies: Vec::new(),
             sent: Vec::new(),
@@ -97,6 +100,7 @@ impl Bench {
 
     fn perform(&mut self, effects: Vec<Effect>, inputs: &mut VecDeque<Input>) {
         for effect in effects {
+            self.scans += usize::from(matches!(effect, Effect::Scan { .. }));
             match effect {
                 Effect::Reply { to, response } => self.replies.push((to.request, response)),
                 Effect::Send { to, lane, message, row, .. } => {
