@@ -227,7 +227,7 @@ Keys are ordered by partition, then by key. An export is not a snapshot:
 concurrent writes may or may not be included. tsv omits expiry times and
 siblings; jsonl includes both, and import restores them.")]
     Export(ExportArgs),
-    /// Create, list, alter and drop keyspaces
+    /// Create, list, alter, truncate and drop keyspaces
     #[command(after_help = "Examples:
   kvctl keyspace create sessions --ttl 30m
   kvctl put -k sessions user:1 token

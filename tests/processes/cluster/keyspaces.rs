@@ -202,7 +202,8 @@ mod long {
         let made = keyspace(&cluster, "n2", &["create", "sessions", "--ttl", "30m", "-w", "all"]);
         let expected = concat!(
             r#"{"name":"sessions","id":2,"mode":"lww","replication":"3","read":null,"#,
-            r#""write":"all","min_read":1,"min_write":1,"ttl_ms":1800000,"consistency":"sloppy"}"#
+            r#""write":"all","min_read":1,"min_write":1,"ttl_ms":1800000,"consistency":"sloppy","#,
+            r#""max_pair_bytes":10240}"#
         );
         assert_eq!(made, json(expected));
         cluster.run("n3", &["-k", "sessions", "put", "user:1", "token"]);

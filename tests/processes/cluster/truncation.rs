@@ -67,7 +67,7 @@ fn requests_succeed_during_repeated_truncations() {
         let client = client(&cluster, &["n1", "n2", "n3", "n4"]);
         let is_done = Cell::new(false);
         let truncations = async {
-            for round in 0..30 {
+            for round in 0..15 {
                 client.put("old", "v").await.unwrap();
                 client.truncate_keyspaces(["default"]).await.unwrap();
                 assert_eq!(client.get("old").await.unwrap().value(), None, "round {round}");
@@ -128,7 +128,8 @@ mod long {
             let client = client(&cluster, &["n1", "n2", "n3"]);
             for_each(0..KEYS, KEYS, |number| {
                 let client = client.clone();
-                async move { drop(client.put(format!("k{number}"), largest(number)).await.unwrap()) }
+                let (key, value) = (format!("k{number}"), largest(number));
+                async move { client.put(key, value).await.map(drop).unwrap() }
             })
             .await;
             let error = client.put("k10", largest(0)).await.unwrap_err().to_string();

@@ -12,7 +12,7 @@ const COMMANDS: &[(&[&str], &str)] = &[
     (&["delete", "unlink", "rm"], "kvctl del KEY"),
     (&["keys", "ls", "list", "range"], "kvctl scan --keys-only"),
     (&["dbsize"], "kvctl count"),
-    (&["flushdb", "flushall", "truncate"], "kvctl del --prefix ''"),
+    (&["flushdb", "flushall", "truncate"], "kvctl keyspace truncate NAME"),
     (&["ping", "endpoint", "alarm", "check"], "kvctl health"),
     (&["info", "member", "members", "nodes", "gossipinfo", "stats"], "kvctl status"),
     (&["watch", "monitor"], "kvctl status --watch"),

@@ -272,8 +272,7 @@ pub struct Limits {
     /// Maximum number of operations in flight before new ones are rejected as overload: 2,048, at
     /// most a tenth of a second's work. Requests from other coordinators count too.
     pub operations: usize,
-    /// Memory budget for operations in flight, assuming that each holds an entry of the maximum
-    /// size: 256 MiB, which allows about 2,600 operations with 100 KiB entries.
+    /// Memory budget for the keys and records that operations in flight hold: 256 MiB.
     pub operation_bytes: usize,
     /// Maximum bytes accepted but not yet durable before new writes are rejected as overload: 64
     /// MiB.
