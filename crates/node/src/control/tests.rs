@@ -5,6 +5,7 @@ mod bootstrap;
 mod changes;
 mod clock;
 mod data_loss;
+mod gc;
 mod health;
 mod incarnation;
 mod joining;

@@ -142,9 +142,15 @@ pub(super) struct Bench {
     pub(super) skews: BTreeMap<Address, i64>,
     /// Whether all processes speak peer protocol 8 besides 7.
     pub(super) is_upgraded: bool,
+    /// If set, processes start with garbage collection and its peer protocol.
+    pub(super) gc_grace: Option<Duration>,
 }
 
 impl Bench {
+    pub(super) fn with_gc_grace(grace: Duration) -> Self {
+        Self { gc_grace: Some(grace), ..Self::default() }
+    }
+
     pub(super) fn now(&self) -> Now {
         Now {
             elapsed: self.elapsed,
@@ -170,11 +176,14 @@ impl Bench {
         if self.is_upgraded {
             config.protocols = 7..=8;
         }
+        if self.gc_grace.is_some() {
+            config.protocols = 7..=crate::GC_PROTOCOL;
+        }
         let mut effects = Vec::new();
         let (peer, disk, disk_ceiling) =
             (Address::clone(&config.peer), config.saved.clone(), config.clock_floor);
         let (disk_identity, directory) = ((config.boot, config.in_doubt.clone()), config.directory);
-        let control = Control::new(config, self.clock_of(&peer), &mut effects);
+        let control = Control::start(config, self.gc_grace, self.clock_of(&peer), &mut effects);
         let process = Process {
             control,
             views: Vec::new(),
@@ -250,6 +259,12 @@ impl Bench {
     pub(super) fn change_keyspaces(&mut self, n: u64, ticket: u64, change: crate::KeyspaceChange) {
         let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
         self.at(n).control.change_keyspaces(now, ticket, change, seconds(5), &mut effects);
+        self.perform(address(n), effects);
+    }
+
+    pub(super) fn report_gc(&mut self, n: u64, report: GcReport) {
+        let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
+        self.at(n).control.handle_gc_report(now, report, &mut effects);
         self.perform(address(n), effects);
     }
 
@@ -356,7 +371,7 @@ pub(super) fn upgraded() -> Bench {
     bootstrap_on(Bench { is_upgraded: true, ..Bench::default() })
 }
 
-fn bootstrap_on(mut bench: Bench) -> Bench {
+pub(super) fn bootstrap_on(mut bench: Bench) -> Bench {
     bench.start(founder(1, 3));
     bench.start(new_node(2));
     bench.start(new_node(3));
