@@ -140,8 +140,8 @@ pub trait Engine: Send + Sync {
     /// fit. Call it about once a second. Does not block on disk I/O.
     fn limit_space(&self, _free_bytes: u64) {}
 
-    /// The free disk space that the engine needs to keep flushing and compacting at its current
-    /// size. It uses more if more is free. Cheap and non-blocking.
+    /// The free disk space that the engine needs to keep flushing and compacting.
+    /// It uses more if more is free. Cheap and non-blocking.
     fn scratch_bytes(&self) -> u64 {
         0
     }

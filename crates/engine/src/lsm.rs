@@ -12,6 +12,7 @@
 mod expiry;
 mod figures;
 mod hot;
+mod ranges;
 #[cfg(test)]
 mod tests;
 
@@ -265,20 +266,35 @@ impl Engine for LsmEngine {
     }
 
     fn drop_ranges(&self, ranges: &[KeyRange]) -> Result<bool, StoreError> {
-        let mut found = false;
-        for range in ranges.iter().filter_map(bounds) {
-            // An unreadable entry also counts, since it can still be dropped.
-            if self.db.range::<[u8]>(range).next().is_some() {
-                found = true;
-                self.db.drop_range::<[u8]>(range).map_err(|error| store_error(&error))?;
-                self.hot.all_written();
-            }
+        let plan = ranges::plan(&self.db, ranges.iter().filter_map(bounds));
+        if !plan.large.is_empty() {
+            let dropped = self.db.drop_ranges::<[u8]>(plan.large.iter().copied());
+            self.hot.all_written();
+            dropped.map_err(|error| self.reports.error(&error))?;
         }
-        Ok(found)
+        if !plan.keys.is_empty() {
+            let mut batch = LogBatch::new();
+            let deleted = plan.keys.iter().try_for_each(|key| batch.delete(key));
+            deleted
+                .and_then(|()| self.db.write(batch, self.durability))
+                .map_err(|error| store_error(&error))?;
+            let stripes: Vec<_> =
+                plan.keys.iter().map(|key| self.hot.stripe_of_bytes(key)).collect();
+            self.hot.written(&stripes);
+        }
+        Ok(!plan.large.is_empty() || !plan.keys.is_empty())
     }
 
     fn compact(&self) -> Result<(), StoreError> {
-        self.db.compact_range::<[u8]>(..).map_err(|error| self.reports.error(&error))
+        self.db.compact().map_err(|error| self.reports.error(&error))
+    }
+
+    fn limit_space(&self, free_bytes: u64) {
+        self.db.limit_space(free_bytes);
+    }
+
+    fn scratch_bytes(&self) -> u64 {
+        self.db.scratch_bytes()
     }
 
     fn check(&self, pace: &mut dyn FnMut(u64) -> bool) -> Result<Checked, StoreError> {

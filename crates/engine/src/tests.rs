@@ -248,3 +248,19 @@ fn a_scrub_of_intact_data_finds_nothing_and_can_be_cancelled() {
         }
     });
 }
+
+#[test]
+fn dropping_ranges_deletes_exactly_their_keys() {
+    on_every_engine(|engine, reports| {
+        let keys = [key(1, "a"), key(1, "b"), key(2, "a"), key(3, "a")];
+        store(engine, reports, 1, keys.iter().map(|key| (key.clone(), record(1, "v"))).collect());
+        let range = |partition, after| {
+            KeyRange::of_partition(KeyspaceId(1), PartitionId(partition), b"", after)
+        };
+        let inverted = KeyRange { start: range(3, None).start, ..range(1, None) };
+        assert_eq!(engine.drop_ranges(&[range(4, None), inverted]), Ok(false));
+        assert_eq!(engine.drop_ranges(&[range(1, Some(b"a")), range(3, None)]), Ok(true));
+        engine.compact().unwrap();
+        assert_eq!(keys.map(|key| engine.get(&key).unwrap().is_some()), [true, false, true, false]);
+    });
+}

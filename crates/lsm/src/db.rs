@@ -7,6 +7,7 @@ use core::ops::RangeBounds;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use crate::batch::Batch;
 use crate::compaction::filter::CompactionFilter;
@@ -31,6 +32,7 @@ mod install;
 mod open;
 mod pressure;
 mod read;
+mod reclaim;
 mod repair;
 mod tables;
 mod ticket;
@@ -43,7 +45,7 @@ pub use self::repair::{Repaired, repair, repair_on};
 pub use self::ticket::Ticket;
 pub use self::verify::{Checked, Verified};
 
-use self::engine::Engine;
+use self::engine::{Engine, lock};
 use self::open::Opening;
 
 /// A handle to an open database. Clones share the same database, which is closed by
@@ -361,7 +363,55 @@ impl Db {
     /// Same as [`write`](Self::write).
     pub fn drop_range<K: AsRef<[u8]> + ?Sized>(&self, range: impl RangeBounds<K>) -> Result<()> {
         self.engine().check()?;
-        self.engine().drop_range(&Edges::new(&range))
+        self.engine().drop_ranges(&[Edges::new(&range)])
+    }
+
+    /// Like [`drop_range`](Self::drop_range) for each range, with one flush for all of them and one
+    /// manifest edit per 512. Other writes continue meanwhile. If more than 512 ranges would await
+    /// compaction, the call first compacts the earlier ones.
+    ///
+    /// # Errors
+    /// Same as [`write`](Self::write). Some of the ranges may have been dropped.
+    pub fn drop_ranges<K: AsRef<[u8]> + ?Sized>(
+        &self,
+        ranges: impl IntoIterator<Item = impl RangeBounds<K>>,
+    ) -> Result<()> {
+        self.engine().check()?;
+        let ranges: Vec<_> = ranges.into_iter().map(|range| Edges::new(&range)).collect();
+        self.engine().drop_ranges(&ranges)
+    }
+
+    /// Reclaims the space of all deleted, overwritten and expired entries and of the old WAL
+    /// segments. Unlike [`compact_range`](Self::compact_range), it skips tables that cannot shrink,
+    /// and needs free space for only one table at a time. Work that does not fit is left out.
+    /// Expired entries are found through [`CompactionFilter::hint`].
+    ///
+    /// # Errors
+    /// Same as [`write`](Self::write).
+    pub fn compact(&self) -> Result<()> {
+        self.engine().check()?;
+        self.engine().compact_all()
+    }
+
+    /// Reports the free disk space. Call it about once a second. Compactions then leave room for
+    /// flushes, and are split or postponed if their output may not fit.
+    pub fn limit_space(&self, free_bytes: u64) {
+        lock(&self.engine().reclaimer.space).report(free_bytes);
+    }
+
+    /// Returns the free disk space that suffices to flush all memtables and to run the smallest
+    /// regular compaction. It depends only on the options.
+    #[must_use]
+    pub fn scratch_bytes(&self) -> u64 {
+        self.engine().scratch_bytes()
+    }
+
+    /// Advances the time of a database with [`Runner::Manual`], which reads no clock. Once per
+    /// second of that time, [`run_one`](Self::run_one) looks for space to reclaim. Has no effect
+    /// with threads.
+    pub fn advance_time(&self, by: Duration) {
+        let mut time = lock(&self.engine().reclaimer.manual_time);
+        *time = time.saturating_add(by);
     }
 
     /// Creates a point-in-time copy of the database in a new directory on the same file system.

@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use crate::compaction::busy::Busy;
 use crate::compaction::pick::Pick;
+use crate::version::File;
 
 mod threads;
 
 pub(crate) use threads::{Threads, lower_priority};
 
-/// Idle workers poll at this interval, because a reader may have released the last reference to
-/// obsolete tables without waking them.
-const POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// Idle workers poll at this interval, because values expire, and readers release obsolete
+/// tables, without waking them.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How background work is run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +36,10 @@ pub(crate) enum Job {
     Compact(Box<Pick>, u64),
     /// Delete the files of obsolete tables.
     Clean,
+    /// Seal the active memtable if it holds garbage.
+    Inspect,
+    /// Estimate the garbage that this table of this level holds or creates.
+    Survey(usize, Arc<File>),
 }
 
 /// The running jobs, and the threads that wait for them.
@@ -54,6 +59,8 @@ pub(crate) struct Jobs {
 pub(crate) struct State {
     pub(crate) busy: Busy,
     pub(crate) flushing: bool,
+    /// Whether a [`Job::Survey`] is running.
+    pub(crate) surveying: bool,
     finished: u64,
 }
 
@@ -73,6 +80,11 @@ impl Jobs {
     pub(crate) fn wake(&self) {
         drop(self.state());
         self.work.notify_all();
+    }
+
+    /// Wakes stalled writers. The caller must hold the state lock.
+    pub(crate) fn wake_writers(&self) {
+        self.progress.notify_all();
     }
 
     /// Requests a flush.

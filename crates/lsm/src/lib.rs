@@ -9,6 +9,7 @@
 //! | `jobs` | scheduling of background work |
 //! | `version` | the set of live tables, edits to it, and the manifest |
 //! | `compaction` | picking compactions, and deciding which entries they keep |
+//! | `reclaim` | estimating the garbage in tables, and reclaiming it within the free space |
 //! | `log`, `batch` | the write-ahead log (WAL) and write batches |
 //! | `memtable` | the most recent writes, in memory |
 //! | `table`, `cache` | SSTables and the block cache |
@@ -56,12 +57,13 @@ mod memtable;
 mod metrics;
 mod names;
 mod options;
+mod reclaim;
 mod table;
 mod version;
 mod write;
 
 pub use batch::{Batch, MAX_BATCH, MAX_KEY, MAX_VALUE, Operation, Operations};
-pub use compaction::filter::{CompactionFilter, Decision};
+pub use compaction::filter::{CompactionFilter, Decision, Hint};
 pub use db::{
     Builder, Checked, Db, GroupTimes, IngestWriter, Repaired, Snapshot, Ticket, TryGet, Value,
     Verified, repair, repair_on,

@@ -126,6 +126,15 @@ impl Memtable {
         Sorted::between(None, self.last.get())
     }
 
+    /// Iterates over the entries in reverse order of insertion: key, sequence number, kind, value.
+    pub(crate) fn newest_first(&self) -> impl Iterator<Item = (&[u8], Sequence, Kind, &[u8])> {
+        let last: Option<Record<'_>> = self.last.get();
+        std::iter::successors(last, |record| record.previous().get()).map(|record| {
+            let (sequence, kind, value) = version(record);
+            (record.key().0, sequence, kind, value)
+        })
+    }
+
     /// Returns the memory usage in bytes, including a reserve for a tree of all entries.
     pub(crate) fn bytes(&self) -> usize {
         size_of::<Self>() + self.index.bytes() + self.bytes.load(Ordering::Relaxed)

@@ -70,6 +70,11 @@ pub struct Metrics {
     pub dropped_ranges: u64,
     /// Compaction debt: bytes by which the levels exceed their targets.
     pub debt: u64,
+    /// Bytes by which compactions and dropped ranges have shrunk the tables.
+    pub reclaimed_bytes: u64,
+    /// Estimated bytes of deleted and expired entries in tables, excluding dropped ranges. Updated
+    /// about once a second.
+    pub reclaimable_bytes: u64,
 }
 
 /// Metrics of one level.
@@ -138,6 +143,7 @@ pub(crate) struct Counters {
     pub(crate) filtered: Counter,
     pub(crate) replaced: Counter,
     pub(crate) edits: Counter,
+    pub(crate) reclaimed_bytes: Counter,
     pub(crate) read: [Counter; LEVELS],
     pub(crate) written: [Counter; LEVELS],
 }
@@ -172,6 +178,7 @@ impl Counters {
             filtered: self.filtered.get(),
             replaced: self.replaced.get(),
             edits: self.edits.get(),
+            reclaimed_bytes: self.reclaimed_bytes.get(),
             ..Metrics::default()
         };
         for (level, (read, written)) in

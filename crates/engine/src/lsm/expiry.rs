@@ -7,7 +7,7 @@
 //! that it has expired.
 
 use bytes::Bytes;
-use kvorum_lsm::{CompactionFilter, Decision};
+use kvorum_lsm::{CompactionFilter, Decision, Hint};
 use kvorum_node::{RECORD_OVERHEAD, Record};
 
 use crate::Expiry;
@@ -16,18 +16,48 @@ impl CompactionFilter for Expiry {
     fn decide(&self, _key: &[u8], value: &[u8]) -> Decision {
         stripped(value, self).map_or(Decision::Keep, Decision::Replace)
     }
+
+    fn hint(&self, _key: &[u8], stored: &[u8]) -> Hint {
+        let Some(record) = outline(stored) else { return Hint::default() };
+        let cut_off = stored.len() - record.as_bytes().len();
+        // Of several siblings, report the last expiry: by then all of these bytes are removable.
+        let (mut has_value, mut last_expiry, mut bytes) = (false, None, cut_off);
+        for version in record.versions() {
+            let Some(value) = version.value else { continue };
+            has_value = true;
+            if version.expires_at_ms.is_some() {
+                last_expiry = last_expiry.max(version.expires_at_ms);
+                bytes += value.len();
+            }
+        }
+        match last_expiry {
+            Some(at) => Hint::default().expires(at, bytes as u64),
+            None if has_value => Hint::default(),
+            None => Hint::default().deletion_marker(),
+        }
+    }
+
+    fn now(&self) -> u64 {
+        (self.unix_ms)().saturating_sub(self.grace_ms)
+    }
+}
+
+/// Parses a record, possibly with a truncated value. A prefix of an `lww` record is itself a valid
+/// record, so most values need not be copied.
+fn outline(stored: &[u8]) -> Option<Record> {
+    let head = &stored[..stored.len().min(RECORD_OVERHEAD)];
+    match Record::parse(Bytes::copy_from_slice(head)) {
+        Ok(record) if !record.is_causal() || head.len() == stored.len() => Some(record),
+        _ => Record::parse(Bytes::copy_from_slice(stored)).ok(),
+    }
 }
 
 /// Returns the record without its expired values, or `None` if there are none to drop.
 fn stripped(stored: &[u8], expiry: &Expiry) -> Option<Vec<u8>> {
+    let record = outline(stored)?;
+    // Most records never expire, and need no reading of the clock.
+    record.versions().find_map(|version| version.expires_at_ms)?;
     let expired_by = (expiry.unix_ms)().checked_sub(expiry.grace_ms)?;
-    // A prefix of an `lww` record is itself a valid record with a truncated value, so most values
-    // need not be copied for this check.
-    let head = &stored[..stored.len().min(RECORD_OVERHEAD)];
-    let record = match Record::parse(Bytes::copy_from_slice(head)) {
-        Ok(head) if !head.is_causal() => head,
-        _ => Record::parse(Bytes::copy_from_slice(stored)).ok()?,
-    };
     Some(record.without_expired(expired_by)?.as_bytes().to_vec())
 }
 
@@ -73,6 +103,18 @@ mod tests {
         }
         assert_eq!(decide(None, Some(1)).1, Decision::Keep, "the value is already gone");
         assert_eq!(decide(Some(b"v"), Some(u64::MAX)).1, Decision::Keep);
+    }
+
+    #[test]
+    fn hints_announce_tombstones_and_expiring_values() {
+        let expiry = Expiry { unix_ms: Arc::new(|| NOW), grace_ms: GRACE };
+        let hint = |value, at| expiry.hint(b"key", decide(value, at).0.as_bytes());
+        assert_eq!(expiry.now(), NOW - GRACE);
+        assert_eq!(hint(Some(&[7; 5000]), Some(9)), Hint::default().expires(9, 5000));
+        assert_eq!(hint(Some(&[7; 5000]), None), Hint::default());
+        assert_eq!(hint(None, None), Hint::default().deletion_marker());
+        assert_eq!(hint(None, Some(9)), Hint::default().deletion_marker());
+        assert_eq!(expiry.hint(b"key", b"x"), Hint::default());
     }
 
     #[test]

@@ -106,6 +106,18 @@ pub(super) fn figures(lsm: &Metrics, hot: HotMetrics) -> Vec<Figure> {
             "Expired cells whose value was dropped by compaction",
             lsm.replaced,
         ),
+        counter(
+            "kvorum_lsm_reclaimed",
+            "Bytes by which compactions and range deletes have shrunk the tables",
+            lsm.reclaimed_bytes,
+        )
+        .with_unit(Unit::Bytes),
+        gauge(
+            "kvorum_lsm_reclaimable",
+            "Estimated bytes of deleted and expired data in the tables",
+            lsm.reclaimable_bytes,
+        )
+        .with_unit(Unit::Bytes),
         gauge("kvorum_lsm_memtable", "Memory used by memtables", lsm.memtable_bytes)
             .with_unit(Unit::Bytes),
         gauge(

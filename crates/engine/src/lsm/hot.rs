@@ -95,7 +95,11 @@ impl HotRecords {
     }
 
     pub(super) fn stripe_of(&self, key: &StoredKey) -> Stripe {
-        Stripe(self.hash.hash_one(key.as_bytes()) as u32 & (self.stripes.len() - 1) as u32)
+        self.stripe_of_bytes(key.as_bytes())
+    }
+
+    pub(super) fn stripe_of_bytes(&self, key: &[u8]) -> Stripe {
+        Stripe(self.hash.hash_one(key) as u32 & (self.stripes.len() - 1) as u32)
     }
 
     fn stripe(&self, key: &StoredKey) -> &AtomicU64 {

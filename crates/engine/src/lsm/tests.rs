@@ -391,3 +391,58 @@ fn options_are_valid_for_any_memory_budget() {
         options(&Shares::of(budget)).validate().unwrap();
     }
 }
+
+#[test]
+fn small_ranges_are_deleted_without_a_flush_and_large_ones_with_one() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, journal) = open(directory.path());
+    let stored = |partition, number: u32| {
+        StoredKey::new(KeyspaceId(1), PartitionId(partition), &number.to_be_bytes())
+    };
+    let range =
+        |partition| KeyRange::of_partition(KeyspaceId(1), PartitionId(partition), b"", None);
+    let keys = [(0, 10), (1, 10), (2, 9000), (4, 10)].into_iter().flat_map(|(partition, count)| {
+        (0..count).map(move |number| (stored(partition, number), record(1, b"value", None)))
+    });
+    submit(&engine, 1, keys.collect());
+    journal.wait(1);
+    for partition in [0, 2] {
+        assert!(engine.get(&stored(partition, 0)).unwrap().is_some());
+    }
+
+    assert_eq!(engine.drop_ranges(&[range(0), range(3)]), Ok(true));
+    assert_eq!((engine.db.metrics().operations, engine.db.metrics().dropped_ranges), (9040, 0));
+    assert_eq!(engine.hot.get(&stored(0, 0)), None);
+    assert_eq!(engine.drop_ranges(&[range(0), range(3)]), Ok(false));
+
+    assert_eq!(engine.drop_ranges(&[range(2), range(4)]), Ok(true));
+    assert_eq!((engine.db.metrics().operations, engine.db.metrics().flushes), (9040, 1));
+    assert_eq!(engine.hot.get(&stored(2, 0)), None);
+    assert_eq!(engine.db.range::<[u8]>(..).count(), 10);
+    engine.compact().unwrap();
+    assert_eq!(engine.db.metrics().levels.iter().map(|level| level.entries).sum::<u64>(), 10);
+}
+
+#[test]
+fn expired_and_deleted_values_are_reclaimed_in_the_background() {
+    let directory = tempfile::tempdir().unwrap();
+    let clock = Arc::new(AtomicU64::new(0));
+    let (engine, journal) = try_open(directory.path(), &clock).unwrap();
+    let keys = || (0..100).map(|number: u32| (number, key(&number.to_string())));
+    let value = |(number, key)| (key, record(1, &[7; 8000], (number < 50).then_some(1000)));
+    submit(&engine, 1, keys().map(value).collect());
+    journal.wait(1);
+    engine.db.flush().unwrap();
+    let dot = Dot { time: Timestamp::from_bits(2), actor: ActorId(1) };
+    let tombstone = |(_, key)| (key, Record::lww(dot, None, None));
+    submit(&engine, 2, keys().skip(50).map(tombstone).collect());
+    journal.wait(2);
+    engine.db.flush().unwrap();
+    clock.store(100_000, Ordering::Relaxed);
+    let deadline = std::time::Instant::now() + Duration::from_secs(60);
+    while engine.db.metrics().table_bytes() > 8000 {
+        assert!(std::time::Instant::now() < deadline, "{:?}", engine.db.metrics());
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    assert_eq!(engine.db.range::<[u8]>(..).count(), 100);
+}

@@ -14,6 +14,8 @@ struct Reserved {
     levels: [usize; 2],
     first: Box<[u8]>,
     last: Box<[u8]>,
+    /// The most that the compaction writes.
+    bytes: u64,
 }
 
 impl Busy {
@@ -48,8 +50,14 @@ impl Busy {
             levels,
             first: first.into(),
             last: last.into(),
+            bytes: pick.scratch(),
         });
         self.last
+    }
+
+    /// Returns the disk space that the running compactions may use.
+    pub(crate) fn scratch(&self) -> u64 {
+        self.ranges.iter().map(|reserved| reserved.bytes).sum()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -10,6 +10,42 @@
 pub trait CompactionFilter: Send + Sync + 'static {
     /// Decides whether to keep, remove or replace an entry.
     fn decide(&self, key: &[u8], value: &[u8]) -> Decision;
+
+    /// Describes an entry, so that the database can reclaim space without waiting for a regular
+    /// compaction. It is called for every value that is written to a table, and should be fast. A
+    /// wrong hint costs space or I/O, but never data.
+    fn hint(&self, _key: &[u8], _value: &[u8]) -> Hint {
+        Hint::default()
+    }
+
+    /// Returns the time on the clock that [`Hint::expires`] refers to, in any unit.
+    fn now(&self) -> u64 {
+        0
+    }
+}
+
+/// What a [`CompactionFilter`] knows about the garbage that an entry creates.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Hint {
+    pub(crate) is_marker: bool,
+    /// When how many bytes become removable.
+    pub(crate) expiry: Option<(u64, u64)>,
+}
+
+impl Hint {
+    /// Marks the entry as the application's own tombstone: a small value that probably replaces a
+    /// large one.
+    #[must_use]
+    pub fn deletion_marker(self) -> Self {
+        Self { is_marker: true, ..self }
+    }
+
+    /// States that the filter removes `bytes` of the entry once [`CompactionFilter::now`] reaches
+    /// `at`.
+    #[must_use]
+    pub fn expires(self, at: u64, bytes: u64) -> Self {
+        Self { expiry: Some((at, bytes)), ..self }
+    }
 }
 
 /// The decision of a [`CompactionFilter`] for one entry.

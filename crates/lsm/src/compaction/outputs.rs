@@ -76,6 +76,17 @@ impl<'a, B: FnMut() -> Result<(u64, TableBuilder)>> Outputs<'a, B> {
         table.add(internal, value)
     }
 
+    /// Returns the number of tables started so far.
+    pub(crate) fn tables(&self) -> usize {
+        self.done.len() + usize::from(self.current.is_some())
+    }
+
+    /// Returns the approximate number of bytes written so far.
+    pub(crate) fn bytes(&self) -> u64 {
+        let done: u64 = self.done.iter().map(|meta| meta.size).sum();
+        done + self.current.as_ref().map_or(0, |(_, table)| table.size())
+    }
+
     /// Finishes the last table and returns all of them. Their contents are durable, but the
     /// directory is not synced.
     pub(crate) fn finish(mut self) -> Result<Vec<FileMeta>> {

@@ -10,10 +10,11 @@
 //!   because the other tables accumulate more data in the meantime.
 //! - A table that overlaps no table in the next level, and not too much in the level after that, is
 //!   moved by a manifest edit alone (a trivial move).
+//! - L0 tables that are tiny compared with the base level are merged with each other instead.
+//! - A compaction whose output may not fit on the disk is split into smaller ones.
 //! - When no other compaction is due, tables with entries in a dropped range are rewritten in
-//!   place, and tables whose entries are much smaller than those below are pushed down: tombstones
-//!   only reclaim space once they are merged with the values they delete. If that reclaims little,
-//!   it is not retried for a while.
+//!   place, and tables whose entries are much smaller than those below are pushed down, since they
+//!   may overwrite large values. If that reclaims little, it is not retried for a while.
 
 use std::sync::Arc;
 
@@ -34,6 +35,8 @@ pub(crate) struct Limits {
     pub(crate) table_bytes: u64,
     /// Whether to look for compactions that only reclaim space.
     pub(crate) shrinks: bool,
+    /// The disk space that a compaction may use.
+    pub(crate) room: u64,
 }
 
 impl Limits {
@@ -44,7 +47,7 @@ impl Limits {
             (1..LEVELS).find(|level| !version.levels[*level].is_empty()).unwrap_or(LAST_LEVEL);
         let (flushed_tables, table_bytes) = (options.l0_compact, options.target_file_bytes);
         let base = targets.base.min(used);
-        Self { flushed_tables, targets, base, table_bytes, shrinks: true }
+        Self { flushed_tables, targets, base, table_bytes, shrinks: true, room: u64::MAX }
     }
 
     /// Maximum overlap of an output table with the grandparent level, which bounds the cost of
@@ -87,9 +90,21 @@ pub(crate) struct Pick {
     pub(crate) grandparents: Vec<Arc<File>>,
     /// Whether the only purpose is to reclaim space.
     pub(crate) reclaims_space: bool,
+    /// Whether each output table may overlap only one of `grandparents`.
+    pub(crate) splits_finely: bool,
+    /// The output size at which the compaction is abandoned, if its worst case does not fit.
+    pub(crate) budget: Option<u64>,
 }
 
 impl Pick {
+    /// Returns the most disk space that the compaction uses before it can delete its inputs.
+    pub(crate) fn scratch(&self) -> u64 {
+        let bytes = size(self.files());
+        // Filters and compression differ between levels.
+        let worst = if self.action == Action::Move { 0 } else { bytes + bytes / 16 };
+        self.budget.unwrap_or(worst)
+    }
+
     /// Returns all input tables.
     pub(crate) fn files(&self) -> impl Iterator<Item = &Arc<File>> {
         self.inputs.iter().chain(&self.next)
@@ -101,6 +116,10 @@ impl Pick {
     }
 }
 
+fn size<'a>(files: impl IntoIterator<Item = &'a Arc<File>>) -> u64 {
+    files.into_iter().map(|file| file.meta.size).sum()
+}
+
 /// Returns the smallest and largest user key of `files`.
 fn key_range<'a>(files: impl Iterator<Item = &'a Arc<File>>) -> Option<(&'a [u8], &'a [u8])> {
     files
@@ -109,19 +128,21 @@ fn key_range<'a>(files: impl Iterator<Item = &'a Arc<File>>) -> Option<(&'a [u8]
 }
 
 /// Picks the next compaction. Returns `None` if none is due, or if all candidates conflict with
-/// running compactions.
+/// running compactions or need too much space.
 pub(crate) fn pick(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick> {
     let mut levels: Vec<(f64, usize)> =
         (0..LEVELS - 1).map(|level| (score(version, limits, level), level)).collect();
     levels.retain(|(score, _)| *score >= 1.0);
     levels.sort_by(|a, b| b.0.total_cmp(&a.0));
     let chosen = levels.iter().find_map(|(_, level)| match level {
-        0 => pick_flushed(version, limits, busy),
+        0 => pick_tiny(version, limits, busy).or_else(|| pick_flushed(version, limits, busy)),
         level => pick_cheapest(version, limits, busy, *level),
     });
-    let chosen = chosen.or_else(|| pick_hidden(version, busy));
+    let chosen =
+        chosen.or_else(|| hidden(version, busy).find(|pick| pick.scratch() <= limits.room));
     chosen.or_else(|| {
         let pick = limits.shrinks.then(|| pick_shrinking(version, limits, busy)).flatten();
+        let pick = pick.filter(|pick| pick.scratch() <= limits.room && !pick.splits_finely);
         pick.map(|pick| Pick { reclaims_space: true, ..pick })
     })
 }
@@ -161,7 +182,33 @@ fn pick_flushed(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick>
         bytes += file.meta.size;
         fits
     });
-    downward(version, limits, busy, 0, limits.base, oldest.cloned().collect())
+    let mut inputs: Vec<_> = oldest.cloned().collect();
+    let whole = downward(version, limits, busy, 0, limits.base, inputs.clone())?;
+    if whole.scratch() <= limits.room {
+        return Some(whole);
+    }
+    // Use the empty level above the base level as a staging area, from which the data moves down
+    // one table at a time.
+    let output = (limits.base - 1).max(1);
+    while let Some(pick) = downward(version, limits, busy, 0, output, inputs.clone()) {
+        if pick.scratch() <= limits.room {
+            return Some(Pick { splits_finely: true, ..pick });
+        }
+        inputs.pop();
+    }
+    None
+}
+
+/// Merges all of L0 within L0, if it is too small to justify a rewrite of the base level. Early
+/// flushes of an idle database produce such tables.
+fn pick_tiny(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick> {
+    let files = &version.levels[0];
+    let ((first, last), bytes) = (key_range(files.iter())?, size(files.iter()));
+    let is_tiny = bytes < limits.table_bytes / 4
+        && bytes < size(version.overlapping(limits.base, first, last)) / 16;
+    let pick = Pick { inputs: files.to_vec(), ..rewrite(0, files[0].clone()) };
+    let may_run = pick.scratch() <= limits.room && !busy.conflicts([0; 2], first, last);
+    (is_tiny && files.len() > 1 && may_run).then_some(pick)
 }
 
 /// Picks the table with the smallest overlap ratio.
@@ -173,8 +220,21 @@ fn pick_cheapest(version: &Version, limits: &Limits, busy: &Busy, level: usize) 
     let mut files: Vec<(f64, &Arc<File>)> =
         version.levels[level].iter().map(|file| (cost(file), file)).collect();
     files.sort_by(|a, b| a.0.total_cmp(&b.0));
-    files.iter().find_map(|(_, file)| {
-        downward(version, limits, busy, level, level + 1, vec![(*file).clone()])
+    let picks = || {
+        let pick = |file: &Arc<File>| {
+            downward(version, limits, busy, level, level + 1, vec![file.clone()])
+        };
+        files.iter().filter_map(move |(_, file)| pick(file))
+    };
+    let fits = |pick: &Pick| pick.scratch() <= limits.room;
+    picks().find(fits).or_else(|| {
+        // Cut a table into pieces that each overlap one table of the next level.
+        let cut = |pick: Pick| Pick {
+            splits_finely: true,
+            grandparents: pick.next,
+            ..rewrite(level, pick.inputs[0].clone())
+        };
+        picks().filter(|pick| pick.next.len() > 1).map(cut).find(fits)
     })
 }
 
@@ -202,20 +262,17 @@ fn downward(
         inputs.iter().any(|file| version.dropped.iter().any(|range| hides(range, &file.meta)));
     let moves = next.is_empty() && inputs.len() == 1 && overlap <= limits.overlap() && !hidden;
     let action = if moves { Action::Move } else { Action::Merge };
-    Some(Pick { action, level, output, inputs, next, grandparents, reclaims_space: false })
+    let plain = rewrite(level, inputs[0].clone());
+    Some(Pick { action, output, inputs, next, grandparents, ..plain })
 }
 
-/// Picks a table with entries in a dropped range.
-fn pick_hidden(version: &Version, busy: &Busy) -> Option<Pick> {
-    if version.dropped.is_empty() {
-        return None;
-    }
-    let hidden = |file: &File| version.dropped.iter().any(|range| hides(range, &file.meta));
-    let free = |(level, file): &(usize, &Arc<File>)| {
-        !busy.conflicts([*level; 2], file.meta.first(), file.meta.last())
+/// Yields a rewrite for each table that has entries in a dropped range and is not being compacted.
+pub(crate) fn hidden(version: &Version, busy: &Busy) -> impl Iterator<Item = Pick> {
+    let wanted = |(level, file): &(usize, &Arc<File>)| {
+        version.dropped.iter().any(|range| hides(range, &file.meta))
+            && !busy.conflicts([*level; 2], file.meta.first(), file.meta.last())
     };
-    let (level, file) = version.files().filter(|(_, file)| hidden(file)).find(free)?;
-    Some(rewrite(level, file.clone()))
+    version.files().filter(wanted).map(|(level, file)| rewrite(level, file.clone()))
 }
 
 /// Picks tables that are likely to reclaim much space when merged with the level below.
@@ -256,7 +313,17 @@ fn shrinks(version: &Version, level: usize, files: &[Arc<File>]) -> bool {
 /// Builds a compaction that rewrites one table within its level.
 pub(crate) fn rewrite(level: usize, file: Arc<File>) -> Pick {
     let (action, inputs, next, grandparents) = (Action::Rewrite, vec![file], vec![], vec![]);
-    Pick { action, level, output: level, inputs, next, grandparents, reclaims_space: false }
+    Pick {
+        action,
+        level,
+        output: level,
+        inputs,
+        next,
+        grandparents,
+        reclaims_space: false,
+        splits_finely: false,
+        budget: None,
+    }
 }
 
 /// Builds a compaction of all tables in `level` that overlap a user key range, into the next level

@@ -6,24 +6,20 @@ use std::time::Instant;
 use super::engine::{Engine, lock};
 use super::read::cursors;
 use super::read::views::Sealed;
-use crate::compaction::outputs::{Outputs, SplitLimits};
-use crate::compaction::pick::{Action, Pick, pick};
-use crate::compaction::{Rules, survivors};
-use crate::cursor::Cursor;
+use super::tables::Output;
+use crate::compaction::outputs::SplitLimits;
+use crate::compaction::pick::{Action, Limits, Pick, pick, score};
 use crate::error::{Error, Result};
 use crate::iter::MergeCursor;
 use crate::jobs::{Job, Runner, State, lower_priority};
-use crate::key::Sequence;
-use crate::names;
+use crate::key::{LAST_SEQUENCE, Sequence};
 use crate::options::LEVELS;
-use crate::table::{NOT_ASCENDING, TableBuilder};
-use crate::version::{FileMeta, Version};
+use crate::reclaim::neighbors::Neighbors;
+use crate::table::NOT_ASCENDING;
 
 /// Once obsolete tables exceed this size, deleting them takes priority over compaction. Otherwise a
 /// compaction backlog could fill the disk with them.
 const MAX_OBSOLETE_BYTES: u64 = 4 << 20;
-/// A compaction checks for shutdown, pending flushes and its rate limit at this interval.
-const ENTRIES_PER_PAUSE: u32 = 128;
 
 impl Engine {
     /// Claims the most urgent job that is not already running.
@@ -41,11 +37,28 @@ impl Engine {
         if garbage > MAX_OBSOLETE_BYTES {
             return Some(Job::Clean);
         }
-        if let Some(pick) = pick(&view.version, &self.limits(&view.version), &state.busy) {
+        let limits = Limits { room: self.room(&state.busy), ..self.limits(&view.version) };
+        // When space is short, jobs that free some go before those that need some.
+        let is_urgent = self.is_short_of_space();
+        if is_urgent && garbage > 0 {
+            return Some(Job::Clean);
+        }
+        if is_urgent && let Some(job) = self.next_reclaim_job(state, &view.version) {
+            return Some(job);
+        }
+        let picked = pick(&view.version, &limits, &state.busy);
+        if picked.is_some() || state.busy.is_empty() {
+            let is_due = |level| score(&view.version, &limits, level) >= 1.0;
+            let is_blocked = picked.is_none() && (0..LEVELS - 1).any(is_due);
+            if self.reclaimer.is_blocked.swap(is_blocked, Ordering::Relaxed) != is_blocked {
+                self.jobs.wake_writers();
+            }
+        }
+        if let Some(pick) = picked {
             let reservation = state.busy.reserve(&pick);
             return Some(Job::Compact(Box::new(pick), reservation));
         }
-        (garbage > 0).then_some(Job::Clean)
+        (garbage > 0).then_some(Job::Clean).or_else(|| self.next_reclaim_job(state, &view.version))
     }
 
     /// The main loop of a worker thread.
@@ -86,6 +99,18 @@ impl Engine {
         self.flush_upto(last)
     }
 
+    /// Like `flush_all`, but also deletes the old WAL segments. Returns the last sequence number
+    /// that it flushed.
+    pub(crate) fn flush_and_trim(&self) -> Result<Sequence> {
+        let last = {
+            let mut log = self.lock_log();
+            self.check()?;
+            self.seal_and_trim(&mut log)?;
+            log.writer.last_sequence()
+        };
+        self.flush_upto(last).map(|()| last)
+    }
+
     /// Flushes the sealed memtables up to sequence number `last`, or waits for another thread to do
     /// so.
     pub(crate) fn flush_upto(&self, last: Sequence) -> Result<()> {
@@ -116,12 +141,20 @@ impl Engine {
         job.map(|job| self.perform(job)).is_some()
     }
 
-    /// Runs a job. A failure poisons the database.
+    /// Runs a job. A failure poisons the database, unless a compaction only ran out of space.
     pub(crate) fn perform(&self, job: Job) {
         let done = match job {
             Job::Flush => self.flush_oldest(),
-            Job::Compact(pick, reservation) => self.compact(&pick, reservation),
+            Job::Compact(pick, reservation) => match self.compact(&pick, reservation) {
+                Err(error) if !error.is_disk_full() => Err(error),
+                _ => Ok(()),
+            },
             Job::Clean => self.clean().map(|_| ()),
+            Job::Inspect => self.inspect_memtable(),
+            Job::Survey(level, file) => {
+                self.survey(level, &file);
+                Ok(())
+            }
         };
         if let Err(error) = done
             && !self.jobs.is_closing()
@@ -144,7 +177,8 @@ impl Engine {
         let mut cursor = sealed.memtable.sorted();
         let splits =
             SplitLimits { table_bytes: u64::MAX, below: &[], overlap: u64::MAX, cleaned: 0 };
-        let tables = self.write_tables(&mut cursor, &version, 0, splits, |_| false, |_| Ok(()))?;
+        let output = Output { level: 0, splits, dropped: &[], newer: None, budget: None };
+        let tables = self.write_tables(&mut cursor, &version, output, |_| false, |_| Ok(()))?;
         self.counters.flushes.add(1);
         self.install(
             |_, edit| {
@@ -157,15 +191,17 @@ impl Engine {
         self.retire_logs(sealed.next_log)
     }
 
-    /// Runs a compaction and releases its reservation.
-    pub(crate) fn compact(&self, pick: &Pick, reservation: u64) -> Result<()> {
+    /// Runs a compaction and releases its reservation. Returns the numbers of the new tables. If
+    /// their writing fails, they are deleted and the database is unchanged.
+    pub(crate) fn compact(&self, pick: &Pick, reservation: u64) -> Result<Vec<u64>> {
         let started_at = self.now();
         let compacted = match pick.action {
-            Action::Move => self.move_down(pick),
+            Action::Move => self.move_down(pick).map(|()| Vec::new()),
             Action::Merge | Action::Rewrite => self.merge(pick),
         };
+        self.note_compacted(pick, compacted.as_ref().err());
         self.jobs.finish(|state| state.busy.release(reservation));
-        if pick.level == 0 && compacted.is_ok() {
+        if pick.level == 0 && pick.output > 0 && compacted.is_ok() {
             self.note_drained(started_at, pick.inputs.iter().map(|file| file.meta.size).sum());
         }
         compacted
@@ -184,7 +220,7 @@ impl Engine {
         )
     }
 
-    fn merge(&self, pick: &Pick) -> Result<()> {
+    fn merge(&self, pick: &Pick) -> Result<Vec<u64>> {
         // Concurrent changes cannot affect the ranges that this compaction reads, writes or checks
         // in lower levels.
         let version = self.views.load().version.clone();
@@ -200,32 +236,42 @@ impl Engine {
         let splits = SplitLimits {
             table_bytes: limits.table_bytes,
             below,
-            overlap: limits.overlap(),
+            overlap: if pick.splits_finely { 0 } else { limits.overlap() },
             cleaned,
         };
-        let lowest = |key: &[u8]| {
-            // When an L0 table is rewritten in place, other L0 tables may hold older versions.
-            let beside = pick.level == 0 && pick.action == Action::Rewrite;
-            !beside && (pick.output + 1..LEVELS).all(|level| version.holding(level, key).is_none())
+        let neighbors = (pick.action == Action::Rewrite)
+            .then(|| Neighbors::of(&version, pick.level, &pick.inputs));
+        let lowest = |key: &[u8]| match &neighbors {
+            // After a failed lookup, the tombstone is kept.
+            Some(neighbors) => neighbors.older_versions(key, LAST_SEQUENCE).next().is_none(),
+            None => (pick.output + 1..LEVELS).all(|level| version.holding(level, key).is_none()),
         };
-        let pause = |bytes| self.pause(bytes);
-        let tables = self.write_tables(&mut cursor, &version, pick.output, splits, lowest, pause);
+        let newer = neighbors.as_ref().filter(|it| !it.newer.is_empty()).map(|neighbors| {
+            let runs = neighbors.newer.iter().map(|run| cursors::bulk(run.as_slice().into()));
+            Box::new(MergeCursor::new(runs.collect())) as cursors::Source
+        });
+        let (first, last) = pick.key_range();
+        let dropped: Vec<_> =
+            version.dropped.iter().filter(|range| range.overlaps(first, last)).cloned().collect();
+        let output =
+            Output { level: pick.output, splits, dropped: &dropped, newer, budget: pick.budget };
+        let tables = self.write_tables(&mut cursor, &version, output, lowest, |n| self.pause(n));
         if matches!(tables, Err(Error::Invalid(NOT_ASCENDING))) {
             // An input is corrupt despite valid checksums. Verify the inputs to identify it.
             pick.files().try_for_each(|file| file.table()?.verify())?;
         }
         let tables = tables?;
+        let before: u64 = pick.files().map(|file| file.meta.size).sum();
+        let after: u64 = tables.iter().map(|meta| meta.size).sum();
         // Tombstones that pass through an empty level cannot reclaim space yet.
-        if pick.reclaims_space && !pick.next.is_empty() {
-            let before: u64 = pick.files().map(|file| file.meta.size).sum();
-            let after: u64 = tables.iter().map(|meta| meta.size).sum();
-            if after > before / 4 * 3 {
-                // The small entries did not replace the large ones, so back off.
-                let next = self.counters.user_bytes.get() + before;
-                self.shrink_after.store(next, Ordering::Relaxed);
-            }
+        if pick.reclaims_space && !pick.next.is_empty() && after > before / 4 * 3 {
+            // The small entries did not replace the large ones, so back off.
+            let next = self.counters.user_bytes.get() + before;
+            self.shrink_after.store(next, Ordering::Relaxed);
         }
+        let numbers = tables.iter().map(|meta| meta.number).collect();
         let counters = &self.counters;
+        counters.reclaimed_bytes.add(before.saturating_sub(after));
         counters.compactions.add(1);
         counters.read[pick.level].add(pick.inputs.iter().map(|file| file.meta.size).sum());
         counters.read[pick.output].add(pick.next.iter().map(|file| file.meta.size).sum());
@@ -236,79 +282,8 @@ impl Engine {
                 edit.added.extend(tables.into_iter().map(|meta| (pick.output, meta)));
             },
             None,
-        )
-    }
-
-    /// Writes the surviving entries of `cursor` to tables for `level`. The tables are durable but
-    /// not yet installed. On failure they are deleted.
-    pub(crate) fn write_tables(
-        &self,
-        cursor: &mut dyn Cursor,
-        version: &Version,
-        level: usize,
-        splits: SplitLimits<'_>,
-        lowest: impl FnMut(&[u8]) -> bool,
-        pause: impl FnMut(u64) -> Result<()>,
-    ) -> Result<Vec<FileMeta>> {
-        let mut created = Vec::new();
-        let written =
-            self.write_outputs(cursor, version, level, splits, lowest, pause, &mut created);
-        written.inspect_err(|_| self.remove_created(&created))
-    }
-
-    /// Deletes the outputs of a failed operation, since the disk may be full.
-    pub(crate) fn remove_created(&self, tables: &[u64]) {
-        for number in tables {
-            // Files that cannot be deleted now are deleted on the next open.
-            let _ = self.disk.remove(&names::table(&self.dir, *number));
-        }
-    }
-
-    /// Implements `write_tables`, recording the numbers of the files it creates in `created`.
-    #[expect(
-        clippy::too_many_arguments,
-        reason = "the arguments of `write_tables`, plus the list of created files"
-    )]
-    fn write_outputs(
-        &self,
-        cursor: &mut dyn Cursor,
-        version: &Version,
-        level: usize,
-        splits: SplitLimits<'_>,
-        lowest: impl FnMut(&[u8]) -> bool,
-        mut pause: impl FnMut(u64) -> Result<()>,
-        created: &mut Vec<u64>,
-    ) -> Result<Vec<FileMeta>> {
-        let (snapshots, held) = self.snapshots.list();
-        let rules = Rules {
-            snapshots: &snapshots,
-            held,
-            dropped: &version.dropped,
-            filter: self.filter.as_deref(),
-        };
-        let options = self.table_options(version, level);
-        let mut outputs = Outputs::new(splits, || {
-            let number = self.new_number();
-            created.push(number);
-            let path = names::table(&self.dir, number);
-            let table = TableBuilder::new(&*self.disk, &path, number, options)?;
-            Ok((number, table.cached_by(self.env.cache.clone())))
-        });
-        let (mut entries, mut bytes) = (0, 0);
-        cursor.first()?;
-        let discarded = survivors(cursor, &rules, lowest, |internal, value| {
-            entries += 1;
-            bytes += (internal.len() + value.len()) as u64;
-            if entries == ENTRIES_PER_PAUSE {
-                pause(bytes)?;
-                (entries, bytes) = (0, 0);
-            }
-            outputs.add(internal, value)
-        })?;
-        self.counters.add_discarded(discarded);
-        let tables = outputs.finish()?;
-        self.counters.written[level].add(tables.iter().map(|meta| meta.size).sum());
-        Ok(tables)
+        )?;
+        Ok(numbers)
     }
 
     /// Applies the compaction rate limit for `bytes`, and runs a pending flush first.
@@ -322,7 +297,7 @@ impl Engine {
                 state.flushing = true;
                 self.jobs.on_flush_started();
                 drop(state);
-                self.flush_oldest()?;
+                self.flush_oldest().inspect_err(|error| self.poison(error))?;
             }
         }
         let Some(started) = self.started else { return Ok(()) };

@@ -1,17 +1,75 @@
-//! Manual compaction of a key range, on the caller's thread.
+//! Manual compaction of a key range or the whole database, on the caller's thread.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::engine::Engine;
+use super::engine::{Engine, lock};
 use crate::compaction::busy::Busy;
 use crate::compaction::pick::{Conflict, Pick, pick_range, rewrite};
 use crate::error::{Error, Result};
 use crate::iter::{EdgeKind, Edges};
 use crate::options::LEVELS;
+use crate::reclaim::neighbors::Neighbors;
 use crate::version::{File, Version, hides};
 
+/// Later passes of `compact_all` cover the tables that did not fit before, and the outputs of
+/// concurrent compactions.
+const PASSES: usize = 3;
+
 impl Engine {
+    /// Rewrites every table that may shrink, one at a time and within its level. Lower levels go
+    /// first, so that the tombstones above them have nothing left to shadow.
+    pub(crate) fn compact_all(&self) -> Result<()> {
+        let last = if self.can_flush() { self.flush_and_trim()? } else { self.snapshots.visible() };
+        let mut done = BTreeSet::new();
+        for _ in 0..PASSES {
+            let version = self.views.load().version.clone();
+            let old = version.files().filter(|(_, file)| file.meta.oldest <= last);
+            let numbers: Vec<u64> = old.map(|(_, file)| file.meta.number).collect();
+            drop(version);
+            for number in numbers.into_iter().rev() {
+                if !done.contains(&number) {
+                    done.extend(self.shrink(number)?);
+                }
+            }
+        }
+        self.clean().map(|_| ()).inspect_err(|error| self.poison(error))
+    }
+
+    /// Rewrites a table if it may shrink and there is room. Returns the numbers of the new tables.
+    pub(super) fn shrink(&self, number: u64) -> Result<Vec<u64>> {
+        self.clean().inspect_err(|error| self.poison(error))?;
+        let compacted = self.compact_when_free(|version, busy| {
+            let (level, file) = version.files().find(|(_, file)| file.meta.number == number)?;
+            if busy.conflicts([level; 2], file.meta.first(), file.meta.last()) {
+                return Some(Err(Conflict));
+            }
+            if !self.may_shrink(version, level, file) {
+                return None;
+            }
+            match self.fit(rewrite(level, file.clone()), u64::MAX, self.room(busy)) {
+                None if !busy.is_empty() => Some(Err(Conflict)),
+                pick => pick.map(Ok),
+            }
+        });
+        match compacted {
+            Err(error) if error.is_disk_full() => self.health.check().map(|()| Vec::new()),
+            compacted => compacted.map(Option::unwrap_or_default),
+        }
+    }
+
+    fn may_shrink(&self, version: &Version, level: usize, file: &Arc<File>) -> bool {
+        let has_expired = || {
+            let (now, policy) = (self.filter_time(), lock(&self.reclaimer.policy));
+            policy.profiles.get(&file.meta.number).is_none_or(|it| it.own_garbage(now) > 0)
+        };
+        file.meta.tombstones > 0
+            || version.dropped.iter().any(|range| hides(range, &file.meta))
+            || !Neighbors::of(version, level, std::slice::from_ref(file)).newer.is_empty()
+            || self.filter.is_some() && has_expired()
+    }
+
     /// Compacts the tables that overlap a range, level by level, then rewrites those that could
     /// still shrink.
     pub(crate) fn compact_range(&self, edges: &Edges) -> Result<()> {
@@ -38,31 +96,31 @@ impl Engine {
             let conflicts = busy.conflicts([level; 2], file.meta.first(), file.meta.last());
             Some(if conflicts { Err(Conflict) } else { Ok(rewrite(level, Arc::clone(file))) })
         };
-        while self.compact_when_free(rewrite_one)? {}
+        while self.compact_when_free(rewrite_one)?.is_some() {}
         Ok(())
     }
 
-    /// Runs one compaction, first waiting for conflicting ones. Returns whether there was one to
-    /// run.
+    /// Runs one compaction, first waiting for conflicting ones. Returns the numbers of its new
+    /// tables, or `None` if there was none to run.
     fn compact_when_free(
         &self,
         choose: impl Fn(&Version, &Busy) -> Option<Result<Pick, Conflict>>,
-    ) -> Result<bool> {
+    ) -> Result<Option<Vec<u64>>> {
         loop {
             self.health.check()?;
             let mut state = self.jobs.state();
             let finished = state.finished();
             match choose(&self.views.load().version, &state.busy) {
-                None => return Ok(false),
+                None => return Ok(None),
                 Some(Ok(pick)) => {
                     let reservation = state.busy.reserve(&pick);
                     drop(state);
-                    self.compact(&pick, reservation).inspect_err(|error| {
-                        if !self.jobs.is_closing() {
+                    let tables = self.compact(&pick, reservation).inspect_err(|error| {
+                        if !self.jobs.is_closing() && !error.is_disk_full() {
                             self.poison(error);
                         }
                     })?;
-                    return Ok(true);
+                    return Ok(Some(tables));
                 }
                 Some(Err(Conflict)) => {
                     drop(state);

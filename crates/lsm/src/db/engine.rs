@@ -1,6 +1,7 @@
 //! The shared state of an open database.
 //!
-//! Lock order: WAL, manifest, job state, next view. Readers take none of these locks.
+//! Lock order: WAL, manifest, job state, reclamation policy, free space, next view. Readers take
+//! none of these locks.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,6 +13,7 @@ use super::health::Health;
 use super::pressure::Pressures;
 use super::read::snapshots::Snapshots;
 use super::read::views::Views;
+use super::reclaim::Reclaimer;
 use crate::compaction::filter::CompactionFilter;
 use crate::compaction::pick::Limits;
 use crate::disk::Disk;
@@ -50,6 +52,7 @@ pub(crate) struct Engine {
     pub(crate) pressures: Pressures,
     pub(crate) bucket: Mutex<TokenBucket>,
     pub(crate) counters: Counters,
+    pub(crate) reclaimer: Reclaimer,
     /// Compactions that only reclaim space are suspended until `user_bytes` reaches this value.
     pub(crate) shrink_after: AtomicU64,
     /// Deadline for syncing writes made with [`Durability::Interval`](crate::Durability::Interval).

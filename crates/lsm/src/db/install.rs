@@ -69,6 +69,7 @@ impl Engine {
                     version.files().find(|(_, file)| file.meta.number == *number)
             {
                 file.remove();
+                lock(&self.reclaimer.policy).profiles.remove(number);
             }
         }
         Ok(())
@@ -105,7 +106,9 @@ impl Engine {
 
     /// Deletes obsolete tables, and returns whether there were any.
     pub(crate) fn clean(&self) -> Result<bool> {
-        let garbage = self.env.take_garbage();
+        let (garbage, bytes) = self.env.take_garbage();
+        // Count this first. A report of the free space that follows the deletion includes it.
+        lock(&self.reclaimer.space).deleted(bytes);
         for number in &garbage {
             self.delete(&names::table(&self.dir, *number))?;
         }
@@ -120,8 +123,9 @@ impl Engine {
             let number = logs.remove(0);
             let path = names::log(&self.dir, number);
             let is_synced = !self.older.remove(number);
+            let is_wanted = number >= self.reclaimer.recycle_from.load(Ordering::Relaxed);
             match &mut *lock(&self.spare) {
-                spare @ None if is_synced => *spare = Some(path),
+                spare @ None if is_synced && is_wanted => *spare = Some(path),
                 _ => self.delete(&path)?,
             }
         }

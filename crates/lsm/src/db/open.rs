@@ -92,6 +92,7 @@ impl Engine {
             pressures: Default::default(),
             bucket: TokenBucket::new(options.compaction_bytes_per_second).into(),
             counters: Default::default(),
+            reclaimer: Default::default(),
             shrink_after: Default::default(),
             sync_due: Default::default(),
             unsynced: Default::default(),

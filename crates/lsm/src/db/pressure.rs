@@ -60,10 +60,12 @@ impl Engine {
     /// Returns the throttling for a write of `bytes`, given the size of the active memtable.
     pub(crate) fn pace(&self, memtable_bytes: usize, bytes: usize) -> Pace {
         let Pressures { flushed_tables, sealed_bytes, debt, drained_per_second } = &self.pressures;
+        // Waiting for a compaction that has no room would also block the deletes that make room.
+        let can_compact = !self.reclaimer.is_blocked.load(Ordering::Relaxed);
         let pressure = Pressure {
-            l0_tables: flushed_tables.load(Ordering::Relaxed),
+            l0_tables: if can_compact { flushed_tables.load(Ordering::Relaxed) } else { 0 },
             memtable_bytes: memtable_bytes + sealed_bytes.load(Ordering::Relaxed),
-            debt_bytes: debt.load(Ordering::Relaxed),
+            debt_bytes: if can_compact { debt.load(Ordering::Relaxed) } else { 0 },
         };
         self.options.pace(&pressure, drained_per_second.load(Ordering::Relaxed), bytes)
     }

@@ -15,7 +15,7 @@ use crate::error::Result;
 use crate::iter::{EdgeKind, Edges, MergeCursor, Range};
 use crate::key::{Kind, Sequence};
 use crate::table::{self, Lookup, Reach};
-use crate::version::dropped::covered;
+use crate::version::dropped::{Dropped, covered};
 
 /// The value of a key. It may pin the block it was read from, so drop it promptly or copy it.
 #[derive(Clone)]
@@ -127,7 +127,9 @@ impl Engine {
             |key: &[u8]| edges.upper.kind == EdgeKind::Open || key <= edges.upper.key.as_slice();
         let cursor =
             MergeCursor::new(cursors::sources(&view, |first, last| begins(last) && ends(first)));
-        let dropped = view.version.dropped.clone();
+        let overlaps =
+            |range: &&Dropped| ends(&range.start) && range.end.as_deref().is_none_or(begins);
+        let dropped: Vec<_> = view.version.dropped.iter().filter(overlaps).cloned().collect();
         let skip = move |key: &[u8], sequence| covered(&dropped, key, sequence);
         Range::new(Box::new(cursor), at, edges, Box::new(skip))
     }

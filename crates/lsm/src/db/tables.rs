@@ -1,9 +1,34 @@
-//! Per-level table options.
+//! Writes the output tables of flushes and compactions, with the options of their level.
 
-use super::engine::Engine;
+use std::io::ErrorKind;
+
+use super::engine::{Engine, lock};
+use super::read::cursors::Source;
+use crate::compaction::outputs::{Outputs, SplitLimits};
+use crate::compaction::{Rules, survivors};
+use crate::cursor::Cursor;
+use crate::error::{Error, Result};
+use crate::names;
 use crate::options::{LAST_LEVEL, Options};
-use crate::table::TableOptions;
-use crate::version::Version;
+use crate::reclaim::neighbors::Shadows;
+use crate::reclaim::profile::Collector;
+use crate::table::{TableBuilder, TableOptions};
+use crate::version::{Dropped, FileMeta, Version};
+
+/// A compaction checks for shutdown, pending flushes and its rate limit at this interval.
+const ENTRIES_PER_PAUSE: u32 = 128;
+
+/// Describes the output of a flush or compaction.
+pub(super) struct Output<'a> {
+    pub(super) level: usize,
+    pub(super) splits: SplitLimits<'a>,
+    /// The dropped ranges that may cover entries.
+    pub(super) dropped: &'a [Dropped],
+    /// Newer tables that are not inputs. The entries that they shadow are left out.
+    pub(super) newer: Option<Source>,
+    /// The size at which writing fails as if the disk were full.
+    pub(super) budget: Option<u64>,
+}
 
 /// Returns the options for writing a table to `level`.
 pub(super) fn table_options(options: &Options, version: &Version, level: usize) -> TableOptions {
@@ -19,5 +44,88 @@ pub(super) fn table_options(options: &Options, version: &Version, level: usize) 
 impl Engine {
     pub(crate) fn table_options(&self, version: &Version, level: usize) -> TableOptions {
         table_options(&self.options, version, level)
+    }
+
+    /// Writes the surviving entries of `cursor` to tables. The tables are durable but not yet
+    /// installed. On failure they are deleted.
+    pub(super) fn write_tables(
+        &self,
+        cursor: &mut dyn Cursor,
+        version: &Version,
+        output: Output<'_>,
+        lowest: impl FnMut(&[u8]) -> bool,
+        pause: impl FnMut(u64) -> Result<()>,
+    ) -> Result<Vec<FileMeta>> {
+        let mut created = Vec::new();
+        let written = self.write_outputs(cursor, version, output, lowest, pause, &mut created);
+        written.inspect_err(|_| self.remove_created(&created))
+    }
+
+    /// Deletes the outputs of a failed operation, since the disk may be full.
+    pub(crate) fn remove_created(&self, tables: &[u64]) {
+        for number in tables {
+            // Files that cannot be deleted now are deleted on the next open.
+            let _ = self.disk.remove(&names::table(&self.dir, *number));
+        }
+    }
+
+    /// Implements `write_tables`, recording the numbers of the files it creates in `created`.
+    fn write_outputs(
+        &self,
+        cursor: &mut dyn Cursor,
+        version: &Version,
+        Output { level, splits, dropped, newer, budget }: Output<'_>,
+        lowest: impl FnMut(&[u8]) -> bool,
+        mut pause: impl FnMut(u64) -> Result<()>,
+        created: &mut Vec<u64>,
+    ) -> Result<Vec<FileMeta>> {
+        let (snapshots, held) = self.snapshots.list();
+        let filter = self.filter.as_deref();
+        let rules = Rules { snapshots: &snapshots, held, dropped, filter };
+        let mut shadows = newer.map(|newer| Shadows::new(newer, snapshots[0]));
+        let options = self.table_options(version, level);
+        let mut outputs = Outputs::new(splits, || {
+            let number = self.new_number();
+            created.push(number);
+            let path = names::table(&self.dir, number);
+            let table = TableBuilder::new(&*self.disk, &path, number, options)?;
+            Ok((number, table.cached_by(self.env.cache.clone())))
+        });
+        let filtered_at = held.is_none().then(|| self.filter_time());
+        let mut collectors: Vec<Collector<'_>> = Vec::new();
+        let (mut entries, mut bytes, mut shadowed) = (0, 0, 0);
+        cursor.first()?;
+        let mut discarded = survivors(cursor, &rules, lowest, |internal, value| {
+            entries += 1;
+            bytes += (internal.len() + value.len()) as u64;
+            if entries == ENTRIES_PER_PAUSE {
+                pause(bytes)?;
+                (entries, bytes) = (0, 0);
+            }
+            if shadows.as_mut().map_or(Ok(false), |shadows| shadows.hides(internal))? {
+                shadowed += 1;
+                return Ok(());
+            }
+            outputs.add(internal, value)?;
+            if budget.is_some_and(|budget| outputs.bytes() > budget) {
+                return Err(Error::io("compact", &self.dir, ErrorKind::StorageFull.into()));
+            }
+            let table = outputs.tables() - 1;
+            if table == collectors.len() {
+                collectors.push(Collector::new(filter, filtered_at));
+            }
+            collectors[table].add(internal, value);
+            Ok(())
+        })?;
+        discarded.hidden += shadowed;
+        self.counters.add_discarded(discarded);
+        let tables = outputs.finish()?;
+        let written = tables.iter().map(|meta| meta.size).sum();
+        self.counters.written[level].add(written);
+        lock(&self.reclaimer.space).wrote(written);
+        let profiles = tables.iter().zip(collectors);
+        let profiles = profiles.map(|(meta, collector)| (meta.number, collector.finish(meta.size)));
+        lock(&self.reclaimer.policy).profiles.extend(profiles);
+        Ok(tables)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::engine::Engine;
 use crate::error::{Error, Result};
@@ -87,6 +88,7 @@ impl Engine {
         metrics.cache_bytes = self.env.cache.weight();
         metrics.snapshots = self.snapshots.len() as u64;
         metrics.dropped_ranges = view.version.dropped.len() as u64;
+        metrics.reclaimable_bytes = self.reclaimer.reclaimable_bytes.load(Ordering::Relaxed);
         metrics.debt = self.pressures.debt();
         metrics
     }

@@ -145,6 +145,31 @@ impl TableCursor {
     }
 }
 
+impl Table {
+    /// Calls `each` for the entries of about `blocks` evenly spaced blocks, bypassing the cache.
+    pub(crate) fn sample(&self, blocks: u64, mut each: impl FnMut(&[u8], &[u8])) -> Result<()> {
+        let step = usize::try_from(self.properties().blocks.div_ceil(blocks)).unwrap_or(1).max(1);
+        let mut cursor = self.bulk_cursor();
+        let (mut number, mut block) = (0, step / 2);
+        while cursor.enter_partition(number)? {
+            let count = cursor.partition.as_ref().map_or(0, |(_, partition)| partition.blocks());
+            while block < count {
+                // Readahead would fetch the blocks that are skipped.
+                cursor.ahead.run = 0;
+                cursor.enter_block(block)?;
+                cursor.step(BlockCursor::first)?;
+                while let Some((internal, value)) = cursor.entries.entry() {
+                    each(internal, value);
+                    cursor.step(BlockCursor::next)?;
+                }
+                block += step;
+            }
+            (number, block) = (number + 1, block - count);
+        }
+        Ok(())
+    }
+}
+
 impl Cursor for TableCursor {
     fn first(&mut self) -> Result<()> {
         self.entries.leave();

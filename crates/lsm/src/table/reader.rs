@@ -144,7 +144,6 @@ impl Table {
     }
 
     /// Returns the table's counts and key bounds.
-    #[cfg_attr(not(test), expect(dead_code, reason = "only used by tests so far"))]
     pub(crate) fn properties(&self) -> &Properties {
         &self.0.layout.properties
     }

@@ -6,8 +6,8 @@ use crate::key::Sequence;
 /// Deletes all versions at or below sequence number `upto` of the keys in `start..end`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Dropped {
-    /// Increases with each dropped range. A table records the highest id that was applied when it
-    /// was written.
+    /// Increases with each edit that drops ranges. A table records the highest id that was applied
+    /// when it was written.
     pub(crate) id: u64,
     pub(crate) start: Box<[u8]>,
     /// `None` if the range is unbounded.

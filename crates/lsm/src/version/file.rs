@@ -63,9 +63,9 @@ impl TableEnv {
         Arc::new(Self { disk, dir: dir.to_owned(), cache, garbage: Mutex::default() })
     }
 
-    /// Takes the numbers of tables that can be deleted.
-    pub(crate) fn take_garbage(&self) -> Vec<u64> {
-        std::mem::take(&mut *self.garbage.lock().unwrap_or_else(PoisonError::into_inner)).0
+    /// Takes the numbers and total size of the tables that can be deleted.
+    pub(crate) fn take_garbage(&self) -> (Vec<u64>, u64) {
+        std::mem::take(&mut *self.garbage.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     pub(crate) fn garbage_bytes(&self) -> u64 {

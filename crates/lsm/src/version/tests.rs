@@ -218,7 +218,7 @@ fn a_removed_table_is_garbage_once_unreferenced() {
     assert_eq!(env.garbage_bytes(), 0);
     drop(reader);
     assert!(env.garbage_bytes() > 0);
-    assert_eq!((env.take_garbage(), env.garbage_bytes()), (vec![2], 0));
+    assert_eq!((env.take_garbage().0, env.garbage_bytes()), (vec![2], 0));
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod faults;
 mod features;
 mod model;
 mod quarantine;
+mod space;
 mod support;
 mod threads;
 mod torn_tails;

@@ -1,6 +1,7 @@
 //! Random operations against a sorted map.
 
 use std::path::Path;
+use std::time::Duration;
 
 use kvorum_lsm::disk::sim::SimDisk;
 use kvorum_lsm::{Batch, Db, Durability, Snapshot};
@@ -55,6 +56,10 @@ fn run(seed: u64, operations: u64, keys: u64) {
             }
             800..900 => compare(&db, &model, random, keys),
             900..940 => {
+                db.advance_time(Duration::from_secs(random.below(4)));
+                if random.one_in(4) {
+                    db.limit_space(random.below(120_000));
+                }
                 db.run_one();
             }
             940..960 => snapshots.push((db.snapshot(), model.clone())),
@@ -95,7 +100,12 @@ fn run(seed: u64, operations: u64, keys: u64) {
                 db.close().unwrap();
                 db = open(&disk, dir).unwrap();
             }
-            _ => {}
+            998 => db.compact().unwrap(),
+            _ => {
+                snapshots.clear();
+                db.advance_time(Duration::from_secs(60));
+                while db.run_one() {}
+            }
         }
     }
     assert_eq!(everything(&db).unwrap(), model);

@@ -89,7 +89,11 @@ impl Work<'_> {
             }
             97..98 => self.kill(),
             98..99 => self.reopen(),
-            _ => self.background(),
+            _ => {
+                // Makes the database reclaim space.
+                self.db.advance_time(std::time::Duration::from_secs(60));
+                (0..4).try_for_each(|_| self.background())
+            }
         }
     }
 
@@ -201,8 +205,9 @@ impl Work<'_> {
 
     fn compact(&mut self) -> Result<()> {
         let (from, to) = self.range();
-        let whole = self.random.one_in(2);
+        let (whole, is_in_place) = (self.random.one_in(2), self.random.one_in(2));
         self.durable(Activity::Compact, |db| match whole {
+            true if is_in_place => db.compact(),
             true => db.compact_range::<[u8]>(..),
             false => db.compact_range(from.as_slice()..=to.as_slice()),
         })
