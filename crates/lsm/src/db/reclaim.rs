@@ -61,12 +61,13 @@ impl Engine {
         memtables.saturating_add(compaction).saturating_add(Self::segment_preallocation(options))
     }
 
+    /// Returns whether space is so scarce that even little garbage is worth a rewrite.
     pub(crate) fn is_short_of_space(&self) -> bool {
         let free = lock(&self.reclaimer.space).free();
         // An application stops writing somewhere above the minimum. A small database on a small
         // disk is not short of space, though.
-        free < self.scratch_bytes().saturating_mul(6)
-            && free / 4 < self.views.load().version.files().map(|it| it.1.meta.size).sum()
+        free < self.scratch_bytes().saturating_mul(7)
+            && free < self.views.load().version.files().map(|it| it.1.meta.size).sum()
     }
 
     /// Returns the disk space that flushing the current memtables needs.
