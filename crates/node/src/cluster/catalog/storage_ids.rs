@@ -218,7 +218,7 @@ mod tests {
             assert_eq!(catalog.storage_id(DEFAULT_KEYSPACE), Some(KeyspaceId(expected)));
         }
         let behind = FIRST + 3 + AHEAD as u32;
-        assert_eq!(catalog.retired_ids(), [1..=1, FIRST + 1..=FIRST + 1, behind..=u32::MAX - 1]);
+        assert_eq!(catalog.retired_ids(), [1..=2, FIRST + 1..=FIRST + 1, behind..=u32::MAX - 1]);
     }
 
     #[test]
