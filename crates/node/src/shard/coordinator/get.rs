@@ -53,6 +53,8 @@ pub(in crate::shard) struct Get {
     /// For a strict read, the write quorum that must hold the result.
     strict: Option<Box<Need>>,
     repair: Option<Box<quorum::Repair>>,
+    /// Whether the read is being repeated because of [`Common::has_old_value`].
+    is_repeated: bool,
 }
 
 /// The quorum that must hold the result of a strict read: a write quorum that also intersects the
@@ -157,6 +159,7 @@ impl Get {
             fallbacks: Fallbacks::default(),
             strict: strict.map(Box::new),
             repair: None,
+            is_repeated: false,
         }
     }
 
@@ -295,8 +298,24 @@ impl Get {
         }
     }
 
+    /// Whether a replica may be missing the result because it has purged a newer tombstone.
+    fn may_be_purged(&self, common: &Common) -> bool {
+        let is_complete = |replica| self.reading.preference.replica(replica).is_complete();
+        self.behind.iter().any(is_complete)
+            && !(self.is_repeated
+                || self.repair.is_some()
+                || matches!(self.origin, Origin::Write(_)))
+            && self.newest.as_ref().is_some_and(|record| common.has_old_value(record))
+    }
+
     /// Handles the outcome of the read quorum, or of the write-back that follows it.
     fn finish(&mut self, common: &mut Common, outcome: Outcome) {
+        if outcome == Outcome::Reached && self.may_be_purged(common) {
+            self.repair_behind(common);
+            self.start_again(common, Ok(self.key.clone()));
+            self.is_repeated = true;
+            return;
+        }
         if outcome == Outcome::Reached
             && self.repair.is_none()
             && self.newest.is_some()

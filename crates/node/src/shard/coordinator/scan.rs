@@ -37,6 +37,8 @@ pub(in crate::shard) struct Scan {
     limit_rows: Option<u32>,
     keys_only: bool,
     pages: Vec<Page>,
+    /// Whether the page is being read again because of [`Common::has_old_value`].
+    is_repeated: bool,
 }
 
 impl Scan {
@@ -73,6 +75,7 @@ impl Scan {
             limit_rows: scan.limit_rows,
             keys_only: scan.keys_only,
             pages: Vec::new(),
+            is_repeated: false,
         })
     }
 
@@ -144,7 +147,28 @@ impl Scan {
         self.execute(common, decisions);
     }
 
+    /// Whether a replica may be missing an entry because it has purged a newer tombstone.
+    fn may_be_purged(&self, common: &Common) -> bool {
+        let is_missing = |page: &Page, key: &StoredKey, record: &Record| match page
+            .rows
+            .binary_search_by(|(it, _)| it.cmp(key))
+        {
+            Ok(at) => record.is_causal() && !page.rows[at].1.covers(record),
+            Err(at) => at < page.rows.len() || !page.more,
+        };
+        let mut entries = self.pages.iter().flat_map(|page| &page.rows);
+        self.pages.iter().any(|page| *page != self.pages[0])
+            && entries.any(|(key, record)| {
+                self.pages.iter().any(|page| is_missing(page, key, record))
+                    && common.has_old_value(record)
+            })
+    }
+
     fn finish(&mut self, common: &mut Common, outcome: Outcome) {
+        if outcome == Outcome::Reached && !self.is_repeated && self.may_be_purged(common) {
+            self.is_repeated = true;
+            return self.start_again(common);
+        }
         common.end();
         let response = match outcome {
             Outcome::Reached => {

@@ -204,6 +204,15 @@ impl Common {
         self.view.gc().is_some_and(|times| record.time().millis() <= times.fence_ms)
     }
 
+    /// Whether a record has a value that is old enough for its tombstone to be purged.
+    ///
+    /// If one replica returns such a value and another does not, a checkpoint may have come between
+    /// their responses. The first then has the tombstone by now, so a second read is conclusive.
+    pub(in crate::shard) fn has_old_value(&self, record: &Record) -> bool {
+        let Some(times) = self.view.gc() else { return false };
+        record.versions().any(|it| it.value.is_some() && it.dot.time.millis() <= times.fence_ms)
+    }
+
     /// The part of a record that this replica may show to readers. A pending replica may have
     /// leftovers whose tombstones are purged, and the other replicas supply all old versions.
     pub(in crate::shard) fn readable(&self, key: &StoredKey, record: Record) -> Option<Record> {

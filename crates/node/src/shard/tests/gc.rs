@@ -141,3 +141,19 @@ fn an_old_directory_loses_the_purged_keys_and_keeps_its_recent_writes() {
     assert_eq!(replicas.0[2].pairs(), [values(600).split_off(500), vec![recent]].concat());
     assert!(replicas.0[0].pairs().iter().all(|(key, _)| *key >= values(501)[500].0));
 }
+
+/// Node 1 has missed a delete. Before node 2 responds, a checkpoint delivers the tombstone to node
+/// 1, and node 2 purges it.
+#[test]
+fn a_read_that_a_purge_overtakes_does_not_return_the_deleted_value() {
+    let mut node = start(1, values(1), &[]);
+    node.sent();
+    node.ask(get("k00000", Level::Quorum));
+    node.store.extend(tombstones(1));
+    for _ in 0..2 {
+        let is_read = |(_, message): &(u64, Message)| matches!(message, Message::Read { .. });
+        let (peer, read) = node.sent().into_iter().find(is_read).expect("a replica is asked");
+        node.peer(peer, Message::ReadReply { op: read.op(), record: None });
+    }
+    assert_eq!(value(&node.reply()).0, None);
+}
