@@ -60,7 +60,6 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-gossip",
             "kvorum-merkle",
             "kvorum-paxos",
-            "kvorum-checkpoint",
         ],
     ),
     // `quorum` provides `Level`, so that consistency levels are parsed and printed in one place.
