@@ -108,6 +108,7 @@ impl Store {
 
     /// Leaves only this much free space, and reports it from now on.
     fn limit(&mut self, free: u64) {
+        self.work();
         self.capacity = Some(self.used() + free);
         self.disk.fill_after(free);
         self.work();
@@ -209,7 +210,8 @@ fn deletes_from_an_earlier_run_are_reclaimed() {
     let store = Store::new();
     store.fill("a", 200, 8000);
     store.db.compact_range::<str>(..).unwrap();
-    (0..40).for_each(|number| store.db.put(key("a", number), MARKER).unwrap());
+    // Too few for a regular compaction, but they free whole tables.
+    (0..40).chain([199]).for_each(|number| store.db.put(key("a", number), MARKER).unwrap());
     store.db.flush().unwrap();
     store.db.close().unwrap();
     let store = Store::on(store.disk);
