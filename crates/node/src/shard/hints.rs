@@ -105,6 +105,8 @@ pub(super) struct Missed {
     pub(super) target: NodeId,
     pub(super) key: StoredKey,
     pub(super) record: Record,
+    /// The timestamp of the new version, if the write is a client's.
+    pub(super) minted: Option<Timestamp>,
     pub(super) kind: Kind,
     /// The party to notify once the hint is durable.
     pub(super) then: Merged,
@@ -270,11 +272,11 @@ impl HintStore {
         missed: Missed,
         kept: Newest,
     ) {
-        let Missed { target, key, record, kind, then } = &missed;
+        let Missed { target, key, record, minted, kind, then } = &missed;
         let (target, partition, kind) = (*target, key.partition(), *kind);
         // A checkpoint could close the write's time before this hint is delivered.
         if matches!(then, Merged::Reply(_))
-            && common.is_fenced(record)
+            && common.is_fenced(record, *minted)
             && !common.gc.omits(GcMutant::FallbackNotFenced)
         {
             return reject_request(common, *then, TOO_OLD);

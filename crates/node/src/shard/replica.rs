@@ -70,16 +70,21 @@ impl Common {
         // An incomplete replica may not know yet which period is closed.
         let is_incomplete = |it: Replica| it.id == self.me.node && !it.is_complete();
         if minted.is_some()
-            && self.is_fenced(&record)
+            && self.is_fenced(&record, minted)
             && self.view.replicas(key.partition()).any(is_incomplete)
         {
+            return self.reject_request(requester, FailureKind::Rejected, TOO_OLD);
+        }
+        // An import can be older than its siblings. The merge would then take it for an old
+        // sibling, and acknowledge the write without it.
+        if stand_in_for.is_none() && time < record.time() && self.is_closed(key.partition(), time) {
             return self.reject_request(requester, FailureKind::Rejected, TOO_OLD);
         }
         let then = Merged::Reply(requester);
         match stand_in_for.filter(|target| *target != self.me.node) {
             Some(target) => {
                 let kind = Kind::Owed;
-                self.then(Next::KeepHint(Missed { target, key, record, kind, then }));
+                self.then(Next::KeepHint(Missed { target, key, record, minted, kind, then }));
             }
             None => self.merge(&key, record, then),
         }

@@ -224,7 +224,11 @@ impl Put {
                 return self.abort(common, failure);
             }
         };
-        let minted = is_fresh.then_some(time);
+        let minted = match name.filter(|_| common.view.gc().is_some()) {
+            // Replicas need an import's own time to tell whether it is closed.
+            Some(name) => Some(name.time.min(time)),
+            None => is_fresh.then_some(time),
+        };
         let before = Some(common.before(&self.intent.key, stored));
         self.send_everywhere(common, requirement, NewVersion { dot, minted, record, before });
     }

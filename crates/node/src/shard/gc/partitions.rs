@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use kvorum_checkpoint::{self as checkpoint, Marks};
 use kvorum_ring::PartitionId;
+use kvorum_vclock::Timestamp;
 
 use super::checkpoints::Schedule;
 use super::format::{marks_key, marks_record, parse_marks};
@@ -199,9 +200,17 @@ impl Common {
         self.gc.get(partition).map_or(0, |state| state.replica.marks().closed).max(fence_ms)
     }
 
-    /// Whether a record is too old for this node to accept as a fallback or an incomplete replica.
-    pub(in crate::shard) fn is_fenced(&self, record: &Record) -> bool {
-        self.view.gc().is_some_and(|times| record.time().millis() <= times.fence_ms)
+    /// Whether a write is too old for this node to accept as a fallback or an incomplete replica.
+    /// `minted` is the time of its new version, which for an import need not be the newest.
+    pub(in crate::shard) fn is_fenced(&self, record: &Record, minted: Option<Timestamp>) -> bool {
+        let time = minted.map_or(record.time(), |minted| minted.min(record.time()));
+        self.view.gc().is_some_and(|times| time.millis() <= times.fence_ms)
+    }
+
+    /// Whether this replica has closed a time. Until its marks are loaded, the fence stands in.
+    pub(in crate::shard) fn is_closed(&self, partition: PartitionId, time: Timestamp) -> bool {
+        let closed_ms = self.gc.get(partition).map(|state| state.replica.marks().closed);
+        time.millis() <= closed_ms.unwrap_or_else(|| self.closed_ms(partition))
     }
 
     /// Whether a record has a value that is old enough for its tombstone to be purged.

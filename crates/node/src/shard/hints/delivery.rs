@@ -186,7 +186,8 @@ impl Delivery {
             // Store a hint for this recipient, so that it does not block the others.
             let Message::Write { key, record, .. } = message else { return };
             let (target, then) = (node, Merged::Notify(self.op));
-            return common.then(Next::KeepHint(Missed { target, key, record, kind, then }));
+            let missed = Missed { target, key, record, minted: None, kind, then };
+            return common.then(Next::KeepHint(missed));
         }
         if node == common.me.node {
             return common.ask(node, row, Duration::MAX, message);

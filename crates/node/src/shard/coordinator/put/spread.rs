@@ -102,7 +102,7 @@ impl Put {
             // This node selected the replicas and minted the version, so the checks on peer writes
             // are unnecessary.
             let then = Merged::Reply(Requester { shard: common.me, op, row });
-            let missed = Missed { target, key, record, kind: Kind::Owed, then };
+            let missed = Missed { target, key, record, minted, kind: Kind::Owed, then };
             return common.then(Next::KeepHint(missed));
         }
         let (stand_in_for, relay) = (Some(target), Vec::new());
@@ -120,6 +120,6 @@ impl Put {
         }
         let (target, key) = (self.preference.replica(replica).id, self.intent.key.clone());
         let (record, kind, then) = (record.clone(), Kind::Spare, Merged::NoReply);
-        common.then(Next::KeepHint(Missed { target, key, record, kind, then }));
+        common.then(Next::KeepHint(Missed { target, key, record, minted: None, kind, then }));
     }
 }
