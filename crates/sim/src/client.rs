@@ -1,6 +1,7 @@
 //! Simulated clients: they issue requests, time out, retry, and record the history. They see nodes
 //! only through responses, which the checkers validate later.
 
+pub(crate) mod churn;
 mod outcome;
 mod retry;
 mod scan;
@@ -26,6 +27,7 @@ use crate::environment::event::{Event, HostIndex};
 use crate::random::{Purpose, Random};
 use crate::verdict::watch::moment;
 use crate::workload::{KeyIndex, Keys, Mix, Task, value_of};
+use churn::{Churn, MAX_THINK_MICROS};
 pub(crate) use outcome::knows;
 use outcome::{outcome_of_read, outcome_of_write, refused};
 use retry::RetryState;
@@ -56,6 +58,8 @@ pub(crate) struct Clients {
     retries: Option<Retries>,
     /// Whether puts are idempotent copies, which are retried without a write id.
     copies: bool,
+    /// If set, the workload of the garbage collection scenarios replaces the general one.
+    churn: Option<Churn>,
     names: Random,
     /// The reads in the history that come from scan pages.
     scanned: BTreeSet<OpId>,
@@ -134,6 +138,7 @@ impl Clients {
             mix: config.mix,
             retries: config.retries,
             copies: config.scenario == Some(Scenario::Copies),
+            churn: None,
             names: Random::stream(config.seed, Purpose::Names),
             scanned: BTreeSet::new(),
             retryable: BTreeSet::new(),
@@ -197,7 +202,8 @@ impl Clients {
     /// Schedules a client's next operation after a random think time.
     fn schedule_next(&mut self, session: usize, env: &mut Environment) {
         if self.running && self.sessions[session].loops {
-            let thinks = self.random.micros(0, 30_000);
+            let max = if self.churn.is_some() { MAX_THINK_MICROS } else { 30_000 };
+            let thinks = self.random.micros(0, max);
             env.after(thinks, Event::Think { session });
         }
     }
@@ -206,6 +212,9 @@ impl Clients {
     pub(crate) fn think(&mut self, session: usize, env: &mut Environment) {
         if !self.running {
             return;
+        }
+        if self.churn.is_some() {
+            return self.churn(session, env);
         }
         let host = self.random.index(self.asked_first);
         let timeout = self.random.millis(50, 1500);
@@ -343,6 +352,8 @@ impl Clients {
         let id = self.begin(session, host, key, Action::Put { expiry }, read, moment(env.now));
         let value = value_of(id.0, self.padded, &mut self.random).into();
         let ttl_ms = ttl.map(|ttl| ttl.as_millis() as u64);
+        let loops = self.sessions[session].loops;
+        let import = if loops && ttl.is_none() { self.import(env.now) } else { None };
         let operation = Operation::Put {
             key: self.name(key),
             value,
@@ -351,9 +362,10 @@ impl Clients {
             level: Some(level),
             context,
             consistency: Some(consistency),
-            attempt: self.attempt(session),
-            copy: (self.copies && self.sessions[session].loops)
-                .then(|| Copied { number: 0, at_ms: exact_unix_ms(env.now) }),
+            attempt: self.attempt(session).filter(|_| import.is_none()),
+            copy: (self.copies && loops)
+                .then(|| Copied { number: 0, at_ms: exact_unix_ms(env.now) })
+                .or(import),
         };
         self.send_one(session, host, id, operation, timeout, env)
     }
@@ -555,7 +567,10 @@ impl Clients {
         if in_all {
             self.last_reads.insert(key, (id, context.clone()));
         }
-        self.sessions[session].contexts.insert(key, (id, context));
+        match &mut self.churn {
+            Some(churn) => churn.contexts.insert(key, (id, context)),
+            None => self.sessions[session].contexts.insert(key, (id, context)),
+        };
     }
 
     /// The number of replicas that a request requires. Sabotages that shrink quorums lower it to 1.

@@ -32,6 +32,24 @@ pub struct Coverage {
     pub chained_loads: u64,
     /// Expired values that the compaction filter replaced with tombstones.
     pub expired_values_compacted: u64,
+    /// Tombstones and expired values that complete replicas purged.
+    pub versions_purged: u64,
+    /// Values that recovering or pending replicas removed because their sources did not have them.
+    pub values_mirrored_away: u64,
+    /// Writes, hints and read repairs that arrived at or below the replica's floor.
+    pub writes_below_floor: u64,
+    /// Those that arrived above the floor, but during a checkpoint that covers them.
+    pub writes_in_closed_period: u64,
+    /// Imports that reached a fallback below its fence, in a record with a sibling above it.
+    pub late_imports_beside_siblings: u64,
+    /// Crashes and disk losses that were triggered by a checkpoint message.
+    pub crashes_in_checkpoints: u64,
+    /// Records that kept their garbage after healing, because they had recent retry ids.
+    pub garbage_kept_for_retries: u64,
+    /// Records that were purged after their retry ids had expired.
+    pub retry_ids_purged: u64,
+    /// Range deletes of partitions that had moved away.
+    pub range_deletes: u64,
 }
 
 /// The state that one process needs to recognise those situations.

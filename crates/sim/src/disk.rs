@@ -6,17 +6,20 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use kvorum_checkpoint::Marks;
 use kvorum_lsm::disk::sim::SimDisk;
 use kvorum_lsm::{Batch, Durability};
 use kvorum_node::control::SavedState;
 use kvorum_node::{
     Cluster, ControlInput, DirectoryId, HINTS_KEYSPACE, LogSeq, Record, StoreError, StoredKey,
 };
+use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
 use crate::config::SimConfig;
 use crate::config::sabotage::Sabotage;
 use crate::environment::event::HostIndex;
+use crate::gc::marks::{marks_key, stored_marks};
 use crate::random::Random;
 
 mod expiry;
@@ -295,6 +298,11 @@ impl Disk {
     pub(crate) fn newest(&mut self, key: &StoredKey) -> Option<Record> {
         let pending = self.log.pending.iter().rev().find(|append| append.key == *key);
         pending.map_or_else(|| self.store.load(key).ok().flatten(), |append| append.record.clone())
+    }
+
+    /// A partition's durable checkpoint marks. The store must be open.
+    pub(crate) fn marks(&mut self, partition: PartitionId) -> Marks {
+        stored_marks(self.store.load(&marks_key(partition)).ok().flatten())
     }
 
     /// The keys of records that will never be durable, because the log has failed.

@@ -10,8 +10,8 @@ use core::time::Duration;
 use std::collections::VecDeque;
 
 use kvorum_node::{
-    ActorId, Address, ClientRef, ControlBody, ControlMessage, Message, NodeId, PeerShard, Response,
-    RowVersion,
+    ActorId, Address, ClientRef, ControlBody, ControlMessage, Lane, Message, NodeId, PeerShard,
+    Response, RowVersion,
 };
 
 use crate::config::SimConfig;
@@ -21,6 +21,7 @@ use crate::environment::clock::WallClock;
 use crate::environment::event::{Event, Generation, HostIndex, Local, Queue, Route, Sent};
 use crate::environment::network::{Fate, HostSet, Network};
 use crate::environment::trace::{Trace, TraceSink};
+use crate::gc::GcConfig;
 use crate::random::{Purpose, Random};
 use crate::report::Stats;
 use crate::verdict::agreement::Agreement;
@@ -38,6 +39,7 @@ pub(crate) struct Environment {
     pub(crate) disk_random: Random,
     pub(crate) identities: Random,
     pub(crate) sabotage: Option<Sabotage>,
+    pub(crate) gc: Option<GcConfig>,
     /// Whether the fault phase has ended.
     pub(crate) faults_ended: bool,
     /// Per-mille failure rates of state file saves and (`failed_loads`) store reads.
@@ -62,7 +64,7 @@ struct Entry {
 }
 
 impl Environment {
-    pub(crate) fn new(config: &SimConfig, sink: Option<TraceSink>) -> Self {
+    pub(crate) fn new(config: &SimConfig, gc: Option<GcConfig>, sink: Option<TraceSink>) -> Self {
         let mut identities = Random::stream(config.seed, Purpose::Identity);
         let mut shape = Random::stream(config.seed.rotate_left(32), Purpose::Shape);
         let skew = config.clocks.max_skew_ms;
@@ -99,6 +101,7 @@ impl Environment {
             failed_loads: config.faults.failed_loads_permille,
             slow_disks: config.slow_disks,
             sabotage: config.sabotage,
+            gc,
             faults_ended: false,
             hosts,
         }
@@ -273,7 +276,7 @@ impl Environment {
         }
     }
 
-    fn route(&self, from: HostIndex, to: HostIndex) -> Route {
+    pub(crate) fn route(&self, from: HostIndex, to: HostIndex) -> Route {
         Route { from: (from, self.generation(from)), to: (to, self.generation(to)) }
     }
 
@@ -282,6 +285,7 @@ impl Environment {
         &mut self,
         from: PeerShard,
         to: PeerShard,
+        lane: Lane,
         row: RowVersion,
         timeout: Duration,
         message: &Message,
@@ -297,6 +301,7 @@ impl Environment {
             route,
             from,
             to,
+            lane,
             row,
             sent,
             message: message.clone(),

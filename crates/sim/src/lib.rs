@@ -14,6 +14,7 @@
 //! | injected bugs | [`Sabotage`] |
 //! | checking | [`Violation`]; most checkers are in `kvorum-history` |
 //! | results | [`Report`], [`Stats`], [`Coverage`] |
+//! | garbage collection | [`Simulation`], [`Outcome`], [`GcScenario`], [`GcSabotage`] |
 //! | minimising a failing run | [`shrink`] |
 //!
 #![doc = include_str!("../README.md")]
@@ -25,10 +26,12 @@ mod coverage;
 mod disk;
 mod environment;
 mod faults;
+mod gc;
 mod process;
 mod random;
 mod report;
 mod shrink;
+mod simulation;
 mod verdict;
 pub mod workload;
 mod world;
@@ -41,8 +44,11 @@ pub use coverage::Coverage;
 pub use environment::network::{Cut, HostSet, Weather};
 pub use environment::trace::TraceSink;
 pub use faults::{Fault, FaultRates, LosableDisks, Trouble};
+pub use gc::violation::{GcViolation, GcViolationKind};
+pub use gc::{GcConfig, GcSabotage, GcScenario};
 pub use report::{Report, Stats};
 pub use shrink::shrink;
+pub use simulation::{Outcome, Simulation};
 pub use verdict::Violation;
 pub use verdict::watch::Place;
 pub use workload::Mix;

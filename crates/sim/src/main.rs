@@ -11,11 +11,9 @@ use std::time::Duration;
 use clap::Parser;
 use kvorum_node::{Consistency, Mode};
 use kvorum_sim::{
-    MOST_NODES, Report, Sabotage, Scenario, SimConfig, Stats, TraceSink, World, run, shrink,
+    Coverage, GcSabotage, GcScenario, MOST_NODES, Outcome, Sabotage, Scenario, SimConfig,
+    Simulation, Stats, TraceSink,
 };
-
-/// The maximum number of runs spent on shrinking a failure.
-const SHRINK_TRIES: u32 = 200;
 
 /// Simulates a Kvorum cluster under faults, and checks its guarantees.
 #[derive(Debug, Parser)]
@@ -30,6 +28,7 @@ const SHRINK_TRIES: u32 = 200;
   kvorum-sim --seeds 0..10000000 --minutes 60
   kvorum-sim --seed 7 --nodes 100         simulate 100 nodes
   kvorum-sim --seeds 0..500 --sabotage overwrite
+  kvorum-sim --seeds 0..100 --gc-scenario mixed
 
 Exit codes: 0 no violations, 1 a violation or a panic, 2 usage error."
 )]
@@ -83,6 +82,23 @@ struct Options {
     /// Add a scripted scenario to the run
     #[arg(long, value_name = "NAME", value_enum)]
     scenario: Option<Scenario>,
+    /// Switch garbage collection on, with a grace period of 10 s
+    #[arg(long)]
+    gc: bool,
+    /// Run a garbage collection scenario (implies --gc)
+    #[arg(
+        long,
+        value_name = "NAME",
+        value_enum,
+        conflicts_with_all = ["scenario", "nodes", "replication", "consistency"]
+    )]
+    gc_scenario: Option<GcScenario>,
+    /// Switch off a rule of garbage collection, to test the checkers (implies --gc)
+    #[arg(long, value_name = "BUG", value_enum)]
+    gc_sabotage: Option<GcSabotage>,
+    /// The maximum number of runs spent on shrinking each failure
+    #[arg(long, value_name = "RUNS", default_value_t = 200)]
+    shrink_runs: u32,
     /// Print every input and effect of the nodes
     #[arg(long, requires = "seed")]
     trace: bool,
@@ -115,7 +131,7 @@ fn parse_range(text: &str) -> Result<Range<u64>, String> {
 }
 
 impl Options {
-    fn config(&self, seed: u64) -> SimConfig {
+    fn simulation(&self, seed: u64) -> Simulation {
         let mut config = SimConfig::from_seed(seed);
         if let Some(nodes) = self.nodes {
             config = config.with_nodes(usize::from(nodes));
@@ -135,42 +151,58 @@ impl Options {
         if let Some(scenario) = self.scenario {
             config = config.with_scenario(scenario);
         }
-        config.ticks = self.ticks.unwrap_or(config.ticks);
         config.sabotage = self.sabotage;
         config.traced = self.digest;
-        config
+        let mut simulation = Simulation::new(config);
+        if self.gc {
+            simulation = simulation.with_gc();
+        }
+        if let Some(scenario) = self.gc_scenario {
+            simulation = simulation.with_gc_scenario(scenario);
+        }
+        if let Some(sabotage) = self.gc_sabotage {
+            simulation = simulation.with_gc_sabotage(sabotage);
+        }
+        simulation.config.ticks = self.ticks.unwrap_or(simulation.config.ticks);
+        simulation
     }
 }
 
 fn main() -> ExitCode {
     let options = Options::parse();
     if let Some(seed) = options.seed.or(options.seeds.as_ref().map(|seeds| seeds.start))
-        && let (Some(replication), nodes) = (options.replication, options.config(seed).nodes)
+        && let (Some(replication), nodes) =
+            (options.replication, options.simulation(seed).config.nodes)
         && usize::from(replication) > nodes
     {
         eprintln!("kvorum-sim: {nodes} nodes cannot hold {replication} replicas; increase --nodes");
         return ExitCode::from(2);
     }
     let clean = match (options.seed, &options.seeds) {
-        (Some(seed), _) => replay(options.config(seed), &options),
+        (Some(seed), _) => replay(options.simulation(seed), &options),
         (None, Some(seeds)) => search(seeds.clone(), &options),
         (None, None) => unreachable!("the parser requires one of them"),
     };
     if clean { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn replay(config: SimConfig, options: &Options) -> bool {
+fn replay(simulation: Simulation, options: &Options) -> bool {
     let sink = options.trace.then(|| {
         let mut out = BufWriter::new(std::io::stdout());
         Box::new(move |line: &str| drop(writeln!(out, "{line}"))) as TraceSink
     });
-    print_line(format_args!("{config:?}"));
+    print_line(format_args!("{:?}", simulation.config));
     let started = now();
-    let Ok(report) = catch_unwind(AssertUnwindSafe(|| World::new(config, sink).run())) else {
+    let collects_garbage = simulation.gc.is_some();
+    let Ok(outcome) = catch_unwind(AssertUnwindSafe(|| simulation.run(sink))) else {
         return false;
     };
+    let report = &outcome.report;
     let seconds = started.elapsed().as_secs_f64();
     print_line(format_args!("{}", report.stats));
+    if collects_garbage {
+        print_garbage(&outcome.coverage);
+    }
     if report.trace_lines > 0 {
         print_line(format_args!(
             "trace     {} lines, digest {:016x}",
@@ -178,15 +210,15 @@ fn replay(config: SimConfig, options: &Options) -> bool {
         ));
     }
     print_speed(&report.stats, report.virtual_time, seconds);
-    let clean = report.violations.is_empty();
+    let clean = outcome.is_clean();
     if clean {
         print_line(format_args!("verdict   no violations"));
     } else {
-        print_line(format_args!("{}", report.complaint()));
+        print_line(format_args!("{}", outcome.complaint()));
         if !options.trace {
             print_line(format_args!(
                 "\nsmallest failing run: {}",
-                shrink(report, SHRINK_TRIES).complaint()
+                outcome.shrink(options.shrink_runs).complaint()
             ));
         }
     }
@@ -206,13 +238,13 @@ fn search(seeds: Range<u64>, options: &Options) -> bool {
         }
         done += 1;
         // A panic counts as a failure, and the search continues.
-        match catch_unwind(|| run(options.config(seed))) {
-            Ok(report) => {
-                total.add(&report.stats);
-                virtual_time += report.virtual_time;
-                if !report.violations.is_empty() {
+        match catch_unwind(|| options.simulation(seed).run(None)) {
+            Ok(outcome) => {
+                total.add(&outcome.report.stats);
+                virtual_time += outcome.report.virtual_time;
+                if !outcome.is_clean() {
                     bad.push(seed);
-                    print_shrunk(report);
+                    print_shrunk(outcome, options.shrink_runs);
                 }
             }
             Err(_) => bad.push(seed),
@@ -241,12 +273,22 @@ fn search(seeds: Range<u64>, options: &Options) -> bool {
 }
 
 /// Shrinks a failing run and prints the result.
-fn print_shrunk(report: Report) {
-    let (seed, config) = (report.config.seed, report.config.replay());
+fn print_shrunk(outcome: Outcome, tries: u32) {
+    let (seed, config) = (outcome.report.config.seed, outcome.simulation().replay());
     print_line(format_args!("seed {seed} failed: {config}"));
+    print_line(format_args!("smallest failing run: {}\n", outcome.shrink(tries).complaint()));
+}
+
+fn print_garbage(coverage: &Coverage) {
     print_line(format_args!(
-        "smallest failing run: {}\n",
-        shrink(report, SHRINK_TRIES).complaint()
+        "garbage   {} versions purged, {} values mirrored away, {} records kept for retries; {} \
+         writes arrived below a floor, {} during a checkpoint; {} crashes in checkpoints",
+        coverage.versions_purged,
+        coverage.values_mirrored_away,
+        coverage.garbage_kept_for_retries,
+        coverage.writes_below_floor,
+        coverage.writes_in_closed_period,
+        coverage.crashes_in_checkpoints
     ));
 }
 

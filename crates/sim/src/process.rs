@@ -4,6 +4,7 @@
 //! crashes.
 
 mod engine;
+mod gc;
 mod perform;
 
 use core::num::NonZeroU8;
@@ -27,6 +28,7 @@ use crate::coverage::Observer;
 use crate::disk::{Disk, SaveOutcome};
 use crate::environment::Environment;
 use crate::environment::event::{HostIndex, Local};
+use crate::gc::GRACE;
 use crate::verdict::watch::Place;
 
 /// Timestamps further ahead than this are rejected. It exceeds the clock lease and any single clock
@@ -143,7 +145,10 @@ impl Process {
         };
         let mut effects = Vec::new();
         let now = Now { elapsed: Duration::ZERO, unix_ms: env.unix_ms(settings.host) };
-        let control = Control::new(config, now, &mut effects);
+        let control = match env.gc {
+            Some(_) => Control::with_gc_grace(config, GRACE, now, &mut effects),
+            None => Control::new(config, now, &mut effects),
+        };
         let first = effects.iter().find_map(|effect| {
             if let ControlEffect::Publish(view) = effect { Some(Arc::clone(view)) } else { None }
         });
@@ -163,8 +168,11 @@ impl Process {
             seed: env.identities.next(),
         };
         let configs: Vec<ShardConfig> = (0..settings.shards).map(shard).collect();
-        let shards: Vec<Shard> =
+        let mut shards: Vec<Shard> =
             configs.into_iter().map(|config| Shard::new(config, Arc::clone(&view))).collect();
+        if let Some(gc) = env.gc {
+            shards.iter_mut().for_each(|shard| gc::prepare(shard, gc));
+        }
         let mut process = Self {
             host: settings.host,
             started: env.now,
@@ -302,6 +310,7 @@ impl Process {
         {
             range.end = Some(range.start.clone());
         }
+        self.observe_late_copy(&message, disk, env);
         let until = self.now(env).elapsed.saturating_add(timeout);
         if env.sabotage == Some(Sabotage::CountTwice)
             && matches!(message, Message::WriteReply { .. })
@@ -330,6 +339,7 @@ impl Process {
         match local {
             Local::Shard { shard, input } => self.turn(shard, input, disk, env),
             Local::Control(input) => self.control_turn(input, disk, env),
+            Local::GcReport(report) => self.gc_reported(report, disk, env),
             Local::Timer { machine, due } => self.timer(machine, due, disk, env),
             Local::Load { shard, op, key, until } => {
                 let is_late = self.now(env).elapsed >= until;
@@ -346,6 +356,7 @@ impl Process {
                 };
                 self.turn(shard, Input::Scanned { op, result }, disk, env);
             }
+            Local::RangeDelete { shard, delete } => self.delete_ranges(shard, &delete, disk, env),
             Local::LogFlushed => self.log_flushed(disk, env),
             Local::EngineWorks => self.engine_works(disk, env),
             Local::FileWritten => {
@@ -415,6 +426,7 @@ impl Process {
     /// sets its timer.
     fn end_turn(&mut self, shard: usize, disk: &mut Disk, env: &mut Environment) {
         self.observer.end_turn();
+        self.poll_gc(shard, env);
         if disk.begin_flush() {
             let latency = env.flush_latency(disk.is_slow());
             env.local(self.host, latency, Local::LogFlushed);

@@ -27,6 +27,12 @@ pub(crate) enum Purpose {
     Store,
     /// Write ids, and the nodes that retries go to.
     Names,
+    /// The configuration of a garbage collection scenario.
+    GcShape,
+    /// The fault schedule of such a scenario.
+    GcFault,
+    /// The effects of those faults on individual messages.
+    GcNetwork,
 }
 
 impl Random {

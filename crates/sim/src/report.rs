@@ -291,15 +291,25 @@ impl Report {
     /// and the fault schedule.
     #[must_use]
     pub fn complaint(&self) -> String {
-        let mut kinds: BTreeMap<&str, Vec<&Violation>> = BTreeMap::new();
-        for violation in &self.violations {
-            kinds.entry(violation.kind()).or_default().push(violation);
+        self.describe(self.violations.iter().map(Violation::kind), &self.config.replay())
+    }
+
+    /// Like `complaint`, given the kinds of all violations and the replay command.
+    pub(crate) fn describe(
+        &self,
+        kinds: impl Iterator<Item = &'static str>,
+        replay: &str,
+    ) -> String {
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        for kind in kinds {
+            *counts.entry(kind).or_default() += 1;
         }
         let counts: Vec<String> =
-            kinds.iter().map(|(kind, found)| format!("{} {kind}", found.len())).collect();
-        let mut text =
-            format!("violations: {}; replay with: {}", counts.join(", "), self.config.replay());
-        for violation in kinds.values().map(|found| found[0]) {
+            counts.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
+        let mut text = format!("violations: {}; replay with: {replay}", counts.join(", "));
+        let first: BTreeMap<_, _> =
+            self.violations.iter().rev().map(|it| (it.kind(), it)).collect();
+        for violation in first.values() {
             text.push_str(&format!("\n{violation}"));
             for id in violation.witnesses() {
                 text.push_str(&format!("\n  #{} was sent to n{}", id.0, self.asked[id.0]));

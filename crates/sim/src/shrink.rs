@@ -4,8 +4,9 @@
 use std::panic::catch_unwind;
 
 use crate::config::SimConfig;
+use crate::coverage::Coverage;
 use crate::report::Report;
-use crate::run;
+use crate::simulation::{Outcome, Simulation};
 
 /// The shortest fault phase to try.
 const SHORTEST_TICKS: u64 = 50;
@@ -14,18 +15,27 @@ const SHORTEST_TICKS: u64 = 50;
 /// report of the smallest failing run found, which may be `report` itself.
 #[must_use]
 pub fn shrink(report: Report, tries: u32) -> Report {
-    let Some(kind) = report.violations.first().map(crate::Violation::kind) else { return report };
-    let mut search = Search { kind, tries, smallest: report };
-    search.fewer_ticks();
-    search.fewer_faults();
-    search.fewer_ticks();
-    search.smallest
+    let (coverage, gc_violations, gc_schedule) = (Coverage::default(), Vec::new(), Vec::new());
+    Outcome { report, coverage, gc_violations, gc: None, gc_schedule }.shrink(tries).report
+}
+
+impl Outcome {
+    /// Like [`shrink`], for runs with or without garbage collection.
+    #[must_use]
+    pub fn shrink(self, tries: u32) -> Self {
+        let Some(kind) = self.violation_kinds().next() else { return self };
+        let mut search = Search { kind, tries, smallest: self };
+        search.fewer_ticks();
+        search.fewer_faults();
+        search.fewer_ticks();
+        search.smallest
+    }
 }
 
 struct Search {
     kind: &'static str,
     tries: u32,
-    smallest: Report,
+    smallest: Outcome,
 }
 
 impl Search {
@@ -36,18 +46,21 @@ impl Search {
         }
         self.tries -= 1;
         // A panic is a failure too, but of a different kind.
-        let Ok(report) = catch_unwind(|| run(config)) else { return false };
-        let reproduces = report.violations.iter().any(|violation| violation.kind() == self.kind);
+        let simulation = Simulation { config, gc: self.smallest.gc };
+        let Ok(outcome) = catch_unwind(|| simulation.run(None)) else { return false };
+        let reproduces = outcome.violation_kinds().any(|kind| kind == self.kind);
         if reproduces {
-            self.smallest = report;
+            self.smallest = outcome;
         }
         reproduces
     }
 
     fn fewer_ticks(&mut self) {
-        let mut step = self.smallest.config.ticks / 2;
-        while step >= SHORTEST_TICKS {
-            let config = self.smallest.config.clone();
+        let mut step = self.smallest.report.config.ticks / 2;
+        // In long runs, small steps would use up the tries.
+        let min_step = SHORTEST_TICKS.max(step / 100);
+        while step >= min_step {
+            let config = self.smallest.report.config.clone();
             let ticks = config.ticks.saturating_sub(step);
             if ticks < SHORTEST_TICKS || !self.reproduces(SimConfig { ticks, ..config }) {
                 step /= 2;
@@ -57,13 +70,14 @@ impl Search {
 
     /// Removes halves of the faults, then quarters, and so on (after Zeller's ddmin).
     fn fewer_faults(&mut self) {
-        let mut chunk = self.smallest.schedule.len().div_ceil(2);
+        let mut chunk = self.smallest.fault_ids().len().div_ceil(2);
         while chunk > 0 {
             let mut from = 0;
-            while from < self.smallest.schedule.len() {
-                let ids = self.smallest.schedule.iter().map(|trouble| trouble.id);
+            while from < self.smallest.fault_ids().len() {
+                let ids = self.smallest.fault_ids().into_iter();
                 let only = ids.clone().take(from).chain(ids.skip(from + chunk)).collect();
-                let config = SimConfig { only_faults: Some(only), ..self.smallest.config.clone() };
+                let config =
+                    SimConfig { only_faults: Some(only), ..self.smallest.report.config.clone() };
                 if !self.reproduces(config) {
                     from += chunk;
                 }

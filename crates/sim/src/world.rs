@@ -1,10 +1,12 @@
 //! The event loop over hosts, clients and faults, and the phases of a run: faults, healing, final
 //! reads, and checking.
 
+mod gc;
 mod growth;
 mod heal;
 mod mistakes;
 mod operator;
+mod purge;
 mod settle;
 mod trouble;
 
@@ -14,8 +16,8 @@ use std::sync::Arc;
 
 use kvorum_node::control::Founding;
 use kvorum_node::{
-    CatalogChange, ClusterId, ControlInput, DEFAULT_KEYSPACE, DirectoryId, Limits, NodeId, Plan,
-    Secret,
+    CatalogChange, ClusterId, ControlInput, DEFAULT_KEYSPACE, DirectoryId, GC_PROTOCOL, KeyspaceId,
+    Limits, NodeId, Plan, Secret,
 };
 use kvorum_ring::Partitions;
 
@@ -29,11 +31,14 @@ use crate::environment::Environment;
 use crate::environment::event::{Event, HostIndex, Sent};
 use crate::environment::trace::TraceSink;
 use crate::faults::{self, Trouble};
+use crate::gc::SLOW_REPAIR;
 use crate::process::{Misconfiguration, Process, Settings};
 use crate::random::{Purpose, Random};
 use crate::report::Report;
+use crate::simulation::{Outcome, Simulation};
 use crate::verdict::watch::moment;
 use crate::verdict::{Violation, check_repetition, check_run};
+use gc::GcFaults;
 
 /// The time for every node to become ready, after the last fault or from the start of a fault-free
 /// bootstrap.
@@ -48,6 +53,9 @@ pub struct World {
     hosts: Vec<Host>,
     clients: Clients,
     schedule: Vec<Trouble>,
+    gc_faults: GcFaults,
+    /// The id in the stored keys of the clients' keyspace, which a truncation changes.
+    storage_id: KeyspaceId,
     /// Active faults that were skipped because the cluster could not tolerate them.
     skipped: BTreeSet<u32>,
     /// The tickets of the operator's layout changes.
@@ -70,9 +78,13 @@ impl World {
     /// If the configuration is invalid.
     #[must_use]
     pub fn new(config: SimConfig, sink: Option<TraceSink>) -> Self {
+        Self::of(Simulation::new(config), sink)
+    }
+
+    pub(crate) fn of(Simulation { config, gc }: Simulation, sink: Option<TraceSink>) -> Self {
         config.check();
         let partitions = Partitions::new(config.partitions).expect("the configuration was checked");
-        let mut env = Environment::new(&config, sink);
+        let mut env = Environment::new(&config, gc, sink);
         let plan = Plan {
             nodes: config.nodes as u32,
             partitions,
@@ -81,6 +93,10 @@ impl World {
         };
         let cluster = ClusterId(env.identities.next());
         let founding = Founding { cluster, secret: Secret([7; 32]), plan };
+        let limits = |limits| {
+            let limits = config.limits(limits);
+            Limits { repair_every: limits.repair_every.or(gc.map(|_| SLOW_REPAIR)), ..limits }
+        };
         let host = |host: HostIndex| {
             // One node bootstraps the cluster, or all do it together. A sole initial member could
             // bootstrap a second cluster after losing its directory.
@@ -102,16 +118,25 @@ impl World {
                 misconfiguration: Misconfiguration::None,
                 joins: config.has_mistakes(),
                 // The other runs cover clusters that have not finished a rolling upgrade.
-                protocol: if config.has_mistakes() { 8 } else { 7 },
-                limits: config.limits(config.limits),
-                unlimited: config.limits(Limits::default()),
+                protocol: match gc {
+                    Some(_) => GC_PROTOCOL,
+                    None if config.has_mistakes() => 8,
+                    None => 7,
+                },
+                limits: limits(config.limits),
+                unlimited: limits(Limits::default()),
             };
             let directory = DirectoryId(host as u64 + 1);
             Host { settings, disk: Disk::new(directory, &config, host), process: None }
         };
         let hosts = (0..config.nodes).map(host).collect();
-        let clients = Clients::new(&config, partitions);
+        let mut clients = Clients::new(&config, partitions);
+        if gc.is_some_and(|gc| gc.scenario.is_some()) {
+            clients.use_churn();
+        }
         Self {
+            gc_faults: GcFaults::new(config.seed),
+            storage_id: config.keyspace(),
             config,
             env,
             hosts,
@@ -132,14 +157,20 @@ impl World {
 
     /// Like [`run`](Self::run), and also counts the rare situations that the run reached.
     #[must_use]
-    pub fn run_with_coverage(mut self) -> (Report, Coverage) {
-        let _replay = Replay(self.config.replay());
+    pub fn run_with_coverage(self) -> (Report, Coverage) {
+        let Outcome { report, coverage, .. } = self.execute();
+        (report, coverage)
+    }
+
+    pub(crate) fn execute(mut self) -> Outcome {
+        let _replay = Replay(Simulation { config: self.config.clone(), gc: self.env.gc }.replay());
         self.start_all();
         if !self.config.rough_start {
             let ready = self.run_until(READY_TIMEOUT, |world| world.all_ready());
             self.expect_ready(ready);
         }
         self.create_keyspace();
+        self.truncate_keyspace();
         self.run_fault_phase();
         let calm = self.heal();
         self.collect_engine_reports();
@@ -160,7 +191,13 @@ impl World {
             history: self.clients.into_history(),
             violations: self.violations,
         };
-        (report, self.env.coverage)
+        Outcome {
+            report,
+            coverage: self.env.coverage,
+            gc_violations: self.env.watch.purges.violations,
+            gc: self.env.gc,
+            gc_schedule: self.gc_faults.schedule,
+        }
     }
 
     /// The replicas of each key according to a ready node, or an empty map if there is none.
@@ -228,6 +265,7 @@ impl World {
         let until = self.env.now + Duration::from_millis(self.config.ticks);
         let mut random = Random::stream(self.config.seed, Purpose::Fault);
         self.schedule = faults::schedule(&self.config, &mut random, self.env.now, until);
+        self.schedule_gc_faults(until);
         for trouble in &self.schedule {
             self.env.queue.push(trouble.at, Event::Begins(*trouble));
             if trouble.at + trouble.lasts < until {
@@ -237,6 +275,9 @@ impl World {
         self.clients.start(&mut self.env);
         if self.config.scenario == Some(Scenario::Agreement) || self.config.grows() {
             self.env.queue.push(self.env.now, Event::Operator);
+        }
+        if self.env.gc.is_some() {
+            self.env.queue.push(self.env.now, Event::Audit);
         }
         self.run_to(until);
     }
@@ -278,10 +319,15 @@ impl World {
     }
 
     fn dispatch(&mut self, event: Event) {
+        if let Some(event) = self.env.defer(event).and_then(|event| self.intercept(event)) {
+            self.handle(event);
+        }
+    }
+
+    fn handle(&mut self, event: Event) {
         let env = &mut self.env;
-        let Some(event) = env.defer(event) else { return };
         match event {
-            Event::Peer { route, from, to, row, sent, message } => {
+            Event::Peer { route, from, to, row, sent, message, .. } => {
                 if env.arrives(route) {
                     let timeout = env.time_left(sent);
                     let (process, disk) = self.hosts[route.to.0].running();
@@ -331,9 +377,13 @@ impl World {
             Event::Operator if self.config.grows() => self.submit_layout_change(),
             Event::Operator => self.submit_keyspace_changes(),
             Event::Decided { host } => self.crash_first_learner(host),
-            Event::Begins(trouble) => self.begin(trouble),
+            Event::GcBegins(trouble) => self.begin_gc_fault(trouble),
+            Event::GcEnds(id) => self.end_gc_fault(id),
+            Event::Released(event) => self.handle(*event),
+            Event::Audit => self.audit_floors(),
+            Event::Begins(trouble) if !self.env.faults_ended => self.begin(trouble),
             Event::Ends(trouble) if !self.env.faults_ended => self.end(trouble),
-            Event::Ends(_) => {}
+            Event::Begins(_) | Event::Ends(_) => {}
         }
     }
 }

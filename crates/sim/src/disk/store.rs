@@ -7,13 +7,14 @@ use std::io::ErrorKind;
 use bytes::Bytes;
 use kvorum_lsm::disk::sim::{Operation, SimDisk};
 use kvorum_lsm::{Batch, Db, Durability, Error, Metrics, Options, Runner, Ticket};
-use kvorum_node::{KeyRange, KeyspaceId, Page, Record, StoreError, StoredKey, row_weight};
+use kvorum_node::{HINTS_KEYSPACE, KeyRange, Page, Record, StoreError, StoredKey, row_weight};
 use kvorum_ring::PartitionId;
 
 use super::expiry::ExpiryClock;
 use crate::config::SimConfig;
 use crate::config::sabotage::Sabotage;
 use crate::environment::event::HostIndex;
+use crate::gc::marks::marks_key;
 use crate::random::{Purpose, Random};
 
 /// The directory of the database.
@@ -143,11 +144,8 @@ impl Store {
     }
 
     pub(crate) fn scan(&mut self, range: &KeyRange, limit_bytes: u32) -> Result<Page, StoreError> {
-        let start: &[u8] = &range.start;
-        let start = if range.after_start { Bound::Excluded(start) } else { Bound::Included(start) };
-        let end = range.end.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
         let (mut page, mut bytes) = (Page::default(), 0);
-        for row in self.db().range::<[u8]>((start, end)) {
+        for row in self.db().range::<[u8]>(bounds(range)) {
             let (key, value) = row.map_err(|error| self.failure(&error))?;
             if bytes >= limit_bytes as usize {
                 page.more = true;
@@ -162,12 +160,17 @@ impl Store {
         Ok(page)
     }
 
-    /// Counts the entries in a keyspace.
-    pub(crate) fn count_rows(&mut self, keyspace: KeyspaceId, partitions: u32) -> usize {
+    pub(crate) fn drop_range(&mut self, range: &KeyRange) -> Result<(), StoreError> {
+        self.db().drop_range::<[u8]>(bounds(range)).map_err(|error| self.failure(&error))
+    }
+
+    /// Counts the entries that hints consist of.
+    pub(crate) fn count_hint_rows(&mut self, partitions: u32) -> usize {
         let ranges = (0..partitions as u16)
-            .map(|partition| KeyRange::of_partition(keyspace, PartitionId(partition), &[], None));
+            .map(|it| KeyRange::of_partition(HINTS_KEYSPACE, PartitionId(it), &[], None));
         // Read errors are reported elsewhere.
-        ranges.map(|range| self.scan(&range, u32::MAX).map_or(0, |page| page.rows.len())).sum()
+        let rows = ranges.flat_map(|range| self.scan(&range, u32::MAX).unwrap_or_default().rows);
+        rows.filter(|(key, _)| *key != marks_key(key.partition())).count()
     }
 
     fn record(&mut self, key: &[u8], value: &[u8]) -> Result<Record, StoreError> {
@@ -256,6 +259,12 @@ impl Store {
         self.work.torn_bytes += metrics.torn_bytes;
         self.work.expired_values += metrics.replaced;
     }
+}
+
+fn bounds(range: &KeyRange) -> (Bound<&[u8]>, Bound<&[u8]>) {
+    let start: &[u8] = &range.start;
+    let start = if range.after_start { Bound::Excluded(start) } else { Bound::Included(start) };
+    (start, range.end.as_deref().map_or(Bound::Unbounded, Bound::Excluded))
 }
 
 /// Submits all batches and commits them.

@@ -5,11 +5,12 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use kvorum_node::{
-    ClientRef, ControlInput, ControlMessage, Input, KeyRange, Message, Op, PeerShard, Request,
-    Response, RowVersion, StoredKey,
+    ClientRef, ControlInput, ControlMessage, GcReport, Input, KeyRange, Lane, Message, Op,
+    PeerShard, RangeDelete, Request, Response, RowVersion, StoredKey,
 };
 
 use crate::faults::Trouble;
+use crate::gc::faults::GcTrouble;
 
 /// The index of a host in the cluster.
 pub(crate) type HostIndex = usize;
@@ -25,6 +26,7 @@ pub(crate) enum Event {
         route: Route,
         from: PeerShard,
         to: PeerShard,
+        lane: Lane,
         row: RowVersion,
         /// The send time and timeout.
         sent: Sent,
@@ -54,6 +56,14 @@ pub(crate) enum Event {
     Begins(Trouble),
     /// A fault ends.
     Ends(Trouble),
+    /// A fault of a garbage collection scenario starts.
+    GcBegins(GcTrouble),
+    /// The one with this id ends.
+    GcEnds(u32),
+    /// An event that such a fault held back happens, regardless of the other active ones.
+    Released(Box<Event>),
+    /// The replicas are compared below their floors.
+    Audit,
 }
 
 /// A message's send time, and its timeout from then.
@@ -76,12 +86,16 @@ pub(crate) enum Local {
     Shard { shard: usize, input: Input },
     /// An input for the control plane.
     Control(ControlInput),
+    /// A shard's garbage collection state reaches the control plane.
+    GcReport(GcReport),
     /// A state machine's timer: 0 is the control plane, and `i + 1` is shard `i`.
     Timer { machine: usize, due: Duration },
     /// A deferred point read executes.
     Load { shard: usize, op: Op, key: StoredKey, until: Duration },
     /// A deferred range scan executes.
     Scan { shard: usize, op: Op, range: KeyRange, limit_bytes: u32, until: Duration },
+    /// A range delete executes.
+    RangeDelete { shard: usize, delete: RangeDelete },
     /// A WAL group commit completes.
     LogFlushed,
     /// The engine runs a step of background work.
@@ -116,6 +130,8 @@ impl Event {
             | Self::GiveUp { .. }
             | Self::Think { .. } => None,
             Self::Operator | Self::Decided { .. } | Self::Begins(_) | Self::Ends(_) => None,
+            Self::GcBegins(_) | Self::GcEnds(_) | Self::Audit => None,
+            Self::Released(event) => event.host(),
         }
     }
 }

@@ -52,14 +52,14 @@ impl Process {
                     let message = Message::CompareReply { op, answers };
                     inputs.push_back(Input::Peer { from: to, row, until: Duration::MAX, message });
                 }
-                Effect::Send { to, lane: _, row, until, message } => {
+                Effect::Send { to, lane, row, until, message } => {
                     if let Message::Write { record, .. } = &message {
                         env.watch.versions_of(Some(env.now), record);
                     }
                     let from =
                         PeerShard { node: env.id(self.host), shard: ShardIndex(shard as u16) };
                     let timeout = until.saturating_sub(self.now(env).elapsed);
-                    if !env.send(from, to, row, timeout, &message) && message.is_request() {
+                    if !env.send(from, to, lane, row, timeout, &message) && message.is_request() {
                         inputs.push_back(Input::Unsent { to: to.node, op: message.op() });
                     }
                 }
@@ -71,9 +71,13 @@ impl Process {
                     if key.keyspace() != HINTS_KEYSPACE {
                         env.watch.append(self.actor, &key, &record, || disk.newest(&key));
                     }
+                    self.observe_change(shard, &key, Some(&record), disk, env);
                     disk.append(shard, seq, key, Some(record));
                 }
-                Effect::Erase { seq, key } => disk.append(shard, seq, key, None),
+                Effect::Erase { seq, key } => {
+                    self.observe_change(shard, &key, None, disk, env);
+                    disk.append(shard, seq, key, None);
+                }
                 Effect::Load { op, .. } if merges && env.sabotage == Some(Sabotage::Overwrite) => {
                     inputs.push_back(Input::Loaded { op, result: Ok(None) });
                 }

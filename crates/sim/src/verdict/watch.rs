@@ -20,6 +20,7 @@ use kvorum_vclock::{Dot, Timestamp};
 use crate::config::{Levels, SimConfig};
 use crate::environment::clock::exact_unix_ms;
 use crate::environment::event::HostIndex;
+use crate::gc::watch::{PurgeWatch, has_seen};
 use crate::workload::operation_of;
 
 use removed_nodes::RemovedNodes;
@@ -46,6 +47,7 @@ pub(crate) struct Watch {
     /// stored record is read, so all writes in flight may exceed the limit together.
     slack: u64,
     pub(crate) removed_nodes: RemovedNodes,
+    pub(crate) purges: PurgeWatch,
     pub(crate) meter: Meter<Place>,
     pub(crate) tenures: Tenures<ActorId, StoredKey, Timestamp>,
     /// The most entries in the context of any appended record.
@@ -83,6 +85,7 @@ impl Watch {
         let read = Levels::count(config.levels.read, &config.replicas(config.replication));
         Self {
             removed_nodes: RemovedNodes::new(read as usize),
+            purges: PurgeWatch::new(config.clocks.max_offset()),
             slack: slack as u64,
             may_be_lost_before: Moment(0),
             meter: Meter::default(),
@@ -136,7 +139,8 @@ impl Watch {
         if before.as_ref().is_none_or(|before| before.dot() != record.dot()) {
             let absorbed = |earlier: &Timestamp| {
                 let earlier = kvorum_vclock::Dot { time: *earlier, actor };
-                before.as_ref().is_some_and(|before| before.dot() >= earlier)
+                let mut records = before.iter().chain(self.purges.purged(key));
+                records.any(|record| record.dot() >= earlier)
             };
             self.tenures.minted(&actor, key, record.time(), absorbed);
         }
@@ -209,10 +213,12 @@ impl Watch {
         if let Some(reached) = reached
             && let Some(minted) = mine.max().filter(|time| *time > reached)
         {
-            // A pruned dot was absorbed before it was pruned.
+            // A pruned or purged dot was absorbed before that.
             let absorbed = |earlier: &Timestamp| {
                 let earlier_one = Dot { time: *earlier, actor };
-                *earlier <= reached || is_pruned(&self.pruned, &key.key(), earlier_one)
+                *earlier <= reached
+                    || is_pruned(&self.pruned, &key.key(), earlier_one)
+                    || self.purges.purged(key).is_some_and(|it| has_seen(it, earlier_one))
             };
             self.tenures.minted(&actor, key, minted, absorbed);
         }

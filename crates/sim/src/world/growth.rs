@@ -68,6 +68,8 @@ impl World {
         }
         if !self.env.faults_ended {
             let pause = self.env.disk_random.millis(100, 2500);
+            // A partition has no checkpoints while it moves.
+            let pause = if self.gc_scenario().is_some() { 8 * pause } else { pause };
             self.env.after(pause, Event::Operator);
         }
     }
@@ -173,7 +175,7 @@ impl World {
         let Some(Host { process: Some(process), .. }) = self.hosts.first() else {
             return leftovers;
         };
-        let (view, keyspace) = (process.view().clone(), self.config.keyspace());
+        let (view, keyspace) = (process.view().clone(), self.storage_id);
         for (index, name) in self.clients.keys().iter().enumerate() {
             let Some(partition) = view.partition_of(name.as_bytes()) else { continue };
             let key = StoredKey::new(keyspace, partition, name.as_bytes());

@@ -6,7 +6,7 @@
 use core::time::Duration;
 
 use kvorum_history::{Moment, OpId, Outcome};
-use kvorum_node::{Consistency, HINTS_KEYSPACE, Limits, Mode};
+use kvorum_node::{Consistency, Limits, Mode};
 use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 
@@ -58,7 +58,10 @@ impl World {
         }
         let ready = self.run_until(READY_TIMEOUT, |world| world.all_ready());
         self.expect_ready(ready);
-        if !self.run_until(IDLE_TIMEOUT, |world| world.clients.are_idle()) {
+        // The garbage collection scenarios use long request timeouts.
+        let idle_timeout =
+            if self.gc_scenario().is_some() { 8 * IDLE_TIMEOUT } else { IDLE_TIMEOUT };
+        if !self.run_until(idle_timeout, |world| world.clients.are_idle()) {
             self.violations.push(Violation::Restless);
         }
         self.await_recovery();
@@ -83,8 +86,16 @@ impl World {
             // With sloppy quorums, a hint may be the only copy of a write.
             self.deliver_hints();
         }
+        if self.env.gc.is_some() {
+            // The final reads then show what the purge has lost or brought back.
+            self.await_purge();
+        }
         let calm = moment(self.env.now);
         self.read_everything();
+        if !self.env.watch.purges.violations.is_empty() {
+            // Replicas that differ below a floor never converge, so the remaining steps would fail.
+            return calm;
+        }
         self.scan_everything();
         self.run_to(self.env.now + QUIET);
         // Runs that do not depend on hints must still deliver them.
@@ -107,7 +118,7 @@ impl World {
     fn count_hints(&mut self) -> u64 {
         let partitions = self.config.partitions;
         let rows = self.hosts.iter_mut().map(|host| match host.process {
-            Some(_) => host.disk.store.count_rows(HINTS_KEYSPACE, partitions),
+            Some(_) => host.disk.store.count_hint_rows(partitions),
             None => 0,
         });
         rows.sum::<usize>() as u64
@@ -127,6 +138,10 @@ impl World {
                     reads.push((host, key, self.config.levels.read));
                 }
             }
+        }
+        if self.gc_scenario().is_some() {
+            // These runs have hundreds of keys, so each is read through one node.
+            reads.retain(|(host, key, _)| key % self.hosts.len() == *host);
         }
         self.read(reads, self.config.consistency);
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use kvorum_history::convergence::Divergence;
 use kvorum_history::{Operation, Outcome, Version, convergence};
-use kvorum_node::{Consistency, HINTS_KEYSPACE, MAX_DRIFT, Record, StoredKey};
+use kvorum_node::{Consistency, MAX_DRIFT, Record, StoredKey};
 use kvorum_quorum::Level;
 
 use super::heal::RETRY_TIMEOUT;
@@ -72,11 +72,7 @@ impl World {
 
     fn hint_rows(&mut self, host: HostIndex) -> usize {
         let Host { disk, process, .. } = &mut self.hosts[host];
-        if process.is_some() {
-            disk.store.count_rows(HINTS_KEYSPACE, self.config.partitions)
-        } else {
-            0
-        }
+        if process.is_some() { disk.store.count_hint_rows(self.config.partitions) } else { 0 }
     }
 
     /// Crashes a node partway through delivering its hints, and restarts it shortly afterwards.
@@ -124,7 +120,9 @@ impl World {
         let copies = self.copies();
         for (write, version) in writes {
             for (_, node, held) in copies.iter().filter(|(key, ..)| *key == write.key) {
-                if !held.as_ref().is_some_and(|held| knows(held, version)) {
+                let purged =
+                    self.stored_key(&write.key).and_then(|it| self.env.watch.purges.purged(&it));
+                if !held.iter().chain(purged).any(|record| knows(record, version)) {
                     self.violations
                         .push(Violation::NotHandedOver { node: *node, write: write.clone() });
                 }
@@ -175,12 +173,26 @@ impl World {
         // Compare versions only: contexts depend on when each replica last pruned. Also ignore
         // long-expired values, which compaction removes at different times.
         let expired_by = exact_unix_ms(self.env.now) - MAX_DRIFT.as_millis() as u64;
-        let versions = |record: Record| {
-            record.without_expired(expired_by).unwrap_or(record).versions().collect::<Vec<_>>()
+        // Replicas purge at different times too, so with garbage collection only values count.
+        let latest_ms = exact_unix_ms(self.env.now + self.config.clocks.max_offset());
+        let collects_garbage = self.env.gc.is_some();
+        let versions = |record: Record| -> Option<Vec<_>> {
+            if collects_garbage {
+                return record
+                    .is_live(latest_ms)
+                    .then(|| record.live_versions(latest_ms).collect());
+            }
+            Some(record.without_expired(expired_by).unwrap_or(record).versions().collect())
         };
         convergence::divergences(
-            self.copies().into_iter().map(|(key, host, held)| (key, host, held.map(versions))),
+            self.copies().into_iter().map(|(key, host, held)| (key, host, held.and_then(versions))),
         )
+    }
+
+    fn stored_key(&self, name: &str) -> Option<StoredKey> {
+        let partition =
+            self.hosts.first()?.process.as_ref()?.view().partition_of(name.as_bytes())?;
+        Some(StoredKey::new(self.storage_id, partition, name.as_bytes()))
     }
 
     /// Reads each key's record from the disk of each of its replicas.
@@ -188,7 +200,7 @@ impl World {
         let Some(Host { process: Some(process), .. }) = self.hosts.first() else {
             return Vec::new();
         };
-        let (view, keyspace) = (process.view(), self.config.keyspace());
+        let (view, keyspace) = (process.view(), self.storage_id);
         let mut copies = Vec::new();
         let mut wanted = Vec::new();
         for name in self.clients.keys() {

@@ -5,6 +5,7 @@ mod causality;
 mod common;
 mod consistency;
 mod expiry;
+mod gc;
 mod growth;
 mod handoff;
 mod mistakes;

@@ -1,0 +1,26 @@
+//! Decodes the checkpoint marks that nodes store, and the checkpoint messages that carry them.
+
+use bytes::Bytes;
+use kvorum_checkpoint::{Marks, Message};
+use kvorum_node::{HINTS_KEYSPACE, Record, StoredKey};
+use kvorum_ring::PartitionId;
+
+/// The key of a partition's marks, and of its checkpoint messages.
+pub(crate) fn marks_key(partition: PartitionId) -> StoredKey {
+    StoredKey::new(HINTS_KEYSPACE, partition, &[3])
+}
+
+/// The marks in a stored record, which are zero if there is none.
+pub(crate) fn stored_marks(record: Option<Record>) -> Marks {
+    record.as_ref().and_then(value).and_then(|it| Marks::from_bytes(&it)).unwrap_or_default()
+}
+
+/// Whether a checkpoint message tells its receiver the sender's floor.
+pub(crate) fn carries_floor(record: &Record) -> bool {
+    let message = value(record).and_then(|it| Message::from_bytes(&it));
+    matches!(message, Some(Message::Closed { .. } | Message::Floor(_)))
+}
+
+fn value(record: &Record) -> Option<Bytes> {
+    record.versions().next()?.value
+}

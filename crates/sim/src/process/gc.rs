@@ -1,0 +1,123 @@
+//! The simulated I/O for garbage collection: reports to the control plane, and range deletes. It
+//! also shows the changes of records to the checker.
+
+use core::time::Duration;
+use std::sync::Arc;
+
+use kvorum_node::{
+    GcReport, HINTS_KEYSPACE, Input, KeyspaceChange, KeyspaceId, Message, Page, RangeDelete,
+    Record, Shard, StoredKey,
+};
+
+use super::Process;
+use crate::disk::Disk;
+use crate::environment::Environment;
+use crate::environment::event::Local;
+use crate::gc::GcConfig;
+use crate::gc::watch::{Change, Role};
+
+/// Configures a new shard.
+pub(super) fn prepare(shard: &mut Shard, gc: GcConfig) {
+    shard.use_range_deletes();
+    if let Some(sabotage) = gc.sabotage {
+        shard.mutate_gc(sabotage.mutant());
+    }
+}
+
+impl Process {
+    /// Collects a shard's report and range delete after a turn.
+    pub(super) fn poll_gc(&mut self, shard: usize, env: &mut Environment) {
+        if let Some(report) = self.shards[shard].take_gc_report() {
+            env.local(self.host, self.hop, Local::GcReport(report));
+        }
+        if let Some(delete) = self.shards[shard].take_range_delete() {
+            let delay = env.disk_random.millis(1, 200);
+            env.local(self.host, delay, Local::RangeDelete { shard, delete });
+        }
+    }
+
+    pub(super) fn delete_ranges(
+        &mut self,
+        shard: usize,
+        delete: &RangeDelete,
+        disk: &mut Disk,
+        env: &mut Environment,
+    ) {
+        env.trace.record(env.now, format_args!("n{}.{shard} -> {delete:?}", self.host));
+        env.coverage.range_deletes += 1;
+        let deleted = delete.ranges.iter().try_for_each(|range| disk.store.drop_range(range));
+        let result = deleted.map(|()| Page::default());
+        self.turn(shard, Input::Scanned { op: delete.op, result }, disk, env);
+        // This also detects an engine failure.
+        self.schedule_engine_work(disk, env);
+    }
+
+    pub(super) fn gc_reported(&mut self, report: GcReport, disk: &mut Disk, env: &mut Environment) {
+        env.trace.record(env.now, format_args!("n{} <- {report:?}", self.host));
+        let mut effects = Vec::new();
+        self.control.handle_gc_report(self.now(env), report, &mut effects);
+        self.perform_control(effects, disk, env);
+        self.set_timer(0, env);
+    }
+
+    /// Submits an operator's truncation to this node.
+    pub(crate) fn truncate(
+        &mut self,
+        ticket: u64,
+        keyspace: KeyspaceId,
+        timeout: Duration,
+        disk: &mut Disk,
+        env: &mut Environment,
+    ) {
+        let names = self.view().keyspace(keyspace).iter().map(|it| Arc::clone(&it.name)).collect();
+        let change = KeyspaceChange::Truncate { names };
+        env.trace.record(env.now, format_args!("n{} <- {change:?}, ticket {ticket}", self.host));
+        let mut effects = Vec::new();
+        self.control.change_keyspaces(self.now(env), ticket, change, timeout, &mut effects);
+        self.perform_control(effects, disk, env);
+        self.set_timer(0, env);
+    }
+
+    /// Counts the writes that arrive after the checkpoint that covers them has started.
+    pub(super) fn observe_late_copy(
+        &self,
+        message: &Message,
+        disk: &mut Disk,
+        env: &mut Environment,
+    ) {
+        if let Message::Write { record, minted: Some(time), stand_in_for: Some(_), .. } = message
+            && let Some(times) = self.view().gc()
+        {
+            let straddles_fence = (time.millis()..record.time().millis()).contains(&times.fence_ms);
+            env.coverage.late_imports_beside_siblings += u64::from(straddles_fence);
+        }
+        if let Message::Write { key, record, stand_in_for: None, .. } = message
+            && env.gc.is_some()
+            && key.keyspace() != HINTS_KEYSPACE
+        {
+            let time_ms = record.time().millis();
+            let marks = disk.marks(key.partition());
+            if time_ms <= marks.floor {
+                env.coverage.writes_below_floor += 1;
+            } else if time_ms <= marks.closed {
+                env.coverage.writes_in_closed_period += 1;
+            }
+        }
+    }
+
+    /// Checks an append, or an erasure if `after` is `None`, before it is queued.
+    pub(super) fn observe_change(
+        &self,
+        shard: usize,
+        key: &StoredKey,
+        after: Option<&Record>,
+        disk: &mut Disk,
+        env: &mut Environment,
+    ) {
+        if env.gc.is_some() && key.keyspace() != HINTS_KEYSPACE {
+            let role = Role::of(self.shards[shard].view(), disk, key.partition());
+            let change = Change { host: self.host, role, key, before: disk.newest(key), after };
+            env.watch.purges.observe(env.now, change, &mut env.coverage);
+        }
+    }
+}

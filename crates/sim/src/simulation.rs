@@ -1,0 +1,151 @@
+//! A run's complete description and result. They wrap [`SimConfig`] and [`Report`], which cannot
+//! get new fields.
+
+use std::collections::BTreeMap;
+
+use clap::ValueEnum;
+
+use crate::config::SimConfig;
+use crate::coverage::Coverage;
+use crate::environment::trace::TraceSink;
+use crate::gc::faults::GcTrouble;
+use crate::gc::violation::GcViolation;
+use crate::gc::{GcConfig, GcSabotage, GcScenario};
+use crate::report::Report;
+use crate::verdict::Violation;
+use crate::world::World;
+
+/// Everything that determines a run.
+///
+/// ```
+/// use kvorum_sim::{SimConfig, Simulation};
+///
+/// let config = SimConfig { ticks: 500, ..SimConfig::from_seed(42) };
+/// let outcome = Simulation::new(config).with_gc().run(None);
+/// assert!(outcome.is_clean(), "{}", outcome.complaint());
+/// ```
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Simulation {
+    /// The cluster, the workload and the faults.
+    pub config: SimConfig,
+    /// If set, nodes collect garbage, with a grace period of 10 s.
+    pub gc: Option<GcConfig>,
+}
+
+/// The result of a [`Simulation`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Outcome {
+    /// The statistics, the history, and the violations of the general checkers.
+    pub report: Report,
+    /// The rare situations that the run reached.
+    pub coverage: Coverage,
+    /// The violations of the garbage collection checkers.
+    pub gc_violations: Vec<GcViolation>,
+    pub(crate) gc: Option<GcConfig>,
+    pub(crate) gc_schedule: Vec<GcTrouble>,
+}
+
+impl Simulation {
+    /// A run without garbage collection.
+    #[must_use]
+    pub fn new(config: SimConfig) -> Self {
+        Self { config, gc: None }
+    }
+
+    /// Switches garbage collection on.
+    #[must_use]
+    pub fn with_gc(self) -> Self {
+        Self { gc: Some(self.gc.unwrap_or_default()), ..self }
+    }
+
+    /// Switches garbage collection on, and adapts the configuration to a scenario.
+    #[must_use]
+    pub fn with_gc_scenario(self, scenario: GcScenario) -> Self {
+        let gc = GcConfig { scenario: Some(scenario), ..self.gc.unwrap_or_default() };
+        Self { config: scenario.configure(self.config), gc: Some(gc) }
+    }
+
+    /// Switches garbage collection on, without one of its rules.
+    #[must_use]
+    pub fn with_gc_sabotage(self, sabotage: GcSabotage) -> Self {
+        let gc = GcConfig { sabotage: Some(sabotage), ..self.gc.unwrap_or_default() };
+        Self { gc: Some(gc), ..self }
+    }
+
+    /// Executes and checks the run. Trace lines go to `sink`.
+    ///
+    /// # Panics
+    /// If the configuration is invalid.
+    #[must_use]
+    pub fn run(self, sink: Option<TraceSink>) -> Outcome {
+        World::of(self, sink).execute()
+    }
+
+    /// The command that replays this run.
+    #[must_use]
+    pub fn replay(&self) -> String {
+        let Some(GcConfig { scenario, sabotage }) = self.gc else { return self.config.replay() };
+        let SimConfig { seed, mode, ticks, ref only_faults, .. } = self.config;
+        let mut flags = match scenario {
+            Some(scenario) => format!(" --gc-scenario {}", name(scenario)),
+            None => " --gc".to_owned(),
+        };
+        flags.extend(sabotage.map(|it| format!(" --gc-sabotage {}", name(it))));
+        if scenario.is_none() {
+            return self.config.replay().replacen(" --trace", &format!("{flags} --trace"), 1);
+        }
+        flags.extend(self.config.sabotage.map(|it| format!(" --sabotage {}", name(it))));
+        if let Some(only) = only_faults {
+            let ids: Vec<String> = only.iter().map(u32::to_string).collect();
+            flags.push_str(&format!(" --only-faults={}", ids.join(",")));
+        }
+        format!(
+            "cargo run -p kvorum-sim -- --seed {seed} --mode {mode} --ticks {ticks}{flags} --trace"
+        )
+    }
+}
+
+impl Outcome {
+    /// The run that had this outcome.
+    #[must_use]
+    pub fn simulation(&self) -> Simulation {
+        Simulation { config: self.report.config.clone(), gc: self.gc }
+    }
+
+    /// Whether no checker found a violation.
+    #[must_use]
+    pub fn is_clean(&self) -> bool {
+        self.violation_kinds().next().is_none()
+    }
+
+    /// For each violation, the name of the checker that reported it.
+    pub fn violation_kinds(&self) -> impl Iterator<Item = &'static str> {
+        let gc = self.gc_violations.iter().map(|it| it.kind.name());
+        gc.chain(self.report.violations.iter().map(Violation::kind))
+    }
+
+    /// Formats a failure message: the replay command, the first violation of each kind, and the
+    /// fault schedule.
+    #[must_use]
+    pub fn complaint(&self) -> String {
+        let mut text = self.report.describe(self.violation_kinds(), &self.simulation().replay());
+        text.extend(self.gc_schedule.iter().map(|trouble| format!("\n{trouble}")));
+        let first: BTreeMap<_, _> =
+            self.gc_violations.iter().rev().map(|it| (it.kind, it)).collect();
+        text.extend(first.values().map(|violation| format!("\n{violation}")));
+        text
+    }
+
+    /// The ids of all scheduled faults.
+    pub(crate) fn fault_ids(&self) -> Vec<u32> {
+        let general = self.report.schedule.iter().map(|trouble| trouble.id);
+        general.chain(self.gc_schedule.iter().map(|trouble| trouble.id)).collect()
+    }
+}
+
+/// The name of a value on the command line.
+fn name(value: impl ValueEnum) -> String {
+    value.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
+}

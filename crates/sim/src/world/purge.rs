@@ -1,0 +1,134 @@
+//! Checks garbage collection on the disks: complete replicas agree below their floors at all times,
+//! and all garbage is purged after the faults.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use kvorum_node::{KeyRange, Record, StoredKey};
+use kvorum_ring::PartitionId;
+
+use super::{Host, World};
+use crate::environment::clock::exact_unix_ms;
+use crate::environment::event::{Event, HostIndex};
+use crate::gc::violation::{GcViolation, GcViolationKind};
+use crate::gc::watch::{Role, has_seen};
+
+/// The interval between comparisons of the replicas.
+const AUDIT_INTERVAL: Duration = Duration::from_secs(4);
+/// The time allowed for purging: the longest TTL, the largest clock error, the grace period, and
+/// the backoff of a failed pull.
+const PURGE_TIMEOUT: Duration = Duration::from_secs(180);
+/// How long records keep the ids of retryable writes.
+const RETRY_IDS_KEPT: Duration = Duration::from_secs(600);
+
+type Rows = BTreeMap<StoredKey, Record>;
+
+impl World {
+    /// Compares the replicas below their floors, and schedules the next comparison.
+    pub(super) fn audit_floors(&mut self) {
+        for partition in self.partitions() {
+            self.audit_floor(partition);
+        }
+        self.env.after(AUDIT_INTERVAL, Event::Audit);
+    }
+
+    /// Checks that each complete replica has or supersedes the others' values up to the highest
+    /// floor among them.
+    fn audit_floor(&mut self, partition: PartitionId) {
+        let hosts = self.complete_replicas(partition);
+        let floors = hosts.iter().map(|host| self.hosts[*host].disk.marks(partition).floor);
+        let floor_ms = floors.max().unwrap_or(0);
+        // A pruned context no longer shows all versions that it supersedes.
+        if floor_ms == 0 || self.env.stats.pruned > 0 {
+            return;
+        }
+        let replicas: Vec<_> =
+            hosts.into_iter().map(|host| (host, self.rows(host, partition))).collect();
+        // A value that expires may be purged under a floor that only another node knows.
+        let now_ms = exact_unix_ms(self.env.now + self.config.clocks.max_offset());
+        for (key, record) in replicas.iter().flat_map(|(_, rows)| rows) {
+            for version in record.live_versions(now_ms).map(|it| it.dot) {
+                let is_missing =
+                    |rows: &Rows| !rows.get(key).is_some_and(|held| has_seen(held, version));
+                let missing = replicas.iter().find(|(_, rows)| is_missing(rows));
+                if let Some((node, _)) = missing.filter(|_| version.time.millis() <= floor_ms) {
+                    let (kind, at) = (GcViolationKind::DiffersBelowFloor, self.env.now);
+                    let violation =
+                        GcViolation { kind, at, node: *node, key: key.clone(), version };
+                    self.env.watch.purges.report(violation);
+                }
+            }
+        }
+    }
+
+    /// The running hosts that are complete replicas, both in their own view and in the newest
+    /// layout.
+    fn complete_replicas(&self, partition: PartitionId) -> Vec<HostIndex> {
+        let newest = self.env.agreement.newest().and_then(|state| state.layout.as_ref());
+        let since = newest.map(|layout| layout.row(partition).since);
+        let is_complete = |Host { disk, process, .. }: &Host| {
+            process.as_ref().map(|process| process.view()).is_some_and(|view| {
+                view.layout.as_ref().map(|layout| layout.row(partition).since) == since
+                    && Role::of(view, disk, partition) == Role::Complete
+            })
+        };
+        (0..self.hosts.len()).filter(|host| is_complete(&self.hosts[*host])).collect()
+    }
+
+    /// Waits until no replica stores a tombstone or a value with a TTL. Records with recent retry
+    /// ids are exempt; a quarter of the seeds wait for those too.
+    pub(super) fn await_purge(&mut self) {
+        if self.config.retries.is_some() && self.config.seed.is_multiple_of(4) {
+            self.run_to(self.env.now + RETRY_IDS_KEPT);
+        }
+        let (since_ms, until) = (exact_unix_ms(self.env.now), self.env.now + PURGE_TIMEOUT);
+        loop {
+            let (exempt, left): (Vec<_>, Vec<_>) = self
+                .garbage()
+                .into_iter()
+                .partition(|(.., record)| record.retry_ids_until_ms() > Some(since_ms));
+            if left.is_empty() || self.env.now >= until {
+                self.env.coverage.garbage_kept_for_retries += exempt.len() as u64;
+                for (node, key, record) in left {
+                    let (kind, at) = (GcViolationKind::NotPurged, self.env.now);
+                    let violation = GcViolation { kind, at, node, key, version: record.dot() };
+                    self.env.watch.purges.report(violation);
+                }
+                break;
+            }
+            self.run_to(self.env.now + AUDIT_INTERVAL / 2);
+        }
+        for partition in self.partitions() {
+            self.audit_floor(partition);
+        }
+    }
+
+    /// The records on replicas that contain a tombstone or a value with a TTL.
+    fn garbage(&mut self) -> Vec<(HostIndex, StoredKey, Record)> {
+        let mut garbage = Vec::new();
+        for partition in self.partitions() {
+            for host in 0..self.hosts.len() {
+                let Host { disk, process: Some(process), .. } = &self.hosts[host] else { continue };
+                if Role::of(process.view(), disk, partition) == Role::None {
+                    continue;
+                }
+                let rows = self.rows(host, partition).into_iter().filter(|(_, record)| {
+                    record.versions().any(|it| it.value.is_none() || it.expires_at_ms.is_some())
+                });
+                garbage.extend(rows.map(|(key, record)| (host, key, record)));
+            }
+        }
+        garbage
+    }
+
+    fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
+        (0..self.config.partitions).map(|partition| PartitionId(partition as u16))
+    }
+
+    /// The clients' records in a partition on a running host. Read errors are reported elsewhere.
+    fn rows(&mut self, host: HostIndex, partition: PartitionId) -> Rows {
+        let range = KeyRange::of_partition(self.storage_id, partition, &[], None);
+        let page = self.hosts[host].disk.store.scan(&range, u32::MAX).unwrap_or_default();
+        page.rows.into_iter().collect()
+    }
+}

@@ -1,0 +1,156 @@
+//! Garbage collection: no deleted value returns, all garbage is purged, and each rule is needed.
+
+use kvorum_node::Mode;
+use kvorum_sim::{
+    Coverage, GcSabotage, GcScenario, GcViolationKind, Mix, Outcome, Scenario, SimConfig,
+    Simulation,
+};
+
+/// The number of seeds that a test tries, starting at its pinned one. A change to the nodes can
+/// send that seed down another path.
+const SEEDS: u64 = 8;
+
+fn simulation(seed: u64, mode: Mode, scenario: GcScenario) -> Simulation {
+    Simulation::new(SimConfig::from_seed(seed).with_mode(mode)).with_gc_scenario(scenario)
+}
+
+fn run_clean(simulation: Simulation) -> Outcome {
+    let outcome = simulation.run(None);
+    assert!(outcome.is_clean(), "{}", outcome.complaint());
+    outcome
+}
+
+/// Asserts that runs are clean, up to the first that purges garbage and reaches the situation.
+fn assert_reaches(seed: u64, mode: Mode, scenario: GcScenario, reaches: fn(Coverage) -> bool) {
+    let mut runs = (seed..seed + SEEDS).map(|seed| run_clean(simulation(seed, mode, scenario)));
+    let is_reached = runs.any(|it| it.coverage.versions_purged > 0 && reaches(it.coverage));
+    assert!(is_reached, "no seed from {seed} reaches the situation in {scenario:?}");
+}
+
+/// Asserts that one of the checkers in `by` detects a sabotage, and that the same run is clean
+/// without it. Returns the coverage of the clean run.
+fn assert_detected(
+    sabotage: GcSabotage,
+    (seed, mode, scenario): (u64, Mode, GcScenario),
+    by: &[&str],
+) -> Coverage {
+    let is_detected = |seed: &u64| {
+        let outcome = simulation(*seed, mode, scenario).with_gc_sabotage(sabotage).run(None);
+        outcome.violation_kinds().any(|kind| by.contains(&kind))
+    };
+    let found = (seed..seed + SEEDS).find(is_detected);
+    let seed = found.unwrap_or_else(|| panic!("no seed from {seed} exposes {sabotage:?}"));
+    let coverage = run_clean(simulation(seed, mode, scenario)).coverage;
+    assert!(coverage.versions_purged > 0, "{coverage:?}");
+    coverage
+}
+
+#[test]
+fn a_write_during_the_checkpoint_that_covers_it_must_be_refused() {
+    let run = (0, Mode::Lww, GcScenario::LateWrites);
+    assert!(assert_detected(GcSabotage::NotClosed, run, &["floor"]).writes_in_closed_period > 0);
+}
+
+#[test]
+fn a_write_below_the_floor_must_be_refused() {
+    let run = (0, Mode::Lww, GcScenario::LateWrites);
+    assert!(assert_detected(GcSabotage::LateCopies, run, &["resurrection"]).writes_below_floor > 0);
+}
+
+#[test]
+fn a_counted_hint_must_hold_the_horizon_back() {
+    let run = (0, Mode::Lww, GcScenario::LateHints);
+    assert_detected(GcSabotage::OwedHintsIgnored, run, &["durability"]);
+}
+
+#[test]
+fn a_fallback_must_refuse_writes_below_its_fence() {
+    let run = (1, Mode::Causal, GcScenario::LateFallbacks);
+    assert_detected(GcSabotage::FallbackNotFenced, run, &["causality"]);
+}
+
+/// A fallback compared its fence with the newest sibling, and so acknowledged an older import that
+/// the replicas then ignored.
+#[test]
+fn an_import_beside_a_newer_sibling_is_not_lost() {
+    let outcome = run_clean(simulation(1, Mode::Causal, GcScenario::LateFallbacks));
+    assert!(outcome.coverage.late_imports_beside_siblings > 0, "{:?}", outcome.coverage);
+}
+
+#[test]
+fn a_checkpoint_must_gather_from_all_replicas() {
+    let run = (0, Mode::Lww, GcScenario::MissedWrites);
+    assert_detected(GcSabotage::GatherMajority, run, &["floor"]);
+}
+
+#[test]
+fn all_replicas_must_confirm_a_checkpoint() {
+    let run = (0, Mode::Lww, GcScenario::MissedWrites);
+    assert_detected(GcSabotage::ConfirmMajority, run, &["floor"]);
+}
+
+#[test]
+fn an_old_directory_must_mirror_the_complete_replicas() {
+    let run = (0, Mode::Lww, GcScenario::OldDirectory);
+    assert!(assert_detected(GcSabotage::NoMirror, run, &["floor"]).values_mirrored_away > 0);
+}
+
+#[test]
+fn anti_entropy_must_not_trust_a_recovering_replica() {
+    let run = (0, Mode::Lww, GcScenario::StaleSource);
+    assert_detected(GcSabotage::RepairFromRecovering, run, &["floor"]);
+}
+
+#[test]
+fn no_deleted_value_returns_in_an_lww_keyspace() {
+    assert_reaches(0, Mode::Lww, GcScenario::Mixed, |it| it.writes_below_floor > 0);
+}
+
+#[test]
+fn no_deleted_value_returns_in_a_causal_keyspace() {
+    assert_reaches(0, Mode::Causal, GcScenario::Mixed, |it| it.writes_below_floor > 0);
+}
+
+#[test]
+fn no_deleted_value_returns_while_partitions_move() {
+    assert_reaches(0, Mode::Lww, GcScenario::Moves, |it| it.range_deletes > 0);
+}
+
+/// Seeds that are multiples of four wait for ten minutes after the faults.
+#[test]
+fn garbage_with_retry_ids_stays_for_ten_minutes() {
+    let run = |seed| {
+        let config = SimConfig { ticks: 1000, ..SimConfig::from_seed(seed) };
+        let config = config.with_nodes(3).with_scenario(Scenario::RetriedWrites);
+        let mix = Mix { delete: 60, ..config.mix };
+        run_clean(Simulation::new(SimConfig { mix, ..config }).with_gc()).coverage
+    };
+    let (early, late) = (run(1), run(4));
+    assert!(early.garbage_kept_for_retries > 0 && early.retry_ids_purged == 0, "{early:?}");
+    assert!(late.garbage_kept_for_retries == 0 && late.retry_ids_purged > 0, "{late:?}");
+}
+
+#[test]
+fn other_scenarios_run_with_garbage_collection() {
+    let purged = [Scenario::HintedHandoff, Scenario::LostDisk].map(|scenario| {
+        let config = SimConfig::from_seed(0).with_scenario(scenario);
+        run_clean(Simulation::new(config).with_gc()).coverage.versions_purged
+    });
+    assert!(purged.iter().any(|purged| *purged > 0));
+}
+
+#[test]
+fn a_failure_shrinks_and_replays() {
+    let mut simulation =
+        simulation(0, Mode::Lww, GcScenario::LateWrites).with_gc_sabotage(GcSabotage::LateCopies);
+    simulation.config.ticks = 80_000;
+    let smallest = simulation.run(None).shrink(1);
+    let command = "--seed 0 --mode lww --ticks 40000 --gc-scenario late-writes --gc-sabotage \
+                   late-copies --trace";
+    assert!(smallest.complaint().contains(command), "{}", smallest.complaint());
+    let found = |outcome: &Outcome| -> Vec<_> {
+        outcome.gc_violations.iter().map(|it| (it.kind, it.at, it.version)).collect()
+    };
+    assert!(found(&smallest).iter().any(|(kind, ..)| *kind == GcViolationKind::Resurrected));
+    assert_eq!(found(&smallest.simulation().run(None)), found(&smallest));
+}
