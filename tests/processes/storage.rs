@@ -4,4 +4,5 @@ mod corruption;
 mod data_loss;
 mod disk;
 mod engines;
+mod reclaim;
 mod released;

@@ -13,7 +13,7 @@ use crate::harness::{
 const FLAGS: &[&str] = &["--memory", "64MiB"];
 
 /// Mounts a small file system, or prints a skip notice if that is not possible.
-fn mount(at: &std::path::Path, mebibytes: usize) -> Option<SmallDisk> {
+pub(super) fn mount(at: &std::path::Path, mebibytes: usize) -> Option<SmallDisk> {
     let disk = SmallDisk::mount(at, mebibytes << 10);
     if disk.is_none() {
         println!("skipped: this process may not mount a small file system");
@@ -25,7 +25,7 @@ fn status(cluster: &Cluster, node: &str) -> serde_json::Value {
     serde_json::from_str(&cluster.run(node, &["-o", "json", "status"])).unwrap()
 }
 
-fn wait_for_low(cluster: &Cluster, is_low: bool) {
+pub(super) fn wait_for_low(cluster: &Cluster, is_low: bool) {
     let wanted = f64::from(u8::from(is_low));
     wait_for("the node detects the change in free space", || {
         (cluster.node("n1").metric("kvorum_disk_low") == wanted).then_some(())
@@ -131,9 +131,12 @@ fn a_node_with_a_full_disk_catches_up_once_space_is_freed() {
 fn after_a_failure(at: &std::path::Path, disk: &SmallDisk, flags: &[&str]) -> Cluster {
     let cluster = Cluster::single_in(at, flags);
     cluster.run("n1", &["keyspace", "create", "old"]);
-    cluster.run("n1", &["put", "-k", "old", "k", "v"]);
     cluster.run("n1", &["put", "k", "v"]);
-    // Leave less space than the store must write to delete a keyspace.
+    let file = cluster.path("old.tsv");
+    let lines: Vec<String> = (0..9000).map(|n| format!("k{n}\t{n:020}\n")).collect();
+    std::fs::write(&file, lines.concat()).unwrap();
+    cluster.run("n1", &["import", "-k", "old", file.to_str().unwrap()]);
+    // Deleting so many keys flushes the memtable. Leave less space than that needs.
     disk.fill(64);
     wait_for_low(&cluster, true);
     cluster.run("n1", &["keyspace", "drop", "old", "--yes"]);
@@ -141,7 +144,7 @@ fn after_a_failure(at: &std::path::Path, disk: &SmallDisk, flags: &[&str]) -> Cl
         cluster
             .node("n1")
             .log()
-            .contains("cannot remove the data of a dropped keyspace")
+            .contains("cannot remove the data of a dropped or truncated keyspace")
             .then_some(())
     });
     assert!(cluster.node("n1").log().contains("No space left"), "{}", cluster.node("n1").log());

@@ -21,8 +21,8 @@ const MIN_MEMTABLE_BYTES: u64 = 128 << 10;
 /// Divisor for the part of the reserve that is always left for deletes, and for the part that they
 /// may never use.
 const DELETES_DIVISOR: u64 = 4;
-/// Divisor for the part of the reserve that is allowed for each of: writes in flight, writes between
-/// two readings, and files outside the store such as the cluster state.
+/// Divisor for the part of the reserve that is allowed for each of: writes in flight, writes
+/// between two readings, and files outside the store such as the cluster state.
 const SLICE_DIVISOR: u64 = 16;
 /// Number of inodes that must also be free, if the file system limits them.
 const RESERVED_FILES: u64 = 256;
@@ -174,8 +174,8 @@ impl DiskSpace {
         if state.total == 0 { u64::MAX } else { allowance / 2 }
     }
 
-    /// The free space that compactions may use. The rest lets the node save the cluster state, which
-    /// a truncate or a drop needs.
+    /// The free space that compactions may use. The rest lets the node save the cluster state,
+    /// which a truncate or a drop needs.
     pub(crate) fn free_for_engine(&self) -> u64 {
         let state = self.state();
         state.free - (state.base() / SLICE_DIVISOR).min(state.free / DELETES_DIVISOR)
