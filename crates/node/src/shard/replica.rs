@@ -150,7 +150,7 @@ impl InFlight for ReplicaRead {
             }
             match common.readable(&self.key, record.clone()) {
                 Some(record) => {
-                    common.log.wait(seq, AfterDurable::Read { requester, record, known })
+                    common.log.wait(seq, AfterDurable::Read { requester, record, known });
                 }
                 None => common.respond_to_read(requester, None, known),
             }

@@ -189,7 +189,7 @@ impl Common {
             Base::Known(newest, seq) => return Some((newest, Some(seq))),
             Base::Waiting => {}
             Base::Unknown(key) => {
-                self.then(Next::Load(BaseLoad { key, in_background, reads_marks: false }))
+                self.then(Next::Load(BaseLoad { key, in_background, reads_marks: false }));
             }
         }
         None

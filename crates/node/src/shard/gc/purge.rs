@@ -3,6 +3,7 @@
 
 use core::time::Duration;
 
+use kvorum_merkle::Tree;
 use kvorum_ring::PartitionId;
 
 use super::rules::Change;
@@ -117,7 +118,7 @@ fn next_scan(common: &mut Common, due: &[PartitionId]) -> Option<Scan> {
         // Appends that are not in a tree yet were indexed on their way.
         let is_shared = common.view.replicas(partition).count() > 1;
         let is_empty = |keyspace: &KeyspaceId| {
-            is_shared && common.trees.tree((*keyspace, partition)).is_some_and(|it| it.is_empty())
+            is_shared && common.trees.tree((*keyspace, partition)).is_some_and(Tree::is_empty)
         };
         let candidates = common.view.catalog.storage_ids().filter(|it| !is_empty(it));
         let state = common.gc.get_mut(partition)?;

@@ -31,7 +31,7 @@ fn write(bench: &mut Bench, keyspace: KeyspaceId, operation: Operation) {
 fn read(bench: &mut Bench, keyspace: KeyspaceId) -> (Vec<Bytes>, Bytes) {
     bench.ask_in(keyspace, get("k", Level::One));
     let Response::Value { record, context, .. } = bench.reply() else { panic!("expected a value") };
-    (record.iter().flat_map(|it| it.versions()).filter_map(|it| it.value).collect(), context)
+    (record.iter().flat_map(crate::Record::versions).filter_map(|it| it.value).collect(), context)
 }
 
 #[test]
