@@ -482,7 +482,8 @@ impl Control {
         {
             cx.emit(ControlEffect::Save { version, state: consensus.to_save(members) });
         }
-        horizon.settle(members, consensus.state(), clock.fitness(None), cx);
+        let is_alone = identity.incarnation().is_alone();
+        horizon.settle(members, consensus.state(), clock.fitness(None), is_alone, cx);
         let topo = Topology::new(members, consensus.state(), cx);
         publisher.publish(topo, identity, clock, horizon.times(), cx);
         cx.flush(out);

@@ -126,13 +126,14 @@ impl Horizon {
         members: &mut Membership,
         state: &AgreedState,
         fitness: Fitness,
+        is_alone: bool,
         cx: &mut Context,
     ) {
         let is_supported = state.current().is_some_and(|it| it.protocol >= GC_PROTOCOL);
         let times = self
             .grace
             .filter(|_| is_supported)
-            .map(|grace| self.step(grace, members, state.layout(), fitness, cx));
+            .map(|grace| self.step(grace, members, state.layout(), fitness, is_alone, cx));
         if times != self.times {
             self.times = times;
             cx.invalidate_view();
@@ -171,14 +172,16 @@ impl Horizon {
         members: &Membership,
         layout: Option<&Layout>,
         fitness: Fitness,
+        is_alone: bool,
         cx: &Context,
     ) -> GcTimes {
         let (now, interval) = (cx.now(), step_interval(grace));
         let limit_ms = latest_plausible_ms(now.unix_ms, fitness.clock);
         let plausible = |time_ms: &u64| *time_ms <= limit_ms;
 
-        // A mark in the past is about to be raised; a step now would be wasted.
-        let mark_ms = members.own().ceiling.millis();
+        // A mark in the past is about to be raised; a step now would be wasted. A restarted sole
+        // member never raises its mark, and no other node relies on its announcements.
+        let mark_ms = if is_alone { u64::MAX } else { members.own().ceiling.millis() };
         let is_clock_good = layout.is_some() && fitness.is_clock_judged && fitness.clock.is_none();
         let advances = is_clock_good
             && mark_ms >= now.unix_ms

@@ -130,6 +130,15 @@ fn garbage_with_retry_ids_stays_for_ten_minutes() {
     assert!(late.garbage_kept_for_retries == 0 && late.retry_ids_purged > 0, "{late:?}");
 }
 
+/// The horizon waited for the clock high-water mark, which a restarted sole member never raises.
+#[test]
+fn a_single_node_collects_garbage_after_a_restart() {
+    let config = SimConfig::from_seed(43);
+    assert_eq!(config.nodes, 1);
+    let outcome = run_clean(Simulation::new(config).with_gc());
+    assert!(outcome.report.stats.crashes > 0 && outcome.coverage.versions_purged > 0);
+}
+
 #[test]
 fn other_scenarios_run_with_garbage_collection() {
     let purged = [Scenario::HintedHandoff, Scenario::LostDisk].map(|scenario| {

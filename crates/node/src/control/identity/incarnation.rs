@@ -152,6 +152,11 @@ impl IncarnationGuard {
         matches!(self.stage, Stage::Checking | Stage::Alone)
     }
 
+    /// Whether this process knows no other member, and therefore never raises its mark.
+    pub(in crate::control) fn is_alone(&self) -> bool {
+        self.stage == Stage::Alone
+    }
+
     /// The peers that have responded to the startup check, and when.
     fn responded(&self) -> impl Iterator<Item = (&NodeId, Duration)> {
         self.responses.iter().map(|(id, response)| (id, response.at))
