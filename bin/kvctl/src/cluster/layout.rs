@@ -248,7 +248,7 @@ fn estimate_text(estimate: &RebalanceEstimate) -> String {
     let time = age(estimate.duration.as_millis() as u64);
     let limit = |rate| format!(" at {}/s to {}", size(rate), estimate.node);
     let limit = estimate.bytes_per_second.map(limit).unwrap_or_default();
-    format!("estimated time: {time}{limit}, longer under load")
+    format!("rebalancing takes about {time}{limit}, longer under load")
 }
 
 fn text(layout: &Layout, estimate: Option<&RebalanceEstimate>) -> String {
@@ -275,7 +275,8 @@ fn text(layout: &Layout, estimate: Option<&RebalanceEstimate>) -> String {
     let Layout { partitions, replication, moves, bytes, .. } = layout;
     let head = format!("{partitions} partitions, replication {replication}\n");
     let moving = match moves.len() {
-        0 => "no rebalancing in progress\n".to_owned(),
+        // Scripts wait for the words "nothing moves".
+        0 => "nothing moves: no rebalancing in progress\n".to_owned(),
         count => {
             format!("{count} replicas to move, about {}\n{}", size(*bytes), moves_by_route(layout))
         }
@@ -345,7 +346,7 @@ n4    up     dc1  rack1       1         0       3
 3 replicas to move, about 3.0 MB
   1 more on n4
   2 from n1 to n4
-estimated time: 1.0 s, longer under load
+rebalancing takes about 1.0 s, longer under load
 warning: n3 is down
 ";
         assert_eq!(text(&layout(), RebalanceEstimate::new(&layout(), |_| None).as_ref()), expected);
@@ -359,8 +360,8 @@ warning: n3 is down
             let rate = |node: &str| Some(if node == "n5" { n5 } else { 100_000 });
             estimate_text(&RebalanceEstimate::new(&layout, rate).unwrap())
         };
-        assert!(shown(100_000).starts_with("estimated time: 20.0 s at 100.0 kB/s to n4"));
-        assert!(shown(10_000).starts_with("estimated time: 100.0 s at 10.0 kB/s to n5"));
+        assert!(shown(100_000).starts_with("rebalancing takes about 20.0 s at 100.0 kB/s to n4"));
+        assert!(shown(10_000).starts_with("rebalancing takes about 100.0 s at 10.0 kB/s to n5"));
         layout.moves.iter_mut().for_each(|it| it.to = None);
         assert!(RebalanceEstimate::new(&layout, |_| None).is_none());
     }
