@@ -201,7 +201,7 @@ fn options(memory: &Shares) -> Options {
 impl Engine for LsmEngine {
     fn try_get(&self, key: &StoredKey) -> TryGet {
         let mut found = self.db.try_get(key.as_bytes());
-        if matches!(found, Ok(Found::WouldRead)) {
+        if matches!(found, Ok(Found::WouldRead)) && is_cached(key) {
             if let Some(record) = self.hot.get(key) {
                 return TryGet::Hit(record);
             }
@@ -224,10 +224,11 @@ impl Engine for LsmEngine {
         if self.misses.load(Ordering::Relaxed) < self.first_fills {
             self.misses.fetch_max(self.db.cache_bytes() / BLOCK_BYTES, Ordering::Relaxed);
         }
-        self.hot.fill(key, || {
+        let read = || {
             let value = self.db.get(key.as_bytes()).map_err(|error| self.reports.error(&error))?;
             value.map(|value| record(key.as_bytes(), value)).transpose()
-        })
+        };
+        if is_cached(key) { self.hot.fill(key, read) } else { read() }
     }
 
     fn scan(&self, range: &KeyRange, limit_bytes: u32) -> Result<Page, StoreError> {
@@ -328,6 +329,11 @@ impl fmt::Debug for LsmEngine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LsmEngine").field("db", &self.db).finish_non_exhaustive()
     }
+}
+
+/// Whether a key's record may enter the hot-record cache. Hints and checkpoint marks are read once.
+fn is_cached(key: &StoredKey) -> bool {
+    key.keyspace() != kvorum_node::HINTS_KEYSPACE
 }
 
 fn log_batch(changes: &[(StoredKey, Option<Record>)]) -> kvorum_lsm::Result<LogBatch> {

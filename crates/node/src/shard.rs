@@ -379,7 +379,7 @@ impl Shard {
 
     /// Handles a message from another node's shard. For a request, `until` is the deadline.
     fn peer(&mut self, from: PeerShard, row: RowVersion, until: Duration, message: Message) {
-        let is_checkpoint = matches!(&message, Message::Write { key, .. } if gc::is_marks_key(key));
+        let is_checkpoint = matches!(&message, Message::Write { key, .. } | Message::Read { key, .. } if gc::is_marks_key(key));
         let is_load = message.is_request() && message.lane() == Lane::Requests && !is_checkpoint;
         self.common.served += u64::from(is_load);
         let coordinator = match &message {

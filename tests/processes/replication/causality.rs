@@ -213,10 +213,10 @@ fn expired_values_are_gone_on_every_replica_and_later_ones_inherit_nothing() {
     let cluster = cluster();
     cluster.run("n1", &["keyspace", "create", "codes", "--ttl", "2s"]);
     cluster.run("n1", &["-k", "codes", "put", "short", "839201", "-w", "all"]);
+    let live = cluster.kvctl("n2", &["-k", "codes", "-o", "json", "get", "short"]);
     cluster.run("n1", &["-k", "codes", "put", "kept", "x", "--no-ttl", "-w", "all"]);
     cluster.run("n1", &carts(&["put", "mixed", "short", "--ttl", "2s", "-w", "all"]));
     cluster.run("n1", &carts(&["put", "mixed", "long", "-w", "all"]));
-    let live = cluster.kvctl("n2", &["-k", "codes", "-o", "json", "get", "short"]);
     let live: Value = serde_json::from_slice(&live.stdout).unwrap();
     assert!((1..=2000).contains(&live["values"][0]["expires_in_ms"].as_u64().unwrap()), "{live}");
     let is_gone = |node: &str| {

@@ -50,7 +50,7 @@ impl SourceMarks {
         self.finish_if_complete(common);
     }
 
-    /// Stores the marks. The sessions wait for the log, so that they see all versions that were
+    /// Stores the marks. Mirroring waits for the log, because it must see all versions that were
     /// accepted under the old marks.
     fn finish_if_complete(&self, common: &mut Common) {
         if !self.waiting.is_empty() {
@@ -60,7 +60,7 @@ impl SourceMarks {
             return end(common, false);
         }
         common.take_marks(self.partition, self.found);
-        if common.all_is_durable(self.op) {
+        if common.rules(self.partition).marks.floor == 0 || common.all_is_durable(self.op) {
             end(common, true);
         }
     }
