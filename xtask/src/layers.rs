@@ -43,6 +43,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-quorum",
             "kvorum-gossip",
             "kvorum-merkle",
+            "kvorum-checkpoint",
             "kvorum-history",
         ],
     ),

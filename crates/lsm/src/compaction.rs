@@ -7,6 +7,7 @@ pub(crate) mod busy;
 pub(crate) mod filter;
 pub(crate) mod outputs;
 pub(crate) mod pick;
+pub(crate) mod reclaim;
 mod survivors;
 #[cfg(test)]
 mod tests;

@@ -57,7 +57,6 @@ mod memtable;
 mod metrics;
 mod names;
 mod options;
-mod reclaim;
 mod table;
 mod version;
 mod write;

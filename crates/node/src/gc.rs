@@ -1,7 +1,8 @@
 //! The values that the control plane and the shards exchange for garbage collection.
 //!
 //! The control plane determines the *horizon*, below which no acknowledged write is still on its
-//! way to a replica. The shards run checkpoints up to the horizon, and purge the garbage below them.
+//! way to a replica. The shards run checkpoints up to the horizon, and purge the garbage below
+//! them.
 
 mod status;
 mod why;

@@ -4,8 +4,8 @@
 //!
 //! This file dispatches the inputs. Each kind of operation has its own type (`in_flight`):
 //! `coordinator` runs client requests, `replica` serves other coordinators, `store` merges and
-//! persists records, `hints` and `repair` restore missed writes, and `gc` purges tombstones. They share `common`. The shard
-//! performs no I/O and reads no clock.
+//! persists records, `hints` and `repair` restore missed writes, and `gc` purges tombstones. They
+//! share `common`. The shard performs no I/O and reads no clock.
 
 mod admission;
 mod clock;
@@ -379,7 +379,10 @@ impl Shard {
 
     /// Handles a message from another node's shard. For a request, `until` is the deadline.
     fn peer(&mut self, from: PeerShard, row: RowVersion, until: Duration, message: Message) {
-        let is_checkpoint = matches!(&message, Message::Write { key, .. } | Message::Read { key, .. } if gc::is_marks_key(key));
+        let is_checkpoint = match &message {
+            Message::Write { key, .. } | Message::Read { key, .. } => gc::is_marks_key(key),
+            _ => false,
+        };
         let is_load = message.is_request() && message.lane() == Lane::Requests && !is_checkpoint;
         self.common.served += u64::from(is_load);
         let coordinator = match &message {

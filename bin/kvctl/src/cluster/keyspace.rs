@@ -236,10 +236,10 @@ mod tests {
         let expected = concat!(
             "NAME     ID  MODE    REPLICATION  READ     WRITE    MIN R  MIN W  TTL     \
              CONSISTENCY  MAX PAIR\n",
-            "default   1  lww     3            default  default      1      2  none    sloppy       \
-             10KiB\n",
-            "carts     2  causal  3            default  all          1      2  1h 30m  strict       \
-             1MiB\n",
+            "default   1  lww     3            default  default      1      2  none    \
+             sloppy       10KiB\n",
+            "carts     2  causal  3            default  all          1      2  1h 30m  \
+             strict       1MiB\n",
         );
         assert_eq!(text, expected);
         assert!(

@@ -342,7 +342,8 @@ async fn require_protocol_9(node: &mut AdminClient<Channel>, feature: &str) -> R
         return Ok(());
     }
     Err(Status::failed_precondition(format!(
-        "{feature} needs peer protocol 9: upgrade all nodes first; `kvctl status` names the old ones"
+        "{feature} needs peer protocol 9: upgrade all nodes first; `kvctl status` names the old \
+         ones"
     )))
 }
 

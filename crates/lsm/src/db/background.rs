@@ -9,12 +9,12 @@ use super::read::views::Sealed;
 use super::tables::Output;
 use crate::compaction::outputs::SplitLimits;
 use crate::compaction::pick::{Action, Limits, Pick, pick, score};
+use crate::compaction::reclaim::neighbors::Neighbors;
 use crate::error::{Error, Result};
 use crate::iter::MergeCursor;
 use crate::jobs::{Job, Runner, State, lower_priority};
 use crate::key::{LAST_SEQUENCE, Sequence};
 use crate::options::LEVELS;
-use crate::reclaim::neighbors::Neighbors;
 use crate::table::NOT_ASCENDING;
 
 /// Once obsolete tables exceed this size, deleting them takes priority over compaction. Otherwise a

@@ -7,10 +7,10 @@ use std::sync::atomic::Ordering;
 use super::engine::{Engine, lock};
 use crate::compaction::busy::Busy;
 use crate::compaction::pick::{Conflict, Pick, pick_range, rewrite};
+use crate::compaction::reclaim::neighbors::Neighbors;
 use crate::error::{Error, Result};
 use crate::iter::{EdgeKind, Edges};
 use crate::options::LEVELS;
-use crate::reclaim::neighbors::Neighbors;
 use crate::version::{File, Version, hides};
 
 /// Later passes of `compact_all` cover the tables that did not fit before, and the outputs of

@@ -1,5 +1,5 @@
 //! The background jobs that reclaim space, and the disk space that compactions may use. The
-//! decisions are in [`crate::reclaim`].
+//! decisions are in [`crate::compaction::reclaim`].
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -10,13 +10,13 @@ use super::commit::Log;
 use super::engine::{Engine, lock};
 use crate::compaction::busy::Busy;
 use crate::compaction::pick::{Pick, hidden, rewrite};
+use crate::compaction::reclaim::neighbors::Neighbors;
+use crate::compaction::reclaim::policy::{Inspected, Observed, Policy};
+use crate::compaction::reclaim::profile::{Profile, hint};
+use crate::compaction::reclaim::space::Space;
 use crate::error::{Error, Result};
 use crate::jobs::{Job, State};
 use crate::options::LAST_LEVEL;
-use crate::reclaim::neighbors::Neighbors;
-use crate::reclaim::policy::{Inspected, Observed, Policy};
-use crate::reclaim::profile::{Profile, hint};
-use crate::reclaim::space::Space;
 use crate::version::{File, Version};
 
 /// Number of blocks that are read to profile a table from an earlier run. The last level holds

@@ -5,13 +5,13 @@ use std::io::ErrorKind;
 use super::engine::{Engine, lock};
 use super::read::cursors::Source;
 use crate::compaction::outputs::{Outputs, SplitLimits};
+use crate::compaction::reclaim::neighbors::Shadows;
+use crate::compaction::reclaim::profile::Collector;
 use crate::compaction::{Rules, survivors};
 use crate::cursor::Cursor;
 use crate::error::{Error, Result};
 use crate::names;
 use crate::options::{LAST_LEVEL, Options};
-use crate::reclaim::neighbors::Shadows;
-use crate::reclaim::profile::Collector;
 use crate::table::{TableBuilder, TableOptions};
 use crate::version::{Dropped, FileMeta, Version};
 

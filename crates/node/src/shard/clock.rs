@@ -42,8 +42,8 @@ impl Clock {
         self.hlc.observe(time, unix_ms)
     }
 
-    /// Issues a timestamp higher than `above` and `closed`. `judged` is the wall-clock time at monotonic time 0,
-    /// as of the last clock check against the peers.
+    /// Issues a timestamp higher than `above` and `closed`. `judged` is the wall-clock time at
+    /// monotonic time 0, as of the last clock check against the peers.
     ///
     /// # Errors
     /// The reason why no timestamp can be issued now.

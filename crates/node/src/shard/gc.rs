@@ -36,8 +36,8 @@ const TICK: Duration = Duration::from_secs(1);
 const BATCH_DELAY: Duration = Duration::from_millis(20);
 /// Delay before retrying a failed read.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-/// A scan is free if it finds one piece of garbage in this many entries. Under request load, further
-/// entries cost `SCAN_PAUSE_PER_ENTRY` each, which limits such scans to about 1% of a CPU.
+/// A scan is free if it finds one piece of garbage in this many entries. Under request load,
+/// further entries cost `SCAN_PAUSE_PER_ENTRY` each, which limits such scans to about 1% of a CPU.
 const ENTRIES_PER_PURGE: u64 = 32;
 const SCAN_PAUSE_PER_ENTRY: Duration = Duration::from_micros(100);
 

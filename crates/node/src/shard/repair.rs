@@ -213,8 +213,8 @@ impl Repair {
         let now = common.now.elapsed;
         if self.current.is_none() && self.next <= now {
             let has_failed = common.log.failure().is_some();
-            // Streaming has priority, and the others take turns. Cleanup and checkpoints run even on
-            // an almost full disk, because they free space.
+            // Streaming has priority, and the others take turns. Cleanup and checkpoints run even
+            // on an almost full disk, because they free space.
             let (streaming, cleanup) = (Task::Streaming, Task::Cleanup);
             let (checkpoints, scheduler) = (Task::Checkpoints, Task::Scheduler);
             let tasks: &[Task] = match self.last {

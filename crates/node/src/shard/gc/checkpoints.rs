@@ -187,8 +187,8 @@ impl Common {
         nodes.into_iter().collect()
     }
 
-    /// Whether a partition can be compared without sending all of its data. On a full disk trees are
-    /// not built, and purging is worth that cost.
+    /// Whether a partition can be compared without sending all of its data. On a full disk trees
+    /// are not built, and purging is worth that cost.
     fn has_trees(&self, partition: PartitionId) -> bool {
         let is_built = |keyspace| self.trees.tree((keyspace, partition)).is_some();
         !self.trees.are_kept()

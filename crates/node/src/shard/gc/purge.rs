@@ -1,5 +1,6 @@
-//! One step of the purge: takes due keys from the indexes or from a scan, and removes their garbage.
-//! Each key is read again like any other write's, because it may have been written meanwhile.
+//! One step of the purge: takes due keys from the indexes or from a scan, and removes their
+//! garbage. Each key is read again like any other write's, because it may have been written
+//! meanwhile.
 
 use core::time::Duration;
 

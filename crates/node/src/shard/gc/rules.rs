@@ -1,5 +1,5 @@
-//! Decides what a change does to a stored record, given the marks of its partition. These rules keep
-//! the complete replicas identical below the floor.
+//! Decides what a change does to a stored record, given the marks of its partition. These rules
+//! keep the complete replicas identical below the floor.
 
 use core::time::Duration;
 

@@ -1,8 +1,8 @@
 //! Fetches missing entries in a range: lists the local keys, sends the listing to the peer, then
 //! verifies and stores the response.
 //!
-//! To mirror a peer, the keys with settled versions are left out of the listing. The peer then sends
-//! its records for them, and those that it does not send have been purged.
+//! To mirror a peer, the keys with settled versions are left out of the listing. The peer then
+//! sends its records for them, and those that it does not send have been purged.
 
 use core::time::Duration;
 

@@ -122,8 +122,11 @@ fn a_late_hint_is_rejected_even_as_the_first_write_after_a_restart() {
     node.peer(1, Message::Write { op, key, record, minted: None, stand_in_for: None, relay });
     node.sync();
     assert_eq!(node.pairs(), []);
-    let is_final = |(_, message): &(u64, Message)| matches!(message, Message::Refused { failure, .. } if failure.kind == FailureKind::Invalid);
-    assert!(node.sent().iter().any(is_final));
+    let rejection = node.sent().into_iter().find_map(|(_, message)| match message {
+        Message::Refused { failure, .. } => Some(failure.kind),
+        _ => None,
+    });
+    assert_eq!(rejection, Some(FailureKind::Invalid), "the sender must drop the hint");
 }
 
 #[test]
