@@ -12,6 +12,7 @@ use crate::environment::clock::exact_unix_ms;
 use crate::environment::event::{Event, HostIndex};
 use crate::gc::violation::{GcViolation, GcViolationKind};
 use crate::gc::watch::{Role, has_seen};
+use crate::process::Process;
 
 /// The interval between comparisons of the replicas.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(4);
@@ -67,7 +68,7 @@ impl World {
         let newest = self.env.agreement.newest().and_then(|state| state.layout.as_ref());
         let since = newest.map(|layout| layout.row(partition).since);
         let is_complete = |Host { disk, process, .. }: &Host| {
-            process.as_ref().map(|process| process.view()).is_some_and(|view| {
+            process.as_ref().map(Process::view).is_some_and(|view| {
                 view.layout.as_ref().map(|layout| layout.row(partition).since) == since
                     && Role::of(view, disk, partition) == Role::Complete
             })
