@@ -22,6 +22,8 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-merkle", &[]),
     ("kvorum-paxos", &[]),
     ("kvorum-checkpoint", &[]),
+    ("kvorum-auth", &[]),
+    ("kvorum-tls", &[]),
     ("kvorum-history", &[]),
     ("kvorum-lsm", &[]),
     // Text file encodings and compression.
@@ -61,10 +63,12 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-gossip",
             "kvorum-merkle",
             "kvorum-paxos",
+            "kvorum-auth",
+            "kvorum-tls",
         ],
     ),
     // `quorum` provides `Level`, so that consistency levels are parsed and printed in one place.
-    ("kvorum-client", &["kvorum-wire", "kvorum-ring", "kvorum-quorum"]),
+    ("kvorum-client", &["kvorum-wire", "kvorum-ring", "kvorum-quorum", "kvorum-tls"]),
     // Command-line code shared by the programs.
     ("kvorum-cli", &["kvorum-client"]),
     // Local clusters, and load tests, which inject faults into them.
@@ -94,6 +98,7 @@ const CONCEPTS: &[&str] = &[
     "kvorum-merkle",
     "kvorum-paxos",
     "kvorum-checkpoint",
+    "kvorum-auth",
 ];
 
 pub(crate) fn check(root: &Path) -> Result<()> {
