@@ -11,4 +11,5 @@ mod harness;
 mod observability;
 mod replication;
 mod resources;
+mod security;
 mod storage;

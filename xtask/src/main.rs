@@ -69,6 +69,8 @@ const STANDALONE: [&str; 11] = [
     "kvorum-merkle",
     "kvorum-paxos",
     "kvorum-checkpoint",
+    "kvorum-auth",
+    "kvorum-tls",
     "kvorum-textfile",
 ];
 

@@ -14,6 +14,7 @@ const PURE: [&str; 11] = [
     "merkle",
     "paxos",
     "checkpoint",
+    "auth",
     "history",
     "node",
     "sim",
