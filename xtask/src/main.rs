@@ -58,7 +58,7 @@ enum Task {
 
 /// The publishable crates without workspace dependencies, which build from their package before any
 /// other crate is published.
-const STANDALONE: [&str; 11] = [
+const STANDALONE: [&str; 13] = [
     "kvorum-ring",
     "kvorum-vclock",
     "kvorum-quorum",

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-const PURE: [&str; 11] = [
+const PURE: [&str; 12] = [
     "ring",
     "vclock",
     "quorum",
