@@ -19,6 +19,7 @@ mod error;
 mod file;
 mod layers;
 mod render;
+mod security;
 mod seeds;
 mod table;
 mod unknown_variables;
@@ -36,6 +37,7 @@ pub use kvorum_wire::PEER_PROTOCOLS;
 
 pub use self::error::SettingsError;
 pub use self::layers::Settings;
+pub use self::security::{CertificateSource, PeerTlsFiles, SecuritySettings};
 pub use self::table::{Setting, format_size};
 pub use self::unknown_variables::unknown_variable_warnings;
 pub use self::validate::Validated;

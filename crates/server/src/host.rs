@@ -1,7 +1,8 @@
-//! The machine and the process: clock, file descriptors, memory and randomness.
+//! The machine and the process: clock, file descriptors, memory, randomness and signals.
 
 pub(crate) mod clock;
 pub mod descriptors;
 pub mod memory_limit;
 pub(crate) mod random;
+pub(crate) mod reload;
 pub(crate) mod resident;

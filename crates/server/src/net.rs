@@ -3,6 +3,7 @@
 pub(crate) mod accept;
 pub(crate) mod arrival;
 pub(crate) mod outbox;
+pub(crate) mod remote;
 pub(crate) mod socket;
 pub(crate) mod transit;
 pub(crate) mod wrong_port;

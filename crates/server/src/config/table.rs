@@ -40,9 +40,10 @@ pub(super) enum Fallback {
 }
 
 const ADDRESS: &str = "HOST:PORT, such as 127.0.0.1:7400";
+const PEM_FILE: &str = "the path of a PEM file";
 const WORD: &str = "a word of at most 255 bytes, without spaces, commas or equals signs";
 
-pub(super) static SETTINGS: [Setting; 28] = [
+pub(super) static SETTINGS: [Setting; 36] = [
     Setting {
         key: "name",
         kind: Kind::Text,
@@ -119,6 +120,71 @@ pub(super) static SETTINGS: [Setting; 28] = [
         allowed: "the path of a file with 64 hexadecimal digits, such as the output of `openssl \
                   rand -hex 32`",
         fallback: Fallback::Open("none: nodes are not authenticated"),
+    },
+    Setting {
+        key: "tls-dir",
+        kind: Kind::Text,
+        placeholder: "DIR",
+        meaning: "Directory with the certificate for the client and HTTP ports: tls.crt and \
+                  tls.key, or fullchain.pem and privkey.pem",
+        allowed: "the path of a directory",
+        fallback: Fallback::Open("none: clients cannot use TLS"),
+    },
+    Setting {
+        key: "tls-cert",
+        kind: Kind::Text,
+        placeholder: "FILE",
+        meaning: "Certificate chain for the client and HTTP ports, instead of --tls-dir",
+        allowed: PEM_FILE,
+        fallback: Fallback::Open("none"),
+    },
+    Setting {
+        key: "tls-key",
+        kind: Kind::Text,
+        placeholder: "FILE",
+        meaning: "Private key of --tls-cert",
+        allowed: PEM_FILE,
+        fallback: Fallback::Open("none"),
+    },
+    Setting {
+        key: "tls-client-ca",
+        kind: Kind::Text,
+        placeholder: "FILE",
+        meaning: "CA for client certificates, whose common name identifies a user",
+        allowed: PEM_FILE,
+        fallback: Fallback::Open("none: clients are not asked for a certificate"),
+    },
+    Setting {
+        key: "peer-tls-cert",
+        kind: Kind::Text,
+        placeholder: "FILE",
+        meaning: "Certificate chain for mutual TLS between nodes, from your own CA",
+        allowed: PEM_FILE,
+        fallback: Fallback::Open("none: derived from the cluster key, if there is one"),
+    },
+    Setting {
+        key: "peer-tls-key",
+        kind: Kind::Text,
+        placeholder: "FILE",
+        meaning: "Private key of --peer-tls-cert",
+        allowed: PEM_FILE,
+        fallback: Fallback::Open("none"),
+    },
+    Setting {
+        key: "peer-tls-ca",
+        kind: Kind::Text,
+        placeholder: "FILE",
+        meaning: "CA that issues the certificates of nodes",
+        allowed: PEM_FILE,
+        fallback: Fallback::Open("none"),
+    },
+    Setting {
+        key: "audit-log",
+        kind: Kind::Text,
+        placeholder: "FILE",
+        meaning: "File to which audit records are appended, as JSON lines",
+        allowed: "a path",
+        fallback: Fallback::Open("none"),
     },
     Setting {
         key: "dc",

@@ -4,6 +4,7 @@
 use std::fmt::Display;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::ops::RangeInclusive;
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use tracing_subscriber::EnvFilter;
 use super::address::{self, Advice};
 use super::error::{Result, invalid};
 use super::layers::{Settings, Value};
+use super::security::{self, SecuritySettings};
 use super::table::Setting;
 use super::{Config, PAIR_BYTES_RANGE, Plan, Tuning, is_name};
 
@@ -39,6 +41,8 @@ pub struct Validated {
     pub tuning: Tuning,
     /// The minimum age of a tombstone before it is purged.
     pub gc_grace: Duration,
+    /// The settings for TLS and the audit log.
+    pub security: SecuritySettings,
     /// The log filter, in the syntax of `tracing_subscriber::EnvFilter`.
     pub log_filter: String,
     /// Whether to log JSON instead of text.
@@ -57,6 +61,7 @@ impl Settings {
             log_json: parse(self, "log-format", |text| one_of(&formats, text))?,
             config: config(self)?,
             tuning: tuning(self)?,
+            security: security::parse(self)?,
             gc_grace: parse(self, "gc-grace", |text| {
                 humantime::parse_duration(text).ok().filter(|grace| GC_GRACE_RANGE.contains(grace))
             })?,
@@ -87,9 +92,7 @@ fn config(settings: &Settings) -> Result<Config> {
         http_listen: address(settings, "http-listen", HTTP_PORT)?,
         advertise,
         peer_advertise,
-        cluster_key_file: parse_given(settings, "cluster-key-file", |text| {
-            (!text.is_empty()).then(|| text.into())
-        })?,
+        cluster_key_file: path(settings, "cluster-key-file")?,
         seeds: seeds(settings)?,
         dc: parse(settings, "dc", word)?,
         rack: parse(settings, "rack", word)?,
@@ -141,6 +144,11 @@ fn parse_given<T>(
 ) -> Result<Option<T>> {
     let Some(value) = settings.given(setting(key)) else { return Ok(None) };
     parse(&value.text).map(Some).ok_or_else(|| value.invalid_value())
+}
+
+/// Parses the explicitly set path, if any.
+pub(super) fn path(settings: &Settings, key: &str) -> Result<Option<PathBuf>> {
+    parse_given(settings, key, |text| (!text.is_empty()).then(|| text.into()))
 }
 
 fn value<'a>(settings: &'a Settings, key: &str) -> Result<Value<'a>> {

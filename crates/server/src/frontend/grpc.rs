@@ -74,13 +74,13 @@ pub(crate) async fn serve(
     // Each raw TCP session holds a receiver until its last response has been sent.
     let (plain_sessions, is_open) = watch::channel(());
     let plain_guard = guard.clone();
-    let clients = for_grpc(connections, stalls, move |socket, address, backlog| {
+    let clients = for_grpc(connections, stalls, move |socket, remote, backlog| {
         let guard = plain_guard.clone();
         let is_open = is_open.clone();
         async move {
             let open = |metadata: &_, requests: plain::Incoming<_, _>| {
                 let requests = Arrivals::plain(requests.limited(), backlog);
-                let principal = Principal::anonymous(address);
+                let principal = Principal::anonymous(remote.address());
                 guard.open_plain(metadata, || SessionStream::open(principal, requests, process))
             };
             plain::serve_stream(socket, plain::SESSION, MAX_REQUEST_BYTES, open).await;
@@ -120,5 +120,5 @@ pub(super) fn builder() -> Server {
 }
 
 fn principal<T>(request: &tonic::Request<T>) -> Principal {
-    Principal::anonymous(ConnectionInfo::of(request).caller)
+    Principal::anonymous(ConnectionInfo::of(request).remote.address())
 }

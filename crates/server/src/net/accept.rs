@@ -7,7 +7,6 @@ mod rejections;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -25,6 +24,7 @@ use tonic::transport::server::Connected;
 
 use crate::host::descriptors::Bound;
 use crate::net::arrival::{Backlog, STALL, SharedBacklog, StallWatch};
+use crate::net::remote::{Closed, Remote, Transport};
 use crate::net::socket::Socket;
 
 pub(crate) use rejections::Rejections;
@@ -171,7 +171,8 @@ async fn read_preface(
 /// A connection on its shard thread. It counts against the limit until it is dropped.
 pub(crate) struct Connection {
     stream: Socket,
-    caller: Option<SocketAddr>,
+    remote: Remote,
+    closed: Closed,
     /// The rest of the already consumed preface, which is replayed before the stream is read.
     preface: &'static [u8],
     backlog: SharedBacklog,
@@ -181,7 +182,7 @@ pub(crate) struct Connection {
 /// Connection details available to a gRPC call.
 #[derive(Clone, Debug)]
 pub(crate) struct ConnectionInfo {
-    pub(crate) caller: Option<SocketAddr>,
+    pub(crate) remote: Remote,
     pub(crate) backlog: SharedBacklog,
 }
 
@@ -195,20 +196,23 @@ impl ConnectionInfo {
 pub(crate) fn for_grpc<F: Future<Output = ()> + Send + 'static>(
     connections: mpsc::Receiver<Accepted>,
     stalls: Arc<StallWatch>,
-    serve_plain: impl Fn(Socket, Option<SocketAddr>, Backlog) -> F,
+    serve_plain: impl Fn(Socket, Remote, Backlog) -> F,
 ) -> impl Stream<Item = io::Result<Connection>> {
     ReceiverStream::new(connections).filter_map(move |accepted| {
         if accepted.preface == PREFACE {
             return Some(Connection::open(accepted, &stalls));
         }
         let backlog = accepted.backlog(&stalls);
-        let caller = accepted.stream.peer_addr().ok();
+        let (remote, closed) = Remote::new(accepted.stream.peer_addr().ok(), Transport::Plaintext);
         let serving = match TcpStream::from_std(accepted.stream) {
-            Ok(stream) => serve_plain(Box::new(stream), caller, backlog),
+            Ok(stream) => serve_plain(Box::new(stream), remote, backlog),
             Err(error) => return Some(Err(error)),
         };
         tokio::spawn(async move {
-            serving.await;
+            tokio::select! {
+                () = serving => {}
+                () = closed => {}
+            }
             drop(accepted.permit);
         });
         None
@@ -225,9 +229,11 @@ impl Accepted {
 
 impl Connection {
     fn open(accepted: Accepted, stalls: &Arc<StallWatch>) -> io::Result<Self> {
+        let (remote, closed) = Remote::new(accepted.stream.peer_addr().ok(), Transport::Plaintext);
         Ok(Self {
             backlog: SharedBacklog::new(accepted.backlog(stalls)),
-            caller: accepted.stream.peer_addr().ok(),
+            remote,
+            closed,
             stream: Box::new(TcpStream::from_std(accepted.stream)?),
             preface: accepted.preface,
             _permit: accepted.permit,
@@ -239,7 +245,7 @@ impl Connected for Connection {
     type ConnectInfo = ConnectionInfo;
 
     fn connect_info(&self) -> ConnectionInfo {
-        ConnectionInfo { caller: self.caller, backlog: self.backlog.clone() }
+        ConnectionInfo { remote: self.remote.clone(), backlog: self.backlog.clone() }
     }
 }
 
@@ -249,6 +255,7 @@ impl AsyncRead for Connection {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        self.closed.check(cx)?;
         if !self.preface.is_empty() {
             let (now, later) = self.preface.split_at(self.preface.len().min(buf.remaining()));
             buf.put_slice(now);

@@ -11,7 +11,7 @@ use tokio::sync::{Barrier, watch};
 use tokio::task::JoinHandle;
 
 use crate::api::admin::NodeHandle;
-use crate::config::{Config, Tuning, default_hints};
+use crate::config::{Config, SecuritySettings, Tuning, default_hints};
 use crate::engine::EngineKind;
 use crate::frontend::http::metrics::Sources;
 use crate::frontend::peer::PeerService;
@@ -84,6 +84,7 @@ impl Running {
     /// Starts all components. The ports are already bound, so connections queue in the meantime.
     pub(crate) fn start(
         (config, tuning): (&Config, &Tuning),
+        security: &SecuritySettings,
         gc_grace: Duration,
         ports: Ports,
         data_dir: Arc<DataDir>,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use kvorum_gossip::MAX_ADDRESS_BYTES;
 use kvorum_node::{NodeId, StoreError};
 
-use crate::config::{Config, DEFAULT_GC_GRACE, Tuning, Validated};
+use crate::config::{Config, DEFAULT_GC_GRACE, SecuritySettings, Tuning, Validated};
 use crate::peer::cluster_key::ClusterKeyError;
 use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::{DataDir, DataDirError};
@@ -117,7 +117,7 @@ pub fn run_checked(
     ready: impl FnOnce(&Ready),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
-    run_node(config, tuning, DEFAULT_GC_GRACE, explicit, ready, stop)
+    run_node(config, tuning, DEFAULT_GC_GRACE, &SecuritySettings::default(), explicit, ready, stop)
 }
 
 /// Like [`run_checked`], with all settings, including those that [`Config`] and [`Tuning`] do not
@@ -131,13 +131,15 @@ pub fn run_validated(
     ready: impl FnOnce(&Ready),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
-    run_node(settings.config, &settings.tuning, settings.gc_grace, explicit, ready, stop)
+    let Validated { config, tuning, gc_grace, security, .. } = settings;
+    run_node(config, &tuning, gc_grace, &security, explicit, ready, stop)
 }
 
 fn run_node(
     config: Config,
     tuning: &Tuning,
     gc_grace: Duration,
+    security: &SecuritySettings,
     explicit: &[BootstrapSetting],
     ready: impl FnOnce(&Ready),
     stop: impl Future<Output = ()>,
@@ -159,8 +161,14 @@ fn run_node(
                 let ports = Ports::open(&mut config).await?;
                 let (data_dir, corrupt_tables) =
                     (Arc::clone(&data_dir), Arc::clone(&corrupt_tables));
-                let mut running =
-                    Running::start((&config, tuning), gc_grace, ports, data_dir, corrupt_tables)?;
+                let mut running = Running::start(
+                    (&config, tuning),
+                    security,
+                    gc_grace,
+                    ports,
+                    data_dir,
+                    corrupt_tables,
+                )?;
                 running.check_bootstrap_settings(&config, explicit);
                 let ended = running.serve(&mut on_ready, &mut stop, &backoff).await;
                 running.stop(ended).await.map(|()| ended)

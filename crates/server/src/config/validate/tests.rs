@@ -113,9 +113,9 @@ fn suggested_ports_are_the_defaults() {
 #[test]
 fn every_setting_is_parsed() {
     // A value that no setting accepts.
-    for Setting { key, .. } in &SETTINGS {
+    for Setting { key, placeholder, .. } in &SETTINGS {
         assert!(
-            error_text(key, if matches!(*key, "data-dir" | "cluster-key-file") { "" } else { "=" })
+            error_text(key, if matches!(*placeholder, "DIR" | "FILE") { "" } else { "=" })
                 .starts_with(&format!("flag --{key}: "))
         );
     }

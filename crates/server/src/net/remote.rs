@@ -1,0 +1,113 @@
+//! The other end of an accepted connection: what the transport knows about it, and a handle by
+//! which the layers above vouch for it or close it.
+
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+
+use tokio::sync::oneshot;
+
+/// Clones refer to the same connection, and do not keep it open.
+#[derive(Clone, Debug)]
+pub(crate) struct Remote(Arc<State>);
+
+#[derive(Debug)]
+struct State {
+    address: Option<SocketAddr>,
+    transport: Transport,
+    is_authenticated: AtomicBool,
+    /// Dropping the sender closes the connection.
+    open: Mutex<Option<oneshot::Sender<()>>>,
+}
+
+#[derive(Debug)]
+pub(super) enum Transport {
+    Plaintext,
+    Tls { certificate_user: Option<String> },
+}
+
+/// Completes when [`Remote::close`] is called. It lives as long as the connection.
+#[derive(Debug)]
+pub(super) struct Closed(Option<oneshot::Receiver<()>>);
+
+impl Remote {
+    pub(super) fn new(address: Option<SocketAddr>, transport: Transport) -> (Self, Closed) {
+        let (open, closed) = oneshot::channel();
+        let (is_authenticated, open) = (AtomicBool::new(false), Mutex::new(Some(open)));
+        (Self(Arc::new(State { address, transport, is_authenticated, open })), Closed(Some(closed)))
+    }
+
+    /// A remote without a connection.
+    #[cfg(test)]
+    pub(crate) fn detached(
+        address: Option<SocketAddr>,
+        is_encrypted: bool,
+        certificate_user: Option<&str>,
+    ) -> Self {
+        let tls = Transport::Tls { certificate_user: certificate_user.map(str::to_owned) };
+        Self::new(address, if is_encrypted { tls } else { Transport::Plaintext }).0
+    }
+
+    pub(crate) fn address(&self) -> Option<SocketAddr> {
+        self.0.address
+    }
+
+    pub(crate) fn is_encrypted(&self) -> bool {
+        matches!(self.0.transport, Transport::Tls { .. })
+    }
+
+    /// The name in the certificate that the other end presented, which the handshake has verified.
+    pub(crate) fn certificate_user(&self) -> Option<&str> {
+        match &self.0.transport {
+            Transport::Plaintext => None,
+            Transport::Tls { certificate_user } => certificate_user.as_deref(),
+        }
+    }
+
+    /// Exempts the connection from the limits on unauthenticated connections.
+    pub(crate) fn mark_authenticated(&self) {
+        self.0.is_authenticated.store(true, Ordering::Relaxed);
+    }
+
+    /// Closes the connection without sending pending output.
+    pub(crate) fn close(&self) {
+        self.open().take();
+    }
+
+    /// Whether the connection is still open, and has yet to authenticate.
+    pub(super) fn awaits_authentication(&self) -> bool {
+        !self.0.is_authenticated.load(Ordering::Relaxed)
+            && self.open().as_ref().is_some_and(|open| !open.is_closed())
+    }
+
+    fn open(&self) -> MutexGuard<'_, Option<oneshot::Sender<()>>> {
+        self.0.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Closed {
+    /// # Errors
+    /// The connection has been closed. Otherwise the task is woken when it is.
+    pub(super) fn check(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        match Pin::new(self).poll(cx) {
+            Poll::Ready(()) => Err(io::ErrorKind::ConnectionAborted.into()),
+            Poll::Pending => Ok(()),
+        }
+    }
+}
+
+impl Future for Closed {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        // A channel must not be polled again once it has completed.
+        if self.0.as_mut().is_some_and(|closed| Pin::new(closed).poll(cx).is_pending()) {
+            return Poll::Pending;
+        }
+        self.0 = None;
+        Poll::Ready(())
+    }
+}
