@@ -31,13 +31,18 @@ pub(super) enum Transport {
 
 /// Completes when [`Remote::close`] is called. It lives as long as the connection.
 #[derive(Debug)]
-pub(super) struct Closed(Option<oneshot::Receiver<()>>);
+pub(super) struct Closed {
+    signal: Option<oneshot::Receiver<()>>,
+    /// Keeps the sender, so that dropping every other handle does not close the connection.
+    _remote: Remote,
+}
 
 impl Remote {
     pub(super) fn new(address: Option<SocketAddr>, transport: Transport) -> (Self, Closed) {
         let (open, closed) = oneshot::channel();
         let (is_authenticated, open) = (AtomicBool::new(false), Mutex::new(Some(open)));
-        (Self(Arc::new(State { address, transport, is_authenticated, open })), Closed(Some(closed)))
+        let remote = Self(Arc::new(State { address, transport, is_authenticated, open }));
+        (remote.clone(), Closed { signal: Some(closed), _remote: remote })
     }
 
     /// A remote without a connection.
@@ -104,10 +109,10 @@ impl Future for Closed {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         // A channel must not be polled again once it has completed.
-        if self.0.as_mut().is_some_and(|closed| Pin::new(closed).poll(cx).is_pending()) {
+        if self.signal.as_mut().is_some_and(|closed| Pin::new(closed).poll(cx).is_pending()) {
             return Poll::Pending;
         }
-        self.0 = None;
+        self.signal = None;
         Poll::Ready(())
     }
 }
