@@ -8,8 +8,7 @@ use std::path::PathBuf;
 use prost::Message;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let files =
-        ["proto/kvorum/v1/kv.proto", "proto/kvorum/v1/admin.proto", "proto/kvorum/v1/peer.proto"];
+    let files = ["kv", "admin", "security", "peer"].map(|it| format!("proto/kvorum/v1/{it}.proto"));
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
@@ -21,6 +20,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .codec_path("crate::limits::codec::LimitedCodec")
         .bytes(".") // Decoded bytes are slices of the receive buffer, not copies.
+        .skip_debug([".kvorum.v1.CreateTokenResponse", ".kvorum.v1.RevokeTokenRequest"])
         .compile_fds(descriptors)?;
     Ok(())
 }

@@ -4,6 +4,7 @@
 pub(crate) mod catalog;
 pub(crate) mod fitness;
 pub(crate) mod layout;
+pub(crate) mod security;
 #[cfg(test)]
 mod tests;
 pub(crate) mod view;

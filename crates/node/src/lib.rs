@@ -37,6 +37,7 @@ pub use cluster::layout::{
     DEFAULT_PAIR_BYTES, Exclusion, ExclusionReason, Layout, LayoutChange, LayoutError,
     LayoutMember, MAX_EXCLUSIONS, MemberIndex, Move, PAIR_BYTES_RANGE, Row, TransferRate,
 };
+pub use cluster::security::SECURITY_PROTOCOL;
 pub use cluster::view::{Replica, View, ViewMember};
 pub use cluster::{Candidate, ChangeId, Cluster, ClusterVersion, Plan, Voter};
 pub use control::{Control, ControlConfig, ControlEffect, ControlInput, MemberMeta};

@@ -6,3 +6,4 @@ pub(crate) mod cluster;
 pub(crate) mod control;
 pub(crate) mod data;
 pub(crate) mod error_text;
+pub(crate) mod security;

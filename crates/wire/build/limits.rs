@@ -15,6 +15,9 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("AlterKeyspaceRequest.fields", 64),
     ("TruncateKeyspacesRequest.names", 1000),
     ("LeaveNodes.names", 1 << 12),
+    ("Rights.read", 1000),
+    ("Rights.write", 1000),
+    ("Rights.manage", 1000),
     ("Frames.frames", 1 << 14),
     ("Write.relay", 1 << 20),
     ("HintsReply.hints", 1 << 16),
@@ -29,6 +32,10 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("ClusterState.voters", 1 << 12),
     ("ClusterState.changes", 1 << 12),
     ("Catalog.keyspaces", 1 << 12),
+    ("SecurityState.users", 1 << 12),
+    ("SecurityState.audited_keyspaces", 1 << 12),
+    ("UserState.grants", 1 << 14),
+    ("UserState.tokens", 1 << 14),
     ("Layout.exclusions", 1 << 12),
     ("Layout.members", 1 << 16),
     ("Layout.rows", 1 << 16),
@@ -124,7 +131,7 @@ const OPAQUE: &str = "Message(&[])";
 fn longest(file: &str, field: &str, kind: Type) -> Option<usize> {
     match file {
         _ if CHECKED_BY_HANDLER.contains(&field) => None,
-        "kvorum/v1/admin.proto" => Some(ADMIN_BYTES),
+        "kvorum/v1/admin.proto" | "kvorum/v1/security.proto" => Some(ADMIN_BYTES),
         "kvorum/v1/peer.proto" if kind == Type::String => Some(PEER_TEXT_BYTES),
         _ => None,
     }

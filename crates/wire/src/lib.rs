@@ -6,6 +6,7 @@
 
 pub mod limits;
 pub mod plain;
+mod redacted;
 
 /// Protocol version 1, package `kvorum.v1`.
 #[allow(clippy::all, clippy::pedantic, unreachable_pub, reason = "generated code")]
@@ -49,7 +50,7 @@ pub fn wrong_cluster(actual: &str, expected: &str) -> String {
 }
 
 /// The supported peer protocol versions. A cluster uses the newest one that all members support.
-pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=9;
+pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=10;
 
 #[cfg(test)]
 mod tests {
@@ -60,7 +61,7 @@ mod tests {
     fn every_file_sets_go_and_java_packages() {
         let files: Vec<FileDescriptorProto> =
             FileDescriptorSet::decode(super::DESCRIPTORS).unwrap().file;
-        assert_eq!(files.len(), 3);
+        assert_eq!(files.len(), 4);
         for file in files {
             let options = file.options.unwrap();
             assert_eq!(options.go_package(), "kvorum/v1;kvorumv1", "{:?}", file.name);

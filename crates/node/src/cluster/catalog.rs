@@ -1,5 +1,5 @@
-//! The catalog: the cluster's keyspaces and shared secret, and the rules for changing them. It is
-//! part of the agreed state (`cluster.rs`).
+//! The catalog: the cluster's keyspaces, users and shared secret, and the rules for changing them.
+//! It is part of the agreed state (`cluster.rs`).
 
 mod change;
 mod settings;
@@ -12,6 +12,7 @@ use core::str::FromStr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kvorum_auth::Security;
 use kvorum_quorum::Level;
 
 use crate::{Consistency, KeyspaceId};
@@ -102,7 +103,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// The keyspaces and the secret, at one version.
+/// The keyspaces, the users and the secret, at one version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Catalog {
     version: u64,
@@ -116,6 +117,7 @@ pub struct Catalog {
     storage: StorageIds,
     /// The size limits of the keyspaces that have their own.
     pair_bytes: BTreeMap<KeyspaceId, u32>,
+    security: Arc<Security>,
 }
 
 /// A keyspace change requested by an operator.
@@ -273,6 +275,7 @@ impl Default for Catalog {
             by_name: vec![0],
             storage: StorageIds::default(),
             pair_bytes: BTreeMap::new(),
+            security: Arc::default(),
         }
     }
 }
@@ -347,6 +350,19 @@ impl Catalog {
     #[must_use]
     pub fn secret(&self) -> Option<&Secret> {
         self.secret.as_ref()
+    }
+
+    /// The users and the security policy. They are those of an open cluster until the cluster's
+    /// catalog is known.
+    #[must_use]
+    pub fn security(&self) -> &Arc<Security> {
+        &self.security
+    }
+
+    /// Adds received or stored users to a catalog from [`Self::from_parts`].
+    #[must_use]
+    pub fn with_security(self, security: Arc<Security>) -> Self {
+        Self { security, ..self }
     }
 
     /// The next id to assign. An unused lower id belongs to a dropped keyspace.

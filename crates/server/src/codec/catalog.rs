@@ -10,6 +10,7 @@ use kvorum_wire::v1;
 use crate::codec::client::{
     consistency_from_wire, consistency_to_wire, level_from_wire, level_to_wire,
 };
+use crate::codec::security::{security_from_wire, security_to_wire};
 
 /// Why a message is not a valid keyspace, catalog or catalog change.
 #[derive(Debug, thiserror::Error)]
@@ -32,6 +33,9 @@ pub(crate) enum BadCatalog {
     /// The catalog is inconsistent.
     #[error(transparent)]
     Catalog(#[from] CatalogError),
+    /// The users or the security policy are inconsistent.
+    #[error(transparent)]
+    Security(#[from] kvorum_auth::SecurityError),
 }
 
 /// Encodes a keyspace without its replication factor, which belongs to the layout.
@@ -125,6 +129,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         next_id: catalog.next_id(),
         keyspaces: catalog.keyspaces().iter().map(to_wire).collect(),
         storage_counter: catalog.storage_counter(),
+        security: security_to_wire(catalog.security()),
     }
 }
 
@@ -143,6 +148,7 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     let limits = all().filter_map(|(id, it)| Some((id, it.max_pair_bytes?)));
     let keyspaces = all().map(|(_, it)| keyspace_from_wire(it)).collect::<Result<_, _>>()?;
     let decoded = Catalog::from_parts(catalog.version, secret, catalog.next_id, keyspaces)?;
+    let decoded = decoded.with_security(security_from_wire(catalog.security)?.into());
     Ok(decoded.with_storage_ids(catalog.storage_counter, storage_ids)?.with_pair_bytes(limits)?)
 }
 

@@ -1,0 +1,59 @@
+//! The security settings that apply to a whole cluster.
+
+use crate::Pattern;
+
+/// What a cluster demands and records. The default demands and records nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Policy {
+    pub(crate) clients_need_tls: bool,
+    pub(crate) peers_need_tls: bool,
+    /// Sorted and distinct.
+    pub(crate) audited: Vec<Pattern>,
+}
+
+impl Policy {
+    /// Sets whether clients must use TLS.
+    #[must_use]
+    pub fn with_client_tls(self, clients_need_tls: bool) -> Self {
+        Self { clients_need_tls, ..self }
+    }
+
+    /// Sets whether nodes must use TLS with each other.
+    #[must_use]
+    pub fn with_peer_tls(self, peers_need_tls: bool) -> Self {
+        Self { peers_need_tls, ..self }
+    }
+
+    /// Adds keyspaces whose data access is audited.
+    #[must_use]
+    pub fn with_audited(mut self, keyspaces: impl IntoIterator<Item = Pattern>) -> Self {
+        self.audited.extend(keyspaces);
+        self.audited.sort_unstable();
+        self.audited.dedup();
+        self
+    }
+
+    /// Whether clients must use TLS.
+    #[must_use]
+    pub fn clients_need_tls(&self) -> bool {
+        self.clients_need_tls
+    }
+
+    /// Whether nodes must use TLS with each other.
+    #[must_use]
+    pub fn peers_need_tls(&self) -> bool {
+        self.peers_need_tls
+    }
+
+    /// The keyspaces whose data access is audited, sorted.
+    #[must_use]
+    pub fn audited(&self) -> &[Pattern] {
+        &self.audited
+    }
+
+    /// Whether reads and writes of the keyspace are audited. Linear in the number of patterns.
+    #[must_use]
+    pub fn audits(&self, keyspace: &str) -> bool {
+        self.audited.iter().any(|pattern| pattern.matches(keyspace))
+    }
+}

@@ -1,0 +1,45 @@
+//! Changes of users and the security policy in the cluster state. `kvorum-auth` has their rules.
+
+use std::sync::Arc;
+
+use kvorum_auth::{Change, Circumstances, Security, SecurityError};
+
+use super::{ChangeId, Cluster};
+
+/// The peer protocol version that carries users and the security policy.
+pub const SECURITY_PROTOCOL: u32 = 10;
+
+impl Cluster {
+    /// Applies a change of users or the policy. Returns the next version, or the current one if the
+    /// change is a no-op. The caller checks the peer protocol.
+    ///
+    /// # Errors
+    /// Fails if the change is invalid or refused.
+    pub fn secured(
+        &self,
+        id: ChangeId,
+        change: &Change,
+        given: Circumstances,
+    ) -> Result<Self, SecurityError> {
+        let security = self.catalog.security().apply(change, given)?;
+        if security == **self.catalog.security() {
+            return Ok(self.clone());
+        }
+        Ok(self.with_security(security).with_change_id(id))
+    }
+
+    /// The next version, in which nodes require TLS of each other. The caller checks the peer
+    /// protocol.
+    #[must_use]
+    pub fn with_peer_tls(&self) -> Self {
+        let given = Circumstances::new(0, false);
+        let security = self.catalog.security().apply(&Change::RequirePeerTls, given);
+        self.with_security(security.expect("requiring TLS of peers has no precondition"))
+    }
+
+    fn with_security(&self, security: Security) -> Self {
+        let next = self.next();
+        let catalog = Arc::unwrap_or_clone(next.catalog).with_security(Arc::new(security));
+        Self { catalog: Arc::new(catalog), ..next }
+    }
+}
