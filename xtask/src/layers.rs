@@ -72,7 +72,7 @@ const TABLE: &[(&str, &[&str])] = &[
     // Command-line code shared by the programs.
     ("kvorum-cli", &["kvorum-client"]),
     // Local clusters, and load tests, which inject faults into them.
-    ("kvorum-devcluster", &["kvorum-client", "kvorum-textfile"]),
+    ("kvorum-devcluster", &["kvorum-client", "kvorum-textfile", "kvorum-tls"]),
     (
         "kvorum-loadgen",
         &["kvorum-client", "kvorum-devcluster", "kvorum-history", "kvorum-textfile"],
@@ -83,9 +83,19 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-autoscale", &["kvorum-client"]),
     // The programs.
     ("kvnode", &["kvorum-server", "kvorum-cli", "kvorum-devcluster"]),
-    ("kvctl", &["kvorum-autoscale", "kvorum-bulk", "kvorum-cli", "kvorum-client", "kvorum-dump"]),
+    (
+        "kvctl",
+        &[
+            "kvorum-autoscale",
+            "kvorum-bulk",
+            "kvorum-cli",
+            "kvorum-client",
+            "kvorum-dump",
+            "kvorum-tls",
+        ],
+    ),
     ("kvbench", &["kvorum-cli", "kvorum-client", "kvorum-history", "kvorum-loadgen"]),
-    ("kvorum-tests", &["kvorum-client", "kvorum-wire"]),
+    ("kvorum-tests", &["kvorum-client", "kvorum-tls", "kvorum-wire"]),
     ("xtask", &[]),
 ];
 

@@ -17,6 +17,7 @@ pub(crate) use options::{
     CountArgs, DelArgs, ExportArgs, GetArgs, ImportArgs, PutArgs, QuorumArgs, ScanArgs, StatusArgs,
 };
 
+use crate::cert::CertCommand;
 use crate::cluster::autoscale::AutoscaleArgs;
 use crate::cluster::keyspace::KeyspaceCommand;
 use crate::cluster::layout::LayoutCommand;
@@ -280,6 +281,13 @@ decisions are made during rebalancing, or for --cooldown after it. A dead node
 is reported, but never removed. JSON output is one object per line, with at
 (milliseconds since 1970), action, node, reason and dry_run.")]
     Autoscale(AutoscaleArgs),
+    /// Create certificates and a cluster key
+    #[command(after_help = "Examples:
+  kvctl cert create --dir certs db1.example db2.example")]
+    Cert {
+        #[command(subcommand)]
+        command: CertCommand,
+    },
     /// Show the cluster members as one node sees them
     #[command(after_help = "Examples:
   kvctl status

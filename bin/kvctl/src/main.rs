@@ -2,6 +2,7 @@
 //! its result to an exit code. The commands are in `data`, `transfer`, `cluster` and `inspect`.
 
 mod args;
+mod cert;
 mod cluster;
 mod data;
 mod inspect;
@@ -30,6 +31,9 @@ fn main() -> ExitCode {
 fn run(args: Args) -> Result<(), Failure> {
     if let Command::Completions { shell } = args.command {
         return args::completions::print(shell, args.global.output);
+    }
+    if let Command::Cert { command } = args.command {
+        return cert::run(command, args.global.output);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::other(format!("cannot start: {error}")))?;
@@ -66,6 +70,6 @@ async fn command(args: Args) -> Result<(), Failure> {
         Command::Repair(repair) => cluster::repair::run(&target, repair).await,
         Command::Compact { nodes } => cluster::compact::run(&target, &nodes).await,
         Command::Verify => inspect::verify::run(&target).await,
-        Command::Completions { .. } => unreachable!("completions need no cluster"),
+        Command::Cert { .. } | Command::Completions { .. } => unreachable!("they need no cluster"),
     }
 }

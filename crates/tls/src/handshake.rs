@@ -9,10 +9,6 @@ use rustls::{AlertDescription, CertificateError, InvalidMessage};
 
 use crate::certificate::format_time;
 
-/// What a port without a certificate answers to a handshake before it closes the connection: the
-/// fatal alert `unrecognized_name`, which means that there is no certificate for this host.
-pub const NOT_TLS_ALERT: [u8; 7] = [0x15, 0x03, 0x03, 0x00, 0x02, 0x02, 112];
-
 /// Whether a connection that starts with `first_byte` starts with a TLS handshake.
 pub const fn is_handshake(first_byte: u8) -> bool {
     first_byte == 0x16
@@ -129,8 +125,7 @@ impl HandshakeError {
             Tls::InvalidCertificate(error) => refused_by_us(error, remote),
             Tls::InvalidMessage(
                 InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion,
-            )
-            | Tls::AlertReceived(AlertDescription::UnrecognisedName) => {
+            ) => {
                 (Kind::NotTls, format!("{who} does not speak TLS; {}", remote.how_to_enable_tls()))
             }
             Tls::NoApplicationProtocol

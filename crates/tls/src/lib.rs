@@ -19,7 +19,7 @@ pub use certificate::CertificateInfo;
 pub use client::ClientTls;
 pub use create::{CertificateDir, Issued};
 pub use error::Error;
-pub use handshake::{HandshakeError, HandshakeErrorKind, NOT_TLS_ALERT, Protocol, is_handshake};
+pub use handshake::{HandshakeError, HandshakeErrorKind, Protocol, is_handshake};
 pub use identity::IdentityFiles;
 pub use peer::PeerTls;
 pub use reload::Reload;

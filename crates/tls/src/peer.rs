@@ -109,13 +109,12 @@ impl PeerTls {
         stream: S,
     ) -> Result<ServerStream<S>, HandshakeError> {
         let handshake = self.current().acceptor.accept(stream);
-        handshake.await.map_err(|error| HandshakeError::new(&error, self.remote()))
+        handshake.await.map_err(|error| self.explain(&error))
     }
 
     /// Performs the handshake with a node that this one connected to. There is no timeout.
     ///
-    /// If that node does not trust this one, the first read fails; see
-    /// [`HandshakeError::explain`].
+    /// If that node does not trust this one, the first read fails; see [`Self::explain`].
     ///
     /// # Errors
     ///
@@ -125,7 +124,18 @@ impl PeerTls {
         stream: S,
     ) -> Result<ClientStream<S>, HandshakeError> {
         let handshake = self.current().connector.connect(any_host(), stream);
-        handshake.await.map_err(|error| HandshakeError::new(&error, self.remote()))
+        handshake.await.map_err(|error| self.explain(&error))
+    }
+
+    /// The configuration of [`Self::accept`], for a caller that performs the handshake itself. Get
+    /// it for each connection, and pass errors to [`Self::explain`].
+    pub fn server_config(&self) -> Arc<ServerConfig> {
+        Arc::clone(self.current().acceptor.config())
+    }
+
+    /// Explains an error of a handshake with a node, or of the first read after it.
+    pub fn explain(&self, error: &std::io::Error) -> HandshakeError {
+        HandshakeError::new(error, self.remote())
     }
 
     /// Whether the chain that a node presented in an earlier handshake would be accepted now. Tells

@@ -1,0 +1,156 @@
+//! `kvctl cert create`: a CA, certificates and a cluster key. It contacts no node.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use clap::Subcommand;
+use kvorum_cli::{Exit, Failure, duration, one_line};
+use kvorum_tls::{CertificateDir, Error, Issued};
+use serde::Serialize;
+
+use crate::args::Output;
+use crate::output::{print, print_json};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum CertCommand {
+    /// Create or renew certificates, with a CA and a cluster key if there are none
+    #[command(after_help = "Examples:
+  kvctl cert create --dir certs db1.example db2.example 10.0.0.5
+  kvctl cert create --dir certs '*.db.example' --valid-for 90d
+  kvctl cert create --dir certs --user shop    a client certificate for a user
+
+Files in DIR:
+  ca.crt            for clients: --tls-ca
+  ca.key            issues certificates; nodes do not need it, so keep it safe
+  tls.crt, tls.key  for all nodes: --tls-dir
+  cluster.key       for all nodes: --cluster-key-file; it grants admin rights
+
+List every name and IP address by which clients reach a node, including the
+addresses that the nodes advertise. To renew or to add a host, run the command
+again with all hosts: it replaces tls.crt and tls.key, and running nodes load
+the new files. It never overwrites the CA or the cluster key.")]
+    Create(CreateArgs),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct CreateArgs {
+    /// Host names, wildcards and IP addresses of the nodes
+    #[arg(value_name = "HOST", required_unless_present = "users")]
+    hosts: Vec<String>,
+    /// Directory for the files; created if it does not exist
+    #[arg(long, value_name = "DIR", default_value = "certs")]
+    dir: PathBuf,
+    /// Write client-NAME.crt and client-NAME.key for this user; may be repeated
+    #[arg(long = "user", value_name = "NAME")]
+    users: Vec<String>,
+    /// How long the certificates are valid, at most as long as the CA
+    #[arg(
+        long,
+        value_name = "DURATION",
+        value_parser = duration::parse_positive,
+        // Apple's clients refuse server certificates that are valid for more than 825 days.
+        default_value = "730d"
+    )]
+    valid_for: Duration,
+}
+
+#[derive(Debug, Serialize)]
+struct Report {
+    dir: String,
+    ca: Kept,
+    cluster_key: Kept,
+    /// Null without hosts.
+    server: Option<Certificate>,
+    clients: Vec<Certificate>,
+}
+
+/// A file that is created once.
+#[derive(Debug, Serialize)]
+struct Kept {
+    path: String,
+    created: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct Certificate {
+    cert: String,
+    key: String,
+    /// The hosts, or the user.
+    names: Vec<String>,
+    /// Milliseconds since the Unix epoch.
+    expires_at: u64,
+}
+
+pub(crate) fn run(command: CertCommand, output: Output) -> Result<(), Failure> {
+    let CertCommand::Create(args) = command;
+    let report = create(&args).map_err(|error| {
+        let is_ours = matches!(error, Error::Write { .. } | Error::Library(_));
+        Failure::new(if is_ours { Exit::Other } else { Exit::Usage }, error.to_string())
+    })?;
+    match output {
+        Output::Json => print_json(&report),
+        Output::Text => print(text(&report)),
+    }
+}
+
+fn create(args: &CreateArgs) -> Result<Report, Error> {
+    CertificateDir::check_names(&args.hosts, &args.users)?;
+    let dir = CertificateDir::open(&args.dir)?;
+    let kept = |path: PathBuf| Kept { created: dir.created().contains(&path), path: shown(&path) };
+    let server = (!args.hosts.is_empty()).then(|| dir.issue_server(&args.hosts, args.valid_for));
+    let clients = args.users.iter().map(|user| dir.issue_client(user, args.valid_for));
+    Ok(Report {
+        dir: shown(&args.dir),
+        ca: kept(dir.ca_file()),
+        cluster_key: kept(dir.cluster_key_file()),
+        server: server.transpose()?.map(Certificate::from),
+        clients: clients.map(|issued| issued.map(Certificate::from)).collect::<Result<_, _>>()?,
+    })
+}
+
+impl From<Issued> for Certificate {
+    fn from(issued: Issued) -> Self {
+        let certificate = issued.certificate();
+        let names = match certificate.names() {
+            [] => certificate.common_name().map(str::to_owned).into_iter().collect(),
+            hosts => hosts.to_vec(),
+        };
+        let expiry = certificate.not_after().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let (cert, key) = (shown(issued.files().cert()), shown(issued.files().key()));
+        Self { cert, key, names, expires_at: expiry.as_secs() * 1000 }
+    }
+}
+
+fn text(report: &Report) -> String {
+    let kept = |what: &str, file: &Kept| {
+        format!("{} the {what} {}", if file.created { "created" } else { "kept" }, file.path)
+    };
+    let mut lines = vec![kept("CA", &report.ca), kept("cluster key", &report.cluster_key)];
+    for Certificate { cert, key, names, expires_at } in report.server.iter().chain(&report.clients)
+    {
+        let expiry = UNIX_EPOCH + Duration::from_millis(*expires_at);
+        let (names, expiry) = (names.join(", "), humantime::format_rfc3339_seconds(expiry));
+        lines.push(format!("wrote {cert} and {key} for {names}, valid until {expiry}"));
+    }
+    let (dir, ca, key) = (&report.dir, &report.ca.path, &report.cluster_key.path);
+    if report.server.is_some() {
+        lines.extend([
+            String::new(),
+            "Copy tls.crt, tls.key and cluster.key to each node, and ca.crt to each client:".into(),
+            format!("  kvnode run --tls-dir {dir} --cluster-key-file {key} ..."),
+            format!("  kvctl --tls-ca {ca} status"),
+        ]);
+    }
+    if let Some(Certificate { cert, key, .. }) = report.clients.first() {
+        lines.extend([
+            String::new(),
+            format!("Nodes that run with --tls-client-ca {ca} accept a client certificate:"),
+            format!("  kvctl --tls-ca {ca} --tls-client-cert {cert} --tls-client-key {key} whoami"),
+        ]);
+    }
+    lines.iter().map(|line| one_line(line) + "\n").collect()
+}
+
+fn shown(path: &Path) -> String {
+    path.display().to_string()
+}
