@@ -706,7 +706,7 @@ fn invalid_frames() -> Vec<v1::Frame> {
         forward_reply(Some(record())),
         forward_reply(Some(garbage(5, 50).into())),
         forward_reply(None),
-        Message::Refused(v1::Error { kind: 99, message: "x".repeat(10_000) }),
+        Message::Refused(v1::Error { kind: 99, message: "x".repeat(10_000), ..Default::default() }),
         Message::RowChanged(v1::Nothing {}),
     ];
     let mut frames = vec![v1::Frame::default()];

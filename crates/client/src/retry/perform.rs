@@ -256,7 +256,7 @@ fn classify(
         Ok(_) => {
             let message = "the response does not match the request".into();
             let kind = Kind::Unspecified.into();
-            Err(refused(node, v1::Error { kind, message }, idempotency))
+            Err(refused(node, v1::Error { kind, message, ..Default::default() }, idempotency))
         }
         Err(Lost::TooLong(bytes)) => {
             let message = format!(

@@ -251,7 +251,11 @@ pub(crate) fn found(value: bytes::Bytes) -> v1::GetResponse {
 }
 
 pub(crate) fn error(kind: v1::error::Kind) -> Reply {
-    Reply::Answer(Answer::Error(v1::Error { kind: kind.into(), message: "by script".into() }))
+    Reply::Answer(Answer::Error(v1::Error {
+        kind: kind.into(),
+        message: "by script".into(),
+        ..Default::default()
+    }))
 }
 
 /// An address at which nothing listens.

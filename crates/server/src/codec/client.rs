@@ -158,7 +158,8 @@ pub(crate) fn error_to_wire(failure: Failure) -> v1::Error {
         FailureKind::DataLoss => Kind::DataLoss,
         FailureKind::Precondition => Kind::Precondition,
     };
-    v1::Error { kind: kind.into(), message: error_text::bounded(failure.message) }
+    let message = error_text::bounded(failure.message);
+    v1::Error { kind: kind.into(), message, ..Default::default() }
 }
 
 pub(crate) fn error_from_wire(error: v1::Error) -> Failure {

@@ -137,7 +137,11 @@ fn full() -> v1::Response {
 fn rejection(kind: Kind, message: &str) -> v1::Response {
     v1::Response {
         id: 0,
-        result: Some(Answer::Error(v1::Error { kind: kind.into(), message: message.to_owned() })),
+        result: Some(Answer::Error(v1::Error {
+            kind: kind.into(),
+            message: message.to_owned(),
+            ..Default::default()
+        })),
     }
 }
 

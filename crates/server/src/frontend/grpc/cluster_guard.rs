@@ -59,7 +59,7 @@ impl ClusterGuard {
             None => format!("the node has not joined cluster {expected} yet; see its /readyz"),
         };
         let kind = v1::error::Kind::Rejected.into();
-        let mut status = status::of_error(v1::Error { kind, message });
+        let mut status = status::of_error(v1::Error { kind, message, ..Default::default() });
         status.metadata_mut().insert(WRONG_CLUSTER_HEADER, MetadataValue::from_static("1"));
         Err(status)
     }
