@@ -45,8 +45,8 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
     let mut explicit = BootstrapSetting::ALL.to_vec();
     explicit.retain(|setting| settings.get(setting.key()).is_some());
     kvorum_server::run_validated(validated, &explicit, ready, stop).map_err(|error| match error {
-        // A setting points to an invalid key file, so this is a usage error.
-        ServerError::ClusterKey(_) => Failure::usage(error),
+        // A setting points to an invalid key or certificate, so this is a usage error.
+        ServerError::ClusterKey(_) | ServerError::Tls(_) => Failure::usage(error),
         error => error.into(),
     })
 }
@@ -106,7 +106,9 @@ async fn signalled() {
             _ = terminate.recv() => return,
             _ = interrupt.recv() => return,
             Some(()) = hang_up.recv() => {
-                tracing::info!("ignored SIGHUP; to change settings, restart the node");
+                tracing::info!(
+                    "SIGHUP: reloading any certificates and keys; settings need a restart"
+                );
             }
         }
     }

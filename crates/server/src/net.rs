@@ -1,7 +1,9 @@
-//! Protocol-independent networking: accepting connections, send queues and message arrival times.
+//! Protocol-independent networking: accepting connections, TLS, send queues and arrival times.
 
 pub(crate) mod accept;
 pub(crate) mod arrival;
+pub(crate) mod certificate;
+pub(crate) mod handshake;
 pub(crate) mod outbox;
 pub(crate) mod remote;
 pub(crate) mod socket;

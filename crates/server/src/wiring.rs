@@ -3,6 +3,7 @@
 
 pub(crate) mod bootstrap_settings;
 pub(crate) mod checkup;
+mod client_tls;
 pub(crate) mod identity;
 pub(crate) mod listener_thread;
 pub(crate) mod ports;

@@ -197,8 +197,9 @@ fn the_monitoring_page_lists_exactly_the_exported_metrics() {
     let exported: BTreeSet<String> =
         lines.filter_map(|line| line.split(['{', ' ']).next()).map(family_of).collect();
     // A single node has no peers to compare its clock and data with, or to wait for. It has a
-    // horizon only after its second step.
+    // horizon only after its second step, and no certificate.
     let alone = [
+        "kvorum_certificate_expiry_timestamp_seconds",
         "kvorum_clock_offset_ms",
         "kvorum_partition_in_step_seconds",
         "kvorum_gc_held_back",

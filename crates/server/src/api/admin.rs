@@ -18,6 +18,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use super::principal::{Principal, Right};
 use crate::host::clock::Clock;
+use crate::net::certificate::ServerCertificate;
 use crate::runtime::control_loop::{ControlEvent, RepairChange, RepairStatus, Snapshot};
 use crate::storage::compaction::Compactor;
 
@@ -76,6 +77,7 @@ pub(crate) struct NodeHandle {
     pub(crate) clock: Clock,
     /// Warnings about this node's configuration.
     pub(crate) warnings: Vec<String>,
+    pub(crate) certificate: Option<ServerCertificate>,
     /// The number of the latest membership event.
     pub(crate) last_event: watch::Receiver<u64>,
     pub(crate) compactor: Compactor,
@@ -179,6 +181,8 @@ impl NodeHandle {
     async fn status(&self) -> Result<StatusReport, AdminError> {
         let mut status = self.ask(ControlEvent::Status).await?;
         status.warnings.extend(self.warnings.iter().cloned());
+        let about_certificate = self.certificate.iter().flat_map(ServerCertificate::warnings);
+        status.warnings.extend(about_certificate.map(|it| format!("{}: {it}", self.name)));
         let snapshot = self.snapshot.borrow().clone();
         Ok(StatusReport { status, snapshot, unix_ms: self.clock.now().unix_ms })
     }

@@ -1,38 +1,40 @@
 //! Accepts a bounded number of connections, and only those that promptly send the HTTP/2 preface or
-//! the port's raw TCP preface. A client that sends nothing, or another protocol, costs only a
-//! socket for a few seconds. `accept/rejections.rs` handles connections over the limit.
+//! the port's raw TCP preface, inside TLS or not. A client that sends nothing, or another protocol,
+//! costs only a socket for a few seconds.
 
+mod connection;
 mod rejections;
+mod unauthenticated;
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
-use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context, Poll};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use kvorum_wire::plain::Preface;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinHandle;
-use tokio_stream::wrappers::ReceiverStream;
-use tokio_stream::{Stream, StreamExt};
-use tonic::transport::server::Connected;
+use tokio::time::{sleep, timeout};
 
 use crate::host::descriptors::Bound;
-use crate::net::arrival::{Backlog, STALL, SharedBacklog, StallWatch};
-use crate::net::remote::{Closed, Remote, Transport};
+use crate::net::arrival::StallWatch;
+use crate::net::handshake::{Opened, Opener};
 use crate::net::socket::Socket;
+use unauthenticated::Unauthenticated;
 
+pub(crate) use crate::net::handshake::{Acceptor, Plaintext};
+pub(crate) use connection::{ConnectionInfo, for_grpc};
 pub(crate) use rejections::Rejections;
 
 /// The HTTP/2 client preface (RFC 9113, section 3.4).
 const PREFACE: &Preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// The time that a client has to send its preface.
-const PREFACE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a new connection waits for the permit or descriptor of one that was closed for it.
+const EVICTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// The response to HTTP/1 on a gRPC port, readable in a browser or `curl`.
 const WRONG_PROTOCOL: &[u8] =
     b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
@@ -40,89 +42,197 @@ const WRONG_PROTOCOL: &[u8] =
 
 /// A connection that is being handed to a shard thread.
 pub(crate) struct Accepted {
-    stream: std::net::TcpStream,
+    opened: Opened,
     permit: OwnedSemaphorePermit,
     /// The preface that the client sent.
     preface: &'static Preface,
-    /// The start of a stall of the listener thread that may have delayed this connection.
-    delayed_since: Option<Instant>,
     handed_over: Instant,
 }
 
-/// Limits on concurrent connections.
+/// Limits on the number and age of connections.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    pub(crate) connections: usize,
-    pub(crate) descriptors: Bound,
+    connections: usize,
+    descriptors: Bound,
+    /// The time that a client has to finish its handshake and send its preface.
+    preface_timeout: Duration,
+    /// This and the next apply while [`Acceptor::must_authenticate`].
+    unauthenticated: usize,
+    authentication_timeout: Duration,
+}
+
+impl Limits {
+    pub(crate) fn new(connections: usize, descriptors: Bound) -> Self {
+        Self {
+            connections,
+            descriptors,
+            preface_timeout: Duration::from_secs(10),
+            unauthenticated: 1024,
+            authentication_timeout: Duration::from_secs(30),
+        }
+    }
 }
 
 /// Accepts connections and distributes them round-robin to the shard threads, rejecting those over
 /// the limits. The same limit applies separately to connections that have yet to send a preface.
 /// There, a new one evicts the oldest, so that idle connections cannot lock others out.
 pub(crate) async fn accept(
-    listener: TcpListener,
+    (listener, opener): (TcpListener, Opener),
     plain: &'static Preface,
     threads: Vec<mpsc::Sender<Accepted>>,
     limits: Limits,
     rejections: Arc<Rejections>,
     stalls: Arc<StallWatch>,
 ) {
-    let permits = Arc::new(Semaphore::new(limits.connections));
-    let mut arriving: VecDeque<JoinHandle<()>> = VecDeque::new();
-    let threads: Arc<[_]> = threads.into();
-    // A client opens one connection of each kind. With a shared counter, all the busy ones would
-    // land on the same threads.
-    let turns = Arc::new([AtomicUsize::new(0), AtomicUsize::new(0)]);
-    let mut delayed_since = None;
-    loop {
-        match next_connection(&listener, &stalls, &mut delayed_since).await {
-            Ok(stream) => {
-                let is_short = !limits.descriptors.allows(&stream);
-                if is_short || arriving.len() >= limits.connections {
-                    arriving.retain(|arrival| !arrival.is_finished());
-                }
-                if (is_short || arriving.len() >= limits.connections)
-                    && let Some(oldest) = arriving.pop_front()
-                {
-                    oldest.abort();
-                    // Wait for the task to end, which frees its descriptor.
-                    let _ = oldest.await;
-                }
-                let stream = match limits.descriptors.fit(stream) {
-                    Ok(stream) => stream,
-                    Err(stream) => {
-                        rejections.reject(&stream);
-                        continue;
+    let port = Arc::new(Port {
+        opener,
+        plain,
+        threads,
+        turns: Default::default(),
+        limits,
+        permits: Arc::new(Semaphore::new(limits.connections)),
+        unauthenticated: Mutex::default(),
+        rejections,
+        stalls,
+    });
+    tokio::join!(port.listen(listener), port.expire_unauthenticated());
+}
+
+struct Port {
+    opener: Opener,
+    plain: &'static Preface,
+    threads: Vec<mpsc::Sender<Accepted>>,
+    /// A client opens one connection of each kind. With a shared counter, all the busy ones would
+    /// land on the same threads.
+    turns: [AtomicUsize; 2],
+    limits: Limits,
+    permits: Arc<Semaphore>,
+    unauthenticated: Mutex<Unauthenticated>,
+    rejections: Arc<Rejections>,
+    stalls: Arc<StallWatch>,
+}
+
+/// The tasks of the connections that have yet to send a preface, oldest first.
+type Arriving = VecDeque<(Instant, JoinHandle<()>)>;
+
+impl Port {
+    async fn listen(self: &Arc<Self>, listener: TcpListener) {
+        let mut arriving = Arriving::new();
+        let mut delayed_since = None;
+        loop {
+            match next_connection(&listener, &self.stalls, &mut delayed_since).await {
+                Ok(stream) => match self.make_room(stream, &mut arriving).await {
+                    Ok(stream) => {
+                        let task = tokio::spawn(Arc::clone(self).hand_over(stream, delayed_since));
+                        arriving.push_back((Instant::now(), task));
                     }
-                };
-                let (threads, turns) = (Arc::clone(&threads), Arc::clone(&turns));
-                let (permits, rejections) = (Arc::clone(&permits), Arc::clone(&rejections));
-                let stalls = Arc::clone(&stalls);
-                arriving.push_back(tokio::spawn(async move {
-                    let Ok(Some((stream, preface))) =
-                        tokio::time::timeout(PREFACE_TIMEOUT, read_preface(stream, plain)).await
-                    else {
-                        return;
-                    };
-                    let Ok(permit) = permits.try_acquire_owned() else {
-                        return rejections.reject(&stream);
-                    };
-                    let Ok(stream) = stream.into_std() else { return };
-                    let turn = turns[usize::from(preface == plain)].fetch_add(1, Ordering::Relaxed);
-                    let thread = &threads[turn % threads.len()];
-                    let handed_over = Instant::now();
-                    let delayed_since = delayed_since.or(stalls.moment().stalled_since);
-                    let accepted = Accepted { stream, permit, preface, delayed_since, handed_over };
-                    // Sending fails only when the node is stopping.
-                    let _ = thread.send(accepted).await;
-                }));
-            }
-            Err(error) => {
-                rejections.cannot_accept(&error);
-                // Most likely out of memory or descriptors, which should be temporary.
-                tokio::time::sleep(Duration::from_millis(100)).await;
+                    Err(stream) => self.rejections.reject(&stream),
+                },
+                Err(error) => {
+                    self.rejections.cannot_accept(&error);
+                    // Most likely out of memory or descriptors, which should be temporary.
+                    sleep(Duration::from_millis(100)).await;
+                }
             }
         }
+    }
+
+    /// Evicts a connection if a new one needs its place or its descriptor. Returns the new one as
+    /// the error if there is still no descriptor for it.
+    async fn make_room(
+        &self,
+        stream: TcpStream,
+        arriving: &mut Arriving,
+    ) -> Result<TcpStream, TcpStream> {
+        let Limits { connections, descriptors, .. } = self.limits;
+        let mut fitted = descriptors.fit(stream);
+        if fitted.is_ok() && arriving.len() < connections {
+            return fitted;
+        }
+        arriving.retain(|(_, task)| !task.is_finished());
+        let is_full = arriving.len() >= connections;
+        if fitted.is_ok() && !is_full {
+            return fitted;
+        }
+        let first_arrival = arriving.front().map(|(since, _)| *since);
+        let is_older = |since| first_arrival.is_none_or(|first| since < first);
+        if !is_full && self.evictable().and_then(|mut it| it.oldest()).is_some_and(is_older) {
+            self.unauthenticated().close_oldest();
+        } else if let Some((_, oldest)) = arriving.pop_front() {
+            oldest.abort();
+            let _ = oldest.await;
+        } else {
+            return fitted;
+        }
+        // The descriptor may be closed by another thread.
+        let until = Instant::now() + EVICTION_TIMEOUT;
+        loop {
+            fitted = fitted.or_else(|stream| descriptors.fit(stream));
+            if fitted.is_ok() || Instant::now() >= until {
+                return fitted;
+            }
+            sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    /// `delayed_since` is the start of a stall that may have delayed the connection.
+    async fn hand_over(self: Arc<Self>, stream: TcpStream, delayed_since: Option<Instant>) {
+        let Ok(Some(mut accepted)) = timeout(self.limits.preface_timeout, self.admit(stream)).await
+        else {
+            return;
+        };
+        let opened = &mut accepted.opened;
+        opened.socket.detach();
+        let stalls = [delayed_since, opened.delayed_since, self.stalls.moment().stalled_since];
+        opened.delayed_since = stalls.into_iter().flatten().min();
+        self.unauthenticated().add(opened.remote.clone(), accepted.handed_over);
+        if let Some(mut unauthenticated) = self.evictable() {
+            unauthenticated.close_beyond(self.limits.unauthenticated);
+        }
+        let turn = &self.turns[usize::from(accepted.preface == self.plain)];
+        let thread = &self.threads[turn.fetch_add(1, Ordering::Relaxed) % self.threads.len()];
+        // Sending fails only when the node is stopping.
+        let _ = thread.send(accepted).await;
+    }
+
+    async fn admit(&self, stream: TcpStream) -> Option<Accepted> {
+        let mut opened = self.opener.open(stream).await?;
+        let preface = read_preface(&mut opened.socket, self.plain).await?;
+        let Some(permit) = self.permit().await else {
+            say_last(&mut opened.socket, self.rejections.record()).await;
+            return None;
+        };
+        Some(Accepted { opened, permit, preface, handed_over: Instant::now() })
+    }
+
+    /// At the limit, takes the permit of the oldest connection that should have authenticated.
+    async fn permit(&self) -> Option<OwnedSemaphorePermit> {
+        if let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
+            return Some(permit);
+        }
+        if !self.evictable()?.close_oldest() {
+            return None;
+        }
+        timeout(EVICTION_TIMEOUT, Arc::clone(&self.permits).acquire_owned()).await.ok()?.ok()
+    }
+
+    async fn expire_unauthenticated(&self) {
+        let age = self.limits.authentication_timeout;
+        loop {
+            sleep(age / 30).await;
+            if let Some(mut unauthenticated) = self.evictable() {
+                unauthenticated.close_older_than(age, Instant::now());
+            }
+        }
+    }
+
+    /// The unauthenticated connections, unless they are entitled to stay.
+    fn evictable(&self) -> Option<MutexGuard<'_, Unauthenticated>> {
+        self.opener.acceptor.must_authenticate().then(|| self.unauthenticated())
+    }
+
+    fn unauthenticated(&self) -> MutexGuard<'_, Unauthenticated> {
+        self.unauthenticated.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -146,158 +256,28 @@ async fn next_connection(
 }
 
 /// Reads the preface. Returns `None` if the client sends other data.
-async fn read_preface(
-    mut stream: TcpStream,
-    plain: &'static Preface,
-) -> Option<(TcpStream, &'static Preface)> {
+async fn read_preface(socket: &mut Socket, plain: &'static Preface) -> Option<&'static Preface> {
     let mut first = Preface::default();
     let mut seen = 0;
     loop {
-        let more = stream.read(&mut first[seen..]).await.ok()?;
+        let more = socket.read(&mut first[seen..]).await.ok()?;
         seen += more;
         let fits = |preface: &&Preface| more > 0 && preface.starts_with(&first[..seen]);
         let Some(preface) = [PREFACE, plain].into_iter().find(fits) else {
-            // Best effort, for people: a program that uses another protocol will not read it.
-            let _ = stream.try_write(WRONG_PROTOCOL);
+            // For people: a program that uses another protocol will not read it.
+            say_last(socket, WRONG_PROTOCOL).await;
             return None;
         };
         if seen == preface.len() {
-            stream.set_nodelay(true).ok()?;
-            return Some((stream, preface));
+            return Some(preface);
         }
     }
 }
 
-/// A connection on its shard thread. It counts against the limit until it is dropped.
-pub(crate) struct Connection {
-    stream: Socket,
-    remote: Remote,
-    closed: Closed,
-    /// The rest of the already consumed preface, which is replayed before the stream is read.
-    preface: &'static [u8],
-    backlog: SharedBacklog,
-    _permit: OwnedSemaphorePermit,
-}
-
-/// Connection details available to a gRPC call.
-#[derive(Clone, Debug)]
-pub(crate) struct ConnectionInfo {
-    pub(crate) remote: Remote,
-    pub(crate) backlog: SharedBacklog,
-}
-
-impl ConnectionInfo {
-    pub(crate) fn of<T>(request: &tonic::Request<T>) -> &Self {
-        request.extensions().get().expect("every call arrives on a `Connection`")
-    }
-}
-
-/// Yields the HTTP/2 connections, and spawns a task for each raw TCP connection.
-pub(crate) fn for_grpc<F: Future<Output = ()> + Send + 'static>(
-    connections: mpsc::Receiver<Accepted>,
-    stalls: Arc<StallWatch>,
-    serve_plain: impl Fn(Socket, Remote, Backlog) -> F,
-) -> impl Stream<Item = io::Result<Connection>> {
-    ReceiverStream::new(connections).filter_map(move |accepted| {
-        if accepted.preface == PREFACE {
-            return Some(Connection::open(accepted, &stalls));
-        }
-        let backlog = accepted.backlog(&stalls);
-        let (remote, closed) = Remote::new(accepted.stream.peer_addr().ok(), Transport::Plaintext);
-        let serving = match TcpStream::from_std(accepted.stream) {
-            Ok(stream) => serve_plain(Box::new(stream), remote, backlog),
-            Err(error) => return Some(Err(error)),
-        };
-        tokio::spawn(async move {
-            tokio::select! {
-                () = serving => {}
-                () = closed => {}
-            }
-            drop(accepted.permit);
-        });
-        None
-    })
-}
-
-impl Accepted {
-    /// The input that may have accumulated on the way to the shard thread that `stalls` watches.
-    fn backlog(&self, stalls: &Arc<StallWatch>) -> Backlog {
-        let queued_since = Some(self.handed_over).filter(|since| since.elapsed() >= STALL);
-        Backlog::new(Arc::clone(stalls), self.delayed_since.or(queued_since))
-    }
-}
-
-impl Connection {
-    fn open(accepted: Accepted, stalls: &Arc<StallWatch>) -> io::Result<Self> {
-        let (remote, closed) = Remote::new(accepted.stream.peer_addr().ok(), Transport::Plaintext);
-        Ok(Self {
-            backlog: SharedBacklog::new(accepted.backlog(stalls)),
-            remote,
-            closed,
-            stream: Box::new(TcpStream::from_std(accepted.stream)?),
-            preface: accepted.preface,
-            _permit: accepted.permit,
-        })
-    }
-}
-
-impl Connected for Connection {
-    type ConnectInfo = ConnectionInfo;
-
-    fn connect_info(&self) -> ConnectionInfo {
-        ConnectionInfo { remote: self.remote.clone(), backlog: self.backlog.clone() }
-    }
-}
-
-impl AsyncRead for Connection {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        self.closed.check(cx)?;
-        if !self.preface.is_empty() {
-            let (now, later) = self.preface.split_at(self.preface.len().min(buf.remaining()));
-            buf.put_slice(now);
-            self.preface = later;
-            return Poll::Ready(Ok(()));
-        }
-        let before = buf.filled().len();
-        let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
-        let mut backlog = self.backlog.lock();
-        backlog.record_read(None, || buf.filled().len() - before);
-        backlog.check_drained(|| !self.stream.has_unread_bytes());
-        polled
-    }
-}
-
-impl AsyncWrite for Connection {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
+/// Best effort: the connection is dropped either way.
+async fn say_last(socket: &mut Socket, message: &[u8]) {
+    if socket.write_all(message).await.is_ok() {
+        let _ = socket.shutdown().await;
     }
 }
 

@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 
+use kvorum_tls::ServerStream;
+use kvorum_tls::rustls::pki_types::CertificateDer;
 use tokio::sync::oneshot;
 
 /// Clones refer to the same connection, and do not keep it open.
@@ -26,12 +28,19 @@ struct State {
 #[derive(Debug)]
 pub(super) enum Transport {
     Plaintext,
-    Tls { certificate_user: Option<String> },
+    Tls { chain: Vec<CertificateDer<'static>>, certificate_user: Option<String> },
+}
+
+impl Transport {
+    pub(super) fn tls<S>(stream: &ServerStream<S>) -> Self {
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+        Self::Tls { chain, certificate_user: kvorum_tls::client_name(stream) }
+    }
 }
 
 /// Completes when [`Remote::close`] is called. It lives as long as the connection.
 #[derive(Debug)]
-pub(super) struct Closed {
+pub(crate) struct Closed {
     signal: Option<oneshot::Receiver<()>>,
     /// Keeps the sender, so that dropping every other handle does not close the connection.
     _remote: Remote,
@@ -52,7 +61,10 @@ impl Remote {
         is_encrypted: bool,
         certificate_user: Option<&str>,
     ) -> Self {
-        let tls = Transport::Tls { certificate_user: certificate_user.map(str::to_owned) };
+        let tls = Transport::Tls {
+            chain: Vec::new(),
+            certificate_user: certificate_user.map(str::to_owned),
+        };
         Self::new(address, if is_encrypted { tls } else { Transport::Plaintext }).0
     }
 
@@ -68,7 +80,15 @@ impl Remote {
     pub(crate) fn certificate_user(&self) -> Option<&str> {
         match &self.0.transport {
             Transport::Plaintext => None,
-            Transport::Tls { certificate_user } => certificate_user.as_deref(),
+            Transport::Tls { certificate_user, .. } => certificate_user.as_deref(),
+        }
+    }
+
+    /// The verified chain that the other end presented, leaf first. Empty if there was none.
+    pub(crate) fn certificates(&self) -> &[CertificateDer<'static>] {
+        match &self.0.transport {
+            Transport::Plaintext => &[],
+            Transport::Tls { chain, .. } => chain,
         }
     }
 
@@ -96,7 +116,7 @@ impl Remote {
 impl Closed {
     /// # Errors
     /// The connection has been closed. Otherwise the task is woken when it is.
-    pub(super) fn check(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+    pub(crate) fn check(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         match Pin::new(self).poll(cx) {
             Poll::Ready(()) => Err(io::ErrorKind::ConnectionAborted.into()),
             Poll::Pending => Ok(()),

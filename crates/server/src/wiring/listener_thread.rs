@@ -14,12 +14,20 @@ use super::server::ServerError;
 use super::shard_thread::{ShardThread, runtime};
 use crate::frontend::http::{self, metrics::Sources};
 use crate::host::descriptors::{self, Bounds};
-use crate::net::accept::{Limits, accept};
+use crate::net::accept::{Acceptor, Limits, accept};
 use crate::net::arrival::StallWatch;
+use crate::net::handshake::{HandshakeThread, Opener};
 use crate::net::wrong_port::WrongPort;
 
 const MAX_CLIENT_CONNECTIONS: usize = 4096;
 const MAX_PEERS: usize = 1024;
+
+/// How each port treats new connections.
+pub(crate) struct Acceptors {
+    pub(crate) clients: Arc<dyn Acceptor>,
+    pub(crate) peers: Arc<dyn Acceptor>,
+    pub(crate) http: Arc<dyn Acceptor>,
+}
 
 pub(crate) struct ListenerThread {
     thread: ThreadHandle<()>,
@@ -32,6 +40,7 @@ impl ListenerThread {
     /// Connections may have been waiting in the listen backlog since `opened`.
     pub(crate) fn start(
         ports: Ports,
+        acceptors: Acceptors,
         opened: Instant,
         shards: &[ShardThread],
         sources: Sources,
@@ -47,19 +56,24 @@ impl ListenerThread {
         let adopt = |listener: TcpListener| listener.into_std().and_then(TcpListener::from_std);
         let listeners = [ports.client, ports.peer, ports.http].map(|port| adopt(port.listener));
         let [clients, peers, probes] = listeners.map(|listener| listener.map_err(no_thread));
-        let (clients, peers, probes) = (clients?, peers?, probes?);
+        let acceptors = [acceptors.clients, acceptors.peers, acceptors.http];
+        let has_tls = acceptors.iter().any(|acceptor| acceptor.tls().is_some());
+        let handshakes = has_tls.then(HandshakeThread::start).transpose().map_err(no_thread)?;
+        let [for_clients, for_peers, for_probes] =
+            acceptors.map(|acceptor| Opener::new(acceptor, handshakes.clone()));
+        let (clients, peers) = ((clients?, for_clients), (peers?, for_peers));
+        let probes = (probes?, for_probes);
 
         let stalls = StallWatch::start_at(opened);
         let descriptors = Bounds::of(descriptors::limit());
         let [client_rejections, peer_rejections] = sources.rejections.clone();
         let queues = shards.iter().map(|shard| shard.clients.clone()).collect();
-        let limits =
-            Limits { connections: MAX_CLIENT_CONNECTIONS, descriptors: descriptors.clients };
+        let limits = Limits::new(MAX_CLIENT_CONNECTIONS, descriptors.clients);
         let clients =
             accept(clients, plain::SESSION, queues, limits, client_rejections, Arc::clone(&stalls));
         // A peer has two connections per shard, one for gossip, and one more while it reconnects.
         let connections = MAX_PEERS * (2 * shards.len() + 2);
-        let limits = Limits { connections, descriptors: descriptors.peers };
+        let limits = Limits::new(connections, descriptors.peers);
         let queues = shards.iter().map(|shard| shard.peers.clone()).collect();
         let peers = accept(peers, plain::LANE, queues, limits, peer_rejections, stalls);
         let accepting = [tokio::spawn(clients), tokio::spawn(peers)].map(|it| it.abort_handle());

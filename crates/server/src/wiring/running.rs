@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use kvorum_node::{Address, Control, HintsConfig, Limits, Shard, ShardIndex, View};
+use kvorum_tls::Protocol;
 use tokio::sync::{Barrier, watch};
 use tokio::task::JoinHandle;
 
@@ -15,7 +16,8 @@ use crate::config::{Config, SecuritySettings, Tuning, default_hints};
 use crate::engine::EngineKind;
 use crate::frontend::http::metrics::Sources;
 use crate::frontend::peer::PeerService;
-use crate::net::accept::Rejections;
+use crate::net::accept::{Plaintext, Rejections};
+use crate::net::certificate::ServerCertificate;
 use crate::net::wrong_port::WrongPort;
 use crate::peer::cluster_key::ClusterKey;
 use crate::peer::control_lane::SeedWatch;
@@ -41,8 +43,9 @@ use crate::storage::dropped_data::DroppedData;
 use crate::storage::scrub::Verifier;
 use crate::storage::store_failure::{ReopenBackoff, StoreFailure};
 use crate::wiring::bootstrap_settings::{self, BootstrapSetting};
+use crate::wiring::client_tls;
 use crate::wiring::identity::random;
-use crate::wiring::listener_thread::ListenerThread;
+use crate::wiring::listener_thread::{Acceptors, ListenerThread};
 use crate::wiring::ports::Ports;
 use crate::wiring::process::Process;
 use crate::wiring::server::{Ready, ServerError};
@@ -84,7 +87,7 @@ impl Running {
     /// Starts all components. The ports are already bound, so connections queue in the meantime.
     pub(crate) fn start(
         (config, tuning): (&Config, &Tuning),
-        security: &SecuritySettings,
+        (security, certificate): (&SecuritySettings, Option<ServerCertificate>),
         gc_grace: Duration,
         ports: Ports,
         data_dir: Arc<DataDir>,
@@ -186,6 +189,7 @@ impl Running {
             snapshot: snapshots.clone(),
             clock,
             warnings,
+            certificate: certificate.clone(),
             last_event: last_event_receiver,
             compactor: Compactor::new(Arc::downgrade(&store.engine)),
             stopped: stopped.clone(),
@@ -247,12 +251,25 @@ impl Running {
             clock,
             traffic,
             rejections: ["client", "peer"].map(|port| Arc::new(Rejections::new(port))),
+            certificate: certificate.clone(),
             shards: shard_stats,
         };
         let [client, peer, http] = [&ports.client, &ports.peer, &ports.http].map(|it| it.address);
         let ready = Ready { name: config.name.clone(), id: me, client, peer, http };
-        let listener =
-            ListenerThread::start(ports, ports_opened, &threads, sources, stopped, wrong_port)?;
+        let acceptors = Acceptors {
+            clients: client_tls::acceptor(Protocol::Grpc, certificate.as_ref(), &snapshots),
+            http: client_tls::acceptor(Protocol::Http1, certificate.as_ref(), &snapshots),
+            peers: Arc::new(Plaintext),
+        };
+        let listener = ListenerThread::start(
+            ports,
+            acceptors,
+            ports_opened,
+            &threads,
+            sources,
+            stopped,
+            wrong_port,
+        )?;
         Ok(Self {
             ready,
             data_dir,

@@ -11,15 +11,16 @@ use kvorum_gossip::MAX_ADDRESS_BYTES;
 use kvorum_node::{NodeId, StoreError};
 
 use crate::config::{Config, DEFAULT_GC_GRACE, SecuritySettings, Tuning, Validated};
+use crate::host::reload::Reloads;
 use crate::peer::cluster_key::ClusterKeyError;
 use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::{DataDir, DataDirError};
 use crate::storage::store_failure::ReopenBackoff;
 use crate::wiring::bootstrap_settings::BootstrapSetting;
-use crate::wiring::checkup;
 use crate::wiring::ports::Ports;
 use crate::wiring::running::{Ended, Running};
 use crate::wiring::shard_thread::runtime;
+use crate::wiring::{checkup, client_tls};
 
 /// Why a node could not start, or stopped with an error.
 #[derive(Debug, thiserror::Error)]
@@ -31,6 +32,9 @@ pub enum ServerError {
     /// The cluster key cannot be used.
     #[error(transparent)]
     ClusterKey(#[from] ClusterKeyError),
+    /// A certificate or its key cannot be used.
+    #[error(transparent)]
+    Tls(#[from] kvorum_tls::Error),
     /// The peer address is too long to advertise.
     #[error(
         "the address for other nodes, {address}, is longer than {MAX_ADDRESS_BYTES} bytes: set a \
@@ -146,6 +150,11 @@ fn run_node(
 ) -> Result<(), ServerError> {
     let runtime = runtime("kvorum-control")?;
     runtime.block_on(async {
+        if config.cluster_key_file.is_some() || *security != SecuritySettings::default() {
+            // A SIGHUP that announces new files must not kill a node that is still starting.
+            drop(Reloads::subscribe());
+        }
+        let certificate = client_tls::load(&config, security)?;
         let data_dir = Arc::new(DataDir::open(&config.data_dir)?);
         // The task ends with the runtime.
         tokio::spawn(checkup::check(config.clone()));
@@ -163,7 +172,7 @@ fn run_node(
                     (Arc::clone(&data_dir), Arc::clone(&corrupt_tables));
                 let mut running = Running::start(
                     (&config, tuning),
-                    security,
+                    (security, certificate.clone()),
                     gc_grace,
                     ports,
                     data_dir,

@@ -43,6 +43,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         snapshot,
         clock: Clock::start(),
         warnings: vec![],
+        certificate: None,
         last_event,
         compactor: Compactor::new(std::sync::Weak::<crate::engine::MemoryEngine>::new()),
         stopped,

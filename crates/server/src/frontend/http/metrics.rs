@@ -2,6 +2,7 @@
 
 mod exposition;
 mod gc;
+mod tls;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -23,6 +24,7 @@ use crate::host::descriptors;
 use crate::host::resident::resident_bytes;
 use crate::memory::{Shares, limit};
 use crate::net::accept::Rejections;
+use crate::net::certificate::ServerCertificate;
 use crate::peer::traffic::Traffic;
 use crate::runtime::control_loop::Snapshot;
 use crate::runtime::load::Shards;
@@ -52,6 +54,7 @@ pub(crate) struct Sources {
     pub(crate) clock: Clock,
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) rejections: [Arc<Rejections>; 2],
+    pub(crate) certificate: Option<ServerCertificate>,
     pub(crate) shards: Shards,
 }
 
@@ -182,6 +185,7 @@ impl Sources {
         figures.extend(self.repair(&control));
         figures.extend(self.membership(&control));
         figures.extend(self.connections());
+        figures.extend(tls::expiry(self.certificate.as_ref()));
         figures.extend(self.disk());
         if let Some(status) = &self.snapshot.borrow().gc {
             figures.extend(gc::figures(status, self.clock.now().unix_ms));

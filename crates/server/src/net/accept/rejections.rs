@@ -41,7 +41,11 @@ impl Rejections {
     /// Rejects a connection. It is closed when the stream is dropped.
     pub(crate) fn reject(&self, stream: &TcpStream) {
         // Best effort: never block on a rejected client.
-        let _ = stream.try_write(GOAWAY);
+        let _ = stream.try_write(self.record());
+    }
+
+    /// Counts a rejection, and returns the bytes that tell the client.
+    pub(super) fn record(&self) -> &'static [u8] {
         let count = self.count.fetch_add(1, Ordering::Relaxed) + 1;
         if self.should_log() {
             let (port, files) = (self.port, crate::host::descriptors::limit());
@@ -52,6 +56,7 @@ impl Rejections {
                  limit; close some, or raise the open-file limit (nofile)"
             );
         }
+        GOAWAY
     }
 
     /// Logs a failure of `accept`.

@@ -1,3 +1,4 @@
+use super::connection::Connection;
 use super::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -14,10 +15,10 @@ async fn listening_within(
     let (send, accepted) = mpsc::channel(1);
     let rejections = Arc::new(Rejections::new("client"));
     tokio::spawn(accept(
-        listener,
+        (listener, Opener::new(Arc::new(Plaintext), None)),
         kvorum_wire::plain::SESSION,
         vec![send],
-        Limits { connections: 1, descriptors },
+        Limits::new(1, descriptors),
         Arc::clone(&rejections),
         StallWatch::start(),
     ));
@@ -37,8 +38,7 @@ async fn only_http2_is_accepted_even_with_a_split_preface() {
     slow.write_all(&PREFACE[..10]).await.unwrap();
     tokio::task::yield_now().await;
     slow.write_all(&PREFACE[10..]).await.unwrap();
-    let mut connection =
-        Connection::open(accepted.recv().await.unwrap(), &StallWatch::start()).unwrap();
+    let mut connection = Connection::open(accepted.recv().await.unwrap(), &StallWatch::start());
     slow.write_all(b"and more").await.unwrap();
     let mut read = [0; PREFACE.len() + 8];
     connection.read_exact(&mut read).await.unwrap();

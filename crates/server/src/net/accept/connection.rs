@@ -1,0 +1,148 @@
+//! An accepted connection on its shard thread, where it is served as gRPC or as a raw TCP stream.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_stream::{Stream, StreamExt};
+use tonic::transport::server::Connected;
+
+use super::{Accepted, PREFACE};
+use crate::net::arrival::{Backlog, STALL, SharedBacklog, StallWatch};
+use crate::net::handshake::Opened;
+use crate::net::remote::{Closed, Remote};
+use crate::net::socket::Socket;
+
+/// A connection on its shard thread. It counts against the limit until it is dropped.
+pub(crate) struct Connection {
+    stream: Socket,
+    remote: Remote,
+    closed: Closed,
+    /// The rest of the already consumed preface, which is replayed before the stream is read.
+    preface: &'static [u8],
+    backlog: SharedBacklog,
+    _permit: OwnedSemaphorePermit,
+}
+
+/// Connection details available to a gRPC call.
+#[derive(Clone, Debug)]
+pub(crate) struct ConnectionInfo {
+    pub(crate) remote: Remote,
+    pub(crate) backlog: SharedBacklog,
+}
+
+impl ConnectionInfo {
+    pub(crate) fn of<T>(request: &tonic::Request<T>) -> &Self {
+        request.extensions().get().expect("every call arrives on a `Connection`")
+    }
+}
+
+/// Yields the HTTP/2 connections, and spawns a task for each raw TCP connection.
+pub(crate) fn for_grpc<F: Future<Output = ()> + Send + 'static>(
+    connections: mpsc::Receiver<Accepted>,
+    stalls: Arc<StallWatch>,
+    serve_plain: impl Fn(Socket, Remote, Backlog) -> F,
+) -> impl Stream<Item = io::Result<Connection>> {
+    ReceiverStream::new(connections).filter_map(move |accepted| {
+        if accepted.preface == PREFACE {
+            return Some(Ok(Connection::open(accepted, &stalls)));
+        }
+        let backlog = accepted.backlog(&stalls);
+        let Opened { socket, remote, closed, .. } = accepted.opened;
+        let serving = serve_plain(socket, remote, backlog);
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                () = closed => {}
+                () = serving => {}
+            }
+            drop(accepted.permit);
+        });
+        None
+    })
+}
+
+impl Accepted {
+    /// The input that may have accumulated on the way to the shard thread that `stalls` watches.
+    fn backlog(&self, stalls: &Arc<StallWatch>) -> Backlog {
+        let queued_since = Some(self.handed_over).filter(|since| since.elapsed() >= STALL);
+        Backlog::new(Arc::clone(stalls), self.opened.delayed_since.or(queued_since))
+    }
+}
+
+impl Connection {
+    pub(super) fn open(accepted: Accepted, stalls: &Arc<StallWatch>) -> Self {
+        let backlog = SharedBacklog::new(accepted.backlog(stalls));
+        let Accepted { opened, permit, preface, .. } = accepted;
+        let Opened { socket, remote, closed, .. } = opened;
+        Self { stream: socket, remote, closed, preface, backlog, _permit: permit }
+    }
+}
+
+impl Connected for Connection {
+    type ConnectInfo = ConnectionInfo;
+
+    fn connect_info(&self) -> ConnectionInfo {
+        ConnectionInfo { remote: self.remote.clone(), backlog: self.backlog.clone() }
+    }
+}
+
+impl AsyncRead for Connection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        self.closed.check(cx)?;
+        if !self.preface.is_empty() {
+            let (now, later) = self.preface.split_at(self.preface.len().min(buf.remaining()));
+            buf.put_slice(now);
+            self.preface = later;
+            return Poll::Ready(Ok(()));
+        }
+        let before = buf.filled().len();
+        let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
+        let mut backlog = self.backlog.lock();
+        backlog.record_read(None, || buf.filled().len() - before);
+        backlog.check_drained(|| !self.stream.has_unread_bytes());
+        polled
+    }
+}
+
+impl AsyncWrite for Connection {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.closed.check(cx)?;
+        Pin::new(&mut self.stream).poll_write(cx, buf)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.closed.check(cx)?;
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.closed.check(cx)?;
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.closed.check(cx)?;
+        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+}
