@@ -1,8 +1,20 @@
-//! The entry point for every protocol. Front ends call it with `kvorum-node` types and a
-//! [`Principal`]; requests are authorised here and nowhere else.
+//! The entry point for every protocol. A front end presents a client's [`Credentials`] to the
+//! [`Gate`], and calls with the resulting [`Principal`] and `kvorum-node` types. Requests are
+//! authenticated and authorised here and nowhere else.
 
+mod action;
 pub(crate) mod admin;
 pub(crate) mod data;
+#[cfg(test)]
+mod fixtures;
+mod gate;
+mod identity;
+mod observer;
 mod principal;
+mod refusal;
 
+pub(crate) use action::{Action, Right};
+pub(crate) use gate::Gate;
+pub(crate) use identity::{Bearer, Credentials, Method, Origin};
 pub(crate) use principal::Principal;
+pub(crate) use refusal::{Refusal, RefusalKind};

@@ -1,5 +1,6 @@
 //! Operator actions, one function each. None of them is on the path of a data request.
 
+mod access;
 mod changes;
 mod compact;
 mod inspect;
@@ -13,10 +14,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::control::{ChangeError, ChangeErrorKind, ClusterStatus, Health, Status};
-use kvorum_node::{Failure, FailureKind, HintQueue, Layout, View};
+use kvorum_node::{Failure, FailureKind, HintQueue, Keyspace, Layout, View};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
-use super::principal::{Principal, Right};
+use super::{Action, Gate, Principal, Refusal, Right};
 use crate::host::clock::Clock;
 use crate::net::certificate::ServerCertificate;
 use crate::runtime::control_loop::{ControlEvent, RepairChange, RepairStatus, Snapshot};
@@ -37,6 +38,8 @@ static LAYOUT_WAITERS: Semaphore = Semaphore::const_new(128);
 pub(crate) enum AdminError {
     /// A failure of the same kind as for data requests.
     Request(Failure),
+    /// The client may not do this.
+    Refused(Refusal),
     /// A change was not made, or its outcome is indeterminate.
     Change(ChangeError),
     /// An internal error on this node.
@@ -63,6 +66,12 @@ impl From<Failure> for AdminError {
     }
 }
 
+impl From<Refusal> for AdminError {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
 impl From<ChangeError> for AdminError {
     fn from(error: ChangeError) -> Self {
         Self::Change(error)
@@ -72,6 +81,7 @@ impl From<ChangeError> for AdminError {
 /// The parts of a running node that operator actions use.
 pub(crate) struct NodeHandle {
     pub(crate) name: String,
+    pub(crate) gate: Arc<Gate>,
     pub(crate) control: mpsc::Sender<ControlEvent>,
     pub(crate) snapshot: watch::Receiver<Snapshot>,
     pub(crate) clock: Clock,
@@ -113,49 +123,58 @@ impl Admin {
         self.node.clock.now().unix_ms
     }
 
-    /// Members, layout and keyspaces. Needs no right, because every client routes by it.
+    /// Members and layout. Needs no particular right, because every client routes by them. To list
+    /// keyspaces, use [`Self::keyspaces`].
     pub(crate) fn view(&self) -> Arc<View> {
         self.node.view()
     }
 
+    /// The keyspaces on which the client has a right.
+    pub(crate) fn keyspaces<'a>(&self, view: &'a View) -> impl Iterator<Item = &'a Keyspace> {
+        view.catalog.keyspaces().iter().filter(|keyspace| self.principal.may_see(&keyspace.name))
+    }
+
     /// Waits a limited time for a layout newer than `epoch`. Does not delay a shutdown.
-    pub(crate) async fn wait_for_layout_after(&self, epoch: u64) {
-        let Ok(_waiting) = LAYOUT_WAITERS.try_acquire() else { return };
+    pub(crate) async fn wait_for_layout_after(&self, epoch: u64) -> Result<(), AdminError> {
+        let Ok(_waiting) = LAYOUT_WAITERS.try_acquire() else { return Ok(()) };
         let mut snapshot = self.node.snapshot.clone();
         let is_newer = |it: &Snapshot| it.view.layout.as_ref().is_some_and(|it| it.epoch() > epoch);
         tokio::select! {
             _ = snapshot.wait_for(is_newer) => {}
             () = self.node.until_stopped() => {}
             () = tokio::time::sleep(LAYOUT_WAIT) => {}
+            error = self.until_refused(Action::new("topology", Right::Connect)) => return Err(error),
         }
+        Ok(())
     }
 
     pub(crate) async fn status(&self) -> Result<StatusReport, AdminError> {
-        self.authorize(Right::Monitor)?.status().await
+        self.authorize(Action::new("status", Right::Monitor))?.status().await
     }
 
     pub(crate) async fn health(&self) -> Result<Health, AdminError> {
-        self.authorize(Right::Monitor)?.ask(ControlEvent::Health).await
+        self.authorize(Action::new("health", Right::Monitor))?.ask(ControlEvent::Health).await
     }
 
     /// Returns the state that the voters have agreed on.
     pub(crate) async fn cluster(&self) -> Result<ClusterStatus, AdminError> {
-        self.authorize(Right::Monitor)?.ask(ControlEvent::ClusterStatus).await
+        let node = self.authorize(Action::new("cluster.show", Right::Monitor))?;
+        node.ask(ControlEvent::ClusterStatus).await
     }
 
     pub(crate) async fn hints(&self) -> Result<Vec<HintQueue>, AdminError> {
-        self.authorize(Right::Monitor)?.ask(ControlEvent::Hints).await
+        self.authorize(Action::new("hints", Right::Monitor))?.ask(ControlEvent::Hints).await
     }
 
     /// Applies `change`, which may be empty, and reports the state of anti-entropy repair.
     pub(crate) async fn repair(&self, change: RepairChange) -> Result<RepairStatus, AdminError> {
-        let right = if change == RepairChange::default() { Right::Monitor } else { Right::Admin };
-        self.authorize(right)?.ask(|reply| ControlEvent::Repair { change, reply }).await
-    }
-
-    fn authorize(&self, right: Right) -> Result<&Arc<NodeHandle>, AdminError> {
-        self.principal.authorize(right)?;
-        Ok(&self.node)
+        let is_query = change == RepairChange::default();
+        let event = |reply| ControlEvent::Repair { change, reply };
+        if is_query {
+            return self.authorize(Action::new("repair.show", Right::Monitor))?.ask(event).await;
+        }
+        self.administer(Action::new("repair", Right::Admin), async |node| node.ask(event).await)
+            .await
     }
 }
 

@@ -5,13 +5,14 @@
 //! memory, which is cheap and comes before decoding, so that overload is rejected quickly. It then
 //! decodes the request and *submits* it. Every reservation gets exactly one reply.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use kvorum_node::{Failure, FailureKind, Keyspace, Now, Request, View};
+use kvorum_node::{Failure, FailureKind, Keyspace, Now, Operation, Request, View};
 use tokio::sync::oneshot;
+use tokio::task::AbortHandle;
 
-use super::principal::{Principal, Right};
+use super::{Action, Principal, Refusal, Right};
 use crate::runtime::shard_loop::{self, Destination, SessionId, ShardLoop};
 pub(crate) use crate::runtime::shard_loop::{
     CallReply, Reply, ReplySink, RequestKind, Ticket, Unread,
@@ -20,21 +21,66 @@ pub(crate) use crate::runtime::shard_loop::{
 /// The timeout of a request that specifies none.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Opening a session needs no particular right, because each of its requests is authorised.
+pub(crate) const SESSION: Action<'static> = Action::new("session", Right::Connect);
+
+/// A request as a client states it. Its keyspace is looked up only after it has been authorised, so
+/// that a client without the right cannot tell whether the keyspace exists.
+pub(crate) struct ClientRequest {
+    pub(crate) keyspace: String,
+    pub(crate) timeout: Duration,
+    pub(crate) operation: Operation,
+}
+
+impl ClientRequest {
+    pub(super) fn action(&self) -> Action<'_> {
+        let (name, right) = match self.operation {
+            Operation::Get { .. } => ("get", Right::Read),
+            Operation::Scan(_) => ("scan", Right::Read),
+            Operation::Why { .. } => ("why", Right::Read),
+            Operation::Put { .. } => ("put", Right::Write),
+            Operation::Delete { .. } => ("delete", Right::Write),
+        };
+        Action::new(name, right).on_keyspace(&self.keyspace)
+    }
+
+    pub(super) fn resolve(self, view: &View) -> Result<Request, Failure> {
+        let keyspace = keyspace(view, &self.keyspace)?.id;
+        Ok(Request { keyspace, timeout: self.timeout, operation: self.operation })
+    }
+}
+
 /// A stream of requests from one client. Dropping it discards the replies that are outstanding.
 pub(crate) struct Session {
     id: SessionId,
     principal: Principal,
+    refusal: Arc<OnceLock<Refusal>>,
+    /// The task that sets `refusal`, so that an idle session ends too.
+    watcher: AbortHandle,
 }
 
 impl Session {
     pub(crate) fn open(principal: Principal, sink: impl ReplySink + 'static) -> Self {
         let sink = Destination::Stream(Box::new(sink));
-        Self { id: shard_loop::with(|shard| shard.sessions.open(sink)), principal }
+        let id = shard_loop::with(|shard| shard.sessions.open(sink));
+        let refusal = Arc::new(OnceLock::new());
+        let (refused, slot) = (principal.clone().until_refused(SESSION), Arc::clone(&refusal));
+        let watcher = tokio::spawn(async move {
+            let _ = slot.set(refused.await);
+            shard_loop::with(|shard| shard.sessions.wake_one(id));
+        });
+        Self { id, principal, refusal, watcher: watcher.abort_handle() }
+    }
+
+    /// Why the session must end, once the client's credentials are no longer accepted. The sink is
+    /// woken when that happens.
+    pub(crate) fn refusal(&self) -> Option<&Refusal> {
+        self.refusal.get()
     }
 
     /// Reserves and submits a batch of requests. The sink may be called before this returns.
-    pub(crate) fn turn<T>(&self, requests: impl FnOnce(&mut Turn<'_>) -> T) -> T {
-        shard_loop::with(|shard| Turn::run(shard, self.id, &self.principal, requests))
+    pub(crate) fn turn<T>(&mut self, requests: impl FnOnce(&mut Turn<'_>) -> T) -> T {
+        shard_loop::with(|shard| Turn::run(shard, self.id, &mut self.principal, requests))
     }
 
     /// Releases replies of this total [`Reply::weight`], which have been sent to the client.
@@ -50,6 +96,7 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
+        self.watcher.abort();
         shard_loop::with(|shard| shard.sessions.close(self.id));
     }
 }
@@ -67,18 +114,17 @@ impl<'a> Turn<'a> {
     fn run<T>(
         shard: &'a mut ShardLoop,
         session: SessionId,
-        principal: &'a Principal,
+        principal: &'a mut Principal,
         requests: impl FnOnce(&mut Self) -> T,
     ) -> T {
         let (view, now) = (Arc::clone(shard.view()), shard.clock().now());
+        if let Some(refreshed) = principal.refreshed(&view, now) {
+            *principal = refreshed;
+        }
         let mut turn = Self { shard, session, principal, view, now };
         let result = requests(&mut turn);
         turn.shard.end_turn();
         result
-    }
-
-    pub(crate) fn view(&self) -> &View {
-        &self.view
     }
 
     /// The current time, on the clock used for deadlines.
@@ -99,10 +145,13 @@ impl<'a> Turn<'a> {
     }
 
     /// Authorises a request and routes it to the shard that owns its key.
-    pub(crate) fn submit(&mut self, ticket: Ticket, request: Request, deadline: Duration) {
-        match authorize(self.principal, &request) {
-            Ok(()) => self.shard.start(ticket, request, deadline, &self.view, self.now),
-            Err(denied) => self.fail(ticket, denied),
+    pub(crate) fn submit(&mut self, ticket: Ticket, request: ClientRequest, deadline: Duration) {
+        if let Err(refusal) = self.principal.authorize(request.action()) {
+            return self.shard.refuse(ticket, refusal.kind, refusal.into());
+        }
+        match request.resolve(&self.view) {
+            Ok(request) => self.shard.start(ticket, request, deadline, &self.view, self.now),
+            Err(failure) => self.fail(ticket, failure),
         }
     }
 
@@ -112,20 +161,17 @@ impl<'a> Turn<'a> {
     }
 }
 
-pub(super) fn authorize(principal: &Principal, request: &Request) -> Result<(), Failure> {
-    principal.authorize(if request.operation.is_write() { Right::Write } else { Right::Read })
-}
-
 /// Starts a session of one request. `decode` returns the request and its deadline. The channel is
 /// closed without a reply if the node stops first.
 pub(crate) fn call(
-    principal: &Principal,
+    principal: &mut Principal,
     kind: RequestKind,
-    decode: impl FnOnce(&Turn<'_>) -> Result<(Request, Duration), Failure>,
+    decode: impl FnOnce(&Turn<'_>) -> Result<(ClientRequest, Duration), Failure>,
 ) -> oneshot::Receiver<CallReply> {
     let (sender, receiver) = oneshot::channel();
     shard_loop::with(|shard| {
-        let session = shard.sessions.open(Destination::Call(sender, principal.address));
+        let address = principal.caller().origin.address;
+        let session = shard.sessions.open(Destination::Call(sender, address));
         Turn::run(shard, session, principal, |turn| {
             let Some(ticket) = turn.reserve(0, kind, 0) else { return };
             match decode(turn) {
@@ -147,17 +193,19 @@ pub(crate) fn is_draining() -> bool {
     shard_loop::with(|shard| shard.is_draining())
 }
 
-/// The maximum entry size of a keyspace: key plus value.
-pub(crate) fn max_pair_bytes(keyspace: &str) -> usize {
+/// The maximum entry size of a keyspace: key plus value. It is the cluster's limit for a keyspace
+/// that the client may not see.
+pub(crate) fn max_pair_bytes(principal: &Principal, keyspace: &str) -> usize {
     shard_loop::with(|shard| {
         let catalog = &shard.view().catalog;
-        let own = catalog.by_name(keyspace).and_then(|keyspace| catalog.pair_bytes(keyspace.id));
+        let keyspace = catalog.by_name(keyspace).filter(|it| principal.may_see(&it.name));
+        let own = keyspace.and_then(|keyspace| catalog.pair_bytes(keyspace.id));
         own.map_or_else(|| shard.pair_bytes(), |bytes| bytes as usize)
     })
 }
 
 /// Looks up a keyspace by name.
-pub(crate) fn keyspace<'a>(view: &'a View, name: &str) -> Result<&'a Keyspace, Failure> {
+pub(super) fn keyspace<'a>(view: &'a View, name: &str) -> Result<&'a Keyspace, Failure> {
     view.catalog.by_name(name).ok_or_else(|| {
         let is_behind = view.members.values().any(|member| member.catalog > view.catalog.version());
         if is_behind {

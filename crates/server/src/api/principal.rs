@@ -1,49 +1,111 @@
 //! The client on whose behalf a request runs, and its rights.
+//!
+//! Rights are looked up once, and again only when the catalog or the cluster keys have changed or
+//! the token has expired. Checking a request takes no lock, allocation or hash.
 
-use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
-use kvorum_node::{Failure, FailureKind};
+use kvorum_node::{Catalog, Now, View};
 
-/// A class of requests that is granted as a whole.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Right {
-    /// Get and scan keys, and inspect their replicas.
-    Read,
-    /// Put and delete keys.
-    Write,
-    /// See the state of the cluster.
-    Monitor,
-    /// Create, alter and drop keyspaces.
-    Manage,
-    /// Change the cluster and start maintenance.
-    Admin,
-}
+use super::action::Action;
+use super::gate::Gate;
+use super::identity::{Caller, Credentials, Facts, Identity, Method, Origin, Proof, identify};
+use super::refusal::Refusal;
 
-#[derive(Clone, Debug)]
-pub(crate) struct Principal {
-    /// The remote end of its connection. Unread responses are limited per connection.
-    pub(super) address: Option<SocketAddr>,
-    rights: &'static [Right],
+/// How often an idle stream checks what can change without a new view: the time and the keys.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Clone)]
+pub(crate) struct Principal(Arc<Resolved>);
+
+/// A client's identity, and what it was derived from.
+struct Resolved {
+    gate: Arc<Gate>,
+    proof: Proof,
+    catalog: Arc<Catalog>,
+    has_layout: bool,
+    identity: Identity,
 }
 
 impl Principal {
-    /// A client that has not authenticated. Nodes do not authenticate clients, so it has all
-    /// rights.
-    pub(crate) fn anonymous(address: Option<SocketAddr>) -> Self {
-        use Right::{Admin, Manage, Monitor, Read, Write};
-        Self { address, rights: &[Read, Write, Monitor, Manage, Admin] }
+    pub(super) fn new(gate: Arc<Gate>, credentials: Credentials<'_>) -> Self {
+        Self::resolve(gate, credentials.origin, Proof::of(credentials))
     }
 
-    #[cfg(test)]
-    pub(super) fn with_rights(rights: &'static [Right]) -> Self {
-        Self { address: None, rights }
+    fn resolve(gate: Arc<Gate>, origin: Origin, proof: Proof) -> Self {
+        let view = Arc::clone(&gate.snapshot.borrow().view);
+        let key_token = proof.cluster_key_token();
+        let facts = Facts {
+            view: &view,
+            unix_ms: gate.clock.now().unix_ms,
+            has_peer_credentials: gate.key_token.is_some(),
+            is_cluster_key: key_token.is_some_and(|token| gate.key_token.as_ref() == Some(token)),
+        };
+        let identity = identify(origin, &proof, facts);
+        let (catalog, has_layout) = (Arc::clone(&view.catalog), view.layout.is_some());
+        Self(Arc::new(Resolved { gate, proof, catalog, has_layout, identity }))
     }
 
-    pub(super) fn authorize(&self, right: Right) -> Result<(), Failure> {
-        if self.rights.contains(&right) {
-            return Ok(());
+    pub(super) fn caller(&self) -> &Caller {
+        &self.0.identity.caller
+    }
+
+    /// How the client has authenticated.
+    pub(crate) fn method(&self) -> Method {
+        self.caller().method
+    }
+
+    pub(super) fn gate(&self) -> &Gate {
+        &self.0.gate
+    }
+
+    /// The same client with its present rights, if they may have changed. They are always taken
+    /// from the gate's view: a shard's `view` can lag behind the one that admitted a new token.
+    pub(super) fn refreshed(&self, view: &View, now: Now) -> Option<Self> {
+        let this = &*self.0;
+        let is_current = Arc::ptr_eq(&this.catalog, &view.catalog)
+            && this.has_layout == view.layout.is_some()
+            && this.identity.expires_at_ms.is_none_or(|at_ms| now.unix_ms < at_ms);
+        (!is_current).then(|| self.resolve_again())
+    }
+
+    pub(super) fn resolve_again(&self) -> Self {
+        Self::resolve(Arc::clone(&self.0.gate), self.caller().origin, self.0.proof.clone())
+    }
+
+    /// Decides on a request. Every refusal is made here.
+    pub(super) fn authorize(&self, action: Action<'_>) -> Result<(), Refusal> {
+        let refusal = match &self.0.identity.holder {
+            Ok(holder) if holder.may(action) => return Ok(()),
+            Ok(_) => Refusal::permission_denied(self.caller(), action.shown()),
+            Err(refusal) => refusal.clone(),
+        };
+        self.gate().observer.refused(self.caller(), action.shown(), &refusal);
+        Err(refusal)
+    }
+
+    /// Whether the client may know that a keyspace exists.
+    pub(super) fn may_see(&self, keyspace: &str) -> bool {
+        self.0.identity.holder.as_ref().is_ok_and(|holder| holder.may_see(keyspace))
+    }
+
+    /// Completes when the client may no longer do what it was authorised to, which ends its stream.
+    pub(super) async fn until_refused(mut self, action: Action<'_>) -> Refusal {
+        let (mut snapshot, clock) = (self.gate().snapshot.clone(), self.gate().clock);
+        loop {
+            let (view, now) = (Arc::clone(&snapshot.borrow_and_update().view), clock.now());
+            self = self.refreshed(&view, now).unwrap_or(self);
+            drop(view);
+            if let Err(refusal) = self.authorize(action) {
+                return refusal;
+            }
+            let is_timed =
+                self.0.identity.expires_at_ms.is_some() || self.method() == Method::ClusterKey;
+            tokio::select! {
+                Ok(()) = snapshot.changed() => {}
+                () = clock.sleep_until(is_timed.then(|| now.elapsed + RECHECK_INTERVAL)) => {}
+            }
         }
-        let message = format!("permission denied: this request needs the right {right:?}");
-        Err(Failure::new(FailureKind::Precondition, message))
     }
 }

@@ -9,6 +9,7 @@ mod convert;
 mod health;
 mod kv;
 mod outcome;
+mod rules;
 mod session;
 mod status;
 mod unread;
@@ -22,20 +23,21 @@ use tokio::sync::{mpsc, watch};
 use tonic::service::InterceptorLayer;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Server;
-use tower::util::MapResponseLayer;
+use tower::util::{MapRequestLayer, MapResponseLayer};
 use v1::admin_server::AdminServer;
 use v1::cluster_server::ClusterServer;
 use v1::keyspaces_server::KeyspacesServer;
 use v1::kv_server::KvServer;
 use v1::maintenance_server::MaintenanceServer;
 
-use crate::api::Principal;
 use crate::api::admin::NodeHandle;
-use crate::net::accept::{Accepted, ConnectionInfo, for_grpc};
+use crate::api::data;
+use crate::net::accept::{Accepted, for_grpc};
 use crate::net::arrival::{Arrivals, StallWatch};
 use admin::AdminService;
 use cluster_guard::ClusterGuard;
 use kv::KvService;
+use rules::Enforcer;
 use session::SessionStream;
 
 const STREAM_WINDOW: u32 = 1 << 20;
@@ -67,21 +69,24 @@ pub(crate) async fn serve(
     let mut stopped = node.stopped.clone();
     let stopping = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
     let guard = ClusterGuard(node.snapshot.clone());
+    let enforcer = Enforcer(Arc::clone(&node.gate));
     let admin = AdminService(node);
     let kv = KvServer::new(KvService::new(process))
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_RESPONSE_BYTES);
     // Each raw TCP session holds a receiver until its last response has been sent.
     let (plain_sessions, is_open) = watch::channel(());
-    let plain_guard = guard.clone();
+    let plain_guards = (guard.clone(), enforcer.clone());
     let clients = for_grpc(connections, stalls, move |socket, remote, backlog| {
-        let guard = plain_guard.clone();
+        let (guard, enforcer) = plain_guards.clone();
         let is_open = is_open.clone();
         async move {
             let open = |metadata: &_, requests: plain::Incoming<_, _>| {
                 let requests = Arrivals::plain(requests.limited(), backlog);
-                let principal = Principal::anonymous(remote.address());
-                guard.open_plain(metadata, || SessionStream::open(principal, requests, process))
+                guard.open_plain(metadata, || {
+                    let principal = enforcer.admit(&remote, metadata, data::SESSION)?;
+                    Ok(SessionStream::open(principal, requests, process))
+                })
             };
             plain::serve_stream(socket, plain::SESSION, MAX_REQUEST_BYTES, open).await;
             drop(is_open);
@@ -91,6 +96,8 @@ pub(crate) async fn serve(
     let server = builder()
         .layer(MapResponseLayer::new(move |response| guard.stamp(response)))
         .layer(interceptor)
+        .layer(MapRequestLayer::new(rules::attach))
+        .layer(InterceptorLayer::new(enforcer))
         .layer(MapResponseLayer::new(unread::count_until_sent))
         .layer(MapResponseLayer::new(outcome::mark_rejection))
         .add_service(InterceptedService::new(kv, call_time::note))
@@ -117,8 +124,4 @@ pub(super) fn builder() -> Server {
         .max_concurrent_streams(STREAMS_PER_CONNECTION)
         .http2_keepalive_interval(Some(Duration::from_secs(20)))
         .http2_keepalive_timeout(Some(Duration::from_secs(10)))
-}
-
-fn principal<T>(request: &tonic::Request<T>) -> Principal {
-    Principal::anonymous(ConnectionInfo::of(request).remote.address())
 }

@@ -11,6 +11,7 @@ use kvorum_tls::Protocol;
 use tokio::sync::{Barrier, watch};
 use tokio::task::JoinHandle;
 
+use crate::api::Gate;
 use crate::api::admin::NodeHandle;
 use crate::config::{Config, SecuritySettings, Tuning, default_hints};
 use crate::engine::EngineKind;
@@ -185,6 +186,7 @@ impl Running {
         let wrong_port = WrongPort { node: config.name.clone(), clients: process.client.clone() };
         let node = NodeHandle {
             name: config.name.clone(),
+            gate: Gate::new(snapshots.clone(), clock, cluster_key.as_ref()),
             control: to_control.operators,
             snapshot: snapshots.clone(),
             clock,

@@ -1,6 +1,7 @@
 //! Layout changes requested by operators: resolves node names, applies the safety check, and
 //! records which nodes must stay out afterwards. Automatic joins are in `joining.rs`.
 
+use core::fmt;
 use std::sync::Arc;
 
 use kvorum_ring::Replication;
@@ -102,6 +103,24 @@ impl LayoutRequest {
     #[must_use]
     pub fn keeping_out(self) -> Self {
         Self { keep_out: true, ..self }
+    }
+}
+
+impl fmt::Display for LayoutRequest {
+    /// A summary for logs, such as `remove n3 (forced)`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.action {
+            Action::TransferRate(bytes) => write!(f, "transfer rate {bytes}"),
+            Action::Nodes(NodeChange::Add { name, .. }) => write!(f, "add {name}"),
+            Action::Nodes(NodeChange::Leave { names, .. }) => {
+                write!(f, "leave {}", names.join(" "))
+            }
+            Action::Nodes(NodeChange::Remove { name, .. }) => write!(f, "remove {name}"),
+            Action::Nodes(NodeChange::Replace { old, new }) => write!(f, "replace {old} {new}"),
+            Action::Nodes(NodeChange::Set { name, .. }) => write!(f, "set {name}"),
+            Action::Nodes(NodeChange::Replicate(factors)) => write!(f, "replicate {factors}"),
+        }?;
+        f.write_str(if self.force { " (forced)" } else { "" })
     }
 }
 

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use kvorum_gossip::State;
 use kvorum_node::control::{ChangeErrorKind, ChangeOutcome, Changed, ClusterStatus};
-use kvorum_node::{Keyspace, KeyspaceChange, Layout, View};
+use kvorum_node::{CatalogChange, Keyspace, KeyspaceChange, Layout, View};
 use kvorum_ring::Replication;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Admin, AdminError, NodeHandle, Right};
+use super::{Action, Admin, AdminError, NodeHandle, Right};
 use crate::host::random;
 use crate::runtime::control_loop::ControlEvent;
 
@@ -32,9 +32,7 @@ impl Admin {
         change: impl Into<KeyspaceChange>,
         timeout: Duration,
     ) -> Result<Keyspace, AdminError> {
-        let change = change.into();
-        let event = |timeout, reply| ControlEvent::ChangeCatalog { change, timeout, reply };
-        let changed = self.authorize(Right::Manage)?.propose(event, timeout).await?;
+        let changed = self.change_catalog(change.into(), timeout).await?;
         changed.keyspace.ok_or_else(|| {
             AdminError::Internal("the keyspace change returned no keyspace".to_owned())
         })
@@ -46,19 +44,37 @@ impl Admin {
         names: Vec<Arc<str>>,
         timeout: Duration,
     ) -> Result<Vec<String>, AdminError> {
-        let node = self.authorize(Right::Manage)?;
         if names.is_empty() {
             return Err(AdminError::invalid("there is nothing to truncate: name a keyspace"));
         }
-        let change = KeyspaceChange::Truncate { names };
-        let event = |timeout, reply| ControlEvent::ChangeCatalog { change, timeout, reply };
-        let version = node.propose(event, timeout).await?.version;
+        let version =
+            self.change_catalog(KeyspaceChange::Truncate { names }, timeout).await?.version;
         let view = self.view();
         let lagging =
             view.members.values().filter(|it| it.state != State::Left && it.catalog < version);
         let mut names: Vec<String> = lagging.map(|member| member.name.to_string()).collect();
         names.sort_unstable();
         Ok(names)
+    }
+
+    async fn change_catalog(
+        &self,
+        change: KeyspaceChange,
+        timeout: Duration,
+    ) -> Result<Changed, AdminError> {
+        let (name, keyspaces) = match &change {
+            KeyspaceChange::Define { change, .. } => match change {
+                CatalogChange::Create { name, .. } => ("keyspace.create", vec![Arc::clone(name)]),
+                CatalogChange::Alter { name, .. } => ("keyspace.alter", vec![Arc::clone(name)]),
+                CatalogChange::Drop { name } => ("keyspace.drop", vec![Arc::clone(name)]),
+            },
+            KeyspaceChange::Truncate { names } => ("keyspace.truncate", names.clone()),
+            _ => return Err(AdminError::Internal("the keyspace change has no rule".to_owned())),
+        };
+        let action = Action::new(name, Right::Manage);
+        let actions: Vec<_> = keyspaces.iter().map(|name| action.on_keyspace(name)).collect();
+        let event = |timeout, reply| ControlEvent::ChangeCatalog { change, timeout, reply };
+        self.administer_all(&actions, async |node| node.propose(event, timeout).await).await
     }
 
     /// Keyspaces have the cluster's replication factor. Rejects a request for a different one.
@@ -78,29 +94,33 @@ impl Admin {
 
     /// Restores the metadata quorum after a majority of the voters is lost.
     pub(crate) async fn recover(&self, is_forced: bool) -> Result<ClusterStatus, AdminError> {
-        let node = self.authorize(Right::Admin)?;
+        let action = Action::new("cluster.recover", Right::Admin);
+        self.administer(action, async |node| node.recover(is_forced).await).await
+    }
+}
+
+impl NodeHandle {
+    async fn recover(&self, is_forced: bool) -> Result<ClusterStatus, AdminError> {
         let secret = random::secret().map_err(|error| {
             AdminError::Internal(format!(
                 "cannot get random numbers from the operating system: {error}"
             ))
         })?;
-        let before = node.ask(ControlEvent::ClusterStatus).await?;
+        let before = self.ask(ControlEvent::ClusterStatus).await?;
         let before = before.cluster.map_or(0, |cluster| cluster.version.number);
         let recovered =
-            node.ask(|reply| ControlEvent::Recover { is_forced, secret, reply }).await?;
+            self.ask(|reply| ControlEvent::Recover { is_forced, secret, reply }).await?;
         recovered.map_err(|why| AdminError::change(ChangeErrorKind::Refused, why))?;
-        let mut snapshot = node.snapshot.clone();
+        let mut snapshot = self.snapshot.clone();
         let saved = snapshot.wait_for(|it| it.view.catalog.version() > before);
         if tokio::time::timeout(SAVE_TIMEOUT, saved).await.is_err() {
             let message =
                 "the node has not saved the recovered state yet; see `kvctl cluster show`";
             return Err(AdminError::change(ChangeErrorKind::Indeterminate, message));
         }
-        node.ask(ControlEvent::ClusterStatus).await
+        self.ask(ControlEvent::ClusterStatus).await
     }
-}
 
-impl NodeHandle {
     /// Proposes a change to the voters, and waits briefly until all live members have it.
     pub(super) async fn propose(
         &self,

@@ -7,9 +7,10 @@ use kvorum_node::control::ChangeErrorKind;
 use kvorum_node::{Failure, FailureKind, StoreError};
 use tokio::sync::mpsc;
 
-use super::{Admin, AdminError, NodeHandle, Right};
+use super::{Action, Admin, AdminError, NodeHandle, Right};
 use crate::storage::compaction::Compacted;
 
+const COMPACT: Action<'static> = Action::new("compact", Right::Admin);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// `None` while the compaction is waiting or running.
@@ -17,26 +18,31 @@ type Report = Result<Option<Compacted>, AdminError>;
 
 impl Admin {
     /// Compacts all data on this node.
-    pub(crate) fn compact(&self) -> Result<mpsc::Receiver<Report>, AdminError> {
-        let node = self.authorize(Right::Admin)?;
-        let compaction = node.compactor.request().ok_or_else(|| {
-            let name = &node.name;
-            let message = format!("{name} has too many compactions waiting; retry when they end");
-            Failure::new(FailureKind::Overloaded, message)
-        })?;
-        let (sender, reports) = mpsc::channel(1);
-        tokio::spawn(feed(Arc::clone(node), compaction, sender));
-        Ok(reports)
+    pub(crate) async fn compact(&self) -> Result<mpsc::Receiver<Report>, AdminError> {
+        self.administer(COMPACT, async |node| {
+            let compaction = node.compactor.request().ok_or_else(|| {
+                let name = &node.name;
+                let message =
+                    format!("{name} has too many compactions waiting; retry when they end");
+                Failure::new(FailureKind::Overloaded, message)
+            })?;
+            let (sender, reports) = mpsc::channel(1);
+            tokio::spawn(feed(Arc::clone(node), compaction, self.until_refused(COMPACT), sender));
+            Ok(reports)
+        })
+        .await
     }
 }
 
-/// Sends reports until the compaction finishes, the client disconnects or the node stops.
+/// Sends reports until the compaction finishes, the client disconnects or is refused, or the node
+/// stops.
 async fn feed(
     node: Arc<NodeHandle>,
     compaction: impl Future<Output = Result<Compacted, StoreError>>,
+    refused: impl Future<Output = AdminError>,
     out: mpsc::Sender<Report>,
 ) {
-    tokio::pin!(compaction);
+    tokio::pin!(compaction, refused);
     let mut ticks = tokio::time::interval(REPORT_INTERVAL);
     let last = loop {
         tokio::select! {
@@ -44,6 +50,7 @@ async fn feed(
                 let message = "the node stopped or restarted before the compaction finished";
                 break Err(AdminError::change(ChangeErrorKind::Rejected, message));
             }
+            error = &mut refused => break Err(error),
             () = out.closed() => return,
             result = &mut compaction => break result.map(Some).map_err(|error| {
                 AdminError::change(ChangeErrorKind::Refused, format!("compaction failed: {error}"))

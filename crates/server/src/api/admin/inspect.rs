@@ -4,34 +4,40 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_node::{
-    Agreement, Explanation, Failure, FailureKind, KeyspaceId, Operation, PurgeWait, Request,
-    Response, merge, purge_waits,
+    Agreement, Explanation, Failure, FailureKind, Mode, Operation, PurgeWait, Response, merge,
+    purge_waits,
 };
 use kvorum_ring::Token;
 
-use super::{Admin, AdminError, StatusReport, layout_of};
-use crate::api::data::{self, RequestKind};
+use super::{Action, Admin, AdminError, Refusal, Right, StatusReport, layout_of};
+use crate::api::data::{self, ClientRequest, RequestKind};
 use crate::runtime::control_loop::{ControlEvent, RepairChange};
 use crate::runtime::mailbox::Traced;
 use crate::runtime::shard_loop;
 
 impl Admin {
     /// Collects every replica's record of a key and the hints for it, and reports when its
-    /// partition was last found in sync with each replica.
+    /// partition was last found in sync with each replica. Also returns the keyspace's mode.
     pub(crate) async fn explain(
         &self,
-        keyspace: KeyspaceId,
+        keyspace: String,
         key: Bytes,
         timeout: Duration,
-    ) -> Result<(Explanation, Vec<Agreement>), AdminError> {
-        let partition = layout_of(&self.view())?.partitions().of(Token::of(&key));
-        let request = Request { keyspace, timeout, operation: Operation::Why { key } };
-        let reply = data::call(&self.principal, RequestKind::Get, |turn| {
+    ) -> Result<(Explanation, Vec<Agreement>, Mode), AdminError> {
+        let view = self.authorize(Action::new("why", Right::Read).on_keyspace(&keyspace))?.view();
+        let partition = layout_of(&view)?.partitions().of(Token::of(&key));
+        let mode = data::keyspace(&view, &keyspace)?.mode;
+        let request = ClientRequest { keyspace, timeout, operation: Operation::Why { key } };
+        let reply = data::call(&mut self.principal.clone(), RequestKind::Get, |turn| {
             Ok((request, turn.now().saturating_add(timeout)))
         });
-        let explanation = match reply.await.map_err(|_| AdminError::stopping())?.reply.response {
-            Response::Why(explanation) => explanation,
-            Response::Failed(failure) => return Err(failure.into()),
+        let reply = reply.await.map_err(|_| AdminError::stopping())?.reply;
+        let explanation = match (reply.response, reply.refusal) {
+            (Response::Why(explanation), _) => explanation,
+            (Response::Failed(Failure { message, .. }), Some(kind)) => {
+                return Err(Refusal { kind, message }.into());
+            }
+            (Response::Failed(failure), None) => return Err(failure.into()),
             _ => {
                 return Err(AdminError::Internal(
                     "the response does not match the request".to_owned(),
@@ -42,7 +48,7 @@ impl Admin {
         let repair = self.node.ask(|reply| ControlEvent::Repair { change, reply }).await?;
         let mut agreements = repair.agreements;
         agreements.retain(|agreement| agreement.partition == partition);
-        Ok((explanation, agreements))
+        Ok((explanation, agreements, mode))
     }
 
     /// What the purge of a key's tombstone or expired value waits for.
@@ -61,8 +67,9 @@ impl Admin {
     }
 
     /// Executes a request and records its steps.
-    pub(crate) async fn trace(&self, request: Request) -> Result<Traced, AdminError> {
-        data::authorize(&self.principal, &request)?;
+    pub(crate) async fn trace(&self, request: ClientRequest) -> Result<Traced, AdminError> {
+        let view = self.authorize(request.action())?.view();
+        let request = request.resolve(&view)?;
         let is_write = request.operation.is_write();
         let traced = shard_loop::with(|shard| shard.trace(request)).await;
         Ok(traced.unwrap_or_else(|_| {

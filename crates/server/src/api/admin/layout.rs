@@ -8,7 +8,7 @@ use kvorum_node::Layout;
 use kvorum_node::control::{LayoutRequest, MemberStatus, Status};
 use kvorum_ring::Replication;
 
-use super::{Admin, AdminError, NodeHandle, Right, layout_of};
+use super::{Action, Admin, AdminError, NodeHandle, Right, layout_of};
 use crate::runtime::control_loop::ControlEvent;
 
 /// A current or planned layout.
@@ -23,7 +23,7 @@ pub(crate) struct LayoutReport {
 
 impl Admin {
     pub(crate) async fn layout(&self) -> Result<LayoutReport, AdminError> {
-        self.authorize(Right::Monitor)?.current_layout().await
+        self.authorize(Action::new("layout.show", Right::Monitor))?.current_layout().await
     }
 
     /// The layout that a change would produce.
@@ -31,7 +31,7 @@ impl Admin {
         &self,
         change: LayoutRequest,
     ) -> Result<LayoutReport, AdminError> {
-        let node = self.authorize(Right::Monitor)?;
+        let node = self.authorize(Action::new("layout.plan", Right::Monitor))?;
         let planned = node.ask(|reply| ControlEvent::PlanNodes { change, reply }).await??;
         node.report_layout(planned).await
     }
@@ -41,10 +41,11 @@ impl Admin {
         change: LayoutRequest,
         timeout: Duration,
     ) -> Result<LayoutReport, AdminError> {
-        let node = self.authorize(Right::Admin)?;
+        let target = change.to_string();
+        let action = Action::new("layout.change", Right::Admin).on(&target);
         let event = |timeout, reply| ControlEvent::ChangeNodes { change, timeout, reply };
-        node.propose(event, timeout).await?;
-        node.current_layout().await
+        self.administer(action, async |node| node.propose(event, timeout).await).await?;
+        self.node.current_layout().await
     }
 }
 

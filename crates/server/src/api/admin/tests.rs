@@ -1,16 +1,22 @@
+use std::future::pending;
+
+use kvorum_auth::{Access, Rights, Security};
 use kvorum_gossip::State;
 use kvorum_node::control::{Figures, LayoutRequest, MemberChange, MemberEvent};
-use kvorum_node::{CatalogChange, KeyspaceId, NodeId, Operation, Phase, Request};
+use kvorum_node::{CatalogChange, NodeId, Operation, Phase};
 
 use super::watch_status::feed;
 use super::*;
+use crate::api::RefusalKind;
+use crate::api::data::ClientRequest;
+use crate::api::fixtures::{principal, token, view, with_user};
 
 /// A mock control plane that has published `last` events and retains the latest three.
 struct Control {
     events: mpsc::Receiver<ControlEvent>,
     last: watch::Sender<u64>,
     stop: watch::Sender<bool>,
-    _snapshot: watch::Sender<Snapshot>,
+    snapshot: watch::Sender<Snapshot>,
 }
 
 fn event(number: u64) -> MemberEvent {
@@ -19,10 +25,9 @@ fn event(number: u64) -> MemberEvent {
 }
 
 fn setup() -> (Arc<NodeHandle>, Control) {
-    let view =
-        Arc::new(View::new(NodeId(1), None, None, Arc::default(), Default::default(), "dc", None));
+    let view = Arc::new(view(Security::default()));
     let figures = Figures::default();
-    let (_snapshot, snapshot) = watch::channel(Snapshot {
+    let (publisher, snapshot) = watch::channel(Snapshot {
         gc: None,
         cluster: None,
         duplicate_of: None,
@@ -39,6 +44,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
     let name = "n1".to_owned();
     let node = NodeHandle {
         name,
+        gate: Gate::new(snapshot.clone(), Clock::start(), None),
         control,
         snapshot,
         clock: Clock::start(),
@@ -48,7 +54,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         compactor: Compactor::new(std::sync::Weak::<crate::engine::MemoryEngine>::new()),
         stopped,
     };
-    (Arc::new(node), Control { events, last, stop, _snapshot })
+    (Arc::new(node), Control { events, last, stop, snapshot: publisher })
 }
 
 impl Control {
@@ -91,7 +97,7 @@ async fn a_watcher_gets_the_status_and_then_each_event_once() {
     let (node, mut control) = setup();
     control.last.send_replace(2);
     let (out, mut updates) = mpsc::channel(8);
-    let task = tokio::spawn(feed(node, out));
+    let task = tokio::spawn(feed(node, pending(), out));
     control.answer().await;
     assert!(matches!(next(&mut updates).await, StatusUpdate::Status { missed: 0, .. }));
     control.answer().await; // Nothing new.
@@ -110,7 +116,7 @@ async fn a_watcher_gets_the_status_and_then_each_event_once() {
 async fn a_slow_watcher_gets_the_missed_count_and_a_new_status() {
     let (node, mut control) = setup();
     let (out, mut updates) = mpsc::channel(1);
-    let task = tokio::spawn(feed(node, out));
+    let task = tokio::spawn(feed(node, pending(), out));
     control.answer().await;
     next(&mut updates).await;
     control.answer().await;
@@ -137,17 +143,44 @@ async fn a_slow_watcher_gets_the_missed_count_and_a_new_status() {
 #[tokio::test]
 async fn every_action_checks_its_right_before_it_reaches_the_node() {
     let (node, control) = setup();
+    let on = |pattern: &str, accesses: &[Access]| {
+        let grant =
+            |rights: Rights, access: &Access| rights.with_grant(*access, pattern.parse().unwrap());
+        accesses.iter().fold(Rights::default(), grant)
+    };
+    let rights = [
+        on("*", &[Access::Write, Access::Manage]),
+        on("*", &[Access::Write, Access::Manage]).with_monitor(),
+        on("*", &[Access::Write])
+            .with_grant(Access::Manage, "mine".parse().unwrap())
+            .with_monitor(),
+        on("*", &[Access::Manage]).with_monitor(),
+        on("*", &[Access::Read, Access::Manage]).with_monitor(),
+    ];
+    let security = (0..).zip(rights).fold(Security::default(), |security, (seed, rights)| {
+        with_user(&security, &format!("user{seed}"), rights, &token(seed))
+    });
+    control.snapshot.send_modify(|snapshot| snapshot.view = Arc::new(view(security)));
     // An action that got past its check would now fail with another error.
     drop(control);
-    let admin = |rights| Admin::new(Arc::clone(&node), Principal::with_rights(rights));
+    let [not_monitor, not_admin, not_manage, not_read, not_write] = [0, 1, 2, 3, 4]
+        .map(|seed| Admin::new(Arc::clone(&node), principal(&node.gate, &token(seed))));
     let timeout = Duration::from_secs(1);
     let change = || LayoutRequest::transfer_rate(1);
 
-    let not_monitor = admin(&[Right::Read, Right::Write, Right::Manage, Right::Admin]);
-    let not_admin = admin(&[Right::Read, Right::Write, Right::Manage, Right::Monitor]);
-    let not_manage = admin(&[Right::Read, Right::Write, Right::Monitor, Right::Admin]);
-    let not_read = admin(&[Right::Write, Right::Monitor, Right::Manage, Right::Admin]);
-    let operation = Operation::Get { key: "k".into(), level: None, consistency: None };
+    let get = Operation::Get { key: "k".into(), level: None, consistency: None };
+    let put = Operation::Put {
+        key: "k".into(),
+        value: "v".into(),
+        ttl_ms: None,
+        expires_at_ms: None,
+        level: None,
+        consistency: None,
+        attempt: None,
+        context: Default::default(),
+        copy: None,
+    };
+    let request = |operation| ClientRequest { keyspace: "missing".into(), timeout, operation };
     let errors = [
         not_monitor.status().await.err(),
         not_monitor.watch_status().err(),
@@ -161,13 +194,15 @@ async fn every_action_checks_its_right_before_it_reaches_the_node() {
         not_admin.change_layout(change(), timeout).await.err(),
         not_admin.recover(true).await.err(),
         not_admin.verify().await.err(),
-        not_admin.compact().err(),
+        not_admin.compact().await.err(),
         not_manage.change_keyspace(CatalogChange::Drop { name: "k".into() }, timeout).await.err(),
-        not_read.trace(Request { keyspace: KeyspaceId(1), timeout, operation }).await.err(),
+        not_manage.truncate_keyspaces(vec!["mine".into(), "k".into()], timeout).await.err(),
+        not_read.explain("missing".into(), "k".into(), timeout).await.err(),
+        not_read.trace(request(get)).await.err(),
+        not_write.trace(request(put)).await.err(),
     ];
     for (index, error) in errors.into_iter().enumerate() {
-        let is_denied =
-            matches!(&error, Some(AdminError::Request(it)) if it.message.contains("denied"));
+        let is_denied = matches!(&error, Some(AdminError::Refused(it)) if it.kind == RefusalKind::PermissionDenied);
         assert!(is_denied, "action {index}: {error:?}");
     }
 }

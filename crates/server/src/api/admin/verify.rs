@@ -7,11 +7,12 @@ use kvorum_node::control::ChangeErrorKind;
 use kvorum_node::{Failure, FailureKind};
 use tokio::sync::{mpsc, watch};
 
-use super::{Admin, AdminError, NodeHandle, Right};
+use super::{Action, Admin, AdminError, NodeHandle, Right};
 use crate::engine::Checked;
 use crate::runtime::control_loop::ControlEvent;
 use crate::storage::scrub::Progress;
 
+const VERIFY: Action<'static> = Action::new("verify", Right::Admin);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the final report may take to reach the client. If there is corruption, the store
 /// restarts afterwards.
@@ -31,24 +32,30 @@ type Report = Result<VerifyProgress, AdminError>;
 impl Admin {
     /// Scrubs all data on this node. Dropping the receiver cancels the scrub.
     pub(crate) async fn verify(&self) -> Result<mpsc::Receiver<Report>, AdminError> {
-        let node = self.authorize(Right::Admin)?;
-        let progress = node.ask(ControlEvent::Verify).await?.ok_or_else(|| {
-            let name = &node.name;
-            let message = format!("{name} is already being checked; wait for that check to finish");
-            Failure::new(FailureKind::Overloaded, message)
-        })?;
-        let (sender, reports) = mpsc::channel(1);
-        tokio::spawn(feed(Arc::clone(node), progress, sender));
-        Ok(reports)
+        self.administer(VERIFY, async |node| {
+            let progress = node.ask(ControlEvent::Verify).await?.ok_or_else(|| {
+                let name = &node.name;
+                let message =
+                    format!("{name} is already being checked; wait for that check to finish");
+                Failure::new(FailureKind::Overloaded, message)
+            })?;
+            let (sender, reports) = mpsc::channel(1);
+            tokio::spawn(feed(Arc::clone(node), progress, self.until_refused(VERIFY), sender));
+            Ok(reports)
+        })
+        .await
     }
 }
 
-/// Sends progress reports until the scrub finishes, the client disconnects or the node stops.
+/// Sends progress reports until the scrub finishes, the client disconnects or is refused, or the
+/// node stops.
 async fn feed(
     node: Arc<NodeHandle>,
     mut progress: watch::Receiver<Progress>,
+    refused: impl Future<Output = AdminError>,
     out: mpsc::Sender<Report>,
 ) {
+    tokio::pin!(refused);
     let mut ticks = tokio::time::interval(REPORT_INTERVAL);
     loop {
         let error = tokio::select! {
@@ -56,6 +63,7 @@ async fn feed(
                 let message = "the node stopped or restarted before the check finished";
                 Some(AdminError::change(ChangeErrorKind::Rejected, message))
             }
+            error = &mut refused => Some(error),
             () = out.closed() => return,
             done = progress.wait_for(|progress| progress.outcome.is_some()) => {
                 let message = "the check failed: see the node's log";

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use kvorum_node::control::MemberEvent;
 use tokio::sync::mpsc;
 
-use super::{Admin, AdminError, NodeHandle, Right, StatusReport};
+use super::{Action, Admin, AdminError, NodeHandle, Right, StatusReport};
 use crate::runtime::control_loop::ControlEvent;
 
 const QUEUE: usize = 8;
@@ -25,20 +25,27 @@ pub(crate) enum StatusUpdate {
 type Update = Result<StatusUpdate, AdminError>;
 
 impl Admin {
-    /// The stream ends when the node stops.
+    /// The stream ends when the node stops or the client loses the right.
     pub(crate) fn watch_status(&self) -> Result<mpsc::Receiver<Update>, AdminError> {
+        let action = Action::new("status.watch", Right::Monitor);
         let (sender, updates) = mpsc::channel(QUEUE);
-        tokio::spawn(feed(Arc::clone(self.authorize(Right::Monitor)?), sender));
+        tokio::spawn(feed(Arc::clone(self.authorize(action)?), self.until_refused(action), sender));
         Ok(updates)
     }
 }
 
-pub(super) async fn feed(node: Arc<NodeHandle>, out: mpsc::Sender<Update>) {
-    tokio::select! {
-        () = node.until_stopped() => {}
-        () = out.closed() => {}
-        Err(error) = send_updates(&node, &out) => drop(out.send(Err(error)).await),
-    }
+pub(super) async fn feed(
+    node: Arc<NodeHandle>,
+    refused: impl Future<Output = AdminError>,
+    out: mpsc::Sender<Update>,
+) {
+    let error = tokio::select! {
+        () = node.until_stopped() => return,
+        () = out.closed() => return,
+        error = refused => error,
+        Err(error) = send_updates(&node, &out) => error,
+    };
+    let _ = out.send(Err(error)).await;
 }
 
 /// A failed send is ignored here: `feed` sees that the channel is closed.

@@ -19,7 +19,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::convert::timeout;
-use super::principal;
+use super::rules::principal;
 use crate::api::admin::{Admin, NodeHandle, layout_of};
 use crate::net::outbox::ResponseStream;
 
@@ -129,7 +129,7 @@ impl v1::admin_server::Admin for AdminService {
         &self,
         request: Request<v1::ListKeyspacesRequest>,
     ) -> Result<Response<v1::ListKeyspacesResponse>, Status> {
-        Ok(Response::new(keyspaces::list(&self.admin(&request).view())))
+        Ok(Response::new(keyspaces::list(&self.admin(&request))))
     }
 
     async fn create_keyspace(
@@ -168,7 +168,7 @@ impl v1::admin_server::Admin for AdminService {
                 format!("the header {AFTER_EPOCH_HEADER} is not a number; specify a layout epoch")
             };
             let known = known.ok_or_else(|| Status::invalid_argument(why()))?;
-            admin.wait_for_layout_after(known).await;
+            admin.wait_for_layout_after(known).await?;
         }
         let view = admin.view();
         let layout = layout_of(&view)?;

@@ -46,7 +46,7 @@ impl Turnstile {
 pub(crate) async fn batch(
     operations: Vec<Operation>,
     time: CallTime,
-    principal: &Principal,
+    mut principal: Principal,
     turnstile: &Turnstile,
 ) -> Result<(Vec<v1::Response>, Unread), Status> {
     let count = operations.len();
@@ -61,7 +61,8 @@ pub(crate) async fn batch(
     // Number of operations that may still start in this turn.
     let mut part = if count <= SMALL_BATCH { SMALL_BATCH } else { 0 };
     loop {
-        while let Some(bytes) = waiting.peek().map(|next| collected.expected_bytes(next))
+        while let Some(bytes) =
+            waiting.peek().map(|next| collected.expected_bytes(next, &principal))
             && let Some(operation) = waiting.next_if(|_| collected.try_reserve(bytes))
         {
             if part == 0 {
@@ -69,7 +70,7 @@ pub(crate) async fn batch(
                 part = PART;
             }
             part -= 1;
-            in_flight.push_back((bytes, Call::start(operation, time, principal)));
+            in_flight.push_back((bytes, Call::start(operation, time, &mut principal)));
         }
         let Some((bytes, call)) = in_flight.pop_front() else { break };
         let (response, weight) = call.response().await;
@@ -95,10 +96,10 @@ struct Results {
 impl Results {
     /// The size to reserve for a result. Gets start at their keyspace's limit and then follow the
     /// actual results, so that a high limit does not slow down a batch of small entries.
-    fn expected_bytes(&self, operation: &Operation) -> usize {
+    fn expected_bytes(&self, operation: &Operation, principal: &Principal) -> usize {
         let Operation::Get(get) = operation else { return WRITE_RESULT_BYTES };
         let seen = self.largest_get.map_or(usize::MAX, |it| it.max(DEFAULT_PAIR_BYTES as usize));
-        data::max_pair_bytes(&get.keyspace).min(seen)
+        data::max_pair_bytes(principal, &get.keyspace).min(seen)
     }
 
     /// Reserves `bytes` for a result, and returns whether the operation may start. The first one

@@ -19,14 +19,14 @@ impl Call {
     pub(super) fn start(
         operation: v1::request::Operation,
         time: CallTime,
-        principal: &Principal,
+        principal: &mut Principal,
     ) -> Self {
         Self(data::call(principal, convert::kind_of(&operation), |turn| {
             // A single request has no earlier ones from which its transit time could be estimated.
             let mut transit = Transit::accepted(turn.now(), true);
             let arrived = turn.time_of(time.timeout_starts(&operation)).min(turn.now());
             let start = convert::timeout_start(&operation, &mut transit, arrived, turn.now());
-            let request = convert::request_from_wire(turn.view(), operation)?;
+            let request = convert::request_from_wire(operation)?;
             let call_ends = time.ends.map_or(Duration::MAX, |ends| turn.time_of(ends));
             let deadline = start.saturating_add(request.timeout).min(call_ends);
             Ok((request, deadline))

@@ -32,10 +32,10 @@ impl ClusterGuard {
     pub(crate) fn open_plain<T>(
         &self,
         metadata: &MetadataMap,
-        open: impl FnOnce() -> Response<T>,
+        open: impl FnOnce() -> Result<Response<T>, Status>,
     ) -> Result<Response<T>, Status> {
         self.check(metadata)?;
-        let mut response = open();
+        let mut response = open()?;
         let id = self.reported().try_into().expect(HEXADECIMAL);
         response.metadata_mut().insert(CLUSTER_HEADER, id);
         Ok(response)

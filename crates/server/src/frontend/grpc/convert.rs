@@ -4,11 +4,12 @@ use std::mem;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{Failure, Operation, Record, Request, Response, View, request};
+use kvorum_node::{Failure, Operation, Record, Response, request};
 use kvorum_ring::PartitionId;
 use kvorum_wire::v1;
 
-use crate::api::data::{self, Reply, RequestKind};
+use crate::api::RefusalKind;
+use crate::api::data::{self, ClientRequest, Reply, RequestKind};
 use crate::codec::client::{
     delete_from_wire, error_to_wire, get_from_wire, invalid, level_from_wire, put_from_wire,
     replicas_to_wire,
@@ -68,9 +69,8 @@ pub(super) fn asked_ms(operation: &v1::request::Operation) -> Option<i64> {
 }
 
 pub(super) fn request_from_wire(
-    view: &View,
     operation: v1::request::Operation,
-) -> Result<Request, Failure> {
+) -> Result<ClientRequest, Failure> {
     use v1::request::Operation as Wire;
     let (keyspace, timeout_ms, operation) = match operation {
         Wire::Get(mut get) => (mem::take(&mut get.keyspace), get.timeout_ms, get_from_wire(get)?),
@@ -102,13 +102,11 @@ pub(super) fn request_from_wire(
             (scan.keyspace, scan.timeout_ms, Operation::Scan(page))
         }
     };
-    let keyspace = data::keyspace(view, &keyspace)?.id;
-    let timeout = timeout(timeout_ms);
-    Ok(Request { keyspace, timeout, operation })
+    Ok(ClientRequest { keyspace, timeout: timeout(timeout_ms), operation })
 }
 
 pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
-    let Reply { id, kind, response, partitions, .. } = reply;
+    let Reply { id, kind, response, refusal, partitions, .. } = reply;
     use v1::response::Result as Wire;
     let result = match response {
         Response::Value { record, context, as_of_ms, replicas } => Wire::Get(v1::GetResponse {
@@ -144,9 +142,18 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
                  itself"
             )
         }
-        Response::Failed(failure) => Wire::Error(error_to_wire(failure)),
+        Response::Failed(failure) => Wire::Error(failure_to_wire(failure, refusal)),
     };
     v1::Response { id, result: Some(result) }
+}
+
+pub(super) fn failure_to_wire(failure: Failure, refusal: Option<RefusalKind>) -> v1::Error {
+    let denial = match refusal {
+        Some(RefusalKind::Unauthenticated) => v1::error::Denial::Unauthenticated,
+        Some(RefusalKind::PermissionDenied) => v1::error::Denial::PermissionDenied,
+        Some(RefusalKind::NotReady) | None => v1::error::Denial::Unspecified,
+    };
+    v1::Error { denial: denial.into(), ..error_to_wire(failure) }
 }
 
 fn next_cursor(

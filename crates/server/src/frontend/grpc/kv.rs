@@ -15,8 +15,9 @@ use v1::response::Result as Answer;
 use super::batch::{Turnstile, batch};
 use super::call::Call;
 use super::call_time::CallTime;
+use super::rules::principal;
 use super::session::SessionStream;
-use super::{principal, status, unread};
+use super::{status, unread};
 use crate::api::Principal;
 use crate::api::data::Unread;
 use crate::net::accept::ConnectionInfo;
@@ -51,7 +52,7 @@ impl KvService {
 async fn call(
     operation: Operation,
     time: CallTime,
-    principal: &Principal,
+    principal: &mut Principal,
 ) -> Result<(Answer, Unread), Status> {
     let (response, unread) = Call::start(operation, time, principal).response().await;
     match response.result {
@@ -74,8 +75,8 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::GetRequest>,
     ) -> Result<Response<v1::GetResponse>, Status> {
-        let (time, principal) = (CallTime::of_read(&request), principal(&request));
-        match call(Operation::Get(request.into_inner()), time, &principal).await? {
+        let (time, mut principal) = (CallTime::of_read(&request), principal(&request));
+        match call(Operation::Get(request.into_inner()), time, &mut principal).await? {
             (Answer::Get(get), unread) => Ok(unread::counted(get, unread)),
             _ => Err(unexpected()),
         }
@@ -85,8 +86,8 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::PutRequest>,
     ) -> Result<Response<v1::PutResponse>, Status> {
-        let (time, principal) = (CallTime::of_write(&request).await, principal(&request));
-        match call(Operation::Put(request.into_inner()), time, &principal).await? {
+        let (time, mut principal) = (CallTime::of_write(&request).await, principal(&request));
+        match call(Operation::Put(request.into_inner()), time, &mut principal).await? {
             (Answer::Put(put), _) => Ok(Response::new(put)),
             _ => Err(unexpected()),
         }
@@ -96,8 +97,8 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::DeleteRequest>,
     ) -> Result<Response<v1::DeleteResponse>, Status> {
-        let (time, principal) = (CallTime::of_write(&request).await, principal(&request));
-        match call(Operation::Delete(request.into_inner()), time, &principal).await? {
+        let (time, mut principal) = (CallTime::of_write(&request).await, principal(&request));
+        match call(Operation::Delete(request.into_inner()), time, &mut principal).await? {
             (Answer::Delete(delete), _) => Ok(Response::new(delete)),
             _ => Err(unexpected()),
         }
@@ -109,7 +110,7 @@ impl v1::kv_server::Kv for KvService {
     ) -> Result<Response<v1::BatchGetResponse>, Status> {
         let (time, principal) = (CallTime::of_read(&request), principal(&request));
         let gets = request.into_inner().gets.into_iter().map(Operation::Get).collect();
-        let (results, unread) = batch(gets, time, &principal, &self.batches).await?;
+        let (results, unread) = batch(gets, time, principal, &self.batches).await?;
         Ok(unread::counted(v1::BatchGetResponse { results }, unread))
     }
 
@@ -119,7 +120,7 @@ impl v1::kv_server::Kv for KvService {
     ) -> Result<Response<v1::BatchPutResponse>, Status> {
         let (time, principal) = (CallTime::of_write(&request).await, principal(&request));
         let puts = request.into_inner().puts.into_iter().map(Operation::Put).collect();
-        let (results, _) = batch(puts, time, &principal, &self.batches).await?;
+        let (results, _) = batch(puts, time, principal, &self.batches).await?;
         Ok(Response::new(v1::BatchPutResponse { results }))
     }
 
@@ -131,26 +132,29 @@ impl v1::kv_server::Kv for KvService {
         let (pages, stream) = tokio::sync::mpsc::channel(1);
         // Follows the pages in the stream, so that an aborted scan does not look complete.
         let (aborted, end) = tokio::sync::mpsc::channel(1);
-        let principal = principal(&request);
+        let mut principal = principal(&request);
         let mut scan = request.into_inner();
         tokio::spawn(async move {
             let _permit = permit;
             loop {
                 // The client's deadline applies to the whole stream, not to each page.
-                let page =
-                    match call(Operation::Scan(scan.clone()), CallTime::unlimited(), &principal)
-                        .await
-                    {
-                        Ok((Answer::Scan(page), _)) => page,
-                        Ok(_) => {
-                            return drop(
-                                pages.send_timeout(Err(unexpected()), SCAN_READ_TIMEOUT).await,
-                            );
-                        }
-                        Err(status) => {
-                            return drop(pages.send_timeout(Err(status), SCAN_READ_TIMEOUT).await);
-                        }
-                    };
+                let page = match call(
+                    Operation::Scan(scan.clone()),
+                    CallTime::unlimited(),
+                    &mut principal,
+                )
+                .await
+                {
+                    Ok((Answer::Scan(page), _)) => page,
+                    Ok(_) => {
+                        return drop(
+                            pages.send_timeout(Err(unexpected()), SCAN_READ_TIMEOUT).await,
+                        );
+                    }
+                    Err(status) => {
+                        return drop(pages.send_timeout(Err(status), SCAN_READ_TIMEOUT).await);
+                    }
+                };
                 let (found, next) = (page.rows.len() as u64, page.next.clone());
                 if pages.send_timeout(Ok(page), SCAN_READ_TIMEOUT).await.is_err() {
                     // The send also fails if the client has disconnected.

@@ -90,9 +90,9 @@ pub(crate) struct SessionStream {
     turns: Turns,
     /// The client will send no more.
     ended: bool,
-    /// The error for an oversized message. It ends the stream once all earlier requests have been
-    /// answered.
-    too_long: Option<Status>,
+    /// The error for an oversized message, or for credentials that are no longer valid. It ends the
+    /// stream once all earlier requests have been answered.
+    error: Option<Status>,
 }
 
 impl SessionStream {
@@ -112,7 +112,7 @@ impl SessionStream {
             sending: 0,
             turns: Turns::default(),
             ended: false,
-            too_long: None,
+            error: None,
         });
         response.metadata_mut().insert(PROCESS_HEADER, process.0.into());
         response
@@ -131,7 +131,7 @@ impl SessionStream {
             match Pin::new(&mut self.incoming).poll_next(cx) {
                 Poll::Ready(Some(Ok((message, arrived)))) => self.admit(message.requests, arrived),
                 Poll::Ready(Some(Err(status))) if status.code() == Code::OutOfRange => {
-                    (self.ended, self.too_long) = (true, Some(status));
+                    (self.ended, self.error) = (true, Some(status));
                 }
                 Poll::Ready(Some(Err(status))) => return Err(status),
                 Poll::Ready(None) => self.ended = true,
@@ -167,7 +167,7 @@ impl SessionStream {
         self.session.turn(|turn| {
             for Admitted { ticket, operation, timeout_start } in part {
                 let is_timed_by_client = convert::asked_ms(&operation).is_some();
-                match convert::request_from_wire(turn.view(), operation) {
+                match convert::request_from_wire(operation) {
                     Ok(request) => {
                         let deadline = timeout_start.saturating_add(request.timeout);
                         if is_timed_by_client {
@@ -197,6 +197,9 @@ impl Stream for SessionStream {
         if let Err(status) = self.admit_incoming(cx) {
             return Poll::Ready(Some(Err(status)));
         }
+        if let Some(refusal) = self.session.refusal().filter(|_| self.error.is_none()).cloned() {
+            (self.ended, self.error) = (true, Some(refusal.into()));
+        }
         let has_responses = self.outbox.bytes() > 0;
         // After a stall, the client's cancellation may be right behind its requests.
         let is_ready = !self.admitted.is_empty() && !self.incoming.is_catching_up();
@@ -214,7 +217,7 @@ impl Stream for SessionStream {
                 self.turns.has_responded = true;
                 Poll::Ready(Some(Ok(v1::SessionResponse { responses })))
             }
-            Poll::Pending if self.is_finished() => Poll::Ready(self.too_long.take().map(Err)),
+            Poll::Pending if self.is_finished() => Poll::Ready(self.error.take().map(Err)),
             Poll::Pending => Poll::Pending,
         }
     }

@@ -4,9 +4,11 @@
 use kvorum_node::Failure;
 use kvorum_node::control::{ChangeError, ChangeErrorKind};
 use kvorum_wire::v1;
-use tonic::Status;
 use tonic::metadata::MetadataValue;
+use tonic::{Code, Status};
 
+use super::convert::failure_to_wire;
+use crate::api::Refusal;
 use crate::api::admin::AdminError;
 use crate::codec::client::error_to_wire;
 use crate::codec::error_text;
@@ -15,9 +17,17 @@ impl From<AdminError> for Status {
     fn from(error: AdminError) -> Self {
         match error {
             AdminError::Request(failure) => of_failure(failure),
+            AdminError::Refused(refusal) => refusal.into(),
             AdminError::Change(error) => of_change(error),
             AdminError::Internal(message) => Self::internal(message),
         }
+    }
+}
+
+impl From<Refusal> for Status {
+    fn from(refusal: Refusal) -> Self {
+        let kind = refusal.kind;
+        of_error(failure_to_wire(refusal.into(), Some(kind)))
     }
 }
 
@@ -26,10 +36,17 @@ pub(super) fn of_failure(failure: Failure) -> Status {
 }
 
 pub(super) fn of_error(error: v1::Error) -> Status {
-    use v1::error::Kind;
+    use v1::error::{Denial, Kind};
     let kind = error.kind();
     let (mut status, outcome) = match kind {
-        Kind::Invalid => (Status::invalid_argument(error.message), "rejected"),
+        Kind::Invalid => {
+            let code = match error.denial() {
+                Denial::Unauthenticated => Code::Unauthenticated,
+                Denial::PermissionDenied => Code::PermissionDenied,
+                Denial::Unspecified => Code::InvalidArgument,
+            };
+            (Status::new(code, error.message), "rejected")
+        }
         Kind::Rejected => (Status::unavailable(format!("rejected: {}", error.message)), "rejected"),
         Kind::Overloaded => (Status::resource_exhausted(error.message), "rejected"),
         Kind::TimedOut => (Status::deadline_exceeded(error.message), "rejected"),
@@ -60,8 +77,6 @@ fn of_change(error: ChangeError) -> Status {
 
 #[cfg(test)]
 mod tests {
-    use tonic::Code;
-
     use super::*;
 
     #[test]

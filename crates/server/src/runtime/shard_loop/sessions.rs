@@ -32,7 +32,7 @@ pub(crate) struct SessionId(u64);
 pub(crate) trait ReplySink {
     fn send(&mut self, reply: Reply);
 
-    /// The node has started to shut down.
+    /// The session may have to end: the node is shutting down, or the client has lost its access.
     fn wake(&self);
 }
 
@@ -45,12 +45,24 @@ pub(crate) enum RequestKind {
     Scan,
 }
 
+/// Why the API did not let a request start. It refines the [`Failure`], whose kinds are fixed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RefusalKind {
+    /// The credentials are missing or not valid, or the connection must be encrypted.
+    Unauthenticated,
+    /// The user lacks a right.
+    PermissionDenied,
+    /// This node does not know the users yet. Another node may accept the request.
+    NotReady,
+}
+
 #[derive(Debug)]
 pub(crate) struct Reply {
     /// The id under which the request was reserved.
     pub(crate) id: u64,
     pub(crate) kind: RequestKind,
     pub(crate) response: Response,
+    pub(crate) refusal: Option<RefusalKind>,
     /// The number of partitions, used to detect the end of a scan.
     pub(crate) partitions: u32,
     /// The approximate size, which counts against the thread's memory until it is marked as sent.
@@ -101,6 +113,7 @@ struct Pending {
     id: u64,
     kind: RequestKind,
     reserved_bytes: usize,
+    refusal: Option<RefusalKind>,
 }
 
 impl Sessions {
@@ -147,6 +160,12 @@ impl Sessions {
         }
     }
 
+    pub(crate) fn wake_one(&self, id: SessionId) {
+        if let Some(Session { destination: Destination::Stream(sink), .. }) = self.open.get(&id.0) {
+            sink.wake();
+        }
+    }
+
     /// Registers a request, and returns whether it is within the session's limit.
     fn register(&mut self, id: SessionId, pending: Pending) -> Option<(ClientRef, bool)> {
         let session = self.open.get_mut(&id.0)?;
@@ -162,8 +181,9 @@ impl Sessions {
         let Some(session) = self.open.get_mut(&to.session) else { return };
         let Some(pending) = session.pending.try_remove(to.request as usize) else { return };
         session.reserved_bytes -= pending.reserved_bytes;
-        let Pending { id, kind, .. } = pending;
-        let mut reply = Reply { id, kind, weight: weight(&response), response, partitions };
+        let Pending { id, kind, refusal, .. } = pending;
+        let mut reply =
+            Reply { id, kind, weight: weight(&response), response, refusal, partitions };
         if let Destination::Stream(sink) = &mut session.destination {
             let has_data = matches!(reply.response, Response::Value { .. } | Response::Page { .. });
             if has_data && !self.unread.session_fits(session.unread_bytes, sessions, reply.weight) {
@@ -223,7 +243,7 @@ impl ShardLoop {
     ) -> Option<Ticket> {
         let page = if kind == RequestKind::Scan { SCAN_BYTES } else { 0 };
         let least = self.pair_bytes().min(DEFAULT_PAIR_BYTES as usize);
-        let pending = Pending { id, kind, reserved_bytes: page + bytes.max(least) };
+        let pending = Pending { id, kind, reserved_bytes: page + bytes.max(least), refusal: None };
         let (from, fits) = self.sessions.register(session, pending)?;
         let rejection = if self.draining {
             Failure::new(FailureKind::Rejected, STOPPING)
@@ -261,6 +281,16 @@ impl ShardLoop {
         self.reply(ticket.from, Response::Failed(failure));
     }
 
+    /// Fails a request, and tells its front end that it was refused.
+    pub(crate) fn refuse(&mut self, ticket: Ticket, kind: RefusalKind, failure: Failure) {
+        let ClientRef { session, request } = ticket.from;
+        let session = self.sessions.open.get_mut(&session);
+        if let Some(pending) = session.and_then(|it| it.pending.get_mut(request as usize)) {
+            pending.refusal = Some(kind);
+        }
+        self.fail(ticket, failure);
+    }
+
     pub(super) fn start_here(
         &mut self,
         from: ClientRef,
@@ -296,7 +326,7 @@ impl ShardLoop {
         sender: oneshot::Sender<Traced>,
     ) {
         let session = self.sessions.open(Destination::Trace(sender));
-        let pending = Pending { id: 0, kind: RequestKind::Get, reserved_bytes: 0 };
+        let pending = Pending { id: 0, kind: RequestKind::Get, reserved_bytes: 0, refusal: None };
         if let Some((from, _)) = self.sessions.register(session, pending) {
             self.shard.follow(from);
             self.start_here(from, request, deadline, self.clock().elapsed());

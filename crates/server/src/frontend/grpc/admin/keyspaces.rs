@@ -25,8 +25,9 @@ impl v1::keyspaces_server::Keyspaces for AdminService {
     }
 }
 
-pub(super) fn list(view: &View) -> v1::ListKeyspacesResponse {
-    let keyspaces = view.catalog.keyspaces().iter().map(|it| to_wire(view, it)).collect();
+pub(super) fn list(admin: &Admin) -> v1::ListKeyspacesResponse {
+    let view = &*admin.view();
+    let keyspaces = admin.keyspaces(view).map(|it| to_wire(view, it)).collect();
     v1::ListKeyspacesResponse { keyspaces, version: view.catalog.version() }
 }
 

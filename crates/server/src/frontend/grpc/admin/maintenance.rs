@@ -33,7 +33,7 @@ impl v1::maintenance_server::Maintenance for AdminService {
         request: Request<v1::CompactRequest>,
     ) -> Result<Response<Self::CompactStream>, Status> {
         let admin = self.admin(&request);
-        let reports = ReceiverStream::new(admin.compact()?);
+        let reports = ReceiverStream::new(admin.compact().await?);
         Ok(Response::new(Box::pin(reports.map(move |it| Ok(compacted_to_wire(&admin, it?))))))
     }
 

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{Operation, Request, Response, TraceEvent, TraceStep};
+use kvorum_node::{Operation, Response, TraceEvent, TraceStep};
 use kvorum_wire::v1;
 
 use super::timeout;
 use crate::api::admin::{Admin, AdminError};
-use crate::api::data;
+use crate::api::data::ClientRequest;
 use crate::codec;
 use crate::frontend::grpc::call_time::CallTime;
 use crate::runtime::mailbox::Traced;
@@ -20,7 +20,6 @@ pub(super) async fn trace(
 ) -> Result<v1::TraceResponse, AdminError> {
     let view = admin.view();
     let v1::TraceRequest { keyspace, key, value, timeout_ms } = request;
-    let keyspace = data::keyspace(&view, &keyspace)?;
     let operation = match value {
         None => Operation::Get { key, level: None, consistency: None },
         Some(value) => Operation::Put {
@@ -36,7 +35,7 @@ pub(super) async fn trace(
         },
     };
     let request =
-        Request { keyspace: keyspace.id, timeout: time.remaining(timeout(timeout_ms)), operation };
+        ClientRequest { keyspace, timeout: time.remaining(timeout(timeout_ms)), operation };
     let Traced { response, steps } = admin.trace(request).await?;
     let start = steps.first().map_or(Duration::ZERO, |step| step.at);
     let steps = steps.into_iter().map(|TraceStep { at, event, node }| v1::TraceStep {

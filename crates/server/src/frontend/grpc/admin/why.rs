@@ -8,18 +8,16 @@ use kvorum_wire::v1;
 use super::maintenance::agreements_to_wire;
 use super::{place, timeout};
 use crate::api::admin::{Admin, AdminError, layout_of};
-use crate::api::data;
 
 pub(super) async fn why(
     admin: &Admin,
     request: v1::WhyRequest,
 ) -> Result<v1::WhyResponse, AdminError> {
     let v1::WhyRequest { keyspace, key, timeout_ms } = request;
+    let (explanation, agreements, mode) =
+        admin.explain(keyspace, key.clone(), timeout(timeout_ms)).await?;
     let view = &*admin.view();
     let place = place(layout_of(view)?, &key);
-    let keyspace = data::keyspace(view, &keyspace)?;
-    let (explanation, agreements) =
-        admin.explain(keyspace.id, key.clone(), timeout(timeout_ms)).await?;
     let waits = admin.purge_waits(&key, &explanation).await?.into_iter().map(|wait| v1::GcWait {
         reason: wait.reason.to_owned(),
         node: wait.node.unwrap_or_default(),
@@ -34,7 +32,7 @@ pub(super) async fn why(
     };
     Ok(v1::WhyResponse {
         place: Some(place),
-        mode: keyspace.mode.to_string(),
+        mode: mode.to_string(),
         replicas: replicas.into_iter().map(|holding| names.replica(holding)).collect(),
         silent: silent.into_iter().map(|node| view.name_of(node)).collect(),
         unasked: u32::try_from(unasked).unwrap_or(u32::MAX),

@@ -1,0 +1,78 @@
+//! How an operator action gets at the node: only by stating what it does, so that it is authorised
+//! and, if it changes something, reported with its outcome.
+
+use std::sync::Arc;
+
+use kvorum_node::FailureKind;
+use kvorum_node::control::ChangeErrorKind;
+
+use super::{Admin, AdminError, NodeHandle};
+use crate::api::observer::Outcome;
+use crate::api::{Action, Principal};
+
+impl Admin {
+    /// Authorises an action that changes nothing.
+    pub(super) fn authorize(&self, action: Action<'_>) -> Result<&Arc<NodeHandle>, AdminError> {
+        self.principal.resolve_again().authorize(action)?;
+        Ok(&self.node)
+    }
+
+    /// Authorises a change, makes it, and reports its outcome.
+    pub(super) async fn administer<T>(
+        &self,
+        action: Action<'_>,
+        change: impl AsyncFnOnce(&Arc<NodeHandle>) -> Result<T, AdminError>,
+    ) -> Result<T, AdminError> {
+        self.administer_all(&[action], change).await
+    }
+
+    /// [`Self::administer`] for a change that consists of several actions.
+    pub(super) async fn administer_all<T>(
+        &self,
+        actions: &[Action<'_>],
+        change: impl AsyncFnOnce(&Arc<NodeHandle>) -> Result<T, AdminError>,
+    ) -> Result<T, AdminError> {
+        // The client was admitted when its call began, and may have delayed the rest of it.
+        let principal = self.principal.resolve_again();
+        actions.iter().try_for_each(|action| principal.authorize(*action))?;
+        let mut report = Report { principal, actions, outcome: Outcome::Indeterminate };
+        let result = change(&self.node).await;
+        report.outcome = result.as_ref().map_or_else(outcome_of, |_| Outcome::Applied);
+        result
+    }
+
+    /// Completes when the client may no longer continue an action that takes time.
+    pub(super) fn until_refused(
+        &self,
+        action: Action<'static>,
+    ) -> impl Future<Output = AdminError> + use<> {
+        let refused = self.principal.clone().until_refused(action);
+        async { refused.await.into() }
+    }
+}
+
+/// Reports when it is dropped, because a change goes on even if its client disconnects.
+struct Report<'a> {
+    principal: Principal,
+    actions: &'a [Action<'a>],
+    outcome: Outcome,
+}
+
+impl Drop for Report<'_> {
+    fn drop(&mut self) {
+        let (observer, caller) = (&self.principal.gate().observer, self.principal.caller());
+        for action in self.actions {
+            observer.administered(caller, action.shown(), self.outcome);
+        }
+    }
+}
+
+fn outcome_of(error: &AdminError) -> Outcome {
+    let is_indeterminate = match error {
+        AdminError::Request(failure) => failure.kind == FailureKind::Indeterminate,
+        AdminError::Change(error) => error.kind == ChangeErrorKind::Indeterminate,
+        AdminError::Refused(_) => false,
+        AdminError::Internal(_) => true,
+    };
+    if is_indeterminate { Outcome::Indeterminate } else { Outcome::Rejected }
+}

@@ -1,0 +1,46 @@
+//! Turns credentials into principals. Everything it needs is on this node, so a client can log in
+//! while other nodes are down.
+
+use std::sync::Arc;
+
+use kvorum_auth::Token;
+use tokio::sync::watch;
+
+use super::action::Action;
+use super::identity::Credentials;
+use super::observer::Observer;
+use super::principal::Principal;
+use super::refusal::Refusal;
+use crate::host::clock::Clock;
+use crate::peer::cluster_key::ClusterKey;
+use crate::runtime::control_loop::Snapshot;
+
+/// One per node, shared by all its front ends.
+pub(crate) struct Gate {
+    pub(super) snapshot: watch::Receiver<Snapshot>,
+    pub(super) clock: Clock,
+    pub(super) key_token: Option<Token>,
+    pub(super) observer: Observer,
+}
+
+impl Gate {
+    pub(crate) fn new(
+        snapshot: watch::Receiver<Snapshot>,
+        clock: Clock,
+        key: Option<&ClusterKey>,
+    ) -> Arc<Self> {
+        let key_token = key.map(|key| Token::from_cluster_key(&key.0));
+        Arc::new(Self { snapshot, clock, key_token, observer: Observer })
+    }
+
+    /// Authenticates a client, and authorises the action with which it arrives.
+    pub(crate) fn admit(
+        self: &Arc<Self>,
+        credentials: Credentials<'_>,
+        action: Action<'_>,
+    ) -> Result<Principal, Refusal> {
+        let principal = Principal::new(Arc::clone(self), credentials);
+        principal.authorize(action)?;
+        Ok(principal)
+    }
+}

@@ -1,0 +1,241 @@
+//! Decides who a client is, from its credentials and this node's view of the cluster.
+//!
+//! A token takes precedence over a certificate, and only a client with neither is `anonymous`:
+//! credentials that are not valid are refused, whatever `anonymous` may do.
+
+#[cfg(test)]
+mod tests;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use kvorum_auth::{ANONYMOUS, Access, AuthError, CLUSTER_KEY_USER, Token, TokenId, User};
+use kvorum_gossip::State;
+use kvorum_node::View;
+
+use super::action::{Action, Right};
+use super::refusal::Refusal;
+
+/// What a client presents. It has no `Debug`, because it holds a secret.
+#[derive(Clone, Copy)]
+pub(crate) struct Credentials<'a> {
+    pub(crate) origin: Origin,
+    pub(crate) token: Bearer<'a>,
+    /// The name in a client certificate that the handshake has verified.
+    pub(crate) certificate_user: Option<&'a str>,
+}
+
+/// A client's connection.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Origin {
+    pub(crate) address: Option<SocketAddr>,
+    pub(crate) is_encrypted: bool,
+}
+
+/// What a front end found in the place of a token.
+#[derive(Clone, Copy)]
+pub(crate) enum Bearer<'a> {
+    Absent,
+    Text(&'a str),
+    /// Something else, such as another authentication scheme.
+    Malformed,
+}
+
+/// How a client has tried to authenticate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Method {
+    Anonymous,
+    Token,
+    Certificate,
+    ClusterKey,
+}
+
+/// The credentials that count, kept to identify the client again.
+#[derive(Clone)]
+pub(super) enum Proof {
+    None,
+    Token(Result<Token, AuthError>),
+    MalformedHeader,
+    Certificate(Arc<str>),
+}
+
+/// What may be recorded about a client, whether or not it was accepted.
+#[derive(Clone, Debug)]
+pub(super) struct Caller {
+    pub(super) origin: Origin,
+    pub(super) method: Method,
+    /// `None` if the credentials belong to nobody.
+    pub(super) user: Option<Arc<str>>,
+    /// The id that the token claims.
+    pub(super) token_id: Option<TokenId>,
+}
+
+/// Whose rights a client has.
+pub(super) enum Holder {
+    User(Arc<User>),
+    ClusterKey,
+}
+
+pub(super) struct Identity {
+    pub(super) caller: Caller,
+    pub(super) holder: Result<Holder, Refusal>,
+    /// When the accepted token expires, in Unix time.
+    pub(super) expires_at_ms: Option<u64>,
+}
+
+/// What the decision depends on, apart from the client.
+#[derive(Clone, Copy)]
+pub(super) struct Facts<'a> {
+    pub(super) view: &'a View,
+    pub(super) unix_ms: u64,
+    /// This node has a cluster key or a peer certificate, so its cluster may be closed.
+    pub(super) has_peer_credentials: bool,
+    /// The client's token is that of one of this node's cluster keys.
+    pub(super) is_cluster_key: bool,
+}
+
+impl Proof {
+    pub(super) fn of(credentials: Credentials<'_>) -> Self {
+        match credentials.token {
+            Bearer::Text(text) => Self::Token(text.parse()),
+            Bearer::Malformed => Self::MalformedHeader,
+            Bearer::Absent => {
+                credentials.certificate_user.map_or(Self::None, |it| Self::Certificate(it.into()))
+            }
+        }
+    }
+
+    /// The token, if it claims to come from a cluster key.
+    pub(super) fn cluster_key_token(&self) -> Option<&Token> {
+        let Self::Token(Ok(token)) = self else { return None };
+        token.is_from_cluster_key().then_some(token)
+    }
+}
+
+impl Holder {
+    pub(super) fn may(&self, action: Action<'_>) -> bool {
+        let Self::User(user) = self else { return true };
+        let rights = user.rights();
+        let allows = |access| action.keyspace.is_some_and(|name| rights.allows(access, name));
+        match action.right {
+            Right::Connect => true,
+            Right::Read => allows(Access::Read),
+            Right::Write => allows(Access::Write),
+            Right::Manage => allows(Access::Manage),
+            Right::Monitor => rights.can_monitor(),
+            Right::Admin => rights.is_admin(),
+        }
+    }
+
+    pub(super) fn may_see(&self, keyspace: &str) -> bool {
+        match self {
+            Self::User(user) => user.rights().sees(keyspace),
+            Self::ClusterKey => true,
+        }
+    }
+}
+
+pub(super) fn identify(origin: Origin, proof: &Proof, facts: Facts<'_>) -> Identity {
+    let mut caller = Caller { origin, method: Method::Token, user: None, token_id: None };
+    let mut expires_at_ms = None;
+    let mut holder = match proof {
+        Proof::None => {
+            let name = facts.view.catalog.security().anonymous().name();
+            (caller.method, caller.user) = (Method::Anonymous, Some(Arc::clone(name)));
+            anonymous(facts)
+        }
+        Proof::Certificate(name) => {
+            caller.method = Method::Certificate;
+            certificate_user(name, facts)
+        }
+        Proof::MalformedHeader => Err(Refusal::unauthenticated(
+            "the authorization header is malformed; send it once, as `Bearer TOKEN`",
+        )),
+        Proof::Token(Err(malformed)) => Err(Refusal::unauthenticated(malformed)),
+        Proof::Token(Ok(token)) if token.is_from_cluster_key() => {
+            (caller.method, caller.token_id) = (Method::ClusterKey, Some(token.id()));
+            cluster_key(facts)
+        }
+        Proof::Token(Ok(token)) => {
+            caller.token_id = Some(token.id());
+            match facts.view.catalog.security().authenticate(token.expose(), facts.unix_ms) {
+                Ok((user, record)) => {
+                    expires_at_ms = record.expires_ms();
+                    Ok(Holder::User(Arc::clone(user)))
+                }
+                Err(error @ AuthError::Unknown { .. }) => Err(unknown(error, facts.view)),
+                Err(error) => {
+                    if let AuthError::Expired { user, .. } = &error {
+                        caller.user = Some(Arc::clone(user));
+                    }
+                    Err(Refusal::unauthenticated(error))
+                }
+            }
+        }
+    };
+    match &holder {
+        Ok(Holder::User(user)) => caller.user = Some(Arc::clone(user.name())),
+        Ok(Holder::ClusterKey) => caller.user = Some(CLUSTER_KEY_USER.into()),
+        Err(_) => {}
+    }
+    if !origin.is_encrypted && facts.view.catalog.security().policy().clients_need_tls() {
+        holder = Err(Refusal::unauthenticated(
+            "this cluster requires TLS, and the connection is not encrypted; connect with \
+             --tls-ca FILE",
+        ));
+    }
+    Identity { caller, expires_at_ms: expires_at_ms.filter(|_| holder.is_ok()), holder }
+}
+
+fn anonymous(facts: Facts<'_>) -> Result<Holder, Refusal> {
+    let anonymous = facts.view.catalog.security().anonymous();
+    if facts.has_peer_credentials && !knows_cluster(facts.view) {
+        Err(Refusal::not_ready(facts.view))
+    } else if anonymous.rights().is_empty() {
+        Err(Refusal::unauthenticated(
+            "this cluster requires a token; pass it with --token-file or KVORUM_TOKEN, or in the \
+             header `authorization: Bearer TOKEN`",
+        ))
+    } else {
+        Ok(Holder::User(Arc::clone(anonymous)))
+    }
+}
+
+fn certificate_user(name: &str, facts: Facts<'_>) -> Result<Holder, Refusal> {
+    let user = facts.view.catalog.security().user(name).filter(|_| name != ANONYMOUS);
+    user.map(|user| Holder::User(Arc::clone(user))).ok_or_else(|| {
+        let why = format!(
+            "the client certificate names `{}`, who is not a user; create the user with `kvctl \
+             user create`, or send a token",
+            name.escape_debug()
+        );
+        unknown(why, facts.view)
+    })
+}
+
+fn cluster_key(facts: Facts<'_>) -> Result<Holder, Refusal> {
+    facts.is_cluster_key.then_some(Holder::ClusterKey).ok_or_else(|| {
+        Refusal::unauthenticated(
+            "this node does not have that cluster key; use the file that the node was given with \
+             --cluster-key-file",
+        )
+    })
+}
+
+/// Refuses credentials that this node does not know. If it may not have heard of them yet, the
+/// client should try another node.
+fn unknown(why: impl std::fmt::Display, view: &View) -> Refusal {
+    let version = view.catalog.version();
+    if !knows_cluster(view) {
+        Refusal::not_ready(view)
+    } else if view.members.values().any(|it| it.state == State::Up && it.catalog > version) {
+        Refusal::out_of_date()
+    } else {
+        Refusal::unauthenticated(why)
+    }
+}
+
+/// Until it has a layout, a node may still join a cluster with other users.
+fn knows_cluster(view: &View) -> bool {
+    view.layout.is_some()
+}

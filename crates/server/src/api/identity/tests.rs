@@ -1,0 +1,100 @@
+use kvorum_auth::{Change, Circumstances, RateLimits, Rights, Security};
+use kvorum_node::{ActorId, Address, Catalog, NodeId, ViewMember};
+
+use super::*;
+use crate::api::RefusalKind::{self, NotReady, Unauthenticated};
+use crate::api::fixtures::{token, view, with_user};
+
+const NOW_MS: u64 = 1_000;
+
+fn shop() -> Security {
+    let rights = Rights::default().with_grant(Access::Write, "carts".parse().unwrap());
+    with_user(&Security::default(), "shop", rights, &token(1))
+}
+
+fn facts(view: &View) -> Facts<'_> {
+    Facts { view, unix_ms: NOW_MS, has_peer_credentials: true, is_cluster_key: false }
+}
+
+fn presenting(token: Bearer<'_>) -> Credentials<'_> {
+    let origin = Origin { address: None, is_encrypted: true };
+    Credentials { origin, token, certificate_user: None }
+}
+
+fn certified(user: &str) -> Credentials<'_> {
+    Credentials { certificate_user: Some(user), ..presenting(Bearer::Absent) }
+}
+
+fn user(credentials: Credentials<'_>, facts: Facts<'_>) -> Result<String, RefusalKind> {
+    let Identity { caller, holder, .. } =
+        identify(credentials.origin, &Proof::of(credentials), facts);
+    holder.map(|_| caller.user.unwrap().to_string()).map_err(|refusal| refusal.kind)
+}
+
+#[test]
+fn invalid_credentials_are_refused_while_anonymous_has_all_rights() {
+    let view = view(shop());
+    assert_eq!(user(presenting(Bearer::Absent), facts(&view)), Ok("anonymous".into()));
+    let (right, wrong, key) = (token(1), token(2), Token::from_cluster_key(&[7; 32]));
+    assert_eq!(user(presenting(Bearer::Text(right.expose())), facts(&view)), Ok("shop".into()));
+    // The id of a token is public.
+    let forged = format!("kvt_{}_{}", right.id(), "0".repeat(64));
+    for text in [wrong.expose(), key.expose(), &forged, "", "secret"] {
+        let credentials = Credentials { token: Bearer::Text(text), ..certified("shop") };
+        assert_eq!(user(credentials, facts(&view)), Err(Unauthenticated), "{text}");
+    }
+    assert_eq!(user(presenting(Bearer::Malformed), facts(&view)), Err(Unauthenticated));
+    assert_eq!(user(certified("shop"), facts(&view)), Ok("shop".into()));
+    for name in ["stranger", ANONYMOUS, CLUSTER_KEY_USER] {
+        assert_eq!(user(certified(name), facts(&view)), Err(Unauthenticated), "{name}");
+    }
+}
+
+#[test]
+fn a_token_is_refused_from_its_expiry() {
+    let token = token(3);
+    let create = Change::CreateUser {
+        name: "guest".into(),
+        rights: Rights::default(),
+        limits: RateLimits::default(),
+        token: Some(token.record(0, Some(NOW_MS + 1))),
+    };
+    let view = view(Security::default().apply(&create, Circumstances::new(0, true)).unwrap());
+    let credentials = presenting(Bearer::Text(token.expose()));
+    assert_eq!(user(credentials, facts(&view)), Ok("guest".into()));
+    let later = Facts { unix_ms: NOW_MS + 1, ..facts(&view) };
+    assert_eq!(user(credentials, later), Err(Unauthenticated));
+}
+
+#[test]
+fn a_node_without_the_cluster_state_accepts_only_its_cluster_key() {
+    let catalog = Arc::new(Catalog::default());
+    let empty = View::new(NodeId(1), None, None, catalog, Default::default(), "dc", None);
+    let (token, key) = (token(1), Token::from_cluster_key(&[7; 32]));
+    let anonymous = presenting(Bearer::Absent);
+    for credentials in [anonymous, presenting(Bearer::Text(token.expose())), certified("shop")] {
+        assert_eq!(user(credentials, facts(&empty)), Err(NotReady));
+    }
+    let with_key = Facts { is_cluster_key: true, ..facts(&empty) };
+    assert_eq!(user(presenting(Bearer::Text(key.expose())), with_key), Ok("cluster-key".into()));
+    let open = Facts { has_peer_credentials: false, ..facts(&empty) };
+    assert_eq!(user(anonymous, open), Ok("anonymous".into()));
+}
+
+#[test]
+fn a_node_that_is_behind_sends_an_unknown_token_elsewhere() {
+    let mut view = view(shop());
+    let ahead = ViewMember {
+        name: "n2".into(),
+        peer: Address::default(),
+        client: Address::default(),
+        actor: ActorId(0),
+        dc: "dc".into(),
+        state: State::Up,
+        catalog: view.catalog.version() + 1,
+    };
+    view.members.insert(NodeId(2), ahead);
+    let (known, new) = (token(1), token(2));
+    assert_eq!(user(presenting(Bearer::Text(known.expose())), facts(&view)), Ok("shop".into()));
+    assert_eq!(user(presenting(Bearer::Text(new.expose())), facts(&view)), Err(NotReady));
+}

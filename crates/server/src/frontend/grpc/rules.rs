@@ -1,0 +1,137 @@
+//! What each gRPC method requires, checked before its request is read. A method without a rule is
+//! never served.
+//!
+//! The rules are a first barrier. The API authorises each action again, and it alone knows the
+//! rights that depend on the request, such as those on a keyspace.
+
+use std::sync::Arc;
+
+use kvorum_wire::OUTCOME_HEADER;
+use tonic::codegen::http;
+use tonic::metadata::{MetadataMap, MetadataValue};
+use tonic::service::Interceptor;
+use tonic::{Request, Status};
+
+use crate::api::{Action, Gate, Principal, Right, data};
+use crate::frontend::credentials::{self, AUTHORIZATION};
+use crate::net::accept::ConnectionInfo;
+use crate::net::remote::Remote;
+
+#[derive(Clone, Copy, Debug)]
+enum Rule {
+    /// Served to everyone, with or without TLS. Credentials are ignored.
+    Public,
+    Requires(Action<'static>),
+}
+
+fn rule(path: &str) -> Option<Rule> {
+    use Right::{Admin, Connect, Monitor};
+    let (name, right) = match path {
+        "/grpc.health.v1.Health/Check"
+        | "/grpc.health.v1.Health/Watch"
+        | "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"
+        | "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo" => {
+            return Some(Rule::Public);
+        }
+
+        // The right depends on the request.
+        "/kvorum.v1.Kv/Get" | "/kvorum.v1.Kv/BatchGet" => ("get", Connect),
+        "/kvorum.v1.Kv/Put" | "/kvorum.v1.Kv/BatchPut" => ("put", Connect),
+        "/kvorum.v1.Kv/Delete" => ("delete", Connect),
+        "/kvorum.v1.Kv/Scan" => ("scan", Connect),
+        "/kvorum.v1.Kv/Session" => return Some(Rule::Requires(data::SESSION)),
+        "/kvorum.v1.Admin/Why" => ("why", Connect),
+        "/kvorum.v1.Admin/CreateKeyspace" => ("keyspace.create", Connect),
+        "/kvorum.v1.Admin/AlterKeyspace" => ("keyspace.alter", Connect),
+        "/kvorum.v1.Admin/DropKeyspace" => ("keyspace.drop", Connect),
+        "/kvorum.v1.Keyspaces/TruncateKeyspaces" => ("keyspace.truncate", Connect),
+        "/kvorum.v1.Maintenance/Trace" => ("trace", Connect),
+        "/kvorum.v1.Maintenance/Repair" => ("repair", Connect),
+        "/kvorum.v1.Cluster/ChangeNodes" => ("layout.change", Connect),
+
+        // Every client needs these.
+        "/kvorum.v1.Admin/Topology" => ("topology", Connect),
+        "/kvorum.v1.Admin/Ring" => ("ring", Connect),
+        "/kvorum.v1.Admin/ListKeyspaces" => ("keyspace.list", Connect),
+
+        "/kvorum.v1.Admin/Status" => ("status", Monitor),
+        "/kvorum.v1.Admin/WatchStatus" => ("status.watch", Monitor),
+        "/kvorum.v1.Admin/Hints" => ("hints", Monitor),
+        "/kvorum.v1.Cluster/ShowCluster" => ("cluster.show", Monitor),
+        "/kvorum.v1.Cluster/ShowLayout" => ("layout.show", Monitor),
+        "/kvorum.v1.Cluster/ShowHealth" => ("health", Monitor),
+
+        "/kvorum.v1.Cluster/RecoverCluster" => ("cluster.recover", Admin),
+        "/kvorum.v1.Maintenance/Verify" => ("verify", Admin),
+        "/kvorum.v1.Maintenance/Compact" => ("compact", Admin),
+
+        "/kvorum.v1.Security/WhoAmI" => ("whoami", Connect),
+        "/kvorum.v1.Security/Status" => ("security.status", Monitor),
+        "/kvorum.v1.Security/ListUsers" => ("user.list", Admin),
+        "/kvorum.v1.Security/ShowUser" => ("user.show", Admin),
+        "/kvorum.v1.Security/CreateUser" => ("user.create", Admin),
+        "/kvorum.v1.Security/DropUser" => ("user.drop", Admin),
+        "/kvorum.v1.Security/GrantRights" => ("user.grant", Admin),
+        "/kvorum.v1.Security/RevokeRights" => ("user.revoke", Admin),
+        "/kvorum.v1.Security/SetLimits" => ("user.limit", Admin),
+        "/kvorum.v1.Security/CreateToken" => ("token.create", Admin),
+        "/kvorum.v1.Security/RevokeToken" => ("token.revoke", Admin),
+        "/kvorum.v1.Security/SetAudit" => ("security.audit", Admin),
+        "/kvorum.v1.Security/Require" => ("security.require", Admin),
+        "/kvorum.v1.Security/Relax" => ("security.relax", Admin),
+        _ => return None,
+    };
+    Some(Rule::Requires(Action::new(name, right)))
+}
+
+/// Attaches the method's rule to a call, because an interceptor does not see the path.
+pub(super) fn attach<B>(mut request: http::Request<B>) -> http::Request<B> {
+    if let Some(rule) = rule(request.uri().path()) {
+        request.extensions_mut().insert(rule);
+    }
+    request
+}
+
+/// Applies the rule of each call, and attaches its [`Principal`].
+#[derive(Clone)]
+pub(super) struct Enforcer(pub(super) Arc<Gate>);
+
+impl Enforcer {
+    pub(super) fn admit(
+        &self,
+        remote: &Remote,
+        metadata: &MetadataMap,
+        action: Action<'_>,
+    ) -> Result<Principal, Status> {
+        let headers = metadata.get_all(AUTHORIZATION).into_iter();
+        let headers = headers.map(MetadataValue::as_encoded_bytes);
+        Ok(credentials::admit(&self.0, remote, headers, action)?)
+    }
+}
+
+impl Interceptor for Enforcer {
+    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        match request.extensions().get().copied() {
+            Some(Rule::Public) => {}
+            Some(Rule::Requires(action)) => {
+                let remote = &ConnectionInfo::of(&request).remote;
+                let principal = self.admit(remote, request.metadata(), action)?;
+                request.extensions_mut().insert(principal);
+            }
+            None => return Err(unknown_method()),
+        }
+        Ok(request)
+    }
+}
+
+/// Clients recognise an older node by this code.
+fn unknown_method() -> Status {
+    let mut status = Status::unimplemented("this node does not serve the method");
+    status.metadata_mut().insert(OUTCOME_HEADER, MetadataValue::from_static("rejected"));
+    status
+}
+
+/// The principal of a call that is not public.
+pub(super) fn principal<T>(request: &Request<T>) -> Principal {
+    request.extensions().get().cloned().expect("only health and reflection are public")
+}
