@@ -3,6 +3,7 @@
 
 mod listener;
 pub(crate) mod metrics;
+mod rules;
 
 use std::sync::Arc;
 
@@ -31,9 +32,10 @@ pub(crate) async fn serve(
     wrong_port: WrongPort,
 ) {
     let (snapshot, disk_space) = (sources.snapshot.clone(), Arc::clone(&sources.disk_space));
+    let gate = Arc::clone(&sources.gate);
     let router = router(snapshot, stopped, disk_space, Arc::new(Metrics::new(sources)));
     let listener = listener::Bounded::new(listener, opener, descriptors);
-    let router = wrong_port.explain(router, "HTTP");
+    let router = wrong_port.explain(rules::enforce(router, gate), "HTTP");
     let _ = axum::serve(listener, router.into_make_service_with_connect_info::<Remote>()).await;
 }
 

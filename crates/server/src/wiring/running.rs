@@ -184,9 +184,10 @@ impl Running {
             protocols: tuning.peer_protocols.clone(),
         };
         let wrong_port = WrongPort { node: config.name.clone(), clients: process.client.clone() };
+        let gate = Gate::new(snapshots.clone(), clock, cluster_key.as_ref());
         let node = NodeHandle {
             name: config.name.clone(),
-            gate: Gate::new(snapshots.clone(), clock, cluster_key.as_ref()),
+            gate: Arc::clone(&gate),
             control: to_control.operators,
             snapshot: snapshots.clone(),
             clock,
@@ -255,6 +256,7 @@ impl Running {
             rejections: ["client", "peer"].map(|port| Arc::new(Rejections::new(port))),
             certificate: certificate.clone(),
             shards: shard_stats,
+            gate,
         };
         let [client, peer, http] = [&ports.client, &ports.peer, &ports.http].map(|it| it.address);
         let ready = Ready { name: config.name.clone(), id: me, client, peer, http };

@@ -18,6 +18,7 @@ use prometheus_client::metrics::exemplar::Exemplar;
 use prometheus_client::registry::{Registry, Unit};
 use tokio::sync::watch;
 
+use crate::api::Gate;
 use crate::engine::{Engine, Figure, FigureKind, Number, Unit as FigureUnit};
 use crate::host::clock::Clock;
 use crate::host::descriptors;
@@ -56,6 +57,7 @@ pub(crate) struct Sources {
     pub(crate) rejections: [Arc<Rejections>; 2],
     pub(crate) certificate: Option<ServerCertificate>,
     pub(crate) shards: Shards,
+    pub(crate) gate: Arc<Gate>,
 }
 
 impl Metrics {
