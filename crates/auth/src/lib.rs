@@ -5,6 +5,7 @@ mod error;
 mod limits;
 mod pattern;
 mod policy;
+pub mod rate;
 mod rights;
 mod security;
 mod token;
