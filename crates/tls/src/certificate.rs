@@ -81,6 +81,10 @@ impl CertificateInfo {
         rustls::client::verify_server_name(&parsed, &name).is_ok()
     }
 
+    pub(crate) fn allows_peer_use(&self) -> bool {
+        self.allows_server_use && self.allows_client_use
+    }
+
     /// Why the certificate is not valid at `now`, as the rest of a sentence about its file.
     pub(crate) fn validity_problem(&self, now: SystemTime) -> Option<String> {
         if now > self.not_after {

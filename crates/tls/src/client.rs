@@ -13,7 +13,7 @@ use crate::certificate::server_name;
 use crate::handshake::Remote;
 use crate::identity::Identity;
 use crate::pem::PemFile;
-use crate::verify::{HostName, Roots, ServerVerifier};
+use crate::verify::{Link, Roots, ServerVerifier};
 use crate::{ClientStream, Error, HandshakeError, IdentityFiles, PROVIDER, Protocol};
 
 /// Which servers a client trusts, and the certificate that it presents, if any. Cheap to clone.
@@ -50,7 +50,7 @@ impl ClientTls {
         ca: Option<PathBuf>,
         identity: Option<&IdentityFiles>,
     ) -> Result<Self, Error> {
-        let verifier = ServerVerifier { roots, host_name: HostName::Checked };
+        let verifier = ServerVerifier { roots, link: Link::Client };
         let builder = ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
             .with_safe_default_protocol_versions()
             .map_err(Error::library)?

@@ -221,6 +221,11 @@ fn refused_by_us(error: &CertificateError, remote: Remote<'_>) -> (Kind, String)
         CertificateError::NotValidYetContext { not_before, .. } => {
             (Kind::Expired, format!("is not valid before {}; check the clocks", date(not_before)))
         }
+        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
+            let problem = "is not for this use; a server needs the extended key usage serverAuth, a \
+                           client clientAuth, and a peer both";
+            (Kind::Other, problem.to_owned())
+        }
         other => (Kind::Other, format!("is not acceptable: {other}; issue it again")),
     };
     (kind, format!("the certificate of {} {problem}", remote.name()))

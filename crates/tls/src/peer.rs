@@ -18,7 +18,7 @@ use crate::handshake::Remote;
 use crate::identity::Identity;
 use crate::reload::{Contents, Watched};
 use crate::server::without_resumption;
-use crate::verify::{ClientCertificate, ClientVerifier, HostName, Roots, ServerVerifier};
+use crate::verify::{ClientVerifier, Link, Roots, ServerVerifier};
 use crate::{
     CertificateInfo, ClientStream, Error, HandshakeError, IdentityFiles, PROVIDER, Reload,
     ServerStream, TlsAcceptor, derive,
@@ -29,8 +29,9 @@ const ALPN: &[u8] = b"kvorum-peer";
 
 /// A node's certificate and the CAs that it trusts, for mutual TLS 1.3.
 ///
-/// Any certificate from a trusted CA counts as a node's. Host names are not checked: the accepting
-/// side has none to check against. Clones share their state.
+/// Any certificate from a trusted CA that allows both server and client use counts as a node's.
+/// Host names are not checked: the accepting side has none to check against. Clones share their
+/// state.
 #[derive(Clone)]
 pub struct PeerTls {
     /// `None` with cluster keys.
@@ -166,8 +167,7 @@ impl fmt::Debug for PeerTls {
 
 impl Current {
     fn new(identity: Identity, roots: Roots) -> Result<Self, Error> {
-        let clients: Arc<dyn ClientCertVerifier> =
-            ClientVerifier::new(roots.clone(), ClientCertificate::Required)?;
+        let clients: Arc<dyn ClientCertVerifier> = ClientVerifier::new(roots.clone(), Link::Peer)?;
         let mut server = ServerConfig::builder_with_provider(Arc::clone(&PROVIDER))
             .with_protocol_versions(&[&TLS13])
             .map_err(Error::library)?
@@ -175,7 +175,7 @@ impl Current {
             .with_cert_resolver(identity.resolver());
         server.alpn_protocols = vec![ALPN.to_vec()];
 
-        let verifier = Arc::new(ServerVerifier { roots, host_name: HostName::Ignored });
+        let verifier = Arc::new(ServerVerifier { roots, link: Link::Peer });
         let mut client = ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
             .with_protocol_versions(&[&TLS13])
             .map_err(Error::library)?
@@ -197,7 +197,7 @@ impl Current {
     fn from_files(contents: Contents, files: &IdentityFiles) -> Result<Self, Error> {
         let Contents { identity, roots } = contents;
         let (leaf, chain) = (&identity.leaf, identity.certified.cert.clone());
-        if !(leaf.allows_server_use && leaf.allows_client_use) {
+        if !leaf.allows_peer_use() {
             let allowed = if leaf.allows_server_use { "server" } else { "client" };
             let problem = format!(
                 "is for {allowed} use only, but a node is both server and client to its peers; \

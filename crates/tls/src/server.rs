@@ -9,7 +9,7 @@ use rustls::ServerConfig;
 use rustls::server::NoServerSessionStorage;
 
 use crate::reload::{Contents, Watched};
-use crate::verify::{ClientCertificate, ClientVerifier};
+use crate::verify::{ClientVerifier, Link};
 use crate::{
     CertificateInfo, Error, IdentityFiles, PROVIDER, Protocol, Reload, ServerStream, TlsAcceptor,
 };
@@ -120,10 +120,9 @@ impl Current {
             .with_safe_default_protocol_versions()
             .map_err(Error::library)?;
         let builder = match roots {
-            Some(roots) => builder.with_client_cert_verifier(ClientVerifier::new(
-                roots,
-                ClientCertificate::Optional,
-            )?),
+            Some(roots) => {
+                builder.with_client_cert_verifier(ClientVerifier::new(roots, Link::Client)?)
+            }
             None => builder.with_no_client_auth(),
         };
         let config = without_resumption(builder.with_cert_resolver(identity.resolver()));

@@ -73,18 +73,33 @@ impl Roots {
     }
 }
 
-/// Whether a server's certificate must name the host that was dialled.
+/// What the connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum HostName {
-    Checked,
-    Ignored,
+pub(crate) enum Link {
+    /// A client and a server: the server must have the name that was dialled, and the client needs
+    /// no certificate.
+    Client,
+    /// Two nodes: names do not matter, and each needs a certificate for both server and client use.
+    /// So a user's certificate from the same CA does not pass for a node's.
+    Peer,
+}
+
+impl Link {
+    fn check_usage(self, leaf: &CertificateDer<'_>) -> Result<(), CertificateError> {
+        let is_node = || CertificateInfo::parse(leaf).is_some_and(|leaf| leaf.allows_peer_use());
+        if self == Self::Client || is_node() {
+            Ok(())
+        } else {
+            Err(CertificateError::InvalidPurpose)
+        }
+    }
 }
 
 /// Verifies the side that accepted the connection.
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
     pub(crate) roots: Roots,
-    pub(crate) host_name: HostName,
+    pub(crate) link: Link,
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -97,6 +112,7 @@ impl ServerCertVerifier for ServerVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let parsed = ParsedCertificate::try_from(leaf)?;
+        self.link.check_usage(leaf)?;
         let root = self.roots.find(leaf, now)?;
         if root.is_none() {
             let (store, algorithms) =
@@ -112,7 +128,7 @@ impl ServerCertVerifier for ServerVerifier {
         }
         // By default `openssl req -x509` writes no names. The file itself identifies the server.
         let is_nameless_root = root.is_some_and(|root| root.names().is_empty());
-        if self.host_name == HostName::Checked && !is_nameless_root {
+        if self.link == Link::Client && !is_nameless_root {
             verify_server_name(&parsed, name).map_err(|_| {
                 let names = CertificateInfo::parse(leaf).map(|leaf| leaf.names().to_vec());
                 let (expected, presented) = (name.to_owned(), names.unwrap_or_default());
@@ -145,32 +161,25 @@ impl ServerCertVerifier for ServerVerifier {
     }
 }
 
-/// Whether a client may connect without a certificate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ClientCertificate {
-    Required,
-    Optional,
-}
-
 /// Verifies the side that opened the connection.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
     roots: Roots,
     chains: Arc<dyn ClientCertVerifier>,
-    certificate: ClientCertificate,
+    link: Link,
 }
 
 impl ClientVerifier {
-    pub(crate) fn new(roots: Roots, certificate: ClientCertificate) -> Result<Arc<Self>, Error> {
+    pub(crate) fn new(roots: Roots, link: Link) -> Result<Arc<Self>, Error> {
         let (store, provider) = (Arc::clone(&roots.store), Arc::clone(&PROVIDER));
         let chains = WebPkiClientVerifier::builder_with_provider(store, provider).build();
-        Ok(Arc::new(Self { roots, chains: chains.map_err(Error::library)?, certificate }))
+        Ok(Arc::new(Self { roots, chains: chains.map_err(Error::library)?, link }))
     }
 }
 
 impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
-        self.certificate == ClientCertificate::Required
+        self.link == Link::Peer
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
@@ -183,6 +192,7 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
+        self.link.check_usage(leaf)?;
         if self.roots.find(leaf, now)?.is_some() {
             return Ok(ClientCertVerified::assertion());
         }
