@@ -3,6 +3,7 @@
 #[cfg(test)]
 mod tests;
 
+use core::fmt::Display;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -105,6 +106,28 @@ impl Change {
             Self::Relax { .. } => "security.relax",
         }
     }
+
+    /// What the change applies to, for logs: for example `shop: write app-*`. It never contains a
+    /// token, even if one was given in place of a name.
+    #[must_use]
+    pub fn subject(&self) -> String {
+        let user = |name: &str, detail: &dyn Display| format!("{}: {detail}", quotable(name));
+        match self {
+            Self::CreateUser { name, rights, token: Some(token), .. } => {
+                user(name, &format_args!("{rights}; token {}", token.id()))
+            }
+            Self::CreateUser { name, rights, .. }
+            | Self::Grant { name, rights }
+            | Self::Revoke { name, rights } => user(name, rights),
+            Self::DropUser { name } | Self::SetLimits { name, .. } => quotable(name),
+            Self::CreateToken { name, token } => user(name, &format_args!("token {}", token.id())),
+            Self::RevokeToken { id } => format!("token {id}"),
+            Self::Audit { keyspaces, is_on: true } => format!("{keyspaces}: on"),
+            Self::Audit { keyspaces, is_on: false } => format!("{keyspaces}: off"),
+            Self::RequirePeerTls | Self::Relax { restores_anonymous: false } => "tls".to_owned(),
+            Self::Require | Self::Relax { .. } => "tls and tokens".to_owned(),
+        }
+    }
 }
 
 /// The facts outside the state that decide whether a change is allowed.
@@ -160,7 +183,7 @@ impl Draft {
                 return Err(SecurityError::Permanent);
             }
             Change::DropUser { name } => {
-                self.users.remove(name).ok_or_else(|| missing(name))?;
+                self.users.remove(name).ok_or_else(|| SecurityError::missing_user(name))?;
             }
             Change::Grant { rights, .. } | Change::Revoke { rights, .. } if rights.is_empty() => {
                 return Err(SecurityError::NoRights);
@@ -204,7 +227,7 @@ impl Draft {
     }
 
     fn user(&mut self, name: &str) -> Result<&mut User, SecurityError> {
-        self.users.get_mut(name).map(Arc::make_mut).ok_or_else(|| missing(name))
+        self.users.get_mut(name).map(Arc::make_mut).ok_or_else(|| SecurityError::missing_user(name))
     }
 
     fn create_user(
@@ -259,8 +282,4 @@ impl Draft {
             Err(SecurityError::StillAudited { keyspaces, pattern })
         })
     }
-}
-
-fn missing(name: &str) -> SecurityError {
-    SecurityError::MissingUser { name: quotable(name) }
 }

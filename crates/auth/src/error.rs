@@ -167,6 +167,14 @@ pub enum SecurityError {
     },
 }
 
+impl SecurityError {
+    /// [`Self::MissingUser`] for a name from a request, which may be long or a misplaced token.
+    #[must_use]
+    pub fn missing_user(name: &str) -> Self {
+        Self::MissingUser { name: quotable(name) }
+    }
+}
+
 /// Input for an error message: shortened, and without a token or key pasted in the wrong place.
 pub(crate) fn quotable(input: &str) -> String {
     let is_key = input.len() >= 64 && input.trim().bytes().all(|byte| byte.is_ascii_hexdigit());

@@ -124,6 +124,7 @@ fn a_token_given_as_a_name_is_not_repeated_in_the_error() {
     for change in [create(name, Rights::all(), None), Change::DropUser { name: name.into() }] {
         let error = try_apply(&Security::default(), &change).unwrap_err();
         assert!(!format!("{error} {error:?}").contains("0707"), "{error}");
+        assert!(!change.subject().contains("0707"));
     }
 }
 

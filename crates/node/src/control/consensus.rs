@@ -11,6 +11,7 @@ pub(super) mod outcome;
 mod proposer;
 pub(super) mod quorum;
 mod recovery;
+pub(super) mod security_requests;
 mod seed_names;
 
 use core::time::Duration;

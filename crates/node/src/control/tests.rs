@@ -13,4 +13,5 @@ mod layout_requests;
 mod membership;
 mod restart;
 mod saving;
+mod security;
 mod status;

@@ -117,7 +117,9 @@ impl ControlLoop {
     ) {
         match event {
             // The operator has given up while the request was queued.
-            ControlEvent::ChangeCatalog { reply, .. } | ControlEvent::ChangeNodes { reply, .. }
+            ControlEvent::ChangeCatalog { reply, .. }
+            | ControlEvent::ChangeNodes { reply, .. }
+            | ControlEvent::ChangeSecurity { reply, .. }
                 if reply.is_closed() => {}
             ControlEvent::ChangeCatalog { change, timeout, reply } => {
                 let ticket = self.changes.start(reply);
@@ -127,6 +129,11 @@ impl ControlLoop {
                 let ticket = self.changes.start(reply);
                 control.change_layout(self.clock.now(), ticket, change, timeout, effects);
             }
+            ControlEvent::ChangeSecurity { request, timeout, reply } => {
+                let ticket = self.changes.start(reply);
+                control.change_security(self.clock.now(), ticket, request, timeout, effects);
+            }
+            ControlEvent::InsecureClients(addresses) => control.offer_client_tls(&addresses),
             ControlEvent::SeedResolved { seed, addresses } => {
                 control.seed_resolved(self.clock.now(), seed, addresses, effects);
             }

@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use kvorum_node::control::SavedState;
-use kvorum_node::{DirectoryId, NodeId};
+use kvorum_node::{DirectoryId, GC_PROTOCOL, NodeId, SECURITY_PROTOCOL};
 use kvorum_vclock::Timestamp;
 use kvorum_wire::v1;
 use prost::Message;
@@ -57,9 +57,12 @@ const VOLUME_ENTRIES: [&str; 9] = [
     "quota.group",
 ];
 
+/// Format 4 marks a directory whose cluster uses peer protocol 10. Earlier builds would ignore its
+/// users, and serve everybody.
+const FORMAT: u32 = 4;
 /// Format 3 marks a directory whose cluster uses peer protocol 9. Earlier builds would ignore its
 /// storage ids, and serve truncated data.
-const FORMAT: u32 = 3;
+const GC_FORMAT: u32 = 3;
 /// The format until then, so that an upgrade can be rolled back. In format 2 the cluster state is
 /// agreed by vote. In format 1 the bootstrap node decided alone.
 const ROLLBACK_FORMAT: u32 = 2;
@@ -357,17 +360,19 @@ impl DataDir {
     /// The file cannot be written.
     pub fn save_state(&self, state: &SavedState) -> io::Result<()> {
         let accepted = state.votes.as_ref().and_then(|votes| votes.acceptor().accepted());
-        let mut states = state.cluster.iter().chain(accepted.map(|(_, cluster)| cluster));
-        if states.any(|cluster| cluster.protocol >= kvorum_node::GC_PROTOCOL) {
-            self.raise_format().map_err(io::Error::other)?;
+        let states = state.cluster.iter().chain(accepted.map(|(_, cluster)| cluster));
+        match states.map(|cluster| cluster.protocol).max().unwrap_or(0) {
+            SECURITY_PROTOCOL.. => self.raise_format(FORMAT).map_err(io::Error::other)?,
+            GC_PROTOCOL => self.raise_format(GC_FORMAT).map_err(io::Error::other)?,
+            _ => {}
         }
         self.replace("cluster.state", &with_checksum(&saved_state_to_wire(state).encode_to_vec()))
     }
 
-    fn raise_format(&self) -> Result<(), DataDirError> {
+    fn raise_format(&self, format: u32) -> Result<(), DataDirError> {
         match self.identity()? {
-            Some(identity) if identity.format < FORMAT => {
-                self.change_identity(|identity| identity.format = FORMAT)
+            Some(identity) if identity.format < format => {
+                self.change_identity(|identity| identity.format = format)
             }
             _ => Ok(()),
         }

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use super::layout_requests::with_request;
 use super::proposer::Proposer;
 use super::quorum::why_undecidable;
+use super::security_requests::{SecurityRequest, with_security_request};
 use crate::control::context::Context;
 use crate::control::topology::Topology;
 use crate::control::{
@@ -23,6 +24,7 @@ const MAX_PENDING: usize = 64;
 pub(in crate::control) enum ChangeKind {
     Keyspace(KeyspaceChange),
     Layout(LayoutRequest),
+    Security(SecurityRequest),
 }
 
 #[derive(Debug)]
@@ -70,7 +72,7 @@ impl Changes {
     ) -> Option<Cluster> {
         while let Some(Change { ticket, kind, .. }) = self.0.front() {
             let (ticket, id) = (*ticket, ChangeId { node: topo.me, ticket: *ticket });
-            let outcome = match changed(topo, current, id, kind) {
+            let outcome = match changed(topo, current, id, kind, cx.now().unix_ms) {
                 Ok((next, keyspace)) if next.version > current.version => {
                     let first = self.0.front_mut();
                     first.into_iter().for_each(|first| {
@@ -147,6 +149,7 @@ fn changed(
     current: &Cluster,
     id: ChangeId,
     kind: &ChangeKind,
+    now_ms: u64,
 ) -> Result<(Cluster, Option<Keyspace>), ChangeError> {
     match kind {
         ChangeKind::Keyspace(change) => {
@@ -165,6 +168,9 @@ fn changed(
             Ok((next, Some(keyspace)))
         }
         ChangeKind::Layout(request) => Ok((with_request(topo, current, id, request)?, None)),
+        ChangeKind::Security(request) => {
+            Ok((with_security_request(topo, current, id, request, now_ms)?, None))
+        }
     }
 }
 

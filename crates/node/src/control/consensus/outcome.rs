@@ -5,7 +5,7 @@ use crate::{CatalogError, Keyspace};
 /// A change that was applied, now or earlier.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changed {
-    /// The affected keyspace after the change, or before it if it was dropped. `None` for layout
+    /// The affected keyspace after the change, or before it if it was dropped. `None` for other
     /// changes.
     pub keyspace: Option<Keyspace>,
     /// A cluster version that contains the change.

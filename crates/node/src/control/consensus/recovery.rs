@@ -72,10 +72,14 @@ pub(super) fn recovered_state(
         ));
     }
     if !is_forced {
+        let users = match current.catalog.security().users().count() {
+            1 => "",
+            _ => ", and so will changes to users: check afterwards that revoked tokens are gone",
+        };
         return Err(format!(
             "{why}. Start them if you can. If they are permanently lost, pass --force to make {} \
              the only voter and continue from version {}; keyspace and layout changes known only \
-             to the lost voters will be lost",
+             to the lost voters will be lost{users}",
             topo.own().name,
             current.version
         ));

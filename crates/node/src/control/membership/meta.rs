@@ -40,6 +40,7 @@ const SIZE_CHANGE_DIVISOR: u64 = 20;
 /// Whether the entry with this key affects the view.
 pub(in crate::control) fn affects_view(key: &str) -> bool {
     !matches!(key, CEILING | PULL | BYTES | DISK_LOW | FAILED | CLOCK | OWES | LOAD)
+        && key != super::client_tls::KEY
         && !super::gc::KEYS.contains(&key)
 }
 

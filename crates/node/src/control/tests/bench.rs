@@ -262,6 +262,19 @@ impl Bench {
         self.perform(address(n), effects);
     }
 
+    pub(super) fn change_security(&mut self, n: u64, ticket: u64, request: SecurityRequest) {
+        let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
+        self.at(n).control.change_security(now, ticket, request, seconds(5), &mut effects);
+        self.perform(address(n), effects);
+    }
+
+    pub(super) fn recover(&mut self, n: u64, is_forced: bool) -> Result<(), String> {
+        let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
+        let recovered = self.at(n).control.recover(now, is_forced, SECRET, &mut effects);
+        self.perform(address(n), effects);
+        recovered
+    }
+
     pub(super) fn report_gc(&mut self, n: u64, report: GcReport) {
         let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
         self.at(n).control.handle_gc_report(now, report, &mut effects);

@@ -1,11 +1,12 @@
 //! Requests to the control thread, and the snapshot that it publishes.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::control::{
     ChangeError, ChangeOutcome, ClusterStatus, Figures, Health, LayoutRequest, MemberEvent,
-    Problem, Status,
+    Problem, SecurityRequest, Status,
 };
 use kvorum_node::{
     Address, Agreement, Cluster, GcStatus, HintQueue, KeyspaceChange, Layout, NodeId,
@@ -48,6 +49,14 @@ pub(crate) enum ControlEvent {
     },
     /// Changes the layout.
     ChangeNodes { change: LayoutRequest, timeout: Duration, reply: oneshot::Sender<ChangeOutcome> },
+    /// Changes users or the security policy.
+    ChangeSecurity {
+        request: SecurityRequest,
+        timeout: Duration,
+        reply: oneshot::Sender<ChangeOutcome>,
+    },
+    /// The addresses of the active anonymous or unencrypted clients of a node with a certificate.
+    InsecureClients(Vec<IpAddr>),
     /// Computes the layout that a change would produce, without applying it.
     PlanNodes { change: LayoutRequest, reply: oneshot::Sender<Result<Arc<Layout>, ChangeError>> },
 }

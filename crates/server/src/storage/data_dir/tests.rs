@@ -95,6 +95,18 @@ fn saved_state_round_trips() {
     assert_eq!(dir.state().unwrap(), state);
 }
 
+#[test]
+fn the_format_rises_with_the_peer_protocol_and_never_falls() {
+    let temp = tempfile::tempdir().unwrap();
+    let dir = DataDir::open(temp.path()).unwrap();
+    dir.save_identity(&DataDir::new_identity(NodeId(1), "lsm".to_owned())).unwrap();
+    for (protocol, format) in [(8, 2), (9, 3), (10, 4), (9, 4)] {
+        let cluster = Some(Arc::new(cluster(1).with_protocol(protocol)));
+        dir.save_state(&SavedState { cluster, ..SavedState::default() }).unwrap();
+        assert_eq!(dir.identity().unwrap().unwrap().format, format, "protocol {protocol}");
+    }
+}
+
 #[cfg(unix)]
 #[test]
 fn the_state_file_is_readable_only_by_its_owner() {

@@ -1,0 +1,134 @@
+//! Tests of changes to users and the security policy.
+
+use core::net::IpAddr;
+
+use kvorum_auth::{Change, RateLimits, Rights, Token};
+
+use super::super::*;
+use super::bench::*;
+use crate::SECURITY_PROTOCOL;
+
+fn secured(config: ControlConfig) -> ControlConfig {
+    ControlConfig { protocols: 7..=SECURITY_PROTOCOL, ..config }
+}
+
+fn three_nodes() -> Bench {
+    let mut bench = Bench::default();
+    for config in [founder(1, 3), new_node(2), new_node(3)] {
+        bench.start(secured(config));
+    }
+    bench.run(seconds(10));
+    bench
+}
+
+fn create_root(seed: u8) -> Change {
+    let token = Some(Token::from_random([seed; 32]).record(WALL, None));
+    let (rights, limits) = (Rights::all(), RateLimits::default());
+    Change::CreateUser { name: "root".into(), rights, limits, token }
+}
+
+/// Requests a change through node `n`, and waits for its outcome.
+fn change(bench: &mut Bench, n: u64, request: impl Into<SecurityRequest>) -> ChangeOutcome {
+    let ticket = bench.now().unix_ms;
+    bench.change_security(n, ticket, request.into());
+    bench.run(seconds(7));
+    bench.at(n).outcomes.remove(&ticket).expect("the change has completed")
+}
+
+fn accepts(bench: &mut Bench, n: u64, seed: u8) -> bool {
+    let token = Token::from_random([seed; 32]);
+    bench.at(n).view().catalog.security().authenticate(token.expose(), WALL).is_ok()
+}
+
+#[test]
+fn of_two_concurrent_creations_only_the_one_whose_token_works_succeeds() {
+    let mut bench = three_nodes();
+    bench.loses = Some(|body| matches!(body, ControlBody::Vote { .. }));
+    for n in [1, 2] {
+        bench.change_security(n, 1, create_root(n as u8).into());
+    }
+    bench.run(seconds(1));
+    bench.loses = None;
+    bench.run(seconds(3));
+    let succeeded = [1, 2].map(|n| bench.at(n).outcomes[&1].is_ok());
+    assert_ne!(succeeded[0], succeeded[1]);
+    for n in 1..=3 {
+        assert_eq!([1, 2].map(|seed| accepts(&mut bench, n, seed)), succeeded, "on n{n}");
+    }
+}
+
+#[test]
+fn an_indeterminate_change_is_applied_at_most_once_and_can_be_repeated() {
+    let mut bench = three_nodes();
+    bench.loses = Some(|body| {
+        matches!(body, ControlBody::AskVote { request: crate::VoteRequest::Accept { .. }, .. })
+    });
+    let error = change(&mut bench, 1, create_root(1)).unwrap_err();
+    assert_eq!(error.kind, ChangeErrorKind::Indeterminate, "{error:?}");
+    bench.loses = None;
+    let version = change(&mut bench, 2, create_root(1)).unwrap().version;
+    assert_eq!(change(&mut bench, 3, create_root(1)).unwrap().version, version);
+    let id = Token::from_random([1; 32]).id();
+    change(&mut bench, 3, Change::RevokeToken { id }).unwrap();
+    bench.run(seconds(10));
+    assert!((1..=3).all(|n| !accepts(&mut bench, n, 1)));
+}
+
+#[test]
+fn users_survive_a_forced_recovery() {
+    let mut bench = three_nodes();
+    change(&mut bench, 1, create_root(1)).unwrap();
+    bench.kill(1);
+    bench.kill(2);
+    bench.run(seconds(30));
+    let before = bench.at(3).view().catalog.version();
+    let warning = bench.recover(3, false).unwrap_err();
+    assert!(warning.contains("revoked tokens"), "{warning}");
+    bench.recover(3, true).unwrap();
+    bench.run(seconds(1));
+    assert!(bench.at(3).view().catalog.version() > before && accepts(&mut bench, 3, 1));
+}
+
+#[test]
+fn users_are_refused_while_a_member_has_an_older_protocol() {
+    let mut bench = upgraded();
+    bench.is_upgraded = false;
+    for n in 1..=3 {
+        let error = change(&mut bench, 1, create_root(1)).unwrap_err();
+        assert!(error.message.contains("need peer protocol 10"), "{error:?}");
+        let left = bench.kill(n);
+        bench.start(secured(again(n, &left)));
+        bench.run(seconds(3));
+    }
+    change(&mut bench, 1, create_root(1)).unwrap();
+    assert_eq!(bench.at(2).disk.cluster.as_ref().unwrap().protocol, SECURITY_PROTOCOL);
+}
+
+#[test]
+fn require_names_members_without_a_certificate_and_clients_of_other_members() {
+    let mut bench = three_nodes();
+    change(&mut bench, 1, create_root(1)).unwrap();
+    change(&mut bench, 1, Change::RequirePeerTls).unwrap();
+    let forced = SecurityRequest { is_forced: true, ..Change::Require.into() };
+    let clients: Vec<IpAddr> = (1..=7).map(|host| [192, 0, 2, host].into()).collect();
+    bench.at(1).control.offer_client_tls(&[]);
+    bench.at(2).control.offer_client_tls(&clients);
+    bench.run(seconds(3));
+    let error = change(&mut bench, 1, forced.clone()).unwrap_err();
+    assert!(error.message.contains("no certificate is known for n3,"), "{error:?}");
+
+    bench.at(3).control.offer_client_tls(&[]);
+    bench.run(seconds(3));
+    let error = change(&mut bench, 1, Change::Require).unwrap_err();
+    assert_eq!(error.kind, ChangeErrorKind::Refused);
+    assert!(error.message.contains("active on n2 (from 192.0.2.1, "), "{error:?}");
+    assert!(error.message.contains("192.0.2.5, 2 more);"), "{error:?}");
+    change(&mut bench, 1, forced).unwrap();
+    assert!(bench.at(3).view().catalog.security().policy().clients_need_tls());
+    change(&mut bench, 1, Change::Require).expect("it is a no-op, whoever was active");
+
+    change(&mut bench, 1, Change::Relax { restores_anonymous: true }).unwrap();
+    bench.at(2).control.offer_client_tls(&[]);
+    bench.run(seconds(3));
+    change(&mut bench, 1, Change::Require).unwrap();
+}
