@@ -5,6 +5,7 @@ mod changes;
 mod compact;
 mod inspect;
 mod layout;
+mod security;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -24,6 +25,7 @@ use crate::runtime::control_loop::{ControlEvent, RepairChange, RepairStatus, Sna
 use crate::storage::compaction::Compactor;
 
 pub(crate) use layout::LayoutReport;
+pub(crate) use security::{IssuedToken, SecurityChanged, SecurityStatus, WhoAmI};
 pub(crate) use verify::VerifyProgress;
 pub(crate) use watch_status::StatusUpdate;
 

@@ -6,11 +6,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_auth::User;
 use kvorum_node::{Catalog, Now, View};
 
 use super::action::Action;
 use super::gate::Gate;
-use super::identity::{Caller, Credentials, Facts, Identity, Method, Origin, Proof, identify};
+use super::identity::{
+    Caller, Credentials, Facts, Holder, Identity, Method, Origin, Proof, identify,
+};
 use super::refusal::Refusal;
 
 /// How often an idle stream checks what can change without a new view: the time and the keys.
@@ -49,6 +52,12 @@ impl Principal {
 
     pub(super) fn caller(&self) -> &Caller {
         &self.0.identity.caller
+    }
+
+    /// The client's user; `None` if it is refused, or holds the cluster key.
+    pub(super) fn user(&self) -> Option<&Arc<User>> {
+        let Ok(Holder::User(user)) = &self.0.identity.holder else { return None };
+        Some(user)
     }
 
     /// How the client has authenticated.

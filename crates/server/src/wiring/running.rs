@@ -211,10 +211,12 @@ impl Running {
             wrong_port: wrong_port.clone(),
             all_drained: Arc::new(Barrier::new(config.shards)),
         };
+        let announcer = Arc::clone(&services.node).keep_announcing_clients();
         let limits = limits(config, tuning, &store);
         let threads = start_threads(config, &process, limits, &unpublished, shared, services)?;
 
         let mut tasks = vec![tokio::spawn(control_loop.run(control, first_effects))];
+        tasks.push(tokio::spawn(announcer));
         tasks.push(tokio::spawn(duplicate::record(snapshots.clone(), saves.clone(), duplicate_of)));
         for name in names.iter().cloned() {
             tasks.push(tokio::spawn(seed_names::resolve(

@@ -49,12 +49,7 @@ impl Admin {
         }
         let version =
             self.change_catalog(KeyspaceChange::Truncate { names }, timeout).await?.version;
-        let view = self.view();
-        let lagging =
-            view.members.values().filter(|it| it.state != State::Left && it.catalog < version);
-        let mut names: Vec<String> = lagging.map(|member| member.name.to_string()).collect();
-        names.sort_unstable();
-        Ok(names)
+        Ok(self.node.unconfirmed(version))
     }
 
     async fn change_catalog(
@@ -144,6 +139,16 @@ impl NodeHandle {
         };
         self.wait_until_known(changed.version, deadline).await;
         Ok(changed)
+    }
+
+    /// The sorted names of the members that are not known to have this catalog version.
+    pub(super) fn unconfirmed(&self, version: u64) -> Vec<String> {
+        let view = self.view();
+        let lagging =
+            view.members.values().filter(|it| it.state != State::Left && it.catalog < version);
+        let mut names: Vec<String> = lagging.map(|member| member.name.to_string()).collect();
+        names.sort_unstable();
+        names
     }
 
     /// Waits briefly until this node and all live members have at least this catalog version.

@@ -4,6 +4,7 @@ mod cluster;
 mod keyspaces;
 mod layout;
 mod maintenance;
+mod security;
 mod status;
 mod trace;
 mod why;
