@@ -35,6 +35,8 @@ pub(crate) use rejections::Rejections;
 const PREFACE: &Preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// How long a new connection waits for the permit or descriptor of one that was closed for it.
 const EVICTION_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long another thread gets to close an evicted connection before one more is evicted.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// The response to HTTP/1 on a gRPC port, readable in a browser or `curl`.
 const WRONG_PROTOCOL: &[u8] =
     b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
@@ -137,42 +139,44 @@ impl Port {
         }
     }
 
-    /// Evicts a connection if a new one needs its place or its descriptor. Returns the new one as
-    /// the error if there is still no descriptor for it.
+    /// Evicts connections if a new one needs a place or a descriptor. Returns the new one as the
+    /// error if there is still no descriptor for it.
     async fn make_room(
         &self,
         stream: TcpStream,
         arriving: &mut Arriving,
     ) -> Result<TcpStream, TcpStream> {
         let Limits { connections, descriptors, .. } = self.limits;
+        if arriving.len() >= connections {
+            arriving.retain(|(_, task)| !task.is_finished());
+        }
+        if arriving.len() >= connections {
+            abort_oldest(arriving).await;
+        }
         let mut fitted = descriptors.fit(stream);
-        if fitted.is_ok() && arriving.len() < connections {
-            return fitted;
-        }
-        arriving.retain(|(_, task)| !task.is_finished());
-        let is_full = arriving.len() >= connections;
-        if fitted.is_ok() && !is_full {
-            return fitted;
-        }
-        let first_arrival = arriving.front().map(|(since, _)| *since);
-        let is_older = |since| first_arrival.is_none_or(|first| since < first);
-        if !is_full && self.evictable().and_then(|mut it| it.oldest()).is_some_and(is_older) {
-            self.unauthenticated().close_oldest();
-        } else if let Some((_, oldest)) = arriving.pop_front() {
-            oldest.abort();
-            let _ = oldest.await;
-        } else {
-            return fitted;
-        }
-        // The descriptor may be closed by another thread.
         let until = Instant::now() + EVICTION_TIMEOUT;
-        loop {
-            fitted = fitted.or_else(|stream| descriptors.fit(stream));
-            if fitted.is_ok() || Instant::now() >= until {
-                return fitted;
+        // Something else may take the descriptor that becomes free, so one may not be enough.
+        while fitted.is_err() && Instant::now() < until && self.evict_oldest(arriving).await {
+            let patience = Instant::now() + CLOSE_TIMEOUT;
+            loop {
+                fitted = fitted.or_else(|stream| descriptors.fit(stream));
+                if fitted.is_ok() || Instant::now() >= patience {
+                    break;
+                }
+                sleep(Duration::from_millis(1)).await;
             }
-            sleep(Duration::from_millis(1)).await;
         }
+        fitted
+    }
+
+    /// Closes the oldest connection that is not entitled to stay. Returns whether there was one.
+    async fn evict_oldest(&self, arriving: &mut Arriving) -> bool {
+        arriving.retain(|(_, task)| !task.is_finished());
+        let is_older = |since| arriving.front().is_none_or(|(first, _)| since < *first);
+        if self.evictable().and_then(|mut it| it.oldest()).is_some_and(is_older) {
+            return self.unauthenticated().close_oldest();
+        }
+        abort_oldest(arriving).await
     }
 
     /// `delayed_since` is the start of a stall that may have delayed the connection.
@@ -234,6 +238,15 @@ impl Port {
     fn unauthenticated(&self) -> MutexGuard<'_, Unauthenticated> {
         self.unauthenticated.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Returns whether there was one.
+async fn abort_oldest(arriving: &mut Arriving) -> bool {
+    let Some((_, oldest)) = arriving.pop_front() else { return false };
+    oldest.abort();
+    // The task holds the descriptor until it ends, unless the handshake thread does.
+    let _ = oldest.await;
+    true
 }
 
 /// Accepts a connection. After a stall, `delayed_since` holds its start until the listen backlog is

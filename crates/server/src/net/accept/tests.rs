@@ -1,6 +1,10 @@
+mod tls;
+mod unauthenticated;
+
 use super::connection::Connection;
 use super::*;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use crate::net::handshake::HandshakeThread;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 
 /// A listener that allows one connection at a time.
 async fn listening() -> (std::net::SocketAddr, mpsc::Receiver<Accepted>, Arc<Rejections>) {
@@ -10,19 +14,36 @@ async fn listening() -> (std::net::SocketAddr, mpsc::Receiver<Accepted>, Arc<Rej
 async fn listening_within(
     descriptors: Bound,
 ) -> (std::net::SocketAddr, mpsc::Receiver<Accepted>, Arc<Rejections>) {
+    listening_with(Plaintext, Limits::new(1, descriptors)).await
+}
+
+async fn listening_with(
+    acceptor: impl Acceptor + 'static,
+    limits: Limits,
+) -> (std::net::SocketAddr, mpsc::Receiver<Accepted>, Arc<Rejections>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let (send, accepted) = mpsc::channel(1);
     let rejections = Arc::new(Rejections::new("client"));
+    let thread = acceptor.tls().map(|_| HandshakeThread::start().unwrap());
     tokio::spawn(accept(
-        (listener, Opener::new(Arc::new(Plaintext), None)),
+        (listener, Opener::new(Arc::new(acceptor), thread)),
         kvorum_wire::plain::SESSION,
         vec![send],
-        Limits::new(1, descriptors),
+        limits,
         Arc::clone(&rejections),
         StallWatch::start(),
     ));
     (address, accepted, rejections)
+}
+
+/// Fails instead of hanging.
+async fn eventually<T>(future: impl Future<Output = T>) -> T {
+    timeout(Duration::from_secs(60), future).await.expect("timed out")
+}
+
+async fn wait_until_closed(mut client: impl AsyncRead + Unpin) {
+    drop(eventually(client.read_to_end(&mut Vec::new())).await);
 }
 
 #[tokio::test]
@@ -56,7 +77,7 @@ async fn idle_connections_do_not_lock_out_clients() {
 }
 
 /// Checks the SETTINGS and GOAWAY frames of a rejection, and returns the reason.
-async fn goaway_reason(mut client: TcpStream) -> String {
+async fn goaway_reason(mut client: impl AsyncRead + Unpin) -> String {
     let mut received = Vec::new();
     client.read_to_end(&mut received).await.ok();
     assert_eq!(received[..9], [0, 0, 0, 4, 0, 0, 0, 0, 0], "settings come first");
