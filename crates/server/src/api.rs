@@ -4,6 +4,7 @@
 
 mod action;
 pub(crate) mod admin;
+mod audit;
 pub(crate) mod data;
 #[cfg(test)]
 mod fixtures;
@@ -14,7 +15,9 @@ mod principal;
 mod refusal;
 
 pub(crate) use action::{Action, Right};
+pub(crate) use audit::{AuditLog, DropCause};
 pub(crate) use gate::Gate;
 pub(crate) use identity::{Bearer, Credentials, Method, Origin};
+pub(crate) use observer::{Listeners, Observer, OpenClient};
 pub(crate) use principal::Principal;
 pub(crate) use refusal::{Refusal, RefusalKind};

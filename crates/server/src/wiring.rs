@@ -1,6 +1,7 @@
 //! Starts a node, connects its components and stops them. The only layer that depends on all
 //! others.
 
+mod audit;
 pub(crate) mod bootstrap_settings;
 pub(crate) mod checkup;
 mod client_tls;

@@ -25,6 +25,9 @@ pub const CLIENT_DESCRIPTORS: &[u8] =
 /// (definitely not) or `indeterminate`.
 pub const OUTCOME_HEADER: &str = "kvorum-outcome";
 
+/// The error metadata with the milliseconds to wait after a rate limit has refused a request.
+pub const RETRY_AFTER_HEADER: &str = "kvorum-retry-after-ms";
+
 /// The maximum size of a client message, in bytes.
 pub const MAX_REQUEST_BYTES: usize = 4 << 20;
 

@@ -205,6 +205,7 @@ impl NodeHandle {
         let about_certificate = self.certificate.iter().flat_map(ServerCertificate::warnings);
         status.warnings.extend(about_certificate.map(|it| format!("{}: {it}", self.name)));
         let snapshot = self.snapshot.borrow().clone();
+        status.warnings.extend(self.gate.observer.warnings(snapshot.view.catalog.security()));
         Ok(StatusReport { status, snapshot, unix_ms: self.clock.now().unix_ms })
     }
 }

@@ -146,8 +146,10 @@ impl<'a> Turn<'a> {
 
     /// Authorises a request and routes it to the shard that owns its key.
     pub(crate) fn submit(&mut self, ticket: Ticket, request: ClientRequest, deadline: Duration) {
-        if let Err(refusal) = self.principal.authorize(request.action()) {
-            return self.shard.refuse(ticket, refusal.kind, refusal.into());
+        match self.principal.admit(&request, self.now) {
+            Ok(None) => {}
+            Ok(Some(observer)) => self.shard.observe(&ticket, observer),
+            Err(refusal) => return self.shard.refuse(ticket, refusal.kind, refusal.into()),
         }
         match request.resolve(&self.view) {
             Ok(request) => self.shard.start(ticket, request, deadline, &self.view, self.now),

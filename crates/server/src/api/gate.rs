@@ -28,9 +28,14 @@ impl Gate {
         snapshot: watch::Receiver<Snapshot>,
         clock: Clock,
         key: Option<&ClusterKey>,
+        observer: Observer,
     ) -> Arc<Self> {
         let key_token = key.map(|key| Token::from_cluster_key(&key.0));
-        Arc::new(Self { snapshot, clock, key_token, observer: Observer })
+        Arc::new(Self { snapshot, clock, key_token, observer })
+    }
+
+    pub(crate) fn observer(&self) -> &Observer {
+        &self.observer
     }
 
     /// Authenticates a client, and authorises the action with which it arrives.
@@ -41,6 +46,7 @@ impl Gate {
     ) -> Result<Principal, Refusal> {
         let principal = Principal::new(Arc::clone(self), credentials);
         principal.authorize(action)?;
+        self.observer.admitted(principal.caller(), action);
         Ok(principal)
     }
 }

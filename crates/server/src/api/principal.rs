@@ -10,11 +10,14 @@ use kvorum_auth::User;
 use kvorum_node::{Catalog, Now, View};
 
 use super::action::Action;
+use super::data::ClientRequest;
 use super::gate::Gate;
 use super::identity::{
     Caller, Credentials, Facts, Holder, Identity, Method, Origin, Proof, identify,
 };
+use super::observer::Meter;
 use super::refusal::Refusal;
+use crate::runtime::shard_loop::ReplyObserver;
 
 /// How often an idle stream checks what can change without a new view: the time and the keys.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,6 +32,7 @@ struct Resolved {
     catalog: Arc<Catalog>,
     has_layout: bool,
     identity: Identity,
+    meter: Meter,
 }
 
 impl Principal {
@@ -46,8 +50,9 @@ impl Principal {
             is_cluster_key: key_token.is_some_and(|token| gate.key_token.as_ref() == Some(token)),
         };
         let identity = identify(origin, &proof, facts);
+        let meter = gate.observer.meter(&identity, view.catalog.security());
         let (catalog, has_layout) = (Arc::clone(&view.catalog), view.layout.is_some());
-        Self(Arc::new(Resolved { gate, proof, catalog, has_layout, identity }))
+        Self(Arc::new(Resolved { gate, proof, catalog, has_layout, identity, meter }))
     }
 
     pub(super) fn caller(&self) -> &Caller {
@@ -83,7 +88,7 @@ impl Principal {
         Self::resolve(Arc::clone(&self.0.gate), self.caller().origin, self.0.proof.clone())
     }
 
-    /// Decides on a request. Every refusal is made here.
+    /// Decides whether the client has the right to an action.
     pub(super) fn authorize(&self, action: Action<'_>) -> Result<(), Refusal> {
         let refusal = match &self.0.identity.holder {
             Ok(holder) if holder.may(action) => return Ok(()),
@@ -92,6 +97,17 @@ impl Principal {
         };
         self.gate().observer.refused(self.caller(), action.shown(), &refusal);
         Err(refusal)
+    }
+
+    /// Authorises a data request and charges it to its user. Returns what has to be told of its
+    /// reply, if anything.
+    pub(super) fn admit(
+        &self,
+        request: &ClientRequest,
+        now: Now,
+    ) -> Result<Option<Arc<dyn ReplyObserver>>, Refusal> {
+        self.authorize(request.action())?;
+        self.0.meter.admit(&self.gate().observer, self.caller(), request, now)
     }
 
     /// Whether the client may know that a keyspace exists.

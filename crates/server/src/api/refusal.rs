@@ -56,6 +56,7 @@ impl From<Refusal> for Failure {
         let kind = match refusal.kind {
             RefusalKind::Unauthenticated | RefusalKind::PermissionDenied => FailureKind::Invalid,
             RefusalKind::NotReady => FailureKind::Rejected,
+            RefusalKind::RateLimited { .. } => FailureKind::Overloaded,
         };
         Self::new(kind, refusal.message)
     }

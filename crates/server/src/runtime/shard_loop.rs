@@ -38,7 +38,8 @@ use next_batch::NextBatch;
 use peers::Peers;
 use sessions::Sessions;
 pub(crate) use sessions::{
-    CallReply, Destination, RefusalKind, Reply, ReplySink, RequestKind, SessionId, Ticket,
+    CallReply, Destination, RefusalKind, Reply, ReplyObserver, ReplySink, RequestKind, SessionId,
+    Ticket,
 };
 pub(crate) use unread::Unread;
 

@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 
 use crate::api::Gate;
 use crate::api::admin::NodeHandle;
+use crate::api::{AuditLog, Listeners, Observer};
 use crate::config::{Config, SecuritySettings, Tuning, default_hints};
 use crate::engine::EngineKind;
 use crate::frontend::http::metrics::Sources;
@@ -43,6 +44,7 @@ use crate::storage::disk_space::{self, DiskSpace};
 use crate::storage::dropped_data::DroppedData;
 use crate::storage::scrub::Verifier;
 use crate::storage::store_failure::{ReopenBackoff, StoreFailure};
+use crate::wiring::audit;
 use crate::wiring::bootstrap_settings::{self, BootstrapSetting};
 use crate::wiring::client_tls;
 use crate::wiring::identity::random;
@@ -82,6 +84,7 @@ pub(crate) struct Running {
     stopping: watch::Sender<bool>,
     listener: ListenerThread,
     tasks: Vec<JoinHandle<()>>,
+    audit_log: Option<Arc<AuditLog>>,
 }
 
 impl Running {
@@ -103,6 +106,8 @@ impl Running {
         let process = Process::new(config, &ports, &data_dir, has_layout)?;
         let Process { clock, actor, .. } = process;
         let me = process.identity.node();
+        let audit_log = security.audit_log.as_deref();
+        let audit_log = audit_log.map(|path| audit::open(path, &config.name, clock)).transpose()?;
         let warnings: Vec<String> =
             config.warnings().into_iter().chain(key_warning.flatten()).collect();
         let in_doubt = process.identity.in_doubt.as_deref();
@@ -184,7 +189,10 @@ impl Running {
             protocols: tuning.peer_protocols.clone(),
         };
         let wrong_port = WrongPort { node: config.name.clone(), clients: process.client.clone() };
-        let gate = Gate::new(snapshots.clone(), clock, cluster_key.as_ref());
+        let [client, peer, http] = [&ports.client, &ports.peer, &ports.http].map(|it| it.address);
+        let listeners = Listeners { client, peer, http };
+        let observer = Observer::new(&config.name, clock, listeners, audit_log.clone());
+        let gate = Gate::new(snapshots.clone(), clock, cluster_key.as_ref(), observer);
         let node = NodeHandle {
             name: config.name.clone(),
             gate: Arc::clone(&gate),
@@ -218,6 +226,8 @@ impl Running {
         let mut tasks = vec![tokio::spawn(control_loop.run(control, first_effects))];
         tasks.push(tokio::spawn(announcer));
         tasks.push(tokio::spawn(duplicate::record(snapshots.clone(), saves.clone(), duplicate_of)));
+        tasks.push(tokio::spawn(audit::warn_if_exposed(Arc::clone(&gate), snapshots.clone())));
+        tasks.extend(audit_log.clone().map(audit::reopen_on_hangup).map(tokio::spawn));
         for name in names.iter().cloned() {
             tasks.push(tokio::spawn(seed_names::resolve(
                 name,
@@ -260,7 +270,6 @@ impl Running {
             shards: shard_stats,
             gate,
         };
-        let [client, peer, http] = [&ports.client, &ports.peer, &ports.http].map(|it| it.address);
         let ready = Ready { name: config.name.clone(), id: me, client, peer, http };
         let acceptors = Acceptors {
             clients: client_tls::acceptor(Protocol::Grpc, certificate.as_ref(), &snapshots),
@@ -289,6 +298,7 @@ impl Running {
             stopping,
             listener,
             tasks,
+            audit_log,
         })
     }
 
@@ -350,6 +360,9 @@ impl Running {
         self.listener.stop().await;
         for task in self.tasks {
             let _ = task.await;
+        }
+        if let Some(log) = self.audit_log {
+            let _ = tokio::task::spawn_blocking(move || log.flush()).await;
         }
         let Store { engine, disks, failure, .. } = self.store;
         drop(disks);

@@ -2,6 +2,7 @@
 //! taking over another member's identity or to reopen its store.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
@@ -53,6 +54,18 @@ pub enum ServerError {
         address: SocketAddr,
         /// The flag that sets it.
         flag: &'static str,
+        /// The OS error.
+        source: std::io::Error,
+    },
+    /// The audit log cannot be opened. The cause is the error's source.
+    #[error(
+        "cannot open the audit log {}; create its directory and allow this user to write there, or \
+         choose another --audit-log",
+        path.display()
+    )]
+    AuditLog {
+        /// The file.
+        path: PathBuf,
         /// The OS error.
         source: std::io::Error,
     },

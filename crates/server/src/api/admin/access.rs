@@ -37,8 +37,14 @@ impl Admin {
         actions.iter().try_for_each(|action| principal.authorize(*action))?;
         let mut report = Report { principal, actions, outcome: Outcome::Indeterminate };
         let result = change(&self.node).await;
-        report.outcome = result.as_ref().map_or_else(outcome_of, |_| Outcome::Applied);
+        report.set_outcome(&result);
         result
+    }
+
+    /// For a change that goes on after [`Self::administer`] has reported its start.
+    pub(super) fn report_end(&self, action: &'static Action<'static>) -> Report<'static> {
+        let actions = std::slice::from_ref(action);
+        Report { principal: self.principal.clone(), actions, outcome: Outcome::Indeterminate }
     }
 
     /// Completes when the client may no longer continue an action that takes time.
@@ -52,10 +58,16 @@ impl Admin {
 }
 
 /// Reports when it is dropped, because a change goes on even if its client disconnects.
-struct Report<'a> {
+pub(super) struct Report<'a> {
     principal: Principal,
     actions: &'a [Action<'a>],
     outcome: Outcome,
+}
+
+impl Report<'_> {
+    pub(super) fn set_outcome<T>(&mut self, result: &Result<T, AdminError>) {
+        self.outcome = result.as_ref().map_or_else(outcome_of, |_| Outcome::Applied);
+    }
 }
 
 impl Drop for Report<'_> {
@@ -71,8 +83,8 @@ fn outcome_of(error: &AdminError) -> Outcome {
     let is_indeterminate = match error {
         AdminError::Request(failure) => failure.kind == FailureKind::Indeterminate,
         AdminError::Change(error) => error.kind == ChangeErrorKind::Indeterminate,
-        AdminError::Refused(_) => false,
-        AdminError::Internal(_) => true,
+        // The client has lost its right while the action was under way.
+        AdminError::Refused(_) | AdminError::Internal(_) => true,
     };
     if is_indeterminate { Outcome::Indeterminate } else { Outcome::Rejected }
 }

@@ -7,10 +7,11 @@ use kvorum_node::control::ChangeErrorKind;
 use kvorum_node::{Failure, FailureKind, StoreError};
 use tokio::sync::mpsc;
 
-use super::{Action, Admin, AdminError, NodeHandle, Right};
+use super::{Action, Admin, AdminError, NodeHandle, Right, access};
 use crate::storage::compaction::Compacted;
 
 const COMPACT: Action<'static> = Action::new("compact", Right::Admin);
+const END: Action<'static> = Action::new("compact.end", Right::Admin);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// `None` while the compaction is waiting or running.
@@ -27,7 +28,8 @@ impl Admin {
                 Failure::new(FailureKind::Overloaded, message)
             })?;
             let (sender, reports) = mpsc::channel(1);
-            tokio::spawn(feed(Arc::clone(node), compaction, self.until_refused(COMPACT), sender));
+            let (refused, end) = (self.until_refused(COMPACT), self.report_end(&END));
+            tokio::spawn(feed(Arc::clone(node), compaction, refused, end, sender));
             Ok(reports)
         })
         .await
@@ -40,6 +42,7 @@ async fn feed(
     node: Arc<NodeHandle>,
     compaction: impl Future<Output = Result<Compacted, StoreError>>,
     refused: impl Future<Output = AdminError>,
+    mut end: access::Report<'static>,
     out: mpsc::Sender<Report>,
 ) {
     tokio::pin!(compaction, refused);
@@ -59,5 +62,7 @@ async fn feed(
             _ = ticks.tick() => drop(out.try_send(Ok(None))),
         }
     };
+    end.set_outcome(&last);
+    drop(end);
     let _ = out.send(last).await;
 }

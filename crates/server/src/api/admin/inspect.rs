@@ -68,14 +68,18 @@ impl Admin {
 
     /// Executes a request and records its steps.
     pub(crate) async fn trace(&self, request: ClientRequest) -> Result<Traced, AdminError> {
-        let view = self.authorize(request.action())?.view();
-        let request = request.resolve(&view)?;
+        let observer = self.principal.resolve_again().admit(&request, self.node.clock.now())?;
+        let report = |response: &Response| observer.iter().for_each(|it| it.on_reply(response));
+        let request = request.resolve(&self.view());
+        let request = request.inspect_err(|failure| report(&Response::Failed(failure.clone())))?;
         let is_write = request.operation.is_write();
         let traced = shard_loop::with(|shard| shard.trace(request)).await;
-        Ok(traced.unwrap_or_else(|_| {
+        let traced = traced.unwrap_or_else(|_| {
             let kind = if is_write { FailureKind::Indeterminate } else { FailureKind::Rejected };
             let response = Response::Failed(Failure::new(kind, "the node has stopped"));
             Traced { response, steps: Vec::new() }
-        }))
+        });
+        report(&traced.response);
+        Ok(traced)
     }
 }

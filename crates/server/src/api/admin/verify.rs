@@ -7,12 +7,13 @@ use kvorum_node::control::ChangeErrorKind;
 use kvorum_node::{Failure, FailureKind};
 use tokio::sync::{mpsc, watch};
 
-use super::{Action, Admin, AdminError, NodeHandle, Right};
+use super::{Action, Admin, AdminError, NodeHandle, Right, access};
 use crate::engine::Checked;
 use crate::runtime::control_loop::ControlEvent;
 use crate::storage::scrub::Progress;
 
 const VERIFY: Action<'static> = Action::new("verify", Right::Admin);
+const END: Action<'static> = Action::new("verify.end", Right::Admin);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the final report may take to reach the client. If there is corruption, the store
 /// restarts afterwards.
@@ -40,7 +41,8 @@ impl Admin {
                 Failure::new(FailureKind::Overloaded, message)
             })?;
             let (sender, reports) = mpsc::channel(1);
-            tokio::spawn(feed(Arc::clone(node), progress, self.until_refused(VERIFY), sender));
+            let (refused, end) = (self.until_refused(VERIFY), self.report_end(&END));
+            tokio::spawn(feed(Arc::clone(node), progress, refused, end, sender));
             Ok(reports)
         })
         .await
@@ -53,6 +55,7 @@ async fn feed(
     node: Arc<NodeHandle>,
     mut progress: watch::Receiver<Progress>,
     refused: impl Future<Output = AdminError>,
+    mut end: access::Report<'static>,
     out: mpsc::Sender<Report>,
 ) {
     tokio::pin!(refused);
@@ -73,10 +76,14 @@ async fn feed(
         };
         let report = error.map_or_else(|| report(progress.borrow().clone()), Err);
         let is_final = report.as_ref().map_or(true, |report| report.result.is_some());
+        if is_final {
+            end.set_outcome(&report);
+        }
         if out.send(report).await.is_err() || is_final {
             break;
         }
     }
+    drop(end);
     let _ = tokio::time::timeout(FINAL_REPORT_TIMEOUT, out.closed()).await;
 }
 

@@ -151,6 +151,9 @@ pub(super) fn failure_to_wire(failure: Failure, refusal: Option<RefusalKind>) ->
     let denial = match refusal {
         Some(RefusalKind::Unauthenticated) => v1::error::Denial::Unauthenticated,
         Some(RefusalKind::PermissionDenied) => v1::error::Denial::PermissionDenied,
+        Some(RefusalKind::RateLimited { retry_after_ms }) => {
+            return v1::Error { retry_after_ms, ..error_to_wire(failure) };
+        }
         Some(RefusalKind::NotReady) | None => v1::error::Denial::Unspecified,
     };
     v1::Error { denial: denial.into(), ..error_to_wire(failure) }

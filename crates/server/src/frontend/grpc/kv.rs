@@ -136,6 +136,7 @@ impl v1::kv_server::Kv for KvService {
         let mut scan = request.into_inner();
         tokio::spawn(async move {
             let _permit = permit;
+            let mut has_begun = false;
             loop {
                 // The client's deadline applies to the whole stream, not to each page.
                 let page = match call(
@@ -152,9 +153,19 @@ impl v1::kv_server::Kv for KvService {
                         );
                     }
                     Err(status) => {
+                        // A scan is at least one request per partition. Once it has begun, a rate
+                        // limit slows it down instead of ending it.
+                        let wait = status::retry_after(&status);
+                        let wait = wait.filter(|wait| has_begun && *wait <= SCAN_READ_TIMEOUT);
+                        if let Some(wait) = wait
+                            && tokio::time::timeout(wait, pages.closed()).await.is_err()
+                        {
+                            continue;
+                        }
                         return drop(pages.send_timeout(Err(status), SCAN_READ_TIMEOUT).await);
                     }
                 };
+                has_begun = true;
                 let (found, next) = (page.rows.len() as u64, page.next.clone());
                 if pages.send_timeout(Ok(page), SCAN_READ_TIMEOUT).await.is_err() {
                     // The send also fails if the client has disconnected.

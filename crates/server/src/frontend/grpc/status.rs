@@ -1,9 +1,11 @@
 //! Converts errors to gRPC statuses. The metadata `kvorum-outcome` indicates whether the request
 //! may have been applied.
 
+use std::time::Duration;
+
 use kvorum_node::Failure;
 use kvorum_node::control::{ChangeError, ChangeErrorKind};
-use kvorum_wire::v1;
+use kvorum_wire::{RETRY_AFTER_HEADER, v1};
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
@@ -57,7 +59,16 @@ pub(super) fn of_error(error: v1::Error) -> Status {
         }
     };
     status.metadata_mut().insert("kvorum-outcome", MetadataValue::from_static(outcome));
+    if error.retry_after_ms > 0 {
+        status.metadata_mut().insert(RETRY_AFTER_HEADER, error.retry_after_ms.into());
+    }
     status
+}
+
+/// The wait time of a request that a rate limit has refused.
+pub(super) fn retry_after(status: &Status) -> Option<Duration> {
+    let millis = status.metadata().get(RETRY_AFTER_HEADER)?.to_str().ok()?;
+    millis.parse().ok().map(Duration::from_millis)
 }
 
 fn of_change(error: ChangeError) -> Status {

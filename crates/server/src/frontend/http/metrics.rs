@@ -1,5 +1,6 @@
 //! Prometheus metrics. Values are collected on each scrape.
 
+mod audit;
 mod exposition;
 mod gc;
 mod tls;
@@ -118,6 +119,7 @@ impl Sources {
                     .with_unit(FigureUnit::Bytes),
             );
         }
+        figures.extend(audit::figures(self.gate.observer()));
         let control = self.snapshot.borrow().figures;
         let Figures {
             clock_refusals,

@@ -64,6 +64,7 @@ fn refuse(Refusal { kind, message }: Refusal) -> Response {
         }
         RefusalKind::PermissionDenied => (StatusCode::FORBIDDEN, body).into_response(),
         RefusalKind::NotReady => (StatusCode::SERVICE_UNAVAILABLE, body).into_response(),
+        RefusalKind::RateLimited { .. } => (StatusCode::TOO_MANY_REQUESTS, body).into_response(),
     }
 }
 
@@ -84,7 +85,10 @@ mod tests {
         let view = View::new(NodeId(1), None, None, Arc::default(), Default::default(), "dc", None);
         let (_, snapshot) = watch::channel(Snapshot::initial(&Arc::new(view)));
         let router = Router::new().route("/metrics", get("")).route("/new", get(""));
-        let router = enforce(router, Gate::new(snapshot, Clock::start(), None));
+        let router = enforce(
+            router,
+            Gate::new(snapshot, Clock::start(), None, crate::api::Observer::detached()),
+        );
         for (path, status) in [("/metrics", 200), ("/new", 403), ("/missing", 404)] {
             let remote = ConnectInfo(Remote::detached(None, false, None));
             let request = Request::get(path).extension(remote).body(Body::empty()).unwrap();

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::{
@@ -36,6 +37,12 @@ pub(crate) trait ReplySink {
     fn wake(&self);
 }
 
+/// Is shown the response to a request, under the same rules as a [`ReplySink`]. If the session is
+/// closed first, it is only dropped.
+pub(crate) trait ReplyObserver: Send + Sync {
+    fn on_reply(&self, response: &Response);
+}
+
 /// The type of a request, which is all that admission needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequestKind {
@@ -54,6 +61,8 @@ pub(crate) enum RefusalKind {
     PermissionDenied,
     /// This node does not know the users yet. Another node may accept the request.
     NotReady,
+    /// The user has used up a rate limit.
+    RateLimited { retry_after_ms: u32 },
 }
 
 #[derive(Debug)]
@@ -114,6 +123,7 @@ struct Pending {
     kind: RequestKind,
     reserved_bytes: usize,
     refusal: Option<RefusalKind>,
+    observer: Option<Arc<dyn ReplyObserver>>,
 }
 
 impl Sessions {
@@ -166,6 +176,11 @@ impl Sessions {
         }
     }
 
+    fn pending(&mut self, ticket: &Ticket) -> Option<&mut Pending> {
+        let ClientRef { session, request } = ticket.from;
+        self.open.get_mut(&session)?.pending.get_mut(request as usize)
+    }
+
     /// Registers a request, and returns whether it is within the session's limit.
     fn register(&mut self, id: SessionId, pending: Pending) -> Option<(ClientRef, bool)> {
         let session = self.open.get_mut(&id.0)?;
@@ -181,7 +196,10 @@ impl Sessions {
         let Some(session) = self.open.get_mut(&to.session) else { return };
         let Some(pending) = session.pending.try_remove(to.request as usize) else { return };
         session.reserved_bytes -= pending.reserved_bytes;
-        let Pending { id, kind, refusal, .. } = pending;
+        let Pending { id, kind, refusal, observer, .. } = pending;
+        if let Some(observer) = observer {
+            observer.on_reply(&response);
+        }
         let mut reply =
             Reply { id, kind, weight: weight(&response), response, refusal, partitions };
         if let Destination::Stream(sink) = &mut session.destination {
@@ -243,7 +261,13 @@ impl ShardLoop {
     ) -> Option<Ticket> {
         let page = if kind == RequestKind::Scan { SCAN_BYTES } else { 0 };
         let least = self.pair_bytes().min(DEFAULT_PAIR_BYTES as usize);
-        let pending = Pending { id, kind, reserved_bytes: page + bytes.max(least), refusal: None };
+        let pending = Pending {
+            id,
+            kind,
+            reserved_bytes: page + bytes.max(least),
+            refusal: None,
+            observer: None,
+        };
         let (from, fits) = self.sessions.register(session, pending)?;
         let rejection = if self.draining {
             Failure::new(FailureKind::Rejected, STOPPING)
@@ -283,12 +307,16 @@ impl ShardLoop {
 
     /// Fails a request, and tells its front end that it was refused.
     pub(crate) fn refuse(&mut self, ticket: Ticket, kind: RefusalKind, failure: Failure) {
-        let ClientRef { session, request } = ticket.from;
-        let session = self.sessions.open.get_mut(&session);
-        if let Some(pending) = session.and_then(|it| it.pending.get_mut(request as usize)) {
+        if let Some(pending) = self.sessions.pending(&ticket) {
             pending.refusal = Some(kind);
         }
         self.fail(ticket, failure);
+    }
+
+    pub(crate) fn observe(&mut self, ticket: &Ticket, observer: Arc<dyn ReplyObserver>) {
+        if let Some(pending) = self.sessions.pending(ticket) {
+            pending.observer = Some(observer);
+        }
     }
 
     pub(super) fn start_here(
@@ -326,7 +354,13 @@ impl ShardLoop {
         sender: oneshot::Sender<Traced>,
     ) {
         let session = self.sessions.open(Destination::Trace(sender));
-        let pending = Pending { id: 0, kind: RequestKind::Get, reserved_bytes: 0, refusal: None };
+        let pending = Pending {
+            id: 0,
+            kind: RequestKind::Get,
+            reserved_bytes: 0,
+            refusal: None,
+            observer: None,
+        };
         if let Some((from, _)) = self.sessions.register(session, pending) {
             self.shard.follow(from);
             self.start_here(from, request, deadline, self.clock().elapsed());

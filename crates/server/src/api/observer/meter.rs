@@ -1,0 +1,137 @@
+//! What happens to a data request after it has been authorised: the rate limit, the note that its
+//! client is active, and the audit line. A request to which none of them applies costs three
+//! comparisons.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use kvorum_auth::Security;
+use kvorum_auth::rate::Exceeded;
+use kvorum_node::{FailureKind, Now, Operation, Response};
+
+use super::allowances::Allowance;
+use super::{Observer, Outcome, entry, is_open};
+use crate::api::audit::{AuditLog, Class, Entry};
+use crate::api::data::ClientRequest;
+use crate::api::identity::{Caller, Holder, Identity};
+use crate::api::refusal::{Refusal, RefusalKind};
+use crate::runtime::shard_loop::ReplyObserver;
+
+/// The part of a principal that is looked up once, and used for each request.
+pub(in crate::api) struct Meter {
+    allowance: Option<Arc<Allowance>>,
+    /// The policy, if it audits any keyspace and this node has an audit log.
+    auditing: Option<(Arc<Security>, Arc<AuditLog>)>,
+    /// For an anonymous or unencrypted client, the last second in which it was noted as active.
+    noted_second: Option<AtomicU64>,
+}
+
+impl Observer {
+    pub(in crate::api) fn meter(&self, identity: &Identity, security: &Arc<Security>) -> Meter {
+        let allowance = match &identity.holder {
+            Ok(Holder::User(user)) => self.allowances.of(user, security, self.clock),
+            Ok(Holder::ClusterKey) | Err(_) => None,
+        };
+        let log = self.audit.as_ref().filter(|_| !security.policy().audited().is_empty());
+        Meter {
+            allowance,
+            auditing: log.map(|log| (Arc::clone(security), Arc::clone(log))),
+            noted_second: is_open(&identity.caller).then(AtomicU64::default),
+        }
+    }
+}
+
+impl Meter {
+    /// Charges a request to its user. Returns what has to be told of its reply, if anything.
+    pub(in crate::api) fn admit(
+        &self,
+        observer: &Observer,
+        caller: &Caller,
+        request: &ClientRequest,
+        now: Now,
+    ) -> Result<Option<Arc<dyn ReplyObserver>>, Refusal> {
+        if self.noted_second.as_ref().is_some_and(|noted| is_first_in_second(noted, now)) {
+            observer.note_open_client(caller, now.unix_ms);
+        }
+        if let Some(allowance) = &self.allowance
+            && let Err(exceeded) = allowance.limiter.admit(bytes(&request.operation), now.elapsed)
+        {
+            let refusal = rate_limited(caller, exceeded);
+            // A line for each would let one user's flood push out the refusals of all others.
+            if is_first_in_second(&allowance.audited_second, now) {
+                observer.refused(caller, request.action(), &refusal);
+            } else {
+                observer.count(refusal.kind);
+            }
+            return Err(refusal);
+        }
+        let allowance = self.allowance.as_ref().filter(|_| !request.operation.is_write()).cloned();
+        Ok(match &self.auditing {
+            Some((security, log)) if security.policy().audits(&request.keyspace) => {
+                let entry = Some(entry(caller, request.action(), Outcome::Indeterminate.name()));
+                let (log, outcome) = (Arc::clone(log), OnceLock::new());
+                Some(Arc::new(AuditedRequest { log, entry, outcome, allowance }))
+            }
+            _ => allowance.map(|allowance| allowance as _),
+        })
+    }
+}
+
+/// Writes its line when it is dropped, because a request goes on even if its client disconnects.
+struct AuditedRequest {
+    log: Arc<AuditLog>,
+    entry: Option<Entry>,
+    outcome: OnceLock<Outcome>,
+    allowance: Option<Arc<Allowance>>,
+}
+
+impl ReplyObserver for AuditedRequest {
+    fn on_reply(&self, response: &Response) {
+        let _ = self.outcome.set(match response {
+            Response::Failed(it) if it.kind == FailureKind::Indeterminate => Outcome::Indeterminate,
+            Response::Failed(_) => Outcome::Rejected,
+            _ => Outcome::Applied,
+        });
+        if let Some(allowance) = &self.allowance {
+            allowance.on_reply(response);
+        }
+    }
+}
+
+impl Drop for AuditedRequest {
+    fn drop(&mut self) {
+        if let Some(entry) = self.entry.take() {
+            let outcome = self.outcome.get().map_or(entry.outcome, |outcome| outcome.name());
+            self.log.record(Class::Data, || Entry { outcome, ..entry });
+        }
+    }
+}
+
+/// Whether this is the first call for `last` in the current second.
+fn is_first_in_second(last: &AtomicU64, now: Now) -> bool {
+    let second = now.unix_ms / 1000;
+    last.load(Ordering::Relaxed) != second && last.swap(second, Ordering::Relaxed) != second
+}
+
+/// The bytes that a request is charged before it starts.
+fn bytes(operation: &Operation) -> u64 {
+    let bytes = match operation {
+        Operation::Put { key, value, .. } => key.len() + value.len(),
+        Operation::Get { key, .. } | Operation::Delete { key, .. } | Operation::Why { key } => {
+            key.len()
+        }
+        Operation::Scan(_) => 0,
+    };
+    bytes as u64
+}
+
+fn rate_limited(caller: &Caller, exceeded: Exceeded) -> Refusal {
+    let Exceeded { unit, per_second, wait, .. } = exceeded;
+    let retry_after_ms = u32::try_from(wait.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX);
+    let message = format!(
+        "rate limit exceeded: the user `{}` is limited to {per_second} {unit} a second on each \
+         node (see `kvctl user limit`); retry in {retry_after_ms} ms",
+        caller.user.as_deref().unwrap_or_default()
+    );
+    Refusal { kind: RefusalKind::RateLimited { retry_after_ms }, message }
+}
