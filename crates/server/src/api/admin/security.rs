@@ -46,7 +46,7 @@ pub(crate) struct IssuedToken {
 impl Admin {
     pub(crate) fn who_am_i(&self) -> Result<WhoAmI, AdminError> {
         let principal = self.principal.resolve_again();
-        principal.authorize(Action::new("user.whoami", Right::Connect))?;
+        principal.authorize(Action::new("whoami", Right::Connect))?;
         let caller = principal.caller();
         let (token_id, is_encrypted) = (caller.token_id, caller.origin.is_encrypted);
         Ok(WhoAmI { user: principal.user().cloned(), token_id, is_encrypted })
