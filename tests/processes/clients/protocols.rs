@@ -127,8 +127,13 @@ fn grpc_health_follows_readiness() {
 #[test]
 fn reflection_supports_v1_and_v1alpha() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
-    let services =
-        ["grpc.health.v1.Health", "kvorum.v1.Admin", "kvorum.v1.Kv", "kvorum.v1.Maintenance"];
+    let services = [
+        "grpc.health.v1.Health",
+        "kvorum.v1.Admin",
+        "kvorum.v1.Kv",
+        "kvorum.v1.Maintenance",
+        "kvorum.v1.Security",
+    ];
     block_on(async {
         let channel = connect(cluster.node("n1")).await;
         let request = reflection::ServerReflectionRequest {

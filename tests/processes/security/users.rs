@@ -44,6 +44,7 @@ fn an_open_cluster_gets_users_once_it_is_upgraded_and_keeps_them() {
     assert_contains(&refusal(cluster.kvctl("n2", &create)), "need peer protocol 10");
 
     cluster.node_mut("n1").variables.retain(|(name, _)| *name != PROTOCOLS);
+    cluster.node_mut("n1").kill();
     cluster.node_mut("n1").restart();
     wait_for("the cluster to accept users", || {
         cluster
@@ -98,7 +99,8 @@ fn an_open_cluster_gets_users_once_it_is_upgraded_and_keeps_them() {
 #[test]
 fn required_security_locks_out_only_strangers() {
     let secrets = Secrets::new();
-    let mut cluster = Cluster::start(3, &secrets.node_flags());
+    let audit_log = secrets.path("audit.log");
+    let mut cluster = Cluster::bootstrap(3, &["--audit-log", &audit_log], &secrets.node_flags());
     let require = secrets.as_admin(&["security", "require"]);
     let forced = secrets.as_admin(&["security", "require", "--force"]);
     let refused = wait_for("n1 to hear of a client of n2", || {
@@ -133,9 +135,9 @@ fn required_security_locks_out_only_strangers() {
     let create = secrets.as_admin(&["token", "create", "root"]);
     let root = token_file(&cluster, "n1", "new.token", &create);
     wait_for("the audit log to record who made the token", || {
-        let log = cluster.node("n1").log();
+        let log = std::fs::read_to_string(&audit_log).ok()?;
         log.lines()
-            .any(|it| it.contains("token.create") && it.contains("cluster-key"))
+            .any(|it| it.contains(r#""action":"token.create""#) && it.contains("cluster-key"))
             .then_some(())
     });
     let whoami = secrets.with_tls(&with_token(&root, &["whoami"]));
@@ -143,11 +145,21 @@ fn required_security_locks_out_only_strangers() {
         cluster.kvctl("n3", &whoami).status.success().then_some(())
     });
 
+    // A node that joins later without a certificate says why it serves nobody.
+    let seed = cluster.node("n1").peer.clone();
+    let flags = ["--seeds", &seed, "--cluster-key-file", &secrets.cluster_key, "--weight", "0"];
+    let directory = tempfile::tempdir().unwrap();
+    let mut late = Node::configured(directory.path(), "n4", &flags);
+    late.launch();
+    wait_for("n4 to warn", || late.log().contains("this node has no certificate").then_some(()));
+    drop(late);
+
     // Two of three nodes are down. The third needs neither of them, even after a restart.
     cluster.node_mut("n1").kill();
     cluster.node_mut("n2").kill();
     let get = secrets.with_tls(&with_token(&root, &["get", "k", "-r", "one"]));
     assert_eq!(cluster.run("n3", &get).trim(), "v");
+    cluster.node_mut("n3").kill();
     cluster.node_mut("n3").restart();
     assert_contains(&cluster.run("n3", &whoami), "root");
     refusal(cluster.kvctl("n3", &secrets.with_tls(&["get", "k", "-r", "one"])));
