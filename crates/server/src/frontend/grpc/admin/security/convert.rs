@@ -5,7 +5,11 @@ use std::time::UNIX_EPOCH;
 use kvorum_auth::{Access, CLUSTER_KEY_USER, Policy, RateLimits, Rights, TokenRecord, User};
 use kvorum_wire::v1;
 
+use crate::api::OpenClient;
 use crate::api::admin::{AdminError, IssuedToken, SecurityChanged, SecurityStatus, WhoAmI};
+
+/// The most clients that a status lists.
+const MAX_CLIENTS: usize = 256;
 
 pub(super) fn rights_from_wire(wire: Option<v1::Rights>) -> Result<Rights, AdminError> {
     let v1::Rights { read, write, manage, monitor, admin } = wire.unwrap_or_default();
@@ -60,7 +64,14 @@ pub(super) fn issued(issued: IssuedToken, name: &str, now_ms: u64) -> v1::Create
 }
 
 pub(super) fn status(node: String, status: &SecurityStatus) -> v1::SecurityStatusResponse {
-    let SecurityStatus { security, unix_ms, .. } = status;
+    let SecurityStatus { security, clients, unix_ms, .. } = status;
+    let client = |client: &OpenClient| v1::InsecureClient {
+        address: client.address.to_string(),
+        user: client.user.to_string(),
+        anonymous: client.is_anonymous,
+        unencrypted: !client.is_encrypted,
+        idle_ms: unix_ms.saturating_sub(client.last_seen_ms),
+    };
     let expires = status.certificate_expires.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
     v1::SecurityStatusResponse {
         node,
@@ -72,8 +83,8 @@ pub(super) fn status(node: String, status: &SecurityStatus) -> v1::SecurityStatu
         peer_tls: status.offers_peer_tls,
         client_tls: status.certificate_expires.is_some(),
         certificate_expires_ms: expires.map_or(0, |since_epoch| since_epoch.as_millis() as u64),
-        clients: Vec::new(),
-        clients_omitted: 0,
+        clients: clients.iter().take(MAX_CLIENTS).map(client).collect(),
+        clients_omitted: clients.len().saturating_sub(MAX_CLIENTS) as u64,
         supported: status.is_supported,
     }
 }
