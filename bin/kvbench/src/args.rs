@@ -13,6 +13,7 @@ use std::ffi::OsString;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum};
+use kvorum_cli::CredentialArgs;
 use kvorum_loadgen::driver::Rate;
 
 pub(crate) use check::{CheckArgs, Model};
@@ -37,11 +38,13 @@ pub(crate) use verify::VerifyArgs;
 
 Exit codes: 0 success, clean, or linearizable; 1 most operations failed, all reads missed, a check
 failed, or not linearizable; 2 usage error or unreadable history; 3 cluster unreachable or
-unavailable; 4 request rejected (limits); 5 any other error."
+unavailable; 4 request rejected (limits, rights); 5 any other error."
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
     pub(crate) command: Command,
+    #[command(flatten)]
+    pub(crate) credentials: CredentialArgs,
 }
 
 #[derive(Debug, Subcommand)]

@@ -25,13 +25,14 @@ fn main() -> ExitCode {
 }
 
 fn perform(args: Args) -> Result<ExitCode, Error> {
+    let credentials = || args.credentials.load();
     match args.command {
-        Command::Load(args) => block_on(load::load(&args))?,
-        Command::Run(args) => block_on(run::run(&args))?,
+        Command::Load(args) => block_on(load::load(&args, credentials()?))?,
+        Command::Run(args) => block_on(run::run(&args, credentials()?))?,
         Command::Compare(args) => compare::compare(&args)?,
         Command::Merge(args) => merge::merge(&args)?,
         Command::Plot(args) => plot::plot(&args)?,
-        Command::Verify(args) => block_on(verify::verify(&args))?,
+        Command::Verify(args) => block_on(verify::verify(&args, credentials()?))?,
         Command::Check(args) => return check::check(&args),
     }
     Ok(ExitCode::SUCCESS)

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
-use kvorum_cli::{duration, endpoint};
+use kvorum_cli::{CredentialArgs, duration, endpoint};
 use kvorum_client::{Bytes, Retry};
 
 pub(crate) use options::{
@@ -23,6 +23,7 @@ use crate::cluster::keyspace::KeyspaceCommand;
 use crate::cluster::layout::LayoutCommand;
 use crate::cluster::metadata::ClusterCommand;
 use crate::cluster::node::NodeCommand;
+use crate::security::args::{SecurityCommand, TokenCommand, UserCommand};
 
 /// Read and write keys, import and export data, and operate a Kvorum cluster.
 #[derive(Debug, Parser)]
@@ -84,6 +85,8 @@ pub(crate) struct Global {
         global = true
     )]
     pub(crate) timeout: Duration,
+    #[command(flatten)]
+    pub(crate) credentials: CredentialArgs,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -288,6 +291,45 @@ is reported, but never removed. JSON output is one object per line, with at
         #[command(subcommand)]
         command: CertCommand,
     },
+    /// Create users, and manage their rights and rate limits
+    #[command(after_help = "Examples:
+  kvctl user create shop --write carts > shop.token
+  kvctl --token-file shop.token put -k carts cart:1 milk
+  kvctl user grant shop --read 'catalog-*'
+  kvctl user list
+
+Clients without a token are the user `anonymous`, who has all rights until
+`kvctl security require`. Managing users needs --admin, or the cluster key.")]
+    User {
+        #[command(subcommand)]
+        command: UserCommand,
+    },
+    /// Create and revoke the tokens of users
+    #[command(after_help = "Examples:
+  kvctl token create shop --ttl 90d > shop.token
+  kvctl token revoke 3f9a0c1d5e7b2468")]
+    Token {
+        #[command(subcommand)]
+        command: TokenCommand,
+    },
+    /// Require TLS and tokens, see who lacks them, and choose what is audited
+    #[command(after_help = "Examples:
+  kvctl security status
+  kvctl security require
+
+To secure a running cluster: run `kvctl cert create`; restart one node at a time
+with --tls-dir and --cluster-key-file; create users, one of them with --admin;
+move the clients to TLS and tokens until `security status` lists none; and run
+`security require`.")]
+    Security {
+        #[command(subcommand)]
+        command: SecurityCommand,
+    },
+    /// Show the user that your credentials identify, and its rights
+    #[command(after_help = "Examples:
+  kvctl whoami --token-file shop.token
+  kvctl whoami -o json | jq .rights")]
+    Whoami,
     /// Show the cluster members as one node sees them
     #[command(after_help = "Examples:
   kvctl status

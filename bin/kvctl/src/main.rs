@@ -1,5 +1,6 @@
 //! `kvctl`, Kvorum's command-line client. This file dispatches the arguments to a command, and maps
-//! its result to an exit code. The commands are in `data`, `transfer`, `cluster` and `inspect`.
+//! its result to an exit code. The commands are in `data`, `transfer`, `cluster`, `security` and
+//! `inspect`.
 
 mod args;
 mod cert;
@@ -7,6 +8,7 @@ mod cluster;
 mod data;
 mod inspect;
 mod output;
+mod security;
 mod target;
 mod transfer;
 
@@ -59,6 +61,10 @@ async fn command(args: Args) -> Result<(), Failure> {
         Command::Autoscale(args) => cluster::autoscale::run(&target, args).await,
         Command::Layout { command } => cluster::layout::run(&target, command).await,
         Command::Keyspace { command } => cluster::keyspace::run(&target, command).await,
+        Command::User { command } => security::user::run(&target, command).await,
+        Command::Token { command } => security::token::run(&target, command).await,
+        Command::Security { command } => security::policy::run(&target, command).await,
+        Command::Whoami => security::user::who_am_i(&target).await,
         Command::Status(args) if args.watch => inspect::watch::run(&target, args.interval).await,
         Command::Status(args) => inspect::status::run(&target, args.wide).await,
         Command::Health => inspect::health::run(&target).await,

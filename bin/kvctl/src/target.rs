@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{Client, Config, Error, Keyspace, Retry, Route};
+use kvorum_client::{Client, Config, Credentials, Error, Keyspace, Retry, Route};
 use tokio::task::JoinSet;
 
 use crate::args::{Global, Output};
@@ -17,6 +17,7 @@ const CLUSTER_CHECK_GRACE: Duration = Duration::from_millis(300);
 #[derive(Debug)]
 pub(crate) struct Target {
     pub(crate) client: Client,
+    pub(crate) credentials: Credentials,
     pub(crate) endpoints: String,
     pub(crate) keyspace: String,
     pub(crate) output: Output,
@@ -34,7 +35,8 @@ impl Target {
         retry: Retry,
         retry_indeterminate: bool,
     ) -> Result<Target, Failure> {
-        let Global { endpoints, keyspace, output, timeout } = global;
+        let Global { endpoints, keyspace, output, timeout, credentials } = global;
+        let credentials = credentials.load()?;
         let (cluster, mut endpoints) = split_cluster_id(endpoints)?;
         let client = |endpoints: &[String], cluster: Option<&str>| {
             let mut config = Config::new(endpoints).route(Route::Endpoints).retry(retry);
@@ -42,6 +44,7 @@ impl Target {
                 config = config.cluster(cluster);
             }
             let config = config.timeout(timeout).keyspace(keyspace.clone());
+            let config = config.credentials(credentials.clone());
             Client::lazy(config.retry_indeterminate(retry_indeterminate)).map_err(|error| {
                 Failure::of(&format!("use endpoint `{}`", endpoints.join(",")), &error)
             })
@@ -52,7 +55,8 @@ impl Target {
                     .await?;
         }
         let client = client(&endpoints, cluster.as_deref())?;
-        Ok(Target { client, endpoints: endpoints.join(","), keyspace, output, timeout })
+        let endpoints = endpoints.join(",");
+        Ok(Target { client, credentials, endpoints, keyspace, output, timeout })
     }
 
     /// Fetches the settings of the selected keyspace, retrying transient failures until the
@@ -87,26 +91,27 @@ async fn endpoints_in_cluster(
     let mut asked = JoinSet::new();
     for (index, endpoint) in endpoints.into_iter().enumerate() {
         let node = client(std::slice::from_ref(&endpoint))?;
-        asked.spawn(async move { (index, endpoint, node.status().await) });
+        asked.spawn(async move { (index, endpoint, node.outline().await, node) });
     }
     let (mut confirmed, mut failures) = (BTreeMap::new(), Vec::new());
     loop {
         // By the time one node responds, the others have had about as long.
         let wait = if confirmed.is_empty() { Duration::MAX } else { CLUSTER_CHECK_GRACE };
         let Ok(Some(joined)) = tokio::time::timeout(wait, asked.join_next()).await else { break };
-        let (index, endpoint, status) =
+        let (index, endpoint, outline, node) =
             joined.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic()));
-        match status {
-            Ok(status) if status.cluster.starts_with(expected) => {
+        match outline {
+            Ok(outline) if outline.cluster.starts_with(expected) => {
                 confirmed.insert(index, endpoint);
             }
-            Ok(status) => {
-                let other = match &*status.cluster {
+            Ok(outline) => {
+                let other = match &*outline.cluster {
                     "" => "no cluster yet".to_owned(),
                     cluster => format!("cluster {cluster}"),
                 };
-                let message =
-                    format!("{} belongs to {other}, not to {expected}", status.answered_by);
+                // The user may lack the right to see the node's name.
+                let name = node.status().await.map_or(endpoint, |status| status.answered_by);
+                let message = format!("{name} belongs to {other}, not to {expected}");
                 return Err(Failure::new(Exit::Refused, message));
             }
             Err(error) => failures.push(error),
@@ -125,6 +130,7 @@ fn merge_errors(first: Error, second: Error) -> Error {
             attempts.extend(more);
             Error::Connect { attempts, source }
         }
+        (_, second) if second.is_denied() => second,
         (first, _) => first,
     }
 }

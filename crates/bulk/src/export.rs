@@ -10,7 +10,7 @@ use kvorum_client::{Client, Error, Keyspace, Level, Page, Row, Scan, ScanOptions
 use kvorum_dump::{Checkpoint, Expiry, OutputFormat, Record, Value, add_bom_if_ambiguous};
 
 use crate::keyspace::is_transient;
-use crate::{StopSignal, Totals};
+use crate::{StopSignal, Totals, rate_limit};
 pub use sink::Destination;
 use sink::{Sink, write_stream};
 
@@ -100,8 +100,9 @@ impl Export {
         format: OutputFormat,
         destination: Destination,
     ) -> Result<Export, ExportError> {
-        let status = client.status().await.map_err(|error| ExportError::Status(Box::new(error)))?;
-        let origin = (status.cluster, keyspace.id);
+        let outline =
+            client.outline().await.map_err(|error| ExportError::Status(Box::new(error)))?;
+        let origin = (outline.cluster, keyspace.id);
         let (sink, checkpoint) = Sink::open(destination)
             .map_err(|source| ExportError::Write { source, partial: None })?;
         let mut summary = ExportSummary::default();
@@ -158,7 +159,7 @@ impl Export {
         let mut attempt = 1;
         loop {
             let result = tokio::select! {
-                result = self.scan.next_page() => result,
+                result = rate_limit::next_page(&mut self.scan) => result,
                 () = stop.requested() => {
                     return Err(ExportError::Stopped { partial: self.suspend()? });
                 }

@@ -3,6 +3,8 @@
 use kvorum_client::{Bytes, Client, DeleteOptions, Error, ScanOptions};
 use tokio::task::JoinSet;
 
+use crate::rate_limit::{next_page, waited_out};
+
 const MAX_IN_FLIGHT: usize = 64;
 
 /// A bulk delete stopped early. Repeating it deletes the remaining keys.
@@ -27,7 +29,7 @@ pub struct DeleteError {
 pub async fn count_keys(client: &Client, scan: ScanOptions) -> Result<u64, Error> {
     let mut scan = client.scan(scan.keys_only());
     let mut count = 0;
-    while let Some(page) = scan.next_page().await? {
+    while let Some(page) = next_page(&mut scan).await? {
         count += page.rows.iter().filter(|row| !row.versions.is_empty()).count() as u64;
     }
     Ok(count)
@@ -72,7 +74,7 @@ impl Deletes {
         options: &DeleteOptions,
     ) -> Result<(), Failed> {
         let mut scan = client.scan(scan.keys_only());
-        while let Some(page) = scan.next_page().await.map_err(|error| (None, error))? {
+        while let Some(page) = next_page(&mut scan).await.map_err(|error| (None, error))? {
             for row in page.rows.into_iter().filter(|row| !row.versions.is_empty()) {
                 if self.in_flight.len() >= MAX_IN_FLIGHT {
                     self.finish_one().await?;
@@ -80,8 +82,12 @@ impl Deletes {
                 let client = client.clone();
                 let options = options.clone();
                 self.in_flight.spawn(async move {
-                    let result = client.delete_with(row.key.clone(), &options).await;
-                    result.map(drop).map_err(|error| (Some(row.key), error))
+                    loop {
+                        let result = client.delete_with(row.key.clone(), &options).await;
+                        if !waited_out(&result).await {
+                            return result.map(drop).map_err(|error| (Some(row.key), error));
+                        }
+                    }
                 });
             }
         }

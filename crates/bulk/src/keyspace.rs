@@ -18,7 +18,9 @@ pub async fn find_keyspace(client: &Client) -> Result<Option<Keyspace>, Error> {
                 return Ok(all.keyspaces.into_iter().find(|it| it.name == client.keyspace_name()));
             }
             Err(error)
-                if is_transient(&error) && start.elapsed() + RETRY_DELAY < client.timeout() =>
+                if is_transient(&error)
+                    && !error.is_tls_failure()
+                    && start.elapsed() + RETRY_DELAY < client.timeout() =>
             {
                 tokio::time::sleep(RETRY_DELAY).await;
             }

@@ -5,6 +5,7 @@ mod export;
 mod import;
 mod keys;
 mod keyspace;
+mod rate_limit;
 mod stop;
 mod totals;
 

@@ -17,7 +17,10 @@ pub fn normalise(text: &str, default_port: u16) -> Result<String, String> {
         (None, None) => ("http", cluster, address),
     };
     if !["http", "grpc"].contains(&scheme.to_ascii_lowercase().as_str()) {
-        return Err(format!("{scheme}:// is not supported; use HOST:PORT or http://HOST:PORT"));
+        return Err(format!(
+            "{scheme}:// is not supported; use HOST:PORT or http://HOST:PORT, and for TLS add \
+             --tls-ca FILE or --tls"
+        ));
     }
     let address = address.strip_suffix('/').unwrap_or(address);
     // A bare number is a port without a host, although resolvers read it as an address.

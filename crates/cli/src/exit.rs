@@ -104,6 +104,9 @@ impl Failure {
             | Error::NotFound { message, .. }
             | Error::Rejected { message, .. }
             | Error::Overloaded { message, .. }
+            | Error::Unauthenticated { message, .. }
+            | Error::PermissionDenied { message, .. }
+            | Error::RateLimited { message, .. }
             | Error::TimedOut { message, .. } => format!("cannot {what}: {message}"),
             _ => format!("cannot {what}: {error}"),
         };
@@ -138,12 +141,16 @@ pub fn verdict(error: &Error) -> (Exit, &'static str) {
     match error {
         Error::Config(_) => (Exit::Usage, "see --help"),
         Error::NotFound { .. } => (Exit::Nothing, ""),
-        Error::Invalid { .. } => (Exit::Refused, ""),
+        Error::Invalid { .. } | Error::Unauthenticated { .. } | Error::PermissionDenied { .. } => {
+            (Exit::Refused, "")
+        }
         Error::Precondition { .. } => (Exit::Refused, "see kvctl get --show-context"),
         Error::Rejected { .. }
         | Error::Overloaded { .. }
+        | Error::RateLimited { .. }
         | Error::Indeterminate { .. }
         | Error::TimedOut { .. } => (Exit::Unavailable, ""),
+        Error::Connect { .. } if error.is_tls_failure() => (Exit::Unavailable, ""),
         Error::Connect { attempts, .. } if attempts.iter().all(Attempt::is_wrong_port) => {
             (Exit::Unavailable, WRONG_ENDPOINT_ADVICE)
         }

@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+mod credentials;
 pub mod duration;
 pub mod endpoint;
 mod exit;
@@ -12,5 +13,6 @@ mod usage;
 #[doc = include_str!("../README.md")]
 struct ReadmeExamples;
 
+pub use credentials::CredentialArgs;
 pub use exit::{Exit, Failure, Program, one_line, print, verdict};
 pub use progress::ProgressLine;

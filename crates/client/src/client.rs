@@ -71,7 +71,8 @@ impl Client {
     ///
     /// # Errors
     /// [`Error::Config`], or [`Error::Connect`] with the failure of each endpoint if none is
-    /// reachable. Every endpoint is tried once.
+    /// reachable. Every endpoint is tried once. [`Error::Unauthenticated`] if a node refuses the
+    /// credentials.
     pub async fn connect(config: Config) -> Result<Client, Error> {
         let core = Core::new(config)?;
         match core.config.route {
@@ -105,7 +106,7 @@ impl Client {
     /// that the first node reported. `None` until then, and with older nodes, which report no id.
     #[must_use]
     pub fn cluster_id(&self) -> Option<&str> {
-        self.core.routes.cluster.id()
+        self.core.routes.dialer.cluster.id()
     }
 
     /// Reads a key.
@@ -387,6 +388,9 @@ async fn connect_any(routes: &Routes) -> Result<(), Error> {
         match opened {
             Ok(()) => return Ok(()),
             Err(failure) => failures.add(unreachable(node.address(), failure)),
+        }
+        if failures.is_denied() {
+            break;
         }
     }
     Err(failures.into_error())

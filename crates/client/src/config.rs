@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::Error;
+use crate::{Credentials, Error};
 
 /// Default capacity of the retry budget.
 const DEFAULT_RETRY_RESERVE: u16 = 64;
@@ -35,6 +35,7 @@ pub struct Config {
     pub(crate) keyspace: String,
     pub(crate) dc: Option<String>,
     pub(crate) cluster: Option<String>,
+    pub(crate) credentials: Credentials,
 }
 
 /// Which nodes a request may be sent to.
@@ -59,7 +60,8 @@ pub enum Route {
 ///
 /// All calls of a client share a retry budget of 64 retries plus 10% of the number of calls, so
 /// that retries do not prolong an overload. Once it is exhausted, a call returns its last error
-/// immediately. Failed connection attempts are not counted.
+/// immediately. Failed connection attempts are not counted. Neither are requests over the user's
+/// rate limit: under both policies they are repeated after the time that the node names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Retry {
     /// Retry until the timeout, with exponential backoff and jitter. Survives a cluster restart.
@@ -85,6 +87,7 @@ impl Config {
             keyspace: String::new(),
             dc: None,
             cluster: None,
+            credentials: Credentials::new(),
         }
     }
 
@@ -165,6 +168,13 @@ impl Config {
     #[must_use]
     pub fn cluster(mut self, id: impl Into<String>) -> Config {
         self.cluster = Some(id.into().to_ascii_lowercase());
+        self
+    }
+
+    /// Sets the TLS settings and the token. By default the client is unencrypted and anonymous.
+    #[must_use]
+    pub fn credentials(mut self, credentials: Credentials) -> Config {
+        self.credentials = credentials;
         self
     }
 

@@ -1,10 +1,12 @@
 //! Errors, and whether each may have changed data. `retry/perform.rs` decides which are retried.
 
 use core::fmt;
+use core::time::Duration;
 use std::error::Error as StdError;
 use std::sync::Arc;
 
 use crate::transport::session::Failure;
+use crate::transport::socket::TlsFailure;
 
 /// The underlying cause of a broken or refused connection.
 pub type Cause = Arc<dyn StdError + Send + Sync>;
@@ -61,6 +63,40 @@ pub enum Error {
         endpoint: String,
         /// The reason for the overload.
         message: String,
+    },
+
+    /// The token is missing, wrong, expired or revoked, or the node requires TLS. Nothing changed,
+    /// and the call was not retried.
+    #[error("{endpoint} rejected the request: {message}")]
+    #[non_exhaustive]
+    Unauthenticated {
+        /// The node that reported the error.
+        endpoint: String,
+        /// The node's message.
+        message: String,
+    },
+
+    /// The user lacks a right. Nothing changed, and the call was not retried.
+    #[error("{endpoint} rejected the request: {message}")]
+    #[non_exhaustive]
+    PermissionDenied {
+        /// The node that reported the error.
+        endpoint: String,
+        /// The node's message, which names the right.
+        message: String,
+    },
+
+    /// The user stayed over its rate limit for as long as the timeout allowed the call to wait.
+    /// Nothing changed.
+    #[error("{endpoint} rejected the request, nothing changed: {message}")]
+    #[non_exhaustive]
+    RateLimited {
+        /// The last node that reported the error.
+        endpoint: String,
+        /// The node's message.
+        message: String,
+        /// How long to wait before the next request.
+        retry_after: Duration,
     },
 
     /// The write may or may not be applied, now or later. The caller decides whether to retry, to
@@ -143,10 +179,28 @@ impl Error {
             | Error::NotFound { .. }
             | Error::Rejected { .. }
             | Error::Overloaded { .. }
+            | Error::Unauthenticated { .. }
+            | Error::PermissionDenied { .. }
+            | Error::RateLimited { .. }
             | Error::TimedOut { .. }
             | Error::Connect { .. }
             | Error::Protocol { .. } => Outcome::NotApplied,
         }
+    }
+
+    /// Whether this is [`Error::Unauthenticated`] or [`Error::PermissionDenied`]: the call will
+    /// fail again until the credentials or the user's rights change.
+    #[must_use]
+    pub fn is_denied(&self) -> bool {
+        matches!(self, Error::Unauthenticated { .. } | Error::PermissionDenied { .. })
+    }
+
+    /// Whether this is [`Error::Connect`], and every attempt [failed because of
+    /// TLS](Attempt::is_tls_failure).
+    #[must_use]
+    pub fn is_tls_failure(&self) -> bool {
+        matches!(self, Error::Connect { attempts, .. }
+            if attempts.iter().all(Attempt::is_tls_failure))
     }
 }
 
@@ -156,6 +210,13 @@ impl Attempt {
     #[must_use]
     pub fn is_wrong_port(&self) -> bool {
         self.cause.downcast_ref().is_some_and(Failure::is_wrong_port)
+    }
+
+    /// Whether only one side speaks TLS, or one does not accept the other's certificate. The cause
+    /// then says what to change.
+    #[must_use]
+    pub fn is_tls_failure(&self) -> bool {
+        TlsFailure::caused(&*self.cause) || self.cause.downcast_ref().is_some_and(Failure::is_tls)
     }
 
     /// Returns the message of the innermost cause, which is more specific than the outer "transport

@@ -27,6 +27,7 @@ macro_rules! shape {
 mod admin;
 mod gc;
 mod keys;
+mod security;
 
 pub use gc::why_with_gc;
 pub use keys::{decode_context, delete, encode_context, get, key, put, row, trace, why};

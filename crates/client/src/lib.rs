@@ -5,6 +5,7 @@ mod admin;
 mod client;
 mod config;
 mod convert;
+mod credentials;
 mod data;
 mod error;
 #[cfg(feature = "serde")]
@@ -26,7 +27,13 @@ pub use admin::layout::estimate::RebalanceEstimate;
 pub use admin::layout::rebalance::{LayoutReport, RebalanceError};
 pub use admin::layout::{Layout, LayoutNode, NodeChange, NodeChangeOptions, ReplicaMove};
 pub use admin::members::Unanswered;
+pub use admin::outline::Outline;
 pub use admin::repair::{Agreement, NodeRepair, RepairOptions, Repairs, SyncSummary};
+pub use admin::security::status::{InsecureClient, NodeSecurity, SecurityPolicy, SecurityStatus};
+pub use admin::security::users::{
+    Identity, IssuedToken, LimitChange, NewUser, RateLimits, Rights, SecurityChange, TokenInfo,
+    User,
+};
 pub use admin::status::{InStep, Load, Member, Place, Ring, Share, Status};
 pub use admin::trace::{Trace, TraceEvent, TraceStep};
 pub use admin::tracker::MemberTracker;
@@ -35,6 +42,7 @@ pub use admin::watch::{MemberEvent, StatusWatch, Watched};
 pub use admin::why::{Why, WhyEntry, WhyHint, WhyReplica, WhyVersion};
 pub use client::Client;
 pub use config::{Config, Retry, Route};
+pub use credentials::{AuthToken, Credentials};
 pub use data::consistency::Consistency;
 pub use data::options::{DeleteOptions, GetOptions, PutOptions, ScanOptions};
 pub use data::result::{Got, Replicas, Timestamp, Version, Written};
@@ -43,6 +51,7 @@ pub use error::{Attempt, Cause, Error, Outcome};
 pub use kvorum_quorum::Level;
 
 pub use kvorum_ring::Token;
+pub use kvorum_tls::{ClientTls, Error as TlsError, IdentityFiles};
 
 /// Keys and values are [`Bytes`]: cheap to clone, and sliced from the response without copying.
 pub use bytes::Bytes;

@@ -5,3 +5,4 @@ pub(crate) mod budget;
 pub(crate) mod failures;
 pub(crate) mod opening;
 pub(crate) mod perform;
+pub(crate) mod rate_limit;

@@ -9,7 +9,7 @@ pub(crate) mod store;
 
 use std::time::Duration;
 
-use kvorum_client::{Consistency, Level};
+use kvorum_client::{Consistency, Credentials, Level};
 
 use crate::Error;
 pub use connections::Connections;
@@ -35,6 +35,8 @@ pub struct Target {
     pub consistency: Option<Consistency>,
     /// Whether to retry writes whose outcome is unknown.
     pub retry_indeterminate: bool,
+    /// The TLS settings and the token. Reports do not include them.
+    pub credentials: Credentials,
 }
 
 impl Target {
@@ -49,12 +51,19 @@ impl Target {
             write_level: None,
             consistency: None,
             retry_indeterminate: false,
+            credentials: Credentials::new(),
         }
     }
 
     pub(crate) fn validate(&self) -> Result<(), Error> {
         if self.endpoints.is_empty() {
             return Err(Error::Invalid("the target needs at least one endpoint".into()));
+        }
+        if self.backend != Backend::Kvorum && self.credentials.is_encrypted() {
+            return Err(Error::Invalid(format!(
+                "--target {} does not support TLS; omit the --tls flags and KVORUM_TLS_CA",
+                self.backend.name()
+            )));
         }
         Ok(())
     }

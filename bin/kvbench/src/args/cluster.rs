@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use kvorum_cli::duration;
-use kvorum_client::{Consistency, Level};
+use kvorum_client::{Consistency, Credentials, Level};
 use kvorum_loadgen::target::{self, Backend};
 use kvorum_loadgen::workload::{Dataset, ValueSize};
 
@@ -88,19 +88,20 @@ pub(crate) enum Kind {
 }
 
 impl Cluster {
-    pub(crate) fn to_target(&self) -> target::Target {
+    pub(crate) fn to_target(&self, credentials: Credentials) -> target::Target {
         let mut target = target::Target::new(&self.endpoints);
         target.keyspace = self.keyspace.clone();
         target.timeout = self.timeout;
         target.write_level = self.write;
         target.retry_indeterminate = self.retry;
+        target.credentials = credentials;
         target
     }
 }
 
 impl Target {
-    pub(crate) fn to_target(&self) -> target::Target {
-        let mut target = self.cluster.to_target();
+    pub(crate) fn to_target(&self, credentials: Credentials) -> target::Target {
+        let mut target = self.cluster.to_target(credentials);
         target.backend = match self.kind {
             Kind::Kvorum => Backend::Kvorum,
             Kind::Redis => Backend::Redis,

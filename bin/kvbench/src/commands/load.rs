@@ -2,6 +2,7 @@
 
 use std::num::NonZeroUsize;
 
+use kvorum_client::Credentials;
 use kvorum_loadgen::driver;
 use kvorum_loadgen::target::Target;
 use kvorum_loadgen::workload::Dataset;
@@ -10,8 +11,8 @@ use crate::Error;
 use crate::args::LoadArgs;
 use crate::terminal::Progress;
 
-pub(crate) async fn load(args: &LoadArgs) -> Result<(), Error> {
-    load_dataset(&args.target.to_target(), args.target.to_dataset(), args.clients).await
+pub(crate) async fn load(args: &LoadArgs, credentials: Credentials) -> Result<(), Error> {
+    load_dataset(&args.target.to_target(credentials), args.target.to_dataset(), args.clients).await
 }
 
 /// Also the first step of `kvbench run --load`.

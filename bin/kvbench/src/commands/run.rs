@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kvorum_client::Credentials;
 use kvorum_loadgen::driver::{Benchmark, Run, RunOptions};
 use kvorum_loadgen::report::{self, Comparison, SavedReport};
 use kvorum_loadgen::target::Connections;
@@ -11,8 +12,8 @@ use crate::Error;
 use crate::args::RunArgs;
 use crate::terminal::{Progress, print};
 
-pub(crate) async fn run(args: &RunArgs) -> Result<(), Error> {
-    let options = options(args);
+pub(crate) async fn run(args: &RunArgs, credentials: Credentials) -> Result<(), Error> {
+    let options = options(args, credentials);
     if args.load {
         load_dataset(&options.target, options.dataset, options.clients).await?;
     }
@@ -50,12 +51,13 @@ fn finish(run: &mut Run) -> Result<(), Error> {
     Ok(run.finish()?)
 }
 
-fn options(args: &RunArgs) -> RunOptions {
+fn options(args: &RunArgs, credentials: Credentials) -> RunOptions {
     let mut workload = args.workload.clone();
     if let Some(distribution) = args.distribution {
         workload = workload.with_distribution(distribution.into());
     }
-    let mut options = RunOptions::new(args.target.to_target(), args.target.to_dataset(), workload);
+    let mut options =
+        RunOptions::new(args.target.to_target(credentials), args.target.to_dataset(), workload);
     options.target.read_level = args.read;
     options.clients = args.clients;
     options.connections = match args.connections {

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use kvorum_client::Consistency;
+use kvorum_client::{Consistency, Credentials};
 use kvorum_loadgen::verify::{self, VerifyOptions};
 
 use crate::Error;
 use crate::args::{Output, VerifyArgs};
 use crate::terminal::{Progress, print};
 
-pub(crate) async fn verify(args: &VerifyArgs) -> Result<(), Error> {
-    let mut options = VerifyOptions::new(args.cluster.to_target());
+pub(crate) async fn verify(args: &VerifyArgs, credentials: Credentials) -> Result<(), Error> {
+    let mut options = VerifyOptions::new(args.cluster.to_target(credentials));
     options.target.read_level = args.read;
     options.target.consistency = args.sloppy.then_some(Consistency::Sloppy);
     options.mode = args.mode.into();

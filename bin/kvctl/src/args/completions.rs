@@ -44,7 +44,9 @@ fn known(command: clap::Command) -> clap::Command {
     command
         .mut_args(|arg| match arg.get_id().as_str() {
             "read" | "write" => arg.value_parser(PossibleValuesParser::new(LEVELS)),
-            "keyspace" => arg.value_parser(PossibleValuesParser::new([NAMES])),
+            "keyspace" | "keyspaces" | "readable" | "writable" | "manageable" => {
+                arg.value_parser(PossibleValuesParser::new([NAMES]))
+            }
             _ => arg,
         })
         .mut_subcommands(|command| {

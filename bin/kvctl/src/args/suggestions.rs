@@ -29,6 +29,8 @@ const COMMANDS: &[(&[&str], &str)] = &[
     (&["statushandoff", "listpendinghints"], "kvctl hints"),
     (&["save", "bgsave", "dump", "snapshot"], "kvctl export FILE"),
     (&["load", "sstableloader"], "kvctl import FILE"),
+    (&["acl", "users", "roles"], "kvctl user list"),
+    (&["auth", "login"], "kvctl whoami --token-file FILE"),
     (&["keyspaces", "describe", "tablestats", "cfstats"], "kvctl keyspace list"),
 ];
 
@@ -41,6 +43,15 @@ const FLAGS: &[(&[&str], &str)] = &[
     (&["--host", "--port", "--endpoints", "--url", "-p", "-u"], "pass -e HOST:PORT"),
     (&["--write-out", "--json"], "pass -o json"),
     (&["--db", "--database", "-n"], "pass -k KEYSPACE"),
+    (
+        &["--token", "--password", "--pass", "--user", "-a"],
+        "pass --token-file FILE, or set KVORUM_TOKEN",
+    ),
+    (&["--cacert", "--ca", "--ssl"], "pass --tls-ca FILE"),
+    (
+        &["--cert", "--tls-cert", "--tls-key"],
+        "pass --tls-client-cert FILE and --tls-client-key FILE",
+    ),
     (&["--command-timeout", "--dial-timeout"], "pass --timeout DURATION"),
 ];
 

@@ -71,6 +71,10 @@ fn invalid_command_lines_are_rejected() {
         "kvctl scan --limit -1",
         "kvctl scan -r most",
         "kvctl get a --strict --sloppy",
+        "kvctl user limit a",
+        "kvctl user limit a --requests 0",
+        "kvctl user limit a --bytes fast",
+        "kvctl token create a --ttl 0s",
     ] {
         assert!(parse(line).is_err(), "{line}");
     }

@@ -84,6 +84,9 @@ pub(crate) async fn run(target: &Target, args: AutoscaleArgs) -> Result<(), Fail
     loop {
         match target.client.status().await {
             Ok(status) => scaler.poll(&status).await?,
+            Err(error) if error.is_denied() => {
+                return Err(Failure::of("look at the nodes", &error));
+            }
             Err(error) => scaler.log.failure(None, Failure::of("look at the nodes", &error))?,
         }
         tokio::time::sleep(interval).await;

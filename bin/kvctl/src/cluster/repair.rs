@@ -38,7 +38,7 @@ pub(crate) async fn run(target: &Target, args: Repair) -> Result<(), Failure> {
 
 async fn fetch(target: &Target, options: RepairOptions) -> Result<Repairs, Failure> {
     let report = target.client.repair(options).await;
-    report.map_err(|error| Failure::of("list the members", &error))
+    report.map_err(|error| Failure::of("repair the replicas", &error))
 }
 
 /// Waits until no comparisons are pending.
@@ -54,7 +54,7 @@ async fn wait(target: &Target, report: Repairs) -> Result<Repairs, Failure> {
     };
     let report = target.client.wait_for_repair(report, show).await;
     line.clear();
-    report.map_err(|error| Failure::of("list the members", &error))
+    report.map_err(|error| Failure::of("repair the replicas", &error))
 }
 
 /// Formats the pending comparisons, and an estimate of the remaining time at the rate so far.

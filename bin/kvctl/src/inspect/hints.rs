@@ -9,7 +9,7 @@ use crate::target::Target;
 
 pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     let hints = target.client.hints().await;
-    let hints = hints.map_err(|error| Failure::of("list the members", &error))?;
+    let hints = hints.map_err(|error| Failure::of("get the hints", &error))?;
     for member in &hints.unanswered {
         KVCTL.complain(&unresponsive_note(member));
     }

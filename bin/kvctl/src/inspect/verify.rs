@@ -14,7 +14,7 @@ pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     let progress = move |read, of| shown.say(|| format!("{} of {}", size(read), size(of)));
     let report = target.client.verify(progress).await;
     line.clear();
-    let report = report.map_err(|error| Failure::of("list the members", &error))?;
+    let report = report.map_err(|error| Failure::of("verify the data", &error))?;
     for member in &report.unanswered {
         KVCTL.complain(&unresponsive_note(member));
     }

@@ -56,15 +56,16 @@ async fn watch(target: &Target, interval: Option<Duration>, style: Style) -> Res
     let first = target.client.watch_status().await;
     let mut watched = first.map_err(|error| Failure::of("watch the cluster", &error))?;
     loop {
-        let lost = follow(&mut watched, interval, style, &mut known).await?;
+        let lost = follow(target, &mut watched, interval, style, &mut known).await?;
         KVCTL.complain(&format!("{lost}; watching through another node"));
-        watched = reconnect(target, &known).await;
+        watched = reconnect(target, &known).await?;
         KVCTL.complain(&format!("watching through {}", watched.endpoint()));
     }
 }
 
 /// Prints one node's events until its stream fails, and returns a description of the failure.
 async fn follow(
+    target: &Target,
     watched: &mut StatusWatch,
     interval: Option<Duration>,
     style: Style,
@@ -82,7 +83,7 @@ async fn follow(
             update = watched.next() => update,
             () = next => {
                 shown = Instant::now();
-                match reprint_status(watched.endpoint(), style).await {
+                match reprint_status(target, watched.endpoint(), style).await {
                     Ok(shown) => { shown?; continue }
                     Err(error) => Err(error),
                 }
@@ -107,10 +108,12 @@ async fn follow(
 
 /// Prints the full status of the watched node.
 async fn reprint_status(
+    target: &Target,
     endpoint: &str,
     style: Style,
 ) -> Result<Result<(), Failure>, kvorum_client::Error> {
-    let client = Client::lazy(Config::new([endpoint]).route(Route::Endpoints))?;
+    let config = Config::new([endpoint]).route(Route::Endpoints);
+    let client = Client::lazy(config.credentials(target.credentials.clone()))?;
     let status = client.status().await?;
     Ok(if style == Style::Terminal {
         table(&status)
@@ -119,18 +122,21 @@ async fn reprint_status(
     })
 }
 
-/// Opens a watch on any endpoint or known member, retrying until one responds.
-async fn reconnect(target: &Target, known: &Known) -> StatusWatch {
+/// Opens a watch on any endpoint or known member, retrying until one responds or refuses the user.
+async fn reconnect(target: &Target, known: &Known) -> Result<StatusWatch, Failure> {
     loop {
         let named = target.endpoints.split(',').map(ToOwned::to_owned);
         let all: Vec<String> = named.chain(known.members.endpoints().iter().cloned()).collect();
         let config = Config::new(all).route(Route::Endpoints).timeout(target.timeout);
-        if let Ok(client) = Client::lazy(config)
-            && let Ok(watched) = client.watch_status().await
-        {
-            return watched;
+        // The members may be unusable with these credentials, unlike the endpoints.
+        let client = Client::lazy(config.credentials(target.credentials.clone()));
+        match client.as_ref().unwrap_or(&target.client).watch_status().await {
+            Ok(watched) => return Ok(watched),
+            Err(error) if error.is_denied() => {
+                return Err(Failure::of("watch the cluster", &error));
+            }
+            Err(_) => sleep(RECONNECT_DELAY).await,
         }
-        sleep(RECONNECT_DELAY).await;
     }
 }
 

@@ -12,6 +12,7 @@ use kvorum_dump::{Expiry, Record, Value};
 
 use super::Ttl;
 use super::window::Window;
+use crate::rate_limit::waited_out;
 
 /// Initial and maximum delay before a retry.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
@@ -33,7 +34,8 @@ pub(super) struct Store {
 impl Store {
     /// Writes a record, retrying within the timeout with exponential backoff, so that a struggling
     /// cluster gets fewer writes rather than more. The client's own retry budget is too small for
-    /// this many writes in flight. Time spent waiting for the window does not count.
+    /// this many writes in flight. Time spent waiting for the window or for the user's rate limit
+    /// does not count.
     pub(super) async fn store(&self, record: &Record, now_ms: u64) -> Result<(), Error> {
         let mut left = self.client.timeout();
         let mut pause = INITIAL_BACKOFF;
@@ -49,6 +51,10 @@ impl Store {
                 result
             };
             let result = self.window.pass(attempt).await;
+            if waited_out(&result).await {
+                left = self.client.timeout();
+                continue;
+            }
             match result {
                 Err(
                     Error::Indeterminate { .. }

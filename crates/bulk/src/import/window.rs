@@ -1,5 +1,5 @@
-//! AIMD limit on concurrent attempts: halved when a node reports overload, and increased by one
-//! after each successful round.
+//! AIMD limit on concurrent attempts: halved when a node reports overload or a rate limit, and
+//! increased by one after each successful round.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -54,7 +54,9 @@ impl State {
     fn record_result<T>(&mut self, halvings: u64, result: &Result<T, Error>, max_width: usize) {
         match result {
             // Ignore attempts that started before the last halving.
-            Err(Error::Overloaded { .. }) if halvings == self.halvings => {
+            Err(Error::Overloaded { .. } | Error::RateLimited { .. })
+                if halvings == self.halvings =>
+            {
                 (self.width, self.successes) = ((self.width / 2).max(1), 0);
                 self.halvings += 1;
             }

@@ -23,12 +23,12 @@ use tonic::{Code, Response, Status, Streaming};
 use crate::Trace;
 use crate::convert::timeout_ms;
 use crate::error::{Error, Outcome};
-use crate::retry::failures::{Failures, plain, unreachable};
+use crate::retry::failures::{Failures, plain, turned_away, unreachable};
 use crate::retry::perform::{TRY_ANOTHER, refusal, silence};
 use crate::routing::node::Node;
 use crate::routing::route::{Routes, Target};
 use crate::transport::channel::Channel;
-use crate::transport::identity::is_wrong_cluster;
+use crate::transport::identity::{is_wrong_cluster, reported};
 use crate::transport::session::{CONNECT_TIMEOUT, Failure, wrong_port};
 
 pub(crate) async fn status(routes: &Routes, timeout: Duration) -> Result<StatusResponse, Error> {
@@ -51,6 +51,19 @@ pub(crate) async fn topology(
     timeout: Duration,
 ) -> Result<TopologyResponse, Error> {
     let call = async |mut node: AdminClient<Channel>| node.topology(TopologyRequest {}).await;
+    ask(routes, timeout, call).await
+}
+
+/// Like [`topology`], with the cluster id that the node reports, if it does.
+pub(crate) async fn topology_with_cluster(
+    routes: &Routes,
+    timeout: Duration,
+) -> Result<(TopologyResponse, Option<String>), Error> {
+    let call = async |mut node: AdminClient<Channel>| {
+        let response = node.topology(TopologyRequest {}).await?;
+        let cluster = reported(response.metadata()).map(str::to_owned);
+        Ok(response.map(|topology| (topology, cluster)))
+    };
     ask(routes, timeout, call).await
 }
 
@@ -100,10 +113,12 @@ pub(crate) async fn trace(
                     Error::TimedOut { endpoint, message } if !is_read => {
                         Error::Indeterminate { endpoint, message }
                     }
-                    error @ Error::Connect { .. } if !is_read => Error::Indeterminate {
-                        endpoint: node.address().to_owned(),
-                        message: error.to_string(),
-                    },
+                    error @ Error::Connect { .. } if !is_read && !error.is_tls_failure() => {
+                        Error::Indeterminate {
+                            endpoint: node.address().to_owned(),
+                            message: error.to_string(),
+                        }
+                    }
                     error => error,
                 })?;
                 return Ok(Trace::new(response, |error| refusal(&node, error, is_read)));
@@ -231,7 +246,7 @@ async fn ask_one<T>(
 }
 
 /// Tries the nodes in turn until one responds. `open` creates the service client.
-async fn ask_on<C, T>(
+pub(crate) async fn ask_on<C, T>(
     routes: &Routes,
     timeout: Duration,
     open: fn(Channel) -> C,
@@ -256,6 +271,7 @@ async fn ask_on<C, T>(
         };
         match response {
             Ok(answer) => return Ok((node.address().to_owned(), answer)),
+            Err(error) if error.is_denied() => return Err(error),
             Err(error) => failures.add(error),
         }
     }
@@ -263,7 +279,7 @@ async fn ask_on<C, T>(
 }
 
 /// Converts the result of an RPC that was given `wait` to complete.
-fn convert_result<T>(
+pub(crate) fn convert_result<T>(
     node: &Node,
     wait: Duration,
     answer: Result<Result<Response<T>, Status>, Elapsed>,
@@ -306,7 +322,7 @@ fn admin(channel: Channel) -> AdminClient<Channel> {
 
 /// Opens a dedicated connection to a node.
 pub(crate) async fn channel(node: &Node, by: Instant) -> Result<Channel, Error> {
-    let connected = match timeout_at(by, Channel::connect(node.endpoint(), node.cluster())).await {
+    let connected = match timeout_at(by, Channel::connect(node.endpoint(), node.dialer())).await {
         Ok(connected) => connected.map_err(Failure::from),
         Err(_) => Err(Failure::Unaccepted),
     };
@@ -321,11 +337,15 @@ pub(crate) fn unknown_call(status: &Status) -> String {
 }
 
 pub(crate) fn refused(endpoint: &str, status: Status) -> Error {
+    if let Some(error) = turned_away(endpoint, &status) {
+        return error;
+    }
     let endpoint = endpoint.to_owned();
     let message = plain(status.message().to_owned());
     match status.code() {
         _ if is_wrong_cluster(&status) => unreachable(&endpoint, Failure::from(status)),
         Code::InvalidArgument | Code::FailedPrecondition => Error::Invalid { endpoint, message },
+        Code::NotFound => Error::NotFound { endpoint, message },
         Code::ResourceExhausted => Error::Overloaded { endpoint, message },
         Code::DeadlineExceeded => Error::TimedOut { endpoint, message },
         Code::DataLoss => Error::DataLoss { endpoint, message, outcome: Outcome::NotApplied },

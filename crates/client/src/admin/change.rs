@@ -9,13 +9,14 @@ use tonic::{Code, Response, Status};
 use crate::admin::calls;
 use crate::convert::timeout_ms;
 use crate::error::Error;
-use crate::retry::failures::{Failures, plain};
+use crate::retry::failures::{Failures, plain, turned_away};
 use crate::retry::perform::silence;
 use crate::routing::node::Node;
 use crate::routing::route::{Routes, Target};
 use crate::transport::channel::Channel;
 use crate::transport::identity::is_wrong_cluster;
 use crate::transport::session::CONNECT_TIMEOUT;
+use crate::transport::socket::TlsFailure;
 
 /// Extra time to wait for a response beyond the request's own timeout.
 const GRACE: Duration = Duration::from_millis(250);
@@ -48,7 +49,7 @@ pub(crate) async fn change<C, T>(
         let left = deadline.saturating_duration_since(Instant::now());
         match timeout_at(deadline + GRACE, call(client, timeout_ms(left))).await {
             Ok(Ok(answer)) => return Ok(answer.into_inner()),
-            Ok(Err(status)) if is_wrong_cluster(&status) => {
+            Ok(Err(status)) if is_wrong_cluster(&status) || TlsFailure::caused(&status) => {
                 failures.add(calls::refused(node.address(), status));
             }
             Ok(Err(status)) => match refused(&node, &status) {
@@ -67,6 +68,9 @@ pub(crate) async fn change<C, T>(
 
 /// Converts the status of a failed change to an error.
 fn refused(node: &Node, status: &Status) -> Error {
+    if let Some(error) = turned_away(node.address(), status) {
+        return error;
+    }
     let endpoint = node.address().to_owned();
     let message = plain(status.message().to_owned());
     let outcome =

@@ -58,7 +58,7 @@ impl Client {
         }
         members.retain(|member| names.is_empty() || names.contains(&member.name));
         let ask = |_, node: Arc<Node>, name: String| async move { ask(&node, name, silence).await };
-        let (nodes, unanswered) = self.ask_each(members, ask).await;
+        let (nodes, unanswered) = self.ask_each(members, ask).await?;
         Ok(Compaction { nodes, unanswered })
     }
 }

@@ -51,7 +51,7 @@ impl Client {
     pub async fn hints(&self) -> Result<Hints, Error> {
         let deadline = Instant::now() + self.core().config.timeout;
         let ask = |_, node: Arc<Node>, name| async move { ask(&node, name, deadline).await };
-        let (queues, unanswered) = self.ask_each(self.present().await?, ask).await;
+        let (queues, unanswered) = self.ask_each(self.present().await?, ask).await?;
         let (answered, queues) = (queues.len(), queues.into_iter().flatten().collect());
         Ok(Hints { queues, answered, unanswered })
     }

@@ -15,6 +15,7 @@ use crate::data::{consistency, level};
 use crate::error::Error;
 use crate::transport::channel::Channel;
 use crate::transport::identity::is_wrong_cluster;
+use crate::transport::socket::TlsFailure;
 use crate::{Client, Consistency, Level};
 
 /// All keyspaces, as known to one node.
@@ -330,7 +331,11 @@ impl Client {
 /// Fails if the node's build predates peer protocol 9, in which case it reports no size limits.
 async fn require_protocol_9(node: &mut AdminClient<Channel>, feature: &str) -> Result<(), Status> {
     let list = node.list_keyspaces(v1::ListKeyspacesRequest {}).await.map_err(|status| {
-        if status.code() == Code::Unimplemented || is_wrong_cluster(&status) {
+        let is_final = matches!(
+            status.code(),
+            Code::Unimplemented | Code::Unauthenticated | Code::PermissionDenied
+        );
+        if is_final || is_wrong_cluster(&status) || TlsFailure::caused(&status) {
             return status;
         }
         // No change has been submitted, so another node may be tried.

@@ -40,12 +40,13 @@ impl Client {
     }
 
     /// Queries the members concurrently, each at its client address. Returns the responses and the
-    /// failures, both in member order. `ask` receives each member's index, node and name.
+    /// failures, both in member order. `ask` receives each member's index, node and name. Fails
+    /// if no member responds and one refuses the user.
     pub(crate) async fn ask_each<T, F>(
         &self,
         members: Vec<Member>,
         ask: impl Fn(usize, Arc<Node>, String) -> F,
-    ) -> (Vec<T>, Vec<Unanswered>)
+    ) -> Result<(Vec<T>, Vec<Unanswered>), Error>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, Error>> + Send + 'static,
@@ -70,6 +71,9 @@ impl Client {
                 Err(error) => unanswered.push(Unanswered { name, state, error }),
             }
         }
-        (answers, unanswered)
+        match unanswered.iter().find(|member| member.error.is_denied()) {
+            Some(member) if answers.is_empty() => Err(member.error.clone()),
+            _ => Ok((answers, unanswered)),
+        }
     }
 }

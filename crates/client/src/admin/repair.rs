@@ -117,7 +117,7 @@ impl Client {
         let deadline = Instant::now() + self.core().config.timeout;
         let ask =
             |_, node: Arc<Node>, name| async move { ask(&node, name, options, deadline).await };
-        let (nodes, unanswered) = self.ask_each(self.present().await?, ask).await;
+        let (nodes, unanswered) = self.ask_each(self.present().await?, ask).await?;
         Ok(Repairs { nodes, unanswered })
     }
 

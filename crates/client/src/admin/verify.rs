@@ -71,7 +71,7 @@ impl Client {
             };
             async move { ask(&node, &name, silence, report).await }
         };
-        let (nodes, unanswered) = self.ask_each(members, ask).await;
+        let (nodes, unanswered) = self.ask_each(members, ask).await?;
         Ok(Verification { nodes, unanswered })
     }
 }

@@ -1,5 +1,9 @@
 //! Collects the failures of a call's attempts, and picks the error to return.
 
+use core::time::Duration;
+
+use tonic::{Code, Status};
+
 use crate::transport::session::Failure;
 use crate::{Attempt, Error, Outcome};
 
@@ -33,6 +37,17 @@ impl Failures {
         self.open.is_some()
     }
 
+    /// Whether a node refused the caller. Every node would, because they share their users.
+    pub(crate) fn is_denied(&self) -> bool {
+        self.last.as_ref().is_some_and(Error::is_denied)
+    }
+
+    /// Whether every attempt failed because of TLS.
+    pub(crate) fn are_all_tls(&self) -> bool {
+        let was_answered = self.last.is_some() || self.open.is_some();
+        !was_answered && self.unreached.iter().all(Attempt::is_tls_failure)
+    }
+
     /// Returns the most significant error. An indeterminate attempt takes precedence over later
     /// definite failures, and a node's error over a connection failure.
     ///
@@ -47,8 +62,28 @@ impl Failures {
     }
 }
 
-/// Returns the error for a failed connection to `address`.
+/// Returns the error for a status that refuses the caller or its rate, and `None` for any other.
+pub(crate) fn turned_away(address: &str, status: &Status) -> Option<Error> {
+    let (endpoint, message) = (address.to_owned(), plain(status.message().to_owned()));
+    match status.code() {
+        Code::Unauthenticated => Some(Error::Unauthenticated { endpoint, message }),
+        Code::PermissionDenied => Some(Error::PermissionDenied { endpoint, message }),
+        Code::ResourceExhausted => {
+            let wait_ms = status.metadata().get(kvorum_wire::RETRY_AFTER_HEADER)?.to_str().ok()?;
+            let retry_after = Duration::from_millis(wait_ms.parse().ok()?);
+            Some(Error::RateLimited { endpoint, message, retry_after })
+        }
+        _ => None,
+    }
+}
+
+/// Returns the error for a connection to `address` that failed, or that the node refused.
 pub(crate) fn unreachable(address: &str, failure: Failure) -> Error {
+    if let Failure::Status(status) = &failure
+        && let Some(error) = turned_away(address, status)
+    {
+        return error;
+    }
     let cause = failure.into_cause();
     let attempt = Attempt { endpoint: address.to_owned(), cause: cause.clone() };
     Error::Connect { attempts: vec![attempt], source: cause }

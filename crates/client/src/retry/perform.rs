@@ -12,7 +12,7 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use kvorum_wire::v1::error::Kind;
+use kvorum_wire::v1::error::{Denial, Kind};
 use kvorum_wire::v1::request::Operation;
 use kvorum_wire::v1::response::Result as Answer;
 use kvorum_wire::{MAX_REQUEST_BYTES, v1};
@@ -23,6 +23,7 @@ use crate::convert::{millis, timeout_ms};
 use crate::retry::backoff::Backoff;
 use crate::retry::failures::{Failures, plain, unreachable};
 use crate::retry::opening::{Opened, Opening};
+use crate::retry::rate_limit;
 use crate::routing::node::Node;
 use crate::routing::route::Target;
 use crate::transport::session::{Failure, Lost, Session};
@@ -91,8 +92,16 @@ pub(crate) async fn perform(
         }
         failures.add(error);
         left = deadline.saturating_duration_since(Instant::now());
-        if again == RetryAction::Never || left.is_zero() {
+        if again == RetryAction::Never || failures.is_denied() || left.is_zero() {
             return Err(failures.into_error());
+        }
+        if let RetryAction::AfterWait(wait) = again {
+            let pause = rate_limit::pause(wait, delays.draw(), left, timeout);
+            let Some(pause) = pause else { return Err(failures.into_error()) };
+            sleep(pause).await;
+            left = deadline.saturating_duration_since(Instant::now());
+            (next, opening) = (Some(node), Opening::default());
+            continue;
         }
         next = candidates.next();
         // If no other node is left, wait for those that are still connecting.
@@ -102,7 +111,11 @@ pub(crate) async fn perform(
         // its outcome.
         let goes_round =
             core.config.retry == Retry::UntilTimeout || overloaded || failures.has_indeterminate();
-        if is_around && !goes_round {
+        // For a client that has never reached its cluster, a TLS failure is a wrong setting. Later
+        // it may pass, as when a node restarts.
+        let is_misconfigured =
+            || core.routes.dialer.cluster.id().is_none() && failures.are_all_tls();
+        if is_around && (!goes_round || is_misconfigured()) {
             return Err(failures.into_error());
         }
         let backs_off = match again {
@@ -198,6 +211,9 @@ enum RetryAction {
     Uncharged,
     Elsewhere,
     AfterBackoff,
+    /// On the same node, once the user's rate limit allows it. The node sets the pace, so the
+    /// budget is not charged.
+    AfterWait(Duration),
 }
 
 /// Sends one request to one node. For a write with an id, also returns the node's process id. A
@@ -320,8 +336,20 @@ pub(crate) fn refusal(node: &Node, refusal: v1::Error, is_read: bool) -> Error {
 /// Converts a node's error, and decides whether to retry.
 fn refused(node: &Node, refusal: v1::Error, idempotency: Idempotency) -> Failed {
     let is_read = idempotency == Idempotency::Read;
-    let (kind, message, endpoint) = (refusal.kind(), plain(refusal.message), endpoint(node));
+    let (kind, denial) = (refusal.kind(), refusal.denial());
+    let retry_after = Duration::from_millis(refusal.retry_after_ms.into());
+    let (message, endpoint) = (plain(refusal.message), endpoint(node));
     let (error, again) = match kind {
+        Kind::Invalid if denial == Denial::Unauthenticated => {
+            (Error::Unauthenticated { endpoint, message }, RetryAction::Never)
+        }
+        Kind::Invalid if denial == Denial::PermissionDenied => {
+            (Error::PermissionDenied { endpoint, message }, RetryAction::Never)
+        }
+        Kind::Overloaded if !retry_after.is_zero() => (
+            Error::RateLimited { endpoint, message, retry_after },
+            RetryAction::AfterWait(retry_after),
+        ),
         Kind::Invalid => (Error::Invalid { endpoint, message }, RetryAction::Never),
         Kind::Precondition => (Error::Precondition { endpoint, message }, RetryAction::Never),
         Kind::Rejected => (Error::Rejected { endpoint, message }, RetryAction::Elsewhere),
@@ -375,11 +403,13 @@ impl Delays {
         Delays { deadline, backoff: None }
     }
 
+    fn draw(&mut self) -> Duration {
+        self.backoff.get_or_insert_with(|| Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF)).pause()
+    }
+
     /// Returns the next delay, or `None` if it would end after the deadline.
     fn next(&mut self) -> Option<Duration> {
-        let backoff =
-            self.backoff.get_or_insert_with(|| Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF));
-        let pause = backoff.pause();
+        let pause = self.draw();
         (Instant::now() + pause < self.deadline).then_some(pause)
     }
 }

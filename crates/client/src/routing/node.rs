@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use tonic::transport::Endpoint;
+use tonic::transport::{Endpoint, Uri};
 
 use crate::Error;
 use crate::retry::backoff::Backoff;
-use crate::transport::identity::ClusterPin;
-use crate::transport::session::{CONNECT_TIMEOUT, Failure, Session, Transport};
+use crate::transport::dialer::{Dialer, host};
+use crate::transport::session::{Failure, Session, Transport};
 use crate::transport::upgrade::Upgrade;
 
 const STREAM_WINDOW: u32 = 1024 * 1024;
@@ -37,7 +37,7 @@ pub(crate) struct Node {
     /// Milliseconds since `created`.
     avoided_until_ms: AtomicU64,
     ended: Arc<Notify>,
-    cluster: ClusterPin,
+    dialer: Dialer,
 }
 
 /// One connection to the node.
@@ -55,12 +55,18 @@ impl Node {
         address: &str,
         connections: usize,
         ended: Arc<Notify>,
-        cluster: ClusterPin,
+        dialer: Dialer,
     ) -> Result<Node, Error> {
-        let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .map_err(|_| Error::Config(format!("`{address}` is not HOST:PORT")))?
-            .connect_timeout(CONNECT_TIMEOUT)
-            .tcp_nodelay(true)
+        let uri = |scheme: &str| {
+            let uri = format!("{scheme}://{address}").parse::<Uri>();
+            uri.map_err(|_| Error::Config(format!("`{address}` is not HOST:PORT")))
+        };
+        let scheme = if dialer.credentials.is_encrypted() { "https" } else { "http" };
+        // The dialer does TLS itself, so only the requests name the real scheme.
+        let (target, origin) = (uri("http")?, uri(scheme)?);
+        dialer.credentials.check_host(host(address))?;
+        let endpoint = Endpoint::from(target)
+            .origin(origin)
             .initial_stream_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
             .http2_keep_alive_interval(KEEPALIVE)
@@ -78,7 +84,7 @@ impl Node {
             created: Instant::now(),
             avoided_until_ms: AtomicU64::new(0),
             ended,
-            cluster,
+            dialer,
         })
     }
 
@@ -90,9 +96,8 @@ impl Node {
         &self.endpoint
     }
 
-    /// The cluster that the node must belong to.
-    pub(crate) fn cluster(&self) -> &ClusterPin {
-        &self.cluster
+    pub(crate) fn dialer(&self) -> &Dialer {
+        &self.dialer
     }
 
     /// Returns a new or existing session, which may still be connecting. While backing off from a
@@ -132,7 +137,7 @@ impl Node {
     }
 
     fn open(&self, transport: Transport) -> Session {
-        Session::open(transport, self.cluster.clone(), Arc::clone(&self.ended))
+        Session::open(transport, self.dialer.clone(), Arc::clone(&self.ended))
     }
 
     /// Deprioritises the node for a while, after it failed to respond.

@@ -8,6 +8,7 @@ use tokio::sync::Notify;
 
 use crate::routing::node::Node;
 use crate::routing::table::Table;
+use crate::transport::dialer::Dialer;
 use crate::transport::identity::ClusterPin;
 use crate::{Config, Error, Route};
 
@@ -25,7 +26,7 @@ pub(crate) struct Routes {
     in_order: bool,
     /// Notified whenever a session with any node ends.
     pub(crate) ended: Arc<Notify>,
-    pub(crate) cluster: ClusterPin,
+    pub(crate) dialer: Dialer,
     /// Connections to each node.
     connections: usize,
 }
@@ -54,9 +55,9 @@ impl Routes {
     pub(crate) fn new(config: &Config) -> Result<Routes, Error> {
         let ended = Arc::new(Notify::new());
         let cluster = ClusterPin::new(config.cluster.as_deref());
+        let dialer = Dialer::new(cluster, config.credentials.clone());
         let node = |address: &String| {
-            Node::new(address, config.connections, Arc::clone(&ended), cluster.clone())
-                .map(Arc::new)
+            Node::new(address, config.connections, Arc::clone(&ended), dialer.clone()).map(Arc::new)
         };
         let mut endpoints: Vec<Arc<Node>> = Vec::new();
         for address in &config.endpoints {
@@ -70,7 +71,7 @@ impl Routes {
             turn: AtomicUsize::new(0),
             in_order: config.route == Route::InOrder,
             ended,
-            cluster,
+            dialer,
             connections: config.connections,
         })
     }
@@ -97,7 +98,7 @@ impl Routes {
     /// Returns the node with this address, creating it if necessary.
     pub(crate) fn node(&self, address: &str) -> Result<Arc<Node>, Error> {
         let new =
-            || Node::new(address, self.connections, Arc::clone(&self.ended), self.cluster.clone());
+            || Node::new(address, self.connections, Arc::clone(&self.ended), self.dialer.clone());
         self.find(address).map_or_else(|| new().map(Arc::new), Ok)
     }
 

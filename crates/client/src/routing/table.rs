@@ -87,7 +87,7 @@ mod tests {
     use tokio::sync::Notify;
 
     use super::*;
-    use crate::transport::identity::ClusterPin;
+    use crate::transport::dialer::Dialer;
 
     fn topology() -> TopologyResponse {
         let node = |client: &str, dc: &str, up| TopologyNode {
@@ -110,7 +110,7 @@ mod tests {
 
     fn table(topology: TopologyResponse, dc: Option<&str>) -> Option<Table> {
         Table::new(topology, dc, |address| {
-            Node::new(address, 1, Arc::new(Notify::new()), ClusterPin::default()).ok().map(Arc::new)
+            Node::new(address, 1, Arc::new(Notify::new()), Dialer::default()).ok().map(Arc::new)
         })
     }
 

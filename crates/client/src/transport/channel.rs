@@ -1,29 +1,43 @@
-//! A gRPC connection on which every call names the client's cluster, and every response is checked
-//! against it.
+//! A gRPC connection on which every call names the client's cluster and carries its token, and
+//! every response is checked against that cluster.
 
 use core::task::{Context, Poll};
+use std::sync::Arc;
 
+use hyper_util::rt::TokioIo;
+use kvorum_tls::Protocol;
 use kvorum_wire::CLUSTER_HEADER;
 use tonic::body::Body;
-use tonic::codegen::http::{Request, Response};
+use tonic::codegen::http::{Request, Response, Uri};
 use tonic::codegen::{BoxFuture, Service, StdError};
 use tonic::transport::{self, Endpoint};
 
-use crate::transport::identity::ClusterPin;
+use crate::transport::dialer::Dialer;
+use crate::transport::socket::Diagnosis;
 
 /// A connection to one node.
 #[derive(Debug, Clone)]
 pub(crate) struct Channel {
     transport: transport::Channel,
-    cluster: ClusterPin,
+    dialer: Dialer,
+    diagnosis: Diagnosis,
 }
 
 impl Channel {
-    pub(crate) async fn connect(
-        endpoint: &Endpoint,
-        cluster: &ClusterPin,
-    ) -> Result<Self, transport::Error> {
-        Ok(Self { transport: endpoint.connect().await?, cluster: cluster.clone() })
+    pub(crate) async fn connect(endpoint: &Endpoint, dialer: &Dialer) -> Result<Self, StdError> {
+        let diagnosis = Diagnosis::default();
+        let shared = (dialer.clone(), Arc::clone(&diagnosis));
+        let connector = tower::service_fn(move |uri: Uri| {
+            let (dialer, diagnosis) = shared.clone();
+            async move {
+                let address = uri.authority().map_or("", |authority| authority.as_str());
+                let socket = dialer.dial(address, Protocol::Grpc).await?;
+                Ok::<_, StdError>(TokioIo::new(socket.reporting_to(diagnosis)))
+            }
+        });
+        let connected = endpoint.connect_with_connector(connector).await;
+        let transport = connected.map_err(|error| explained(error, &diagnosis))?;
+        Ok(Self { transport, dialer: dialer.clone(), diagnosis })
     }
 }
 
@@ -33,21 +47,23 @@ impl Service<Request<Body>> for Channel {
     type Future = BoxFuture<Self::Response, Self::Error>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.transport.poll_ready(context).map_err(Into::into)
+        self.transport.poll_ready(context).map_err(|error| explained(error, &self.diagnosis))
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let expected = self.cluster.header().and_then(|id| id.as_encoded_bytes().try_into().ok());
-        if let Some(id) = expected {
-            request.headers_mut().insert(CLUSTER_HEADER, id);
-        }
+        request.headers_mut().extend(self.dialer.metadata().into_headers());
         let response = self.transport.call(request);
-        let cluster = self.cluster.clone();
+        let (cluster, diagnosis) = (self.dialer.cluster.clone(), Arc::clone(&self.diagnosis));
         Box::pin(async move {
-            let response = response.await?;
+            let response = response.await.map_err(|error| explained(error, &diagnosis))?;
             let reported = response.headers().get(CLUSTER_HEADER);
             cluster.check(reported.and_then(|id| id.to_str().ok()).unwrap_or_default())?;
             Ok(response)
         })
     }
+}
+
+/// Replaces the error of a broken connection by the TLS failure that caused it, if any.
+fn explained(error: transport::Error, diagnosis: &Diagnosis) -> StdError {
+    diagnosis.get().map_or_else(|| error.into(), |failure| failure.clone().into())
 }

@@ -35,7 +35,7 @@ use connection::{Connection, Handshake};
 pub(crate) use failure::{Failure, Lost, wrong_port};
 use outbox::Outbox;
 
-use crate::transport::identity::ClusterPin;
+use crate::transport::dialer::Dialer;
 
 /// Timeout for a node to accept a session, including name lookup and connecting.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -84,7 +84,7 @@ enum Progress {
 impl Session {
     /// Starts connecting; requests may be queued immediately. `ended` is notified when the session
     /// ends.
-    pub(crate) fn open(transport: Transport, cluster: ClusterPin, ended: Arc<Notify>) -> Session {
+    pub(crate) fn open(transport: Transport, dialer: Dialer, ended: Arc<Notify>) -> Session {
         let shared = Arc::new(Shared {
             state: Mutex::default(),
             capacity: Notify::new(),
@@ -96,7 +96,7 @@ impl Session {
         let task = {
             let shared = Arc::clone(&shared);
             async move {
-                let failure = shared.run(transport, &cluster).await;
+                let failure = shared.run(transport, &dialer).await;
                 shared.end(failure);
                 ended.notify_one();
             }
@@ -208,8 +208,8 @@ impl Drop for Session {
 
 impl Shared {
     /// Runs the session, and returns the reason why it ended.
-    async fn run(self: &Arc<Self>, transport: Transport, cluster: &ClusterPin) -> Failure {
-        let (mut connection, handshake) = match Connection::open(self, transport, cluster).await {
+    async fn run(self: &Arc<Self>, transport: Transport, dialer: &Dialer) -> Failure {
+        let (mut connection, handshake) = match Connection::open(self, transport, dialer).await {
             Ok(accepted) => accepted,
             Err(failure) => return failure,
         };

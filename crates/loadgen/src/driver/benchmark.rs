@@ -262,8 +262,8 @@ fn check_supported(options: &RunOptions, observer: &dyn Observer) -> Result<(), 
 
 /// Returns the number of partitions. Each scan starts in a random one.
 async fn count_partitions(client: &Client) -> Result<u32, Error> {
-    let status = client.status().await;
-    status
-        .map(|status| status.partitions)
+    let outline = client.outline().await;
+    outline
+        .map(|outline| outline.partitions)
         .map_err(|error| Error::client("get the cluster status", &error))
 }

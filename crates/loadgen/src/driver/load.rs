@@ -138,7 +138,8 @@ async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Resul
 }
 
 /// Retries a write with exponential backoff while the cluster is overloaded. Clients that back off
-/// reduce the concurrency, so the load settles at the rate that the cluster can sustain.
+/// reduce the concurrency, so the load settles at the rate that the cluster can sustain. A rate
+/// limit is waited out however long it takes.
 async fn put_with_backoff<F>(
     put: impl Fn() -> F,
     retry_timeout: Duration,
@@ -146,15 +147,19 @@ async fn put_with_backoff<F>(
 where
     F: Future<Output = Result<(), ClientError>>,
 {
-    let (until, mut pause) = (Instant::now() + retry_timeout, INITIAL_BACKOFF);
+    let (mut until, mut pause) = (Instant::now() + retry_timeout, INITIAL_BACKOFF);
     loop {
         match put().await {
             Err(ClientError::Overloaded { .. }) if Instant::now() + pause < until => {
                 sleep(pause).await;
+                pause *= 2;
+            }
+            Err(ClientError::RateLimited { retry_after, .. }) => {
+                sleep(retry_after).await;
+                until = Instant::now() + retry_timeout;
             }
             outcome => return outcome,
         }
-        pause *= 2;
     }
 }
 

@@ -150,8 +150,8 @@ impl Measurement {
         });
         if self.options.target.backend == Backend::Kvorum {
             let (members, progress) = (Arc::clone(&self.members), self.progress.clone());
-            let endpoints = self.options.target.endpoints.clone();
-            watching.spawn(async move { members.watch(&endpoints, &*progress).await });
+            let target = self.options.target.clone();
+            watching.spawn(async move { members.watch(&target, &*progress).await });
         }
         watching
     }

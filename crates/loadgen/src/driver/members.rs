@@ -8,6 +8,7 @@ use kvorum_client::{Client, Config, Member};
 use tokio::time::sleep;
 
 use crate::Observer;
+use crate::target::Target;
 
 /// How often the cluster status is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -33,17 +34,24 @@ pub(crate) struct Change {
 }
 
 impl Members {
-    /// Polls the cluster status forever, and reports changes.
-    pub(crate) async fn watch(&self, endpoints: &[String], progress: &dyn Observer) {
-        let Ok(client) = Client::lazy(Config::new(endpoints).timeout(STATUS_TIMEOUT)) else {
+    /// Polls the cluster status for as long as the user may see it, and reports changes.
+    pub(crate) async fn watch(&self, target: &Target, progress: &dyn Observer) {
+        let config = Config::new(&target.endpoints).timeout(STATUS_TIMEOUT);
+        let Ok(client) = Client::lazy(config.credentials(target.credentials.clone())) else {
             return;
         };
         loop {
-            // Ignore errors: failed operations already show that the cluster is unreachable.
-            if let Ok(status) = client.status().await {
-                for Change { node, state, .. } in self.see(&status.members, Instant::now()) {
-                    progress.warn(&format!("{node} is {state}"));
+            match client.status().await {
+                Ok(status) => {
+                    for Change { node, state, .. } in self.see(&status.members, Instant::now()) {
+                        progress.warn(&format!("{node} is {state}"));
+                    }
                 }
+                Err(error) if error.is_denied() => {
+                    return progress.warn(&format!("node states are not shown: {error}"));
+                }
+                // Failed operations already show that the cluster is unreachable.
+                Err(_) => {}
             }
             sleep(POLL_INTERVAL).await;
         }

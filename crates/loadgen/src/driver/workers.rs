@@ -89,7 +89,7 @@ impl InFlight<'_> {
                 recorder.succeeded(operation, start, end);
                 recorder.found(finding);
             }
-            Err(problem @ Problem::Error(Error::Overloaded { .. })) => {
+            Err(problem @ Problem::Error(Error::Overloaded { .. } | Error::RateLimited { .. })) => {
                 let after = end.saturating_duration_since(started);
                 recorder.rejected(operation, (start, end), after, || describe(operation, &problem));
             }

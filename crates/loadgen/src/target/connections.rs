@@ -110,6 +110,7 @@ pub(crate) async fn open(
     let settings = |config: Config| {
         let config = config.timeout(target.timeout).keyspace(target.keyspace.clone());
         let config = config.retry_indeterminate(target.retry_indeterminate);
+        let config = config.credentials(target.credentials.clone());
         if retries { config } else { config.retry_reserve(0) }
     };
     let failure = |error: &kvorum_client::Error| {

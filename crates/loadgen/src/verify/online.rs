@@ -137,8 +137,8 @@ async fn check_mode(client: &Client, name: &str) -> Result<(), Error> {
 /// Spawns the tasks that report progress and state changes of nodes.
 fn watch(options: &VerifyOptions, job: &Arc<Job>, started: Instant) -> JoinSet<()> {
     let mut watching = JoinSet::new();
-    let (endpoints, progress) = (options.target.endpoints.clone(), job.progress.clone());
-    watching.spawn(async move { Members::default().watch(&endpoints, &*progress).await });
+    let (target, progress) = (options.target.clone(), job.progress.clone());
+    watching.spawn(async move { Members::default().watch(&target, &*progress).await });
     let job = Arc::clone(job);
     watching.spawn(async move {
         loop {

@@ -7,7 +7,14 @@ use super::table::{SETTINGS, Setting};
 
 const PREFIX: &str = "KVORUM_";
 /// Variables that are not settings of a node, but that a Kvorum program reads or sets.
-const OTHERS: [&str; 4] = ["KVORUM_CONFIG", "KVORUM_ENDPOINT", "KVORUM_KEYSPACES", "KVORUM_NODE"];
+const OTHERS: [&str; 6] = [
+    "KVORUM_CONFIG",
+    "KVORUM_ENDPOINT",
+    "KVORUM_TLS_CA",
+    "KVORUM_TOKEN",
+    "KVORUM_KEYSPACES",
+    "KVORUM_NODE",
+];
 /// The Jaro-Winkler similarity from which a known variable is suggested.
 const SIMILAR: f64 = 0.8;
 
@@ -62,7 +69,7 @@ fn closest<'a>(rest: &str, known: &'a [String]) -> Option<&'a str> {
         strsim::jaro_winkler(rest, known).max(floor)
     };
     // KVORUM_NODE and KVORUM_KEYSPACES are set by programs, never by an operator.
-    let candidates = known.iter().filter(|it| !OTHERS[2..].contains(&it.as_str()));
+    let candidates = known.iter().filter(|it| !OTHERS[4..].contains(&it.as_str()));
     let scored = candidates.map(|known| (similarity(known), known.as_str()));
     let best = scored.max_by(|a, b| a.0.total_cmp(&b.0));
     best.filter(|(similarity, _)| *similarity >= SIMILAR).map(|(_, known)| known)

@@ -67,7 +67,7 @@ impl Calls {
     /// Fails all pending calls when the session ends, as either unsent or broken. If the node ended
     /// the session gracefully, it has not read the unanswered requests, so they count as unsent.
     pub(crate) fn fail_all(&mut self, failure: &Failure) -> Vec<Waker> {
-        let is_unread = matches!(failure, Failure::Ended);
+        let is_unread = failure.is_graceful();
         let mut wakers = Vec::new();
         for slot in &mut self.slots {
             let lost = match &mut slot.stage {

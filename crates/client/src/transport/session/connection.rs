@@ -2,19 +2,20 @@
 
 use std::sync::Arc;
 
-use kvorum_wire::CLUSTER_HEADER;
+use kvorum_tls::Protocol;
 use kvorum_wire::plain::{self, Call};
 use kvorum_wire::v1::admin_client::AdminClient;
 use kvorum_wire::v1::kv_client::KvClient;
 use kvorum_wire::v1::{SessionResponse, StatusRequest};
 use tokio::time::timeout;
-use tonic::metadata::MetadataMap;
 use tonic::transport::Endpoint;
 use tonic::{Response, Status, Streaming};
 
 use super::{CONNECT_TIMEOUT, Failure, Outgoing, Shared};
 use crate::transport::channel::Channel;
-use crate::transport::identity::{ClusterPin, reported};
+use crate::transport::dialer::Dialer;
+use crate::transport::identity::reported;
+use crate::transport::socket::Socket;
 
 /// The header in which a node reports its process id.
 const PROCESS_HEADER: &str = "kvorum-process";
@@ -41,7 +42,7 @@ pub(super) struct Handshake {
 }
 
 pub(super) enum Connection {
-    Plain(Call<SessionResponse>, Outgoing),
+    Plain(Call<SessionResponse, Socket>, Outgoing),
     Grpc(Streaming<SessionResponse>),
 }
 
@@ -50,14 +51,14 @@ impl Connection {
     pub(super) async fn open(
         session: &Arc<Shared>,
         transport: Transport,
-        cluster: &ClusterPin,
+        dialer: &Dialer,
     ) -> Result<(Self, Handshake), Failure> {
         let accepted = match transport {
             Transport::Grpc(endpoint) => {
-                timeout(CONNECT_TIMEOUT, Self::grpc(session, &endpoint, cluster)).await
+                timeout(CONNECT_TIMEOUT, Self::grpc(session, &endpoint, dialer)).await
             }
             Transport::Plain(address) => {
-                timeout(CONNECT_TIMEOUT, Self::plain(session, &address, cluster)).await
+                timeout(CONNECT_TIMEOUT, Self::plain(session, &address, dialer)).await
             }
         };
         let (headers, connection, _) = accepted.map_err(|_| Failure::Unaccepted)??.into_parts();
@@ -80,33 +81,29 @@ impl Connection {
     async fn plain(
         session: &Arc<Shared>,
         address: &str,
-        cluster: &ClusterPin,
+        dialer: &Dialer,
     ) -> Result<Response<Self>, Failure> {
-        let socket = plain::connect(address, CONNECT_TIMEOUT).await;
-        let socket = socket.map_err(|error| Failure::Connect(error.into()))?;
+        let socket = dialer.dial(address, Protocol::Other).await?;
         let requests = session.ask();
-        let mut metadata = MetadataMap::new();
-        if let Some(id) = cluster.header() {
-            metadata.insert(CLUSTER_HEADER, id);
-        }
-        let call = Call::open(socket, plain::SESSION, &metadata, RECEIVE_BYTES).await?;
+        let metadata = dialer.metadata();
+        let call = Call::open_stream(socket, plain::SESSION, &metadata, RECEIVE_BYTES).await?;
         let call = call.ok_or(Failure::Unaccepted)?;
-        cluster.check(reported(call.metadata()).unwrap_or_default())?;
+        dialer.cluster.check(reported(call.metadata()).unwrap_or_default())?;
         Ok(call.map(|call| Self::Plain(call, requests)))
     }
 
     async fn grpc(
         session: &Arc<Shared>,
         endpoint: &Endpoint,
-        cluster: &ClusterPin,
+        dialer: &Dialer,
     ) -> Result<Response<Self>, Failure> {
-        let channel = Channel::connect(endpoint, cluster).await?;
+        let channel = Channel::connect(endpoint, dialer).await?;
         let mut node = KvClient::new(channel.clone()).max_decoding_message_size(RECEIVE_BYTES);
         let accepted = node.session(session.ask()).await?;
         // Older nodes report their cluster only in their status.
-        if reported(accepted.metadata()).is_none() && cluster.header().is_some() {
+        if reported(accepted.metadata()).is_none() && dialer.cluster.header().is_some() {
             let mut admin = AdminClient::new(channel).max_decoding_message_size(RECEIVE_BYTES);
-            cluster.check(&admin.status(StatusRequest {}).await?.get_ref().cluster)?;
+            dialer.cluster.check(&admin.status(StatusRequest {}).await?.get_ref().cluster)?;
         }
         Ok(accepted.map(Self::Grpc))
     }

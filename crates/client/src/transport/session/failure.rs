@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use tonic::codegen::StdError;
 use tonic::{Code, Status};
 
 use crate::Cause;
 use crate::error::Root;
 use crate::retry::failures::plain;
+use crate::transport::socket::TlsFailure;
 
 /// The reason why a session ended, or could not take a request.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -44,6 +46,23 @@ impl Failure {
         matches!(self, Failure::Status(status) if wrong_port(status).is_some())
     }
 
+    pub(crate) fn is_tls(&self) -> bool {
+        match self {
+            Failure::Connect(cause) => TlsFailure::caused(&**cause),
+            Failure::Status(status) => TlsFailure::caused(&**status),
+            _ => false,
+        }
+    }
+
+    /// Whether the node answered every request that it admitted before it ended the session. It
+    /// does so when it shuts down, and when the session's token is no longer valid.
+    pub(crate) fn is_graceful(&self) -> bool {
+        match self {
+            Failure::Status(status) => status.code() == Code::Unauthenticated,
+            other => matches!(other, Failure::Ended),
+        }
+    }
+
     pub(crate) fn into_cause(self) -> Cause {
         match self {
             Failure::Connect(error) => error,
@@ -52,9 +71,9 @@ impl Failure {
     }
 }
 
-impl From<tonic::transport::Error> for Failure {
-    fn from(error: tonic::transport::Error) -> Failure {
-        Failure::Connect(Arc::new(error))
+impl From<StdError> for Failure {
+    fn from(error: StdError) -> Failure {
+        Failure::Connect(error.into())
     }
 }
 

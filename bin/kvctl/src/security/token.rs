@@ -1,0 +1,54 @@
+//! `kvctl token`, and how a new token is printed.
+
+use std::io::IsTerminal as _;
+
+use kvorum_cli::Failure;
+use kvorum_client::IssuedToken;
+
+use super::args::TokenCommand;
+use super::{date, note_unconfirmed, print_change};
+use crate::KVCTL;
+use crate::output::{amended, print, print_json, quoted};
+use crate::target::Target;
+
+pub(crate) async fn run(target: &Target, command: TokenCommand) -> Result<(), Failure> {
+    match command {
+        TokenCommand::Create { user, ttl } => {
+            let action = format!("create a token for {}", quoted(user.as_bytes()));
+            let issued = target.client.create_token(&user, ttl).await;
+            print_issued(target, &issued.map_err(|error| Failure::of(&action, &error))?)
+        }
+        TokenCommand::Revoke { id } => {
+            // Of a whole token, only the id is sent and shown.
+            let id = id.split('_').nth(1).unwrap_or(&id).trim();
+            let change = target.client.revoke_token(id).await;
+            let change = change.map_err(|error| Failure::of("revoke the token", &error))?;
+            let owner = change.user.as_ref().map(|user| format!(" of {}", user.name));
+            print_change(target, &change, &format!("revoked {id}{}", owner.unwrap_or_default()))
+        }
+    }
+}
+
+/// Prints only the token on standard output, so that it can be redirected to a file.
+pub(super) fn print_issued(target: &Target, issued: &IssuedToken) -> Result<(), Failure> {
+    let IssuedToken { token, info, user, unconfirmed, .. } = issued;
+    note_unconfirmed(unconfirmed);
+    let printed = if target.wants_json() {
+        print_json(&serde_json::json!({
+            "token": token.expose(),
+            "id": info.id,
+            "expires_at": info.expires_ms,
+            "user": user,
+            "unconfirmed": unconfirmed,
+        }))
+    } else {
+        if std::io::stdout().is_terminal() {
+            let expiry = info.expires_ms.map(|at| format!(", and expires at {}", date(at)));
+            let expiry = expiry.unwrap_or_default();
+            KVCTL.complain(&format!("the token of {} is shown only once{expiry}", user.name));
+        }
+        print(format!("{}\n", token.expose()))
+    };
+    let advice = format!("the token is lost: run kvctl token create {}", user.name);
+    printed.map_err(|failure| amended(failure, |message| format!("{message}; {advice}")))
+}

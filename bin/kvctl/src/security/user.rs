@@ -1,0 +1,145 @@
+//! `kvctl user` and `kvctl whoami`.
+
+use kvorum_cli::{Exit, Failure};
+use kvorum_client::{Error, LimitChange, NewUser, RateLimits, Rights, SecurityChange, User};
+
+use super::args::{RightsArgs, UserCommand};
+use super::token::print_issued;
+use super::{date, fields, print_change};
+use crate::KVCTL;
+use crate::output::{Align, Cell, Table, amended, ask, print, print_json, quoted, size};
+use crate::target::Target;
+
+pub(crate) async fn run(target: &Target, command: UserCommand) -> Result<(), Failure> {
+    let client = &target.client;
+    match command {
+        UserCommand::Create { name, rights, ttl } => {
+            let mut new = NewUser::new(name, rights.into());
+            new.token_ttl = ttl;
+            create(target, &new).await
+        }
+        UserCommand::List => {
+            let users = client.users().await;
+            let users = users.map_err(|error| Failure::of("list the users", &error))?;
+            if target.wants_json() {
+                print_json(&serde_json::json!({ "users": users }))
+            } else {
+                print(table(&users))
+            }
+        }
+        UserCommand::Show { name } => {
+            let user = client.user(&name).await.map_err(|error| failure("show", &name, &error))?;
+            if target.wants_json() { print_json(&user) } else { print(details(&user)) }
+        }
+        UserCommand::Grant { name, rights } => {
+            let change = client.grant_rights(&name, &some_rights(rights)?).await;
+            print_rights(target, &change.map_err(|it| failure("grant rights to", &name, &it))?)
+        }
+        UserCommand::Revoke { name, rights } => {
+            let change = client.revoke_rights(&name, &some_rights(rights)?).await;
+            print_rights(target, &change.map_err(|it| failure("revoke rights of", &name, &it))?)
+        }
+        UserCommand::Drop { name, yes } => {
+            let question = format!("drop user {} and its tokens?", quoted(name.as_bytes()));
+            if !yes && ask::is_possible() && !ask::confirmed(question).await? {
+                return Err(Failure::new(Exit::Refused, "nothing was dropped"));
+            }
+            let change = client.drop_user(&name).await.map_err(|it| failure("drop", &name, &it))?;
+            print_change(target, &change, &format!("dropped {name}"))
+        }
+        UserCommand::Limit { name, requests, bytes } => {
+            let mut change = LimitChange::default();
+            change.requests_per_second = requests.map(|limit| limit.0);
+            change.bytes_per_second = bytes.map(|limit| limit.0);
+            let change = client.limit_user(&name, change).await;
+            let change = change.map_err(|error| failure("limit", &name, &error))?;
+            let now = limits(change.user.as_ref().map(|user| user.limits).unwrap_or_default());
+            print_change(target, &change, &format!("limits of {name}: {now}"))
+        }
+    }
+}
+
+pub(crate) async fn who_am_i(target: &Target) -> Result<(), Failure> {
+    let identity = target.client.who_am_i().await;
+    let identity = identity.map_err(|error| Failure::of("identify the user", &error))?;
+    if target.wants_json() {
+        return print_json(&identity);
+    }
+    print(fields(&[
+        ("user", identity.user),
+        ("token", identity.token_id.unwrap_or_else(|| "none".into())),
+        ("rights", identity.rights.to_string()),
+        ("limits", limits(identity.limits)),
+        ("connection", if identity.encrypted { "TLS" } else { "unencrypted" }.into()),
+    ]))
+}
+
+async fn create(target: &Target, new: &NewUser) -> Result<(), Failure> {
+    let name = &new.name;
+    let issued = target.client.create_user(new).await.map_err(|error| {
+        let failure = failure("create", name, &error);
+        if matches!(error, Error::Indeterminate { .. }) {
+            amended(failure, |it| format!("{it}; if it exists, run kvctl token create {name}"))
+        } else {
+            failure
+        }
+    })?;
+    if new.rights.is_empty() {
+        KVCTL.complain(&format!("note: {name} has no rights yet; see kvctl user grant --help"));
+    }
+    print_issued(target, &issued)
+}
+
+fn failure(verb: &str, name: &str, error: &Error) -> Failure {
+    Failure::of(&format!("{verb} user {}", quoted(name.as_bytes())), error)
+}
+
+fn some_rights(args: RightsArgs) -> Result<Rights, Failure> {
+    let message = "name at least one right: --read, --write, --manage, --monitor or --admin";
+    let rights = Some(Rights::from(args)).filter(|rights| !rights.is_empty());
+    rights.ok_or_else(|| Failure::new(Exit::Usage, message))
+}
+
+fn print_rights(target: &Target, change: &SecurityChange) -> Result<(), Failure> {
+    let summary = |user: &User| format!("rights of {}: {}", user.name, user.rights);
+    print_change(target, change, &change.user.as_ref().map(summary).unwrap_or_default())
+}
+
+fn limits(limits: RateLimits) -> String {
+    let requests = limits.requests_per_second.map(|it| format!("{it} requests/s"));
+    let bytes = limits.bytes_per_second.map(|it| format!("{}/s", size(it)));
+    requests.into_iter().chain(bytes).reduce(|a, b| format!("{a}, {b}")).unwrap_or("none".into())
+}
+
+fn table(users: &[User]) -> String {
+    let mut table = Table::new([
+        ("NAME", Align::Left),
+        ("TOKENS", Align::Right),
+        ("LIMITS", Align::Left),
+        ("RIGHTS", Align::Left),
+    ]);
+    for user in users {
+        let valid = user.tokens.iter().filter(|token| !token.expired).count();
+        let (name, rights) = (Cell::from(&user.name), Cell::from(&user.rights));
+        table.row([name, valid.into(), limits(user.limits).into(), rights]);
+    }
+    table.render(false)
+}
+
+fn details(user: &User) -> String {
+    let text = fields(&[
+        ("name", user.name.clone()),
+        ("rights", user.rights.to_string()),
+        ("limits", limits(user.limits)),
+    ]);
+    if user.tokens.is_empty() {
+        return text;
+    }
+    let mut table = Table::new(["TOKEN ID", "CREATED", "EXPIRES"].map(|it| (it, Align::Left)));
+    for token in &user.tokens {
+        let expires = token.expires_ms.map_or_else(|| "never".into(), date);
+        let expires = if token.expired { format!("{expires} (expired)") } else { expires };
+        table.row([Cell::from(&token.id), date(token.created_ms).into(), expires.into()]);
+    }
+    format!("{text}\n{}", table.render(false))
+}

@@ -1,0 +1,55 @@
+//! Opens the byte streams of a client, with or without TLS, and supplies the metadata that every
+//! call carries. gRPC channels and raw streams both start here.
+
+use kvorum_tls::{HandshakeErrorKind, Protocol};
+use kvorum_wire::{CLUSTER_HEADER, plain};
+use tonic::codegen::StdError;
+use tonic::metadata::{AsciiMetadataValue, MetadataMap};
+
+use crate::Credentials;
+use crate::transport::identity::ClusterPin;
+use crate::transport::session::CONNECT_TIMEOUT;
+use crate::transport::socket::{Socket, TlsFailure};
+
+/// What all connections of a client share.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Dialer {
+    pub(crate) cluster: ClusterPin,
+    pub(crate) credentials: Credentials,
+    /// Marked as sensitive, so `Debug` omits it.
+    authorization: Option<AsciiMetadataValue>,
+}
+
+impl Dialer {
+    pub(crate) fn new(cluster: ClusterPin, credentials: Credentials) -> Dialer {
+        Dialer { cluster, authorization: credentials.authorization(), credentials }
+    }
+
+    /// Connects to `HOST:PORT`. The caller limits the time of the TLS handshake.
+    pub(crate) async fn dial(&self, address: &str, protocol: Protocol) -> Result<Socket, StdError> {
+        let stream = plain::connect(address, CONNECT_TIMEOUT).await?;
+        let Some(tls) = self.credentials.client_tls() else { return Ok(Socket::clear(stream)) };
+        match tls.connect(host(address), protocol, stream).await {
+            Ok(stream) => Ok(Socket::encrypted(stream)),
+            Err(error) if error.kind() == HandshakeErrorKind::Io => Err(error.into()),
+            Err(error) => Err(TlsFailure::Handshake(error).into()),
+        }
+    }
+
+    /// The expected cluster and the token.
+    pub(crate) fn metadata(&self) -> MetadataMap {
+        let mut metadata = MetadataMap::new();
+        if let Some(id) = self.cluster.header() {
+            metadata.insert(CLUSTER_HEADER, id);
+        }
+        if let Some(authorization) = &self.authorization {
+            metadata.insert("authorization", authorization.clone());
+        }
+        metadata
+    }
+}
+
+/// The host of `HOST:PORT`.
+pub(crate) fn host(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
+}
