@@ -343,6 +343,15 @@ impl Control {
         self.identity.duplicate_name_mut().restore_duplicate_of(member);
     }
 
+    /// Announces that this node has credentials for mutual TLS with its peers. Once all members
+    /// do, the cluster agrees to require it. Call it before any input.
+    ///
+    /// From then on the caller may pass in messages from unauthenticated peers only while
+    /// [`Cluster::is_open_to_peers`](crate::Cluster::is_open_to_peers) holds.
+    pub fn offer_peer_tls(&mut self) {
+        self.members.offer_tls();
+    }
+
     /// Announces that this node is leaving permanently, so that peers do not treat it as failed.
     pub fn leave(&mut self, now: Now, out: &mut impl Extend<ControlEffect>) {
         self.cx.set_now(now);

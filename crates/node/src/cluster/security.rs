@@ -32,9 +32,29 @@ impl Cluster {
     /// protocol.
     #[must_use]
     pub fn with_peer_tls(&self) -> Self {
+        self.next().requiring_peer_tls()
+    }
+
+    /// The same version with that requirement, for a state that has not been proposed yet.
+    pub(crate) fn requiring_peer_tls(self) -> Self {
         let given = Circumstances::new(0, false);
         let security = self.catalog.security().apply(&Change::RequirePeerTls, given);
-        self.with_security(security.expect("requiring TLS of peers has no precondition"))
+        let security = security.expect("requiring TLS of peers has no precondition");
+        let catalog = Arc::unwrap_or_clone(self.catalog).with_security(Arc::new(security));
+        Self { catalog: Arc::new(catalog), ..self }
+    }
+
+    /// Whether nodes require TLS of each other.
+    #[must_use]
+    pub fn requires_peer_tls(&self) -> bool {
+        self.catalog.security().policy().peers_need_tls()
+    }
+
+    /// Whether members that have credentials accept peers that have none. This is false before
+    /// [`SECURITY_PROTOCOL`], because such a state does not record whether the cluster has a key.
+    #[must_use]
+    pub fn is_open_to_peers(&self) -> bool {
+        self.protocol >= SECURITY_PROTOCOL && !self.requires_peer_tls()
     }
 
     fn with_security(&self, security: Security) -> Self {

@@ -8,6 +8,7 @@ pub(super) mod joining;
 pub(super) mod layout_requests;
 mod maintenance;
 pub(super) mod outcome;
+mod peer_tls;
 mod proposer;
 pub(super) mod quorum;
 mod recovery;
@@ -208,7 +209,12 @@ impl Consensus {
         match self.proposer.voted(from, version, answer, cx) {
             None => {}
             Some(PhaseEnd::Prepared(earlier)) => {
-                match earlier.or_else(|| self.next_state(members, identity, cx).map(Arc::new)) {
+                let own = || {
+                    let next = self.next_state(members, identity, cx)?;
+                    let topo = Topology::new(members, &self.state, cx);
+                    Some(Arc::new(peer_tls::keep_closed(topo, next)))
+                };
+                match earlier.or_else(own) {
                     Some(value) => {
                         self.proposer.propose(value, cx.elapsed());
                         self.ask_voters(members, identity, cx);

@@ -6,6 +6,7 @@ pub(super) mod clock;
 pub(super) mod events;
 pub(super) mod gc;
 pub(super) mod meta;
+mod tls;
 pub(super) mod transfer;
 
 use core::time::Duration;

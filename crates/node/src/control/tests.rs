@@ -11,6 +11,7 @@ mod incarnation;
 mod joining;
 mod layout_requests;
 mod membership;
+mod peer_tls;
 mod restart;
 mod saving;
 mod security;

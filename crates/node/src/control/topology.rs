@@ -50,6 +50,11 @@ impl<'a> Topology<'a> {
         self.members.iter().filter(|(member, meta)| !self.is_gone(*member, meta))
     }
 
+    /// The remaining members that have not announced that they are leaving.
+    pub(super) fn staying(&self) -> impl Iterator<Item = (Member<'_>, &MemberMeta)> {
+        self.remaining().filter(|(member, _)| member.state() != State::Left)
+    }
+
     /// Whether a member is down and no longer needed: it is not in the layout, and holds no counted
     /// hints. Gossip still remembers it for a while.
     fn is_gone(&self, member: Member<'_>, meta: &MemberMeta) -> bool {
@@ -104,8 +109,7 @@ impl<'a> Topology<'a> {
     pub(super) fn common_protocol(&self, current: &Cluster) -> u32 {
         let all_are_known =
             current.members().iter().all(|member| self.members.get(&member.id).is_some());
-        let staying = self.remaining().filter(|(member, _)| member.state() != State::Left);
-        let protocols = staying.map(|(_, meta)| meta.protocol);
+        let protocols = self.staying().map(|(_, meta)| meta.protocol);
         if all_are_known { protocols.min().unwrap_or(0) } else { 0 }
     }
 

@@ -1,11 +1,12 @@
-//! Automatic changes: computing the first layout, replacing lost voters, and upgrading to the
-//! newest protocol that all members support. Any node may propose them. Proposals are staggered by
-//! node id to avoid conflicts.
+//! Automatic changes: computing the first layout, replacing lost voters, upgrading to the newest
+//! protocol that all members support, and requiring TLS once all offer it. Any node may propose
+//! them. Proposals are staggered by node id to avoid conflicts.
 
 use core::time::Duration;
 
 use kvorum_gossip::State;
 
+use super::peer_tls;
 use crate::control::context::Context;
 use crate::control::membership::candidate;
 use crate::control::topology::Topology;
@@ -63,6 +64,7 @@ impl Maintenance {
             }
             Some(_) => {
                 topo.common_protocol(current) > current.protocol
+                    || peer_tls::is_due(topo, current)
                     || departed(topo, current).is_some()
                     || current.with_present_voters(&electable(topo, current)).is_some()
             }
@@ -94,6 +96,9 @@ impl Maintenance {
         let protocol = topo.common_protocol(current);
         if protocol > current.protocol {
             return Some(current.with_protocol(protocol));
+        }
+        if peer_tls::is_due(topo, current) {
+            return Some(current.with_peer_tls());
         }
         let forgotten = departed(topo, current).and_then(|node| {
             let id = ChangeId { node: topo.me, ticket: cx.random_u64() };

@@ -42,6 +42,7 @@ pub(in crate::control) fn affects_view(key: &str) -> bool {
     !matches!(key, CEILING | PULL | BYTES | DISK_LOW | FAILED | CLOCK | OWES | LOAD)
         && key != super::client_tls::KEY
         && !super::gc::KEYS.contains(&key)
+        && key != super::tls::KEY
 }
 
 /// Whether the store size has changed enough to be announced.

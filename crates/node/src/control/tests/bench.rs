@@ -144,6 +144,8 @@ pub(super) struct Bench {
     pub(super) is_upgraded: bool,
     /// If set, processes start with garbage collection and its peer protocol.
     pub(super) gc_grace: Option<Duration>,
+    /// Whether processes that start now offer TLS to their peers.
+    pub(super) offers_tls: bool,
 }
 
 impl Bench {
@@ -183,7 +185,10 @@ impl Bench {
         let (peer, disk, disk_ceiling) =
             (Address::clone(&config.peer), config.saved.clone(), config.clock_floor);
         let (disk_identity, directory) = ((config.boot, config.in_doubt.clone()), config.directory);
-        let control = Control::start(config, self.gc_grace, self.clock_of(&peer), &mut effects);
+        let mut control = Control::start(config, self.gc_grace, self.clock_of(&peer), &mut effects);
+        if self.offers_tls {
+            control.offer_peer_tls();
+        }
         let process = Process {
             control,
             views: Vec::new(),
