@@ -45,8 +45,10 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
     let mut explicit = BootstrapSetting::ALL.to_vec();
     explicit.retain(|setting| settings.get(setting.key()).is_some());
     kvorum_server::run_validated(validated, &explicit, ready, stop).map_err(|error| match error {
-        // A setting points to an invalid key or certificate, so this is a usage error.
-        ServerError::ClusterKey(_) | ServerError::Tls(_) => Failure::usage(error),
+        // A setting points to an invalid key or certificate, or is missing: a usage error.
+        ServerError::ClusterKey(_)
+        | ServerError::Tls(_)
+        | ServerError::NoPeerCredentials { .. } => Failure::usage(error),
         error => error.into(),
     })
 }

@@ -1,9 +1,16 @@
-//! Outbound connections to other nodes, and the authentication of peer messages.
+//! Outbound connections to other nodes, and the authentication of peers in both directions.
 
+pub(crate) mod acceptor;
+mod call;
 pub mod cluster_key;
 pub(crate) mod control_lane;
+pub(crate) mod credentials;
+mod dial;
 pub(crate) mod lane;
 pub(crate) mod protocols;
+pub(crate) mod rejection;
 pub(crate) mod seal;
 pub(crate) mod seeds;
+pub(crate) mod task;
 pub(crate) mod traffic;
+pub(crate) mod trust;

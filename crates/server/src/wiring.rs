@@ -7,6 +7,7 @@ pub(crate) mod checkup;
 mod client_tls;
 pub(crate) mod identity;
 pub(crate) mod listener_thread;
+pub(crate) mod peer_tls;
 pub(crate) mod ports;
 pub(crate) mod process;
 pub(crate) mod running;

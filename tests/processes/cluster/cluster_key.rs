@@ -53,17 +53,13 @@ fn only_nodes_with_the_cluster_key_join_and_rejections_are_logged() {
             (counted()? > 0.0).then_some(())
         });
     }
-    let log = wait_for("a member logs the rejection too", || {
-        Some(cluster.node("n1").log()).filter(|log| log.contains("is rejected"))
+    let log = wait_for("a member logs both rejections too", || {
+        let reasons =
+            ["is rejected: the sender has another", "is rejected: this cluster has a key"];
+        Some(cluster.node("n1").log()).filter(|log| reasons.iter().all(|it| log.contains(it)))
     });
-    assert!(
-        log.contains(&with_other.peer) || log.contains(&with_none.peer),
-        "the log must name the peer: {log}"
-    );
-    assert!(
-        log.matches("a control message is rejected").count() < 20,
-        "the warning must be rate-limited: {log}"
-    );
+    assert!(log.contains(&with_none.peer), "the log must name the peer: {log}");
+    assert!(log.matches("is rejected").count() < 20, "the warning must be rate-limited: {log}");
     let members = cluster.states("n1").unwrap();
     assert_eq!(members.len(), 3, "{members:?}");
 }
@@ -74,9 +70,12 @@ fn a_node_with_a_key_logs_that_the_cluster_has_none() {
     let key = key_file(directory.path(), "key", &"4f".repeat(32));
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     let node = outsider(&cluster, "keyed", &with(&key));
-    wait_for("the node logs why it is rejected", || {
-        node.log().contains("the sender has a cluster key, and the receiver has none").then_some(())
-    });
+    let reason = "the sender has a cluster key, and the receiver has none";
+    for side in [&node, cluster.node("n1")] {
+        wait_for("both sides log the reason", || side.log().contains(reason).then_some(()));
+    }
+    assert!(node.log().contains("To add a key to a running cluster"), "{}", node.log());
+    assert!(!node.log().contains("joined the cluster"), "an empty node trusts no keyless peer");
 }
 
 #[test]

@@ -203,6 +203,7 @@ impl NodeHandle {
         let mut status = self.ask(ControlEvent::Status).await?;
         status.warnings.extend(self.warnings.iter().cloned());
         let about_certificate = self.certificate.iter().flat_map(ServerCertificate::warnings);
+        let about_certificate = about_certificate.chain(self.gate.peer_credentials.warning());
         status.warnings.extend(about_certificate.map(|it| format!("{}: {it}", self.name)));
         let snapshot = self.snapshot.borrow().clone();
         status.warnings.extend(self.gate.observer.warnings(snapshot.view.catalog.security()));

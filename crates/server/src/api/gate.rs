@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use kvorum_auth::Token;
 use tokio::sync::watch;
 
 use super::action::Action;
@@ -12,14 +11,14 @@ use super::observer::Observer;
 use super::principal::Principal;
 use super::refusal::Refusal;
 use crate::host::clock::Clock;
-use crate::peer::cluster_key::ClusterKey;
+use crate::peer::credentials::PeerCredentials;
 use crate::runtime::control_loop::Snapshot;
 
 /// One per node, shared by all its front ends.
 pub(crate) struct Gate {
     pub(super) snapshot: watch::Receiver<Snapshot>,
     pub(super) clock: Clock,
-    pub(super) key_token: Option<Token>,
+    pub(super) peer_credentials: PeerCredentials,
     pub(super) observer: Observer,
 }
 
@@ -27,11 +26,10 @@ impl Gate {
     pub(crate) fn new(
         snapshot: watch::Receiver<Snapshot>,
         clock: Clock,
-        key: Option<&ClusterKey>,
+        peer_credentials: PeerCredentials,
         observer: Observer,
     ) -> Arc<Self> {
-        let key_token = key.map(|key| Token::from_cluster_key(&key.0));
-        Arc::new(Self { snapshot, clock, key_token, observer })
+        Arc::new(Self { snapshot, clock, peer_credentials, observer })
     }
 
     pub(crate) fn observer(&self) -> &Observer {

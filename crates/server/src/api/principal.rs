@@ -31,6 +31,8 @@ struct Resolved {
     proof: Proof,
     catalog: Arc<Catalog>,
     has_layout: bool,
+    /// Set if the proof depends on the cluster keys.
+    key_generation: Option<u64>,
     identity: Identity,
     meter: Meter,
 }
@@ -43,16 +45,26 @@ impl Principal {
     fn resolve(gate: Arc<Gate>, origin: Origin, proof: Proof) -> Self {
         let view = Arc::clone(&gate.snapshot.borrow().view);
         let key_token = proof.cluster_key_token();
+        let key_generation = key_token.map(|_| gate.peer_credentials.generation());
         let facts = Facts {
             view: &view,
             unix_ms: gate.clock.now().unix_ms,
-            has_peer_credentials: gate.key_token.is_some(),
-            is_cluster_key: key_token.is_some_and(|token| gate.key_token.as_ref() == Some(token)),
+            has_peer_credentials: gate.peer_credentials.is_configured(),
+            is_cluster_key: key_token
+                .is_some_and(|token| gate.peer_credentials.accepts_token(token)),
         };
         let identity = identify(origin, &proof, facts);
         let meter = gate.observer.meter(&identity, view.catalog.security());
         let (catalog, has_layout) = (Arc::clone(&view.catalog), view.layout.is_some());
-        Self(Arc::new(Resolved { gate, proof, catalog, has_layout, identity, meter }))
+        Self(Arc::new(Resolved {
+            gate,
+            proof,
+            catalog,
+            has_layout,
+            key_generation,
+            identity,
+            meter,
+        }))
     }
 
     pub(super) fn caller(&self) -> &Caller {
@@ -80,6 +92,7 @@ impl Principal {
         let this = &*self.0;
         let is_current = Arc::ptr_eq(&this.catalog, &view.catalog)
             && this.has_layout == view.layout.is_some()
+            && this.key_generation.is_none_or(|it| it == this.gate.peer_credentials.generation())
             && this.identity.expires_at_ms.is_none_or(|at_ms| now.unix_ms < at_ms);
         (!is_current).then(|| self.resolve_again())
     }

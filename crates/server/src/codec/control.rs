@@ -206,9 +206,9 @@ mod tests {
             clock_ms: 1 << 62,
             body,
         };
-        let sealed =
-            crate::peer::seal::Seal::new(Some(&crate::peer::cluster_key::ClusterKey([7; 32])));
-        let frames = v1::ControlFrames { frames: vec![sealed.seal(&control_frame(message))] };
+        let sealed = crate::peer::seal::Seal::new(&[crate::peer::cluster_key::ClusterKey([7; 32])]);
+        let frame = prost::Message::encode_to_vec(&control_frame(message));
+        let frames = v1::ControlFrames { frames: vec![sealed.seal(frame.into())] };
         let bytes = prost::Message::encoded_len(&frames);
         assert!(bytes <= MAX_WIRE_BYTES, "{bytes} bytes");
     }

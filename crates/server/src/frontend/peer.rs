@@ -1,6 +1,8 @@
 //! The peer port, which accepts connections from other nodes. As with a session, the transport
 //! drives each stream by polling it. The stream delivers incoming frames and never sends any.
 
+mod guard;
+
 use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -9,6 +11,7 @@ use std::time::Instant;
 
 use futures_core::Stream;
 use kvorum_node::{ActorId, ClusterId, ControlMessage, NodeId, PeerShard, ShardIndex};
+use kvorum_wire::limits::Limited;
 use kvorum_wire::{plain, v1};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::StreamExt as _;
@@ -22,14 +25,19 @@ use crate::codec;
 use crate::net::accept::{Accepted, ConnectionInfo, for_grpc};
 use crate::net::arrival::{Arrivals, StallWatch};
 use crate::net::outbox::ResponseStream;
+use crate::net::remote::Remote;
 use crate::net::transit::Transit;
 use crate::net::wrong_port::WrongPort;
+use crate::peer::credentials::PeerCredentials;
 use crate::peer::lane::{MAX_MESSAGE, NEWEST, OLDEST, PROCESS};
 use crate::peer::protocols::Protocols;
-use crate::peer::seal::{Rejection, Seal};
+use crate::peer::rejection::Rejection;
+use crate::peer::seal::Seal;
+use crate::peer::task::Task;
 use crate::peer::traffic::{Traffic, claimed_sender};
 use crate::runtime::control_loop::Snapshot;
 use crate::runtime::shard_loop;
+use guard::Guard;
 
 /// Serves the peer connections of one shard thread, until it is aborted.
 pub(crate) async fn serve(
@@ -39,10 +47,10 @@ pub(crate) async fn serve(
     wrong_port: WrongPort,
 ) {
     let lanes = Arc::clone(&peer_service);
-    let peers = for_grpc(connections, stalls, move |socket, _, backlog| {
+    let peers = for_grpc(connections, stalls, move |socket, remote, backlog| {
         let lanes = Arc::clone(&lanes);
         let open = move |metadata: &_, frames: plain::Incoming<_, _>| {
-            lanes.open_lane(metadata, Arrivals::plain(frames.limited(), backlog))
+            lanes.open_lane(remote, metadata, Arrivals::plain(frames.limited(), backlog))
         };
         plain::serve_stream(socket, plain::LANE, MAX_MESSAGE, open)
     });
@@ -60,7 +68,7 @@ pub(crate) struct PeerService {
     pub(crate) process: ActorId,
     pub(crate) control: mpsc::Sender<ControlMessage>,
     pub(crate) snapshot: watch::Receiver<Snapshot>,
-    pub(crate) seal: Seal,
+    pub(crate) credentials: PeerCredentials,
     pub(crate) traffic: Arc<Traffic>,
 }
 
@@ -68,6 +76,10 @@ impl PeerService {
     fn protocols(&self) -> Protocols {
         let in_use = self.snapshot.borrow().protocol;
         Protocols { known: self.protocols.clone(), in_use }
+    }
+
+    fn guard(&self, remote: Remote) -> Guard {
+        Guard::new(remote, self.credentials.clone())
     }
 }
 
@@ -106,10 +118,15 @@ impl v1::peer_server::Peer for PeerService {
         request: Request<Streaming<v1::ControlFrames>>,
     ) -> Result<Response<Self::ControlStream>, Status> {
         caller(request.metadata(), &self.protocols())?;
-        let (control, seal, traffic) =
-            (self.control.clone(), self.seal.clone(), Arc::clone(&self.traffic));
+        let guard = self.guard(ConnectionInfo::of(&request).remote.clone());
+        let watcher = guard.admit_control().map_err(|rejection| {
+            self.traffic.reject(rejection, "a control connection", &guard.address(), None);
+            Status::failed_precondition(rejection.to_string())
+        })?;
+        let (control, traffic) = (self.control.clone(), Arc::clone(&self.traffic));
         let delivered = tokio_stream::once(request.into_inner()).then(move |incoming| {
-            deliver_control(incoming, control.clone(), seal.clone(), Arc::clone(&traffic))
+            let _lives_with_the_stream = &watcher;
+            deliver_control(incoming, control.clone(), guard.clone(), Arc::clone(&traffic))
         });
         let failure = delivered.filter_map(|ended| ended.err().map(Err));
         let mut response: Response<Self::ControlStream> = Response::new(Box::pin(failure));
@@ -123,9 +140,9 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<v1::Frames>>,
     ) -> Result<Response<Self::LaneStream>, Status> {
-        let connection = ConnectionInfo::of(&request).backlog.clone();
+        let ConnectionInfo { remote, backlog, .. } = ConnectionInfo::of(&request).clone();
         let (metadata, _, incoming) = request.into_parts();
-        self.open_lane(&metadata, Arrivals::grpc(incoming, connection))
+        self.open_lane(remote, &metadata, Arrivals::grpc(incoming, backlog))
     }
 }
 
@@ -134,14 +151,17 @@ impl v1::peer_server::Peer for PeerService {
 async fn deliver_control(
     mut incoming: Streaming<v1::ControlFrames>,
     control: mpsc::Sender<ControlMessage>,
-    seal: Seal,
+    guard: Guard,
     traffic: Arc<Traffic>,
 ) -> Result<(), Status> {
     const WHAT: &str = "a control message";
     while let Some(v1::ControlFrames { frames }) = incoming.message().await? {
         for sealed in frames {
             let (bytes, unverified) = (prost::Message::encoded_len(&sealed), sealed.clone());
-            let frame = seal.open(sealed).map_err(|rejection| {
+            let frame = guard.check_frame(&sealed).and_then(|()| {
+                v1::ControlFrame::decode_limited(sealed.frame).map_err(|_| Rejection::Malformed)
+            });
+            let frame = frame.map_err(|rejection| {
                 let (address, cluster) = claimed_sender(&unverified);
                 traffic.reject(rejection, WHAT, &address, cluster);
                 // Return the reason, so that the sender can log it.
@@ -171,12 +191,15 @@ impl PeerService {
     /// Accepts a data connection over gRPC or raw TCP.
     fn open_lane(
         &self,
+        remote: Remote,
         metadata: &MetadataMap,
         incoming: Arrivals<v1::Frames>,
     ) -> Result<Response<ResponseStream<v1::Nothing>>, Status> {
         let Caller { from, cluster } = caller(metadata, &self.protocols())?;
-        let seal = metadata.get("kvorum-seal").and_then(|seal| seal.to_str().ok());
-        self.seal.check_lane(cluster, from.node, from.shard, seal).map_err(|rejection| {
+        let mac = metadata.get("kvorum-seal").and_then(|mac| mac.to_str().ok()).map(str::to_owned);
+        let check_mac =
+            move |seal: &Seal| seal.check_lane(cluster, from.node, from.shard, mac.as_deref());
+        let watcher = self.guard(remote).admit_lane(check_mac).map_err(|rejection| {
             let view = self.snapshot.borrow().view.clone();
             let address = view.members.get(&from.node).map_or("", |member| &*member.peer);
             self.traffic.reject(
@@ -218,13 +241,14 @@ impl PeerService {
                 Ok(())
             })
         };
-        Ok(Response::new(Box::pin(Inbound { incoming, deliver })))
+        Ok(Response::new(Box::pin(Inbound { incoming, deliver, _watcher: watcher })))
     }
 }
 
 struct Inbound<S, D> {
     incoming: S,
     deliver: D,
+    _watcher: Option<Task<()>>,
 }
 
 impl<M, S, D> Stream for Inbound<S, D>

@@ -27,7 +27,7 @@ use crate::net::handshake::{Opened, Opener};
 use crate::net::socket::Socket;
 use unauthenticated::Unauthenticated;
 
-pub(crate) use crate::net::handshake::{Acceptor, Plaintext};
+pub(crate) use crate::net::handshake::Acceptor;
 pub(crate) use connection::{ConnectionInfo, for_grpc};
 pub(crate) use rejections::Rejections;
 

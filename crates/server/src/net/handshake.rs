@@ -40,8 +40,10 @@ pub(crate) trait Acceptor: Send + Sync {
 }
 
 /// A port without TLS.
+#[cfg(test)]
 pub(crate) struct Plaintext;
 
+#[cfg(test)]
 impl Acceptor for Plaintext {
     fn tls(&self) -> Option<Arc<ServerConfig>> {
         None

@@ -1,5 +1,5 @@
-//! Reads the cluster key: 32 bytes that all members share. `peer/seal.rs` uses it to authenticate
-//! peer traffic.
+//! Reads the cluster key: 32 bytes that all members share. During a rotation the file holds several
+//! keys, one per line. The first is used, and all are trusted.
 
 use std::fmt;
 use std::io::Read;
@@ -10,6 +10,8 @@ use kvorum_textfile::{Encoding, TextFile};
 
 /// The key length in hexadecimal digits.
 const DIGITS: usize = 64;
+const MAX_KEYS: usize = 16;
+const MAX_FILE_BYTES: usize = 4 * DIGITS * MAX_KEYS;
 
 /// A key that every member of a cluster must have.
 #[derive(Clone, PartialEq, Eq)]
@@ -59,14 +61,37 @@ pub enum ClusterKeyError {
         /// The position of the character, counting from 1.
         place: usize,
     },
+    /// One of several lines is not a key.
+    #[error("on line {line}, {error}")]
+    Line {
+        /// The number of the line, counting from 1.
+        line: usize,
+        /// What is wrong with it.
+        error: Box<ClusterKeyError>,
+    },
+    /// The file holds too many keys.
+    #[error(
+        "the cluster key file {path} is too long: it may hold at most {MAX_KEYS} keys, one per \
+         line; remove those that no node uses any more"
+    )]
+    TooLong {
+        /// The file.
+        path: PathBuf,
+    },
 }
 
 impl ClusterKey {
-    /// Reads a key. Also returns a warning if users other than the owner can access the file.
+    /// Reads a key: the first, if the file holds several. Also returns a warning if users other
+    /// than the owner can access the file.
     ///
     /// # Errors
     /// The file cannot be read or does not contain a valid key.
     pub fn read(path: &Path) -> Result<(Self, Option<String>), ClusterKeyError> {
+        Self::read_all(path).map(|(mut keys, warning)| (keys.swap_remove(0), warning))
+    }
+
+    /// As [`Self::read`], for all keys in the file. There is at least one.
+    pub(crate) fn read_all(path: &Path) -> Result<(Vec<Self>, Option<String>), ClusterKeyError> {
         let unreadable = |source| ClusterKeyError::Read { path: path.to_owned(), source };
         let mode = std::fs::metadata(path).map_err(unreadable)?.permissions().mode();
         let file = TextFile::open(path, Encoding::Detect).map_err(|error| match error {
@@ -75,8 +100,8 @@ impl ClusterKey {
         })?;
         let mut text = Vec::new();
         // Limit the read: the wrong file could be of any size.
-        file.take(4 * DIGITS as u64).read_to_end(&mut text).map_err(unreadable)?;
-        let key = Self::parse(path, &text)?;
+        file.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut text).map_err(unreadable)?;
+        let keys = Self::parse_lines(path, &text)?;
         let warning = (mode & 0o077 != 0).then(|| {
             let (path, mode) = (path.display(), mode & 0o777);
             format!(
@@ -84,7 +109,24 @@ impl ClusterKey {
                  {path}"
             )
         });
-        Ok((key, warning))
+        Ok((keys, warning))
+    }
+
+    fn parse_lines(path: &Path, text: &[u8]) -> Result<Vec<Self>, ClusterKeyError> {
+        let lines = (1..).zip(text.split(|byte| *byte == b'\n'));
+        let lines: Vec<_> = lines.filter(|(_, text)| !text.trim_ascii().is_empty()).collect();
+        let parse = |(line, text): &(usize, &[u8])| {
+            Self::parse(path, text)
+                .map_err(|error| ClusterKeyError::Line { line: *line, error: Box::new(error) })
+        };
+        let keys = match lines.len() {
+            0 | 1 => vec![Self::parse(path, text)?],
+            _ => lines.iter().take(MAX_KEYS).map(parse).collect::<Result<_, _>>()?,
+        };
+        if lines.len() > MAX_KEYS || text.len() > MAX_FILE_BYTES {
+            return Err(ClusterKeyError::TooLong { path: path.to_owned() });
+        }
+        Ok(keys)
     }
 
     fn parse(path: &Path, text: &[u8]) -> Result<Self, ClusterKeyError> {
@@ -140,6 +182,21 @@ mod tests {
     }
 
     #[test]
+    fn a_file_holds_up_to_sixteen_keys_and_the_first_is_the_key() {
+        let line = |byte: u8| format!("{}\r\n", format!("{byte:02x}").repeat(32));
+        let parse = |text: &str| ClusterKey::parse_lines(Path::new("FILE"), text.as_bytes());
+        let two = format!("\n{}\n{}", line(2), line(1));
+        assert_eq!(parse(&two).unwrap(), [ClusterKey([2; 32]), ClusterKey([1; 32])]);
+        assert_eq!(read(two.as_bytes()), Ok([2; 32]));
+        let error = parse(&format!("{two}4f4f\n")).unwrap_err().to_string();
+        assert!(error.starts_with("on line 5, the cluster key FILE has only 4 digits"), "{error}");
+        assert_eq!(parse(&(0..16).map(line).collect::<String>()).unwrap().len(), 16);
+        for long in [(0..17).map(line).collect(), line(1) + &"\n".repeat(5000) + &line(2)] {
+            assert!(read(long.as_bytes()).unwrap_err().contains("at most 16 keys"));
+        }
+    }
+
+    #[test]
     fn invalid_keys_are_rejected_with_the_reason() {
         for (text, message) in [
             (vec![], "FILE has no digits"),
@@ -150,7 +207,7 @@ mod tests {
             ([&[b'a'; 63][..], b"x"].concat(), "FILE has an invalid character at position 64"),
             (
                 [&[b'a'; 32][..], b"\n", &[b'a'; 32]].concat(),
-                "FILE has an invalid character at position 33",
+                "on line 1, the cluster key FILE has only 32 digits",
             ),
             (vec![0xff; 32], "FILE has an invalid character at position 1"),
         ] {

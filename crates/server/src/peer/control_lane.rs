@@ -1,13 +1,15 @@
-//! Control connections: one to each address that the control plane sends to. Outgoing frames are
-//! authenticated. Connection state changes go to the control plane, and rejections are logged.
+//! Control connections: one to each address that the control plane sends to. Connection state
+//! changes go to the control plane, and rejections are logged.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use kvorum_node::{ActorId, Address, ControlInput, ControlMessage, NodeId, ShardIndex};
 use kvorum_wire::v1;
+use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tonic::Request;
@@ -16,7 +18,10 @@ use tonic::metadata::MetadataMap;
 use crate::codec;
 use crate::host::clock::Clock;
 use crate::net::outbox::Outbox;
-use crate::peer::lane::{Backoff, PROCESS, connect, describe, peer_metadata};
+use crate::peer::call::{self, Deferred, Opened};
+use crate::peer::credentials::PeerCredentials;
+use crate::peer::dial::{self, DialError, describe};
+use crate::peer::lane::{Backoff, Introduction, PROCESS};
 use crate::peer::seal::Seal;
 use crate::peer::seeds::{Contact, Seeds};
 use crate::peer::traffic::Traffic;
@@ -27,6 +32,10 @@ const CONTROL_LIMIT: usize = 4 << 20;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The minimum interval between logged errors about a peer that keeps rejecting this node.
 const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(30);
+/// The words with which every version of a node without a key rejects a MAC.
+const NO_KEY_THERE: &str = "the receiver has none";
+const MIGRATION_ADVICE: &str = ". To add a key to a running cluster, first upgrade all its nodes \
+    without one, and then restart them with the key, one by one";
 
 /// The control connections, keyed by address because a seed's id is unknown until it responds.
 pub(crate) struct ControlConnections {
@@ -34,7 +43,7 @@ pub(crate) struct ControlConnections {
     watch: SeedWatch,
     /// Reports connection state changes to the control loop.
     own: mpsc::Sender<ControlInput>,
-    seal: Seal,
+    credentials: PeerCredentials,
     protocols: RangeInclusive<u32>,
     traffic: Arc<Traffic>,
     connections: BTreeMap<Address, ControlConnection>,
@@ -72,7 +81,8 @@ impl SeedWatch {
 }
 
 struct ControlConnection {
-    outbox: Arc<Outbox<v1::SealedFrame>>,
+    /// Encoded frames. Whether they need a MAC depends on the connection.
+    outbox: Arc<Outbox<Bytes>>,
     task: JoinHandle<()>,
 }
 
@@ -81,50 +91,40 @@ impl ControlConnections {
         me: NodeId,
         watch: SeedWatch,
         own: mpsc::Sender<ControlInput>,
-        seal: Seal,
+        credentials: PeerCredentials,
         protocols: RangeInclusive<u32>,
         traffic: Arc<Traffic>,
     ) -> Self {
-        Self { me, watch, own, seal, protocols, traffic, connections: BTreeMap::new() }
+        Self { me, watch, own, credentials, protocols, traffic, connections: BTreeMap::new() }
     }
 
     pub(crate) fn send(&mut self, to: &Address, message: ControlMessage) {
         if self.connections.get(to).is_none_or(|lane| lane.task.is_finished()) {
-            let (cluster, shard) = (message.cluster, ShardIndex::default());
-            let metadata = peer_metadata(&self.protocols, &self.seal, cluster, self.me, shard);
-            self.connections.insert(
-                Arc::clone(to),
-                ControlConnection::start(to, metadata, self.watch.clone(), self.own.clone()),
-            );
+            let dialer = Dialer {
+                address: Arc::clone(to),
+                introduction: Introduction {
+                    protocols: self.protocols.clone(),
+                    cluster: message.cluster,
+                    node: self.me,
+                    shard: ShardIndex::default(),
+                },
+                credentials: self.credentials.clone(),
+                outbox: Outbox::new(CONTROL_LIMIT),
+                watch: self.watch.clone(),
+            };
+            let outbox = Arc::clone(&dialer.outbox);
+            let task = tokio::spawn(keep_connected(dialer, self.own.clone()));
+            self.connections.insert(Arc::clone(to), ControlConnection { outbox, task });
         }
         let frame = codec::control::control_frame(message);
-        let sealed = self.seal.seal(&frame);
-        let weight = prost::Message::encoded_len(&sealed);
+        let unsealed = Seal::default().seal(frame.encode_to_vec().into());
+        let weight = unsealed.encoded_len();
         self.traffic.sent.count(&frame, weight);
         if let Some(lane) = self.connections.get(to) {
             // Drop the message if the queue is full or disconnected: gossip retransmits.
-            lane.outbox.push(weight, sealed);
+            lane.outbox.push(weight, unsealed.frame);
         }
         self.connections.retain(|address, lane| address == to || !lane.task.is_finished());
-    }
-}
-
-impl ControlConnection {
-    fn start(
-        to: &Address,
-        metadata: MetadataMap,
-        watch: SeedWatch,
-        control: mpsc::Sender<ControlInput>,
-    ) -> Self {
-        let outbox = Outbox::new(CONTROL_LIMIT);
-        let task = tokio::spawn(keep_connected(
-            Arc::clone(to),
-            metadata,
-            Arc::clone(&outbox),
-            watch,
-            control,
-        ));
-        Self { outbox, task }
     }
 }
 
@@ -137,72 +137,47 @@ impl Drop for ControlConnection {
 /// Keeps a control connection open while there are messages for the address. Unlike a data
 /// connection, it queues messages while connecting, so that the first message to a seed is not
 /// lost.
-async fn keep_connected(
-    address: Address,
-    metadata: MetadataMap,
-    outbox: Arc<Outbox<v1::SealedFrame>>,
-    watch: SeedWatch,
-    control: mpsc::Sender<ControlInput>,
-) {
+async fn keep_connected(dialer: Dialer, control: mpsc::Sender<ControlInput>) {
+    let Dialer { address, credentials, outbox, watch, .. } = &dialer;
     let mut backoff = Backoff::new();
     let mut last_used = tokio::time::Instant::now();
     let mut rejection_logged: Option<Instant> = None;
     // Sending fails only when the node has stopped.
-    let report = |input: fn(Address) -> ControlInput| control.send(input(Arc::clone(&address)));
+    let report = |input: fn(Address) -> ControlInput| control.send(input(Arc::clone(address)));
     loop {
         let began = Instant::now();
-        match connect(&address).await {
-            Ok(mut client) => {
-                outbox.open();
-                let mut request = Request::new(
-                    outbox.stream(|frames| v1::ControlFrames { frames: frames.collect() }),
-                );
-                *request.metadata_mut() = metadata.clone();
-                let ended = match client.control(request).await {
-                    Ok(response) => {
-                        let contact = watch.identify(response.metadata());
-                        let is_node = !matches!(contact, Contact::NotAPeer(_));
-                        watch.on_contact(&address, contact);
-                        outbox.accept();
-                        let _ = report(ControlInput::LaneUp).await;
-                        last_used = tokio::time::Instant::now();
-                        let mut nothing = response.into_inner();
-                        let ended = loop {
-                            match nothing.message().await {
-                                Ok(Some(_)) => {}
-                                Ok(None) => break Ok(()),
-                                Err(status) => break Err(status),
-                            }
-                        };
-                        // Keep backing off if the peer rejects our messages or is not a node.
-                        if is_node && !is_rejection(&ended) {
-                            backoff.reset();
-                        }
-                        ended
-                    }
-                    Err(status) => {
-                        watch.on_contact(&address, rejected(&status));
-                        Err(status)
-                    }
-                };
-                tracing::debug!(peer = %address, ?ended, "the control connection ended");
-                if let Err(status) = &ended
-                    && is_rejection(&ended)
-                    && rejection_logged
-                        .is_none_or(|logged| logged.elapsed() > REJECTION_LOG_INTERVAL)
-                {
-                    rejection_logged = Some(Instant::now());
-                    tracing::error!(
-                        peer = %address,
-                        "the peer rejects this node's messages: {}",
-                        status.message()
-                    );
+        let ended = match dialer.open().await {
+            Ok((opened, contact)) => {
+                let is_node = !matches!(contact, Contact::NotAPeer(_));
+                watch.on_contact(address, contact);
+                let _ = report(ControlInput::LaneUp).await;
+                last_used = tokio::time::Instant::now();
+                let reopen = || async { dialer.open().await.map(|(opened, _)| opened) };
+                let ended = opened.run(credentials, reopen).await;
+                // Keep backing off if the peer rejects our messages or is not a node.
+                if is_node && !is_rejection(&ended) {
+                    backoff.reset();
                 }
+                ended
             }
-            Err(error) => {
-                tracing::debug!(peer = %address, error, "cannot connect");
-                watch.on_contact(&address, Contact::Unreachable(error));
+            Err(DialError::Failed(status)) => {
+                watch.on_contact(address, rejected(&status));
+                Err(status)
             }
+            Err(DialError::Unreachable(error)) => {
+                watch.on_contact(address, Contact::Unreachable(error.clone()));
+                Err(tonic::Status::unavailable(error))
+            }
+        };
+        tracing::debug!(peer = %address, ?ended, "the control connection ended");
+        if let Err(status) = &ended
+            && is_rejection(&ended)
+            && rejection_logged.is_none_or(|logged| logged.elapsed() > REJECTION_LOG_INTERVAL)
+        {
+            rejection_logged = Some(Instant::now());
+            let why = status.message();
+            let advice = if why.contains(NO_KEY_THERE) { MIGRATION_ADVICE } else { "" };
+            tracing::error!(peer = %address, "the peer rejects this node's messages: {why}{advice}");
         }
         let _ = report(ControlInput::LaneDown).await;
         drop(outbox.close());
@@ -211,6 +186,37 @@ async fn keep_connected(
         }
         backoff.wait(began).await;
         outbox.open();
+    }
+}
+
+/// Opens the control calls to one address.
+struct Dialer {
+    address: Address,
+    introduction: Introduction,
+    credentials: PeerCredentials,
+    outbox: Arc<Outbox<Bytes>>,
+    watch: SeedWatch,
+}
+
+impl Dialer {
+    async fn open(&self) -> Result<(Opened, Contact), DialError> {
+        let (link, mut client) = dial::grpc(&self.address, self.credentials.trust()).await?;
+        let (supply, frames) = Deferred::new();
+        let mut request = Request::new(frames);
+        *request.metadata_mut() = self.introduction.metadata(&link.seal);
+        let response = client.control(request).await.map_err(|status| link.explain(status))?;
+        let contact = self.watch.identify(response.metadata());
+        let (outbox, seal) = (Arc::clone(&self.outbox), link.seal.clone());
+        let send = async move {
+            let _client = client;
+            // Sending fails only if the call has ended, and then the response says why.
+            let _ = supply.send(outbox.stream(move |frames| v1::ControlFrames {
+                frames: frames.map(|frame| seal.seal(frame)).collect(),
+            }));
+            outbox.accept();
+            call::ended(response.into_inner()).await
+        };
+        Ok((Opened::new(link, send), contact))
     }
 }
 

@@ -1,23 +1,25 @@
-//! Authenticates peers with a MAC derived from the cluster key. Only holders of the key can send
-//! control messages or open a data connection. There is no encryption and no replay protection.
+//! Authenticates peers without TLS, with a MAC derived from the cluster key. Versions before peer
+//! protocol 10 know only this form, so it is used until the cluster requires TLS. There is no
+//! encryption and no replay protection.
 //!
 //! Without a key, no MAC is sent and any message that has one is rejected.
 
 use std::fmt::Write;
 
+use bytes::Bytes;
 use kvorum_node::{ClusterId, NodeId, ShardIndex};
-use kvorum_wire::limits::Limited;
 use kvorum_wire::v1;
-use prost::Message;
 
 use crate::peer::cluster_key::ClusterKey;
+use crate::peer::rejection::Rejection;
 
 const SEAL_BYTES: usize = 16;
 
 /// Adds MACs to outgoing messages and verifies incoming ones.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Seal {
-    keys: Option<Keys>,
+    /// The first signs, and all verify.
+    keys: Vec<Keys>,
 }
 
 #[derive(Clone)]
@@ -32,66 +34,23 @@ impl std::fmt::Debug for Keys {
     }
 }
 
-/// Why a message or connection is rejected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Rejection {
-    /// The MAC is missing.
-    #[error(
-        "this cluster has a key, and the sender has none: start it with the --cluster-key-file of \
-         its members"
-    )]
-    Unsealed,
-    /// The MAC was made with another key, or the frame was modified.
-    #[error(
-        "the sender has another cluster key: its --cluster-key-file must hold the same key as the \
-         members use"
-    )]
-    OtherKey,
-    /// The message has a MAC, but this node has no key.
-    #[error(
-        "the sender has a cluster key, and the receiver has none: start all members with the same \
-         --cluster-key-file"
-    )]
-    NoKeyHere,
-    /// The frame or MAC cannot be decoded.
-    #[error("the frame or its MAC is malformed")]
-    Malformed,
-}
-
-impl Rejection {
-    pub(crate) const ALL: [Self; 4] =
-        [Self::Unsealed, Self::OtherKey, Self::NoKeyHere, Self::Malformed];
-
-    /// The metric label value.
-    pub(crate) fn reason(self) -> &'static str {
-        match self {
-            Self::Unsealed => "unsealed",
-            Self::OtherKey => "other_key",
-            Self::NoKeyHere => "no_key_here",
-            Self::Malformed => "malformed",
-        }
-    }
-}
-
 impl Seal {
-    pub(crate) fn new(key: Option<&ClusterKey>) -> Self {
-        let keys = key.map(|ClusterKey(key)| Keys {
+    pub(crate) fn new(keys: &[ClusterKey]) -> Self {
+        let derive = |ClusterKey(key): &ClusterKey| Keys {
             frames: blake3::derive_key("kvorum v1 control frame", key),
             lanes: blake3::derive_key("kvorum v1 lane", key),
-        });
-        Self { keys }
+        };
+        Self { keys: keys.iter().map(derive).collect() }
     }
 
-    pub(crate) fn seal(&self, frame: &v1::ControlFrame) -> v1::SealedFrame {
-        let frame = frame.encode_to_vec();
-        let seal =
-            self.keys.as_ref().map(|keys| mac(&keys.frames, &frame).to_vec()).unwrap_or_default();
-        v1::SealedFrame { frame: frame.into(), seal: seal.into() }
+    /// Adds the MAC to an encoded control frame, if there is a key.
+    pub(crate) fn seal(&self, frame: Bytes) -> v1::SealedFrame {
+        let seal = self.keys.first().map(|keys| mac(&keys.frames, &frame).to_vec());
+        v1::SealedFrame { frame, seal: seal.unwrap_or_default().into() }
     }
 
-    pub(crate) fn open(&self, sealed: v1::SealedFrame) -> Result<v1::ControlFrame, Rejection> {
-        self.check(|keys| &keys.frames, &sealed.frame, &sealed.seal)?;
-        v1::ControlFrame::decode_limited(sealed.frame).map_err(|_| Rejection::Malformed)
+    pub(crate) fn check_frame(&self, sealed: &v1::SealedFrame) -> Result<(), Rejection> {
+        self.check(|keys| &keys.frames, &sealed.frame, &sealed.seal)
     }
 
     /// The MAC for a data connection's metadata, if there is a key.
@@ -101,7 +60,7 @@ impl Seal {
         node: NodeId,
         shard: ShardIndex,
     ) -> Option<String> {
-        let seal = mac(&self.keys.as_ref()?.lanes, &lane(cluster, node, shard));
+        let seal = mac(&self.keys.first()?.lanes, &lane(cluster, node, shard));
         Some(seal.iter().fold(String::new(), |mut text, byte| {
             let _ = write!(text, "{byte:02x}");
             text
@@ -128,20 +87,18 @@ impl Seal {
         bytes: &[u8],
         seal: &[u8],
     ) -> Result<(), Rejection> {
-        match &self.keys {
-            None if seal.is_empty() => Ok(()),
-            None => Err(Rejection::NoKeyHere),
-            Some(_) if seal.is_empty() => Err(Rejection::Unsealed),
-            Some(keys) => {
-                // Compare in constant time.
-                let ours = mac(key(keys), bytes);
-                let differ = ours.iter().zip(seal).fold(0, |differ, (a, b)| differ | (a ^ b));
-                if differ == 0 && seal.len() == SEAL_BYTES {
-                    Ok(())
-                } else {
-                    Err(Rejection::OtherKey)
-                }
-            }
+        let matches = |keys: &Keys| {
+            // Compare in constant time.
+            let ours = mac(key(keys), bytes);
+            let differ = ours.iter().zip(seal).fold(0, |differ, (a, b)| differ | (a ^ b));
+            differ == 0 && seal.len() == SEAL_BYTES
+        };
+        match (self.keys.is_empty(), seal.is_empty()) {
+            (true, true) => Ok(()),
+            (true, false) => Err(Rejection::NoKeyHere),
+            (false, true) => Err(Rejection::Unsealed),
+            (false, false) if self.keys.iter().any(matches) => Ok(()),
+            (false, false) => Err(Rejection::OtherKey),
         }
     }
 }
@@ -170,40 +127,46 @@ mod tests {
     use super::*;
 
     fn with(key: u8) -> Seal {
-        Seal::new(Some(&ClusterKey([key; 32])))
+        Seal::new(&[ClusterKey([key; 32])])
     }
 
-    fn frame() -> v1::ControlFrame {
-        v1::ControlFrame { from: 7, reply_to: "p:1".to_owned(), ..v1::ControlFrame::default() }
+    fn frame() -> Bytes {
+        Bytes::from_static(b"a frame")
     }
 
     #[test]
     fn only_the_same_key_verifies_and_errors_are_distinct() {
         let none = Seal::default();
-        assert_eq!(with(1).open(with(1).seal(&frame())), Ok(frame()));
-        assert_eq!(none.open(none.seal(&frame())), Ok(frame()));
-        assert_eq!(with(1).open(with(2).seal(&frame())), Err(Rejection::OtherKey));
-        assert_eq!(with(1).open(none.seal(&frame())), Err(Rejection::Unsealed));
-        assert_eq!(none.open(with(1).seal(&frame())), Err(Rejection::NoKeyHere));
-        let garbage = v1::SealedFrame { frame: vec![0xff; 9].into(), seal: Vec::new().into() };
-        assert_eq!(none.open(garbage), Err(Rejection::Malformed));
+        assert_eq!(with(1).check_frame(&with(1).seal(frame())), Ok(()));
+        assert_eq!(none.check_frame(&none.seal(frame())), Ok(()));
+        assert_eq!(with(1).check_frame(&with(2).seal(frame())), Err(Rejection::OtherKey));
+        assert_eq!(with(1).check_frame(&none.seal(frame())), Err(Rejection::Unsealed));
+        assert_eq!(none.check_frame(&with(1).seal(frame())), Err(Rejection::NoKeyHere));
+    }
+
+    #[test]
+    fn the_first_key_signs_and_all_verify() {
+        let both = Seal::new(&[ClusterKey([1; 32]), ClusterKey([2; 32])]);
+        assert_eq!(both.seal(frame()), with(1).seal(frame()));
+        assert_eq!(both.check_frame(&with(2).seal(frame())), Ok(()));
+        assert_eq!(both.check_frame(&with(3).seal(frame())), Err(Rejection::OtherKey));
     }
 
     #[test]
     fn no_byte_of_a_sealed_frame_can_be_changed_or_left_out() {
-        let sealed = with(1).seal(&frame());
+        let sealed = with(1).seal(frame());
         for at in 0..sealed.frame.len() {
             let mut bytes = sealed.frame.to_vec();
             bytes[at] ^= 1;
             let changed = v1::SealedFrame { frame: bytes.into(), ..sealed.clone() };
-            assert_eq!(with(1).open(changed), Err(Rejection::OtherKey));
+            assert_eq!(with(1).check_frame(&changed), Err(Rejection::OtherKey));
         }
         for len in 1..SEAL_BYTES {
             let cut = v1::SealedFrame { seal: sealed.seal.slice(..len), ..sealed.clone() };
-            assert_eq!(with(1).open(cut), Err(Rejection::OtherKey), "a MAC of {len} bytes");
+            assert_eq!(with(1).check_frame(&cut), Err(Rejection::OtherKey), "a MAC of {len} bytes");
         }
         let longer = v1::SealedFrame { seal: [&sealed.seal[..], &[0]].concat().into(), ..sealed };
-        assert_eq!(with(1).open(longer), Err(Rejection::OtherKey));
+        assert_eq!(with(1).check_frame(&longer), Err(Rejection::OtherKey));
     }
 
     #[test]
@@ -228,7 +191,7 @@ mod tests {
 
     #[test]
     fn frames_and_connections_use_different_derived_keys() {
-        let Keys { frames, lanes } = with(1).keys.unwrap();
+        let Keys { frames, lanes } = with(1).keys.remove(0);
         assert!(frames != lanes && frames != [1; 32]);
     }
 }

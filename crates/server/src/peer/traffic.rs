@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use kvorum_wire::limits::Limited;
 use kvorum_wire::v1;
 
-use crate::peer::seal::Rejection;
+use crate::peer::rejection::Rejection;
 
-/// The minimum interval between warnings.
+/// The minimum interval between warnings for one reason.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Counters for all control connections.
@@ -18,7 +18,7 @@ pub(crate) struct Traffic {
     pub(crate) sent: Gossip,
     pub(crate) received: Gossip,
     rejected: [AtomicU64; Rejection::ALL.len()],
-    logged: Mutex<Option<Instant>>,
+    logged: Mutex<[Option<Instant>; Rejection::ALL.len()]>,
 }
 
 /// The number and size of gossip messages in one direction.
@@ -62,10 +62,9 @@ impl Traffic {
         address: &str,
         cluster: Option<u64>,
     ) {
-        let place = Rejection::ALL.iter().position(|it| *it == rejection);
-        let count =
-            place.map_or(1, |place| self.rejected[place].fetch_add(1, Ordering::Relaxed) + 1);
-        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(place) = Rejection::ALL.iter().position(|it| *it == rejection) else { return };
+        let count = self.rejected[place].fetch_add(1, Ordering::Relaxed) + 1;
+        let logged = &mut self.logged.lock().unwrap_or_else(PoisonError::into_inner)[place];
         if logged.is_none_or(|logged| logged.elapsed() >= LOG_INTERVAL) {
             *logged = Some(Instant::now());
             let cluster =
@@ -108,8 +107,8 @@ mod tests {
         }
         assert_eq!((traffic.sent.messages(), traffic.sent.bytes()), (1, 100));
         (0..3).for_each(|_| traffic.reject(Rejection::OtherKey, "a message", "p:1", None));
-        assert_eq!(traffic.rejected().map(|(_, count)| count).collect::<Vec<_>>(), [0, 3, 0, 0]);
-        assert_eq!(traffic.rejected().nth(1).map(|(reason, _)| reason), Some("other_key"));
+        let counted: Vec<_> = traffic.rejected().filter(|(_, count)| *count > 0).collect();
+        assert_eq!(counted, [("other_key", 3)]);
     }
 
     #[test]

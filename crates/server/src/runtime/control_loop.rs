@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 use crate::engine::Engine;
 use crate::host::clock::{Clock, VerifiedClock};
 use crate::peer::control_lane::{ControlConnections, SeedWatch};
-use crate::peer::seal::Seal;
+use crate::peer::credentials::PeerCredentials;
 use crate::peer::traffic::Traffic;
 use crate::runtime::control_inbox::{ControlInbox, Received};
 use crate::runtime::load::LoadMeter;
@@ -47,7 +47,7 @@ pub(crate) struct ControlLoop {
     pub(crate) snapshot: watch::Sender<Snapshot>,
     /// The number of the latest membership event.
     pub(crate) last_event: watch::Sender<u64>,
-    pub(crate) seal: Seal,
+    pub(crate) credentials: PeerCredentials,
     pub(crate) protocols: RangeInclusive<u32>,
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) seeds: SeedWatch,
@@ -70,10 +70,16 @@ pub(crate) struct ControlLoop {
 impl ControlLoop {
     /// Runs until the task is aborted, after the node has stopped.
     pub(crate) async fn run(mut self, mut control: Control, first: Vec<ControlEffect>) {
-        let (own, seal, traffic) = (self.own.clone(), self.seal.clone(), Arc::clone(&self.traffic));
+        let (own, traffic) = (self.own.clone(), Arc::clone(&self.traffic));
         let (seeds, protocols) = (self.seeds.clone(), self.protocols.clone());
-        let mut connections =
-            ControlConnections::new(self.me, seeds, own, seal, protocols, traffic);
+        let mut connections = ControlConnections::new(
+            self.me,
+            seeds,
+            own,
+            self.credentials.clone(),
+            protocols,
+            traffic,
+        );
         self.perform(first, &mut connections);
         self.publish_snapshot(&control);
         let mut store_size = tokio::time::interval(STORE_SIZE_INTERVAL);
@@ -339,6 +345,7 @@ impl ControlLoop {
     }
 
     fn publish_snapshot(&mut self, control: &Control) {
+        self.credentials.follow(control.cluster_state().as_deref());
         let not_admitted = control.not_admitted_because();
         if not_admitted != self.admission_logged {
             not_admitted.iter().for_each(|why| tracing::warn!("{why}"));

@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 
 use crate::engine::{Engine, Submitted, TryGet};
 use crate::host::clock::Clock;
-use crate::peer::seal::Seal;
+use crate::peer::credentials::PeerCredentials;
 use crate::runtime::control_inbox::ReportSlots;
 use crate::runtime::disk_pool::{DiskPool, Job, Work};
 use crate::runtime::mailbox::{Mail, Mailbox};
@@ -58,7 +58,7 @@ pub(crate) struct Shared {
     /// The mailbox of each shard, by index.
     pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
     pub(crate) reports: Arc<ReportSlots>,
-    pub(crate) seal: Seal,
+    pub(crate) credentials: PeerCredentials,
     pub(crate) protocols: RangeInclusive<u32>,
 }
 
@@ -98,7 +98,7 @@ pub(crate) fn install(index: ShardIndex, mut shard: Shard, shared: Shared) {
     let mailbox = Arc::clone(&shared.mailboxes[usize::from(index.0)]);
     let clock = shared.clock;
     let me = PeerShard { node: shared.me, shard: index };
-    let peers = Peers::new(me, clock, shared.seal.clone(), shared.protocols.clone());
+    let peers = Peers::new(me, clock, shared.credentials.clone(), shared.protocols.clone());
     let this = ShardLoop {
         index,
         shard,

@@ -18,12 +18,11 @@ use crate::config::{Config, SecuritySettings, Tuning, default_hints};
 use crate::engine::EngineKind;
 use crate::frontend::http::metrics::Sources;
 use crate::frontend::peer::PeerService;
-use crate::net::accept::{Plaintext, Rejections};
+use crate::net::accept::Rejections;
 use crate::net::certificate::ServerCertificate;
 use crate::net::wrong_port::WrongPort;
-use crate::peer::cluster_key::ClusterKey;
+use crate::peer::acceptor::PeerAcceptor;
 use crate::peer::control_lane::SeedWatch;
-use crate::peer::seal::Seal;
 use crate::peer::seeds::{SeedNotice, Seeds};
 use crate::peer::traffic::Traffic;
 use crate::runtime::control_inbox::ControlInbox;
@@ -49,6 +48,7 @@ use crate::wiring::bootstrap_settings::{self, BootstrapSetting};
 use crate::wiring::client_tls;
 use crate::wiring::identity::random;
 use crate::wiring::listener_thread::{Acceptors, ListenerThread};
+use crate::wiring::peer_tls::PeerSecurity;
 use crate::wiring::ports::Ports;
 use crate::wiring::process::Process;
 use crate::wiring::server::{Ready, ServerError};
@@ -92,24 +92,24 @@ impl Running {
     pub(crate) fn start(
         (config, tuning): (&Config, &Tuning),
         (security, certificate): (&SecuritySettings, Option<ServerCertificate>),
+        peer_security: PeerSecurity,
         gc_grace: Duration,
         ports: Ports,
         data_dir: Arc<DataDir>,
         corrupt_tables: Arc<CorruptTables>,
     ) -> Result<Self, ServerError> {
         let ports_opened = Instant::now();
-        let key = config.cluster_key_file.as_deref().map(ClusterKey::read).transpose()?;
-        let (cluster_key, key_warning) = key.unzip();
         let saves = Run::start(&data_dir);
         let saved = data_dir.state()?;
+        peer_security.begin(config, saved.cluster.as_deref())?;
+        let PeerSecurity { credentials, key_warning } = peer_security;
         let has_layout = saved.cluster.as_ref().is_some_and(|cluster| cluster.layout.is_some());
         let process = Process::new(config, &ports, &data_dir, has_layout)?;
         let Process { clock, actor, .. } = process;
         let me = process.identity.node();
         let audit_log = security.audit_log.as_deref();
         let audit_log = audit_log.map(|path| audit::open(path, &config.name, clock)).transpose()?;
-        let warnings: Vec<String> =
-            config.warnings().into_iter().chain(key_warning.flatten()).collect();
+        let warnings: Vec<String> = config.warnings().into_iter().chain(key_warning).collect();
         let in_doubt = process.identity.in_doubt.as_deref();
         for warning in warnings.iter().cloned().chain(in_doubt.map(data_loss::account)) {
             tracing::warn!("{warning}");
@@ -124,7 +124,7 @@ impl Running {
             store.corrupt_tables.on_set_aside(damaged);
         }
         let disk_space = Arc::new(DiskSpace::for_store(&store.memory));
-        let (seal, traffic) = (Seal::new(cluster_key.as_ref()), Arc::new(Traffic::default()));
+        let traffic = Arc::new(Traffic::default());
         let nothing = View::new(me, None, None, Arc::default(), BTreeMap::new(), &config.dc, None);
         let unpublished = Arc::new(nothing);
         let (to_control, inbox) = ControlInbox::new(config.shards);
@@ -144,6 +144,9 @@ impl Running {
         let mut first_effects = Vec::new();
         let mut control =
             Control::with_gc_grace(control_config, gc_grace, clock.now(), &mut first_effects);
+        if credentials.offers_tls() {
+            control.offer_peer_tls();
+        }
         let duplicate_of = data_dir.duplicate_of()?;
         if let Some(member) = duplicate_of {
             control.restore_duplicate_of(member);
@@ -162,7 +165,7 @@ impl Running {
             protocols: tuning.peer_protocols.clone(),
             snapshot,
             last_event,
-            seal: seal.clone(),
+            credentials: credentials.clone(),
             traffic: Arc::clone(&traffic),
             seeds: SeedWatch { process: actor, clock, seeds: Arc::new(Mutex::new(unreached)) },
             took_over: taking_over,
@@ -185,14 +188,14 @@ impl Running {
             disk_space: Arc::clone(&disk_space),
             mailboxes: Arc::clone(&mailboxes),
             reports: to_control.reports,
-            seal: seal.clone(),
+            credentials: credentials.clone(),
             protocols: tuning.peer_protocols.clone(),
         };
         let wrong_port = WrongPort { node: config.name.clone(), clients: process.client.clone() };
         let [client, peer, http] = [&ports.client, &ports.peer, &ports.http].map(|it| it.address);
         let listeners = Listeners { client, peer, http };
         let observer = Observer::new(&config.name, clock, listeners, audit_log.clone());
-        let gate = Gate::new(snapshots.clone(), clock, cluster_key.as_ref(), observer);
+        let gate = Gate::new(snapshots.clone(), clock, credentials.clone(), observer);
         let node = NodeHandle {
             name: config.name.clone(),
             gate: Arc::clone(&gate),
@@ -210,7 +213,7 @@ impl Running {
             process: actor,
             control: to_control.peers,
             snapshot: snapshots.clone(),
-            seal,
+            credentials: credentials.clone(),
             traffic: Arc::clone(&traffic),
         };
         let services = Services {
@@ -264,7 +267,8 @@ impl Running {
             memory: store.memory,
             snapshot: snapshots.clone(),
             clock,
-            traffic,
+            traffic: Arc::clone(&traffic),
+            peer_credentials: credentials.clone(),
             rejections: ["client", "peer"].map(|port| Arc::new(Rejections::new(port))),
             certificate: certificate.clone(),
             shards: shard_stats,
@@ -274,7 +278,7 @@ impl Running {
         let acceptors = Acceptors {
             clients: client_tls::acceptor(Protocol::Grpc, certificate.as_ref(), &snapshots),
             http: client_tls::acceptor(Protocol::Http1, certificate.as_ref(), &snapshots),
-            peers: Arc::new(Plaintext),
+            peers: Arc::new(PeerAcceptor { credentials, traffic }),
         };
         let listener = ListenerThread::start(
             ports,

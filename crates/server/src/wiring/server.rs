@@ -18,6 +18,7 @@ use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::{DataDir, DataDirError};
 use crate::storage::store_failure::ReopenBackoff;
 use crate::wiring::bootstrap_settings::BootstrapSetting;
+use crate::wiring::peer_tls::PeerSecurity;
 use crate::wiring::ports::Ports;
 use crate::wiring::running::{Ended, Running};
 use crate::wiring::shard_thread::runtime;
@@ -36,6 +37,16 @@ pub enum ServerError {
     /// A certificate or its key cannot be used.
     #[error(transparent)]
     Tls(#[from] kvorum_tls::Error),
+    /// The node's cluster requires TLS between nodes, and the node has no credentials for it.
+    #[error(
+        "the cluster of the data directory {data_dir} requires TLS between its nodes: start this \
+         node with the --cluster-key-file of the members, or with --peer-tls-cert, --peer-tls-key \
+         and --peer-tls-ca"
+    )]
+    NoPeerCredentials {
+        /// The data directory.
+        data_dir: PathBuf,
+    },
     /// The peer address is too long to advertise.
     #[error(
         "the address for other nodes, {address}, is longer than {MAX_ADDRESS_BYTES} bytes: set a \
@@ -168,6 +179,7 @@ fn run_node(
             drop(Reloads::subscribe());
         }
         let certificate = client_tls::load(&config, security)?;
+        let peer_security = PeerSecurity::load(&config, tuning, security)?;
         let data_dir = Arc::new(DataDir::open(&config.data_dir)?);
         // The task ends with the runtime.
         tokio::spawn(checkup::check(config.clone()));
@@ -186,6 +198,7 @@ fn run_node(
                 let mut running = Running::start(
                     (&config, tuning),
                     (security, certificate.clone()),
+                    peer_security.clone(),
                     gc_grace,
                     ports,
                     data_dir,

@@ -162,7 +162,7 @@ impl NodeHandle {
     }
 
     fn has_cluster_key(&self) -> bool {
-        self.gate.key_token.is_some()
+        self.gate.peer_credentials.has_cluster_key()
     }
 }
 

@@ -44,7 +44,12 @@ fn setup() -> (Arc<NodeHandle>, Control) {
     let name = "n1".to_owned();
     let node = NodeHandle {
         name,
-        gate: Gate::new(snapshot.clone(), Clock::start(), None, crate::api::Observer::detached()),
+        gate: Gate::new(
+            snapshot.clone(),
+            Clock::start(),
+            Default::default(),
+            crate::api::Observer::detached(),
+        ),
         control,
         snapshot,
         clock: Clock::start(),

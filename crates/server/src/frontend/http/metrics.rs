@@ -27,6 +27,7 @@ use crate::host::resident::resident_bytes;
 use crate::memory::{Shares, limit};
 use crate::net::accept::Rejections;
 use crate::net::certificate::ServerCertificate;
+use crate::peer::credentials::PeerCredentials;
 use crate::peer::traffic::Traffic;
 use crate::runtime::control_loop::Snapshot;
 use crate::runtime::load::Shards;
@@ -56,6 +57,7 @@ pub(crate) struct Sources {
     pub(crate) clock: Clock,
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) rejections: [Arc<Rejections>; 2],
+    pub(crate) peer_credentials: PeerCredentials,
     pub(crate) certificate: Option<ServerCertificate>,
     pub(crate) shards: Shards,
     pub(crate) gate: Arc<Gate>,
@@ -189,7 +191,8 @@ impl Sources {
         figures.extend(self.repair(&control));
         figures.extend(self.membership(&control));
         figures.extend(self.connections());
-        figures.extend(tls::expiry(self.certificate.as_ref()));
+        figures.extend(tls::expiry(self.certificate.as_ref(), &self.peer_credentials));
+        figures.push(tls::peer_tls_required(&self.peer_credentials));
         figures.extend(self.disk());
         if let Some(status) = &self.snapshot.borrow().gc {
             figures.extend(gc::figures(status, self.clock.now().unix_ms));

@@ -87,7 +87,12 @@ mod tests {
         let router = Router::new().route("/metrics", get("")).route("/new", get(""));
         let router = enforce(
             router,
-            Gate::new(snapshot, Clock::start(), None, crate::api::Observer::detached()),
+            Gate::new(
+                snapshot,
+                Clock::start(),
+                Default::default(),
+                crate::api::Observer::detached(),
+            ),
         );
         for (path, status) in [("/metrics", 200), ("/new", 403), ("/missing", 404)] {
             let remote = ConnectInfo(Remote::detached(None, false, None));

@@ -4,6 +4,7 @@ mod unauthenticated;
 use super::connection::Connection;
 use super::*;
 use crate::net::handshake::HandshakeThread;
+use crate::net::handshake::Plaintext;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 
 /// A listener that allows one connection at a time.

@@ -15,13 +15,13 @@ use crate::codec;
 use crate::codec::data::{BadFrame, Received, Unpacked};
 use crate::host::clock::Clock;
 use crate::net::transit::Transit;
-use crate::peer::lane::{Outgoing, PeerConnections, peer_metadata};
-use crate::peer::seal::Seal;
+use crate::peer::credentials::PeerCredentials;
+use crate::peer::lane::{Introduction, Outgoing, PeerConnections};
 
 pub(super) struct Peers {
     me: PeerShard,
     clock: Clock,
-    seal: Seal,
+    credentials: PeerCredentials,
     protocols: RangeInclusive<u32>,
     members: BTreeMap<NodeId, PeerConnections>,
 }
@@ -30,10 +30,10 @@ impl Peers {
     pub(super) fn new(
         me: PeerShard,
         clock: Clock,
-        seal: Seal,
+        credentials: PeerCredentials,
         protocols: RangeInclusive<u32>,
     ) -> Self {
-        Self { me, clock, seal, protocols, members: BTreeMap::new() }
+        Self { me, clock, credentials, protocols, members: BTreeMap::new() }
     }
 
     /// Connects to the members of a new view at their current addresses.
@@ -45,13 +45,19 @@ impl Peers {
         let PeerShard { node, shard } = self.me;
         for (id, member) in &view.members {
             if *id != node && !member.peer.is_empty() && !self.members.contains_key(id) {
-                let metadata =
-                    peer_metadata(&self.protocols, &self.seal, Some(cluster), node, shard);
+                let protocols = self.protocols.clone();
+                let me = Introduction { protocols, cluster: Some(cluster), node, shard };
                 let address = Arc::clone(&member.peer);
                 let on_lost =
                     |node, lane, unsent| with(|it| it.on_connection_lost(node, lane, unsent));
-                let connections =
-                    PeerConnections::start(*id, address, metadata, self.clock, on_lost);
+                let connections = PeerConnections::start(
+                    *id,
+                    address,
+                    &me,
+                    &self.credentials,
+                    self.clock,
+                    on_lost,
+                );
                 self.members.insert(*id, connections);
             }
         }

@@ -42,7 +42,7 @@ impl Admin {
             security: node.security()?,
             is_supported: protocol >= Some(SECURITY_PROTOCOL),
             has_cluster_key: node.has_cluster_key(),
-            offers_peer_tls: node.has_cluster_key(),
+            offers_peer_tls: node.gate.peer_credentials.offers_tls(),
             certificate_expires: node.certificate.as_ref().map(ServerCertificate::expires),
             clients: node.gate.observer.open_clients(unix_ms),
             unix_ms,

@@ -1,0 +1,188 @@
+use kvorum_tls::PeerTls;
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio_stream::StreamExt;
+use tonic::transport::server::TcpIncoming;
+use tonic::{Response, Status, Streaming};
+
+use super::*;
+use crate::net::outbox::ResponseStream;
+use crate::peer::cluster_key::ClusterKey;
+use crate::peer::credentials::TlsSource;
+
+/// A gRPC-only peer that ends each stream with an error containing its first operation id.
+struct OnlyGrpc;
+
+type Responses = Result<Response<ResponseStream<v1::Nothing>>, Status>;
+
+#[tonic::async_trait]
+impl v1::peer_server::Peer for OnlyGrpc {
+    type ControlStream = ResponseStream<v1::Nothing>;
+    type LaneStream = ResponseStream<v1::Nothing>;
+
+    async fn control(&self, _: Request<Streaming<v1::ControlFrames>>) -> Responses {
+        Err(Status::unimplemented("only data connections are supported"))
+    }
+
+    async fn lane(&self, request: Request<Streaming<v1::Frames>>) -> Responses {
+        let name = |it: Result<v1::Frames, _>| Err(Status::aborted(it?.frames[1].op.to_string()));
+        Ok(Response::new(Box::pin(request.into_inner().map(name))))
+    }
+}
+
+async fn listen() -> (TcpListener, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    (listener, address)
+}
+
+async fn grpc_only_peer() -> String {
+    let (listener, address) = listen().await;
+    let peer = v1::peer_server::PeerServer::new(OnlyGrpc);
+    let server = tonic::transport::Server::builder().add_service(peer);
+    tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
+    address
+}
+
+/// Terminates TLS with these keys, in front of `peer`.
+async fn tls_proxy(keys: &[[u8; 32]], peer: String) -> String {
+    let ((listener, address), tls) = (listen().await, PeerTls::from_keys(keys).unwrap());
+    tokio::spawn(async move {
+        loop {
+            let (socket, _) = listener.accept().await.unwrap();
+            let Ok(mut stream) = tls.accept(socket).await else { continue };
+            let mut peer = tokio::net::TcpStream::connect(&peer).await.unwrap();
+            tokio::spawn(
+                async move { tokio::io::copy_bidirectional(&mut stream, &mut peer).await },
+            );
+        }
+    });
+    address
+}
+
+fn with_keys(keys: &[u8]) -> PeerCredentials {
+    let keys = keys.iter().map(|key| ClusterKey([*key; 32])).collect();
+    PeerCredentials::new(keys, TlsSource::ClusterKeys).unwrap()
+}
+
+fn dialer(address: &str, credentials: PeerCredentials) -> Dialer {
+    let (node, shard) = (NodeId(1), ShardIndex(0));
+    let introduction = Introduction { protocols: 7..=10, cluster: None, node, shard };
+    let (outbox, clock) = (Outbox::new(usize::MAX), Clock::start());
+    Dialer { address: address.into(), introduction, credentials, outbox, clock }
+}
+
+fn push(dialer: &Dialer, op: u64) {
+    let frame = v1::Frame { op, ..Default::default() };
+    assert!(dialer.outbox.push(1, Outgoing { until: Duration::MAX, frame }));
+}
+
+async fn run(dialer: &Dialer) -> Result<(), Status> {
+    dialer.open().await.unwrap().run(&dialer.credentials, || dialer.open()).await
+}
+
+#[tokio::test]
+async fn a_grpc_only_peer_receives_the_queued_frames_with_or_without_tls() {
+    let plaintext = grpc_only_peer().await;
+    let encrypted = tls_proxy(&[[1; 32]], plaintext.clone()).await;
+    let none = PeerCredentials::default();
+    for dialer in [dialer(&plaintext, none), dialer(&encrypted, with_keys(&[1]))] {
+        push(&dialer, 7);
+        assert_eq!(run(&dialer).await.unwrap_err().message(), "7");
+    }
+}
+
+#[tokio::test]
+async fn a_wrong_key_is_a_rejection_whichever_side_notices() {
+    let address = tls_proxy(&[[1; 32]], grpc_only_peer().await).await;
+    // With both keys the caller trusts the peer, and learns of the refusal after the handshake.
+    for keys in [&[2][..], &[2, 1]] {
+        let Err(DialError::Failed(status)) = dialer(&address, with_keys(keys)).open().await else {
+            panic!("{keys:?} must be rejected");
+        };
+        assert_eq!(status.code(), tonic::Code::FailedPrecondition, "{status}");
+        assert!(status.message().contains("--cluster-key-file"), "{status}");
+    }
+}
+
+/// Serves raw TCP lanes over TLS, and reports each operation with the number of its connection.
+async fn recording_peer(tls: PeerTls) -> (String, mpsc::UnboundedReceiver<(usize, u64)>) {
+    let ((listener, address), (record, received)) = (listen().await, mpsc::unbounded_channel());
+    tokio::spawn(async move {
+        for connection in 0.. {
+            let (socket, _) = listener.accept().await.unwrap();
+            let (mut stream, record) = (tls.accept(socket).await.unwrap(), record.clone());
+            let mut preface = plain::Preface::default();
+            tokio::io::AsyncReadExt::read_exact(&mut stream, &mut preface).await.unwrap();
+            let open = move |_: &_, messages: plain::Incoming<v1::Frames, _>| {
+                Ok(Response::new(messages.filter_map(move |message| {
+                    for frame in &message.ok()?.frames[1..] {
+                        record.send((connection, frame.op)).unwrap();
+                    }
+                    None::<Result<v1::Nothing, Status>>
+                })))
+            };
+            tokio::spawn(plain::serve_stream(stream, plain::LANE, MAX_MESSAGE, open));
+        }
+    });
+    (address, received)
+}
+
+#[tokio::test]
+async fn a_change_of_keys_moves_the_lane_to_a_new_connection_without_losing_a_frame() {
+    let (address, mut received) =
+        recording_peer(PeerTls::from_keys(&[[1; 32], [2; 32]]).unwrap()).await;
+    let (dialer, directory) = (dialer(&address, with_keys(&[1, 2])), tempfile::tempdir().unwrap());
+    let traffic = async {
+        let (mut sent, mut seen, mut latest) = (0, Vec::new(), 0);
+        while latest == 0 {
+            push(&dialer, sent);
+            sent += 1;
+            if seen.len() == 1 {
+                let path = directory.path().join("key");
+                std::fs::write(&path, ["02", "01"].map(|it| it.repeat(32)).join("\n")).unwrap();
+                dialer.credentials.reload_keys(&path).unwrap();
+            }
+            // Keep frames in flight during the change.
+            if seen.is_empty() || sent % 8 == 0 {
+                let (connection, op) = received.recv().await.unwrap();
+                latest = connection;
+                seen.push(op);
+            }
+            tokio::task::yield_now().await;
+        }
+        while seen.len() < sent as usize {
+            seen.push(received.recv().await.unwrap().1);
+        }
+        seen.sort_unstable();
+        assert_eq!(seen, Vec::from_iter(0..sent));
+    };
+    tokio::select! {
+        ended = run(&dialer) => panic!("the lane has ended: {ended:?}"),
+        done = tokio::time::timeout(Duration::from_secs(60), traffic) => done.unwrap(),
+    }
+}
+
+#[test]
+fn attempts_start_at_most_a_second_apart() {
+    let mut backoff = Backoff::new();
+    for _ in 0..10 {
+        assert!(backoff.next(Duration::ZERO) <= MAX_BACKOFF);
+    }
+    assert_eq!(backoff.next(Duration::from_millis(300)), Duration::from_millis(700));
+    assert_eq!(backoff.next(dial::CONNECT_TIMEOUT), Duration::ZERO);
+}
+
+#[test]
+fn expired_frames_are_dropped_and_others_carry_their_timeout() {
+    let ms = Duration::from_millis;
+    let into_frame = |until, now| {
+        Outgoing { until, frame: v1::Frame { op: 7, ..Default::default() } }.into_frame(now)
+    };
+    assert_eq!(into_frame(ms(50), ms(50)), None);
+    assert_eq!(into_frame(ms(50), ms(51)), None);
+    let left = |until, now| into_frame(until, now).map(|frame| (frame.op, frame.timeout_ms));
+    assert_eq!(left(ms(50), ms(20)), Some((7, Some(30))));
+    assert_eq!(left(ms(50), ms(50) - Duration::from_nanos(1)), Some((7, Some(1))), "rounded up");
+    assert_eq!(left(Duration::MAX, ms(50)), Some((7, None)));
+}

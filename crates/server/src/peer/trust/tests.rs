@@ -1,0 +1,87 @@
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvorum_tls::{CertificateDir, PeerTls};
+
+use super::*;
+use crate::peer::cluster_key::ClusterKey;
+use crate::peer::credentials::{PeerCredentials, TlsSource};
+
+const KEY: ClusterKey = ClusterKey([1; 32]);
+
+fn trust(keys: &[ClusterKey], source: TlsSource, stage: Stage) -> Trust {
+    Trust { stage, ..PeerCredentials::new(keys.to_vec(), source).unwrap().trust() }
+}
+
+/// The verdicts on a frame without a MAC, with that of [`KEY`], and with that of another key.
+fn verdicts(trust: &Trust) -> [Result<(), Rejection>; 3] {
+    [&[][..], &[KEY], &[ClusterKey([2; 32])]].map(|keys| {
+        let sealed = Seal::new(keys).seal(Bytes::from_static(b"a frame"));
+        trust.check_plaintext(|seal| seal.check_frame(&sealed))
+    })
+}
+
+/// Whether this node sends a MAC to a peer without TLS; `None` if it sends nothing.
+fn sends_mac(trust: &Trust) -> Option<bool> {
+    trust.plaintext_seal().map(|seal| !seal.seal(Bytes::new()).seal.is_empty())
+}
+
+#[test]
+fn a_node_with_a_key_accepts_keyless_peers_only_while_the_cluster_is_open() {
+    use Rejection::{OtherKey, Plaintext, Unsealed};
+    for (stage, expected, mac) in [
+        (Stage::Unknown, [Err(Unsealed), Ok(()), Err(OtherKey)], Some(true)),
+        (Stage::Open, [Ok(()), Ok(()), Err(OtherKey)], Some(false)),
+        (Stage::TlsRequired, [Err(Unsealed), Err(Plaintext), Err(OtherKey)], None),
+    ] {
+        let trust = trust(&[KEY], TlsSource::ClusterKeys, stage);
+        assert_eq!((verdicts(&trust), sends_mac(&trust)), (expected, mac), "{stage:?}");
+    }
+}
+
+#[test]
+fn a_node_with_only_a_certificate_accepts_plaintext_only_while_the_cluster_is_open() {
+    let directory = tempfile::tempdir().unwrap();
+    let ca = CertificateDir::open(directory.path()).unwrap();
+    let issued = ca.issue_server(&["localhost"], Duration::from_secs(3600)).unwrap();
+    let tls = PeerTls::from_files(issued.files().clone(), ca.ca_file()).unwrap();
+    let at = |stage| trust(&[], TlsSource::Files(tls.clone(), "tls.crt".into()), stage);
+    for closed in [at(Stage::Unknown), at(Stage::TlsRequired)] {
+        assert_eq!(verdicts(&closed), [Err(Rejection::NoCertificate); 3]);
+        assert_eq!(sends_mac(&closed), None);
+    }
+    let open = at(Stage::Open);
+    assert_eq!((verdicts(&open)[0], sends_mac(&open)), (Ok(()), Some(false)));
+}
+
+#[test]
+fn a_users_certificate_from_the_same_ca_is_not_a_nodes() {
+    use kvorum_tls::rustls::pki_types::pem::PemObject;
+    let (directory, hour) = (tempfile::tempdir().unwrap(), Duration::from_secs(3600));
+    let ca = CertificateDir::open(directory.path()).unwrap();
+    let node = ca.issue_server(&["localhost"], hour).unwrap();
+    let user = ca.issue_client("shop", hour).unwrap();
+    let tls = PeerTls::from_files(node.files().clone(), ca.ca_file()).unwrap();
+    let trust = trust(&[], TlsSource::Files(tls, "tls.crt".into()), Stage::TlsRequired);
+    let check = |path| trust.check_chain(&[CertificateDer::from_pem_file(path).unwrap()]);
+    assert_eq!(check(node.files().cert()), Ok(()));
+    assert_eq!(check(user.files().cert()), Err(Rejection::Untrusted));
+}
+
+#[test]
+fn a_node_without_credentials_accepts_only_its_like() {
+    for stage in [Stage::Unknown, Stage::Open] {
+        let trust = trust(&[], TlsSource::None, stage);
+        let with_mac = Err(Rejection::NoKeyHere);
+        assert_eq!(
+            (verdicts(&trust), sends_mac(&trust)),
+            ([Ok(()), with_mac, with_mac], Some(false))
+        );
+    }
+}
+
+#[test]
+fn the_requirement_is_never_lifted() {
+    assert_eq!(Stage::TlsRequired.after(None), Stage::TlsRequired);
+    assert_eq!(Stage::Open.after(None), Stage::Unknown);
+}

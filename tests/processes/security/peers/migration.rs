@@ -1,0 +1,123 @@
+//! Rolling restarts that end with TLS required: from no key at all, and from the MAC of older
+//! versions.
+
+use kvorum_client::Level;
+use kvorum_wire::v1::{self, peer_client::PeerClient};
+use tokio_stream::StreamExt;
+use tonic::transport::Channel;
+use tonic::{Code, Request};
+
+use super::{
+    outsider, refusal_to_start, requires_tls, under_traffic, wait_for_log, wait_until_connected,
+    wait_until_tls_is_required,
+};
+use crate::harness::{Cluster, Node, Secrets, WAIT_TIMEOUT, block_on, wait_for};
+
+const NODES: [&str; 3] = ["n1", "n2", "n3"];
+const KEY_FILE: &str = "KVORUM_CLUSTER_KEY_FILE";
+/// Without protocol 10 a node has no TLS for peers, like the versions that end with protocol 8.
+const OLD_VERSION: (&str, &str) = ("KVORUM_TEST_PEER_PROTOCOLS", "7-8");
+
+fn stop(node: &mut Node) {
+    assert_eq!(node.process.take().unwrap().interrupt(), Some(0));
+}
+
+/// Restarts a node with these variables, while clients use the other two.
+fn restart_with(cluster: &mut Cluster, name: &str, variables: &[(&'static str, &str)]) {
+    let others: Vec<&str> = NODES.into_iter().filter(|node| *node != name).collect();
+    under_traffic(cluster, &others, Level::Quorum, |cluster| {
+        let node = cluster.node_mut(name);
+        stop(node);
+        node.variables = variables.iter().map(|(key, value)| (*key, (*value).to_owned())).collect();
+        node.restart();
+        wait_until_connected(cluster, &NODES);
+    });
+}
+
+async fn connect(url: &str) -> PeerClient<Channel> {
+    PeerClient::new(Channel::from_shared(url.to_owned()).unwrap().connect().await.unwrap())
+}
+
+/// A call of a node without credentials that sends nothing.
+fn silent_call<M>() -> Request<impl tokio_stream::Stream<Item = M>> {
+    let mut request = Request::new(tokio_stream::pending());
+    for (key, value) in [("kvorum-protocol", "10"), ("kvorum-node", "99"), ("kvorum-shard", "0")] {
+        request.metadata_mut().insert(key, value.parse().unwrap());
+    }
+    request
+}
+
+#[test]
+fn an_open_cluster_gets_a_key_node_by_node_and_then_refuses_plaintext() {
+    let secrets = Secrets::new();
+    let key = [(KEY_FILE, secrets.cluster_key.as_str())];
+    let mut cluster = Cluster::start(3, &[]);
+    wait_until_connected(&cluster, &NODES);
+    restart_with(&mut cluster, "n1", &key);
+    restart_with(&mut cluster, "n2", &key);
+    assert!(!cluster.nodes.iter().any(requires_tls), "n3 has no key yet");
+
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let address = format!("http://{}", cluster.node("n1").peer);
+    let mut plaintext = runtime.block_on(async {
+        let mut client = connect(&address).await;
+        client.control(silent_call::<v1::ControlFrames>()).await.unwrap().into_inner()
+    });
+    restart_with(&mut cluster, "n3", &key);
+    under_traffic(&mut cluster, &NODES, Level::All, |cluster| wait_until_tls_is_required(cluster));
+    wait_for_log(cluster.node("n1"), "closing a peer connection: it has no TLS");
+    let ended =
+        runtime.block_on(async { tokio::time::timeout(WAIT_TIMEOUT, plaintext.next()).await });
+    assert!(matches!(ended, Ok(Some(Err(_)))), "{ended:?}");
+
+    // With all others down, only its own saved state can tell n1 of the requirement.
+    cluster.nodes.iter_mut().for_each(stop);
+    let n1 = cluster.node_mut("n1");
+    let variables = std::mem::take(&mut n1.variables);
+    let message = refusal_to_start(n1);
+    assert!(
+        message.contains("requires TLS") && message.contains("--cluster-key-file"),
+        "{message}"
+    );
+    n1.variables = variables;
+    n1.launch();
+    let keyless = outsider(&cluster, "keyless", &[]);
+    wait_for_log(&keyless, "the sender has none: start it with the --cluster-key-file");
+    let refused = block_on(async {
+        let mut client = connect(&address).await;
+        client.lane(silent_call::<v1::Frames>()).await.unwrap_err()
+    });
+    assert_eq!(refused.code(), Code::FailedPrecondition, "{refused}");
+    assert!(refused.message().contains("--cluster-key-file"), "{refused}");
+}
+
+#[test]
+fn an_older_cluster_with_a_key_is_upgraded_to_tls_and_never_admits_a_keyless_node() {
+    let (secrets, directory) = (Secrets::new(), tempfile::tempdir().unwrap());
+    let key = (KEY_FILE, secrets.cluster_key.as_str());
+    let start = |node: &mut Node| {
+        node.variables = [key, OLD_VERSION].map(|(key, value)| (key, value.to_owned())).into();
+        node.restart();
+    };
+    let mut nodes = vec![Node::configured(directory.path(), "n1", &["--initial-nodes", "3"])];
+    start(&mut nodes[0]);
+    for name in &NODES[1..] {
+        let mut node = Node::configured(directory.path(), name, &["--seeds", &nodes[0].peer]);
+        start(&mut node);
+        nodes.push(node);
+    }
+    let mut cluster = Cluster::of_nodes(nodes, directory);
+    wait_until_connected(&cluster, &NODES);
+
+    let keyless = outsider(&cluster, "keyless", &[]);
+    restart_with(&mut cluster, "n1", &[key]);
+    wait_for("the upgraded node refuses the keyless one", || {
+        let refusals = cluster.node("n1").metric_with("kvorum_peer_refusals_total", "unsealed");
+        (refusals? > 0.0).then_some(())
+    });
+    restart_with(&mut cluster, "n2", &[key]);
+    restart_with(&mut cluster, "n3", &[key]);
+    under_traffic(&mut cluster, &NODES, Level::All, |cluster| wait_until_tls_is_required(cluster));
+    assert!(!keyless.log().contains("joined the cluster"), "{}", keyless.log());
+    assert_eq!(cluster.states("n1").unwrap().len(), 3);
+}
