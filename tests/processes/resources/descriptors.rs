@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::harness::{Node, assert_success, kvctl, wait_for};
 
 /// The HTTP/2 client preface, with an empty SETTINGS frame.
-const GREETING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+pub(crate) const GREETING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
 /// Wraps a command in a shell that passes `limit` to `ulimit` first.
 pub(crate) fn limited(command: &Command, limit: &str) -> Command {
