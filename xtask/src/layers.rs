@@ -95,7 +95,7 @@ const TABLE: &[(&str, &[&str])] = &[
         ],
     ),
     ("kvbench", &["kvorum-cli", "kvorum-client", "kvorum-history", "kvorum-loadgen"]),
-    ("kvorum-tests", &["kvorum-client", "kvorum-tls", "kvorum-wire"]),
+    ("kvorum-tests", &["kvorum-auth", "kvorum-client", "kvorum-tls", "kvorum-wire"]),
     ("xtask", &[]),
 ];
 
