@@ -133,7 +133,8 @@ impl Admin {
 
     /// The keyspaces on which the client has a right.
     pub(crate) fn keyspaces<'a>(&self, view: &'a View) -> impl Iterator<Item = &'a Keyspace> {
-        view.catalog.keyspaces().iter().filter(|keyspace| self.principal.may_see(&keyspace.name))
+        let principal = self.principal.resolve_again();
+        view.catalog.keyspaces().iter().filter(move |keyspace| principal.may_see(&keyspace.name))
     }
 
     /// Waits a limited time for a layout newer than `epoch`. Does not delay a shutdown.
