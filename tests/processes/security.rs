@@ -4,6 +4,7 @@ mod audit;
 mod certificates;
 mod clients;
 mod commands;
+mod dev;
 mod peers;
 mod ports;
 mod rights;

@@ -72,7 +72,7 @@ const TABLE: &[(&str, &[&str])] = &[
     // Command-line code shared by the programs.
     ("kvorum-cli", &["kvorum-auth", "kvorum-client", "kvorum-textfile"]),
     // Local clusters, and load tests, which inject faults into them.
-    ("kvorum-devcluster", &["kvorum-client", "kvorum-textfile", "kvorum-tls"]),
+    ("kvorum-devcluster", &["kvorum-auth", "kvorum-client", "kvorum-textfile", "kvorum-tls"]),
     (
         "kvorum-loadgen",
         &["kvorum-client", "kvorum-devcluster", "kvorum-history", "kvorum-textfile"],

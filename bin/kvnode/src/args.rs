@@ -102,10 +102,15 @@ Its client port is base + 10 i; its peer and HTTP ports are the next two. Data i
 in the same directory. Ctrl-C stops all nodes. Other `kvnode run` settings apply to every node.
 Without --memory, the nodes share the default memory budget of a single node.
 
+--secure creates a CA, a certificate, a cluster key and the user admin, and requires TLS and tokens.
+The files are in DIR/secure, and the command to connect is printed. From then on, every start in DIR
+is secure, also without the flag.
+
 Examples:
   kvnode dev                                  three nodes, on ports from 7400
   kvnode dev --nodes 5 --dir /tmp/k5 --base-port 8400
   kvnode dev --engine memory                  data is lost on restart
+  kvnode dev --secure                         require TLS and tokens
   kvnode dev --add                            add a node to the running cluster")]
 pub(crate) struct DevArgs {
     /// Number of nodes; defaults to 3 for a new cluster, otherwise to the number already in DIR
@@ -115,6 +120,10 @@ pub(crate) struct DevArgs {
     /// Add a node to the cluster that is running in DIR
     #[arg(long, conflicts_with_all = ["nodes", "base_port"])]
     pub(crate) add: bool,
+
+    /// Require TLS and tokens, and print how to connect as an admin
+    #[arg(long)]
+    pub(crate) secure: bool,
 
     /// Directory for the nodes' data and logs
     #[arg(long, default_value = "./kvorum-dev", value_name = "DIR")]

@@ -5,7 +5,7 @@ mod settings;
 use std::fmt::Display;
 use std::io::Write;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use kvorum_devcluster::{Cluster, Directory, Event, shell_command};
 
 use crate::args::DevArgs;
@@ -16,7 +16,7 @@ pub(crate) fn dev(args: &DevArgs) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let directory = Directory::new(&args.dir);
     if args.add {
-        Ok(runtime.block_on(add(&directory))?)
+        Ok(runtime.block_on(add(args, &directory))?)
     } else {
         runtime.block_on(run(args, &directory))
     }
@@ -35,10 +35,14 @@ async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
         kvctl += &format!(" -e {}", nodes[0].client_address());
     }
     let kvnode = std::env::current_exe().context("cannot find the kvnode program")?;
+    let connect = directory.secrets().map_or_else(String::new, |secrets| {
+        let export = secrets.export_command();
+        format!("TLS and a token are required; to connect as the user admin:\n  {export}\n")
+    });
     let on_event = |event: Event<'_>| match event {
         Event::Ready => print(format!(
-            "{event}\ntry: {kvctl} put hello world; {kvctl} get hello; {kvctl} status    (Ctrl-C \
-             stops all nodes)"
+            "{event}\n{connect}try: {kvctl} put hello world; {kvctl} get hello; {kvctl} status    \
+             (Ctrl-C stops all nodes)"
         )),
         Event::StopTimedOut(_) | Event::KillFailed(_) => KVNODE.complain(&event.to_string()),
         _ => print(event),
@@ -46,8 +50,13 @@ async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
     Ok(Cluster::new(kvnode, nodes).run(on_event).await?)
 }
 
-async fn add(directory: &Directory) -> Result<()> {
+async fn add(args: &DevArgs, directory: &Directory) -> Result<()> {
     let node = directory.next_node()?;
+    ensure!(
+        !args.secure || directory.secrets().is_some(),
+        "the cluster in {} is not secure: restart it with --secure, or omit that flag",
+        args.dir.display()
+    );
     let first = directory.add(&node, &settings::settings_for_added_node(directory, &node)?).await?;
     let kvctl = format!("{} -e {}", shell_command("kvctl"), first.client_address());
     print(format!(

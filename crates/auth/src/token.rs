@@ -41,6 +41,15 @@ impl Token {
         Self::from_secret(PREFIXES[1], blake3::derive_key(CLUSTER_KEY_CONTEXT, key))
     }
 
+    /// The token of the first key in the text of a cluster key file, which is the key that the
+    /// nodes use. `None` unless the text starts with a line of 64 hexadecimal digits.
+    #[must_use]
+    pub fn from_cluster_key_file(text: &str) -> Option<Self> {
+        let line = text.lines().map(str::trim).find(|it| !it.is_empty() && !it.starts_with('#'))?;
+        // A key has the same text form as a hash.
+        Some(Self::from_cluster_key(blake3::Hash::from_hex(line).ok()?.as_bytes()))
+    }
+
     fn from_secret(prefix: &str, secret: [u8; 32]) -> Self {
         let derived = blake3::derive_key(ID_CONTEXT, &secret);
         let id = TokenId(u64::from_be_bytes(core::array::from_fn(|index| derived[index])));

@@ -3,6 +3,7 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use kvorum_auth::Token;
 use kvorum_client::{AuthToken, ClientTls, Credentials, IdentityFiles};
 use kvorum_textfile::{Encoding, TextFile};
 
@@ -86,7 +87,7 @@ impl CredentialArgs {
             (None, None) => (variable.to_owned(), TOKEN_VARIABLE.to_owned()),
         };
         // The key itself must never be sent.
-        if first_key(&text).is_some() {
+        if Token::from_cluster_key_file(&text).is_some() {
             return Err(format!(
                 "{source} holds a cluster key, not a token; use --cluster-key-file"
             ));
@@ -97,28 +98,21 @@ impl CredentialArgs {
 
 /// Derives the token from the file's first key, which is the one that the nodes use.
 fn cluster_key_token(path: &Path) -> Result<String, String> {
-    let key = first_key(&read(path, "--cluster-key-file")?).ok_or_else(|| {
+    let token = Token::from_cluster_key_file(&read(path, "--cluster-key-file")?).ok_or_else(|| {
         format!(
             "{} (--cluster-key-file) does not start with a key of 64 hexadecimal digits; use the \
              file that the nodes have",
             path.display()
         )
     })?;
-    Ok(kvorum_auth::Token::from_cluster_key(&key).expose().to_owned())
-}
-
-fn first_key(text: &str) -> Option<[u8; 32]> {
-    let line = text.lines().map(str::trim).find(|it| !it.is_empty() && !it.starts_with('#'))?;
-    let digits: Vec<u32> = line.chars().map(|it| it.to_digit(16)).collect::<Option<_>>()?;
-    (digits.len() == 64)
-        .then(|| std::array::from_fn(|at| (digits[2 * at] << 4 | digits[2 * at + 1]) as u8))
+    Ok(token.expose().to_owned())
 }
 
 /// Reads a small text file in any encoding that editors and shells produce.
 fn read(path: &Path, flag: &str) -> Result<String, String> {
     let name = path.to_string_lossy();
     let unreadable = |error: &dyn std::error::Error| {
-        if name.parse::<kvorum_auth::Token>().is_ok() || first_key(&name).is_some() {
+        if name.parse::<Token>().is_ok() || Token::from_cluster_key_file(&name).is_some() {
             format!("{flag} takes the name of a file, not the secret itself")
         } else {
             format!("cannot read {name} ({flag}): {error}")
@@ -132,8 +126,6 @@ fn read(path: &Path, flag: &str) -> Result<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_auth::Token;
-
     use super::*;
 
     /// Loads the token with `content` in the file that `flag` sets.

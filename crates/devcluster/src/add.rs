@@ -3,12 +3,11 @@
 
 use std::time::Duration;
 
-use kvorum_client::{Client, Config, Layout, Route};
 use tokio::time::{Instant, sleep};
 
 use crate::directory::{PORT_STEP, ports};
 use crate::node::start_request;
-use crate::readiness::{POLL, not_ready};
+use crate::readiness::{POLL, client, is_refusal, not_ready};
 use crate::{Directory, Error, Node, shell_command};
 
 /// How long the supervisor may take to accept a start request.
@@ -46,6 +45,7 @@ impl Directory {
     /// time.
     pub async fn add(&self, node: &Node, toml: &str) -> Result<Node, Error> {
         let first = Node::read(&self.settings_file(1))?;
+        let credentials = self.credentials()?;
         node.write_settings(toml)?;
         let request = start_request(&node.settings_file);
         std::fs::write(&request, "")
@@ -60,7 +60,7 @@ impl Directory {
             }
             sleep(POLL).await;
         }
-        while let Some(reason) = not_ready(&node.client, 1).await {
+        while let Some(reason) = not_ready(node, &credentials, 1).await {
             if start.elapsed() > JOIN_TIMEOUT {
                 return Err(Error::State(format!(
                     "{} is not up yet: {reason}; see {}",
@@ -70,11 +70,13 @@ impl Directory {
             }
             sleep(POLL).await;
         }
-        let client = Client::lazy(Config::new([&first.client]).route(Route::Endpoints))
-            .map_err(|error| Error::Invalid(error.to_string()))?;
-        let has_node = |layout: Layout| layout.nodes.iter().any(|it| it.name == node.name);
-        while start.elapsed() < JOIN_TIMEOUT && !client.layout().await.is_ok_and(has_node) {
-            sleep(POLL).await;
+        let client = client(&first.client, &credentials)?;
+        while start.elapsed() < JOIN_TIMEOUT {
+            match client.layout().await {
+                Ok(layout) if layout.nodes.iter().any(|it| it.name == node.name) => break,
+                Err(error) if is_refusal(&error) => break,
+                _ => sleep(POLL).await,
+            }
         }
         Ok(first)
     }

@@ -90,11 +90,15 @@ impl Cluster {
         result
     }
 
-    /// Starts the nodes, and waits until each is ready and sees all others up.
+    /// Starts the nodes, and waits until each is ready and sees all others up. A cluster with
+    /// [secrets](Directory::secrets) then gets an admin, and requires TLS and tokens.
     ///
     /// # Errors
-    /// A node exits, or the cluster has not formed after a minute. Other nodes keep running.
+    /// A node exits, or the cluster is not formed and secured after a minute. Other nodes keep
+    /// running.
     pub async fn start(&mut self) -> Result<(), Error> {
+        let Some(directory) = self.directory() else { return Ok(()) };
+        let credentials = directory.credentials()?;
         for member in &mut self.members {
             member.spawn(&self.kvnode)?;
         }
@@ -111,7 +115,7 @@ impl Cluster {
                 }
             }
             let node = &self.members[waiting - 1].node;
-            match not_ready(&node.client, self.members.len()).await {
+            match not_ready(node, &credentials, self.members.len()).await {
                 None => waiting -= 1,
                 Some(reason) if Instant::now() > deadline => {
                     return Err(Error::State(format!(
@@ -124,7 +128,14 @@ impl Cluster {
                 Some(_) => sleep(POLL).await,
             }
         }
-        Ok(())
+        let Some(secrets) = directory.secrets() else { return Ok(()) };
+        // A cluster that was open so far first has to agree on TLS between its nodes.
+        loop {
+            match secrets.enforce(&self.members[0].node.client).await {
+                Err(Error::State(_)) if Instant::now() < deadline => sleep(4 * POLL).await,
+                outcome => return outcome,
+            }
+        }
     }
 
     /// Reports exits and executes start requests until no node is left, including nodes that were
@@ -189,9 +200,13 @@ impl Cluster {
 
     /// The node after the last member, if [`Directory::add`] has requested its start.
     fn added(&self) -> Option<Node> {
-        let directory = Directory::new(self.members.first()?.node.settings_file.parent()?);
-        let settings = directory.settings_file(u16::try_from(self.members.len() + 1).ok()?);
+        let settings = self.directory()?.settings_file(u16::try_from(self.members.len() + 1).ok()?);
         start_request(&settings).exists().then(|| Node::read(&settings).ok()).flatten()
+    }
+
+    /// `None` without members.
+    fn directory(&self) -> Option<Directory> {
+        Some(Directory::new(self.members.first()?.node.settings_file.parent()?))
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! - [`Directory`] assigns names, ports and files to [`Node`]s, and adds nodes later.
 //! - [`Cluster`] starts, supervises and stops them as child processes.
+//! - [`Secrets`] are the certificates, key and token of a secure cluster.
 //! - [`FaultInjector`] finds them from another process, to kill, pause and restart them.
 
 #![forbid(unsafe_code)]
@@ -14,6 +15,7 @@ mod faults;
 mod node;
 mod processes;
 mod readiness;
+mod secrets;
 mod shell;
 
 #[cfg(doctest)]
@@ -25,4 +27,5 @@ pub use directory::Directory;
 pub use error::Error;
 pub use faults::{FaultInjector, Paused};
 pub use node::Node;
+pub use secrets::Secrets;
 pub use shell::shell_command;

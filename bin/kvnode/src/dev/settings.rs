@@ -1,7 +1,7 @@
 //! The settings files of `kvnode dev`: the user's settings, combined with those of each node.
 
 use anyhow::{Result, bail};
-use kvorum_devcluster::{Directory, Node};
+use kvorum_devcluster::{Directory, Node, Secrets};
 use kvorum_server::config::{Setting, Settings, default_memory, format_size};
 use kvorum_server::data_dir::{DataDir, DataDirError};
 use kvorum_server::memory::MIN_MEMORY;
@@ -20,9 +20,13 @@ pub(super) fn ensure_stopped(directory: &Directory) -> Result<()> {
 pub(super) fn write(args: &DevArgs, directory: &Directory) -> Result<Vec<Node>> {
     let known = directory.node_count();
     let count = args.nodes.unwrap_or(if known == 0 { DEFAULT_NODES } else { known });
-    let given = common(&args.flags.0, |name| std::env::var_os(name))?;
+    let is_secure = args.secure || directory.secrets().is_some();
+    let given = common(&args.flags.0, is_secure, |name| std::env::var_os(name))?;
     let nodes = directory.plan(count, args.base_port)?;
     let mut defaults = Settings::default();
+    if is_secure {
+        directory.create_secrets()?.settings().for_each(|(key, value)| defaults.set(key, value));
+    }
     let seeds: Vec<&str> = nodes.iter().map(Node::peer_address).collect();
     defaults.set("seeds", seeds.join(","));
     // A cluster that has grown since its bootstrap would warn about the new count.
@@ -51,6 +55,7 @@ fn file(mut settings: Settings, node: &Node) -> String {
 /// reported before any node starts.
 fn common(
     flags: &Settings,
+    is_secure: bool,
     variable: impl Fn(&str) -> Option<std::ffi::OsString>,
 ) -> Result<Settings> {
     let common = flags.clone().over(Settings::from_env(variable)?);
@@ -61,6 +66,16 @@ fn common(
     }
     let mut node = common.clone();
     node.set("name", "n1");
+    if is_secure {
+        if let Some(origin) = Secrets::RESERVED_SETTINGS.iter().find_map(|key| common.origin(key)) {
+            bail!(
+                "{origin}: a secure dev cluster has its own certificate and key; omit it, or use \
+                 another --dir without --secure"
+            );
+        }
+        // Stands in for the directory that is created later; --tls-client-ca needs one.
+        node.set("tls-dir", "secure");
+    }
     node.validate()?;
     Ok(common)
 }
@@ -93,7 +108,8 @@ mod tests {
         let variable = |name: &str| {
             variable.filter(|(given, _)| *given == name).map(|(_, value)| value.into())
         };
-        common(&dev_args(line).flags.0, variable).unwrap_err().to_string()
+        let args = dev_args(line);
+        common(&args.flags.0, args.secure, variable).unwrap_err().to_string()
     }
 
     #[test]
@@ -105,6 +121,8 @@ mod tests {
             variable.starts_with("variable KVORUM_NAME: `kvnode dev` chooses it"),
             "{variable}"
         );
+        let key = error_for(&["--secure", "--cluster-key-file", "k"], None);
+        assert!(key.starts_with("flag --cluster-key-file: a secure dev cluster has"), "{key}");
         let engine = error_for(&[], Some(("KVORUM_ENGINE", "rocks")));
         assert_eq!(engine, "variable KVORUM_ENGINE: `rocks` is not one of lsm, sled, memory");
     }
