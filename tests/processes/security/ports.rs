@@ -105,9 +105,8 @@ fn standard_tools_and_raw_streams_connect_with_and_without_tls() {
         put(&mut session, "large", value.clone().into()).await;
         let get = v1::GetRequest { key: "large".into(), timeout_ms: 30_000, ..Default::default() };
         let result = ask(&mut session, v1::request::Operation::Get(get)).await;
-        assert!(
-            matches!(result, v1::response::Result::Get(got) if prost::Message::encoded_len(&got) > value.len())
-        );
+        let v1::response::Result::Get(got) = result else { panic!("{result:?}") };
+        assert!(got.versions[0].value == value.as_bytes());
     });
     assert!(cluster.run("n1", &["get", "large"]).trim_end() == value);
     assert!(cluster.run("n1", &secrets.with_tls(&["get", "large"])).trim_end() == value);
