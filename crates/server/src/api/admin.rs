@@ -142,11 +142,12 @@ impl Admin {
         let Ok(_waiting) = LAYOUT_WAITERS.try_acquire() else { return Ok(()) };
         let mut snapshot = self.node.snapshot.clone();
         let is_newer = |it: &Snapshot| it.view.layout.as_ref().is_some_and(|it| it.epoch() > epoch);
+        let refused = self.until_refused(Action::new("topology", Right::Connect));
         tokio::select! {
             _ = snapshot.wait_for(is_newer) => {}
             () = self.node.until_stopped() => {}
             () = tokio::time::sleep(LAYOUT_WAIT) => {}
-            error = self.until_refused(Action::new("topology", Right::Connect)) => return Err(error),
+            error = refused => return Err(error),
         }
         Ok(())
     }

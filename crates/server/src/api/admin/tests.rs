@@ -207,7 +207,7 @@ async fn every_action_checks_its_right_before_it_reaches_the_node() {
         not_write.trace(request(put)).await.err(),
     ];
     for (index, error) in errors.into_iter().enumerate() {
-        let is_denied = matches!(&error, Some(AdminError::Refused(it)) if it.kind == RefusalKind::PermissionDenied);
-        assert!(is_denied, "action {index}: {error:?}");
+        let Some(AdminError::Refused(refusal)) = error else { panic!("action {index}: {error:?}") };
+        assert_eq!(refusal.kind, RefusalKind::PermissionDenied, "action {index}");
     }
 }
