@@ -222,8 +222,8 @@ fn refused_by_us(error: &CertificateError, remote: Remote<'_>) -> (Kind, String)
             (Kind::Expired, format!("is not valid before {}; check the clocks", date(not_before)))
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            let problem = "is not for this use; a server needs the extended key usage serverAuth, a \
-                           client clientAuth, and a peer both";
+            let problem = "is not for this use; a server needs the extended key usage serverAuth, \
+                           a client clientAuth, and a peer both";
             (Kind::Other, problem.to_owned())
         }
         other => (Kind::Other, format!("is not acceptable: {other}; issue it again")),
