@@ -2,6 +2,7 @@
 //! and runs `kvctl`. Processes are killed when they are dropped. The harness never sleeps to
 //! synchronise: it waits for a condition, with a deadline.
 
+mod capture;
 mod client;
 mod cluster;
 mod network;
@@ -21,6 +22,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+pub(crate) use capture::{Capture, Port};
 pub(crate) use client::{
     assert_equal_replicas, block_on, client, config, for_each, hints, scan_one, wait_until_no_hints,
 };

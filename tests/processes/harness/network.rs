@@ -4,6 +4,8 @@
 //!
 //! A partition behaves like packet loss: connections stay open and new ones are accepted, but no
 //! data passes. Data in flight arrives when the partition heals.
+//!
+//! The proxies can also record what they relay, and a client port can have one for that purpose.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -16,6 +18,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::capture::{Capture, Port, Recorder};
 use super::free_port;
 
 /// An undirected link between two nodes, with the names in order.
@@ -32,6 +35,7 @@ pub(crate) struct Network {
     cuts: watch::Sender<BTreeSet<Link>>,
     /// The process id and name of each node, including processes that have exited.
     processes: Mutex<Vec<(u32, String)>>,
+    recorder: Recorder,
     /// Dropping this stops the proxy thread.
     _running: tokio::sync::oneshot::Sender<()>,
 }
@@ -43,7 +47,8 @@ impl Network {
         let handle = runtime.handle().clone();
         std::thread::spawn(move || runtime.block_on(async { drop(ended.await) }));
         let (cuts, _) = watch::channel(BTreeSet::new());
-        Arc::new(Self { runtime: handle, cuts, processes: Mutex::default(), _running: running })
+        let (processes, recorder) = (Mutex::default(), Recorder::default());
+        Arc::new(Self { runtime: handle, cuts, processes, recorder, _running: running })
     }
 
     /// Registers the process id of a node.
@@ -53,9 +58,7 @@ impl Network {
 
     /// Starts a proxy for a node's peer port, and returns its address.
     pub(super) fn start_proxy(self: &Arc<Self>, node: &str, peer: &str) -> String {
-        let address: SocketAddr = ([127, 0, 0, 1], free_port()).into();
-        let listener = std::net::TcpListener::bind(address).unwrap();
-        listener.set_nonblocking(true).unwrap();
+        let (listener, address) = listen();
         // A weak reference, because this task stops only when the network is dropped.
         let (network, node, peer) = (Arc::downgrade(self), node.to_owned(), peer.parse().unwrap());
         self.runtime.spawn(async move {
@@ -63,18 +66,38 @@ impl Network {
             while let Ok((stream, from)) = listener.accept().await {
                 let Some(network) = network.upgrade() else { return };
                 let (cuts, node) = (network.cuts.subscribe(), node.clone());
+                let tap = (network.recorder.clone(), Port::Peer);
                 // The lookup is slow, and must not block the other connections.
                 let owner = tokio::task::spawn_blocking(move || network.owner(from, address));
                 tokio::spawn(async move {
                     // If the connecting node has already closed its socket, there is no owner. Drop
                     // the connection.
                     if let Ok(Some(owner)) = owner.await {
-                        relay(stream, peer, link_between(&owner, &node), cuts).await;
+                        relay(stream, peer, link_between(&owner, &node), cuts, tap).await;
                     }
                 });
             }
         });
         address.to_string()
+    }
+
+    /// Starts a proxy for a node's client port, and returns its address. It is never cut.
+    pub(crate) fn start_client_proxy(&self, client: &str) -> String {
+        let (listener, address) = listen();
+        let (client, cuts) = (client.parse().unwrap(), self.cuts.subscribe());
+        let tap = (self.recorder.clone(), Port::Client);
+        self.runtime.spawn(async move {
+            let listener = TcpListener::from_std(listener).unwrap();
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(relay(stream, client, Link::default(), cuts.clone(), tap.clone()));
+            }
+        });
+        address.to_string()
+    }
+
+    /// Returns what the proxies relay while `action` runs.
+    pub(crate) fn capture(&self, action: impl FnOnce()) -> Capture {
+        self.recorder.during(action)
     }
 
     /// The node that has opened a connection.
@@ -95,6 +118,13 @@ impl Network {
     pub(crate) fn heal(&self) {
         self.cuts.send_modify(BTreeSet::clear);
     }
+}
+
+fn listen() -> (std::net::TcpListener, SocketAddr) {
+    let address: SocketAddr = ([127, 0, 0, 1], free_port()).into();
+    let listener = std::net::TcpListener::bind(address).unwrap();
+    listener.set_nonblocking(true).unwrap();
+    (listener, address)
 }
 
 /// The inode of the socket that opened a connection, from `/proc/net/tcp` (see proc(5)).
@@ -131,6 +161,7 @@ async fn relay(
     to: SocketAddr,
     link: Link,
     cuts: watch::Receiver<BTreeSet<Link>>,
+    tap: (Recorder, Port),
 ) {
     if open(&mut cuts.clone(), &link).await.is_err() {
         return;
@@ -141,8 +172,8 @@ async fn relay(
     let (from_one, to_one) = stream.into_split();
     let (from_other, to_other) = onward.into_split();
     let mut both = JoinSet::new();
-    both.spawn(pump(from_one, to_other, link.clone(), cuts.clone()));
-    both.spawn(pump(from_other, to_one, link, cuts));
+    both.spawn(pump(from_one, to_other, link.clone(), cuts.clone(), tap.clone()));
+    both.spawn(pump(from_other, to_one, link, cuts, tap));
     // The connection ends when either direction does. Dropping the set aborts the other pump.
     both.join_next().await;
 }
@@ -152,10 +183,15 @@ async fn pump(
     mut to: OwnedWriteHalf,
     link: Link,
     mut cuts: watch::Receiver<BTreeSet<Link>>,
+    (recorder, port): (Recorder, Port),
 ) {
+    let flow = from.peer_addr().and_then(|sender| Ok((port, sender, from.local_addr()?)));
     let mut buffer = vec![0; 64 << 10];
     loop {
         let read = from.read(&mut buffer).await.unwrap_or(0);
+        if let Ok(flow) = flow {
+            recorder.record(flow, &buffer[..read]);
+        }
         // A partition also holds back the end of the stream.
         if open(&mut cuts, &link).await.is_err()
             || read == 0

@@ -10,6 +10,7 @@ mod keyspaces;
 mod retries;
 mod routing;
 mod scans;
+mod security;
 mod sessions;
 mod slow_accept;
 mod upgrade;
