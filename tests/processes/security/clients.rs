@@ -52,7 +52,7 @@ fn every_command_uses_the_credentials_and_exits_with_4_without_them() {
     let node = Secured::start();
     let token = node.user("operator --admin");
     std::fs::write(node.cluster.path("pairs.tsv"), "a\t1\n").unwrap();
-    let kvctl = "put k v;get k;get k a;scan;count;import pairs.tsv;export out.tsv;del a;\
+    let kvctl = "put k v;get k;scan;count;import pairs.tsv;get k a;export out.tsv;del a;\
         del --prefix z --yes;keyspace create x;keyspace list;keyspace alter x --ttl 1m;\
         keyspace truncate x --yes;keyspace drop x --yes;cluster show;layout show;\
         layout plan replicate 2;layout rate auto;node set n1 --weight 2;status;health;version;ring;\
@@ -166,7 +166,7 @@ fn bulk_commands_slow_down_to_a_rate_limit_that_outlasts_their_timeout() {
         threads.spawn(|| stdout(load));
         // The read uses up several seconds of the limit, which the export has to wait for.
         stdout(command(&reader, "kvctl", "get -k large a"));
-        stdout(command(&reader, "kvctl", "export"));
+        assert_eq!(stdout(command(&reader, "kvctl", "export -k large")).len(), 4003);
     });
     assert_eq!(kvctl("count"), "800\n");
 }

@@ -64,9 +64,13 @@ impl Socket {
         context: &mut Context<'_>,
         written: Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
-        if !self.has_read && matches!(written, Poll::Ready(Err(_))) {
-            // Only the diagnosis matters: the connection has failed.
-            let _ = Pin::new(self).poll_read(context, &mut ReadBuf::new(&mut [0; 8]));
+        use io::ErrorKind::{BrokenPipe, ConnectionReset};
+        if !self.has_read
+            && let Poll::Ready(Err(error)) = &written
+            && matches!(error.kind(), BrokenPipe | ConnectionReset)
+        {
+            // A closed connection becomes readable at once. Only the diagnosis matters.
+            let _ = ready!(Pin::new(self).poll_read(context, &mut ReadBuf::new(&mut [0; 8])));
         }
         written
     }

@@ -123,7 +123,8 @@ async fn a_tls_mismatch_is_explained_without_waiting_for_the_timeout() {
         let put = timeout(WAIT, client.put("key", "value")).await.expect(expected);
         let change = client.create_keyspace(&NewKeyspace::new("carts")).await;
         for error in [put.unwrap_err(), change.unwrap_err()] {
-            assert!(error.is_tls_failure() && error.to_string().contains(expected), "{error}");
+            let is_explained = error.is_tls_failure() && error.to_string().contains(expected);
+            assert!(is_explained, "expected `{expected}`: {error}");
             assert_eq!(error.outcome(), Outcome::NotApplied);
         }
     }
