@@ -84,6 +84,14 @@ impl PeerCredentials {
         Ok(Self { trust, generation: Arc::default() })
     }
 
+    /// A node with a cluster key, in a cluster that requires TLS.
+    #[cfg(test)]
+    pub(crate) fn requiring_tls() -> Self {
+        let credentials = Self::new(vec![ClusterKey([7; 32])], TlsSource::ClusterKeys).unwrap();
+        credentials.trust.send_modify(|trust| trust.stage = Stage::TlsRequired);
+        credentials
+    }
+
     /// Whether this node has a cluster key or a certificate for its peers.
     pub(crate) fn is_configured(&self) -> bool {
         self.trust.borrow().own.is_configured()

@@ -2,6 +2,7 @@
 //! whenever the trust changes while it lasts.
 
 use kvorum_wire::v1;
+use tokio::sync::Semaphore;
 
 use crate::net::remote::Remote;
 use crate::peer::credentials::PeerCredentials;
@@ -9,6 +10,11 @@ use crate::peer::rejection::Rejection;
 use crate::peer::seal::Seal;
 use crate::peer::task::Task;
 use crate::peer::trust::Trust;
+
+/// Once TLS is required, a plaintext control stream is read only to tell its sender why it is
+/// rejected. Each can make the node buffer a whole message, so few are read at a time.
+const MAX_DOOMED_STREAMS: usize = 8;
+static DOOMED_STREAMS: Semaphore = Semaphore::const_new(MAX_DOOMED_STREAMS);
 
 /// Closes the connection once its peer is no longer trusted. The stream must keep it. A node
 /// without credentials needs none.
@@ -37,7 +43,11 @@ impl Guard {
             return self.admit_certificate();
         }
         if self.credentials.trust().requires_tls() {
-            return Ok(None);
+            let permit = DOOMED_STREAMS.try_acquire().map_err(|_| Rejection::Plaintext)?;
+            return Ok(Some(Task::spawn(async move {
+                let _lives_with_the_stream = permit;
+                std::future::pending::<()>().await;
+            })));
         }
         let credentials = self.credentials.clone();
         Ok(self.close_after(async move { credentials.wait_until(Trust::requires_tls).await }))
@@ -87,5 +97,22 @@ impl Guard {
                 remote.close();
             })
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn few_plaintext_control_streams_are_read_once_tls_is_required() {
+        let guard =
+            Guard::new(Remote::detached(None, false, None), PeerCredentials::requiring_tls());
+        let mut streams: Vec<_> =
+            (0..MAX_DOOMED_STREAMS).map(|_| guard.admit_control().unwrap()).collect();
+        assert_eq!(guard.admit_control().err(), Some(Rejection::Plaintext));
+        streams.pop();
+        tokio::task::yield_now().await;
+        assert!(guard.admit_control().is_ok(), "a stream that has ended makes room");
     }
 }
