@@ -12,7 +12,7 @@ pub(super) const END: u8 = 3;
 /// Kind and length.
 const HEADER: usize = 5;
 /// The maximum length of a frame other than a message.
-const SHORT_BYTES: usize = 16 << 10;
+pub(super) const SHORT_BYTES: usize = 16 << 10;
 
 /// Appends a frame whose body is written by `content`.
 pub(super) fn put(buffer: &mut Vec<u8>, kind: u8, content: impl FnOnce(&mut Vec<u8>)) {

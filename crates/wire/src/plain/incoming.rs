@@ -92,18 +92,23 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
         Ok(true)
     }
 
-    /// Reads the metadata, which is the first frame.
+    /// Reads the metadata, which is the first frame. The other side has not authenticated yet, so a
+    /// large message in its place is not buffered.
     pub(super) async fn metadata(&mut self) -> Result<MetadataMap, Status> {
-        match poll_fn(|cx| self.poll_frame(cx)).await? {
+        match poll_fn(|cx| self.poll_frame(cx, frame::SHORT_BYTES)).await? {
             (frame::METADATA, content) => frame::metadata(&content).ok_or_else(frame::malformed),
             (frame::END, content) => Err(frame::status(&content)),
             _ => Err(frame::malformed()),
         }
     }
 
-    fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Result<(u8, Bytes), Status>> {
+    fn poll_frame(
+        &mut self,
+        cx: &mut Context<'_>,
+        limit_bytes: usize,
+    ) -> Poll<Result<(u8, Bytes), Status>> {
         loop {
-            match frame::take(&mut self.buffer, self.limit_bytes)? {
+            match frame::take(&mut self.buffer, limit_bytes)? {
                 Some((frame::HEARTBEAT, _)) => {}
                 Some(frame) => return Poll::Ready(Ok(frame)),
                 None => ready!(self.poll_read(cx))?,
@@ -145,7 +150,8 @@ impl<M: Message + Default, S: AsyncRead + Unpin> Stream for Incoming<M, S> {
         if self.has_ended {
             return Poll::Ready(None);
         }
-        let end = match ready!(self.poll_frame(cx)) {
+        let limit_bytes = self.limit_bytes;
+        let end = match ready!(self.poll_frame(cx, limit_bytes)) {
             Ok((frame::MESSAGE, content)) => match self.limits.decode(content) {
                 Ok(message) => return Poll::Ready(Some(Ok(message))),
                 Err(status) => status,

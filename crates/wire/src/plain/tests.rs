@@ -110,6 +110,18 @@ async fn an_oversized_message_is_rejected_after_earlier_responses() {
 }
 
 #[tokio::test]
+async fn a_large_message_before_the_metadata_is_rejected_by_its_header() {
+    let (mut caller, _server) = served(echo).await;
+    let length = u32::try_from(LIMIT).unwrap().to_be_bytes();
+    caller.write_all(&[&SESSION[..], &[frame::MESSAGE], &length].concat()).await.unwrap();
+    caller.shutdown().await.unwrap();
+    let mut response = Vec::new();
+    caller.read_to_end(&mut response).await.unwrap();
+    let response = response.escape_ascii().to_string();
+    assert!(response.contains("but the limit is 16384"), "{response}");
+}
+
+#[tokio::test]
 async fn another_protocol_or_a_closed_connection_means_unsupported() {
     for answer in [&b"HTTP/1.1 400"[..], b"\0\0\0\x04\0\0\0\0\0", LANE, b""] {
         let (caller, mut server) = connection().await;
