@@ -19,6 +19,8 @@ pub(crate) struct Gate {
     pub(super) snapshot: watch::Receiver<Snapshot>,
     pub(super) clock: Clock,
     pub(super) peer_credentials: PeerCredentials,
+    /// Whether the node serves TLS to clients.
+    pub(super) has_certificate: bool,
     pub(super) observer: Observer,
 }
 
@@ -27,9 +29,10 @@ impl Gate {
         snapshot: watch::Receiver<Snapshot>,
         clock: Clock,
         peer_credentials: PeerCredentials,
+        has_certificate: bool,
         observer: Observer,
     ) -> Arc<Self> {
-        Arc::new(Self { snapshot, clock, peer_credentials, observer })
+        Arc::new(Self { snapshot, clock, peer_credentials, has_certificate, observer })
     }
 
     pub(crate) fn observer(&self) -> &Observer {

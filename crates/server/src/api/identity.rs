@@ -74,6 +74,9 @@ pub(super) struct Caller {
 pub(super) enum Holder {
     User(Arc<User>),
     ClusterKey,
+    /// An anonymous client of a node that waits for its cluster. It may only monitor, and must
+    /// retry everything else, for this reason.
+    Waiting(Refusal),
 }
 
 pub(super) struct Identity {
@@ -90,6 +93,8 @@ pub(super) struct Facts<'a> {
     pub(super) unix_ms: u64,
     /// This node has a cluster key or a peer certificate, so its cluster may be closed.
     pub(super) has_peer_credentials: bool,
+    /// This node has a certificate for clients, as every member of a closed cluster does.
+    pub(super) has_certificate: bool,
     /// The client's token is that of one of this node's cluster keys.
     pub(super) is_cluster_key: bool,
 }
@@ -114,7 +119,11 @@ impl Proof {
 
 impl Holder {
     pub(super) fn may(&self, action: Action<'_>) -> bool {
-        let Self::User(user) = self else { return true };
+        let user = match self {
+            Self::User(user) => user,
+            Self::ClusterKey => return true,
+            Self::Waiting(_) => return matches!(action.right, Right::Connect | Right::Monitor),
+        };
         let rights = user.rights();
         let allows = |access| action.keyspace.is_some_and(|name| rights.allows(access, name));
         match action.right {
@@ -131,6 +140,7 @@ impl Holder {
         match self {
             Self::User(user) => user.rights().sees(keyspace),
             Self::ClusterKey => true,
+            Self::Waiting(_) => false,
         }
     }
 }
@@ -176,7 +186,7 @@ pub(super) fn identify(origin: Origin, proof: &Proof, facts: Facts<'_>) -> Ident
     match &holder {
         Ok(Holder::User(user)) => caller.user = Some(Arc::clone(user.name())),
         Ok(Holder::ClusterKey) => caller.user = Some(CLUSTER_KEY_USER.into()),
-        Err(_) => {}
+        Ok(Holder::Waiting(_)) | Err(_) => {}
     }
     if !origin.is_encrypted && facts.view.catalog.security().policy().clients_need_tls() {
         holder = Err(Refusal::unauthenticated(
@@ -190,7 +200,8 @@ pub(super) fn identify(origin: Origin, proof: &Proof, facts: Facts<'_>) -> Ident
 fn anonymous(facts: Facts<'_>) -> Result<Holder, Refusal> {
     let anonymous = facts.view.catalog.security().anonymous();
     if facts.has_peer_credentials && !knows_cluster(facts.view) {
-        Err(Refusal::not_ready(facts.view))
+        let refusal = Refusal::not_ready(facts.view);
+        if facts.has_certificate { Err(refusal) } else { Ok(Holder::Waiting(refusal)) }
     } else if anonymous.rights().is_empty() {
         Err(Refusal::unauthenticated(
             "this cluster requires a token; pass it with --token-file or KVORUM_TOKEN, or in the \

@@ -50,6 +50,7 @@ impl Principal {
             view: &view,
             unix_ms: gate.clock.now().unix_ms,
             has_peer_credentials: gate.peer_credentials.is_configured(),
+            has_certificate: gate.has_certificate,
             is_cluster_key: key_token
                 .is_some_and(|token| gate.peer_credentials.accepts_token(token)),
         };
@@ -105,8 +106,8 @@ impl Principal {
     pub(super) fn authorize(&self, action: Action<'_>) -> Result<(), Refusal> {
         let refusal = match &self.0.identity.holder {
             Ok(holder) if holder.may(action) => return Ok(()),
+            Ok(Holder::Waiting(refusal)) | Err(refusal) => refusal.clone(),
             Ok(_) => Refusal::permission_denied(self.caller(), action.shown()),
-            Err(refusal) => refusal.clone(),
         };
         self.gate().observer.refused(self.caller(), action.shown(), &refusal);
         Err(refusal)

@@ -195,7 +195,13 @@ impl Running {
         let [client, peer, http] = [&ports.client, &ports.peer, &ports.http].map(|it| it.address);
         let listeners = Listeners { client, peer, http };
         let observer = Observer::new(&config.name, clock, listeners, audit_log.clone());
-        let gate = Gate::new(snapshots.clone(), clock, credentials.clone(), observer);
+        let gate = Gate::new(
+            snapshots.clone(),
+            clock,
+            credentials.clone(),
+            certificate.is_some(),
+            observer,
+        );
         let node = NodeHandle {
             name: config.name.clone(),
             gate: Arc::clone(&gate),

@@ -48,6 +48,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
             snapshot.clone(),
             Clock::start(),
             Default::default(),
+            false,
             crate::api::Observer::detached(),
         ),
         control,

@@ -13,7 +13,13 @@ fn shop() -> Security {
 }
 
 fn facts(view: &View) -> Facts<'_> {
-    Facts { view, unix_ms: NOW_MS, has_peer_credentials: true, is_cluster_key: false }
+    Facts {
+        view,
+        unix_ms: NOW_MS,
+        has_peer_credentials: true,
+        has_certificate: true,
+        is_cluster_key: false,
+    }
 }
 
 fn presenting(token: Bearer<'_>) -> Credentials<'_> {
@@ -97,4 +103,15 @@ fn a_node_that_is_behind_sends_an_unknown_token_elsewhere() {
     let (known, new) = (token(1), token(2));
     assert_eq!(user(presenting(Bearer::Text(known.expose())), facts(&view)), Ok("shop".into()));
     assert_eq!(user(presenting(Bearer::Text(new.expose())), facts(&view)), Err(NotReady));
+}
+
+#[test]
+fn a_node_with_a_key_but_no_certificate_can_be_monitored_while_it_waits_for_its_cluster() {
+    let catalog = Arc::new(Catalog::default());
+    let empty = View::new(NodeId(1), None, None, catalog, Default::default(), "dc", None);
+    let facts = Facts { has_certificate: false, ..facts(&empty) };
+    let holder = anonymous(facts).unwrap();
+    assert!(holder.may(Action::new("status", Right::Monitor)));
+    assert!(!holder.may(Action::new("cluster.recover", Right::Admin)));
+    assert!(!holder.may(Action::new("get", Right::Read).on_keyspace("default")));
 }

@@ -30,7 +30,7 @@ impl Observer {
     pub(in crate::api) fn meter(&self, identity: &Identity, security: &Arc<Security>) -> Meter {
         let allowance = match &identity.holder {
             Ok(Holder::User(user)) => self.allowances.of(user, security, self.clock),
-            Ok(Holder::ClusterKey) | Err(_) => None,
+            Ok(Holder::ClusterKey | Holder::Waiting(_)) | Err(_) => None,
         };
         let log = self.audit.as_ref().filter(|_| !security.policy().audited().is_empty());
         Meter {

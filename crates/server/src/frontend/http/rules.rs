@@ -91,6 +91,7 @@ mod tests {
                 snapshot,
                 Clock::start(),
                 Default::default(),
+                false,
                 crate::api::Observer::detached(),
             ),
         );
