@@ -1,7 +1,9 @@
 //! Decides who a client is, from its credentials and this node's view of the cluster.
 //!
 //! A token takes precedence over a certificate, and only a client with neither is `anonymous`:
-//! credentials that are not valid are refused, whatever `anonymous` may do.
+//! credentials that are not valid are refused, whatever `anonymous` may do. But a cluster without
+//! users ignores what is not a Kvorum token at all, such as the header that a proxy or Prometheus
+//! adds to every request.
 
 #[cfg(test)]
 mod tests;
@@ -148,6 +150,9 @@ impl Holder {
 pub(super) fn identify(origin: Origin, proof: &Proof, facts: Facts<'_>) -> Identity {
     let mut caller = Caller { origin, method: Method::Token, user: None, token_id: None };
     let mut expires_at_ms = None;
+    let has_users = || facts.view.catalog.security().users().any(|user| !user.is_anonymous());
+    let is_foreign = matches!(proof, Proof::MalformedHeader | Proof::Token(Err(_)));
+    let proof = if is_foreign && !has_users() { &Proof::None } else { proof };
     let mut holder = match proof {
         Proof::None => {
             let name = facts.view.catalog.security().anonymous().name();

@@ -115,3 +115,12 @@ fn a_node_with_a_key_but_no_certificate_can_be_monitored_while_it_waits_for_its_
     assert!(!holder.may(Action::new("cluster.recover", Right::Admin)));
     assert!(!holder.may(Action::new("get", Right::Read).on_keyspace("default")));
 }
+
+#[test]
+fn a_cluster_without_users_ignores_a_header_that_is_not_a_token() {
+    let (view, token) = (view(Security::default()), token(1));
+    for header in [Bearer::Malformed, Bearer::Text("eyJhbGciOiJSUzI1NiJ9.e30.c2ln")] {
+        assert_eq!(user(presenting(header), facts(&view)), Ok("anonymous".into()));
+    }
+    assert_eq!(user(presenting(Bearer::Text(token.expose())), facts(&view)), Err(Unauthenticated));
+}
