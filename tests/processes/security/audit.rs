@@ -123,11 +123,12 @@ fn an_exposed_node_warns_and_lists_its_open_clients_until_it_is_secured() {
     let (secrets, directory) = (Secrets::new(), tempfile::tempdir().unwrap());
     let flags = [&secrets.node_flags()[..], &["--replication", "1"]].concat();
     let mut node = Node::configured(directory.path(), "n1", &flags);
+    node.variables.push(("KVORUM_ADVERTISE", node.client.clone()));
     let start_exposed = |node: &mut Node| {
-        let loopback = node.http.clone();
-        node.http = loopback.replace("127.0.0.1", "0.0.0.0");
+        let loopback = node.client.clone();
+        node.client = loopback.replace("127.0.0.1", "0.0.0.0");
         node.restart();
-        node.http = loopback;
+        node.client = loopback;
     };
     start_exposed(&mut node);
     wait_for("the node warns", || node.log().contains(WARNING).then_some(()));
