@@ -106,22 +106,20 @@ impl Security {
     /// Finds the user of the token that a client has presented. `now_ms` is Unix time.
     ///
     /// # Errors
-    /// Fails if the token is malformed, unknown or expired. The token of a cluster key is unknown
-    /// here.
+    /// Fails if the token is unknown or expired. The token of a cluster key is unknown here.
     pub fn authenticate(
         &self,
-        token: &str,
+        token: &Token,
         now_ms: u64,
     ) -> Result<(&Arc<User>, &TokenRecord), AuthError> {
-        let token: Token = token.parse()?;
         match self.owner(token.id()) {
-            Some((_, record)) if record.matches(&token) => self.token(token.id(), now_ms),
+            Some((_, record)) if record.matches(token) => self.token(token.id(), now_ms),
             _ => Err(AuthError::Unknown { id: token.id() }),
         }
     }
 
-    /// Checks again a token that [`Self::authenticate`] has accepted, without hashing. An id is
-    /// public: it proves nothing by itself.
+    /// Checks again a token that [`Self::authenticate`] has accepted. An id is public: it proves
+    /// nothing by itself.
     ///
     /// # Errors
     /// Fails if the token has been revoked or has expired.

@@ -33,18 +33,18 @@ fn root(expires_ms: Option<u64>) -> Change {
 fn a_token_identifies_its_user_until_it_expires_or_is_revoked() {
     let (state, token) = (after([root(Some(2000))]), token(0));
     let id = token.id();
-    assert_eq!(&**state.authenticate(token.expose(), 1999).unwrap().0.name(), "root");
+    assert_eq!(&**state.authenticate(&token, 1999).unwrap().0.name(), "root");
     let expired = Err(AuthError::Expired { id, user: "root".into() });
-    assert_eq!(state.authenticate(token.expose(), 2000), expired);
+    assert_eq!(state.authenticate(&token, 2000), expired);
     let revoked = try_apply(&state, &Change::RevokeToken { id }).unwrap();
-    assert_eq!(revoked.authenticate(token.expose(), NOW), Err(AuthError::Unknown { id }));
+    assert_eq!(revoked.authenticate(&token, NOW), Err(AuthError::Unknown { id }));
     assert_eq!(revoked.token(id, NOW), Err(AuthError::Unknown { id }));
 }
 
 #[test]
 fn the_public_id_with_another_secret_is_unknown_even_after_the_expiry() {
     let (state, id) = (after([root(Some(2000))]), token(0).id());
-    let forged = format!("kvt_{id}_{}", "1".repeat(64));
+    let forged = format!("kvt_{id}_{}", "1".repeat(64)).parse().unwrap();
     for now_ms in [NOW, 3000] {
         assert_eq!(state.authenticate(&forged, now_ms), Err(AuthError::Unknown { id }));
     }
@@ -177,5 +177,5 @@ fn every_list_is_bounded_and_expired_tokens_make_room() {
     assert_eq!(count, MAX_TOKENS_PER_USER);
     let later = full.apply(&expiring(count), Circumstances::new(2001, false)).unwrap();
     assert_eq!(later.user("shop").unwrap().tokens().len(), MAX_TOKENS_PER_USER - 1);
-    assert!(later.authenticate(token(2).expose(), 2001).is_ok());
+    assert!(later.authenticate(&token(2), 2001).is_ok());
 }

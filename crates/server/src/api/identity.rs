@@ -173,7 +173,7 @@ pub(super) fn identify(origin: Origin, proof: &Proof, facts: Facts<'_>) -> Ident
         }
         Proof::Token(Ok(token)) => {
             caller.token_id = Some(token.id());
-            match facts.view.catalog.security().authenticate(token.expose(), facts.unix_ms) {
+            match facts.view.catalog.security().authenticate(token, facts.unix_ms) {
                 Ok((user, record)) => {
                     expires_at_ms = record.expires_ms();
                     Ok(Holder::User(Arc::clone(user)))

@@ -37,7 +37,7 @@ fn change(bench: &mut Bench, n: u64, request: impl Into<SecurityRequest>) -> Cha
 
 fn accepts(bench: &mut Bench, n: u64, seed: u8) -> bool {
     let token = Token::from_random([seed; 32]);
-    bench.at(n).view().catalog.security().authenticate(token.expose(), WALL).is_ok()
+    bench.at(n).view().catalog.security().authenticate(&token, WALL).is_ok()
 }
 
 #[test]
