@@ -55,6 +55,7 @@ pub use consensus::acceptor::Seat;
 pub use consensus::bootstrap::Founding;
 pub use consensus::layout_requests::{LayoutRequest, NodeChange};
 pub use consensus::outcome::{ChangeError, ChangeErrorKind, ChangeOutcome, Changed};
+pub use consensus::requester::Requester;
 pub use consensus::security_requests::SecurityRequest;
 pub use identity::data_loss::DoubtEnd;
 pub use identity::incarnation::Remembered;

@@ -12,6 +12,7 @@ mod peer_tls;
 mod proposer;
 pub(super) mod quorum;
 mod recovery;
+pub(super) mod requester;
 pub(super) mod security_requests;
 mod seed_names;
 
@@ -108,6 +109,11 @@ impl Consensus {
         cx: &mut Context,
     ) {
         self.changes.push(ticket, change, timeout, cx);
+    }
+
+    /// See [`Control::attribute_change`](crate::Control::attribute_change).
+    pub(super) fn attribute(&mut self, ticket: u64, requester: requester::Requester) {
+        self.changes.attribute(ticket, requester);
     }
 
     /// Responds to a greeting from a node that has this one as a seed.

@@ -4,7 +4,7 @@ use core::net::IpAddr;
 use core::time::Duration;
 
 use super::consensus::changes::ChangeKind;
-use super::{Control, ControlEffect, SecurityRequest};
+use super::{Control, ControlEffect, Requester, SecurityRequest};
 use crate::Now;
 
 impl Control {
@@ -21,6 +21,13 @@ impl Control {
         self.cx.set_now(now);
         self.consensus.request(ticket, ChangeKind::Security(request), timeout, &mut self.cx);
         self.settle(out);
+    }
+
+    /// Names the user who has just requested the change with this ticket. The change is rejected if
+    /// that user lacks the right in the state to which it would be applied. Call it before any
+    /// further input.
+    pub fn attribute_change(&mut self, ticket: u64, requester: Requester) {
+        self.consensus.attribute(ticket, requester);
     }
 
     /// Announces that this node has a certificate for clients. `insecure_clients` are the addresses

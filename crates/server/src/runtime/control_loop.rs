@@ -127,17 +127,20 @@ impl ControlLoop {
             | ControlEvent::ChangeNodes { reply, .. }
             | ControlEvent::ChangeSecurity { reply, .. }
                 if reply.is_closed() => {}
-            ControlEvent::ChangeCatalog { change, timeout, reply } => {
+            ControlEvent::ChangeCatalog { change, requester, timeout, reply } => {
                 let ticket = self.changes.start(reply);
                 control.change_keyspaces(self.clock.now(), ticket, change, timeout, effects);
+                requester.into_iter().for_each(|it| control.attribute_change(ticket, it));
             }
-            ControlEvent::ChangeNodes { change, timeout, reply } => {
+            ControlEvent::ChangeNodes { change, requester, timeout, reply } => {
                 let ticket = self.changes.start(reply);
                 control.change_layout(self.clock.now(), ticket, change, timeout, effects);
+                requester.into_iter().for_each(|it| control.attribute_change(ticket, it));
             }
-            ControlEvent::ChangeSecurity { request, timeout, reply } => {
+            ControlEvent::ChangeSecurity { request, requester, timeout, reply } => {
                 let ticket = self.changes.start(reply);
                 control.change_security(self.clock.now(), ticket, request, timeout, effects);
+                requester.into_iter().for_each(|it| control.attribute_change(ticket, it));
             }
             ControlEvent::InsecureClients(addresses) => control.offer_client_tls(&addresses),
             ControlEvent::SeedResolved { seed, addresses } => {

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use super::layout_requests::with_request;
 use super::proposer::Proposer;
 use super::quorum::why_undecidable;
+use super::requester::Requester;
 use super::security_requests::{SecurityRequest, with_security_request};
 use crate::control::context::Context;
 use crate::control::topology::Topology;
@@ -32,6 +33,8 @@ struct Change {
     ticket: u64,
     kind: ChangeKind,
     deadline: Duration,
+    /// `None` if the change needs no right, as for a holder of the cluster key.
+    requester: Option<Requester>,
     /// The version in which the change was last proposed, and the resulting keyspace, if any.
     proposed: Option<(ClusterVersion, Option<Keyspace>)>,
 }
@@ -59,7 +62,13 @@ impl Changes {
             return complete(ticket, Err(ChangeError::rejected(message)), cx);
         }
         let deadline = cx.elapsed().saturating_add(timeout);
-        self.0.push_back(Change { ticket, kind, deadline, proposed: None });
+        self.0.push_back(Change { ticket, kind, deadline, requester: None, proposed: None });
+    }
+
+    pub(super) fn attribute(&mut self, ticket: u64, requester: Requester) {
+        if let Some(change) = self.0.iter_mut().find(|change| change.ticket == ticket) {
+            change.requester = Some(requester);
+        }
     }
 
     /// The next state with the oldest pending change applied. No-ops and invalid changes complete
@@ -70,9 +79,14 @@ impl Changes {
         current: &Cluster,
         cx: &mut Context,
     ) -> Option<Cluster> {
-        while let Some(Change { ticket, kind, .. }) = self.0.front() {
+        while let Some(Change { ticket, kind, requester, proposed, .. }) = self.0.front() {
             let (ticket, id) = (*ticket, ChangeId { node: topo.me, ticket: *ticket });
-            let outcome = match changed(topo, current, id, kind, cx.now().unix_ms) {
+            let now_ms = cx.now().unix_ms;
+            // A proposal that is under way was checked against this state, and may yet be chosen.
+            let requester = requester.as_ref().filter(|_| proposed.is_none());
+            let allowed =
+                requester.map_or(Ok(()), |it| it.check(current.catalog.security(), now_ms));
+            let outcome = match allowed.and_then(|()| changed(topo, current, id, kind, now_ms)) {
                 Ok((next, keyspace)) if next.version > current.version => {
                     let first = self.0.front_mut();
                     first.into_iter().for_each(|first| {

@@ -273,6 +273,21 @@ impl Bench {
         self.perform(address(n), effects);
     }
 
+    /// Requests a change on behalf of a user.
+    pub(super) fn change_as(
+        &mut self,
+        n: u64,
+        ticket: u64,
+        change: kvorum_auth::Change,
+        requester: Requester,
+    ) {
+        let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
+        let control = &mut self.at(n).control;
+        control.change_security(now, ticket, change.into(), seconds(5), &mut effects);
+        control.attribute_change(ticket, requester);
+        self.perform(address(n), effects);
+    }
+
     pub(super) fn recover(&mut self, n: u64, is_forced: bool) -> Result<(), String> {
         let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
         let recovered = self.at(n).control.recover(now, is_forced, SECRET, &mut effects);

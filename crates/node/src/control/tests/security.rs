@@ -2,7 +2,7 @@
 
 use core::net::IpAddr;
 
-use kvorum_auth::{Change, RateLimits, Rights, Token};
+use kvorum_auth::{Access, Change, RateLimits, Rights, Token};
 
 use super::super::*;
 use super::bench::*;
@@ -131,4 +131,47 @@ fn require_names_members_without_a_certificate_and_clients_of_other_members() {
     bench.at(2).control.offer_client_tls(&[]);
     bench.run(seconds(3));
     change(&mut bench, 1, Change::Require).unwrap();
+}
+
+#[test]
+fn a_node_that_has_missed_a_revocation_makes_no_change_for_the_revoked_token() {
+    let mut bench = three_nodes();
+    change(&mut bench, 1, create_root(1)).unwrap();
+    let id = Token::from_random([1; 32]).id();
+    let paused = bench.kill(3);
+    bench.change_security(1, 1, Change::RevokeToken { id }.into());
+    bench.run(seconds(1));
+    bench.resume(3, paused);
+    assert!(accepts(&mut bench, 3, 1) && !accepts(&mut bench, 1, 1));
+
+    let token = Token::from_random([2; 32]).record(WALL, None);
+    let revoked = Requester::new("root".into(), Some(id), vec![]);
+    bench.change_as(3, 2, Change::CreateToken { name: "root".into(), token }, revoked);
+    bench.run(seconds(7));
+    let error = bench.at(3).outcomes.remove(&2).unwrap().unwrap_err();
+    assert!(error.message.contains("`root` has lost the token or the right"), "{error:?}");
+    assert!((1..=3).all(|n| !accepts(&mut bench, n, 2)));
+}
+
+#[test]
+fn a_change_needs_the_right_that_its_requester_names() {
+    let mut bench = three_nodes();
+    let rights = Rights::default().with_grant(Access::Manage, "app-*".parse().unwrap());
+    let limits = RateLimits::default();
+    let create = Change::CreateUser { name: "shop".into(), rights, limits, token: None };
+    change(&mut bench, 1, create).unwrap();
+    let cases = [
+        ("anonymous", &[][..], true),
+        ("shop", &["app-1", "app-2"], true),
+        ("shop", &["app-1", "billing"], false),
+        ("shop", &[], false),
+        ("dropped", &["app-1"], false),
+    ];
+    for (ticket, (user, keyspaces, is_allowed)) in (1..).zip(cases) {
+        let change = Change::Audit { keyspaces: "*".parse().unwrap(), is_on: true };
+        let keyspaces = keyspaces.iter().map(|name| Arc::from(*name)).collect();
+        bench.change_as(1, ticket, change, Requester::new(user.into(), None, keyspaces));
+        bench.run(seconds(2));
+        assert_eq!(bench.at(1).outcomes[&ticket].is_ok(), is_allowed, "case {ticket}");
+    }
 }

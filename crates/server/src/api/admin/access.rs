@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use kvorum_node::FailureKind;
-use kvorum_node::control::ChangeErrorKind;
+use kvorum_node::control::{ChangeErrorKind, Requester};
 
 use super::{Admin, AdminError, NodeHandle};
 use crate::api::observer::Outcome;
-use crate::api::{Action, Principal};
+use crate::api::{Action, Method, Principal};
 
 impl Admin {
     /// Authorises an action that changes nothing.
@@ -39,6 +39,15 @@ impl Admin {
         let result = change(&self.node).await;
         report.set_outcome(&result);
         result
+    }
+
+    /// Who asks for a change of the agreed state, so that the right is checked again in the newest
+    /// state. `None` for a holder of the cluster key, whose rights do not depend on that state.
+    pub(super) fn requester(&self, actions: &[Action<'_>]) -> Option<Requester> {
+        let caller = self.principal.caller();
+        let user = caller.user.clone().filter(|_| caller.method != Method::ClusterKey)?;
+        let keyspaces = actions.iter().filter_map(|action| action.keyspace.map(Arc::from));
+        Some(Requester::new(user, caller.token_id, keyspaces.collect()))
     }
 
     /// For a change that goes on after [`Self::administer`] has reported its start.

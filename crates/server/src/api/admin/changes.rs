@@ -68,7 +68,9 @@ impl Admin {
         };
         let action = Action::new(name, Right::Manage);
         let actions: Vec<_> = keyspaces.iter().map(|name| action.on_keyspace(name)).collect();
-        let event = |timeout, reply| ControlEvent::ChangeCatalog { change, timeout, reply };
+        let requester = self.requester(&actions);
+        let event =
+            |timeout, reply| ControlEvent::ChangeCatalog { change, requester, timeout, reply };
         self.administer_all(&actions, async |node| node.propose(event, timeout).await).await
     }
 

@@ -43,7 +43,9 @@ impl Admin {
     ) -> Result<LayoutReport, AdminError> {
         let target = change.to_string();
         let action = Action::new("layout.change", Right::Admin).on(&target);
-        let event = |timeout, reply| ControlEvent::ChangeNodes { change, timeout, reply };
+        let requester = self.requester(&[action]);
+        let event =
+            |timeout, reply| ControlEvent::ChangeNodes { change, requester, timeout, reply };
         self.administer(action, async |node| node.propose(event, timeout).await).await?;
         self.node.current_layout().await
     }

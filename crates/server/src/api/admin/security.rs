@@ -139,12 +139,18 @@ impl Admin {
         let forced = if request.is_forced { ", forced" } else { "" };
         let subject = request.change.subject() + forced;
         let action = Action::new(request.change.action(), Right::Admin).on(&subject);
+        let requester = self.requester(&[action]);
         self.administer(action, async |node| {
             if request.change == Change::Require {
                 node.announce_clients().await;
             }
             request.has_cluster_key = node.has_cluster_key();
-            let event = |timeout, reply| ControlEvent::ChangeSecurity { request, timeout, reply };
+            let event = |timeout, reply| ControlEvent::ChangeSecurity {
+                request,
+                requester,
+                timeout,
+                reply,
+            };
             let version = node.propose(event, timeout).await?.version;
             let security = Arc::clone(node.view().catalog.security());
             Ok(SecurityChanged { security, unconfirmed: node.unconfirmed(version) })

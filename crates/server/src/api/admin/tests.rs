@@ -2,7 +2,7 @@ use std::future::pending;
 
 use kvorum_auth::{Access, Rights, Security};
 use kvorum_gossip::State;
-use kvorum_node::control::{Figures, LayoutRequest, MemberChange, MemberEvent};
+use kvorum_node::control::{Figures, LayoutRequest, MemberChange, MemberEvent, Requester};
 use kvorum_node::{CatalogChange, NodeId, Operation, Phase};
 
 use super::watch_status::feed;
@@ -211,4 +211,33 @@ async fn every_action_checks_its_right_before_it_reaches_the_node() {
         let Some(AdminError::Refused(refusal)) = error else { panic!("action {index}: {error:?}") };
         assert_eq!(refusal.kind, RefusalKind::PermissionDenied, "action {index}");
     }
+}
+
+#[tokio::test]
+async fn every_change_of_the_agreed_state_names_its_requester() {
+    let (node, mut control) = setup();
+    let security = with_user(&Security::default(), "root", Rights::all(), &token(1));
+    control.snapshot.send_modify(|snapshot| snapshot.view = Arc::new(view(security)));
+    let admin = Admin::new(Arc::clone(&node), principal(&node.gate, &token(1)));
+    let timeout = Duration::from_secs(60);
+    let changes = async {
+        let drop_user = kvorum_auth::Change::DropUser { name: "shop".into() };
+        admin.truncate_keyspaces(vec!["".into(), "k".into()], timeout).await.unwrap_err();
+        admin.change_layout(LayoutRequest::transfer_rate(1), timeout).await.unwrap_err();
+        admin.change_security(drop_user, timeout).await.unwrap_err();
+    };
+    let proposals = async {
+        for keyspaces in [vec!["default".into(), "k".into()], vec![], vec![]] {
+            let (ControlEvent::ChangeCatalog { requester, .. }
+            | ControlEvent::ChangeNodes { requester, .. }
+            | ControlEvent::ChangeSecurity { requester, .. }) =
+                control.events.recv().await.unwrap()
+            else {
+                panic!("not a change");
+            };
+            let expected = Requester::new("root".into(), Some(token(1).id()), keyspaces);
+            assert_eq!(requester, Some(expected));
+        }
+    };
+    tokio::join!(changes, proposals);
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kvorum_node::control::{
     ChangeError, ChangeOutcome, ClusterStatus, Figures, Health, LayoutRequest, MemberEvent,
-    Problem, SecurityRequest, Status,
+    Problem, Requester, SecurityRequest, Status,
 };
 use kvorum_node::{
     Address, Agreement, Cluster, GcStatus, HintQueue, KeyspaceChange, Layout, NodeId,
@@ -44,14 +44,21 @@ pub(crate) enum ControlEvent {
     /// Creates, alters, truncates or drops keyspaces.
     ChangeCatalog {
         change: KeyspaceChange,
+        requester: Option<Requester>,
         timeout: Duration,
         reply: oneshot::Sender<ChangeOutcome>,
     },
     /// Changes the layout.
-    ChangeNodes { change: LayoutRequest, timeout: Duration, reply: oneshot::Sender<ChangeOutcome> },
+    ChangeNodes {
+        change: LayoutRequest,
+        requester: Option<Requester>,
+        timeout: Duration,
+        reply: oneshot::Sender<ChangeOutcome>,
+    },
     /// Changes users or the security policy.
     ChangeSecurity {
         request: SecurityRequest,
+        requester: Option<Requester>,
         timeout: Duration,
         reply: oneshot::Sender<ChangeOutcome>,
     },
