@@ -177,7 +177,10 @@ async fn keep_connected(dialer: Dialer, control: mpsc::Sender<ControlInput>) {
             rejection_logged = Some(Instant::now());
             let why = status.message();
             let advice = if why.contains(NO_KEY_THERE) { MIGRATION_ADVICE } else { "" };
-            tracing::error!(peer = %address, "the peer rejects this node's messages: {why}{advice}");
+            tracing::error!(
+                peer = %address,
+                "the peer rejects this node's messages: {why}{advice}"
+            );
         }
         let _ = report(ControlInput::LaneDown).await;
         drop(outbox.close());
