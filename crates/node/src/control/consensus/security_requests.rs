@@ -61,7 +61,7 @@ pub(super) fn with_security_request(
         obstacles.extend(active_clients(topo).filter(|_| !request.is_forced));
         if !obstacles.is_empty() {
             return Err(refused(format!(
-                "cannot require security: {}",
+                "the cluster is not ready to be closed: {}",
                 obstacles.join(". Also, ")
             )));
         }
