@@ -22,6 +22,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-merkle", &[]),
     ("kvorum-paxos", &[]),
     ("kvorum-checkpoint", &[]),
+    ("kvorum-register", &[]),
     ("kvorum-auth", &[]),
     ("kvorum-tls", &[]),
     ("kvorum-history", &[]),
@@ -108,6 +109,7 @@ const CONCEPTS: &[&str] = &[
     "kvorum-merkle",
     "kvorum-paxos",
     "kvorum-checkpoint",
+    "kvorum-register",
     "kvorum-auth",
 ];
 

@@ -58,7 +58,7 @@ enum Task {
 
 /// The publishable crates without workspace dependencies, which build from their package before any
 /// other crate is published.
-const STANDALONE: [&str; 13] = [
+const STANDALONE: [&str; 14] = [
     "kvorum-ring",
     "kvorum-vclock",
     "kvorum-quorum",
@@ -69,6 +69,7 @@ const STANDALONE: [&str; 13] = [
     "kvorum-merkle",
     "kvorum-paxos",
     "kvorum-checkpoint",
+    "kvorum-register",
     "kvorum-auth",
     "kvorum-tls",
     "kvorum-textfile",

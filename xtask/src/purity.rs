@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-const PURE: [&str; 12] = [
+const PURE: [&str; 13] = [
     "ring",
     "vclock",
     "quorum",
@@ -14,6 +14,7 @@ const PURE: [&str; 12] = [
     "merkle",
     "paxos",
     "checkpoint",
+    "register",
     "auth",
     "history",
     "node",

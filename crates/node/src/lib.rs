@@ -21,6 +21,7 @@ mod op;
 mod phases;
 pub mod request;
 pub mod shard;
+pub mod strong;
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
@@ -30,7 +31,8 @@ use std::sync::Arc;
 
 pub use cluster::catalog::{
     Alteration, Catalog, CatalogChange, CatalogError, DEFAULT_KEYSPACE, DEFAULT_KEYSPACE_NAME,
-    KEYSPACE_NAME_BYTES, Keyspace, KeyspaceChange, MAX_KEYSPACES, Mode, Secret, Settings,
+    KEYSPACE_NAME_BYTES, Keyspace, KeyspaceChange, KeyspaceMode, MAX_KEYSPACES, Mode, Secret,
+    Settings,
 };
 pub use cluster::fitness::{Bar, ClockFault, Fitness, MAX_DRIFT};
 pub use cluster::layout::{

@@ -4,8 +4,8 @@
 //!
 //! This file dispatches the inputs. Each kind of operation has its own type (`in_flight`):
 //! `coordinator` runs client requests, `replica` serves other coordinators, `store` merges and
-//! persists records, `hints` and `repair` restore missed writes, and `gc` purges tombstones. They
-//! share `common`. The shard performs no I/O and reads no clock.
+//! persists records, `hints` and `repair` restore missed writes, `gc` purges tombstones, and
+//! `strong` runs strong keyspaces. They share `common`. The shard performs no I/O and reads no clock.
 
 mod admission;
 mod clock;
@@ -22,6 +22,7 @@ mod repair;
 mod replica;
 mod replica_sets;
 mod store;
+mod strong;
 #[cfg(test)]
 mod tests;
 mod trace;
@@ -156,6 +157,7 @@ impl Shard {
             Input::DiskLow(is_low) => self.common.disk_is_low = is_low,
             Input::Unsent { to, op } => {
                 self.common.report_failed(to);
+                self.common.suspect(to);
                 self.dispatch(op, |it, common| it.on_no_response(common, to, NoResponse::Unsent));
             }
             Input::PeerLost(node) => self.peer_lost(node),
@@ -278,16 +280,22 @@ impl Shard {
         }
         let common = &mut self.common;
         let now = common.now.elapsed;
-        if let Some(attempt) = request.operation.attempt_mut() {
-            common.started_writes.recognise(attempt, common.actor, now);
-        }
         let deadline = now.saturating_add(request.timeout.min(common.limits.timeout));
         let partition = partition_of_request(&request, &common.view);
         let partition = partition.expect("a request is admitted only under a layout");
+        let is_anywhere = matches!(request.operation, Operation::Scan(_) | Operation::Why { .. });
+        if !is_anywhere && common.view.catalog.is_strong(request.keyspace) {
+            if let Err(failure) = common.start_strong(origin, &request, partition, deadline) {
+                common.respond(origin, Response::Failed(failure));
+            }
+            return;
+        }
+        if let Some(attempt) = request.operation.attempt_mut() {
+            common.started_writes.recognise(attempt, common.actor, now);
+        }
         let (view, spread) = (Arc::clone(&common.view), self.ops.len());
         let preference =
             Preference::new(view, partition, spread, |node| common.peers.slowness(node));
-        let is_anywhere = matches!(request.operation, Operation::Scan(_) | Operation::Why { .. });
         if is_anywhere || preference.contains_me() {
             self.coordinate(Coordinated { origin, preference, request, deadline });
         } else {
@@ -379,11 +387,13 @@ impl Shard {
 
     /// Handles a message from another node's shard. For a request, `until` is the deadline.
     fn peer(&mut self, from: PeerShard, row: RowVersion, until: Duration, message: Message) {
-        let is_checkpoint = match &message {
-            Message::Write { key, .. } | Message::Read { key, .. } => gc::is_marks_key(key),
+        let is_upkeep = match &message {
+            Message::Write { key, .. } | Message::Read { key, .. } => {
+                gc::is_marks_key(key) || strong::is_partition_key(key)
+            }
             _ => false,
         };
-        let is_load = message.is_request() && message.lane() == Lane::Requests && !is_checkpoint;
+        let is_load = message.is_request() && message.lane() == Lane::Requests && !is_upkeep;
         self.common.served += u64::from(is_load);
         let coordinator = match &message {
             Message::Relayed { coordinator, .. } => Some(*coordinator),
@@ -412,6 +422,9 @@ impl Shard {
         match message {
             Message::Write { key, record, .. } if gc::is_marks_key(&key) => {
                 common.on_checkpoint_message(from.node, key.partition(), &record);
+            }
+            Message::Write { key, record, .. } if common.is_strong_request(&key) => {
+                common.on_strong_request(requester, key, record, until);
             }
             // The write is not relayed either. The coordinator treats the relay as failed.
             Message::Write { ref record, .. }
@@ -480,6 +493,7 @@ impl Shard {
     /// Fails the outstanding requests to `node`. Operations that have not contacted it yet may
     /// still do so.
     fn peer_lost(&mut self, node: NodeId) {
+        self.common.suspect(node);
         let waiting = self
             .ops
             .iter_mut()

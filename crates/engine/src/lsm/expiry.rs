@@ -25,7 +25,8 @@ impl CompactionFilter for Expiry {
         for version in record.versions() {
             let Some(value) = version.value else { continue };
             has_value = true;
-            if version.expires_at_ms.is_some() {
+            // Only a strong value's leader removes it.
+            if version.expires_at_ms.is_some() && !record.is_strong() {
                 last_expiry = last_expiry.max(version.expires_at_ms);
                 bytes += value.len();
             }

@@ -4,12 +4,13 @@
 mod change;
 mod settings;
 mod storage_ids;
+mod strong;
 #[cfg(test)]
 mod tests;
 
 use core::fmt;
 use core::str::FromStr;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvorum_auth::Security;
@@ -19,6 +20,7 @@ use crate::{Consistency, KeyspaceId};
 
 pub use change::KeyspaceChange;
 use storage_ids::StorageIds;
+pub use strong::KeyspaceMode;
 
 /// The keyspace that exists from the start.
 pub const DEFAULT_KEYSPACE: KeyspaceId = KeyspaceId(1);
@@ -117,6 +119,7 @@ pub struct Catalog {
     storage: StorageIds,
     /// The size limits of the keyspaces that have their own.
     pair_bytes: BTreeMap<KeyspaceId, u32>,
+    strong: BTreeSet<KeyspaceId>,
     security: Arc<Security>,
 }
 
@@ -251,6 +254,15 @@ pub enum CatalogError {
         /// The minimum.
         minimum: u8,
     },
+    /// The consistency settings of a strong keyspace cannot be changed.
+    #[error(
+        "keyspace `{name}` is strong, so it always uses a strict quorum of all replicas; only its \
+         TTL and size limit can be changed"
+    )]
+    StrongSettings {
+        /// The name.
+        name: String,
+    },
     /// Stored or received parts are inconsistent.
     #[error("invalid keyspace catalog: {what}")]
     Unfit {
@@ -275,6 +287,7 @@ impl Default for Catalog {
             by_name: vec![0],
             storage: StorageIds::default(),
             pair_bytes: BTreeMap::new(),
+            strong: BTreeSet::new(),
             security: Arc::default(),
         }
     }
@@ -403,7 +416,8 @@ impl Catalog {
                 check_name(name)?;
                 check_ttl(settings.ttl_ms)?;
                 if let Some(existing) = self.by_name(name) {
-                    return if (existing.mode, &existing.settings) == (*mode, settings) {
+                    let is_same = (existing.mode, &existing.settings) == (*mode, settings);
+                    return if is_same && !self.is_strong(existing.id) {
                         Ok((self.clone(), existing.clone()))
                     } else {
                         Err(CatalogError::Exists { name: name.to_string() })
@@ -438,6 +452,7 @@ impl Catalog {
                     consistency: consistency.unwrap_or(before.consistency),
                 };
                 let keyspace = keyspace.clone();
+                self.check_strong(&keyspace)?;
                 Ok(if keyspace.settings == before {
                     (self.clone(), keyspace)
                 } else {
@@ -452,6 +467,7 @@ impl Catalog {
                 let keyspace = next.keyspaces.remove(index);
                 next.storage.retire(keyspace.id);
                 next.pair_bytes.remove(&keyspace.id);
+                next.strong.remove(&keyspace.id);
                 next.by_name = name_order(&next.keyspaces);
                 Ok((next, keyspace))
             }

@@ -11,6 +11,7 @@
 //!         flags | [expires_at ms (8, BE)] | value
 //! flags: 1 tombstone (no value follows), 2 expires_at present
 //! kind 4: retryable write attempts, followed by a record of kind 1 or 2 (`record/attempts.rs`)
+//! kind 5 (strong): a ballot and more, followed by a record of kind 1 (`record/strong.rs`)
 //! ```
 
 mod attempts;
@@ -18,6 +19,8 @@ mod causal;
 mod cell;
 mod garbage;
 mod outline;
+mod receipts;
+mod strong;
 #[cfg(test)]
 mod tests;
 
@@ -33,6 +36,8 @@ use cell::{Cell, EXPIRES};
 pub(crate) use attempts::Attempted;
 pub use causal::{CONTEXT_ENTRIES, MAX_SIBLINGS, Unwritable};
 pub use outline::Outline;
+pub(crate) use receipts::{Receipt, Receipts};
+pub(crate) use strong::History;
 
 const LWW: u8 = 1;
 const CAUSAL: u8 = 2;
@@ -102,13 +107,8 @@ impl Record {
     /// the encoded record outlives the request.
     #[must_use]
     pub fn lww(dot: Dot<ActorId>, value: Option<&[u8]>, expires_at_ms: Option<u64>) -> Self {
-        let cell = Cell { value, expires_at_ms };
         let mut bytes = BytesMut::with_capacity(HEADER + 8 + value.map_or(0, <[u8]>::len));
-        bytes.put_u8(LWW);
-        bytes.put_u8(cell.flags());
-        bytes.put_u64(dot.time.to_bits());
-        bytes.put_u64(dot.actor.0);
-        cell.put_content(&mut bytes);
+        put_lww(&mut bytes, dot, value, expires_at_ms);
         Self(bytes.freeze())
     }
 
@@ -117,8 +117,11 @@ impl Record {
     /// # Errors
     /// Fails if the bytes are not a valid record of a known kind.
     pub fn parse(bytes: Bytes) -> Result<Self, BadRecord> {
-        let start =
-            if bytes.first() == Some(&attempts::ATTEMPTED) { attempts::check(&bytes)? } else { 0 };
+        let start = match bytes.first() {
+            Some(&attempts::ATTEMPTED) => attempts::check(&bytes)?,
+            Some(&strong::STRONG) => strong::check(&bytes)?,
+            _ => 0,
+        };
         let record = &bytes[start..];
         match record.first() {
             None => return Err(BadRecord::Truncated { len: 0 }),
@@ -132,9 +135,9 @@ impl Record {
         Ok(Self(bytes))
     }
 
-    /// The encoding without the list of attempts.
+    /// The encoding without the list of attempts, or the header of a strong record.
     fn body(&self) -> &[u8] {
-        &self.0[attempts::body(&self.0)..]
+        &self.0[if self.is_strong() { strong::body(&self.0) } else { attempts::body(&self.0) }..]
     }
 
     /// Whether this is a record of a `causal` keyspace.
@@ -165,8 +168,11 @@ impl Record {
     }
 
     /// Calls `take` with the encoded dots of the versions. Replicas with the same versions yield
-    /// the same bytes, even if their attempts or contexts differ.
+    /// the same bytes, even if their attempts or contexts differ. A strong record yields its ballot.
     pub(crate) fn with_dots<T>(&self, take: impl FnOnce(&[u8]) -> T) -> T {
+        if let Some(ballot) = self.ballot_bytes() {
+            return take(ballot);
+        }
         if !self.is_causal() {
             return take(&self.body()[2..HEADER]);
         }
@@ -176,9 +182,9 @@ impl Record {
         take(&dots.collect::<Vec<u8>>())
     }
 
-    /// A number that increases with each winning `lww` version; 0 for causal records.
+    /// A number that increases with each winning `lww` version; 0 for other records.
     pub(crate) fn rank(&self) -> u64 {
-        if self.is_causal() { 0 } else { self.time().to_bits() }
+        if self.is_causal() || self.is_strong() { 0 } else { self.time().to_bits() }
     }
 
     /// All versions, newest first, including tombstones and expired ones. An `lww` record has one.
@@ -231,9 +237,13 @@ impl Record {
     }
 
     /// A copy in which each value that has expired by `unix_ms` is a tombstone; `None` if there is
-    /// no such value. Dots, expiry times and all other inputs to merging are kept.
+    /// no such value. Dots, expiry times and all other inputs to merging are kept. A strong
+    /// value never expires this way: only its leader ends it.
     #[must_use]
     pub fn without_expired(&self, unix_ms: u64) -> Option<Self> {
+        if self.is_strong() {
+            return None;
+        }
         let is_expired = |at: Option<u64>| at.is_some_and(|at| at <= unix_ms);
         let mut versions = self.versions();
         if !versions.any(|version| version.value.is_some() && is_expired(version.expires_at_ms)) {
@@ -254,7 +264,7 @@ impl Record {
     /// attempts is its dot; any other record is hashed in full.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        if self.is_causal() || self.0[0] == attempts::ATTEMPTED {
+        if self.0[0] != LWW {
             return Digest::of([self.0.as_ref()].into_iter());
         }
         let mut digest = [0; 16];
@@ -289,6 +299,20 @@ impl Record {
     }
 }
 
+fn put_lww(
+    out: &mut impl BufMut,
+    dot: Dot<ActorId>,
+    value: Option<&[u8]>,
+    expires_at_ms: Option<u64>,
+) {
+    let cell = Cell { value, expires_at_ms };
+    out.put_u8(LWW);
+    out.put_u8(cell.flags());
+    out.put_u64(dot.time.to_bits());
+    out.put_u64(dot.actor.0);
+    cell.put_content(out);
+}
+
 /// Merges two replicas' records. Merging is commutative, associative and idempotent, apart from
 /// pruned context entries (see [`CONTEXT_ENTRIES`]).
 #[must_use]
@@ -313,6 +337,10 @@ pub(crate) fn merge_telling(a: Option<Record>, b: Option<Record>) -> (Option<Rec
 }
 
 fn merge_two(a: &Record, b: &Record) -> (Record, Pruned) {
+    if a.is_strong() || b.is_strong() {
+        let newer = if (b.ballot(), &b.0) > (a.ballot(), &a.0) { b } else { a };
+        return (newer.clone(), Pruned::new());
+    }
     let (merged, pruned) = merge_bodies(a, b);
     if a.0[0] != attempts::ATTEMPTED && b.0[0] != attempts::ATTEMPTED {
         return (merged, pruned);
@@ -353,6 +381,9 @@ impl fmt::Debug for Record {
                 write!(f, "discarded {time}@{}, ", ActorId(*actor))?;
             }
         }
-        write!(f, "{})", if self.is_causal() { "causal" } else { "lww" })
+        match self.ballot() {
+            Some(ballot) => write!(f, "ballot {ballot})"),
+            None => write!(f, "{})", if self.is_causal() { "causal" } else { "lww" }),
+        }
     }
 }

@@ -22,6 +22,7 @@ use super::repair;
 use super::repair::trees::Trees;
 use super::store::log::{AfterDurable, Log};
 use super::store::overlay::Overlay;
+use super::strong::Strong;
 use super::trace::{TraceEvent, Traces};
 use super::{ClientRef, Effect, Page, Preference, Report, ShardConfig, StoreError};
 use crate::data::record::Pruned;
@@ -65,6 +66,7 @@ pub(super) struct Common {
     pub(super) log: Log,
     pub(super) trees: Trees,
     pub(super) gc: gc::Partitions,
+    pub(super) strong: Strong,
     /// Number of requests received from clients and other coordinators.
     pub(super) served: u64,
     /// Latencies of the request phases.
@@ -136,8 +138,8 @@ pub(super) enum Origin {
     Client(ClientRef),
     /// A node that forwarded its client's request.
     Peer(Requester),
-    /// A write on this shard, for its pre-read.
-    Write(Op),
+    /// An operation on this shard, such as a write that needs a pre-read.
+    Parent(Op),
 }
 
 /// An operation that awaits a response. It may belong to this shard.
@@ -185,6 +187,7 @@ impl Common {
             log: Log::new(me.node),
             trees: Trees::new(tree_bytes, config.shards),
             gc: gc::Partitions::default(),
+            strong: Strong::default(),
             served: 0,
             phases: Phases::default(),
             traces: Traces::default(),
@@ -268,7 +271,7 @@ impl Common {
             Origin::Peer(Requester { shard, op, .. }) => {
                 self.send(shard, Message::ForwardReply { op, response });
             }
-            Origin::Write(_) => unreachable!("a pre-read passes its result to the write"),
+            Origin::Parent(_) => unreachable!("a child operation notifies its parent"),
         }
     }
 

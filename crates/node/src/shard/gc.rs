@@ -26,7 +26,7 @@ use super::in_flight::Pending;
 use super::{Common, Shard};
 use crate::{GcMutant, GcReport, GcTimes};
 
-pub(super) use format::{is_marks_key, marks_key, parse_marks};
+pub(super) use format::{StoredMarks, is_marks_key, marks_key, parse_marks};
 pub(super) use partitions::{MarksLoad, Partitions};
 pub(super) use purge::{Purge, Purged};
 

@@ -3,9 +3,12 @@
 
 use core::time::Duration;
 
+use bytes::Bytes;
+
 use super::coordinator::{forward, get, put, scan, why};
 use super::{
     Common, Effect, HINTS_KEYSPACE, NoResponse, Page, StoreError, gc, hints, repair, replica,
+    strong,
 };
 use crate::{Failure, FailureKind, KeyspaceId, Message, NodeId, Op, Record, Replicas, StoredKey};
 
@@ -90,6 +93,14 @@ pub(super) enum ChildResult {
     Read(Result<(Option<Record>, Replicas), Failure>),
     /// For `Why`: the hints stored for the key's replicas.
     Hints(why::HintsOfKey),
+    /// For a strong command: the result of its round.
+    Job(strong::JobResult),
+    /// For strong operations: the partition's leader has changed.
+    LeaderChanged,
+    /// A strong key, and its live record according to the leader.
+    Settled(Bytes, Result<Option<Record>, Failure>),
+    /// For a purge: a strong key has expired, and this node is the one to delete it.
+    Expired(StoredKey),
 }
 
 /// Every kind of operation. Large variants are boxed, because values are moved often.
@@ -117,6 +128,12 @@ pub(super) enum Pending {
     MarksLoad(gc::MarksLoad),
     Purge(Box<gc::Purge>),
     BaseLoad(BaseLoad),
+    StrongRead(Box<strong::Read>),
+    Route(Box<strong::Route>),
+    Round(Box<strong::Round>),
+    KeyRead(strong::KeyRead),
+    Probe(strong::Probe),
+    SettlePage(Box<strong::SettlePage>),
 }
 
 /// Loads a base record. The shard itself notifies the waiters.
@@ -163,6 +180,12 @@ impl Pending {
             Self::MarksLoad(load) => load,
             Self::Purge(purge) => &mut **purge,
             Self::BaseLoad(load) => load,
+            Self::StrongRead(read) => &mut **read,
+            Self::Route(route) => &mut **route,
+            Self::Round(round) => &mut **round,
+            Self::KeyRead(read) => read,
+            Self::Probe(probe) => probe,
+            Self::SettlePage(page) => &mut **page,
         }
     }
 
@@ -183,6 +206,8 @@ impl Pending {
         match self {
             Self::HintRecovery(_) | Self::HintPage(_) | Self::Delivery(_) => true,
             Self::MarksLoad(_) | Self::Purge(_) => true,
+            // The commands of a round count themselves.
+            Self::Round(_) | Self::Probe(_) => true,
             _ if self.is_repair() => true,
             Self::BaseLoad(load) => load.in_background,
             _ => false,

@@ -6,7 +6,7 @@
 //! | becomes a replica, or may have lost writes | resync from all other replicas (`streaming`) |
 //! | startup, or a peer comes back | compare all shared partitions (`scheduler`) |
 //! | stops being a replica | erase the partition's data (`cleanup`) |
-//! | a checkpoint | fetch all differences from one replica (`checkpoint_pulls`) |
+//! | a checkpoint, or a new leader | fetch all differences from one replica (`checkpoint_pulls`) |
 //! | otherwise | compare each partition in turn with a random replica (`scheduler`) |
 //!
 //! A *session* compares one partition with one peer and fetches the differences (`session`). Repair
@@ -28,13 +28,13 @@ pub(super) mod trees;
 
 use core::time::Duration;
 
-use kvorum_checkpoint::Pull;
 use kvorum_ring::PartitionId;
 
 use super::Common;
 use super::coordinator::scan::PAGE_BYTES;
 use crate::NodeId;
 
+pub(super) use checkpoint_pulls::Source;
 pub(super) use cleanup::Clear;
 pub(super) use compare::{Compare, Compared};
 pub(super) use fetch::{Fetch, Fetched};
@@ -89,8 +89,8 @@ pub(super) enum Outcome {
     Agreed(NodeId, PartitionId),
     /// Whether the checkpoint marks of a partition's sources were taken over.
     MarksTaken(bool),
-    /// A checkpoint needs a pull.
-    Pull(PartitionId, Pull<NodeId>),
+    /// A checkpoint, or a leader that catches up, needs a pull.
+    Pull(PartitionId, Source),
 }
 
 /// The result of polling a task for its next step.

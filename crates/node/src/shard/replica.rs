@@ -11,6 +11,7 @@ use super::hints::{HINTS_KEYSPACE, Missed};
 use super::in_flight::InFlight;
 use super::store::log::AfterDurable;
 use super::store::overlay::Merged;
+use super::strong::Voter;
 use super::{Effect, Page, Report, StoreError};
 use crate::{
     ActorId, Digest, FailureKind, KeyRange, Message, Mode, NodeId, Op, Record, Replica, StoredKey,
@@ -183,6 +184,8 @@ pub(super) struct ReplicaScan {
     fetches: bool,
     /// The sender's deadline.
     until: Duration,
+    /// Set if the records are votes in a client's scan of a strong keyspace.
+    voter: Option<Voter>,
 }
 
 impl ReplicaScan {
@@ -193,7 +196,7 @@ impl ReplicaScan {
         fetches: bool,
         until: Duration,
     ) -> Self {
-        Self { op: Op::UNNAMED, requester, range, limit_bytes, fetches, until }
+        Self { op: Op::UNNAMED, requester, range, limit_bytes, fetches, until, voter: None }
     }
 
     fn read(&self, common: &mut Common) {
@@ -222,6 +225,8 @@ impl InFlight for ReplicaScan {
             common.reject_request(self.requester, FailureKind::Rejected, why);
             return common.end();
         }
+        let is_vote = |(id, _): &_| !self.fetches && common.view.catalog.is_strong(*id);
+        self.voter = place.filter(is_vote).map(|place| Voter::new(common, place));
         if !self.fetches || common.all_is_durable(op) {
             self.read(common);
         }
@@ -239,7 +244,12 @@ impl InFlight for ReplicaScan {
 
     fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
         match page {
-            Ok(Page { mut rows, more }) => {
+            Ok(_) if self.voter.is_some_and(|voter| !voter.is_current(common)) => {
+                common.send(self.requester.shard, Message::RowChanged { op: self.requester.op });
+            }
+            Ok(mut page) => {
+                self.voter.iter().for_each(|voter| voter.mask(common, &mut page));
+                let Page { mut rows, more } = page;
                 // A hidden entry stays in the page, which it may end, as the oldest tombstone.
                 let oldest =
                     || Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(0) }, None, None);

@@ -45,6 +45,10 @@ impl Shard {
         let before = core::mem::replace(&mut self.common.view, Arc::clone(&view));
         self.common.peers.retain_members(&view);
         self.common.adopt_gc_view();
+        self.common.adopt_strong_view(&before.catalog);
+        if !before.has_same_layout(&view) {
+            self.common.adopt_strong_layout();
+        }
         let has_new_ids = !before.catalog.storage_ids().eq(view.catalog.storage_ids());
         if has_new_ids {
             self.leave_retired_ids(&before.catalog);
@@ -81,6 +85,9 @@ impl Shard {
         self.hints.recover(&mut self.common);
         self.hints.adopt_view(&mut self.common);
         self.collector.wake(&self.common);
+        if self.common.view.catalog.has_strong() {
+            self.common.load_all_marks();
+        }
         if self.repair.adopt(&mut self.common) {
             let is_step =
                 |(op, pending): (_, &mut super::Pending)| pending.is_repair().then_some(op);

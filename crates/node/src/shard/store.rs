@@ -48,6 +48,9 @@ impl Common {
         then: AfterDurable,
     ) {
         self.track_garbage(key, before.garbage, Some(record));
+        if record.is_strong() {
+            self.cover_version(key.partition(), record);
+        }
         let seq = self.log.append(key.as_bytes().len() + record.as_bytes().len(), then);
         self.trees.appended(key, before.tree, Some(record), seq);
         self.overlay.appended(key.clone(), Some(record.clone()), seq);
@@ -116,6 +119,12 @@ impl Common {
         {
             return self.reject_request(requester, FailureKind::Rejected, why);
         }
+        let is_accept = matches!(change, Change::Accept(_));
+        if let (Merged::Reply(requester), Change::Accept(record)) = (then, &change)
+            && !self.accepts(requester, key.partition(), record, newest.as_ref())
+        {
+            return;
+        }
         let mut rules = self.rules_for(key);
         if let Change::Write(record) = &change {
             let is_settled = record.time().millis() <= rules.marks.floor;
@@ -132,9 +141,14 @@ impl Common {
             Err(rejection) => return self.reject_closed(key, rejection, then),
         };
         self.report_pruned(key, pruned);
+        if let Some(kept) = merged.as_ref().filter(|it| is_purge && it.is_strong()) {
+            self.postpone_purge(key, kept, then);
+        }
         let then = then.when_durable(merged.as_ref());
         if merged == newest {
             return match durable_at {
+                // The proposal may have raised the promise.
+                _ if is_accept => self.when_all_is_durable(then),
                 Some(seq) => self.log.wait(seq, then),
                 None => self.then(Next::Due(then)),
             };

@@ -1,10 +1,11 @@
-//! Keyspace changes, including those that [`CatalogChange`] cannot express: size limits and
-//! truncation.
+//! Keyspace changes, including those that [`CatalogChange`] cannot express: size limits,
+//! strong keyspaces and truncation.
 
 use std::sync::Arc;
 
 use super::{Catalog, CatalogChange, CatalogError, Keyspace};
-use crate::{KeyspaceId, PAIR_BYTES_RANGE};
+use crate::strong::STRONG_PROTOCOL;
+use crate::{GC_PROTOCOL, KeyspaceId, PAIR_BYTES_RANGE};
 
 /// A change of the catalog that is decided as a whole.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,6 +18,15 @@ pub enum KeyspaceChange {
         /// The new maximum entry size, where `Some(None)` is the cluster's limit. `None` leaves it
         /// unchanged.
         pair_bytes: Option<Option<u32>>,
+    },
+    /// Creates a strong keyspace. A no-op if one with the same name and settings exists.
+    CreateStrong {
+        /// The keyspace's name.
+        name: Arc<str>,
+        /// The default TTL, in milliseconds.
+        ttl_ms: Option<u64>,
+        /// The maximum entry size; `None` is the cluster's limit.
+        pair_bytes: Option<u32>,
     },
     /// Removes all keys of the keyspaces, and keeps their settings.
     Truncate {
@@ -32,11 +42,14 @@ impl From<CatalogChange> for KeyspaceChange {
 }
 
 impl KeyspaceChange {
-    /// The name of the feature, if the change needs [`GC_PROTOCOL`](crate::GC_PROTOCOL).
-    pub(crate) fn new_feature(&self) -> Option<&'static str> {
+    /// The name of the feature and its peer protocol, if not all protocols support the change.
+    pub(crate) fn new_feature(&self) -> Option<(&'static str, u32)> {
         match self {
-            Self::Define { pair_bytes, .. } => pair_bytes.flatten().map(|_| "a size limit"),
-            Self::Truncate { .. } => Some("truncation"),
+            Self::Define { pair_bytes, .. } => {
+                pair_bytes.flatten().map(|_| ("a size limit", GC_PROTOCOL))
+            }
+            Self::CreateStrong { .. } => Some(("a strong keyspace", STRONG_PROTOCOL)),
+            Self::Truncate { .. } => Some(("truncation", GC_PROTOCOL)),
         }
     }
 }
@@ -50,11 +63,14 @@ impl Catalog {
     pub fn apply(&self, change: &KeyspaceChange) -> Result<(Self, Keyspace), CatalogError> {
         match change {
             KeyspaceChange::Define { change, pair_bytes } => self.define(change, *pair_bytes),
+            KeyspaceChange::CreateStrong { name, ttl_ms, pair_bytes } => {
+                self.create_strong(name, *ttl_ms, *pair_bytes)
+            }
             KeyspaceChange::Truncate { names } => self.truncate(names),
         }
     }
 
-    fn define(
+    pub(super) fn define(
         &self,
         change: &CatalogChange,
         pair_bytes: Option<Option<u32>>,

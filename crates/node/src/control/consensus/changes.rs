@@ -15,7 +15,7 @@ use crate::control::topology::Topology;
 use crate::control::{
     ChangeError, ChangeErrorKind, ChangeOutcome, Changed, ControlEffect, LayoutRequest,
 };
-use crate::{ChangeId, Cluster, ClusterVersion, GC_PROTOCOL, Keyspace, KeyspaceChange, NodeId};
+use crate::{ChangeId, Cluster, ClusterVersion, Keyspace, KeyspaceChange, NodeId};
 
 /// Maximum number of pending changes on this node.
 const MAX_PENDING: usize = 64;
@@ -168,12 +168,14 @@ fn changed(
     match kind {
         ChangeKind::Keyspace(change) => {
             let (mut next, keyspace) = current.apply(id, change)?;
-            if let Some(feature) = change.new_feature().filter(|_| current.protocol < GC_PROTOCOL) {
+            if let Some((feature, needed)) = change.new_feature()
+                && current.protocol < needed
+            {
                 // Older nodes would ignore the new fields, so the same decision must exclude them.
                 next.protocol = topo.common_protocol(current);
-                if next.protocol < GC_PROTOCOL {
+                if next.protocol < needed {
                     let message = format!(
-                        "{feature} needs peer protocol {GC_PROTOCOL}: upgrade all nodes first; \
+                        "{feature} needs peer protocol {needed}: upgrade all nodes first; \
                          `kvctl status` names the old ones"
                     );
                     return Err(ChangeError { kind: ChangeErrorKind::Refused, message });

@@ -47,8 +47,9 @@ impl Record {
     /// Until when the record must remember the ids of retryable writes, if it has any.
     #[must_use]
     pub fn retry_ids_until_ms(&self) -> Option<u64> {
-        let newest = self.attempts().next()?;
-        Some(newest.dot.time.millis().saturating_add(ATTEMPTS_KEPT_MS))
+        let newest =
+            self.attempts().next().map(|it| it.dot.time).or_else(|| self.newest_receipt())?;
+        Some(newest.millis().saturating_add(ATTEMPTS_KEPT_MS))
     }
 
     /// Whether the record contains the tombstone of a delete, as opposed to an expired value.

@@ -135,7 +135,7 @@ impl Get {
     ) -> Result<Self, Failure> {
         let exactly = |requirement| Need::Exactly(Box::new(requirement));
         let reading = Reading::new(common, preference, (exactly(read), None), 0, deadline)?;
-        Ok(Self::start(Origin::Write(write), key, reading, hold.map(exactly)))
+        Ok(Self::start(Origin::Parent(write), key, reading, hold.map(exactly)))
     }
 
     fn start(
@@ -165,7 +165,7 @@ impl Get {
 
     /// Discards all responses and reads `key` under the current view.
     fn start_again(&mut self, common: &mut Common, key: Result<StoredKey, Failure>) {
-        if let Origin::Write(_) = self.origin {
+        if let Origin::Parent(_) = self.origin {
             return common.end(); // The write restarts with a new pre-read.
         }
         match key.and_then(|key| Ok((key, self.reading.again(common)?))) {
@@ -304,7 +304,7 @@ impl Get {
         self.behind.iter().any(is_complete)
             && !(self.is_repeated
                 || self.repair.is_some()
-                || matches!(self.origin, Origin::Write(_)))
+                || matches!(self.origin, Origin::Parent(_)))
             && self.newest.as_ref().is_some_and(|record| common.has_old_value(record))
     }
 
@@ -322,7 +322,7 @@ impl Get {
             && let Some(need) = &self.strict
         {
             return match need.of(&self.reading.preference) {
-                Ok(requirement) if matches!(self.origin, Origin::Write(_)) => {
+                Ok(requirement) if matches!(self.origin, Origin::Parent(_)) => {
                     self.start_write_back(common, requirement);
                 }
                 Ok(write) => {
@@ -346,7 +346,7 @@ impl Get {
         };
         match (self.origin, found) {
             (origin, Err(failure)) => fail(common, origin, failure),
-            (Origin::Write(write), found) => {
+            (Origin::Parent(write), found) => {
                 common.then(Next::Notify(write, ChildResult::Read(found)));
             }
             (origin, Ok((newest, replicas))) => {
@@ -389,7 +389,7 @@ impl Get {
 /// Reports a failed read to its origin.
 fn fail(common: &mut Common, origin: Origin, failure: Failure) {
     match origin {
-        Origin::Write(write) => common.then(Next::Notify(write, ChildResult::Read(Err(failure)))),
+        Origin::Parent(write) => common.then(Next::Notify(write, ChildResult::Read(Err(failure)))),
         origin => common.respond(origin, Response::Failed(failure)),
     }
 }

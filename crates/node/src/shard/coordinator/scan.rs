@@ -12,7 +12,8 @@ use super::reading::{Need, Reading};
 use crate::data::record;
 use crate::data::record::Pruned;
 use crate::shard::common::{Common, NoResponse, Origin};
-use crate::shard::in_flight::InFlight;
+use crate::shard::in_flight::{InFlight, Pending};
+use crate::shard::strong::{SettlePage, Voter};
 use crate::shard::{Effect, Page, Preference, StoreError};
 use crate::{
     Failure, KeyRange, KeyspaceId, Message, NodeId, Op, Record, Response, StoredKey, request,
@@ -33,12 +34,20 @@ pub(in crate::shard) struct Scan {
     prefix: Bytes,
     after: Option<Bytes>,
     range: KeyRange,
-    limit_bytes: u32,
-    limit_rows: Option<u32>,
-    keys_only: bool,
+    limits: PageLimits,
+    /// Set in a strong keyspace, where the records are votes.
+    voter: Option<Voter>,
     pages: Vec<Page>,
     /// Whether the page is being read again because of [`Common::has_old_value`].
     is_repeated: bool,
+}
+
+/// The size and content of a client's page.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::shard) struct PageLimits {
+    bytes: u32,
+    rows: usize,
+    keys_only: bool,
 }
 
 impl Scan {
@@ -71,9 +80,12 @@ impl Scan {
             prefix: scan.prefix.clone(),
             after: scan.after.clone(),
             range: KeyRange::of_partition(keyspace, scan.partition, &scan.prefix, after),
-            limit_bytes: scan.limit_bytes.clamp(1, PAGE_BYTES),
-            limit_rows: scan.limit_rows,
-            keys_only: scan.keys_only,
+            limits: PageLimits {
+                bytes: scan.limit_bytes.clamp(1, PAGE_BYTES),
+                rows: scan.limit_rows.map_or(usize::MAX, |rows| rows as usize),
+                keys_only: scan.keys_only,
+            },
+            voter: None,
             pages: Vec::new(),
             is_repeated: false,
         })
@@ -116,7 +128,7 @@ impl Scan {
     }
 
     fn send(&mut self, common: &mut Common, replica: usize) {
-        let (op, range, limit_bytes) = (self.op, self.range.clone(), self.limit_bytes);
+        let (op, range, limit_bytes) = (self.op, self.range.clone(), self.limits.bytes);
         let Reading { preference, deadline: until, .. } = &self.reading;
         if !preference.is_me(replica) {
             let (node, row) = preference.address(replica);
@@ -165,6 +177,15 @@ impl Scan {
     }
 
     fn finish(&mut self, common: &mut Common, outcome: Outcome) {
+        if outcome == Outcome::Reached && self.voter.is_some() {
+            let (pages, reading) = (core::mem::take(&mut self.pages), &self.reading);
+            let place = (self.keyspace, reading.preference.partition());
+            let shape = (self.limits, reading.replicas(pages.len()));
+            let page =
+                SettlePage::new(common, (self.origin, reading.deadline), place, pages, shape);
+            common.spawn(Pending::SettlePage(Box::new(page)));
+            return common.end();
+        }
         if outcome == Outcome::Reached && !self.is_repeated && self.may_be_purged(common) {
             self.is_repeated = true;
             return self.start_again(common);
@@ -174,11 +195,9 @@ impl Scan {
             Outcome::Reached => {
                 let (partition, as_of_ms) = (self.reading.preference.partition(), common.unix_ms());
                 let replicas = self.reading.replicas(self.pages.len());
-                let max_entries = self.limit_rows.map_or(usize::MAX, |rows| rows as usize);
-                let limits = (self.limit_bytes as usize, max_entries);
                 let pages = core::mem::take(&mut self.pages);
                 let on_pruned = |key: &StoredKey, pruned| common.report_pruned(key, pruned);
-                let (rows, next) = merge_pages(pages, as_of_ms, self.keys_only, limits, on_pruned);
+                let (rows, next) = merge_pages(pages, as_of_ms, self.limits, on_pruned);
                 Response::Page { partition, rows, as_of_ms, next, replicas }
             }
             Outcome::Impossible | Outcome::TimedOut => {
@@ -192,6 +211,8 @@ impl Scan {
 impl InFlight for Scan {
     fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
+        let place = (self.keyspace, self.reading.preference.partition());
+        self.voter = common.view.catalog.is_strong(place.0).then(|| Voter::new(common, place));
         let decided = core::mem::take(&mut self.decided);
         self.execute(common, decided);
     }
@@ -202,7 +223,10 @@ impl InFlight for Scan {
 
     fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
         match page {
-            Ok(page) => self.replica_answered(common, 0, page),
+            Ok(mut page) => {
+                self.voter.iter().for_each(|voter| voter.mask(common, &mut page));
+                self.replica_answered(common, 0, page);
+            }
             Err(_) => self.vote(common, quorum::Input::Error { replica: 0 }),
         }
     }
@@ -264,11 +288,10 @@ impl InFlight for Scan {
 
 /// Merges the replicas' pages, up to the byte and entry limits. Keys beyond the end of the shortest
 /// page lack that replica's response, so they are left for the next page.
-fn merge_pages(
+pub(in crate::shard) fn merge_pages(
     pages: Vec<Page>,
     unix_ms: u64,
-    keys_only: bool,
-    (limit_bytes, limit_rows): (usize, usize),
+    PageLimits { bytes: limit_bytes, rows: limit_rows, keys_only }: PageLimits,
     mut on_pruned: impl FnMut(&StoredKey, Pruned),
 ) -> (Vec<(Bytes, Record)>, Option<Bytes>) {
     let reach = pages
@@ -294,7 +317,7 @@ fn merge_pages(
     while let Some((key, record)) = live.next() {
         bytes += row_weight(&key, &record);
         rows.push((key.key(), record));
-        if live.peek().is_some() && (bytes >= limit_bytes || rows.len() >= limit_rows) {
+        if live.peek().is_some() && (bytes >= limit_bytes as usize || rows.len() >= limit_rows) {
             return (rows, Some(key.key()));
         }
     }
@@ -317,7 +340,12 @@ mod tests {
     }
 
     fn merged(pages: Vec<Page>) -> (Vec<String>, Option<Bytes>) {
-        let (rows, next) = merge_pages(pages, 0, false, (usize::MAX, usize::MAX), |_, _| {});
+        let (rows, next) = merge_pages(
+            pages,
+            0,
+            PageLimits { bytes: u32::MAX, rows: usize::MAX, keys_only: false },
+            |_, _| {},
+        );
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         (
             rows.iter()

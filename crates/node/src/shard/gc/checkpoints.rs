@@ -11,7 +11,7 @@ use super::format::{marks_key, message_record, parse_message};
 use super::partitions::State;
 use crate::shard::Common;
 use crate::shard::common::Next;
-use crate::shard::repair::Outcome;
+use crate::shard::repair::{Outcome, Source};
 use crate::shard::store::log::AfterDurable;
 use crate::{GcMutant, GcTimes, Message, NodeId, Op, Record, Replica};
 
@@ -50,6 +50,7 @@ impl Common {
     pub(super) fn run_checkpoints(&mut self, times: GcTimes) {
         let now = self.now.elapsed;
         let interval = (times.grace / 2).min(MAX_INTERVAL);
+        self.run_strong_checkpoints(interval);
         let is_running = |state: &State| state.replica.is_coordinating() && !state.is_slow(now);
         let mut running = self.gc.iter().filter(|(_, state)| is_running(state)).count();
         for partition in self.gc.iter().map(|(partition, _)| partition).collect::<Vec<_>>() {
@@ -170,7 +171,9 @@ impl Common {
                 Effect::Pull(pull) if self.omits_pull(partition, &pull) => {
                     self.on_pulled(partition, &pull);
                 }
-                Effect::Pull(pull) => self.then(Next::Repair(Outcome::Pull(partition, pull))),
+                Effect::Pull(pull) => {
+                    self.then(Next::Repair(Outcome::Pull(partition, Source::Checkpoint(pull))))
+                }
                 other => unreachable!("unknown checkpoint effect {other:?}"),
             }
         }
@@ -189,7 +192,7 @@ impl Common {
 
     /// Whether a partition can be compared without sending all of its data. On a full disk trees
     /// are not built, and purging is worth that cost.
-    fn has_trees(&self, partition: PartitionId) -> bool {
+    pub(in crate::shard) fn has_trees(&self, partition: PartitionId) -> bool {
         let is_built = |keyspace| self.trees.tree((keyspace, partition)).is_some();
         !self.trees.are_kept()
             || self.disk_is_low

@@ -5,17 +5,27 @@
 //! ```text
 //! key:      3
 //! stored:   closed (8) | floor (8) | rebuilt (8) | 1 if the partition may hold garbage, else 0
+//!           | the marks of strong keyspaces, if any, as `kvorum-register` encodes them
 //! message:  as `kvorum-checkpoint` encodes it
 //! ```
 
 use bytes::Bytes;
 use kvorum_checkpoint::{Marks, Message};
+use kvorum_register as register;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
 use crate::{ActorId, HINTS_KEYSPACE, LogSeq, Record, StoredKey};
 
 const KEY: [u8; 1] = [3];
+
+/// All that a replica stores about a partition.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::shard) struct StoredMarks {
+    pub(in crate::shard) marks: Marks,
+    pub(in crate::shard) may_have_garbage: bool,
+    pub(in crate::shard) strong: register::Marks,
+}
 
 pub(in crate::shard) fn marks_key(partition: PartitionId) -> StoredKey {
     StoredKey::new(HINTS_KEYSPACE, partition, &KEY)
@@ -26,14 +36,20 @@ pub(in crate::shard) fn is_marks_key(key: &StoredKey) -> bool {
 }
 
 /// The stored form. The log position serves as its timestamp, so that it supersedes the last one.
-pub(super) fn marks_record(marks: Marks, may_have_garbage: bool, seq: LogSeq) -> Record {
-    record(seq.0, &[&marks.to_bytes()[..], &[may_have_garbage.into()]].concat())
+pub(super) fn marks_record(stored: StoredMarks, seq: LogSeq) -> Record {
+    let mut value = [&stored.marks.to_bytes()[..], &[stored.may_have_garbage.into()]].concat();
+    if stored.strong != register::Marks::default() {
+        stored.strong.encode(&mut value);
+    }
+    record(seq.0, &value)
 }
 
-/// The marks, and whether the partition may hold garbage.
-pub(in crate::shard) fn parse_marks(record: &Record) -> Option<(Marks, bool)> {
+pub(in crate::shard) fn parse_marks(record: &Record) -> Option<StoredMarks> {
     let value = value(record)?;
-    Some((Marks::from_bytes(&value)?, *value.get(Marks::BYTES)? != 0))
+    let (flag, mut rest) = value.get(Marks::BYTES..)?.split_first()?;
+    let strong =
+        if rest.is_empty() { Default::default() } else { register::Marks::decode(&mut rest)? };
+    Some(StoredMarks { marks: Marks::from_bytes(&value)?, may_have_garbage: *flag != 0, strong })
 }
 
 pub(super) fn message_record(message: &Message) -> Record {

@@ -58,12 +58,17 @@ impl Index {
     }
 
     pub(super) fn add(&mut self, key: &StoredKey, garbage: Garbage, limit_bytes: usize) {
+        self.count(key.keyspace(), garbage);
+        self.list(key, garbage.due_ms, limit_bytes);
+    }
+
+    /// Schedules the purge of a key that is already counted.
+    pub(super) fn list(&mut self, key: &StoredKey, due_ms: u64, limit_bytes: usize) {
         let tally = self.keyspaces.entry(key.keyspace()).or_default();
-        *tally.count(garbage) += 1;
-        if self.is_unknown || tally.unlisted_ms.is_some_and(|at| at <= garbage.due_ms) {
+        if self.is_unknown || tally.unlisted_ms.is_some_and(|at| at <= due_ms) {
             return;
         }
-        if self.listed.insert((garbage.due_ms, key.detached())) {
+        if self.listed.insert((due_ms, key.detached())) {
             self.listed_bytes += weight(key);
         }
         while self.listed_bytes > limit_bytes
@@ -84,7 +89,7 @@ impl Index {
         }
     }
 
-    /// Counts garbage that a scan is about to purge.
+    /// Counts garbage without listing it, as when a scan is about to purge it.
     pub(super) fn count(&mut self, keyspace: KeyspaceId, garbage: Garbage) {
         *self.keyspaces.entry(keyspace).or_default().count(garbage) += 1;
     }

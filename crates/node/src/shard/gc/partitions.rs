@@ -8,7 +8,7 @@ use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
 use super::checkpoints::Schedule;
-use super::format::{marks_key, marks_record, parse_marks};
+use super::format::{StoredMarks, marks_key, marks_record, parse_marks};
 use super::index::{Garbage, Index};
 use super::purge::Scan;
 use super::rules::Rules;
@@ -116,7 +116,12 @@ impl Common {
 
     /// Whether a partition's marks have to be loaded before its keys can change.
     pub(in crate::shard) fn needs_marks(&self, partition: PartitionId) -> bool {
-        self.view.gc().is_some() && self.gc.get(partition).is_none()
+        self.keeps_marks() && self.gc.get(partition).is_none()
+    }
+
+    /// Whether partitions have marks: for garbage collection, or for strong keyspaces.
+    pub(in crate::shard) fn keeps_marks(&self) -> bool {
+        self.view.gc().is_some() || self.view.catalog.has_strong()
     }
 
     /// Takes the result of loading a partition's marks, unless another load was faster.
@@ -128,11 +133,14 @@ impl Common {
         if self.gc.get(partition).is_some() {
             return;
         }
-        let (marks, stored_flag) = record.and_then(parse_marks).unzip();
+        let stored = record.and_then(parse_marks);
+        let StoredMarks { marks, strong, .. } = stored.unwrap_or_default();
+        let stored_flag = stored.map(|stored| stored.may_have_garbage);
+        self.open_register(partition, strong);
         let is_complete = is_complete(&self.view, partition);
         let is_clean = is_complete && stored_flag == Some(false);
         let state = State {
-            replica: checkpoint::Replica::new(marks.unwrap_or_default()),
+            replica: checkpoint::Replica::new(marks),
             row: self.view.row_version(partition),
             is_complete,
             is_resynced: false,
@@ -148,7 +156,7 @@ impl Common {
     }
 
     /// Loads the marks of all partitions that this shard replicates, one after the other.
-    pub(super) fn load_all_marks(&mut self) {
+    pub(in crate::shard) fn load_all_marks(&mut self) {
         let partitions = self.view.layout.iter().flat_map(|layout| layout.partitions().iter());
         let is_missing = |it: &PartitionId| {
             self.owns(*it) && self.needs_marks(*it) && self.holds(*it) && !self.gc.is_loading
@@ -170,17 +178,25 @@ impl Common {
 
     /// The rules for changes to the keys of a partition.
     pub(in crate::shard) fn rules(&self, partition: PartitionId) -> Rules {
-        let (Some(times), Some(state)) = (self.view.gc(), self.gc.get(partition)) else {
-            return Rules::default();
-        };
+        let Some(state) = self.gc.get(partition) else { return Rules::default() };
+        let strong_floor = self.register(partition).map(|it| it.floor()).unwrap_or_default();
+        let rules = Rules { is_incomplete: !state.is_complete, strong_floor, ..Rules::default() };
+        let Some(times) = self.view.gc() else { return rules };
         // The stored floor of an incomplete replica says nothing about its data.
         let is_valid = state.is_complete || state.is_resynced;
         let marks = if is_valid { state.replica.marks() } else { Marks::default() };
-        Rules { marks, is_incomplete: !state.is_complete, grace: times.grace }
+        Rules { marks, grace: times.grace, ..rules }
     }
 
     /// Takes over the merged marks of all other complete replicas, before streaming a partition.
-    pub(in crate::shard) fn take_marks(&mut self, partition: PartitionId, sources: Option<Marks>) {
+    pub(in crate::shard) fn take_marks(
+        &mut self,
+        partition: PartitionId,
+        sources: Option<StoredMarks>,
+    ) {
+        let strong = sources.unwrap_or_default().strong;
+        self.with_register(partition, |register, out| register.resync(strong, out));
+        let sources = sources.map(|it| it.marks);
         // A lost replica's last writes may have timestamps up to the permitted drift.
         let now_ms = self.unix_ms().saturating_add(crate::MAX_DRIFT.as_millis() as u64);
         let Some(state) = self.gc.get_mut(partition) else { return };
@@ -230,7 +246,7 @@ impl Common {
             || self.view.gc().is_none() || is_complete(&self.view, key.partition()),
             |state| state.is_complete,
         );
-        if is_complete || key.keyspace() == HINTS_KEYSPACE {
+        if is_complete || key.keyspace() == HINTS_KEYSPACE || record.is_strong() {
             return Some(record);
         }
         let resynced = state.filter(|state| state.is_resynced);
@@ -278,15 +294,17 @@ impl Common {
     }
 
     /// Stores a partition's marks after a change.
-    pub(super) fn save_changed_marks(&mut self, partition: PartitionId) {
+    pub(in crate::shard) fn save_changed_marks(&mut self, partition: PartitionId) {
         let flag = self.gc.get(partition).and_then(|state| state.stored_flag);
         self.save_marks(partition, flag.unwrap_or(true));
     }
 
     fn save_marks(&mut self, partition: PartitionId, may_have_garbage: bool) {
+        let strong = self.register(partition).map(|it| it.marks()).unwrap_or_default();
         let Some(state) = self.gc.get_mut(partition) else { return };
         state.stored_flag = Some(may_have_garbage);
-        let record = marks_record(state.replica.marks(), may_have_garbage, self.log.appended());
+        let stored = StoredMarks { marks: state.replica.marks(), may_have_garbage, strong };
+        let record = marks_record(stored, self.log.appended());
         self.append(&marks_key(partition), Before::default(), &record, AfterDurable::Nothing);
     }
 }

@@ -10,13 +10,16 @@ use kvorum_ring::PartitionId;
 use super::rules::Change;
 use crate::shard::common::Next;
 use crate::shard::coordinator::scan::PAGE_BYTES;
-use crate::shard::in_flight::InFlight;
+use crate::shard::in_flight::{ChildResult, InFlight};
 use crate::shard::store::overlay::Merged;
 use crate::shard::{Common, Effect, Page, StoreError};
-use crate::{KeyRange, KeyspaceId, Op, StoredKey};
+use crate::{KeyRange, KeyspaceId, Op, Record, StoredKey};
 
 /// Maximum number of keys in one step. They share a sync of the log.
 const MAX_KEYS: usize = 1024;
+/// Maximum number of expired strong keys that are deleted at the same time, and the timeout of each.
+const MAX_EXPIRING: usize = 64;
+const EXPIRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(in crate::shard) struct Purge {
@@ -26,6 +29,10 @@ pub(in crate::shard) struct Purge {
     scan: Option<Scan>,
     /// Number of keys whose change is not durable yet; `None` until they are known.
     waiting: Option<usize>,
+    /// The expired strong keys that remain to be deleted through their leader.
+    expired: Vec<StoredKey>,
+    /// Number of those deletes in progress.
+    expiring: usize,
     result: Purged,
 }
 
@@ -68,7 +75,15 @@ impl Purge {
             true if may_scan => Some(common.gc.scan.take().or_else(|| next_scan(common, &due))?),
             true => return None,
         };
-        Some(Self { op: Op::UNNAMED, keys, scan, waiting: None, result: Purged::default() })
+        Some(Self {
+            op: Op::UNNAMED,
+            keys,
+            scan,
+            waiting: None,
+            expired: Vec::new(),
+            expiring: 0,
+            result: Purged::default(),
+        })
     }
 
     fn read(&self, common: &mut Common) {
@@ -90,6 +105,20 @@ impl Purge {
         }
     }
 
+    /// Deletes further expired strong keys, or ends the step.
+    fn expire(&mut self, common: &mut Common) {
+        let deadline = common.now.elapsed.saturating_add(EXPIRY_TIMEOUT);
+        while self.expiring < MAX_EXPIRING
+            && let Some(key) = self.expired.pop()
+        {
+            self.expiring += 1;
+            common.settle(self.op, &key, deadline);
+        }
+        if self.expiring == 0 {
+            self.end(common);
+        }
+    }
+
     fn end(&mut self, common: &mut Common) {
         let place = |key: &StoredKey| (key.keyspace(), key.partition());
         let scanned = self.scan.as_ref().map(|scan| (scan.keyspace, scan.partition));
@@ -108,6 +137,28 @@ impl Purge {
         }
         common.then(Next::Purged(self.result));
         common.end();
+    }
+}
+
+impl Common {
+    /// Handles a strong record that a purge has kept. If it is due, it waits for its leader: a value
+    /// to be deleted, and a tombstone for a checkpoint. It is tried again once the floor has risen.
+    pub(in crate::shard) fn postpone_purge(
+        &mut self,
+        key: &StoredKey,
+        kept: &Record,
+        purge: Merged,
+    ) {
+        let (partition, limit_bytes) = (key.partition(), self.gc.index_bytes);
+        let floor = self.rules(partition).marks.floor;
+        let is_due = self.garbage_in(Some(kept)).is_some_and(|garbage| garbage.due_ms <= floor);
+        let Some(state) = self.gc.get_mut(partition).filter(|_| is_due) else { return };
+        state.index.list(key, floor + 1, limit_bytes);
+        if kept.has_tombstone() {
+            self.request_strong_checkpoint(partition);
+        } else if let (Merged::Notify(op), true) = (purge, self.would_lead(partition)) {
+            self.then(Next::Notify(op, ChildResult::Expired(key.clone())));
+        }
     }
 }
 
@@ -176,8 +227,23 @@ impl InFlight for Purge {
         self.result.has_failed |= result.is_err();
         match &mut self.waiting {
             None if result.is_ok() => self.read(common),
-            None | Some(1) => self.end(common),
+            None => self.end(common),
+            Some(1) => self.expire(common),
             Some(waiting) => *waiting -= 1,
+        }
+    }
+
+    fn on_child_result(&mut self, common: &mut Common, result: ChildResult) {
+        match result {
+            ChildResult::Expired(key) => self.expired.push(key),
+            ChildResult::Settled(_, result) => {
+                self.expiring -= 1;
+                if result.is_err() {
+                    self.expired.clear(); // They are listed for the next checkpoint.
+                }
+                self.expire(common);
+            }
+            _ => {}
         }
     }
 }

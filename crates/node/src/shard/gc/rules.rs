@@ -4,15 +4,18 @@
 use core::time::Duration;
 
 use kvorum_checkpoint::Marks;
+use kvorum_register::Ballot;
 
 use crate::data::record::{Pruned, merge_telling};
-use crate::{Record, Version};
+use crate::{Record, Version, merge};
 
 /// A change to a key's record, by its origin.
 #[derive(Clone, Debug)]
 pub(in crate::shard) enum Change {
     /// A client's write, a hint or a read repair.
     Write(Record),
+    /// A leader's proposal for a strong key.
+    Accept(Record),
     /// A record fetched from a replica that may add closed versions.
     Pull(Record),
     /// A record that anti-entropy fetched from a recovering or pending replica. That replica may
@@ -41,6 +44,8 @@ pub(in crate::shard) struct Rules {
     /// accepts all versions above the floor.
     pub(in crate::shard) is_incomplete: bool,
     pub(in crate::shard) grace: Duration,
+    /// The floor for strong records, which their ballots order.
+    pub(in crate::shard) strong_floor: Ballot,
 }
 
 /// The new record, if any, and the context entries that were pruned from it.
@@ -50,7 +55,10 @@ impl Change {
     /// The incoming record, if there is one.
     pub(in crate::shard) fn record(&self) -> Option<&Record> {
         match self {
-            Self::Write(record) | Self::Pull(record) | Self::Leftover(record) => Some(record),
+            Self::Write(record)
+            | Self::Accept(record)
+            | Self::Pull(record)
+            | Self::Leftover(record) => Some(record),
             Self::Mirror(record) => record.as_ref(),
             Self::Purge => None,
         }
@@ -65,6 +73,9 @@ impl Rules {
         stored: Option<&Record>,
         change: Change,
     ) -> Result<Applied, Rejection> {
+        if stored.or(change.record()).is_some_and(Record::is_strong) {
+            return Ok((self.apply_strong(stored, change), Pruned::new()));
+        }
         Ok(match change {
             Change::Write(record) => {
                 self.check(stored, &record)?;
@@ -73,7 +84,9 @@ impl Rules {
             Change::Leftover(record) if self.check(stored, &record).is_err() => {
                 (stored.cloned(), Pruned::new())
             }
-            Change::Pull(record) | Change::Leftover(record) => self.merge(stored, record),
+            Change::Accept(record) | Change::Pull(record) | Change::Leftover(record) => {
+                self.merge(stored, record)
+            }
             Change::Mirror(theirs) => {
                 merge_telling(stored.and_then(|it| it.without(|it| self.is_settled(it))), theirs)
             }
@@ -84,8 +97,49 @@ impl Rules {
         })
     }
 
+    fn apply_strong(&self, stored: Option<&Record>, change: Change) -> Option<Record> {
+        let unsettled = |record: Option<Record>| record.filter(|it| !self.is_settled_record(it));
+        let stored = stored.cloned();
+        match change {
+            // Nothing may overtake a leader that has caught up with all complete replicas.
+            Change::Write(_) => stored,
+            Change::Leftover(_) if !self.is_incomplete => stored,
+            Change::Accept(record) | Change::Pull(record) | Change::Leftover(record) => {
+                merge(stored, unsettled(Some(record)))
+            }
+            Change::Mirror(theirs) => merge(unsettled(stored), theirs),
+            Change::Purge => stored.filter(|record| {
+                self.is_incomplete
+                    || !record.has_tombstone()
+                    || record.ballot() > Some(self.strong_floor)
+                    || record.purge_time_ms(self.grace) > Some(self.marks.floor)
+            }),
+        }
+    }
+
+    /// Whether there is a floor, below which an incomplete replica mirrors the others.
+    pub(in crate::shard) fn has_floor(&self) -> bool {
+        self.marks.floor > 0 || self.strong_floor > Ballot::ZERO
+    }
+
+    /// Whether all versions of a record are settled.
+    pub(in crate::shard) fn is_settled_record(&self, record: &Record) -> bool {
+        match record.ballot() {
+            Some(it) => it <= self.strong_floor && record.time().millis() > self.marks.rebuilt,
+            None => record.versions().all(|it| self.is_settled(&it)),
+        }
+    }
+
+    /// Whether any version of a record is settled.
+    pub(in crate::shard) fn has_settled_version(&self, record: &Record) -> bool {
+        match record.is_causal() {
+            true => record.versions().any(|it| self.is_settled(&it)),
+            false => self.is_settled_record(record),
+        }
+    }
+
     /// Whether a version exists only if the complete replicas have it.
-    pub(in crate::shard) fn is_settled(&self, version: &Version) -> bool {
+    fn is_settled(&self, version: &Version) -> bool {
         self.marks.is_settled(version.dot.time.millis())
     }
 

@@ -1,10 +1,10 @@
-//! The pulls of checkpoints: thorough sessions with one peer each. Replicas differ briefly while
-//! writes are in flight, and a fetch reads the whole partition, so a difference is rechecked first.
+//! The pulls of checkpoints and of new leaders: thorough sessions with one peer each. Replicas
+//! differ briefly while writes are in flight, and a fetch reads the whole partition, so a
+//! difference is rechecked first.
 
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use kvorum_checkpoint::Pull;
 use kvorum_ring::PartitionId;
 
 use super::session::{Purpose, Session};
@@ -23,10 +23,47 @@ pub(super) struct CheckpointPulls {
     queue: VecDeque<Job>,
 }
 
+/// The peer of a pull, and the protocol that needs it.
+#[derive(Clone, Debug)]
+pub(in crate::shard) enum Source {
+    Checkpoint(kvorum_checkpoint::Pull<NodeId>),
+    /// Covers only the strong keyspaces.
+    Strong(NodeId, kvorum_register::Pull),
+}
+
+impl Source {
+    fn is_needed(&self, common: &Common, partition: PartitionId) -> bool {
+        match self {
+            Self::Checkpoint(pull) => common.needs_pull(partition, pull),
+            Self::Strong(_, pull) => common.needs_strong_pull(partition, pull),
+        }
+    }
+
+    /// Starts the session, once this node is ready for it.
+    fn session(&self, common: &Common, partition: PartitionId) -> Option<Session> {
+        let (from, schema, purpose) = match self {
+            Self::Checkpoint(pull) => (pull.from, pull.schema, Purpose::Checkpoint),
+            Self::Strong(..) if !common.has_trees(partition) => return None,
+            Self::Strong(from, pull) => (*from, pull.schema, Purpose::Strong),
+        };
+        let is_ready = common.view.catalog.version() >= schema;
+        is_ready.then(|| Session::new(common, from, partition, purpose))
+    }
+
+    fn complete(&self, common: &mut Common, partition: PartitionId) {
+        match self {
+            Self::Checkpoint(pull) => common.on_pulled(partition, pull),
+            Self::Strong(_, pull) => {
+                common.with_register(partition, |register, out| register.pulled(pull, out));
+            }
+        }
+    }
+}
+
 #[derive(Debug)]
 struct Job {
     partition: PartitionId,
-    pull: Pull<NodeId>,
+    pull: Source,
     /// `None` until this node has the catalog that the pull must cover.
     session: Option<Session>,
     not_before: Duration,
@@ -34,7 +71,7 @@ struct Job {
 }
 
 impl CheckpointPulls {
-    pub(super) fn add(&mut self, partition: PartitionId, pull: Pull<NodeId>) {
+    pub(super) fn add(&mut self, partition: PartitionId, pull: Source) {
         let not_before = Duration::ZERO;
         self.queue.push_back(Job { partition, pull, session: None, not_before, rechecks: 0 });
     }
@@ -42,19 +79,19 @@ impl CheckpointPulls {
     /// Starts the next step.
     pub(super) fn advance(&mut self, common: &mut Common) -> Turn {
         let now = common.now.elapsed;
-        self.queue.retain(|job| common.needs_pull(job.partition, &job.pull));
+        self.queue.retain(|job| job.pull.is_needed(common, job.partition));
         while let Some(at) = self.queue.iter().position(|job| job.not_before <= now) {
             self.queue.rotate_left(at);
             let Job { partition, pull, session, not_before, .. } = &mut self.queue[0];
-            if common.view.catalog.version() < pull.schema {
+            *session = session.take().or_else(|| pull.session(common, *partition));
+            let Some(session) = session else {
                 *not_before = now.saturating_add(RETRY_DELAY);
                 continue;
-            }
-            let thorough = || Session::new(common, pull.from, *partition, Purpose::Checkpoint);
-            if session.get_or_insert_with(thorough).start(common) {
+            };
+            if session.start(common) {
                 return Turn::Started;
             }
-            common.on_pulled(*partition, pull);
+            pull.complete(common, *partition);
             self.queue.pop_front();
         }
         Turn::Wait(self.queue.iter().map(|job| job.not_before).min().unwrap_or(Duration::MAX))

@@ -104,6 +104,7 @@ impl Fetch {
         let change = match purpose {
             Purpose::Mirror => |record| Change::Mirror(Some(record)),
             Purpose::Routine if !is_trusted => Change::Leftover,
+            _ if !is_trusted && common.view.catalog.is_strong(keyspace) => Change::Leftover,
             _ => Change::Pull,
         };
         let settled = (purpose == Purpose::Mirror).then(Vec::new);
@@ -181,7 +182,7 @@ impl Fetch {
         let came: u64 = rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();
         let mut purged = self.settled.take().unwrap_or_else(|| {
             let rules = common.rules(self.partition);
-            rows.retain(|(_, record)| !record.versions().all(|it| rules.is_settled(&it)));
+            rows.retain(|(_, record)| !rules.is_settled_record(record));
             Vec::new()
         });
         purged.retain(|key| {
@@ -237,7 +238,7 @@ impl InFlight for Fetch {
                 continue;
             }
             match &mut self.settled {
-                Some(settled) if record.versions().any(|it| rules.is_settled(&it)) => {
+                Some(settled) if rules.has_settled_version(record) => {
                     settled.push(key.detached());
                 }
                 _ => item.into_iter().for_each(|item| held.add(item, record.rank())),

@@ -43,6 +43,8 @@ pub(super) enum Purpose {
     /// Anti-entropy, which fetches once.
     Routine,
     Checkpoint,
+    /// A catch-up or a checkpoint of the strong keyspaces.
+    Strong,
     Streaming,
     /// Streaming that also makes the settled versions exactly those of the source.
     Mirror,
@@ -77,14 +79,16 @@ impl Gap {
 }
 
 impl Session {
-    /// Creates a session that compares all keyspaces.
+    /// Creates a session that compares all keyspaces that its purpose covers.
     pub(super) fn new(
         common: &Common,
         node: NodeId,
         partition: PartitionId,
         purpose: Purpose,
     ) -> Self {
-        let keyspaces: Vec<KeyspaceId> = common.view.catalog.storage_ids().collect();
+        let catalog = &common.view.catalog;
+        let is_covered = |id: &KeyspaceId| purpose != Purpose::Strong || catalog.is_strong(*id);
+        let keyspaces: Vec<KeyspaceId> = catalog.storage_ids().filter(is_covered).collect();
         let session = Self {
             partition,
             node,

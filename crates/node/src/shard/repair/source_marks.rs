@@ -4,12 +4,11 @@
 
 use core::time::Duration;
 
-use kvorum_checkpoint::Marks;
 use kvorum_ring::PartitionId;
 
 use super::Outcome;
 use crate::shard::common::{Common, Next, NoResponse};
-use crate::shard::gc::{marks_key, parse_marks};
+use crate::shard::gc::{StoredMarks, marks_key, parse_marks};
 use crate::shard::in_flight::InFlight;
 use crate::shard::{Effect, StoreError};
 use crate::{Message, NodeId, Op, Record, RowVersion};
@@ -25,7 +24,7 @@ pub(in crate::shard) struct SourceMarks {
     /// The sources that have not responded.
     waiting: Vec<NodeId>,
     /// The merged marks of the others.
-    found: Option<Marks>,
+    found: Option<StoredMarks>,
     deadline: Duration,
 }
 
@@ -60,7 +59,7 @@ impl SourceMarks {
             return end(common, false);
         }
         common.take_marks(self.partition, self.found);
-        if common.rules(self.partition).marks.floor == 0 || common.all_is_durable(self.op) {
+        if !common.rules(self.partition).has_floor() || common.all_is_durable(self.op) {
             end(common, true);
         }
     }
@@ -93,8 +92,10 @@ impl InFlight for SourceMarks {
 
     fn on_response(&mut self, common: &mut Common, from: NodeId, response: Message) {
         if let (Message::ReadReply { record, .. }, true) = (response, self.waits_for(from)) {
-            let (marks, _) = record.as_ref().and_then(parse_marks).unwrap_or_default();
-            self.found = Some(marks.merge(self.found.unwrap_or_default()));
+            let theirs = record.as_ref().and_then(parse_marks).unwrap_or_default();
+            let found = self.found.get_or_insert_default();
+            (found.marks, found.strong) =
+                (found.marks.merge(theirs.marks), found.strong.merge(theirs.strong));
             self.waiting.retain(|node| *node != from);
             self.finish_if_complete(common);
         }

@@ -126,7 +126,7 @@ impl Streaming {
             self.queue.push_front(sync);
             return Some(Turn::Started);
         }
-        if common.view.gc().is_some() && !sync.has_marks {
+        if common.keeps_marks() && !sync.has_marks {
             let Some(marks) = SourceMarks::new(common, partition) else {
                 return self.postpone(common, sync);
             };
@@ -230,7 +230,7 @@ fn sessions(common: &Common, partition: PartitionId) -> VecDeque<Session> {
     let others = common.view.replicas(partition).filter(is_other);
     let rules = common.rules(partition);
     let session = |source: Replica| {
-        let mirrors = rules.is_incomplete && rules.marks.floor > 0 && source.is_complete();
+        let mirrors = rules.is_incomplete && rules.has_floor() && source.is_complete();
         let purpose = if mirrors { Purpose::Mirror } else { Purpose::Streaming };
         Session::new(common, source.id, partition, purpose)
     };

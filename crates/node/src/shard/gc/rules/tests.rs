@@ -10,7 +10,7 @@ const CLOSED: u64 = 200;
 fn rules() -> Rules {
     let mut marks = Marks::default();
     (marks.floor, marks.closed) = (FLOOR, CLOSED);
-    Rules { marks, is_incomplete: false, grace: Duration::from_secs(10) }
+    Rules { marks, is_incomplete: false, grace: Duration::from_secs(10), ..Rules::default() }
 }
 
 fn dot(ms: u64) -> Dot<ActorId> {

@@ -1,0 +1,112 @@
+//! Strong keyspaces in the catalog. [`Mode`] is closed, so they are `lww` keyspaces with a flag,
+//! and [`KeyspaceMode`] is the full answer.
+
+use core::fmt;
+use std::sync::Arc;
+
+use kvorum_quorum::Level;
+
+use super::{Catalog, CatalogChange, CatalogError, Keyspace, Mode, Settings};
+use crate::{Consistency, KeyspaceId};
+
+/// How a keyspace orders writes. Succeeds [`Mode`], which reports a strong keyspace as `lww`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum KeyspaceMode {
+    /// See [`Mode::Lww`].
+    Lww,
+    /// See [`Mode::Causal`].
+    Causal,
+    /// Every key is a linearizable register.
+    Strong,
+}
+
+impl From<Mode> for KeyspaceMode {
+    fn from(mode: Mode) -> Self {
+        match mode {
+            Mode::Lww => Self::Lww,
+            Mode::Causal => Self::Causal,
+        }
+    }
+}
+
+impl fmt::Display for KeyspaceMode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Lww => Mode::Lww.fmt(f),
+            Self::Causal => Mode::Causal.fmt(f),
+            Self::Strong => f.write_str("strong"),
+        }
+    }
+}
+
+impl Settings {
+    /// The only consistency settings of a strong keyspace, with this TTL.
+    fn strong(ttl_ms: Option<u64>) -> Self {
+        let quorum = Some(Level::Quorum);
+        let consistency = Consistency::Strict;
+        Self { read: quorum, write: quorum, ttl_ms, consistency, ..Self::default() }
+    }
+}
+
+impl Catalog {
+    /// The mode of the keyspace `id`, if that exists.
+    #[must_use]
+    pub fn mode(&self, id: KeyspaceId) -> Option<KeyspaceMode> {
+        let mode = self.by_id(id)?.mode.into();
+        Some(if self.is_strong(id) { KeyspaceMode::Strong } else { mode })
+    }
+
+    /// Whether `id` is the id or the current storage id of a strong keyspace.
+    #[must_use]
+    pub fn is_strong(&self, id: KeyspaceId) -> bool {
+        self.has_strong() && self.strong.contains(&self.by_storage_id(id).map_or(id, |it| it.id))
+    }
+
+    /// Marks received or stored keyspaces as strong, in a catalog from [`Self::from_parts`].
+    ///
+    /// # Errors
+    /// Fails if an id belongs to no `lww` keyspace.
+    pub fn with_strong(
+        mut self,
+        ids: impl IntoIterator<Item = KeyspaceId>,
+    ) -> Result<Self, CatalogError> {
+        self.strong = ids.into_iter().collect();
+        let is_lww = |id: &KeyspaceId| self.by_id(*id).is_some_and(|it| it.mode == Mode::Lww);
+        match self.strong.iter().all(is_lww) {
+            true => Ok(self),
+            false => Err(CatalogError::Unfit { what: "a strong keyspace has another mode" }),
+        }
+    }
+
+    /// Whether any keyspace is strong.
+    pub(crate) fn has_strong(&self) -> bool {
+        !self.strong.is_empty()
+    }
+
+    pub(super) fn create_strong(
+        &self,
+        name: &Arc<str>,
+        ttl_ms: Option<u64>,
+        pair_bytes: Option<u32>,
+    ) -> Result<(Self, Keyspace), CatalogError> {
+        let mut plain = self.clone();
+        if self.by_name(name).is_some_and(|existing| !plain.strong.remove(&existing.id)) {
+            return Err(CatalogError::Exists { name: name.to_string() });
+        }
+        let (name, settings) = (Arc::clone(name), Settings::strong(ttl_ms));
+        let create = CatalogChange::Create { name, mode: Mode::Lww, settings };
+        let (mut next, keyspace) = plain.define(&create, Some(pair_bytes))?;
+        next.strong.insert(keyspace.id);
+        Ok((next, keyspace))
+    }
+
+    /// Checks the altered settings of a keyspace, if it is strong.
+    pub(super) fn check_strong(&self, keyspace: &Keyspace) -> Result<(), CatalogError> {
+        let settings = keyspace.settings;
+        match self.is_strong(keyspace.id) && settings != Settings::strong(settings.ttl_ms) {
+            true => Err(CatalogError::StrongSettings { name: keyspace.name.to_string() }),
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! The receipts in a strong record: the ids and results of recent updates, so that a retry returns
+//! the first result instead of running again.
+//!
+//! ```text
+//! nothing, or: evicted (8, BE) | lost (8, BE) | receipts, oldest first
+//! receipt: id (8, BE) | version (8, BE) | status, + 0x80 for a retry | length (4, BE) | output
+//! ```
+
+use bytes::{Buf, BufMut, Bytes};
+use kvorum_vclock::Timestamp;
+
+use super::attempts::{ATTEMPTS_KEPT_MS, MAX_ATTEMPTS};
+use crate::strong::update::Status;
+
+/// The maximum number of receipts of retries. They are never evicted early, because the first
+/// attempt may still be on its way.
+const MAX_RETRIES: usize = 128;
+const RETRY: u8 = 0x80;
+const PREFIX: usize = 8 + 8;
+const RECEIPT_BYTES: usize = 8 + 8 + 1 + 4;
+
+/// The result of one update with an id.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Receipt {
+    pub(crate) id: u64,
+    /// The version that the update wrote, or would have written.
+    pub(crate) version: Timestamp,
+    pub(crate) status: Status,
+    pub(crate) output: Bytes,
+    /// Whether a retry ran the update.
+    pub(crate) is_retry: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Receipts {
+    kept: Vec<Receipt>,
+    /// The version of the newest receipt that was removed.
+    pub(crate) evicted: Timestamp,
+    /// The version of the newest one that the record's leader does not have in memory either.
+    pub(crate) lost: Timestamp,
+}
+
+impl Receipts {
+    pub(crate) fn get(&self, id: u64) -> Option<&Receipt> {
+        self.kept.iter().find(|receipt| receipt.id == id)
+    }
+
+    pub(crate) fn add(&mut self, receipt: Receipt) {
+        self.kept.push(receipt);
+    }
+
+    pub(crate) fn has_room_for_retry(&self) -> bool {
+        self.kept.iter().filter(|receipt| receipt.is_retry).count() < MAX_RETRIES
+    }
+
+    /// Drops the receipts that are too old for any retry at the time `now`.
+    pub(crate) fn expire(&mut self, now: Timestamp) {
+        let is_old = |at: Timestamp| at.millis().saturating_add(ATTEMPTS_KEPT_MS) < now.millis();
+        for receipt in self.kept.extract_if(.., |receipt| is_old(receipt.version)) {
+            self.lost = self.lost.max(receipt.version);
+        }
+        self.evicted = self.evicted.max(self.lost);
+    }
+
+    /// Removes and returns the oldest receipts of first attempts beyond the limit.
+    pub(crate) fn evict(&mut self) -> Vec<Receipt> {
+        let first_attempts = self.kept.iter().filter(|receipt| !receipt.is_retry).count();
+        let excess = first_attempts.saturating_sub(MAX_ATTEMPTS);
+        let evicted: Vec<_> = self.kept.extract_if(.., |it| !it.is_retry).take(excess).collect();
+        self.evicted = evicted.iter().map(|it| it.version).fold(self.evicted, Timestamp::max);
+        evicted
+    }
+
+    /// The length of the encoding, at most.
+    pub(super) fn bytes(&self) -> usize {
+        PREFIX + self.kept.iter().map(|it| RECEIPT_BYTES + it.output.len()).sum::<usize>()
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        if *self == Self::default() {
+            return;
+        }
+        out.put_u64(self.evicted.to_bits());
+        out.put_u64(self.lost.to_bits());
+        for Receipt { id, version, status, output, is_retry } in &self.kept {
+            out.put_u64(*id);
+            out.put_u64(version.to_bits());
+            out.put_u8(*status as u8 | if *is_retry { RETRY } else { 0 });
+            out.put_u32(u32::try_from(output.len()).expect("an output fits in a message"));
+            out.put_slice(output);
+        }
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        if bytes.is_empty() {
+            return Some(Self::default());
+        }
+        // One copy for all outputs, which must not keep the record's value alive.
+        let bytes = Bytes::copy_from_slice(bytes);
+        let (mut prefix, mut rest) = bytes.split_at_checked(PREFIX)?;
+        let [evicted, lost] = [prefix.get_u64(), prefix.get_u64()].map(Timestamp::from_bits);
+        let mut kept = Vec::with_capacity(rest.len() / RECEIPT_BYTES + 1);
+        while !rest.is_empty() {
+            let (receipt, output) = take(&mut rest)?;
+            kept.push(Receipt { output: bytes.slice_ref(output), ..receipt });
+        }
+        Some(Self { kept, evicted, lost })
+    }
+
+    pub(super) fn are_valid(bytes: &[u8]) -> bool {
+        let Some(mut rest) = bytes.get(PREFIX..) else { return bytes.is_empty() };
+        while !rest.is_empty() {
+            if take(&mut rest).is_none() {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// The version of the newest encoded receipt.
+    pub(super) fn newest(bytes: &[u8]) -> Option<Timestamp> {
+        let mut rest = bytes.get(PREFIX..)?;
+        core::iter::from_fn(|| take(&mut rest)).map(|(receipt, _)| receipt.version).max()
+    }
+}
+
+/// Decodes the next receipt, and returns its output separately.
+fn take<'a>(bytes: &mut &'a [u8]) -> Option<(Receipt, &'a [u8])> {
+    let mut fixed = bytes.split_off(..RECEIPT_BYTES)?;
+    let (id, version) = (fixed.get_u64(), Timestamp::from_bits(fixed.get_u64()));
+    let flags = fixed.get_u8();
+    let (status, is_retry) = (Status::from_number(flags & !RETRY)?, flags & RETRY != 0);
+    let output = bytes.split_off(..fixed.get_u32() as usize)?;
+    Some((Receipt { id, version, status, output: Bytes::new(), is_retry }, output))
+}

@@ -1,0 +1,15 @@
+//! Operations on strong keyspaces, whose keys are linearizable registers.
+//!
+//! Gets, puts, deletes and scans are the usual [`Operation`](crate::Operation)s. An [`Update`] is a
+//! read-modify-write: submit [`Update::into_operation`], and pass the response to
+//! [`Updated::from_response`]. `docs/internals/strong.md` explains the protocol.
+
+pub(crate) mod command;
+pub(crate) mod update;
+
+pub use command::{Updated, is_update};
+pub use kvorum_register::Ballot;
+pub use update::{Condition, Expiry, Update};
+
+/// The first peer protocol with strong keyspaces.
+pub const STRONG_PROTOCOL: u32 = 11;
