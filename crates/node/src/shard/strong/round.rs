@@ -362,7 +362,8 @@ impl InFlight for Round {
         };
         let agrees = match (Reply::from_message(response), &mut poll.stage) {
             (Some(Reply::Refused(term)), _) => {
-                return drop(common.with_register(partition, |it, out| it.promise(term, out)));
+                common.with_register(partition, |it, out| it.promise(term, out));
+return;
             }
             (Some(Reply::Record(record)), Stage::Preparing(newest)) => {
                 // A pending replica's record may be a leftover.
