@@ -172,7 +172,7 @@ impl Common {
                     self.on_pulled(partition, &pull);
                 }
                 Effect::Pull(pull) => {
-                    self.then(Next::Repair(Outcome::Pull(partition, Source::Checkpoint(pull))))
+                    self.then(Next::Repair(Outcome::Pull(partition, Source::Checkpoint(pull))));
                 }
                 other => unreachable!("unknown checkpoint effect {other:?}"),
             }

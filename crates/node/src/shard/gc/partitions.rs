@@ -179,7 +179,8 @@ impl Common {
     /// The rules for changes to the keys of a partition.
     pub(in crate::shard) fn rules(&self, partition: PartitionId) -> Rules {
         let Some(state) = self.gc.get(partition) else { return Rules::default() };
-        let strong_floor = self.register(partition).map(|it| it.floor()).unwrap_or_default();
+        let strong_floor =
+            self.register(partition).map(kvorum_register::Replica::floor).unwrap_or_default();
         let rules = Rules { is_incomplete: !state.is_complete, strong_floor, ..Rules::default() };
         let Some(times) = self.view.gc() else { return rules };
         // The stored floor of an incomplete replica says nothing about its data.
@@ -300,7 +301,8 @@ impl Common {
     }
 
     fn save_marks(&mut self, partition: PartitionId, may_have_garbage: bool) {
-        let strong = self.register(partition).map(|it| it.marks()).unwrap_or_default();
+        let strong =
+            self.register(partition).map(kvorum_register::Replica::marks).unwrap_or_default();
         let Some(state) = self.gc.get_mut(partition) else { return };
         state.stored_flag = Some(may_have_garbage);
         let stored = StoredMarks { marks: state.replica.marks(), may_have_garbage, strong };

@@ -33,7 +33,8 @@ impl Voter {
         common: &Common,
         (storage_id, partition): (KeyspaceId, PartitionId),
     ) -> Self {
-        let floor = common.register(partition).map_or(Ballot::ZERO, |it| it.floor());
+        let floor =
+            common.register(partition).map_or(Ballot::ZERO, kvorum_register::Replica::floor);
         Self { storage_id, partition, row: common.view.row_version(partition), floor }
     }
 
@@ -220,10 +221,10 @@ impl InFlight for KeyRead {
         match found {
             Err(error) => return self.fail(common, &error),
             Ok(_) if !self.voter.is_current(common) => {
-                common.send(shard, Message::RowChanged { op })
+                common.send(shard, Message::RowChanged { op });
             }
             Ok(record) if self.term.is_some() => {
-                common.reply(self.requester, Reply::Record(record))
+                common.reply(self.requester, Reply::Record(record));
             }
             Ok(record) => {
                 let vote = self.voter.vote(common, record.as_ref());

@@ -146,7 +146,7 @@ impl Common {
         election.waiting.extend(waiter);
         if now >= election.campaign_at {
             election.campaign_at = now + CAMPAIGN_INTERVAL + CAMPAIGN_INTERVAL * jitter / 256;
-            self.with_register(partition, |register, out| register.campaign(out));
+            self.with_register(partition, kvorum_register::Replica::campaign);
         }
     }
 

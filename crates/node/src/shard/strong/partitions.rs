@@ -177,7 +177,7 @@ impl Common {
             Timestamp::from_parts(step.max(unix_ms.saturating_add(CEILING_AHEAD_MS)), 0).to_bits()
         };
         self.with_register(partition, |it, out| {
-            it.observe_version(version.to_bits(), reserve, out)
+            it.observe_version(version.to_bits(), reserve, out);
         });
     }
 

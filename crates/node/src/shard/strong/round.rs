@@ -363,7 +363,7 @@ impl InFlight for Round {
         let agrees = match (Reply::from_message(response), &mut poll.stage) {
             (Some(Reply::Refused(term)), _) => {
                 common.with_register(partition, |it, out| it.promise(term, out));
-return;
+                return;
             }
             (Some(Reply::Record(record)), Stage::Preparing(newest)) => {
                 // A pending replica's record may be a leftover.

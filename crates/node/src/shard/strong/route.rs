@@ -234,7 +234,7 @@ impl InFlight for Route {
     fn on_child_result(&mut self, common: &mut Common, result: ChildResult) {
         match result {
             ChildResult::LeaderChanged if matches!(self.stage, Stage::Searching) => {
-                common.restart()
+                common.restart();
             }
             ChildResult::Job(JobResult::Done(result)) => self.on_outcome(common, result),
             ChildResult::Job(JobResult::NotRun) => common.restart(),
