@@ -13,3 +13,4 @@ mod replication;
 mod resources;
 mod security;
 mod storage;
+mod strong;

@@ -5,7 +5,8 @@
 //! This file dispatches the inputs. Each kind of operation has its own type (`in_flight`):
 //! `coordinator` runs client requests, `replica` serves other coordinators, `store` merges and
 //! persists records, `hints` and `repair` restore missed writes, `gc` purges tombstones, and
-//! `strong` runs strong keyspaces. They share `common`. The shard performs no I/O and reads no clock.
+//! `strong` runs strong keyspaces. They share `common`. The shard performs no I/O and reads no
+//! clock.
 
 mod admission;
 mod clock;

@@ -168,7 +168,8 @@ impl Record {
     }
 
     /// Calls `take` with the encoded dots of the versions. Replicas with the same versions yield
-    /// the same bytes, even if their attempts or contexts differ. A strong record yields its ballot.
+    /// the same bytes, even if their attempts or contexts differ. A strong record yields its
+    /// ballot.
     pub(crate) fn with_dots<T>(&self, take: impl FnOnce(&[u8]) -> T) -> T {
         if let Some(ballot) = self.ballot_bytes() {
             return take(ballot);

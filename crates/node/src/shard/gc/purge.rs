@@ -17,7 +17,8 @@ use crate::{KeyRange, KeyspaceId, Op, Record, StoredKey};
 
 /// Maximum number of keys in one step. They share a sync of the log.
 const MAX_KEYS: usize = 1024;
-/// Maximum number of expired strong keys that are deleted at the same time, and the timeout of each.
+/// Maximum number of expired strong keys that are deleted at the same time, and the timeout of
+/// each.
 const MAX_EXPIRING: usize = 64;
 const EXPIRY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -141,8 +142,9 @@ impl Purge {
 }
 
 impl Common {
-    /// Handles a strong record that a purge has kept. If it is due, it waits for its leader: a value
-    /// to be deleted, and a tombstone for a checkpoint. It is tried again once the floor has risen.
+    /// Handles a strong record that a purge has kept. If it is due, it waits for its leader: a
+    /// value to be deleted, and a tombstone for a checkpoint. It is tried again once the floor has
+    /// risen.
     pub(in crate::shard) fn postpone_purge(
         &mut self,
         key: &StoredKey,

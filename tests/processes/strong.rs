@@ -1,0 +1,5 @@
+//! Strong keyspaces: compare-and-set, counters and locks.
+
+mod commands;
+mod faults;
+mod protocol;
