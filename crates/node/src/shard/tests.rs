@@ -17,4 +17,5 @@ mod repair;
 mod replica;
 mod replica_sets;
 mod store;
+mod strong;
 mod truncation;

@@ -1,0 +1,5 @@
+//! Strong keyspaces on connected shards. `cluster` is the harness, in which a test decides what
+//! arrives, what is durable, and what each node believes.
+
+mod cluster;
+mod operations;

@@ -1,0 +1,148 @@
+//! The messages between the shards, and the rules that drop or hold them.
+
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use super::Cluster;
+use crate::shard::Input;
+use crate::shard::strong::is_partition_key;
+use crate::{HINTS_KEYSPACE, Message, NodeId, PeerShard, RowVersion, ShardIndex};
+
+/// The purpose of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in super::super) enum Kind {
+    /// A command on its way to the leader.
+    Forward,
+    /// A request for one key's promise and record.
+    Prepare,
+    Vote,
+    Accept,
+    /// Elections, probes and checkpoints.
+    Partition,
+    /// A request of anti-entropy, streaming or a leader's pull.
+    Pull,
+    /// Any other request.
+    Other,
+    Response,
+}
+
+#[derive(Clone, Debug)]
+pub(in super::super) struct Packet {
+    pub(in super::super) from: u64,
+    pub(in super::super) to: u64,
+    pub(in super::super) kind: Kind,
+    pub(in super::super) message: Message,
+    row: RowVersion,
+    until: Duration,
+    due: Duration,
+}
+
+type Rule = Box<dyn Fn(&Packet) -> bool>;
+
+#[derive(Default)]
+pub(in super::super) struct Network {
+    /// The time that each message takes.
+    pub(in super::super) latency: Duration,
+    /// Every message that was sent.
+    pub(in super::super) log: Vec<Packet>,
+    /// The messages that a rule has held.
+    pub(in super::super) held: Vec<Packet>,
+    in_flight: VecDeque<Packet>,
+    drops: Vec<Rule>,
+    holds: Vec<Rule>,
+}
+
+fn kind_of(message: &Message) -> Kind {
+    match message {
+        Message::Forward { .. } => Kind::Forward,
+        Message::Write { record, .. } if record.is_strong() => Kind::Accept,
+        Message::Write { key, .. } if is_partition_key(key) => Kind::Partition,
+        Message::Write { key, record, .. } if key.keyspace() != HINTS_KEYSPACE => {
+            let value = record.versions().next().and_then(|version| version.value);
+            match value.as_deref() {
+                Some([5, ..]) => Kind::Prepare,
+                Some([6]) => Kind::Vote,
+                _ => Kind::Other,
+            }
+        }
+        Message::Compare { .. } | Message::Fetch { .. } => Kind::Pull,
+        message if message.is_request() => Kind::Other,
+        _ => Kind::Response,
+    }
+}
+
+impl Packet {
+    /// Whether the message goes from or to a node.
+    pub(in super::super) fn touches(&self, node: u64) -> bool {
+        self.from == node || self.to == node
+    }
+}
+
+impl Network {
+    pub(super) fn send(
+        &mut self,
+        now: Duration,
+        (from, to): (u64, u64),
+        row: RowVersion,
+        until: Duration,
+        message: Message,
+    ) {
+        let (kind, due) = (kind_of(&message), now + self.latency);
+        let packet = Packet { from, to, kind, message, row, until, due };
+        self.log.push(packet.clone());
+        if self.holds.iter().any(|rule| rule(&packet)) {
+            self.held.push(packet);
+        } else if !self.drops.iter().any(|rule| rule(&packet)) {
+            self.in_flight.push_back(packet);
+        }
+    }
+
+    /// When the next message arrives.
+    pub(super) fn next(&self, now: Duration) -> Option<Duration> {
+        self.in_flight.iter().map(|packet| packet.due).filter(|due| *due > now).min()
+    }
+}
+
+impl Cluster {
+    /// Silently drops the matching messages that are sent from now on, unless they are held.
+    pub(in super::super) fn drop_if(&mut self, rule: impl Fn(&Packet) -> bool + 'static) {
+        self.network.drops.push(Box::new(rule));
+    }
+
+    /// Holds the matching messages that are sent from now on, until they are released.
+    pub(in super::super) fn hold_if(&mut self, rule: impl Fn(&Packet) -> bool + 'static) {
+        self.network.holds.push(Box::new(rule));
+    }
+
+    /// Removes all rules. Held messages stay held.
+    pub(in super::super) fn heal(&mut self) {
+        self.network.drops.clear();
+        self.network.holds.clear();
+    }
+
+    /// Delivers the matching held messages, and runs.
+    pub(in super::super) fn release(&mut self, rule: impl Fn(&Packet) -> bool) {
+        let Network { held, in_flight, .. } = &mut self.network;
+        let before = held.len();
+        in_flight.extend(held.extract_if(.., |packet| rule(packet)));
+        assert!(held.len() < before, "no such message is held: {held:#?}");
+        self.run();
+    }
+
+    /// Delivers the oldest message that is due. Returns whether there was one.
+    pub(super) fn deliver_next(&mut self) -> bool {
+        let is_due = |it: &Packet| it.due <= self.elapsed && !self.at(it.to).is_paused;
+        let next = self.network.in_flight.iter().position(is_due);
+        let Some(packet) = next.and_then(|at| self.network.in_flight.remove(at)) else {
+            return false;
+        };
+        let Packet { from, to, message, row, until, .. } = packet;
+        if !self.at(to).is_dead {
+            let from = PeerShard { node: NodeId(from), shard: ShardIndex(0) };
+            self.handle(to, Input::Peer { from, row, until, message });
+        } else if message.is_request() {
+            self.handle(from, Input::Unsent { to: NodeId(to), op: message.op() });
+        }
+        true
+    }
+}
