@@ -156,6 +156,8 @@ impl Idempotency {
             Operation::Get(_) | Operation::Scan(_) => return Idempotency::Read,
             Operation::Put(put) => put.attempt,
             Operation::Delete(delete) => delete.attempt,
+            Operation::CompareAndSet(update) => update.attempt,
+            Operation::Increment(update) => update.attempt,
         };
         if attempt.is_some() { Idempotency::WriteWithId } else { Idempotency::Write }
     }
@@ -188,6 +190,8 @@ fn request(
         Operation::Scan(scan) => (None, &mut scan.timeout_ms),
         Operation::Put(put) => (put.attempt.as_mut(), &mut put.timeout_ms),
         Operation::Delete(delete) => (delete.attempt.as_mut(), &mut delete.timeout_ms),
+        Operation::CompareAndSet(update) => (update.attempt.as_mut(), &mut update.timeout_ms),
+        Operation::Increment(update) => (update.attempt.as_mut(), &mut update.timeout_ms),
     };
     *node_timeout = timeout_ms(timeout);
     if let Some(attempt) = attempt {
@@ -325,6 +329,8 @@ fn response_matcher(request: &Operation) -> fn(&Answer) -> bool {
         Operation::Put(_) => |answer| matches!(answer, Answer::Put(_)),
         Operation::Delete(_) => |answer| matches!(answer, Answer::Delete(_)),
         Operation::Scan(_) => |answer| matches!(answer, Answer::Scan(_)),
+        Operation::CompareAndSet(_) => |answer| matches!(answer, Answer::CompareAndSet(_)),
+        Operation::Increment(_) => |answer| matches!(answer, Answer::Increment(_)),
     }
 }
 

@@ -23,6 +23,8 @@ fn attempts(fake: &Fake) -> Vec<Option<v1::Attempt>> {
     let attempt = |operation: &Operation| match operation {
         Operation::Put(put) => Some(put.attempt),
         Operation::Delete(delete) => Some(delete.attempt),
+        Operation::CompareAndSet(update) => Some(update.attempt),
+        Operation::Increment(update) => Some(update.attempt),
         Operation::Get(_) | Operation::Scan(_) => None,
     };
     fake.log().operations().filter_map(attempt).collect()

@@ -237,6 +237,8 @@ pub(crate) fn done(operation: &Operation) -> Answer {
         }),
         Operation::Delete(_) => Answer::Delete(v1::DeleteResponse::default()),
         Operation::Scan(_) => Answer::Scan(v1::ScanResponse::default()),
+        Operation::CompareAndSet(_) => Answer::CompareAndSet(v1::CompareAndSetResponse::default()),
+        Operation::Increment(_) => Answer::Increment(v1::IncrementResponse::default()),
     }
 }
 

@@ -57,7 +57,7 @@ async fn each_request_carries_its_quorum_type() {
             Operation::Get(get) => get.consistency(),
             Operation::Put(put) => put.consistency(),
             Operation::Delete(delete) => delete.consistency(),
-            Operation::Scan(_) => panic!("{log:?}"),
+            _ => panic!("{log:?}"),
         })
         .collect();
     let thrice = |consistency| [consistency; 3];

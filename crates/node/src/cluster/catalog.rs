@@ -171,7 +171,7 @@ pub struct Alteration {
 #[non_exhaustive]
 pub enum CatalogError {
     /// There is no such mode.
-    #[error("there is no mode `{name}`; use lww or causal")]
+    #[error("there is no mode `{name}`; use lww, causal or strong")]
     UnknownMode {
         /// The unrecognised name.
         name: String,

@@ -8,6 +8,7 @@ mod layout;
 mod security;
 #[cfg(test)]
 mod tests;
+mod truncate;
 mod verify;
 mod watch_status;
 

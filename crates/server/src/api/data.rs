@@ -8,7 +8,9 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use kvorum_node::{Failure, FailureKind, Keyspace, Now, Operation, Request, View};
+use bytes::Bytes;
+use kvorum_node::strong::{Update, is_update};
+use kvorum_node::{Attempt, Failure, FailureKind, Keyspace, Now, Operation, Request, View};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
@@ -30,15 +32,40 @@ pub(crate) struct ClientRequest {
     pub(crate) keyspace: String,
     pub(crate) timeout: Duration,
     pub(crate) operation: Operation,
+    /// The name of the action, if this is an update. An update's operation is a put with a special
+    /// context, so only this tells it from a client's put that imitates one.
+    update: Option<&'static str>,
 }
 
 impl ClientRequest {
+    /// A request that is not an update.
+    pub(crate) fn new(keyspace: String, timeout: Duration, operation: Operation) -> Self {
+        Self { keyspace, timeout, operation, update: None }
+    }
+
+    /// A read-modify-write in a strong keyspace.
+    pub(crate) fn update(
+        keyspace: String,
+        timeout: Duration,
+        key: Bytes,
+        update: Update,
+        attempt: Option<Attempt>,
+    ) -> Self {
+        let name = if matches!(update, Update::Increment { .. }) { "increment" } else { "cas" };
+        let operation = update.into_operation(key, attempt);
+        Self { keyspace, timeout, operation, update: Some(name) }
+    }
+
+    pub(super) fn is_update(&self) -> bool {
+        self.update.is_some()
+    }
+
     pub(super) fn action(&self) -> Action<'_> {
         let (name, right) = match self.operation {
             Operation::Get { .. } => ("get", Right::Read),
             Operation::Scan(_) => ("scan", Right::Read),
             Operation::Why { .. } => ("why", Right::Read),
-            Operation::Put { .. } => ("put", Right::Write),
+            Operation::Put { .. } => (self.update.unwrap_or("put"), Right::Write),
             Operation::Delete { .. } => ("delete", Right::Write),
         };
         Action::new(name, right).on_keyspace(&self.keyspace)
@@ -46,6 +73,20 @@ impl ClientRequest {
 
     pub(super) fn resolve(self, view: &View) -> Result<Request, Failure> {
         let keyspace = keyspace(view, &self.keyspace)?.id;
+        if let Operation::Put { context, .. } | Operation::Delete { context, .. } = &self.operation
+            && !context.is_empty()
+            && !self.is_update()
+        {
+            let invalid = |why| Err(Failure::new(FailureKind::Invalid, why));
+            if view.catalog.is_strong(keyspace) {
+                return invalid(
+                    "a strong keyspace takes no causal context; omit it, or use compare-and-set",
+                );
+            }
+            if is_update(&self.operation) {
+                return invalid("the causal context is malformed; pass one that a get returned");
+            }
+        }
         Ok(Request { keyspace, timeout: self.timeout, operation: self.operation })
     }
 }
@@ -144,6 +185,13 @@ impl<'a> Turn<'a> {
         self.shard.reserve(self.session, id, kind, bytes, self.now.elapsed)
     }
 
+    /// The bytes to reserve for the reply to a compare-and-set, which can carry the current value
+    /// and is never discarded. Few replies are that large, so this is a part of the entry limit.
+    pub(crate) fn comparison_bytes(&self, keyspace: &str) -> usize {
+        const PART: usize = 8;
+        pair_bytes(self.shard, self.principal, keyspace) / PART
+    }
+
     /// Authorises a request and routes it to the shard that owns its key.
     pub(crate) fn submit(&mut self, ticket: Ticket, request: ClientRequest, deadline: Duration) {
         match self.principal.admit(&request, self.now) {
@@ -198,12 +246,14 @@ pub(crate) fn is_draining() -> bool {
 /// The maximum entry size of a keyspace: key plus value. It is the cluster's limit for a keyspace
 /// that the client may not see.
 pub(crate) fn max_pair_bytes(principal: &Principal, keyspace: &str) -> usize {
-    shard_loop::with(|shard| {
-        let catalog = &shard.view().catalog;
-        let keyspace = catalog.by_name(keyspace).filter(|it| principal.may_see(&it.name));
-        let own = keyspace.and_then(|keyspace| catalog.pair_bytes(keyspace.id));
-        own.map_or_else(|| shard.pair_bytes(), |bytes| bytes as usize)
-    })
+    shard_loop::with(|shard| pair_bytes(shard, principal, keyspace))
+}
+
+fn pair_bytes(shard: &ShardLoop, principal: &Principal, keyspace: &str) -> usize {
+    let catalog = &shard.view().catalog;
+    let keyspace = catalog.by_name(keyspace).filter(|it| principal.may_see(&it.name));
+    let own = keyspace.and_then(|keyspace| catalog.pair_bytes(keyspace.id));
+    own.map_or_else(|| shard.pair_bytes(), |bytes| bytes as usize)
 }
 
 /// Looks up a keyspace by name.

@@ -2,15 +2,20 @@
 //! saved state and the `Admin` service share these messages.
 
 use kvorum_node::{
-    Alteration, Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceChange, KeyspaceId, Mode,
-    Secret, Settings,
+    Alteration, Catalog, CatalogChange, CatalogError, Consistency, Keyspace, KeyspaceChange,
+    KeyspaceId, KeyspaceMode, Mode, Secret, Settings,
 };
+use kvorum_quorum::Level;
 use kvorum_wire::v1;
 
 use crate::codec::client::{
     consistency_from_wire, consistency_to_wire, level_from_wire, level_to_wire,
 };
 use crate::codec::security::{security_from_wire, security_to_wire};
+
+/// The mode of a strong keyspace. Nodes that predate it reject a catalog that has one, and clients
+/// treat modes as text.
+const STRONG: &str = "strong";
 
 /// Why a message is not a valid keyspace, catalog or catalog change.
 #[derive(Debug, thiserror::Error)]
@@ -27,6 +32,12 @@ pub(crate) enum BadCatalog {
          `consistency` and `max_pair_bytes` can"
     )]
     Field(String),
+    /// A new strong keyspace has consistency settings of its own.
+    #[error(
+        "a strong keyspace always uses a strict quorum of all replicas; omit the consistency \
+         levels, their minimums and the sloppy quorum"
+    )]
+    StrongSettings,
     /// The secret has the wrong length.
     #[error("its secret has {0} bytes, not 32")]
     Secret(usize),
@@ -39,15 +50,16 @@ pub(crate) enum BadCatalog {
 }
 
 /// Encodes a keyspace without its replication factor, which belongs to the layout.
-pub(crate) fn keyspace_to_wire(keyspace: &Keyspace) -> v1::Keyspace {
+pub(crate) fn keyspace_to_wire(catalog: &Catalog, keyspace: &Keyspace) -> v1::Keyspace {
     let Keyspace { id, name, mode, settings } = keyspace;
+    let mode = if catalog.is_strong(*id) { KeyspaceMode::Strong } else { (*mode).into() };
     v1::Keyspace { id: id.0, mode: mode.to_string(), ..settings_to_wire(name, settings) }
 }
 
 fn keyspace_from_wire(keyspace: &v1::Keyspace) -> Result<Keyspace, BadCatalog> {
     Ok(Keyspace {
         id: KeyspaceId(keyspace.id),
-        mode: keyspace.mode.parse()?,
+        mode: if keyspace.mode == STRONG { Mode::Lww } else { keyspace.mode.parse()? },
         settings: settings_from_wire(keyspace)?,
         name: keyspace.name.as_str().into(),
     })
@@ -87,10 +99,25 @@ fn settings_from_wire(keyspace: &v1::Keyspace) -> Result<Settings, BadCatalog> {
 
 /// Decodes a request to create a keyspace. An empty mode selects the default.
 pub(crate) fn creation_from_wire(keyspace: v1::Keyspace) -> Result<KeyspaceChange, BadCatalog> {
+    if keyspace.mode == STRONG {
+        return strong_creation_from_wire(keyspace);
+    }
     let mode = if keyspace.mode.is_empty() { Mode::default() } else { keyspace.mode.parse()? };
     let settings = settings_from_wire(&keyspace)?;
     let change = CatalogChange::Create { name: keyspace.name.into(), mode, settings };
     Ok(KeyspaceChange::Define { change, pair_bytes: Some(keyspace.max_pair_bytes) })
+}
+
+/// Accepts the settings that a strong keyspace has anyway, so that a listed one can be recreated.
+fn strong_creation_from_wire(keyspace: v1::Keyspace) -> Result<KeyspaceChange, BadCatalog> {
+    let Settings { read, write, min_read, min_write, ttl_ms, .. } = settings_from_wire(&keyspace)?;
+    let has_level = [read, write].into_iter().flatten().any(|level| level != Level::Quorum);
+    let is_sloppy = consistency_from_wire(keyspace.consistency) == Ok(Some(Consistency::Sloppy));
+    if has_level || is_sloppy || min_read.max(min_write) > 1 {
+        return Err(BadCatalog::StrongSettings);
+    }
+    let (name, pair_bytes) = (keyspace.name.into(), keyspace.max_pair_bytes);
+    Ok(KeyspaceChange::CreateStrong { name, ttl_ms, pair_bytes })
 }
 
 /// Decodes a request to alter the given fields of a keyspace.
@@ -120,7 +147,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
     let to_wire = |keyspace: &Keyspace| v1::Keyspace {
         max_pair_bytes: catalog.pair_bytes(keyspace.id),
         storage_id: catalog.storage_id(keyspace.id).filter(|id| *id != keyspace.id).map(|id| id.0),
-        ..keyspace_to_wire(keyspace)
+        ..keyspace_to_wire(catalog, keyspace)
     };
     v1::Catalog {
         version: catalog.version(),
@@ -146,18 +173,17 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     let all = || catalog.keyspaces.iter().map(|it| (KeyspaceId(it.id), it));
     let storage_ids = all().filter_map(|(id, it)| Some((id, KeyspaceId(it.storage_id?))));
     let limits = all().filter_map(|(id, it)| Some((id, it.max_pair_bytes?)));
+    let strong = all().filter(|(_, it)| it.mode == STRONG).map(|(id, _)| id);
     let keyspaces = all().map(|(_, it)| keyspace_from_wire(it)).collect::<Result<_, _>>()?;
     let decoded = Catalog::from_parts(catalog.version, secret, catalog.next_id, keyspaces)?;
+    let decoded = decoded.with_strong(strong)?;
     let decoded = decoded.with_security(security_from_wire(catalog.security)?.into());
     Ok(decoded.with_storage_ids(catalog.storage_counter, storage_ids)?.with_pair_bytes(limits)?)
 }
 
 #[cfg(test)]
 mod tests {
-    use kvorum_quorum::Level;
     use prost::Message;
-
-    use kvorum_node::Consistency;
 
     use super::*;
 
@@ -172,6 +198,10 @@ mod tests {
         }
     }
 
+    fn strong() -> v1::Keyspace {
+        v1::Keyspace { name: "bank".to_owned(), mode: STRONG.to_owned(), ..v1::Keyspace::default() }
+    }
+
     fn catalog() -> Catalog {
         let founded = Catalog::found(Secret([8; 32]));
         let create = |name: &str, mode, settings| CatalogChange::Create {
@@ -184,6 +214,7 @@ mod tests {
         let (catalog, _) = catalog.changed(&create("carts", Mode::Causal, settings())).unwrap();
         let (catalog, _) =
             catalog.apply(&KeyspaceChange::Truncate { names: vec!["carts".into()] }).unwrap();
+        let (catalog, _) = catalog.apply(&creation_from_wire(strong()).unwrap()).unwrap();
         let catalog = catalog.with_pair_bytes([(KeyspaceId(1), 4096)]).unwrap();
         catalog.changed(&CatalogChange::Drop { name: "plain".into() }).unwrap().0
     }
@@ -213,7 +244,7 @@ mod tests {
             |wire: &mut v1::Catalog| wire.keyspaces[0].max_pair_bytes = Some(1023),
             |wire: &mut v1::Catalog| wire.keyspaces[1].name = "default".to_owned(),
             |wire: &mut v1::Catalog| wire.keyspaces[1].name = "a/b".to_owned(),
-            |wire: &mut v1::Catalog| wire.keyspaces[1].mode = "strong".to_owned(),
+            |wire: &mut v1::Catalog| wire.keyspaces[1].mode = "unknown".to_owned(),
             |wire: &mut v1::Catalog| wire.keyspaces = vec![wire.keyspaces[0].clone(); 1001],
         ] {
             assert!(matches!(broken(spoil), BadCatalog::Catalog(_)));
@@ -231,7 +262,22 @@ mod tests {
         let keyspace = v1::Keyspace { name: "carts".to_owned(), ..v1::Keyspace::default() };
         let mode = alteration_from_wire(keyspace.clone(), &["mode".to_owned()]);
         assert!(matches!(mode, Err(BadCatalog::Field(field)) if field == "mode"));
-        let strong = v1::Keyspace { mode: "strong".to_owned(), ..keyspace };
-        assert!(matches!(creation_from_wire(strong), Err(BadCatalog::Catalog(_))));
+        let unknown = v1::Keyspace { mode: "unknown".to_owned(), ..keyspace };
+        assert!(matches!(creation_from_wire(unknown), Err(BadCatalog::Catalog(_))));
+    }
+
+    #[test]
+    fn a_strong_keyspace_accepts_only_the_settings_that_it_is_listed_with() {
+        let listed = catalog_to_wire(&catalog()).keyspaces.pop().unwrap();
+        assert_eq!((&*listed.mode, listed.consistency()), (STRONG, v1::Consistency::Strict));
+        assert_eq!(creation_from_wire(listed).unwrap(), creation_from_wire(strong()).unwrap());
+        for keyspace in [
+            v1::Keyspace { read: Some(level_to_wire(Level::One)), ..strong() },
+            v1::Keyspace { write: Some(level_to_wire(Level::All)), ..strong() },
+            v1::Keyspace { min_write: 2, ..strong() },
+            v1::Keyspace { consistency: v1::Consistency::Sloppy.into(), ..strong() },
+        ] {
+            assert!(matches!(creation_from_wire(keyspace), Err(BadCatalog::StrongSettings)));
+        }
     }
 }

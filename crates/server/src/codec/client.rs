@@ -48,7 +48,7 @@ pub(crate) fn delete_from_wire(delete: v1::DeleteRequest) -> Result<Operation, F
     })
 }
 
-fn attempt_from_wire(attempt: v1::Attempt) -> Attempt {
+pub(crate) fn attempt_from_wire(attempt: v1::Attempt) -> Attempt {
     let v1::Attempt { id, retried_after_ms, first_asked } = attempt;
     Attempt { id, retried_after_ms, first_asked: first_asked.map(ActorId) }
 }

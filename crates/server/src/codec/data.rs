@@ -240,6 +240,9 @@ fn forwarded(forward: v1::Forward) -> Result<Request, BadFrame> {
         Wire::Put(put) => put_from_wire(put)?,
         Wire::Delete(delete) => delete_from_wire(delete)?,
         Wire::Scan(_) => return Err(BadFrame("it forwards a scan".to_owned())),
+        Wire::CompareAndSet(_) | Wire::Increment(_) => {
+            return Err(BadFrame("it forwards an update in a client's form".to_owned()));
+        }
     };
     let timeout = Duration::from_millis(forward.timeout_ms.into());
     Ok(Request { keyspace: KeyspaceId(forward.keyspace), timeout, operation })

@@ -12,7 +12,9 @@ mod outcome;
 mod rules;
 mod session;
 mod status;
+mod strong;
 mod unread;
+mod update;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +32,7 @@ use v1::keyspaces_server::KeyspacesServer;
 use v1::kv_server::KvServer;
 use v1::maintenance_server::MaintenanceServer;
 use v1::security_server::SecurityServer;
+use v1::strong_server::StrongServer;
 
 use crate::api::admin::NodeHandle;
 use crate::api::data;
@@ -40,6 +43,7 @@ use cluster_guard::ClusterGuard;
 use kv::KvService;
 use rules::Enforcer;
 use session::SessionStream;
+use strong::StrongService;
 
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
@@ -75,6 +79,7 @@ pub(crate) async fn serve(
     let kv = KvServer::new(KvService::new(process))
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_RESPONSE_BYTES);
+    let strong = StrongServer::new(StrongService).max_decoding_message_size(MAX_REQUEST_BYTES);
     // Each raw TCP session holds a receiver until its last response has been sent.
     let (plain_sessions, is_open) = watch::channel(());
     let plain_guards = (guard.clone(), enforcer.clone());
@@ -102,6 +107,7 @@ pub(crate) async fn serve(
         .layer(MapResponseLayer::new(unread::count_until_sent))
         .layer(MapResponseLayer::new(outcome::mark_rejection))
         .add_service(InterceptedService::new(kv, call_time::note))
+        .add_service(InterceptedService::new(strong, call_time::note))
         .add_service(AdminServer::new(admin.clone()))
         .add_service(KeyspacesServer::new(admin.clone()))
         .add_service(ClusterServer::new(admin.clone()))

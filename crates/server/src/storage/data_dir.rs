@@ -25,6 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use kvorum_node::control::SavedState;
+use kvorum_node::strong::STRONG_PROTOCOL;
 use kvorum_node::{DirectoryId, GC_PROTOCOL, NodeId, SECURITY_PROTOCOL};
 use kvorum_vclock::Timestamp;
 use kvorum_wire::v1;
@@ -57,9 +58,12 @@ const VOLUME_ENTRIES: [&str; 9] = [
     "quota.group",
 ];
 
+/// Format 5 marks a directory whose cluster uses peer protocol 11. Earlier builds would take its
+/// strong records for corruption.
+const FORMAT: u32 = 5;
 /// Format 4 marks a directory whose cluster uses peer protocol 10. Earlier builds would ignore its
 /// users, and serve everybody.
-const FORMAT: u32 = 4;
+const SECURITY_FORMAT: u32 = 4;
 /// Format 3 marks a directory whose cluster uses peer protocol 9. Earlier builds would ignore its
 /// storage ids, and serve truncated data.
 const GC_FORMAT: u32 = 3;
@@ -362,7 +366,8 @@ impl DataDir {
         let accepted = state.votes.as_ref().and_then(|votes| votes.acceptor().accepted());
         let states = state.cluster.iter().chain(accepted.map(|(_, cluster)| cluster));
         match states.map(|cluster| cluster.protocol).max().unwrap_or(0) {
-            SECURITY_PROTOCOL.. => self.raise_format(FORMAT).map_err(io::Error::other)?,
+            STRONG_PROTOCOL.. => self.raise_format(FORMAT).map_err(io::Error::other)?,
+            SECURITY_PROTOCOL => self.raise_format(SECURITY_FORMAT).map_err(io::Error::other)?,
             GC_PROTOCOL => self.raise_format(GC_FORMAT).map_err(io::Error::other)?,
             _ => {}
         }

@@ -83,6 +83,8 @@ fn stamp_start_time(
         Operation::Put(put) => (put.timeout_ms, &mut put.asked_ms),
         Operation::Delete(delete) => (delete.timeout_ms, &mut delete.asked_ms),
         Operation::Scan(scan) => (scan.timeout_ms, &mut scan.asked_ms),
+        Operation::CompareAndSet(update) => (update.timeout_ms, &mut update.asked_ms),
+        Operation::Increment(update) => (update.timeout_ms, &mut update.asked_ms),
     };
     let ms = |span: Duration| i64::try_from(span.as_millis()).unwrap_or(i64::MAX);
     *asked_ms = Some(
@@ -110,6 +112,14 @@ pub(super) fn weight(operation: &Operation) -> usize {
             let after = scan.cursor.as_ref().and_then(|cursor| cursor.after.as_ref());
             scan.keyspace.len() + scan.prefix.len() + after.map_or(0, bytes::Bytes::len)
         }
+        Operation::CompareAndSet(update) => {
+            use kvorum_wire::v1::compare_and_set_request::{Change, Condition};
+            let old =
+                if let Some(Condition::IfValue(it)) = &update.condition { it.len() } else { 0 };
+            let new = if let Some(Change::Set(it)) = &update.change { it.len() } else { 0 };
+            update.keyspace.len() + update.key.len() + old + new
+        }
+        Operation::Increment(update) => update.keyspace.len() + update.key.len(),
     };
     FRAME_BYTES + content
 }

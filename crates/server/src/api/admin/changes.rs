@@ -16,7 +16,7 @@ use super::{Action, Admin, AdminError, NodeHandle, Right};
 use crate::host::random;
 use crate::runtime::control_loop::ControlEvent;
 
-const MAX_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the response to a change waits for all live members to have it, so that a new keyspace
 /// is immediately usable through any node.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -38,21 +38,7 @@ impl Admin {
         })
     }
 
-    /// Removes all keys of the keyspaces. Returns the names of the members that have not confirmed.
-    pub(crate) async fn truncate_keyspaces(
-        &self,
-        names: Vec<Arc<str>>,
-        timeout: Duration,
-    ) -> Result<Vec<String>, AdminError> {
-        if names.is_empty() {
-            return Err(AdminError::invalid("there is nothing to truncate: name a keyspace"));
-        }
-        let version =
-            self.change_catalog(KeyspaceChange::Truncate { names }, timeout).await?.version;
-        Ok(self.node.unconfirmed(version))
-    }
-
-    async fn change_catalog(
+    pub(super) async fn change_catalog(
         &self,
         change: KeyspaceChange,
         timeout: Duration,
@@ -63,6 +49,9 @@ impl Admin {
                 CatalogChange::Alter { name, .. } => ("keyspace.alter", vec![Arc::clone(name)]),
                 CatalogChange::Drop { name } => ("keyspace.drop", vec![Arc::clone(name)]),
             },
+            KeyspaceChange::CreateStrong { name, .. } => {
+                ("keyspace.create", vec![Arc::clone(name)])
+            }
             KeyspaceChange::Truncate { names } => ("keyspace.truncate", names.clone()),
             _ => return Err(AdminError::Internal("the keyspace change has no rule".to_owned())),
         };

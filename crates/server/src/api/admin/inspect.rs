@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_node::{
-    Agreement, Explanation, Failure, FailureKind, Mode, Operation, PurgeWait, Response, merge,
-    purge_waits,
+    Agreement, Explanation, Failure, FailureKind, KeyspaceMode, Operation, PurgeWait, Response,
+    merge, purge_waits,
 };
 use kvorum_ring::Token;
 
@@ -23,11 +23,12 @@ impl Admin {
         keyspace: String,
         key: Bytes,
         timeout: Duration,
-    ) -> Result<(Explanation, Vec<Agreement>, Mode), AdminError> {
+    ) -> Result<(Explanation, Vec<Agreement>, KeyspaceMode), AdminError> {
         let view = self.authorize(Action::new("why", Right::Read).on_keyspace(&keyspace))?.view();
         let partition = layout_of(&view)?.partitions().of(Token::of(&key));
-        let mode = data::keyspace(&view, &keyspace)?.mode;
-        let request = ClientRequest { keyspace, timeout, operation: Operation::Why { key } };
+        let found = data::keyspace(&view, &keyspace)?;
+        let mode = view.catalog.mode(found.id).unwrap_or(found.mode.into());
+        let request = ClientRequest::new(keyspace, timeout, Operation::Why { key });
         let reply = data::call(&mut self.principal.clone(), RequestKind::Get, |turn| {
             Ok((request, turn.now().saturating_add(timeout)))
         });

@@ -186,7 +186,7 @@ async fn every_action_checks_its_right_before_it_reaches_the_node() {
         context: Default::default(),
         copy: None,
     };
-    let request = |operation| ClientRequest { keyspace: "missing".into(), timeout, operation };
+    let request = |operation| ClientRequest::new("missing".into(), timeout, operation);
     let errors = [
         not_monitor.status().await.err(),
         not_monitor.watch_status().err(),

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use kvorum_auth::Security;
 use kvorum_auth::rate::Exceeded;
+use kvorum_node::strong::{Updated, is_update};
 use kvorum_node::{FailureKind, Now, Operation, Response};
 
 use super::allowances::Allowance;
@@ -65,12 +66,14 @@ impl Meter {
             }
             return Err(refusal);
         }
-        let allowance = self.allowance.as_ref().filter(|_| !request.operation.is_write()).cloned();
+        let is_update = request.is_update();
+        let returns_data = is_update || !request.operation.is_write();
+        let allowance = self.allowance.as_ref().filter(|_| returns_data).cloned();
         Ok(match &self.auditing {
             Some((security, log)) if security.policy().audits(&request.keyspace) => {
                 let entry = Some(entry(caller, request.action(), Outcome::Indeterminate.name()));
                 let (log, outcome) = (Arc::clone(log), OnceLock::new());
-                Some(Arc::new(AuditedRequest { log, entry, outcome, allowance }))
+                Some(Arc::new(AuditedRequest { log, entry, outcome, allowance, is_update }))
             }
             _ => allowance.map(|allowance| allowance as _),
         })
@@ -83,6 +86,7 @@ struct AuditedRequest {
     entry: Option<Entry>,
     outcome: OnceLock<Outcome>,
     allowance: Option<Arc<Allowance>>,
+    is_update: bool,
 }
 
 impl ReplyObserver for AuditedRequest {
@@ -90,6 +94,11 @@ impl ReplyObserver for AuditedRequest {
         let _ = self.outcome.set(match response {
             Response::Failed(it) if it.kind == FailureKind::Indeterminate => Outcome::Indeterminate,
             Response::Failed(_) => Outcome::Rejected,
+            _ if self.is_update => match Updated::from_response(response.clone()) {
+                Ok(updated) if updated.is_applied => Outcome::Applied,
+                Err(it) if it.kind == FailureKind::Indeterminate => Outcome::Indeterminate,
+                _ => Outcome::Rejected,
+            },
             _ => Outcome::Applied,
         });
         if let Some(allowance) = &self.allowance {
@@ -116,6 +125,10 @@ fn is_first_in_second(last: &AtomicU64, now: Now) -> bool {
 /// The bytes that a request is charged before it starts.
 fn bytes(operation: &Operation) -> u64 {
     let bytes = match operation {
+        // The context of an update holds its expected value.
+        Operation::Put { key, value, context, .. } if is_update(operation) => {
+            key.len() + value.len() + context.len()
+        }
         Operation::Put { key, value, .. } => key.len() + value.len(),
         Operation::Get { key, .. } | Operation::Delete { key, .. } | Operation::Why { key } => {
             key.len()

@@ -87,6 +87,8 @@ impl CallTime {
         let timeout_ms = match operation {
             Operation::Put(put) => put.timeout_ms,
             Operation::Delete(delete) => delete.timeout_ms,
+            Operation::CompareAndSet(request) => request.timeout_ms,
+            Operation::Increment(request) => request.timeout_ms,
             Operation::Get(_) | Operation::Scan(_) => 0,
         };
         if timeout_ms == 0 && self.ends.is_some() { Instant::now() } else { self.arrived }

@@ -8,8 +8,9 @@ use kvorum_node::{Failure, Operation, Record, Response, request};
 use kvorum_ring::PartitionId;
 use kvorum_wire::v1;
 
+use super::update;
 use crate::api::RefusalKind;
-use crate::api::data::{self, ClientRequest, Reply, RequestKind};
+use crate::api::data::{self, ClientRequest, Reply, RequestKind, Turn};
 use crate::codec::client::{
     delete_from_wire, error_to_wire, get_from_wire, invalid, level_from_wire, put_from_wire,
     replicas_to_wire,
@@ -31,13 +32,18 @@ pub(super) fn kind_of(operation: &v1::request::Operation) -> RequestKind {
         Wire::Put(_) => RequestKind::Put,
         Wire::Delete(_) => RequestKind::Delete,
         Wire::Scan(_) => RequestKind::Scan,
+        Wire::CompareAndSet(_) => RequestKind::CompareAndSet,
+        Wire::Increment(_) => RequestKind::Increment,
     }
 }
 
-/// The size of the entry that an operation writes.
-pub(super) fn entry_bytes(operation: &v1::request::Operation) -> usize {
+/// The memory that an operation reserves on a session: mainly the entry that it writes.
+pub(super) fn reserved_bytes(operation: &v1::request::Operation, turn: &Turn<'_>) -> usize {
     match operation {
         v1::request::Operation::Put(put) => put.key.len() + put.value.len(),
+        v1::request::Operation::CompareAndSet(request) => {
+            update::bytes(request).max(turn.comparison_bytes(&request.keyspace))
+        }
         _ => 0,
     }
 }
@@ -49,11 +55,11 @@ pub(super) fn timeout_start(
     arrived: Duration,
     now: Duration,
 ) -> Duration {
-    match (asked_ms(operation), kind_of(operation)) {
-        (Some(asked_ms), _) => transit.moment(asked_ms, arrived, now),
-        (None, RequestKind::Put | RequestKind::Delete) => arrived,
+    match asked_ms(operation) {
+        Some(asked_ms) => transit.moment(asked_ms, arrived, now),
+        None if kind_of(operation).is_write() => arrived,
         // A late read does no harm, and its client may still be waiting.
-        (None, RequestKind::Get | RequestKind::Scan) => now,
+        None => now,
     }
 }
 
@@ -65,6 +71,8 @@ pub(super) fn asked_ms(operation: &v1::request::Operation) -> Option<i64> {
         Wire::Put(put) => put.asked_ms,
         Wire::Delete(delete) => delete.asked_ms,
         Wire::Scan(scan) => scan.asked_ms,
+        Wire::CompareAndSet(request) => request.asked_ms,
+        Wire::Increment(request) => request.asked_ms,
     }
 }
 
@@ -101,14 +109,19 @@ pub(super) fn request_from_wire(
             };
             (scan.keyspace, scan.timeout_ms, Operation::Scan(page))
         }
+        Wire::CompareAndSet(request) => return update::comparison_from_wire(request),
+        Wire::Increment(request) => return Ok(update::increment_from_wire(request)),
     };
-    Ok(ClientRequest { keyspace, timeout: timeout(timeout_ms), operation })
+    Ok(ClientRequest::new(keyspace, timeout(timeout_ms), operation))
 }
 
 pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
     let Reply { id, kind, response, refusal, partitions, .. } = reply;
     use v1::response::Result as Wire;
     let result = match response {
+        Response::Failed(failure) => Wire::Error(failure_to_wire(failure, refusal)),
+        _ if kind == RequestKind::CompareAndSet => update::comparison_to_wire(response),
+        _ if kind == RequestKind::Increment => update::increment_to_wire(response),
         Response::Value { record, context, as_of_ms, replicas } => Wire::Get(v1::GetResponse {
             versions: record.iter().flat_map(|record| versions(record, as_of_ms)).collect(),
             replicas: Some(replicas_to_wire(replicas)),
@@ -142,7 +155,6 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
                  itself"
             )
         }
-        Response::Failed(failure) => Wire::Error(failure_to_wire(failure, refusal)),
     };
     v1::Response { id, result: Some(result) }
 }

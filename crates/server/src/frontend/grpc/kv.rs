@@ -49,7 +49,7 @@ impl KvService {
 
 /// Executes one operation as a session would, within the call's deadline. Errors become gRPC
 /// statuses.
-async fn call(
+pub(super) async fn call(
     operation: Operation,
     time: CallTime,
     principal: &mut Principal,
@@ -62,7 +62,7 @@ async fn call(
     }
 }
 
-fn unexpected() -> Status {
+pub(super) fn unexpected() -> Status {
     Status::internal("the response does not match the request")
 }
 

@@ -40,6 +40,8 @@ fn rule(path: &str) -> Option<Rule> {
         "/kvorum.v1.Kv/Delete" => ("delete", Connect),
         "/kvorum.v1.Kv/Scan" => ("scan", Connect),
         "/kvorum.v1.Kv/Session" => return Some(Rule::Requires(data::SESSION)),
+        "/kvorum.v1.Strong/CompareAndSet" => ("cas", Connect),
+        "/kvorum.v1.Strong/Increment" => ("increment", Connect),
         "/kvorum.v1.Admin/Why" => ("why", Connect),
         "/kvorum.v1.Admin/CreateKeyspace" => ("keyspace.create", Connect),
         "/kvorum.v1.Admin/AlterKeyspace" => ("keyspace.alter", Connect),

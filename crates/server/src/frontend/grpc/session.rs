@@ -147,7 +147,7 @@ impl SessionStream {
             let arrived = turn.time_of(arrived);
             for v1::Request { id, operation } in requests {
                 let kind = operation.as_ref().map_or(RequestKind::Get, convert::kind_of);
-                let bytes = operation.as_ref().map_or(0, convert::entry_bytes);
+                let bytes = operation.as_ref().map_or(0, |it| convert::reserved_bytes(it, turn));
                 let Some(ticket) = turn.reserve(id, kind, bytes) else { continue };
                 let Some(operation) = operation else {
                     let why = "the request has no operation";

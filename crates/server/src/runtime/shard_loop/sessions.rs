@@ -23,6 +23,8 @@ const SESSION_BYTES: usize = 10 << 20;
 /// The size of a scan page, not counting its last entry.
 const SCAN_BYTES: usize = 256 << 10;
 const STOPPING: &str = "this node is stopping; try another node";
+const UNREAD: &str =
+    "too many responses are waiting to be read; read them, or send fewer requests at a time";
 
 /// Unique within the process. The top 16 bits are the index of the session's thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +52,15 @@ pub(crate) enum RequestKind {
     Put,
     Delete,
     Scan,
+    CompareAndSet,
+    Increment,
+}
+
+impl RequestKind {
+    /// Whether the request may change data. Its outcome is then always delivered.
+    pub(crate) fn is_write(self) -> bool {
+        !matches!(self, Self::Get | Self::Scan)
+    }
 }
 
 /// Why the API did not let a request start. It refines the [`Failure`], whose kinds are fixed.
@@ -176,6 +187,15 @@ impl Sessions {
         }
     }
 
+    /// Whether this is a single call on a connection that has too much unread.
+    fn is_slow_caller(&self, id: SessionId) -> bool {
+        matches!(
+            self.open.get(&id.0),
+            Some(Session { destination: Destination::Call(_, caller), .. })
+                if !self.unread.call_fits(*caller, 0)
+        )
+    }
+
     fn pending(&mut self, ticket: &Ticket) -> Option<&mut Pending> {
         let ClientRef { session, request } = ticket.from;
         self.open.get_mut(&session)?.pending.get_mut(request as usize)
@@ -204,7 +224,8 @@ impl Sessions {
             Reply { id, kind, weight: weight(&response), response, refusal, partitions };
         if let Destination::Stream(sink) = &mut session.destination {
             let has_data = matches!(reply.response, Response::Value { .. } | Response::Page { .. });
-            if has_data && !self.unread.session_fits(session.unread_bytes, sessions, reply.weight) {
+            let fits = || self.unread.session_fits(session.unread_bytes, sessions, reply.weight);
+            if has_data && !kind.is_write() && !fits() {
                 reply.reject_unread();
             }
             session.unread_bytes += reply.weight;
@@ -226,13 +247,18 @@ impl Sessions {
         caller: Option<SocketAddr>,
         mut reply: Reply,
     ) {
-        // The outcome of a write is always delivered.
-        let weight =
-            if matches!(reply.response, Response::Value { .. }) { reply.weight } else { 0 };
-        let unread = self.unread.add_call(caller, weight).unwrap_or_else(|| {
-            reply.reject_unread();
-            Unread::default()
-        });
+        let unread = match reply.response {
+            Response::Value { .. } if reply.kind.is_write() => {
+                self.unread.count_call(caller, reply.weight)
+            }
+            Response::Value { .. } => {
+                self.unread.add_call(caller, reply.weight).unwrap_or_else(|| {
+                    reply.reject_unread();
+                    Unread::default()
+                })
+            }
+            _ => Unread::default(),
+        };
         if let Err(mut abandoned) = sender.send(CallReply { reply, unread }) {
             self.unread.release_call(&mut abandoned.unread);
         }
@@ -241,9 +267,7 @@ impl Sessions {
 
 impl Reply {
     fn reject_unread(&mut self) {
-        let why = "too many responses are waiting to be read; read them, or send fewer requests at \
-                   a time";
-        self.response = Response::Failed(Failure::new(FailureKind::Overloaded, why));
+        self.response = Response::Failed(Failure::new(FailureKind::Overloaded, UNREAD));
         self.weight = weight(&self.response);
     }
 }
@@ -274,6 +298,9 @@ impl ShardLoop {
         } else if !fits {
             let why = "this session has too many requests in flight; wait for responses";
             Failure::new(FailureKind::Overloaded, why)
+        } else if kind == RequestKind::CompareAndSet && self.sessions.is_slow_caller(session) {
+            // Its reply may be large, and cannot be rejected later.
+            Failure::new(FailureKind::Overloaded, UNREAD)
         } else {
             return Some(Ticket { from, reserved_at: now });
         };

@@ -61,14 +61,21 @@ impl UnreadBytes {
         if weight == 0 {
             return Some(Unread::default());
         }
+        self.call_fits(caller, weight).then(|| self.count_call(caller, weight))
+    }
+
+    /// Whether a caller may get `weight` more.
+    pub(super) fn call_fits(&self, caller: Option<SocketAddr>, weight: usize) -> bool {
         let share = LIMIT_BYTES / (self.by_caller.len() + 1);
         let held = self.by_caller.get(&caller).copied().unwrap_or(0);
-        if self.total + weight > LIMIT_BYTES && held > share {
-            return None;
-        }
+        self.total + weight <= LIMIT_BYTES || held <= share
+    }
+
+    /// Counts a reply to a single call, even past the limit.
+    pub(super) fn count_call(&mut self, caller: Option<SocketAddr>, weight: usize) -> Unread {
         *self.by_caller.entry(caller).or_default() += weight;
         self.total += weight;
-        Some(Unread { caller, weight })
+        Unread { caller, weight }
     }
 
     pub(super) fn release_call(&mut self, unread: &mut Unread) {

@@ -36,12 +36,6 @@ pub(super) async fn create(
     request: v1::CreateKeyspaceRequest,
 ) -> Result<v1::Keyspace, AdminError> {
     let keyspace = request.keyspace.unwrap_or_default();
-    if keyspace.mode == "strong" {
-        return Err(AdminError::invalid(
-            "this version has no strong keyspaces (linearizable, with compare-and-set); use lww or \
-             causal",
-        ));
-    }
     if !keyspace.replication.is_empty() {
         let replication = keyspace.replication.parse::<Replication>();
         admin.check_replication(&replication.map_err(|it| AdminError::invalid(it.to_string()))?)?;
@@ -80,7 +74,7 @@ fn to_wire(view: &View, keyspace: &Keyspace) -> v1::Keyspace {
         replication,
         max_pair_bytes,
         effective_max_pair_bytes,
-        ..keyspace_to_wire(keyspace)
+        ..keyspace_to_wire(&view.catalog, keyspace)
     }
 }
 

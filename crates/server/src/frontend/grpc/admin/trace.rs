@@ -34,8 +34,7 @@ pub(super) async fn trace(
             copy: None,
         },
     };
-    let request =
-        ClientRequest { keyspace, timeout: time.remaining(timeout(timeout_ms)), operation };
+    let request = ClientRequest::new(keyspace, time.remaining(timeout(timeout_ms)), operation);
     let Traced { response, steps } = admin.trace(request).await?;
     let start = steps.first().map_or(Duration::ZERO, |step| step.at);
     let steps = steps.into_iter().map(|TraceStep { at, event, node }| v1::TraceStep {

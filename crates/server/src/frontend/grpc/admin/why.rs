@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use kvorum_node::strong::Ballot;
 use kvorum_node::{ActorId, Explanation, Holding, KeptHint, NodeId, Outline, View};
+use kvorum_ring::{PartitionId, Token};
 use kvorum_wire::v1;
 
 use super::maintenance::agreements_to_wire;
@@ -18,6 +20,7 @@ pub(super) async fn why(
         admin.explain(keyspace, key.clone(), timeout(timeout_ms)).await?;
     let view = &*admin.view();
     let place = place(layout_of(view)?, &key);
+    let partition = layout_of(view)?.partitions().of(Token::of(&key));
     let waits = admin.purge_waits(&key, &explanation).await?.into_iter().map(|wait| v1::GcWait {
         reason: wait.reason.to_owned(),
         node: wait.node.unwrap_or_default(),
@@ -27,6 +30,7 @@ pub(super) async fn why(
     let Explanation { replicas, silent, unasked } = explanation;
     let names = Names {
         view,
+        partition,
         now: admin.unix_ms(),
         incarnations: view.members.values().map(|member| (member.actor, &*member.name)).collect(),
     };
@@ -41,9 +45,19 @@ pub(super) async fn why(
     })
 }
 
+fn ballot_to_wire(Ballot { term, counter, .. }: Ballot) -> v1::WhyBallot {
+    v1::WhyBallot {
+        set_version: term.epoch,
+        round: term.round,
+        replica: term.place.into(),
+        counter,
+    }
+}
+
 /// Resolves node and actor ids to names for the operator.
 struct Names<'a> {
     view: &'a View,
+    partition: PartitionId,
     /// Milliseconds since the Unix epoch.
     now: u64,
     incarnations: BTreeMap<ActorId, &'a str>,
@@ -53,6 +67,14 @@ impl Names<'_> {
     /// The name of the node whose current incarnation is `actor`; empty if no longer known.
     fn node(&self, actor: ActorId) -> String {
         self.incarnations.get(&actor).map(|name| (*name).to_owned()).unwrap_or_default()
+    }
+
+    /// The name of the leader that proposed a record; empty if the replica set has changed since.
+    fn leader(&self, Ballot { term, .. }: Ballot) -> String {
+        let is_current = self.view.row_version(self.partition).0 == term.epoch;
+        let mut replicas = self.view.replicas(self.partition);
+        let leader = replicas.nth(term.place.into()).filter(|_| is_current);
+        leader.map(|it| self.view.name_of(it.id)).unwrap_or_default()
     }
 
     fn version(&self, version: Outline) -> v1::WhyVersion {
@@ -88,12 +110,22 @@ impl Names<'_> {
             timestamp: time.to_bits(),
             node: self.node(ActorId(*actor)),
         });
-        v1::WhyReplica {
-            found: true,
-            versions: record.versions().map(|version| self.version(version.into())).collect(),
-            context: entries.collect(),
-            bytes: record.as_bytes().len() as u64,
-            ..replica
+        let versions = record.versions().map(|version| self.version(version.into()));
+        let size = record.as_bytes().len() as u64;
+        let replica = v1::WhyReplica { found: true, bytes: size, ..replica };
+        match record.ballot() {
+            Some(ballot) => v1::WhyReplica {
+                versions: versions
+                    .map(|version| v1::WhyVersion { node: self.leader(ballot), ..version })
+                    .collect(),
+                ballot: Some(ballot_to_wire(ballot)),
+                ..replica
+            },
+            None => v1::WhyReplica {
+                versions: versions.collect(),
+                context: entries.collect(),
+                ..replica
+            },
         }
     }
 }
