@@ -9,6 +9,8 @@ pub(crate) mod update;
 
 pub use command::{Updated, is_update};
 pub use kvorum_register::Ballot;
+#[doc(hidden)]
+pub use kvorum_register::Mutant as StrongMutant;
 pub use update::{Condition, Expiry, Update};
 
 /// The first peer protocol with strong keyspaces.

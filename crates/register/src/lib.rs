@@ -9,6 +9,7 @@ mod group;
 mod lineage;
 mod marks;
 mod message;
+mod mutant;
 mod replica;
 mod varint;
 
@@ -17,4 +18,5 @@ pub use group::{Group, Place, Places};
 pub use lineage::{Fate, Lineage};
 pub use marks::Marks;
 pub use message::Message;
+pub use mutant::Mutant;
 pub use replica::{Acceptance, Effect, Pull, Replica};

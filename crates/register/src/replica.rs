@@ -4,7 +4,7 @@ mod leader;
 
 use alloc::vec::Vec;
 
-use crate::{Ballot, Group, Marks, Message, Place, Term};
+use crate::{Ballot, Group, Marks, Message, Mutant, Place, Term};
 use leader::Leadership;
 
 /// The state that all registers of a group share on one replica.
@@ -20,6 +20,7 @@ pub struct Replica {
     leadership: Option<Leadership>,
     /// The last mark that a leader asked this replica to pull for, and whether it has.
     spread: Option<(Ballot, bool)>,
+    mutant: Option<Mutant>,
 }
 
 /// An action for the caller.
@@ -76,7 +77,15 @@ impl Replica {
     #[must_use]
     pub fn new(group: Group, marks: Marks) -> Self {
         let version = marks.ceiling;
-        Self { group, marks, is_resynced: false, version, leadership: None, spread: None }
+        let (leadership, spread, mutant) = (None, None, None);
+        Self { group, marks, is_resynced: false, version, leadership, spread, mutant }
+    }
+
+    /// Switches off one rule of a new replica. Only for tests.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn mutated(self, mutant: Option<Mutant>) -> Self {
+        Self { group: mutant.map_or(self.group, |it| it.distort(self.group)), mutant, ..self }
     }
 
     /// The current membership.
@@ -122,7 +131,9 @@ impl Replica {
 
     /// Adopts the current membership. A new epoch ends the term, and all pulls.
     pub fn set_group(&mut self, group: Group, out: &mut Vec<Effect>) {
-        if core::mem::replace(&mut self.group, group).epoch != group.epoch {
+        let group = self.mutant.map_or(group, |it| it.distort(group));
+        let before = core::mem::replace(&mut self.group, group);
+        if before.epoch != group.epoch || self.omits(Mutant::TermWithoutRow) {
             (self.leadership, self.spread, self.is_resynced) = (None, None, false);
             out.push(Effect::LeaderChanged);
         }
@@ -150,6 +161,7 @@ impl Replica {
         self.promise(proposal.max(stored.unwrap_or_default()).term, out);
         match self.promised() {
             promised if promised == proposal.term => Acceptance::Accepted,
+            _ if self.omits(Mutant::AcceptAnyTerm) => Acceptance::Accepted,
             promised => Acceptance::Refused(promised),
         }
     }
@@ -161,7 +173,7 @@ impl Replica {
     /// A record of an earlier term is no vote, because the current leader may have read past it.
     #[must_use]
     pub fn is_vote(&self, record: Ballot, floor: Ballot) -> bool {
-        record.term >= self.promised() || record <= floor
+        record.term >= self.promised() || record <= floor || self.omits(Mutant::CopiesVote)
     }
 
     /// Notes the version of a record that is about to be stored. If that exceeds the ceiling, the
@@ -184,6 +196,7 @@ impl Replica {
     pub fn resync(&mut self, sources: Marks, out: &mut Vec<Effect>) {
         self.is_resynced = false;
         let floor = self.floor().max(sources.floor);
+        let floor = if self.omits(Mutant::FloorNotCopied) { Ballot::ZERO } else { floor };
         self.is_resynced = true;
         self.version = self.version.max(sources.ceiling);
         let ceiling = self.marks.ceiling.max(sources.ceiling);
@@ -196,13 +209,16 @@ impl Replica {
         let reply = |message| Effect::Send { to: from, message };
         match message {
             _ if !self.group.is_voter() => {}
-            Message::Prepare(term) | Message::Spread { mark: Ballot { term, .. }, .. }
-                if term < self.promised() =>
-            {
+            Message::Prepare(term) if term < self.promised() => {
+                out.push(reply(Message::Refuse(self.promised())));
+            }
+            Message::Spread { mark, .. } if !self.may_confirm(mark) => {
                 out.push(reply(Message::Refuse(self.promised())));
             }
             Message::Prepare(term) => {
-                self.promise(term, out);
+                if !self.omits(Mutant::NoPromise) {
+                    self.promise(term, out);
+                }
                 out.push(reply(Message::Promise { term, version: self.version, schema }));
             }
             Message::Promise { term, version, schema } => {
@@ -228,9 +244,7 @@ impl Replica {
     pub fn needs(&self, pull: &Pull) -> bool {
         match pull.purpose {
             Purpose::CatchUp(term) => self.term() == Some(term),
-            Purpose::Spread(mark) => {
-                self.spread == Some((mark, false)) && self.promised() <= mark.term
-            }
+            Purpose::Spread(mark) => self.spread == Some((mark, false)) && self.may_confirm(mark),
         }
     }
 
@@ -244,6 +258,14 @@ impl Replica {
                 out.push(Effect::Send { to: pull.from, message: Message::Confirm(mark) });
             }
         }
+    }
+
+    fn may_confirm(&self, mark: Ballot) -> bool {
+        self.promised() <= mark.term || self.omits(Mutant::ConfirmAnyTerm)
+    }
+
+    fn omits(&self, rule: Mutant) -> bool {
+        self.mutant == Some(rule)
     }
 
     fn raise_floor(&mut self, floor: Ballot, out: &mut Vec<Effect>) {

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use super::common::Requester;
 use super::store::overlay::Merged;
 use super::{Common, NodeId, Report, Shard, View, partition_of_message};
+use crate::strong::StrongMutant;
 use crate::{Failure, FailureKind, Message, PeerShard, RowVersion};
 use kvorum_ring::PartitionId;
 
@@ -118,7 +119,8 @@ impl Shard {
         };
         let layout = common.view.layout.as_ref();
         let exists = |it: &PartitionId| layout.is_none_or(|all| all.partitions().contains(*it));
-        let partition = partition.filter(exists);
+        let partition =
+            partition.filter(|it| exists(it) && !common.strong.omits(StrongMutant::AnyRow));
         let mine = partition.map_or(row, |partition| common.view.row_version(partition));
         let order = row.cmp(&mine).then_with(|| common.compare_storage_id(&message));
         if order.is_eq() {

@@ -21,6 +21,7 @@ use super::replica::TOO_OLD;
 use super::store::log::AfterDurable;
 use super::store::overlay::{Base, Merged, Waiter};
 use super::{Common, Effect, HINTS_KEYSPACE, LogSeq, StoreError};
+use crate::strong::{Ballot, StrongMutant};
 use crate::{FailureKind, GcMutant, Op, Record, StoredKey};
 
 /// A key's newest record, if any, and its log sequence number if it is not yet durable.
@@ -133,6 +134,9 @@ impl Common {
             } else if self.gc.omits(GcMutant::LateCopies) && is_settled {
                 rules = super::gc::rules::Rules::default();
             }
+        }
+        if is_accept && self.strong.omits(StrongMutant::LateCopies) {
+            rules.strong_floor = Ballot::ZERO;
         }
         let (is_purge, is_mirror) =
             (matches!(change, Change::Purge), matches!(change, Change::Mirror(_)));

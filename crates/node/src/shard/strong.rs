@@ -34,14 +34,14 @@ use bytes::Bytes;
 use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 
-use super::Common;
 use super::common::{Next, Origin};
 use super::in_flight::{ChildResult, Pending};
+use super::{Common, Shard};
 use crate::strong::command::{Command, Outcome};
-use crate::strong::is_update;
+use crate::strong::{StrongMutant, is_update};
 use crate::{
-    Attempt, Consistency, Failure, FailureKind, KeyspaceId, Op, Operation, PAIR_BYTES_RANGE,
-    Request, Response, StoredKey,
+    Attempt, Consistency, Failure, FailureKind, GcMutant, KeyspaceId, Op, Operation,
+    PAIR_BYTES_RANGE, Request, Response, StoredKey,
 };
 
 pub(super) use acceptor::{KeyRead, Voter};
@@ -58,6 +58,7 @@ pub(super) struct Strong {
     partitions: partitions::Partitions,
     suspects: probe::Suspects,
     retries: retries::Retries,
+    mutant: Option<StrongMutant>,
 }
 
 /// A command, and the recipient of its outcome.
@@ -94,6 +95,26 @@ impl Call {
             return common.then(Next::Notify(op, ChildResult::Settled(self.key.clone(), found)));
         }
         common.respond(self.origin, result.map_or_else(Response::Failed, self.respond));
+    }
+}
+
+impl Shard {
+    /// Switches off one rule of strong keyspaces in a new shard. Only for simulations.
+    #[doc(hidden)]
+    pub fn mutate_strong(&mut self, mutant: StrongMutant) {
+        match mutant {
+            // All keyspaces share these rules.
+            StrongMutant::NoMirror => self.mutate_gc(GcMutant::NoMirror),
+            StrongMutant::RepairFromSilent => self.mutate_gc(GcMutant::RepairFromRecovering),
+            _ => self.common.strong.mutant = Some(mutant),
+        }
+    }
+}
+
+impl Strong {
+    /// Whether a simulation has switched off this rule.
+    pub(super) fn omits(&self, rule: StrongMutant) -> bool {
+        self.mutant == Some(rule)
     }
 }
 

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::{Effect, Pull, Purpose, Replica};
-use crate::{Ballot, Message, Place, Places, Term};
+use crate::{Ballot, Message, Mutant, Place, Places, Term};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Leadership {
@@ -47,8 +47,9 @@ impl Replica {
         if self.term().is_some() || !self.group.is_complete() || promised.epoch > self.group.epoch {
             return;
         }
+        let reuses = self.omits(Mutant::TermReused) && self.presumed_leader() == Some(me);
         self.leadership.get_or_insert(Leadership {
-            term: Term::new(promised.epoch, promised.round + 1, me),
+            term: Term::new(promised.epoch, promised.round + u64::from(!reuses), me),
             promised: Places::EMPTY,
             schema: 0,
             pulled: Places::EMPTY.with(me),
@@ -88,6 +89,7 @@ impl Replica {
         self.leading().is_some_and(|own| {
             stored.is_some_and(|stored| stored.term == own.term)
                 || self.group.is_quorum(own.pulled | own.promised & self.group.pending())
+                || self.omits(Mutant::NoRead)
         })
     }
 
@@ -114,8 +116,10 @@ impl Replica {
     pub fn start_checkpoint(&mut self, schema: u64, out: &mut Vec<Effect>) -> bool {
         let group = self.group;
         let is_stable = group.old == group.new && group.complete == group.old;
+        let quorum_suffices = self.omits(Mutant::GatherMajority);
         let is_ready = |own: &&mut Leadership| {
-            own.is_elected() && own.pulled == group.old && own.checkpoint.is_none() && is_stable
+            let has_all = own.pulled == group.old || quorum_suffices && group.is_quorum(own.pulled);
+            own.is_elected() && has_all && own.checkpoint.is_none() && is_stable
         };
         let Some(own) = self.leadership.as_mut().filter(is_ready) else { return false };
         let mark = Ballot::new(own.term, own.counter);
@@ -167,10 +171,13 @@ impl Replica {
     }
 
     pub(super) fn on_confirm(&mut self, from: Place, mark: Ballot, out: &mut Vec<Effect>) {
+        let quorum_suffices = self.omits(Mutant::ConfirmMajority);
         let Some(own) = &mut self.leadership else { return };
         let Some(checkpoint) = own.checkpoint.as_mut().filter(|it| it.mark == mark) else { return };
         checkpoint.confirmed = checkpoint.confirmed.with(from);
-        if checkpoint.confirmed == self.group.all() {
+        if checkpoint.confirmed == self.group.all()
+            || quorum_suffices && self.group.is_quorum(checkpoint.confirmed)
+        {
             own.checkpoint = None;
             self.raise_floor(mark, out);
             let message = Message::Floor(mark);

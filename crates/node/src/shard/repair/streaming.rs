@@ -22,6 +22,7 @@ use super::session::{Purpose, Session};
 use super::{Outcome, RETRY_DELAY, SourceMarks, Sweep, Turn};
 use crate::shard::in_flight::Pending;
 use crate::shard::{Common, LogSeq, Report};
+use crate::strong::StrongMutant;
 use crate::{Replica, RowVersion};
 
 /// Polling interval while the last fetched entries become durable.
@@ -234,5 +235,6 @@ fn sessions(common: &Common, partition: PartitionId) -> VecDeque<Session> {
         let purpose = if mirrors { Purpose::Mirror } else { Purpose::Streaming };
         Session::new(common, source.id, partition, purpose)
     };
-    others.map(session).collect()
+    let limit = if common.strong.omits(StrongMutant::FillFromOne) { 1 } else { usize::MAX };
+    others.take(limit).map(session).collect()
 }

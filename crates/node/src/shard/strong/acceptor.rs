@@ -14,6 +14,7 @@ use crate::shard::in_flight::{InFlight, Pending};
 use crate::shard::replica::{NO_REPLICA, RECOVERING};
 use crate::shard::store::overlay::Merged;
 use crate::shard::{Page, StoreError};
+use crate::strong::StrongMutant;
 use crate::strong::command::dot_of;
 use crate::{FailureKind, KeyspaceId, Message, Op, Record, RowVersion, StoredKey};
 
@@ -193,7 +194,7 @@ impl KeyRead {
 impl InFlight for KeyRead {
     fn on_start(&mut self, common: &mut Common, op: Op) {
         self.op = op;
-        if let Some(term) = self.term {
+        if let Some(term) = self.term.filter(|_| !common.strong.omits(StrongMutant::NoPromise)) {
             let promised = common.with_register(self.key.partition(), |register, out| {
                 register.promise(term, out);
                 register.promised()

@@ -5,11 +5,11 @@ use kvorum_vclock::Timestamp;
 
 use super::retries::Seen;
 use super::round::Job;
-use crate::data::record::{History, Receipt};
+use crate::data::record::{History, Receipt, Receipts};
 use crate::shard::{Common, READ_FIRST};
-use crate::strong::Update;
 use crate::strong::command::{Command, Outcome};
 use crate::strong::update::{Decision, Entry, Environment, Status};
+use crate::strong::{StrongMutant, Update};
 use crate::{Failure, FailureKind, Record, StoredKey};
 
 /// The state of a key between two commands.
@@ -95,6 +95,11 @@ impl Batch {
                 })
             }
             Command::Update(update) => {
+                if common.strong.omits(StrongMutant::BlindPut)
+                    && matches!(update, Update::Set { .. })
+                {
+                    self.history.receipts = Receipts::default();
+                }
                 match common.seen_before(job, &self.key, self.term, &self.history.receipts) {
                     Seen::Never => self.update(update, job),
                     Seen::Before(receipt) => unchanged(Ok(self.replay(receipt))),

@@ -193,7 +193,7 @@ impl Common {
     }
 
     pub(super) fn decide_campaign(&mut self, partition: PartitionId, term: Term, has_leader: bool) {
-        let is_current = term.epoch == self.view.row_version(partition).0;
+        let is_current = self.register(partition).is_some_and(|it| it.group().epoch == term.epoch);
         let Some(candidate) = self.node_at(partition, term.place).filter(|_| is_current) else {
             return;
         };

@@ -90,7 +90,7 @@ impl Common {
 
     pub(in crate::shard) fn open_register(&mut self, partition: PartitionId, marks: Marks) {
         let state = Partition {
-            register: Replica::new(group(&self.view, partition), marks),
+            register: Replica::new(group(&self.view, partition), marks).mutated(self.strong.mutant),
             election: Election::new(self.now.elapsed),
             queues: BTreeMap::new(),
             needs_checkpoint: false,

@@ -11,6 +11,7 @@ use super::{Call, Route};
 use crate::shard::common::{Common, NoResponse};
 use crate::shard::in_flight::{InFlight, Pending};
 use crate::shard::{StoreError, TraceEvent};
+use crate::strong::StrongMutant;
 use crate::strong::command::{Command, Outcome};
 use crate::strong::update::Status;
 use crate::{Failure, KeyspaceId, Message, NodeId, Op, Record, Replicas, StoredKey};
@@ -110,9 +111,12 @@ impl InFlight for Read {
     fn on_start(&mut self, common: &mut Common, op: Op) {
         let Call { keyspace, partition, deadline, .. } = self.call;
         let group = common.register(partition).map(|register| *register.group());
-        let (Ok(storage_id), Some(group)) = (common.storage_id(keyspace), group) else {
+        let (Ok(storage_id), Some(mut group)) = (common.storage_id(keyspace), group) else {
             return self.ask_leader(common);
         };
+        if common.strong.omits(StrongMutant::GetOldSetOnly) {
+            group.new = group.old;
+        }
         if !common.has_quorum_up(partition) {
             return self.ask_leader(common);
         }

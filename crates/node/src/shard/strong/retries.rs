@@ -11,6 +11,7 @@ use kvorum_vclock::Timestamp;
 use super::round::Job;
 use crate::data::record::{Receipt, Receipts};
 use crate::shard::Common;
+use crate::strong::StrongMutant;
 use crate::{Catalog, KeyspaceId, MAX_DRIFT, StoredKey};
 
 /// The maximum number of evicted receipts in a shard's memory.
@@ -49,7 +50,8 @@ impl Common {
         term: Term,
         kept: &Receipts,
     ) -> Seen {
-        let (Some(attempt), retries) = (job.attempt, &self.strong.retries) else {
+        let attempt = job.attempt.filter(|_| !self.strong.omits(StrongMutant::NoIds));
+        let (Some(attempt), retries) = (attempt, &self.strong.retries) else {
             return Seen::Never;
         };
         let evicted = || {

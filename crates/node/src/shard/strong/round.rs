@@ -23,6 +23,7 @@ use crate::shard::in_flight::{ChildResult, InFlight, Pending};
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::Waiter;
 use crate::shard::{StoreError, TraceEvent};
+use crate::strong::StrongMutant;
 use crate::strong::command::{Command, Outcome};
 use crate::{
     Attempt, Failure, FailureKind, KeyspaceId, Message, Mode, NodeId, Op, Record, StoredKey, merge,
@@ -287,7 +288,12 @@ impl Round {
         else {
             return;
         };
-        let group = *register.group();
+        let mut group = *register.group();
+        match (&poll.stage, common.strong.mutant) {
+            (Stage::Accepting(_), Some(StrongMutant::OldSetOnly)) => group.new = group.old,
+            (Stage::Verifying(_), Some(StrongMutant::LocalNoOp)) => poll.agreed = group.all(),
+            _ => {}
+        }
         if !group.is_quorum(poll.agreed) {
             if !group.is_quorum(group.all() - poll.dissenting) {
                 self.write_instead(common);
@@ -367,7 +373,8 @@ impl InFlight for Round {
             }
             (Some(Reply::Record(record)), Stage::Preparing(newest)) => {
                 // A pending replica's record may be a leftover.
-                let is_complete = common.node_at(partition, place).is_some_and(|it| !it.joins);
+                let is_complete = common.node_at(partition, place).is_some_and(|it| !it.joins)
+                    || common.strong.omits(StrongMutant::NewcomerAsBase);
                 *newest = merge(newest.take(), record.filter(|_| is_complete));
                 true
             }

@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use kvorum_vclock::Timestamp;
 
-use crate::shard::tests::bench::{ROW, ViewSpec, WALL, catalog, layout, page};
 pub(super) use crate::shard::tests::bench::{PARTITION, failure, ms};
+use crate::shard::tests::bench::{ROW, ViewSpec, WALL, catalog, layout, page};
 use crate::shard::{Effect, Input, Limits, LogSeq, Report, Shard, ShardConfig};
 use crate::{
     ActorId, Fitness, KeyspaceChange, KeyspaceId, Now, Record, Response, RowVersion, ShardIndex,
