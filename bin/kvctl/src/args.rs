@@ -3,6 +3,7 @@
 
 pub(crate) mod completions;
 mod options;
+mod strong;
 mod suggestions;
 
 use std::ffi::OsString;
@@ -16,6 +17,7 @@ use kvorum_client::{Bytes, Retry};
 pub(crate) use options::{
     CountArgs, DelArgs, ExportArgs, GetArgs, ImportArgs, PutArgs, QuorumArgs, ScanArgs, StatusArgs,
 };
+pub(crate) use strong::{CasArgs, IncrArgs, LockArgs};
 
 use crate::cert::CertCommand;
 use crate::cluster::autoscale::AutoscaleArgs;
@@ -36,8 +38,8 @@ use crate::security::args::{SecurityCommand, TokenCommand, UserCommand};
   kvctl -e 127.0.0.1:7410 status
   KVORUM_ENDPOINT=n1:7400,n2:7400 kvctl import packages.tsv
 
-Exit codes: 0 success, 1 not found, 2 usage error, 3 unavailable, timed out or
-indeterminate, 4 rejected, 5 any other error."
+Exit codes: 0 success, 1 not found or condition not met, 2 usage error,
+3 unavailable, timed out or indeterminate, 4 rejected, 5 any other error."
 )]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -147,7 +149,8 @@ once. If the nodes cannot determine the outcome, it is still an error.")]
   kvctl put cart milk -k carts --context \"$(kvctl get cart -k carts --show-context)\"
 
 Siblings (concurrent values in a causal keyspace) are printed one per line. A
-put with the context of this get replaces them. Exits with 1 if the key does not
+put with the context of this get replaces them. In a strong keyspace, JSON
+output has the `version` for cas --if-version. Exits with 1 if the key does not
 exist.
 
 --sloppy (the default, unless the keyspace is strict) uses a sloppy quorum: if
@@ -171,6 +174,12 @@ number of keys deleted.
 In a causal keyspace, without --context, the key is read first, and the versions
 returned are deleted. For --strict, --sloppy and --retry, see kvctl put --help.")]
     Del(DelArgs),
+    /// Set or delete a key if it is as expected, in a strong keyspace
+    Cas(CasArgs),
+    /// Add to a counter and print the result, in a strong keyspace
+    Incr(IncrArgs),
+    /// Run a command while holding a lock, in a strong keyspace
+    Lock(LockArgs),
     /// List keys and values
     #[command(after_help = "Examples:
   kvctl scan
@@ -395,6 +404,9 @@ including tombstones and expired values; its causal context (per actor, the
 timestamp up to which it has seen every write); and the hints that other members
 hold for it. For a tombstone or an expired value, it also shows what garbage
 collection waits for. Once that is purged, the key is simply absent.
+
+In a strong keyspace, it shows each replica's version and ballot. The ballot
+(replica set version, election round, leader, proposal) orders the records.
 
 Members that do not report their hints are listed on standard error, or as
 `silent` with -o json. At most 64 members are queried, starting with those most

@@ -27,15 +27,15 @@ fn main() -> ExitCode {
         Ok(args) => args,
         Err(error) => return KVCTL.usage(&error, &line, args::definition()),
     };
-    KVCTL.end(run(args))
+    run(args).unwrap_or_else(|failure| KVCTL.end(Err(failure)))
 }
 
-fn run(args: Args) -> Result<(), Failure> {
+fn run(args: Args) -> Result<ExitCode, Failure> {
     if let Command::Completions { shell } = args.command {
-        return args::completions::print(shell, args.global.output);
+        return args::completions::print(shell, args.global.output).map(|()| ExitCode::SUCCESS);
     }
     if let Command::Cert { command } = args.command {
-        return cert::run(command, args.global.output);
+        return cert::run(command, args.global.output).map(|()| ExitCode::SUCCESS);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::other(format!("cannot start: {error}")))?;
@@ -45,13 +45,16 @@ fn run(args: Args) -> Result<(), Failure> {
     result
 }
 
-async fn command(args: Args) -> Result<(), Failure> {
+async fn command(args: Args) -> Result<ExitCode, Failure> {
     let target =
         Target::new(args.global, args.command.retry(), args.command.retry_indeterminate()).await?;
-    match args.command {
+    let done = match args.command {
         Command::Put(put) => data::put::run(&target, put).await,
         Command::Get(get) => data::get::run(&target, get).await,
         Command::Del(del) => data::del::run(&target, del).await,
+        Command::Cas(cas) => data::atomic::compare_and_set(&target, cas).await,
+        Command::Incr(incr) => data::atomic::increment(&target, incr).await,
+        Command::Lock(lock) => return data::lock::run(&target, lock).await,
         Command::Scan(scan) => data::scan::run(&target, scan).await,
         Command::Count(count) => data::count::run(&target, count).await,
         Command::Import(import) => transfer::import::run(&target, import).await,
@@ -77,5 +80,6 @@ async fn command(args: Args) -> Result<(), Failure> {
         Command::Compact { nodes } => cluster::compact::run(&target, &nodes).await,
         Command::Verify => inspect::verify::run(&target).await,
         Command::Cert { .. } | Command::Completions { .. } => unreachable!("they need no cluster"),
-    }
+    };
+    done.map(|()| ExitCode::SUCCESS)
 }

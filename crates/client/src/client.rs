@@ -13,12 +13,12 @@ use tokio::time::Instant;
 
 use crate::admin::calls;
 use crate::config::{MIN_TIMEOUT, check_timeout};
-use crate::convert::millis;
 use crate::data::options::Ttl;
 use crate::data::{consistency, level};
 use crate::retry::budget::Budget;
 use crate::retry::failures::{Failures, unreachable};
 use crate::retry::perform::perform;
+use crate::routing::mode::KnownMode;
 use crate::routing::refresh::{refresh, refresh_loop};
 use crate::routing::route::{Routes, Target};
 use crate::{
@@ -26,7 +26,8 @@ use crate::{
     Status, StatusWithGc, Trace, Why, WhyWithGc, Written,
 };
 
-const RESPONSE_MATCHES: &str = "a mismatched response has already been turned into an error";
+pub(crate) const RESPONSE_MATCHES: &str =
+    "a mismatched response has already been turned into an error";
 
 /// A client of one cluster. Clones share its sessions, and concurrent calls are batched.
 ///
@@ -44,6 +45,7 @@ pub(crate) struct Core {
     pub(crate) config: Config,
     pub(crate) routes: Routes,
     pub(crate) budget: Budget,
+    pub(crate) mode: KnownMode,
 }
 
 impl Core {
@@ -51,7 +53,7 @@ impl Core {
         config.check()?;
         let routes = Routes::new(&config)?;
         let budget = Budget::full(config.retry_reserve);
-        Ok(Core { config, routes, budget })
+        Ok(Core { config, routes, budget, mode: KnownMode::default() })
     }
 }
 
@@ -171,10 +173,8 @@ impl Client {
             keyspace: self.keyspace(),
             key: key.clone(),
             value: value.into(),
-            ttl_ms: options.ttl.map(ttl_ms),
-            expires_at: options
-                .ttl
-                .and_then(|ttl| if let Ttl::Until(unix_ms) = ttl { Some(unix_ms) } else { None }),
+            ttl_ms: options.ttl.map(Ttl::millis),
+            expires_at: options.ttl.and_then(Ttl::expires_at),
             context: options.context.clone(),
             level: options.level.map(level::to_wire),
             timeout_ms: 0,
@@ -183,7 +183,9 @@ impl Client {
             asked_ms: None,
             copy: options.copy.map(|(number, at)| v1::Copied { number, at }),
         };
-        match perform(&self.core, Target::Key(&key), Operation::Put(put), timeout).await? {
+        match perform(&self.core, self.core.mode.write_target(&key), Operation::Put(put), timeout)
+            .await?
+        {
             Answer::Put(put) => Ok(put.into()),
             _ => unreachable!("{RESPONSE_MATCHES}"),
         }
@@ -240,7 +242,14 @@ impl Client {
             attempt: self.attempt()?,
             asked_ms: None,
         };
-        match perform(&self.core, Target::Key(key), Operation::Delete(delete), timeout).await? {
+        match perform(
+            &self.core,
+            self.core.mode.write_target(key),
+            Operation::Delete(delete),
+            timeout,
+        )
+        .await?
+        {
             Answer::Delete(delete) => Ok(delete.into()),
             _ => unreachable!("{RESPONSE_MATCHES}"),
         }
@@ -350,31 +359,19 @@ impl Client {
     /// Returns the attempt id that makes it safe to retry an indeterminate write, if that is
     /// enabled.
     fn attempt(&self) -> Result<Option<v1::Attempt>, Error> {
-        let id = || {
-            let why = |error| {
-                format!("cannot generate the random id that a retryable write needs: {error}")
-            };
-            getrandom::u64().map_err(|error| Error::Config(why(error)))
-        };
-        let id = self.core.config.retry_indeterminate.then(id).transpose()?;
-        Ok(id.map(|id| v1::Attempt { id, retried_after_ms: None, first_asked: None }))
+        self.core.config.retry_indeterminate.then(new_attempt).transpose()
     }
 }
 
-/// Returns the TTL for the wire, where 0 means no expiry.
-fn ttl_ms(ttl: Ttl) -> u64 {
-    let left = match ttl {
-        Ttl::Of(ttl) => ttl,
-        Ttl::Forever => return 0,
-        // For older nodes, which understand a TTL but not an absolute expiry time.
-        Ttl::Until(unix_ms) => {
-            let now = std::time::SystemTime::now()
-                .duration_since(std::time::UNIX_EPOCH)
-                .unwrap_or_default();
-            Duration::from_millis(unix_ms).saturating_sub(now)
-        }
-    };
-    millis(left).max(1)
+/// Returns the first attempt of a write that can be retried.
+pub(crate) fn new_attempt() -> Result<v1::Attempt, Error> {
+    Ok(v1::Attempt { id: random_id()?, retried_after_ms: None, first_asked: None })
+}
+
+pub(crate) fn random_id() -> Result<u64, Error> {
+    let why =
+        |error| format!("cannot generate the random id that a retryable write needs: {error}");
+    getrandom::u64().map_err(|error| Error::Config(why(error)))
 }
 
 /// Waits for a session with one of the endpoints, tried in turn.

@@ -117,6 +117,9 @@ impl Config {
     ///
     /// Each write costs its coordinator an extra read. Nodes that predate these ids ignore them, so
     /// leave this off with such nodes.
+    ///
+    /// In a `strong` keyspace, a retry needs neither the first coordinator nor an extra read.
+    /// Compare-and-set and increment are always retried, regardless of this setting.
     #[must_use]
     pub fn retry_indeterminate(mut self, retry_indeterminate: bool) -> Config {
         self.retry_indeterminate = retry_indeterminate;
@@ -155,7 +158,8 @@ impl Config {
         self
     }
 
-    /// Sets the client's data centre. With [`Route::Replicas`], replicas in it are preferred.
+    /// Sets the client's data centre. With [`Route::Replicas`], replicas in it are preferred,
+    /// except for writes to a `strong` keyspace, which go to the partition's leader.
     #[must_use]
     pub fn dc(mut self, dc: impl Into<String>) -> Config {
         self.dc = Some(dc.into());

@@ -109,6 +109,18 @@ pub enum Error {
         message: String,
     },
 
+    /// [`Client::update`](crate::Client::update) gave up, because other writers kept changing the
+    /// key. Nothing changed.
+    #[error(
+        "other writers changed the key first, {conflicts} times in a row; nothing changed. Try \
+         again, or use an increment or a lock"
+    )]
+    #[non_exhaustive]
+    Contended {
+        /// The number of failed comparisons.
+        conflicts: u32,
+    },
+
     /// A read timed out: too few replicas, or no node at all, responded in time.
     #[error("timed out: {message}")]
     TimedOut {
@@ -182,6 +194,7 @@ impl Error {
             | Error::Unauthenticated { .. }
             | Error::PermissionDenied { .. }
             | Error::RateLimited { .. }
+            | Error::Contended { .. }
             | Error::TimedOut { .. }
             | Error::Connect { .. }
             | Error::Protocol { .. } => Outcome::NotApplied,

@@ -6,7 +6,8 @@
 //!
 //! The shapes are a stable interface, and do not mirror the Rust fields. Durations are whole
 //! milliseconds unless the name has another unit, actors are 16 hexadecimal digits, and bytes that
-//! are not UTF-8 are base64 with an `encoding` or `key_encoding` field.
+//! are not UTF-8 are base64 with an `encoding` or `key_encoding` field. Results from
+//! `strong` keyspaces have a `version`, which is a decimal string.
 
 /// Implements `Serialize` as an object with these fields, in this order.
 macro_rules! shape {
@@ -28,6 +29,8 @@ mod admin;
 mod gc;
 mod keys;
 mod security;
+mod strong;
 
 pub use gc::why_with_gc;
 pub use keys::{decode_context, delete, encode_context, get, key, put, row, trace, why};
+pub use strong::{compare_and_set, increment, with_key};

@@ -12,6 +12,7 @@ mod error;
 pub mod json;
 mod retry;
 mod routing;
+mod strong;
 mod transport;
 
 pub use admin::cluster_state::{ClusterMember, ClusterState};
@@ -39,7 +40,7 @@ pub use admin::trace::{Trace, TraceEvent, TraceStep};
 pub use admin::tracker::MemberTracker;
 pub use admin::verify::{Verification, VerifiedNode};
 pub use admin::watch::{MemberEvent, StatusWatch, Watched};
-pub use admin::why::{Why, WhyEntry, WhyHint, WhyReplica, WhyVersion};
+pub use admin::why::{Why, WhyBallot, WhyEntry, WhyHint, WhyReplica, WhyVersion};
 pub use client::Client;
 pub use config::{Config, Retry, Route};
 pub use credentials::{AuthToken, Credentials};
@@ -49,6 +50,9 @@ pub use data::result::{Got, Replicas, Timestamp, Version, Written};
 pub use data::scan::{Cursor, Page, Row, Scan, UnknownCursor};
 pub use error::{Attempt, Cause, Error, Outcome};
 pub use kvorum_quorum::Level;
+pub use strong::atomic::{Compared, Expected, Incremented, UpdateOptions};
+pub use strong::lock::{Lock, LockLost, LockOptions};
+pub use strong::update::{Change, Updated};
 
 pub use kvorum_ring::Token;
 pub use kvorum_tls::{ClientTls, Error as TlsError, IdentityFiles};

@@ -7,6 +7,12 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 const COMMANDS: &[(&[&str], &str)] = &[
     (&["set", "mset", "write", "insert", "update"], "kvctl put KEY VALUE"),
     (&["setex", "psetex", "expire", "lease"], "kvctl put KEY VALUE --ttl DURATION"),
+    (&["setnx", "msetnx"], "kvctl cas KEY --absent --set VALUE"),
+    (&["txn", "multi", "getset", "swap"], "kvctl cas KEY --expect VALUE --set VALUE"),
+    (&["getdel"], "kvctl cas KEY --expect VALUE --delete"),
+    (&["incrby", "decrby", "increment", "decrement"], "kvctl incr KEY AMOUNT"),
+    (&["decr"], "kvctl incr KEY -1"),
+    (&["elect", "redlock", "flock", "unlock"], "kvctl lock NAME -- COMMAND"),
     (&["mget", "exists", "fetch", "read", "select"], "kvctl get KEY"),
     (&["ttl", "pttl"], "kvctl get KEY -o json"),
     (&["delete", "unlink", "rm"], "kvctl del KEY"),
@@ -41,6 +47,7 @@ const FLAGS: &[(&[&str], &str)] = &[
         "pass -r LEVEL for reads or -w LEVEL for writes, and --strict or --sloppy",
     ),
     (&["--host", "--port", "--endpoints", "--url", "-p", "-u"], "pass -e HOST:PORT"),
+    (&["--nx", "--if-not-exists"], "use `kvctl cas KEY --absent --set VALUE`"),
     (&["--write-out", "--json"], "pass -o json"),
     (&["--db", "--database", "-n"], "pass -k KEYSPACE"),
     (
@@ -106,6 +113,8 @@ mod tests {
         for (line, advice) in [
             ("kvctl set k v", "`kvctl put KEY VALUE`"),
             ("kvctl GET k", "`kvctl get`"),
+            ("kvctl SETNX k v", "`kvctl cas KEY --absent --set VALUE`"),
+            ("kvctl INCR k", "`kvctl incr`"),
             ("kvctl PING", "`kvctl health`"),
             ("kvctl -k a keys *", "`kvctl scan --keys-only`"),
             ("kvctl node decommission n3", "`kvctl node leave NAME`"),
@@ -124,6 +133,7 @@ mod tests {
     fn every_suggested_command_is_valid() {
         for (_, command) in COMMANDS {
             let line = command.replace("DURATION", "1s").replace("SIZE", "1MiB");
+            let line = line.replace("AMOUNT", "5");
             assert_eq!(parse(&line), Ok(()), "{command}");
         }
     }

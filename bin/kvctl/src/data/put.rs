@@ -1,5 +1,6 @@
 //! `kvctl put`.
 
+use std::ffi::OsString;
 use std::io::Read;
 
 use kvorum_cli::{Exit, Failure};
@@ -14,7 +15,7 @@ const MAX_VALUE_BYTES: u64 = 2 * 1024 * 1024;
 
 pub(crate) async fn run(target: &Target, put: PutArgs) -> Result<(), Failure> {
     let key = args::bytes(put.key);
-    let value = if put.value == "-" { read_stdin().await? } else { args::bytes(put.value) };
+    let value = value(put.value).await?;
     let options =
         PutOptions::new().level(put.write).ttl(put.ttl).context(put.context.unwrap_or_default());
     let options = options.consistency(put.quorum.consistency());
@@ -23,6 +24,11 @@ pub(crate) async fn run(target: &Target, put: PutArgs) -> Result<(), Failure> {
     let written =
         written.map_err(|error| Failure::of(&key_action("write", &key), &error).offering("-w"))?;
     print_written(target.wants_json(), Write::Stored, &key, &written)
+}
+
+/// Returns the value that an argument stands for: itself, or standard input for `-`.
+pub(crate) async fn value(argument: OsString) -> Result<Bytes, Failure> {
+    if argument == "-" { read_stdin().await } else { Ok(args::bytes(argument)) }
 }
 
 async fn read_stdin() -> Result<Bytes, Failure> {

@@ -1,5 +1,7 @@
 //! `kvctl why`.
 
+mod strong;
+
 use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::time::{Duration, UNIX_EPOCH};
@@ -26,7 +28,9 @@ pub(crate) async fn run(target: &Target, key: OsString) -> Result<(), Failure> {
     }
     let now_ms = unix_ms();
     let waits: String = why.purge_waits_for.iter().map(|wait| purge_wait(wait, now_ms)).collect();
-    print((text(&why.why, now_ms) + &waits).as_bytes())
+    let is_strong = why.why.mode == "strong";
+    let text = if is_strong { strong::text(&why, now_ms) } else { text(&why.why, now_ms) };
+    print((text + &waits).as_bytes())
 }
 
 /// Formats one reason why a tombstone or an expired value is still stored.
@@ -85,14 +89,18 @@ fn text(why: &Why, unix_ms: u64) -> String {
             }
         }
     }
-    let partition =
-        why.place.as_ref().map_or_else(|| "?".to_owned(), |place| place.partition.to_string());
     format!(
         "{}\n{}{}",
-        one_line(&format!("mode {}, partition {partition}", why.mode)),
+        heading(why),
         table.render(false),
         why.agreements.iter().map(agreement).collect::<String>()
     )
+}
+
+fn heading(why: &Why) -> String {
+    let partition =
+        why.place.as_ref().map_or_else(|| "?".to_owned(), |place| place.partition.to_string());
+    one_line(&format!("mode {}, partition {partition}", why.mode))
 }
 
 /// Formats the anti-entropy state of the key's partition relative to another replica.

@@ -25,7 +25,7 @@ pub(crate) fn on_signals() -> StopSignal {
 
 /// Whether SIGHUP is ignored, as under `nohup`; installing a handler would undo that. Without
 /// `/proc`, this is inferred from standard error not being a terminal, since `nohup` redirects it.
-fn is_hangup_ignored() -> bool {
+pub(crate) fn is_hangup_ignored() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let mask = mask.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok());

@@ -1,8 +1,8 @@
 //! Writes one record, exactly once in effect, retrying transient failures and indeterminate writes.
 //!
-//! In an `lww` keyspace, a retry rewrites the record, overwriting any write to the key in between.
-//! In a `causal` keyspace every write adds a version, so the key is read first and only missing
-//! values are written, each as an idempotent copy ([`PutOptions::copy`]).
+//! In an `lww` or `strong` keyspace, a retry rewrites the record, overwriting any write to the key
+//! in between. In a `causal` keyspace every write adds a version, so the key is read first and only
+//! missing values are written, each as an idempotent copy ([`PutOptions::copy`]).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -72,7 +72,7 @@ impl Store {
 
     async fn put(&self, record: &Record, left: Duration) -> Result<(), Error> {
         let [value] = &record.values[..] else {
-            unreachable!("a record for an lww keyspace has exactly one value")
+            unreachable!("only a record for a causal keyspace has several values")
         };
         let options = PutOptions::new().level(self.level).timeout(left);
         let options = match (value.expiry, self.ttl) {

@@ -1,10 +1,11 @@
 //! Garbage collection: the nodes that hold it back, and what the purge of one key waits for.
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 
 use kvorum_wire::v1;
 
-use crate::{Status, Why};
+use crate::{Status, Why, WhyBallot};
 
 /// A [`Status`] with the state of garbage collection.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub struct WhyWithGc {
     pub why: Why,
     /// Empty if there is nothing to purge, or the responding node has no garbage collection.
     pub purge_waits_for: Vec<GcWait>,
+    /// In a `strong` keyspace: the ballot of each replica that has a record, by its name.
+    pub ballots: BTreeMap<String, WhyBallot>,
 }
 
 /// Garbage collection as the responding node sees it.
@@ -69,7 +72,9 @@ impl From<v1::StatusResponse> for StatusWithGc {
 impl From<v1::WhyResponse> for WhyWithGc {
     fn from(mut response: v1::WhyResponse) -> Self {
         let purge_waits_for = waits(core::mem::take(&mut response.purge_waits_for));
-        Self { why: response.into(), purge_waits_for }
+        let ballot = |it: &v1::WhyReplica| Some((it.name.clone(), it.ballot?.into()));
+        let ballots = response.replicas.iter().filter_map(ballot).collect();
+        Self { why: response.into(), purge_waits_for, ballots }
     }
 }
 

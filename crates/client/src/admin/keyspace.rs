@@ -34,7 +34,7 @@ pub struct Keyspace {
     pub name: String,
     /// The keyspace's id. It is never reused, even after a drop.
     pub id: u32,
-    /// How concurrent writes are resolved: `lww` or `causal`. It never changes.
+    /// How concurrent writes are resolved: `lww`, `causal` or `strong`. It never changes.
     pub mode: String,
     /// The replication factor per data centre: `3`, or `dc1=3,dc2=2`.
     pub replication: String,
@@ -50,6 +50,14 @@ pub struct Keyspace {
     pub ttl: Option<Duration>,
     /// Whether requests use a sloppy or a strict quorum by default.
     pub consistency: Consistency,
+}
+
+impl Keyspace {
+    /// Whether the keyspace is linearizable, and supports compare-and-set, counters and locks.
+    #[must_use]
+    pub fn is_strong(&self) -> bool {
+        self.mode == "strong"
+    }
 }
 
 /// All keyspaces with their size limits, as known to one node.
@@ -97,7 +105,8 @@ impl NewKeyspace {
         NewKeyspace { keyspace: v1::Keyspace { name: name.into(), ..v1::Keyspace::default() } }
     }
 
-    /// Sets the mode: `lww` (the default) or `causal`.
+    /// Sets the mode: `lww` (the default), `causal` or `strong`. A `strong` keyspace is
+    /// linearizable, and always uses strict majorities.
     pub fn mode(mut self, mode: impl Into<String>) -> NewKeyspace {
         self.keyspace.mode = mode.into();
         self

@@ -9,7 +9,7 @@ use crate::{Agreement, Place, Timestamp};
 pub struct Why {
     /// The key's placement.
     pub place: Option<Place>,
-    /// The mode of the key's keyspace: `lww` or `causal`.
+    /// The mode of the key's keyspace: `lww`, `causal` or `strong`.
     pub mode: String,
     /// The replicas, in order of preference.
     pub replicas: Vec<WhyReplica>,
@@ -83,6 +83,34 @@ pub struct WhyEntry {
     pub timestamp: Timestamp,
     /// The name of the actor's node, if still known.
     pub node: Option<String>,
+}
+
+/// Identifies a record of a `strong` keyspace. The record with the higher ballot is the newer one,
+/// whatever the timestamps say. Displayed as its four numbers, separated by dots.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct WhyBallot {
+    /// The version of the partition's replica set.
+    pub set_version: u64,
+    /// The round in which the leader was elected.
+    pub round: u64,
+    /// The leader's position in that replica set.
+    pub replica: u32,
+    /// The number of the leader's proposal.
+    pub counter: u64,
+}
+
+impl core::fmt::Display for WhyBallot {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "{}.{}.{}.{}", self.set_version, self.round, self.replica, self.counter)
+    }
+}
+
+impl From<v1::WhyBallot> for WhyBallot {
+    fn from(ballot: v1::WhyBallot) -> WhyBallot {
+        let v1::WhyBallot { set_version, round, replica, counter } = ballot;
+        WhyBallot { set_version, round, replica, counter }
+    }
 }
 
 impl From<v1::WhyResponse> for Why {

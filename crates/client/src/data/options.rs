@@ -3,9 +3,11 @@
 //! Setters accept a value or an `Option` of it, where `None` selects the default.
 
 use core::time::Duration;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 
+use crate::convert::millis;
 use crate::{Consistency, Cursor, Level};
 
 /// Options of a get.
@@ -34,6 +36,26 @@ pub(crate) enum Ttl {
     /// An absolute expiry time, in milliseconds since the Unix epoch.
     Until(u64),
     Forever,
+}
+
+impl Ttl {
+    /// The TTL for the wire, where 0 means no expiry.
+    pub(crate) fn millis(self) -> u64 {
+        let left = match self {
+            Ttl::Of(ttl) => ttl,
+            Ttl::Forever => return 0,
+            // For older nodes, which understand a TTL but not an absolute expiry time.
+            Ttl::Until(unix_ms) => {
+                let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+                Duration::from_millis(unix_ms).saturating_sub(now)
+            }
+        };
+        millis(left).max(1)
+    }
+
+    pub(crate) fn expires_at(self) -> Option<u64> {
+        if let Ttl::Until(unix_ms) = self { Some(unix_ms) } else { None }
+    }
 }
 
 /// Options of a delete.

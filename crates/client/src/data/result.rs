@@ -4,6 +4,9 @@ use core::fmt;
 
 use bytes::Bytes;
 
+/// The actor of every version in a `strong` keyspace, and of none elsewhere.
+pub(crate) const STRONG_ACTOR: u64 = 0;
+
 /// The result of a get. A missing key is a successful result, not an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Got {
@@ -22,6 +25,13 @@ impl Got {
     pub fn value(&self) -> Option<&Bytes> {
         self.versions.first().map(|version| &version.value)
     }
+
+    /// In a `strong` keyspace: the key's version, for
+    /// [`Expected::Version`](crate::Expected::Version). It is 0 if the key does not exist.
+    #[must_use]
+    pub fn version(&self) -> u64 {
+        self.versions.first().map_or(0, |version| version.timestamp.0)
+    }
 }
 
 /// One version of a key.
@@ -29,7 +39,8 @@ impl Got {
 pub struct Version {
     /// The value; empty in a keys-only scan.
     pub value: Bytes,
-    /// The writer. An actor identifies one incarnation of a node, not the node itself.
+    /// The writer. An actor identifies one incarnation of a node, not the node itself. It is
+    /// 0 in a `strong` keyspace.
     pub actor: u64,
     /// The time of the write.
     pub timestamp: Timestamp,
@@ -50,6 +61,14 @@ pub struct Written {
     pub expires_at_ms: Option<u64>,
     /// The replica counts of the write.
     pub replicas: Replicas,
+}
+
+impl Written {
+    /// In a `strong` keyspace: the version that was written, which is a fencing token.
+    #[must_use]
+    pub fn version(&self) -> u64 {
+        self.timestamp.0
+    }
 }
 
 /// The number of replicas that took part in a request.

@@ -1,12 +1,14 @@
 //! The shapes of results about garbage collection, which extend those of `status` and `why`.
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 
 use serde::{Serialize, Serializer};
 
-use crate::{GcStatus, GcWait, Status, StatusWithGc, WhyWithGc};
+use crate::{GcStatus, GcWait, Status, StatusWithGc, WhyBallot, WhyWithGc};
 
-/// As [`why`](super::why), with the field `purge_waits_for`.
+/// As [`why`](super::why), with the field `purge_waits_for`, and for a stored key of a `strong`
+/// keyspace `ballots`.
 #[must_use]
 pub fn why_with_gc(key: &[u8], why: &WhyWithGc) -> impl Serialize {
     #[derive(Serialize)]
@@ -14,8 +16,14 @@ pub fn why_with_gc(key: &[u8], why: &WhyWithGc) -> impl Serialize {
         #[serde(flatten)]
         why: T,
         purge_waits_for: &'a [GcWait],
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        ballots: &'a BTreeMap<String, WhyBallot>,
     }
-    Shape { why: super::why(key, &why.why), purge_waits_for: &why.purge_waits_for }
+    Shape {
+        why: super::why(key, &why.why),
+        purge_waits_for: &why.purge_waits_for,
+        ballots: &why.ballots,
+    }
 }
 
 impl Serialize for StatusWithGc {

@@ -7,15 +7,17 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use serde::Serialize;
 
+use crate::data::result::STRONG_ACTOR;
 use crate::{
-    Got, Replicas, Row, Trace, TraceEvent, TraceStep, Version, Why, WhyEntry, WhyHint, WhyReplica,
-    WhyVersion, Written,
+    Got, Replicas, Row, Timestamp, Trace, TraceEvent, TraceStep, Version, Why, WhyEntry, WhyHint,
+    WhyReplica, WhyVersion, Written,
 };
 
 /// The result of a get. `now_ms`, in milliseconds since the Unix epoch, gives the remaining TTLs.
 #[must_use]
 pub fn get(key: &[u8], got: &Got, now_ms: u64) -> impl Serialize {
-    keyed(key, Read { got, now_ms })
+    let version = got.versions.first().and_then(|it| strong_version(it.actor, it.timestamp));
+    keyed(key, Versioned { result: Read { got, now_ms }, version })
 }
 
 /// The result of a put.
@@ -68,12 +70,21 @@ pub fn decode_context(text: &str) -> Option<Bytes> {
 
 /// A key, followed by the fields of a result.
 #[derive(Serialize)]
-struct Keyed<'a, T> {
+pub(super) struct Keyed<'a, T> {
     key: Cow<'a, str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     key_encoding: Option<&'static str>,
     #[serde(flatten)]
     result: T,
+}
+
+/// A result, followed by its version if it is from a `strong` keyspace.
+#[derive(Serialize)]
+struct Versioned<T> {
+    #[serde(flatten)]
+    result: T,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
 }
 
 struct Read<'a> {
@@ -92,6 +103,8 @@ struct Value<'a> {
     encoding: &'static str,
     actor: String,
     timestamp: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
     expires_at: Option<u64>,
     expires_in_ms: Option<u64>,
 }
@@ -107,6 +120,8 @@ struct Write {
     actor: String,
     timestamp: String,
     #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     expires_at: Option<u64>,
     replicas: Replicas,
 }
@@ -119,6 +134,7 @@ impl Write {
             existed: None,
             actor: actor(written.actor),
             timestamp: written.timestamp.to_string(),
+            version: strong_version(written.actor, written.timestamp),
             expires_at: written.expires_at_ms,
             replicas: written.replicas,
         }
@@ -188,7 +204,7 @@ shape!(TraceStep, |it| {
     node: it.node,
 });
 
-fn keyed<T>(key: &[u8], result: T) -> Keyed<'_, T> {
+pub(super) fn keyed<T>(key: &[u8], result: T) -> Keyed<'_, T> {
     let (key, key_encoding) = text(key);
     Keyed { key, key_encoding, result }
 }
@@ -203,6 +219,7 @@ fn values(versions: &[Version], now_ms: u64) -> Vec<Value<'_>> {
                 encoding: encoding.unwrap_or("utf8"),
                 actor: actor(version.actor),
                 timestamp: version.timestamp.to_string(),
+                version: strong_version(version.actor, version.timestamp),
                 expires_at: version.expires_at_ms,
                 expires_in_ms: version.expires_at_ms.map(|at| at.saturating_sub(now_ms)),
             }
@@ -211,11 +228,15 @@ fn values(versions: &[Version], now_ms: u64) -> Vec<Value<'_>> {
 }
 
 /// Bytes as a string, and its encoding unless that is UTF-8.
-fn text(bytes: &[u8]) -> (Cow<'_, str>, Option<&'static str>) {
+pub(super) fn text(bytes: &[u8]) -> (Cow<'_, str>, Option<&'static str>) {
     match str::from_utf8(bytes) {
         Ok(text) => (text.into(), None),
         Err(_) => (STANDARD.encode(bytes).into(), Some("base64")),
     }
+}
+
+fn strong_version(actor: u64, timestamp: Timestamp) -> Option<String> {
+    (actor == STRONG_ACTOR).then(|| timestamp.0.to_string())
 }
 
 fn actor(actor: u64) -> String {

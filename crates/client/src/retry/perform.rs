@@ -26,7 +26,7 @@ use crate::retry::opening::{Opened, Opening};
 use crate::retry::rate_limit;
 use crate::routing::node::Node;
 use crate::routing::route::Target;
-use crate::transport::session::{Failure, Lost, Session};
+use crate::transport::session::{Failure, Lost, OnStall, Session};
 use crate::{Error, Outcome, Retry};
 
 /// Extra time to wait beyond the request's own timeout, so that the node's report on its replicas
@@ -52,6 +52,7 @@ pub(crate) async fn perform(
     let started = Instant::now();
     let deadline = started + timeout;
     let idempotency = Idempotency::of(&operation);
+    let is_strong = matches!(target, Target::Leader(_)) || core.mode.is_strong();
     let mut delays = Delays::until(deadline);
     let mut failures = Failures::default();
     let mut candidates = core.routes.candidates(target);
@@ -80,11 +81,19 @@ pub(crate) async fn perform(
             split_timeout(left, idempotency != Idempotency::Write && has_next);
         let age_ms = failures.has_indeterminate().then(|| millis(started.elapsed()));
         let request = request(&operation, node_timeout, age_ms, first_asked);
+        let on_stall = match idempotency {
+            _ if !is_strong || !has_next => OnStall::Wait,
+            Idempotency::Write => OnStall::Avoid,
+            Idempotency::Read | Idempotency::WriteWithId => OnStall::Leave,
+        };
+        let patience = Patience { accept_timeout, wait, on_stall };
         let (answer, process) =
-            attempt(&node, session, request, (accept_timeout, wait), idempotency, &mut opening)
-                .await;
+            attempt(&node, session, request, patience, idempotency, &mut opening).await;
         let Failed { error, again } = match answer {
-            Ok(answer) => return Ok(answer),
+            Ok(answer) => {
+                core.mode.learn(&answer);
+                return Ok(answer);
+            }
             Err(failed) => failed,
         };
         if age_ms.is_none() {
@@ -201,6 +210,18 @@ fn request(
     operation
 }
 
+/// How long one attempt waits for its node.
+#[derive(Clone, Copy)]
+struct Patience {
+    /// The time for the node to accept the session, if there is another node to try.
+    accept_timeout: Option<Duration>,
+    /// The time for the response.
+    wait: Duration,
+    /// Only calls in `strong` keyspaces leave a stalled node early. In other modes, another node
+    /// usually cannot settle a write without the first one.
+    on_stall: OnStall,
+}
+
 /// A failed attempt, and whether to retry it.
 struct Failed {
     error: Error,
@@ -226,7 +247,7 @@ async fn attempt(
     node: &Arc<Node>,
     session: Result<Arc<Session>, Failure>,
     request: Operation,
-    (accept_timeout, wait): (Option<Duration>, Duration),
+    Patience { accept_timeout, wait, on_stall }: Patience,
     idempotency: Idempotency,
     opening: &mut Opening,
 ) -> (Result<Answer, Failed>, Option<u64>) {
@@ -239,6 +260,7 @@ async fn attempt(
                     request,
                     accept_timeout.map(|accept_timeout| now + accept_timeout),
                     now + wait,
+                    on_stall,
                 )
                 .await;
             let process =
@@ -246,7 +268,19 @@ async fn attempt(
             if matches!(answer, Err(Lost::Unsent(Failure::Unaccepted))) {
                 opening.add(Arc::clone(node), session);
             }
-            (classify(node, answer, fits, wait, idempotency), process)
+            if matches!(answer, Err(Lost::Broken(Failure::Stalled))) {
+                node.avoid();
+            }
+            let is_broken = matches!(answer, Err(Lost::Broken(_)));
+            let mut result = classify(node, answer, fits, wait, idempotency);
+            // Free like those of reads, so that all writes in flight survive the loss of a leader.
+            if let Err(failed) = &mut result
+                && is_broken
+                && on_stall == OnStall::Leave
+            {
+                failed.again = RetryAction::Uncharged;
+            }
+            (result, process)
         }
         Err(failure) => (classify(node, Err(Lost::Unsent(failure)), fits, wait, idempotency), None),
     }
@@ -311,7 +345,7 @@ fn classify(
             Err(Failed { error, again: RetryAction::AfterBackoff })
         }
         Err(Lost::Unsent(failure)) => {
-            if matches!(failure, Failure::Unaccepted) {
+            if matches!(failure, Failure::Unaccepted | Failure::Stalled) {
                 node.avoid();
             }
             Err(Failed {

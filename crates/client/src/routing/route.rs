@@ -7,7 +7,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use tokio::sync::Notify;
 
 use crate::routing::node::Node;
-use crate::routing::table::Table;
+use crate::routing::table::{Order, Table};
 use crate::transport::dialer::Dialer;
 use crate::transport::identity::ClusterPin;
 use crate::{Config, Error, Route};
@@ -35,6 +35,8 @@ pub(crate) struct Routes {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Target<'a> {
     Key(&'a [u8]),
+    /// A key that is written in a `strong` keyspace. Any node but its leader would forward it.
+    Leader(&'a [u8]),
     Partition(u32),
     Anything,
 }
@@ -44,6 +46,7 @@ pub(crate) struct Candidates<'a> {
     routes: &'a Routes,
     table: Option<Arc<Table>>,
     partition: Option<u32>,
+    order: Order,
     turn: usize,
     /// The node that was returned first.
     first: Option<Arc<Node>>,
@@ -79,14 +82,16 @@ impl Routes {
     pub(crate) fn candidates(&self, target: Target<'_>) -> Candidates<'_> {
         let table = self.table();
         let partition = table.as_ref().and_then(|table| match target {
-            Target::Key(key) => Some(table.partition_of(key)),
+            Target::Key(key) | Target::Leader(key) => Some(table.partition_of(key)),
             Target::Partition(partition) => Some(partition),
             Target::Anything => None,
         });
         // Requests that are routed by partition do not advance the round-robin.
         let has_turn = partition.is_none() && !self.in_order;
         let turn = if !has_turn { 0 } else { self.turn.fetch_add(1, Ordering::Relaxed) };
-        Candidates { routes: self, table, partition, turn, first: None, rest: None }
+        let order =
+            if matches!(target, Target::Leader(_)) { Order::Leader } else { Order::Nearest };
+        Candidates { routes: self, table, partition, order, turn, first: None, rest: None }
     }
 
     /// Returns the node with this address, if it is known.
@@ -145,7 +150,7 @@ impl Candidates<'_> {
         let endpoints = &self.routes.endpoints;
         let node = match (&self.table, self.partition) {
             (Some(table), Some(partition)) => {
-                &table.replicas(partition).next().filter(|it| it.up)?.node
+                &table.replicas(partition, self.order).next().filter(|it| it.up)?.node
             }
             _ => &endpoints[self.turn % endpoints.len()],
         };
@@ -159,7 +164,8 @@ impl Candidates<'_> {
         let in_turn = (0..endpoints.len()).map(|i| &endpoints[(self.turn + i) % endpoints.len()]);
         let mut nodes: Vec<&Arc<Node>> = Vec::new();
         if let (Some(table), Some(partition)) = (&self.table, self.partition) {
-            let (up, down): (Vec<_>, Vec<_>) = table.replicas(partition).partition(|it| it.up);
+            let (up, down): (Vec<_>, Vec<_>) =
+                table.replicas(partition, self.order).partition(|it| it.up);
             let start = partition as usize % table.nodes.len().max(1);
             let others = table.nodes[start..].iter().chain(&table.nodes[..start]);
             let others = others

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use kvorum_ring::{Partitions, Token};
-use kvorum_wire::v1::TopologyResponse;
+use kvorum_wire::v1::{TopologyResponse, TopologyRow};
 
 use crate::routing::node::Node;
 
@@ -16,6 +16,8 @@ pub(crate) struct Table {
     pub(crate) nodes: Vec<Listed>,
     /// Each partition's replicas, as indexes into `nodes`, in the order to try them.
     rows: Vec<Box<[u32]>>,
+    /// The same replicas in the order in which they are preferred as leaders.
+    leaders: Vec<Box<[u32]>>,
 }
 
 #[derive(Debug)]
@@ -23,6 +25,15 @@ pub(crate) struct Listed {
     pub(crate) node: Arc<Node>,
     pub(crate) up: bool,
     local: bool,
+}
+
+/// Which of the live replicas comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Order {
+    /// The first in the client's data centre.
+    Nearest,
+    /// The first of all, which is the preferred leader.
+    Leader,
 }
 
 impl Table {
@@ -49,20 +60,21 @@ impl Table {
                 nodes.push(Listed { node: node(&listed.client)?, up: listed.up, local });
             }
         }
-        let row = |row: kvorum_wire::v1::TopologyRow| {
+        let row = |row: &TopologyRow, prefers_local: bool| {
             let held = row.nodes.iter().map(|&index| indexes.get(index as usize).copied());
             held.collect::<Option<Vec<_>>>().map(|held| {
                 let mut row: Vec<u32> = held.into_iter().flatten().collect();
                 // The sort is stable, so ties keep the layout's order of preference.
                 row.sort_by_key(|&index| {
                     let listed = &nodes[index as usize];
-                    (!listed.up, !listed.local)
+                    (!listed.up, prefers_local && !listed.local)
                 });
                 row.into_boxed_slice()
             })
         };
-        let rows = topology.rows.into_iter().map(row).collect::<Option<_>>()?;
-        Some(Table { epoch: topology.epoch, partitions, nodes, rows })
+        let rows = topology.rows.iter().map(|it| row(it, true)).collect::<Option<_>>()?;
+        let leaders = topology.rows.iter().map(|it| row(it, false)).collect::<Option<_>>()?;
+        Some(Table { epoch: topology.epoch, partitions, nodes, rows, leaders })
     }
 
     pub(crate) fn partition_of(&self, key: &[u8]) -> u32 {
@@ -70,8 +82,12 @@ impl Table {
     }
 
     /// Returns a partition's replicas in the order to try them; empty if it is out of range.
-    pub(crate) fn replicas(&self, partition: u32) -> impl Iterator<Item = &Listed> {
-        let row = self.rows.get(partition as usize).map_or(&[][..], |row| row);
+    pub(crate) fn replicas(&self, partition: u32, order: Order) -> impl Iterator<Item = &Listed> {
+        let rows = match order {
+            Order::Nearest => &self.rows,
+            Order::Leader => &self.leaders,
+        };
+        let row = rows.get(partition as usize).map_or(&[][..], |row| row);
         row.iter().map(|&index| &self.nodes[index as usize])
     }
 
@@ -83,7 +99,7 @@ impl Table {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_wire::v1::{TopologyNode, TopologyRow};
+    use kvorum_wire::v1::TopologyNode;
     use tokio::sync::Notify;
 
     use super::*;
@@ -115,7 +131,7 @@ mod tests {
     }
 
     fn replicas(table: &Table, partition: u32) -> Vec<&str> {
-        table.replicas(partition).map(|listed| listed.node.address()).collect()
+        table.replicas(partition, Order::Nearest).map(|listed| listed.node.address()).collect()
     }
 
     #[tokio::test]
@@ -126,6 +142,8 @@ mod tests {
         assert_eq!(replicas(&anywhere, 2), Vec::<&str>::new());
         let near = table(topology(), Some("dc2")).unwrap();
         assert_eq!(replicas(&near, 0), ["b:1", "a:1", "c:1"]);
+        let leaders: Vec<_> = near.replicas(0, Order::Leader).map(|it| it.node.address()).collect();
+        assert_eq!(leaders, ["a:1", "b:1", "c:1"]);
     }
 
     #[tokio::test]

@@ -13,6 +13,7 @@ mod calls;
 mod connection;
 mod failure;
 mod outbox;
+mod probe;
 
 use core::pin::Pin;
 use core::task::{Context, Poll, Waker};
@@ -34,6 +35,8 @@ pub(crate) use connection::Transport;
 use connection::{Connection, Handshake};
 pub(crate) use failure::{Failure, Lost, wrong_port};
 use outbox::Outbox;
+pub(crate) use probe::OnStall;
+use probe::Probe;
 
 use crate::transport::dialer::Dialer;
 
@@ -65,6 +68,7 @@ struct Shared {
 struct State {
     calls: Calls,
     outbox: Outbox,
+    probe: Probe,
     /// When the session was requested. Requests carry their start time relative to this.
     asked: Option<Instant>,
     open: bool,
@@ -112,12 +116,16 @@ impl Session {
         operation: Operation,
         accepted_by: Option<Instant>,
         deadline: Instant,
+        on_stall: OnStall,
     ) -> Result<Answer, Lost> {
         let bytes = outbox::weight(&operation);
         if bytes > MAX_REQUEST_BYTES {
             return Err(Lost::TooLong(bytes));
         }
         let started = Instant::now();
+        if on_stall != OnStall::Wait && self.shared.is_stalled(started) {
+            return Err(Lost::Unsent(Failure::Stalled));
+        }
         let mut call = match self.shared.push(operation, started)? {
             Ok(call) => call,
             Err(operation) => {
@@ -135,10 +143,27 @@ impl Session {
         {
             return Err(Lost::Unsent(Failure::Unaccepted));
         }
-        match timeout_at(deadline, &mut call).await {
-            Ok(result) => result,
-            Err(_) if call.cancel() => Err(Lost::TimedOut),
-            Err(_) => Err(Lost::Unsent(self.shared.unsent_reason())),
+        let mut now = started;
+        loop {
+            let is_watched = on_stall != OnStall::Wait;
+            let until = if is_watched { deadline.min(now + probe::INTERVAL) } else { deadline };
+            if let Ok(result) = timeout_at(until, &mut call).await {
+                return result;
+            }
+            if until == deadline {
+                let unsent = || Lost::Unsent(self.shared.unsent_reason());
+                return Err(if call.cancel() { Lost::TimedOut } else { unsent() });
+            }
+            now = Instant::now();
+            self.shared.probe(now);
+            if self.shared.is_stalled(now) {
+                if call.withdraw() {
+                    return Err(Lost::Unsent(Failure::Stalled));
+                }
+                if on_stall == OnStall::Leave {
+                    return Err(Lost::Broken(Failure::Stalled));
+                }
+            }
         }
     }
 
@@ -234,6 +259,7 @@ impl Shared {
         let sender = {
             let mut state = self.lock();
             (state.open, state.handshake) = (true, handshake);
+            state.probe.handshake = state.asked.map(|asked| asked.elapsed()).unwrap_or_default();
             state.sender.take()
         };
         self.provisional.store(handshake.is_provisional, Ordering::Release);
@@ -245,6 +271,7 @@ impl Shared {
     fn receive(&self, message: SessionResponse, wakers: &mut Vec<Waker>) {
         {
             let mut state = self.lock();
+            state.probe.hear();
             for response in message.responses {
                 if let Some(answer) = response.result {
                     wakers.extend(state.calls.complete(response.id, answer));
@@ -291,6 +318,19 @@ impl Shared {
         };
         sender.into_iter().for_each(Waker::wake);
         Ok(Ok(Call { shared: self, id: Some(id) }))
+    }
+
+    /// Sends a probe, if one is due.
+    fn probe(&self, now: Instant) {
+        let sender = {
+            let mut state = self.lock();
+            if state.open && state.probe.start(now) { state.sender.take() } else { None }
+        };
+        sender.into_iter().for_each(Waker::wake);
+    }
+
+    fn is_stalled(&self, now: Instant) -> bool {
+        self.lock().probe.is_stalled(now)
     }
 
     /// Returns the reason why a request is still unsent at its deadline.
@@ -388,7 +428,9 @@ impl Stream for Outgoing {
 impl State {
     fn take(&mut self) -> Vec<Request> {
         let opened = self.asked.unwrap_or_else(Instant::now);
-        self.outbox.take(&mut self.calls, opened)
+        let mut requests = self.outbox.take(&mut self.calls, opened);
+        requests.extend(self.probe.take());
+        requests
     }
 }
 

@@ -43,6 +43,7 @@ pub(crate) struct Log {
     /// The requests of each non-empty message.
     pub(crate) messages: Vec<Vec<Operation>>,
     pub(crate) topologies: usize,
+    pub(crate) probes: usize,
     /// The keyspace name and timeout of each keyspace change.
     pub(crate) changes: Vec<(String, u32)>,
     pub(crate) refused: usize,
@@ -85,6 +86,7 @@ struct Inner {
     /// The process id that the node reports.
     process: Mutex<Option<u64>>,
     offers_plain: Mutex<bool>,
+    ignores_probes: Mutex<bool>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -112,6 +114,7 @@ impl Fake {
             reversed: Mutex::new(false),
             process: Mutex::new(None),
             offers_plain: Mutex::new(false),
+            ignores_probes: Mutex::new(false),
         });
         let fake = Fake { address, inner };
         let server = tonic::transport::Server::builder()
@@ -133,6 +136,12 @@ impl Fake {
     /// Advertises the raw TCP transport. A proxy in front of the node must serve it.
     pub(crate) fn offer_plain(&self) {
         *self.inner.offers_plain.lock().unwrap() = true;
+    }
+
+    /// Responds to nothing from now on, like a stopped process.
+    pub(crate) fn pause(&self) {
+        self.script(|_| Reply::Silence);
+        *self.inner.ignores_probes.lock().unwrap() = true;
     }
 
     pub(crate) fn gate(&self, gate: Gate) {
@@ -205,7 +214,15 @@ impl Fake {
         let mut end = None;
         let mut operations = Vec::new();
         for request in message.requests {
-            let operation = request.operation.unwrap();
+            let Some(operation) = request.operation else {
+                // A probe, which has no operation.
+                if !*self.inner.ignores_probes.lock().unwrap() {
+                    let result = Some(Answer::Error(v1::Error::default()));
+                    responses.push(v1::Response { id: request.id, result });
+                }
+                self.inner.log.send_modify(|log| log.probes += 1);
+                continue;
+            };
             match (self.inner.script.lock().unwrap())(&operation) {
                 Reply::Answer(result) => {
                     responses.push(v1::Response { id: request.id, result: Some(result) });
@@ -312,6 +329,7 @@ impl Kv for Fake {
                     return;
                 };
                 let end = match fake.handle(message) {
+                    Ok(answer) if answer.responses.is_empty() => continue,
                     Ok(answer) => {
                         let _ = answers.send(Ok(answer));
                         continue;

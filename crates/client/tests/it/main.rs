@@ -13,4 +13,5 @@ mod scans;
 mod security;
 mod sessions;
 mod slow_accept;
+mod strong;
 mod upgrade;

@@ -7,13 +7,14 @@ use super::table::{SETTINGS, Setting};
 
 const PREFIX: &str = "KVORUM_";
 /// Variables that are not settings of a node, but that a Kvorum program reads or sets.
-const OTHERS: [&str; 6] = [
+const OTHERS: [&str; 7] = [
     "KVORUM_CONFIG",
     "KVORUM_ENDPOINT",
     "KVORUM_TLS_CA",
     "KVORUM_TOKEN",
     "KVORUM_KEYSPACES",
     "KVORUM_NODE",
+    "KVORUM_FENCING_TOKEN",
 ];
 /// The Jaro-Winkler similarity from which a known variable is suggested.
 const SIMILAR: f64 = 0.8;

@@ -14,6 +14,7 @@ pub(crate) enum KeyspaceCommand {
     #[command(after_help = "Examples:
   kvctl keyspace create sessions --ttl 30m
   kvctl keyspace create carts --mode causal -w all
+  kvctl keyspace create bank --mode strong
   kvctl keyspace create ledger --min-r 2 --min-w 2
   kvctl keyspace create pages --max-pair 1MiB
   kvctl keyspace create accounts --strict        never use fallback nodes
@@ -21,6 +22,8 @@ pub(crate) enum KeyspaceCommand {
 
 The mode cannot be changed later. lww: the last writer wins. causal: concurrent
 values are kept as siblings until a write with their context replaces them.
+strong: every operation is linearizable, and cas, incr and lock work. It always
+needs a majority of the replicas, so it has no consistency levels to choose.
 Creating a keyspace that already exists succeeds if the settings are the same,
 and is rejected otherwise.
 
@@ -192,7 +195,7 @@ pub(crate) enum ModeArg {
     Lww,
     /// Concurrent values are kept as siblings
     Causal,
-    /// Linearizable; rejected until compare-and-set is implemented
+    /// Linearizable, with compare-and-set, counters and locks
     Strong,
 }
 

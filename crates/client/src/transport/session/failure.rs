@@ -17,6 +17,9 @@ pub(crate) enum Failure {
     Connect(Cause),
     #[error("the node did not respond in time")]
     Unaccepted,
+    /// The node has not answered a probe.
+    #[error("the node has stopped responding")]
+    Stalled,
     /// In an `Arc`, because a status is large and every failed call gets a clone.
     #[error("{}", describe(.0))]
     Status(Arc<Status>),
@@ -35,7 +38,7 @@ pub(crate) enum Lost {
     TooLong(usize),
     /// The node definitely never saw the request.
     Unsent(Failure),
-    /// The session broke after the request was sent.
+    /// The session broke, or stalled, after the request was sent.
     Broken(Failure),
     /// The request was sent, and timed out.
     TimedOut,

@@ -1,0 +1,148 @@
+//! Arguments and help of the commands for strong keyspaces.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use clap::ArgGroup;
+use kvorum_cli::duration;
+use kvorum_client::UpdateOptions;
+
+#[derive(Debug, clap::Args)]
+#[command(
+    group = ArgGroup::new("condition").required(true),
+    group = ArgGroup::new("change").required(true),
+    after_help = "Examples:
+  kvctl keyspace create bank --mode strong
+  kvctl -k bank cas ada --absent --set 100         create the key
+  kvctl -k bank cas ada --expect 100 --set 20      withdraw 80
+  version=$(kvctl -k bank get ada -o json | jq -r .version)
+  kvctl -k bank cas ada --if-version \"$version\" --delete
+
+If the condition does not hold, nothing changes, the current value and version
+are reported, and the exit code is 1. Every change of a key has a higher
+version, also after a delete, so a version can serve as a fencing token.
+
+An indeterminate request is retried until --timeout, and takes effect at most
+once. If its outcome is still unknown then, the exit code is 3."
+)]
+pub(crate) struct CasArgs {
+    /// Key to change
+    pub(crate) key: OsString,
+    /// Require this value
+    #[arg(long, value_name = "VALUE", group = "condition", allow_negative_numbers = true)]
+    pub(crate) expect: Option<OsString>,
+    /// Require that the key does not exist
+    #[arg(long, group = "condition")]
+    pub(crate) absent: bool,
+    /// Require this version, from the JSON output of get, put, cas or incr; 0 means absent
+    #[arg(long, value_name = "N", group = "condition", value_parser = parse_version)]
+    pub(crate) if_version: Option<u64>,
+    /// Store this value; - reads it from standard input
+    #[arg(long, value_name = "VALUE", group = "change", allow_negative_numbers = true)]
+    pub(crate) set: Option<OsString>,
+    /// Delete the key
+    #[arg(long, group = "change", conflicts_with_all = ["ttl", "no_ttl"])]
+    pub(crate) delete: bool,
+    #[command(flatten)]
+    pub(crate) expiry: ExpiryArgs,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kvctl keyspace create stock --mode strong
+  kvctl -k stock incr apples 12
+  kvctl -k stock incr apples -1
+  kvctl -k stock incr calls:ada --ttl 1m           count for a minute
+
+A counter is a signed 64-bit integer in decimal, which get and put can read and
+write. A missing key counts as 0. --ttl applies only if the key is created.
+Exits with 4 if the value is not an integer, or if the sum overflows.
+
+An indeterminate request is retried until --timeout, and takes effect at most
+once. If its outcome is still unknown then, the exit code is 3.")]
+pub(crate) struct IncrArgs {
+    /// Key of the counter
+    pub(crate) key: OsString,
+    /// Amount to add, which may be negative
+    #[arg(default_value_t = 1, allow_negative_numbers = true)]
+    pub(crate) amount: i64,
+    #[command(flatten)]
+    pub(crate) expiry: ExpiryArgs,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kvctl keyspace create locks --mode strong
+  kvctl -k locks lock backup -- ./backup.sh
+  kvctl -k locks lock report --wait 0s -- make report     skip if it is taken
+  kvctl -k locks lock db -- sh -c 'migrate --token $KVORUM_FENCING_TOKEN'
+
+Waits for the lock, runs the command, and releases the lock. The lock is the key
+NAME, and is renewed while the command runs. KVORUM_FENCING_TOKEN holds a number
+that is higher for each new holder. A paused holder can outlive its lock, so the
+protected resource should refuse tokens below the highest that it has seen.
+
+If the lock is lost, the command gets SIGTERM, and SIGKILL two seconds later.
+SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1 and SIGUSR2 are forwarded. Unless
+kvctl runs on a terminal, these signals go to the command's children too. If
+kvctl is killed with SIGKILL, the command keeps running and the lock expires.
+
+Exits with the command's status (128 + N after signal N), with 1 if --wait runs
+out, with 3 if the lock was lost, and with 126 or 127 if the command cannot be
+run. With -o json, a line with the result follows the command's output.")]
+pub(crate) struct LockArgs {
+    /// Name of the lock
+    pub(crate) name: OsString,
+    /// How long the lock outlasts a holder that has died: 100ms to 24h [default: 10s]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
+    pub(crate) ttl: Option<Duration>,
+    /// How long to wait while the lock is taken; 0s tries once [default: no limit]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) wait: Option<Duration>,
+    /// Command to run, and its arguments
+    #[arg(last = true, required = true)]
+    pub(crate) command: Vec<OsString>,
+}
+
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct ExpiryArgs {
+    /// Time to live, such as 500ms, 30s, 5m or 2h
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
+    ttl: Option<Duration>,
+    /// Never expire, even if the keyspace has a default TTL
+    #[arg(long, conflicts_with = "ttl")]
+    no_ttl: bool,
+}
+
+impl ExpiryArgs {
+    pub(crate) fn options(self) -> UpdateOptions {
+        let options = UpdateOptions::new().ttl(self.ttl);
+        if self.no_ttl { options.forever() } else { options }
+    }
+}
+
+/// Parses a version: a decimal number, or the same as a timestamp, `millis.counter`.
+fn parse_version(text: &str) -> Result<u64, String> {
+    let version = match text.split_once('.') {
+        None => text.parse().ok(),
+        Some((millis, counter)) => {
+            let high = millis.parse::<u64>().ok().and_then(|millis| millis.checked_mul(1 << 16));
+            high.zip(counter.parse::<u16>().ok()).map(|(high, low)| high | u64::from(low))
+        }
+    };
+    version.ok_or_else(|| "not a version; use the one that `kvctl get -o json` shows".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_version_is_a_number_or_a_timestamp() {
+        assert_eq!(parse_version("458754"), Ok(7 << 16 | 2));
+        assert_eq!(parse_version("7.2"), Ok(7 << 16 | 2));
+        for bad in ["", "null", "-1", "1.17e+17", "7.65536", "281474976710656.0"] {
+            assert!(parse_version(bad).is_err(), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! `kvctl why` for a key of a strong keyspace, whose records are ordered by ballot.
+
+use kvorum_cli::one_line;
+use kvorum_client::{WhyVersion, WhyWithGc};
+
+use super::{agreement, clock, heading, holds};
+use crate::output::{Align, Cell, Table};
+
+pub(super) fn text(report: &WhyWithGc, unix_ms: u64) -> String {
+    let mut table = Table::new([
+        ("REPLICA", Align::Left),
+        ("CONTENT", Align::Left),
+        ("BYTES", Align::Right),
+        ("VERSION", Align::Left),
+        ("AT (UTC)", Align::Left),
+        ("BALLOT", Align::Left),
+    ]);
+    for replica in &report.why.replicas {
+        let version = replica.versions.first();
+        let content = match (&replica.error, version) {
+            (Some(error), _) => format!("no response: {error}"),
+            (None, Some(version)) => holds(version, unix_ms),
+            (None, None) => "nothing".to_owned(),
+        };
+        let cell =
+            |show: fn(&WhyVersion) -> String| Cell::from(version.map(show).unwrap_or_default());
+        let ballot = report.ballots.get(&replica.name);
+        table.row([
+            Cell::from(&replica.name),
+            Cell::from(content),
+            cell(|it| it.bytes.to_string()),
+            cell(|it| it.timestamp.0.to_string()),
+            cell(|it| clock(it.timestamp)),
+            Cell::from(ballot.map(ToString::to_string).unwrap_or_default()),
+        ]);
+    }
+    let agreements: String = report.why.agreements.iter().map(agreement).collect();
+    format!("{}\n{}{}{agreements}", heading(&report.why), table.render(false), verdict(report))
+}
+
+/// Says which replicas have the record with the highest ballot.
+fn verdict(report: &WhyWithGc) -> String {
+    let Some(newest) = report.ballots.values().max() else { return String::new() };
+    let holders = report.ballots.iter().filter(|(_, ballot)| *ballot == newest);
+    let holders: Vec<&str> = holders.map(|(name, _)| name.as_str()).collect();
+    let standing = if holders.len() * 2 > report.why.replicas.len() {
+        "a majority"
+    } else {
+        "no majority; the leader settles the key before a read returns it"
+    };
+    format!("the newest record is on {}: {standing}\n", one_line(&holders.join(", ")))
+}
