@@ -24,6 +24,9 @@
 //!   - A *set* starts empty. It has `add` of an element, and `read`, which returns an array of all
 //!     elements in any order. An array with a duplicate is never a valid result.
 //!   - A *string* starts as `""`. It has `write`, `append` and `read`.
+//!   - A *counter* ([`read_counters`]) starts at 0. It has `incr`, whose `value` is the amount in
+//!     `invoke` and the new count in `ok`, and `read`. All are 64-bit integers, but a read may
+//!     return `null` for 0.
 //! - `key`: a string or a number; `"1"` and `1` are different keys. Completions may omit it.
 //! - `value`: the argument in `invoke`, or the result in the `ok` of a read. The `invoke` of a read
 //!   may omit it or give `null`. Completions of other operations may omit or repeat it; `fail` and
@@ -60,6 +63,15 @@ pub enum Object {
     Set,
     /// A [`Text`](crate::model::Text).
     String,
+}
+
+/// An [`Object`] or a counter. `Object` is exhaustive, so it cannot grow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum DataType {
+    Register,
+    Set,
+    String,
+    Counter,
 }
 
 /// An error reading or parsing a history.
@@ -103,7 +115,24 @@ pub enum Error {
 ///
 /// # Errors
 /// If reading fails, or a line does not follow the [format](self).
-pub fn read(mut source: impl BufRead, object: Object) -> Result<Recording, Error> {
+pub fn read(source: impl BufRead, object: Object) -> Result<Recording, Error> {
+    let data_type = match object {
+        Object::Register => DataType::Register,
+        Object::Set => DataType::Set,
+        Object::String => DataType::String,
+    };
+    read_as(source, data_type)
+}
+
+/// Like [`read`], for a history in which each key is a [`Counter`](crate::model::Counter).
+///
+/// # Errors
+/// If reading fails, or a line does not follow the [format](self).
+pub fn read_counters(source: impl BufRead) -> Result<Recording, Error> {
+    read_as(source, DataType::Counter)
+}
+
+fn read_as(mut source: impl BufRead, object: DataType) -> Result<Recording, Error> {
     let mut recording = recording::Recorder::new(object);
     let mut line = Vec::new();
     for number in 1.. {

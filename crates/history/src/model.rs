@@ -6,6 +6,7 @@
 //! tried in every order. The search works only on abstractions; a model that does not provide one
 //! gets [`Plain`].
 
+pub mod counter;
 pub mod register;
 pub mod set;
 pub mod text;
@@ -13,6 +14,7 @@ pub mod text;
 use core::fmt;
 use core::hash::Hash;
 
+pub use counter::Counter;
 pub use register::Register;
 pub use set::Set;
 pub use text::Text;

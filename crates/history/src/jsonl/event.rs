@@ -3,7 +3,7 @@
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use super::Object;
+use super::DataType;
 use super::value::canonicalize;
 
 /// The `type` field of an event.
@@ -23,9 +23,15 @@ pub(super) enum Function {
     Cas,
     Add,
     Append,
+    Incr,
 }
 
 impl Function {
+    /// Whether the `value` of an `ok` is a result, instead of the argument.
+    pub(super) fn has_result(self) -> bool {
+        matches!(self, Self::Read | Self::Incr)
+    }
+
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Read => "read",
@@ -33,6 +39,7 @@ impl Function {
             Self::Cas => "cas",
             Self::Add => "add",
             Self::Append => "append",
+            Self::Incr => "incr",
         }
     }
 }
@@ -42,7 +49,7 @@ impl Function {
 pub(super) enum Value {
     /// Absent or ignored.
     None,
-    /// The argument of a write, add or append, or the result of reading a register or string.
+    /// The argument of a write, add, append or increment, or a result other than a set.
     One(String),
     /// The old and new value of a compare-and-set.
     Pair([String; 2]),
@@ -85,7 +92,7 @@ fn keep_null<'de, D: Deserializer<'de>>(
 }
 
 /// Parses a non-blank line.
-pub(super) fn parse(line: &str, object: Object) -> Result<Event, String> {
+pub(super) fn parse(line: &str, object: DataType) -> Result<Event, String> {
     if line.trim_start().starts_with('[') {
         return Err(
             "expected a JSON object on each line, not an array: convert it with `jq -c '.[]'`"
@@ -149,11 +156,12 @@ fn excerpt(field: &RawValue) -> String {
     }
 }
 
-fn function(name: &str, object: Object) -> Result<Function, String> {
+fn function(name: &str, object: DataType) -> Result<Function, String> {
     let (object_name, functions) = match object {
-        Object::Register => ("register", &[Function::Read, Function::Write, Function::Cas][..]),
-        Object::Set => ("set", &[Function::Add, Function::Read][..]),
-        Object::String => ("string", &[Function::Read, Function::Write, Function::Append][..]),
+        DataType::Register => ("register", &[Function::Read, Function::Write, Function::Cas][..]),
+        DataType::Set => ("set", &[Function::Add, Function::Read][..]),
+        DataType::String => ("string", &[Function::Read, Function::Write, Function::Append][..]),
+        DataType::Counter => ("counter", &[Function::Incr, Function::Read][..]),
     };
     functions
         .iter()
@@ -178,7 +186,7 @@ fn key(key: &RawValue) -> Result<String, String> {
 fn value(
     kind: Type,
     function: Function,
-    object: Object,
+    object: DataType,
     value: Option<&RawValue>,
 ) -> Result<Value, String> {
     let is_null = value.is_none_or(|value| value.get() == "null");
@@ -191,7 +199,7 @@ fn value(
         },
         (Type::Fail | Type::Info, Function::Read) => Ok(Value::None),
         (Type::Fail | Type::Info, _) if is_null => Ok(Value::None),
-        (Type::Invoke, _) | (Type::Ok, Function::Read) => {
+        (Type::Invoke, _) | (Type::Ok, Function::Read | Function::Incr) => {
             contents(function, object, required(value, "value")?)
         }
         (Type::Ok | Type::Fail | Type::Info, _) => {
@@ -200,20 +208,25 @@ fn value(
     }
 }
 
-fn contents(function: Function, object: Object, value: &RawValue) -> Result<Value, String> {
+fn contents(function: Function, object: DataType, value: &RawValue) -> Result<Value, String> {
     let bad = |expected| format!("bad value {}: expected {expected}", excerpt(value));
     match (object, function) {
-        (Object::Register, Function::Cas) => {
+        (DataType::Register, Function::Cas) => {
             let [old, new]: [&RawValue; 2] =
                 serde_json::from_str(value.get()).map_err(|_| bad("[old, new]"))?;
             Ok(Value::Pair([canonicalize(old)?, canonicalize(new)?]))
         }
-        (Object::Set, Function::Read) => {
+        (DataType::Set, Function::Read) => {
             let all: Vec<&RawValue> =
                 serde_json::from_str(value.get()).map_err(|_| bad("an array of elements"))?;
             all.into_iter().map(canonicalize).collect::<Result<_, _>>().map(Value::All)
         }
-        (Object::String, _) if !value.get().starts_with('"') => Err(bad("a string")),
+        (DataType::String, _) if !value.get().starts_with('"') => Err(bad("a string")),
+        (DataType::Counter, Function::Read) if value.get() == "null" => Ok(Value::One("0".into())),
+        (DataType::Counter, _) => {
+            let number: i64 = value.get().parse().map_err(|_| bad("a 64-bit integer"))?;
+            Ok(Value::One(number.to_string()))
+        }
         _ => canonicalize(value).map(Value::One),
     }
 }

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::Object;
+use super::DataType;
 use super::event::{Event, Function, Type, Value};
 use super::value::Values;
 use crate::linearizability::{Call, Undecided, Unexplained, check, linearize};
-use crate::model::{Register, Set, Text, register, set, text};
+use crate::model::{Counter, Register, Set, Text, counter, register, set, text};
 use crate::operation::Moment;
 
 /// A parsed history file.
@@ -59,7 +59,7 @@ impl Recording {
 /// The operations on one key, excluding those that failed.
 #[derive(Debug)]
 pub struct KeyHistory {
-    object: Object,
+    object: DataType,
     key: String,
     operations: Vec<Operation>,
     texts_by_id: Arc<[Arc<str>]>,
@@ -153,9 +153,10 @@ impl KeyHistory {
     /// If the search exceeded its limits.
     pub fn is_linearizable(&self) -> Result<bool, Undecided> {
         let order = match self.object {
-            Object::Register => linearize(&self.register(), &self.register_calls()),
-            Object::Set => linearize(&Set::default(), &self.set_calls()),
-            Object::String => linearize(&Text, &self.text_calls()),
+            DataType::Register => linearize(&self.register(), &self.register_calls()),
+            DataType::Set => linearize(&Set::default(), &self.set_calls()),
+            DataType::String => linearize(&Text, &self.text_calls()),
+            DataType::Counter => linearize(&Counter::default(), &self.counter_calls()),
         };
         order.map(|order| order.is_some())
     }
@@ -166,9 +167,10 @@ impl KeyHistory {
     /// If the history is not linearizable, or the search exceeded its limits.
     pub fn check(&self) -> Result<Vec<usize>, Unexplained> {
         match self.object {
-            Object::Register => check(&self.register(), &self.register_calls()),
-            Object::Set => check(&Set::default(), &self.set_calls()),
-            Object::String => check(&Text, &self.text_calls()),
+            DataType::Register => check(&self.register(), &self.register_calls()),
+            DataType::Set => check(&Set::default(), &self.set_calls()),
+            DataType::String => check(&Text, &self.text_calls()),
+            DataType::Counter => check(&Counter::default(), &self.counter_calls()),
         }
     }
 
@@ -233,6 +235,17 @@ impl KeyHistory {
         self.calls(input, output)
     }
 
+    fn counter_calls(&self) -> Calls<counter::Input, i64> {
+        let number = |stored: &Stored| -> i64 {
+            self.show(stored).parse().expect("the value was validated as an integer")
+        };
+        let input = |operation: &Operation| match operation.function {
+            Function::Incr => counter::Input::Add(number(&operation.argument)),
+            _ => counter::Input::Read,
+        };
+        self.calls(input, |end| number(&end.found))
+    }
+
     fn calls<I, O>(
         &self,
         input: impl Fn(&Operation) -> I,
@@ -254,7 +267,7 @@ const NULL: usize = 0;
 
 /// Builds a [`Recording`] from events.
 pub(super) struct Recorder {
-    object: Object,
+    object: DataType,
     keys: BTreeMap<String, usize>,
     operations: Vec<Vec<Operation>>,
     /// The last operation of each process: its key, its index for that key, and whether it is in
@@ -271,7 +284,7 @@ struct Last {
 }
 
 impl Recorder {
-    pub(super) fn new(object: Object) -> Self {
+    pub(super) fn new(object: DataType) -> Self {
         let mut values = Values::default();
         assert_eq!(values.number("null".into()), NULL, "null is the first value");
         Self {
@@ -320,13 +333,13 @@ impl Recorder {
         if key.is_some_and(|key| self.keys.get(&key) != Some(&last.key)) {
             return Err(invoked_with("with another key"));
         }
-        if function != Function::Read && value != Stored::None && value != operation.argument {
+        if !function.has_result() && value != Stored::None && value != operation.argument {
             return Err(invoked_with("with another value"));
         }
         last.is_in_flight = false;
         match kind {
             Type::Ok => {
-                let found = if function == Function::Read { value } else { Stored::None };
+                let found = if function.has_result() { value } else { Stored::None };
                 operation.end = Some(End { line, found, swapped });
             }
             Type::Fail => self.failed[last.key].push(last.number),

@@ -333,3 +333,23 @@ fn any_garbage_is_an_error_and_never_a_panic() {
         }
     });
 }
+
+#[test]
+fn each_increment_of_a_counter_counts_at_most_once() {
+    let read = |last: &str| {
+        let events = [
+            "0 invoke read",
+            r#"0 ok read "value":null"#,
+            r#"0 invoke incr "value":5"#,
+            "0 info incr",
+            r#"1 invoke incr "value":-2"#,
+            &format!(r#"1 ok incr "value":{last}"#),
+        ];
+        let recording = read_counters(lines(&events).as_bytes()).map_err(|it| it.to_string())?;
+        Ok::<_, String>(recording.keys()[0].is_linearizable().unwrap())
+    };
+    assert_eq!(["-2", "3", "8", "5"].map(read), [true, true, false, false].map(Ok));
+    for bad in ["null", "1.5", r#""3""#, "9223372036854775808"] {
+        assert_eq!(read(bad), Err(format!("line 6: bad value {bad}: expected a 64-bit integer")));
+    }
+}
