@@ -10,6 +10,7 @@ pub mod counter;
 pub mod register;
 pub mod set;
 pub mod text;
+pub mod versioned;
 
 use core::fmt;
 use core::hash::Hash;
@@ -18,6 +19,7 @@ pub use counter::Counter;
 pub use register::Register;
 pub use set::Set;
 pub use text::Text;
+pub use versioned::Versioned;
 
 /// The sequential specification of an object, as an initial state and a step function.
 ///
