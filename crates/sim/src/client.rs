@@ -28,15 +28,15 @@ use crate::random::{Purpose, Random};
 use crate::verdict::watch::moment;
 use crate::workload::{KeyIndex, Keys, Mix, Task, value_of};
 use churn::{Churn, MAX_THINK_MICROS};
-pub(crate) use outcome::knows;
-use outcome::{outcome_of_read, outcome_of_write, refused};
+pub(crate) use outcome::{knows, refused};
+use outcome::{outcome_of_read, outcome_of_write};
 use retry::RetryState;
 
 /// Delay until a client notices that its node has died. Responses that the node had already sent
 /// arrive first.
-const DISCONNECT_DELAY: Duration = Duration::from_millis(1);
+pub(crate) const DISCONNECT_DELAY: Duration = Duration::from_millis(1);
 /// How long a client waits for a response beyond the request's timeout.
-const RESPONSE_GRACE: Duration = Duration::from_millis(100);
+pub(crate) const RESPONSE_GRACE: Duration = Duration::from_millis(100);
 
 pub(crate) struct Clients {
     random: Random,

@@ -50,6 +50,16 @@ pub struct Coverage {
     pub retry_ids_purged: u64,
     /// Range deletes of partitions that had moved away.
     pub range_deletes: u64,
+    /// Acknowledged increments in a strong keyspace.
+    pub increments: u64,
+    /// Conditional writes that were applied.
+    pub conditions_met: u64,
+    /// Conditional writes that were not.
+    pub conditions_unmet: u64,
+    /// Reads of keys of a strong keyspace that were part of a scan.
+    pub keys_scanned: u64,
+    /// Truncations of a strong keyspace that were decided.
+    pub truncations: u64,
 }
 
 /// The state that one process needs to recognise those situations.

@@ -7,7 +7,7 @@ pub(crate) mod network;
 pub(crate) mod trace;
 
 use core::time::Duration;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use kvorum_node::{
     ActorId, Address, ClientRef, ControlBody, ControlMessage, Lane, Message, NodeId, PeerShard,
@@ -24,6 +24,7 @@ use crate::environment::trace::{Trace, TraceSink};
 use crate::gc::GcConfig;
 use crate::random::{Purpose, Random};
 use crate::report::Stats;
+use crate::strong::StrongConfig;
 use crate::verdict::agreement::Agreement;
 use crate::verdict::watch::Watch;
 
@@ -40,6 +41,9 @@ pub(crate) struct Environment {
     pub(crate) identities: Random,
     pub(crate) sabotage: Option<Sabotage>,
     pub(crate) gc: Option<GcConfig>,
+    pub(crate) strong: Option<StrongConfig>,
+    /// When each successful change to the cluster state was acknowledged, by ticket.
+    pub(crate) acknowledged: BTreeMap<u64, Duration>,
     /// Whether the fault phase has ended.
     pub(crate) faults_ended: bool,
     /// Per-mille failure rates of state file saves and (`failed_loads`) store reads.
@@ -102,6 +106,8 @@ impl Environment {
             slow_disks: config.slow_disks,
             sabotage: config.sabotage,
             gc,
+            strong: None,
+            acknowledged: BTreeMap::new(),
             faults_ended: false,
             hosts,
         }

@@ -15,6 +15,7 @@
 //! | checking | [`Violation`]; most checkers are in `kvorum-history` |
 //! | results | [`Report`], [`Stats`], [`Coverage`] |
 //! | garbage collection | [`Simulation`], [`Outcome`], [`GcScenario`], [`GcSabotage`] |
+//! | strong keyspaces | [`Simulation::with_strong`], [`StrongScenario`], [`StrongViolation`] |
 //! | minimising a failing run | [`shrink`] |
 //!
 #![doc = include_str!("../README.md")]
@@ -32,6 +33,7 @@ mod random;
 mod report;
 mod shrink;
 mod simulation;
+mod strong;
 mod verdict;
 pub mod workload;
 mod world;
@@ -49,6 +51,8 @@ pub use gc::{GcConfig, GcSabotage, GcScenario};
 pub use report::{Report, Stats};
 pub use shrink::shrink;
 pub use simulation::{Outcome, Simulation};
+pub use strong::violation::{StrongViolation, StrongViolationKind};
+pub use strong::{StrongConfig, StrongScenario};
 pub use verdict::Violation;
 pub use verdict::watch::Place;
 pub use workload::Mix;

@@ -12,7 +12,7 @@ use clap::Parser;
 use kvorum_node::{Consistency, Mode};
 use kvorum_sim::{
     Coverage, GcSabotage, GcScenario, MOST_NODES, Outcome, Sabotage, Scenario, SimConfig,
-    Simulation, Stats, TraceSink,
+    Simulation, Stats, StrongScenario, TraceSink,
 };
 
 /// Simulates a Kvorum cluster under faults, and checks its guarantees.
@@ -29,6 +29,7 @@ use kvorum_sim::{
   kvorum-sim --seed 7 --nodes 100         simulate 100 nodes
   kvorum-sim --seeds 0..500 --sabotage overwrite
   kvorum-sim --seeds 0..100 --gc-scenario mixed
+  kvorum-sim --seeds 0..100 --strong-scenario any
 
 Exit codes: 0 no violations, 1 a violation or a panic, 2 usage error."
 )]
@@ -96,6 +97,17 @@ struct Options {
     /// Switch off a rule of garbage collection, to test the checkers (implies --gc)
     #[arg(long, value_name = "BUG", value_enum)]
     gc_sabotage: Option<GcSabotage>,
+    /// Use a strong keyspace, and check it for linearizability (implies --gc)
+    #[arg(long, conflicts_with_all = ["mode", "consistency"])]
+    strong: bool,
+    /// Run a scenario for strong keyspaces (implies --strong)
+    #[arg(
+        long,
+        value_name = "NAME",
+        value_enum,
+        conflicts_with_all = ["mode", "consistency", "scenario", "gc_scenario"]
+    )]
+    strong_scenario: Option<StrongScenario>,
     /// The maximum number of runs spent on shrinking each failure
     #[arg(long, value_name = "RUNS", default_value_t = 200)]
     shrink_runs: u32,
@@ -163,6 +175,11 @@ impl Options {
         if let Some(sabotage) = self.gc_sabotage {
             simulation = simulation.with_gc_sabotage(sabotage);
         }
+        if let Some(scenario) = self.strong_scenario {
+            simulation = simulation.with_strong_scenario(scenario);
+        } else if self.strong {
+            simulation = simulation.with_strong();
+        }
         simulation.config.ticks = self.ticks.unwrap_or(simulation.config.ticks);
         simulation
     }
@@ -170,6 +187,12 @@ impl Options {
 
 fn main() -> ExitCode {
     let options = Options::parse();
+    if options.strong && options.scenario == Some(Scenario::Blackout) {
+        eprintln!(
+            "kvorum-sim: a blackout loses committed writes; use another scenario with --strong"
+        );
+        return ExitCode::from(2);
+    }
     if let Some(seed) = options.seed.or(options.seeds.as_ref().map(|seeds| seeds.start))
         && let (Some(replication), nodes) =
             (options.replication, options.simulation(seed).config.nodes)

@@ -33,6 +33,14 @@ pub(crate) enum Purpose {
     GcFault,
     /// The effects of those faults on individual messages.
     GcNetwork,
+    /// The scenario that a seed chooses for a strong keyspace.
+    StrongScenario,
+    /// The configuration of a run on a strong keyspace.
+    StrongShape,
+    /// Its operations.
+    StrongWorkload,
+    /// Its truncations and layout changes.
+    StrongOperator,
 }
 
 impl Random {

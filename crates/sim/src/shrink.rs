@@ -16,7 +16,10 @@ const SHORTEST_TICKS: u64 = 50;
 #[must_use]
 pub fn shrink(report: Report, tries: u32) -> Report {
     let (coverage, gc_violations, gc_schedule) = (Coverage::default(), Vec::new(), Vec::new());
-    Outcome { report, coverage, gc_violations, gc: None, gc_schedule }.shrink(tries).report
+    let (gc, strong, strong_violations) = (None, None, Vec::new());
+    let outcome =
+        Outcome { report, coverage, gc_violations, strong_violations, gc, strong, gc_schedule };
+    outcome.shrink(tries).report
 }
 
 impl Outcome {
@@ -46,7 +49,7 @@ impl Search {
         }
         self.tries -= 1;
         // A panic is a failure too, but of a different kind.
-        let simulation = Simulation { config, gc: self.smallest.gc };
+        let simulation = Simulation { config, ..self.smallest.simulation() };
         let Ok(outcome) = catch_unwind(|| simulation.run(None)) else { return false };
         let reproduces = outcome.violation_kinds().any(|kind| kind == self.kind);
         if reproduces {

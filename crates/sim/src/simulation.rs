@@ -12,6 +12,8 @@ use crate::gc::faults::GcTrouble;
 use crate::gc::violation::GcViolation;
 use crate::gc::{GcConfig, GcSabotage, GcScenario};
 use crate::report::Report;
+use crate::strong::StrongConfig;
+use crate::strong::violation::StrongViolation;
 use crate::verdict::Violation;
 use crate::world::World;
 
@@ -31,6 +33,8 @@ pub struct Simulation {
     pub config: SimConfig,
     /// If set, nodes collect garbage, with a grace period of 10 s.
     pub gc: Option<GcConfig>,
+    /// If set, clients use a strong keyspace.
+    pub strong: Option<StrongConfig>,
 }
 
 /// The result of a [`Simulation`].
@@ -43,7 +47,10 @@ pub struct Outcome {
     pub coverage: Coverage,
     /// The violations of the garbage collection checkers.
     pub gc_violations: Vec<GcViolation>,
+    /// The violations of the checkers for strong keyspaces.
+    pub strong_violations: Vec<StrongViolation>,
     pub(crate) gc: Option<GcConfig>,
+    pub(crate) strong: Option<StrongConfig>,
     pub(crate) gc_schedule: Vec<GcTrouble>,
 }
 
@@ -51,7 +58,7 @@ impl Simulation {
     /// A run without garbage collection.
     #[must_use]
     pub fn new(config: SimConfig) -> Self {
-        Self { config, gc: None }
+        Self { config, gc: None, strong: None }
     }
 
     /// Switches garbage collection on.
@@ -64,7 +71,7 @@ impl Simulation {
     #[must_use]
     pub fn with_gc_scenario(self, scenario: GcScenario) -> Self {
         let gc = GcConfig { scenario: Some(scenario), ..self.gc.unwrap_or_default() };
-        Self { config: scenario.configure(self.config), gc: Some(gc) }
+        Self { config: scenario.configure(self.config), gc: Some(gc), ..self }
     }
 
     /// Switches garbage collection on, without one of its rules.
@@ -86,6 +93,9 @@ impl Simulation {
     /// The command that replays this run.
     #[must_use]
     pub fn replay(&self) -> String {
+        if let Some(strong) = self.strong {
+            return self.replay_strong(strong);
+        }
         let Some(GcConfig { scenario, sabotage }) = self.gc else { return self.config.replay() };
         let SimConfig { seed, mode, ticks, ref only_faults, .. } = self.config;
         let mut flags = match scenario {
@@ -105,13 +115,39 @@ impl Simulation {
             "cargo run -p kvorum-sim -- --seed {seed} --mode {mode} --ticks {ticks}{flags} --trace"
         )
     }
+
+    fn replay_strong(&self, strong: StrongConfig) -> String {
+        let SimConfig { seed, nodes, replication, ticks, scenario, .. } = self.config;
+        let gc = self.gc.unwrap_or_default();
+        let mut flags = vec![format!("--seed {seed} --ticks {ticks} --strong")];
+        if strong.is_drawn {
+            flags.push("--strong-scenario any".to_owned());
+        } else {
+            flags.extend(strong.scenario.map(|it| format!("--strong-scenario {}", name(it))));
+            flags.extend(gc.scenario.map(|it| format!("--gc-scenario {}", name(it))));
+            if gc.scenario.is_none() {
+                flags.extend(scenario.map(|it| format!("--scenario {}", name(it))));
+            }
+        }
+        let drawn = SimConfig::from_seed(seed);
+        if flags.len() == 1 && (nodes, replication) != (drawn.nodes, drawn.replication) {
+            flags.push(format!("--nodes {nodes} --replication {replication}"));
+        }
+        flags.extend(gc.sabotage.map(|it| format!("--gc-sabotage {}", name(it))));
+        flags.extend(self.config.sabotage.map(|it| format!("--sabotage {}", name(it))));
+        if let Some(only) = &self.config.only_faults {
+            let ids: Vec<String> = only.iter().map(u32::to_string).collect();
+            flags.push(format!("--only-faults={}", ids.join(",")));
+        }
+        format!("cargo run -p kvorum-sim -- {} --trace", flags.join(" "))
+    }
 }
 
 impl Outcome {
     /// The run that had this outcome.
     #[must_use]
     pub fn simulation(&self) -> Simulation {
-        Simulation { config: self.report.config.clone(), gc: self.gc }
+        Simulation { config: self.report.config.clone(), gc: self.gc, strong: self.strong }
     }
 
     /// Whether no checker found a violation.
@@ -123,7 +159,8 @@ impl Outcome {
     /// For each violation, the name of the checker that reported it.
     pub fn violation_kinds(&self) -> impl Iterator<Item = &'static str> {
         let gc = self.gc_violations.iter().map(|it| it.kind.name());
-        gc.chain(self.report.violations.iter().map(Violation::kind))
+        let strong = self.strong_violations.iter().map(|it| it.kind.name());
+        strong.chain(gc).chain(self.report.violations.iter().map(Violation::kind))
     }
 
     /// Formats a failure message: the replay command, the first violation of each kind, and the
@@ -134,6 +171,9 @@ impl Outcome {
         text.extend(self.gc_schedule.iter().map(|trouble| format!("\n{trouble}")));
         let first: BTreeMap<_, _> =
             self.gc_violations.iter().rev().map(|it| (it.kind, it)).collect();
+        text.extend(first.values().map(|violation| format!("\n{violation}")));
+        let first: BTreeMap<_, _> =
+            self.strong_violations.iter().rev().map(|it| (it.kind, it)).collect();
         text.extend(first.values().map(|violation| format!("\n{violation}")));
         text
     }

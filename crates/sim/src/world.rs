@@ -8,6 +8,7 @@ mod mistakes;
 mod operator;
 mod purge;
 mod settle;
+mod strong;
 mod trouble;
 
 use core::time::Duration;
@@ -15,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvorum_node::control::Founding;
+use kvorum_node::strong::STRONG_PROTOCOL;
 use kvorum_node::{
     CatalogChange, ClusterId, ControlInput, DEFAULT_KEYSPACE, DirectoryId, GC_PROTOCOL, KeyspaceId,
     Limits, NodeId, Plan, Secret,
@@ -36,9 +38,12 @@ use crate::process::{Misconfiguration, Process, Settings};
 use crate::random::{Purpose, Random};
 use crate::report::Report;
 use crate::simulation::{Outcome, Simulation};
+use crate::strong::StrongScenario;
+use crate::strong::clients::StrongClients;
 use crate::verdict::watch::moment;
 use crate::verdict::{Violation, check_repetition, check_run};
 use gc::GcFaults;
+use strong::StrongRun;
 
 /// The time for every node to become ready, after the last fault or from the start of a fault-free
 /// bootstrap.
@@ -52,6 +57,8 @@ pub struct World {
     env: Environment,
     hosts: Vec<Host>,
     clients: Clients,
+    /// If set, its clients run instead.
+    strong: Option<StrongRun>,
     schedule: Vec<Trouble>,
     gc_faults: GcFaults,
     /// The id in the stored keys of the clients' keyspace, which a truncation changes.
@@ -81,12 +88,16 @@ impl World {
         Self::of(Simulation::new(config), sink)
     }
 
-    pub(crate) fn of(Simulation { config, gc }: Simulation, sink: Option<TraceSink>) -> Self {
+    pub(crate) fn of(simulation: Simulation, sink: Option<TraceSink>) -> Self {
+        let Simulation { config, gc, strong } = simulation;
         config.check();
         let partitions = Partitions::new(config.partitions).expect("the configuration was checked");
         let mut env = Environment::new(&config, gc, sink);
+        env.strong = strong;
+        let starts_alone =
+            strong.is_some_and(|it| it.scenario == Some(StrongScenario::FromOneNode));
         let plan = Plan {
-            nodes: config.nodes as u32,
+            nodes: if starts_alone { 1 } else { config.nodes as u32 },
             partitions,
             replication: config.by_centre(config.replication),
             pair_bytes: kvorum_node::DEFAULT_PAIR_BYTES,
@@ -119,6 +130,7 @@ impl World {
                 joins: config.has_mistakes(),
                 // The other runs cover clusters that have not finished a rolling upgrade.
                 protocol: match gc {
+                    _ if strong.is_some() => STRONG_PROTOCOL,
                     Some(_) => GC_PROTOCOL,
                     None if config.has_mistakes() => 8,
                     None => 7,
@@ -131,10 +143,13 @@ impl World {
         };
         let hosts = (0..config.nodes).map(host).collect();
         let mut clients = Clients::new(&config, partitions);
-        if gc.is_some_and(|gc| gc.scenario.is_some()) {
+        let is_churn = gc.is_some_and(|gc| gc.scenario.is_some());
+        if is_churn {
             clients.use_churn();
         }
+        let strong_clients = strong.map(|_| StrongClients::new(&config, partitions, is_churn));
         Self {
+            strong: strong_clients.map(|clients| StrongRun::new(clients, config.seed)),
             gc_faults: GcFaults::new(config.seed),
             storage_id: config.keyspace(),
             config,
@@ -163,19 +178,25 @@ impl World {
     }
 
     pub(crate) fn execute(mut self) -> Outcome {
-        let _replay = Replay(Simulation { config: self.config.clone(), gc: self.env.gc }.replay());
+        let (gc, strong) = (self.env.gc, self.env.strong);
+        let _replay = Replay(Simulation { config: self.config.clone(), gc, strong }.replay());
         self.start_all();
         if !self.config.rough_start {
             let ready = self.run_until(READY_TIMEOUT, |world| world.all_ready());
             self.expect_ready(ready);
         }
-        self.create_keyspace();
-        self.truncate_keyspace();
+        if strong.is_some() {
+            self.create_strong_keyspace();
+        } else {
+            self.create_keyspace();
+            self.truncate_keyspace();
+        }
         self.run_fault_phase();
         let calm = self.heal();
         self.collect_engine_reports();
         let replicas = self.replicas();
         self.check_agreement();
+        let strong_violations = self.check_strong();
         let Environment { watch, stats, .. } = &mut self.env;
         check_run(&self.config, &self.clients, watch, calm, stats, &mut self.violations);
         check_repetition(&self.config, &self.clients, watch, stats, &mut self.violations);
@@ -195,7 +216,9 @@ impl World {
             report,
             coverage: self.env.coverage,
             gc_violations: self.env.watch.purges.violations,
-            gc: self.env.gc,
+            strong_violations,
+            gc,
+            strong,
             gc_schedule: self.gc_faults.schedule,
         }
     }
@@ -266,20 +289,31 @@ impl World {
         let mut random = Random::stream(self.config.seed, Purpose::Fault);
         self.schedule = faults::schedule(&self.config, &mut random, self.env.now, until);
         self.schedule_gc_faults(until);
+        if self.strong.is_some() {
+            self.prepare_strong_faults();
+        }
         for trouble in &self.schedule {
             self.env.queue.push(trouble.at, Event::Begins(*trouble));
             if trouble.at + trouble.lasts < until {
                 self.env.queue.push(trouble.at + trouble.lasts, Event::Ends(*trouble));
             }
         }
-        self.clients.start(&mut self.env);
-        if self.config.scenario == Some(Scenario::Agreement) || self.config.grows() {
+        match &mut self.strong {
+            Some(run) => run.clients.start(&mut self.env),
+            None => self.clients.start(&mut self.env),
+        }
+        if self.config.scenario == Some(Scenario::Agreement) || self.grows() {
             self.env.queue.push(self.env.now, Event::Operator);
         }
         if self.env.gc.is_some() {
             self.env.queue.push(self.env.now, Event::Audit);
         }
         self.run_to(until);
+    }
+
+    /// Whether operators add and remove nodes.
+    fn grows(&self) -> bool {
+        self.config.grows() || self.starts_alone()
     }
 
     fn all_ready(&self) -> bool {
@@ -326,6 +360,11 @@ impl World {
 
     fn handle(&mut self, event: Event) {
         let env = &mut self.env;
+        let event = match &mut self.strong {
+            Some(run) => run.clients.handle(event, env),
+            None => Some(event),
+        };
+        let Some(event) = event else { return };
         match event {
             Event::Peer { route, from, to, row, sent, message, .. } => {
                 if env.arrives(route) {
@@ -374,12 +413,13 @@ impl World {
                     process.local(local, disk, env);
                 }
             }
-            Event::Operator if self.config.grows() => self.submit_layout_change(),
+            Event::Operator if self.grows() => self.submit_layout_change(),
             Event::Operator => self.submit_keyspace_changes(),
             Event::Decided { host } => self.crash_first_learner(host),
             Event::GcBegins(trouble) => self.begin_gc_fault(trouble),
             Event::GcEnds(id) => self.end_gc_fault(id),
             Event::Released(event) => self.handle(*event),
+            Event::Truncate => self.submit_truncation(),
             Event::Audit => self.audit_floors(),
             Event::Begins(trouble) if !self.env.faults_ended => self.begin(trouble),
             Event::Ends(trouble) if !self.env.faults_ended => self.end(trouble),

@@ -20,7 +20,7 @@ pub(crate) const KEYS_PER_SECOND: usize = 4;
 /// The number of keys in the window.
 const WINDOW: usize = 12;
 /// The maximum pause between a client's operations, in microseconds.
-pub(super) const MAX_THINK_MICROS: u64 = 1_200_000;
+pub(crate) const MAX_THINK_MICROS: u64 = 1_200_000;
 /// The timeout of some sloppy requests, which outlasts the grace period.
 const LONG_TIMEOUT: Duration = Duration::from_secs(20);
 

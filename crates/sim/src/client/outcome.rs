@@ -77,6 +77,6 @@ pub(super) fn check_replicas(replicas: Replicas, wanted: u8) {
 }
 
 /// The result of connecting to a host without a running process.
-pub(super) fn refused() -> Response {
+pub(crate) fn refused() -> Response {
     Response::Failed(Failure::new(FailureKind::Rejected, "the connection was refused"))
 }

@@ -64,6 +64,8 @@ pub(crate) enum Event {
     Released(Box<Event>),
     /// The replicas are compared below their floors.
     Audit,
+    /// An operator truncates the strong keyspace.
+    Truncate,
 }
 
 /// A message's send time, and its timeout from then.
@@ -130,7 +132,7 @@ impl Event {
             | Self::GiveUp { .. }
             | Self::Think { .. } => None,
             Self::Operator | Self::Decided { .. } | Self::Begins(_) | Self::Ends(_) => None,
-            Self::GcBegins(_) | Self::GcEnds(_) | Self::Audit => None,
+            Self::GcBegins(_) | Self::GcEnds(_) | Self::Audit | Self::Truncate => None,
             Self::Released(event) => event.host(),
         }
     }

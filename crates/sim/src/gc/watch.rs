@@ -71,6 +71,7 @@ impl PurgeWatch {
     pub(crate) fn observe(&mut self, now: Duration, change: Change<'_>, coverage: &mut Coverage) {
         let Change { host, role, key, before, after } = change;
         let removed = removed(before.as_ref(), after);
+        let is_strong = before.iter().chain(after).any(Record::is_strong);
         match role {
             Role::None => return,
             Role::Incomplete => {
@@ -81,7 +82,12 @@ impl PurgeWatch {
             Role::Complete => {}
         }
         let mut found = Vec::new();
-        if let Some(purged) = self.purged.get(key) {
+        if is_strong {
+            // Ballots order these records. An uncommitted one may have a higher version.
+            let purged = self.purged.get(key).and_then(Record::ballot);
+            let back = after.filter(|it| it.is_live(0) && it.ballot() < purged);
+            found.extend(back.map(|it| (GcViolationKind::Resurrected, it.dot())));
+        } else if let Some(purged) = self.purged.get(key) {
             let is_new = |dot| !before.as_ref().is_some_and(|before| has_version(before, dot));
             let values =
                 after.into_iter().flat_map(Record::versions).filter(|it| it.value.is_some());
@@ -120,6 +126,9 @@ impl PurgeWatch {
 
 /// The versions that a change removes without superseding them.
 fn removed(before: Option<&Record>, after: Option<&Record>) -> Vec<Version> {
+    if after.is_some_and(|it| it.is_strong() && it.ballot() >= before.and_then(Record::ballot)) {
+        return Vec::new();
+    }
     let is_kept = |it: &Version| after.is_some_and(|after| has_seen(after, it.dot));
     before.into_iter().flat_map(Record::versions).filter(|it| !is_kept(it)).collect()
 }

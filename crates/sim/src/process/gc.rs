@@ -70,7 +70,18 @@ impl Process {
         env: &mut Environment,
     ) {
         let names = self.view().keyspace(keyspace).iter().map(|it| Arc::clone(&it.name)).collect();
-        let change = KeyspaceChange::Truncate { names };
+        self.change_keyspaces(ticket, KeyspaceChange::Truncate { names }, timeout, disk, env);
+    }
+
+    /// Submits an operator's change of keyspaces to this node.
+    pub(crate) fn change_keyspaces(
+        &mut self,
+        ticket: u64,
+        change: KeyspaceChange,
+        timeout: Duration,
+        disk: &mut Disk,
+        env: &mut Environment,
+    ) {
         env.trace.record(env.now, format_args!("n{} <- {change:?}, ticket {ticket}", self.host));
         let mut effects = Vec::new();
         self.control.change_keyspaces(self.now(env), ticket, change, timeout, &mut effects);
@@ -115,7 +126,11 @@ impl Process {
         env: &mut Environment,
     ) {
         if env.gc.is_some() && key.keyspace() != HINTS_KEYSPACE {
-            let role = Role::of(self.shards[shard].view(), disk, key.partition());
+            let view = self.shards[shard].view();
+            let role = match view.catalog.by_storage_id(key.keyspace()) {
+                Some(_) => Role::of(view, disk, key.partition()),
+                None => Role::None,
+            };
             let change = Change { host: self.host, role, key, before: disk.newest(key), after };
             env.watch.purges.observe(env.now, change, &mut env.coverage);
         }

@@ -202,6 +202,9 @@ impl Process {
                     disk.mark_resynced();
                 }
                 ControlEffect::Changed { ticket, outcome } => {
+                    if outcome.is_ok() {
+                        env.acknowledged.insert(ticket, env.now);
+                    }
                     env.agreement
                         .on_change_outcome(ChangeId { node: env.id(self.host), ticket }, &outcome);
                 }

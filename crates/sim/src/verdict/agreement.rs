@@ -48,6 +48,11 @@ impl Agreement {
         self.states.values().next_back()
     }
 
+    /// Whether a decided state contains the change with this ticket.
+    pub(crate) fn is_decided(&self, ticket: u64) -> bool {
+        self.states.values().any(|state| state.changes.iter().any(|it| it.ticket == ticket))
+    }
+
     /// The pairs of consecutive decided states.
     pub(crate) fn steps(&self) -> impl Iterator<Item = (&Arc<Cluster>, &Arc<Cluster>)> {
         self.states

@@ -171,6 +171,9 @@ impl Watch {
     /// Observes the versions of a record that is stored or sent. If `minted_now` is given,
     /// previously unseen versions were issued at that time.
     pub(crate) fn versions_of(&mut self, minted_now: Option<Duration>, record: &Record) {
+        if record.is_strong() {
+            return;
+        }
         for version in record.versions() {
             let Some(write) = version.value.and_then(|value| operation_of(&value)) else {
                 continue;

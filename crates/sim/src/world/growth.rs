@@ -38,8 +38,11 @@ impl World {
                 .map(|member| member.name.to_string())
                 .collect();
             let is_mistake = self.config.has_mistakes() && self.env.disk_random.permille(300);
-            let change =
-                if is_mistake { Some(self.mistyped_change()) } else { self.node_change(&willing) };
+            let change = match is_mistake {
+                true => Some(self.mistyped_change()),
+                false if self.starts_alone() => self.change_from_one_node(&willing),
+                false => self.node_change(&willing),
+            };
             let old = change.as_ref().and_then(|change| self.removal_target(change));
             if let Some(change) = change
                 && old.is_none_or(|old| self.can_tolerate(old, DataLoss::Lost))

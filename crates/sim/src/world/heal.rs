@@ -34,6 +34,9 @@ impl World {
     pub(super) fn heal(&mut self) -> Moment {
         let relies_on_hints = self.config.scenario.is_some_and(Scenario::relies_on_hints);
         self.clients.stop();
+        if let Some(run) = &mut self.strong {
+            run.clients.stop();
+        }
         if relies_on_hints {
             // A coordinator stores a hint only after a replica has been unresponsive for a while.
             self.run_to(self.env.now + QUIET);
@@ -50,7 +53,7 @@ impl World {
             return moment(self.env.now);
         }
         self.env.stats.hints = self.count_hints();
-        if self.config.scenario == Some(Scenario::InterruptedHandoff) {
+        if self.config.scenario == Some(Scenario::InterruptedHandoff) && self.strong.is_none() {
             self.interrupt_a_handoff();
         }
         if self.config.has_mistakes() {
@@ -61,11 +64,15 @@ impl World {
         // The garbage collection scenarios use long request timeouts.
         let idle_timeout =
             if self.gc_scenario().is_some() { 8 * IDLE_TIMEOUT } else { IDLE_TIMEOUT };
-        if !self.run_until(idle_timeout, |world| world.clients.are_idle()) {
+        let are_idle = |world: &mut Self| match &world.strong {
+            Some(run) => run.clients.are_idle(),
+            None => world.clients.are_idle(),
+        };
+        if !self.run_until(idle_timeout, are_idle) {
             self.violations.push(Violation::Restless);
         }
         self.await_recovery();
-        if self.config.grows() {
+        if self.grows() {
             self.await_rebalancing();
             self.check_rebalancing_steps();
         }
@@ -75,6 +82,10 @@ impl World {
             if self.violations.iter().any(|it| matches!(it, Violation::Thinned { .. })) {
                 return moment(self.env.now);
             }
+        }
+        if self.strong.is_some() {
+            self.heal_strong();
+            return moment(self.env.now);
         }
         if relies_on_hints {
             self.deliver_hints();
@@ -248,7 +259,7 @@ impl World {
 
     /// Checks that no shard leaks operations or overlay entries. Background work such as cleanup
     /// can be active at any moment, so this waits for it to finish.
-    fn expect_nothing_left(&mut self) {
+    pub(super) fn expect_nothing_left(&mut self) {
         self.run_until(QUIET, |world| {
             let mut processes = world.hosts.iter().filter_map(|host| host.process.as_ref());
             processes.all(|process| process.unfinished().all(|left| left == (0, 0)))

@@ -40,7 +40,7 @@ impl World {
         let floors = hosts.iter().map(|host| self.hosts[*host].disk.marks(partition).floor);
         let floor_ms = floors.max().unwrap_or(0);
         // A pruned context no longer shows all versions that it supersedes.
-        if floor_ms == 0 || self.env.stats.pruned > 0 {
+        if floor_ms == 0 || self.env.strong.is_some() || self.env.stats.pruned > 0 {
             return;
         }
         let replicas: Vec<_> =

@@ -196,7 +196,7 @@ impl World {
     }
 
     /// Reads each key's record from the disk of each of its replicas.
-    fn copies(&mut self) -> Vec<(Arc<str>, HostIndex, Option<Record>)> {
+    pub(super) fn copies(&mut self) -> Vec<(Arc<str>, HostIndex, Option<Record>)> {
         let Some(Host { process: Some(process), .. }) = self.hosts.first() else {
             return Vec::new();
         };

@@ -77,6 +77,9 @@ impl World {
             Fault::Cut(_) => {
                 self.env.network.heal(id);
                 self.clients.start_retry_storm(&mut self.env);
+                if let Some(run) = &self.strong {
+                    run.clients.start_retry_storm(&mut self.env);
+                }
             }
             Fault::Storm(_) => self.env.network.end_storm(id),
             Fault::Pause(hosts) => self.each_of(hosts, |world, host| world.env.resume(host)),
@@ -224,6 +227,9 @@ impl World {
         );
         self.env.trace.record(self.env.now, line);
         self.clients.disconnect(host, &mut self.env);
+        if let Some(run) = &self.strong {
+            run.clients.disconnect(host, &mut self.env);
+        }
         for at in 0..self.hosts.len() {
             self.break_connection(at, host);
         }

@@ -1,0 +1,172 @@
+//! Runs on a strong keyspace: their configuration and scenarios.
+//!
+//! `strong::clients` issues the requests and records them in `strong::history`, which checks them.
+//! `world::strong` has the operator and the healing phase.
+
+pub(crate) mod clients;
+pub(crate) mod history;
+pub(crate) mod violation;
+mod workload;
+
+use core::time::Duration;
+
+use clap::ValueEnum;
+use kvorum_node::{Consistency, Limits, Mode};
+
+use crate::config::retries::Retries;
+use crate::config::scenario::Scenario;
+use crate::config::{Levels, SimConfig};
+use crate::faults::{FaultRates, LosableDisks};
+use crate::gc::GcScenario;
+use crate::random::{Purpose, Random};
+use crate::simulation::Simulation;
+use crate::workload::Mix;
+
+/// The number of keys that are added to the configured ones, and used rarely. Their records outlive
+/// terms, moves and checkpoints.
+const COLD_KEYS: usize = 10;
+
+/// The settings of a run on a strong keyspace.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StrongConfig {
+    /// The scenario.
+    pub scenario: Option<StrongScenario>,
+    /// Whether [`StrongScenario::Any`] chose the run's scenarios.
+    pub(crate) is_drawn: bool,
+}
+
+/// A situation that matters to strong keyspaces. They also run with every [`GcScenario`], and every
+/// [`Scenario`] except `Blackout`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum StrongScenario {
+    /// Crashes, pauses and network faults are so frequent that leaders change all the time.
+    Elections,
+    /// 32 clients update one key, with ids.
+    HotKey,
+    /// The cluster starts with one node. Operators add and remove nodes, and change the replication
+    /// factor between 1 and 5.
+    FromOneNode,
+    /// Operators truncate the keyspace every second or two.
+    Truncations,
+    /// The seed chooses among all scenarios, including the general ones and those of garbage
+    /// collection.
+    Any,
+}
+
+impl Simulation {
+    /// Runs on a strong keyspace, with garbage collection. Call this after choosing other scenarios.
+    ///
+    /// # Panics
+    /// With [`Scenario::Blackout`], which loses committed writes.
+    #[must_use]
+    pub fn with_strong(self) -> Self {
+        if self.strong.is_some() {
+            return self;
+        }
+        let is_churn = self.gc.is_some_and(|gc| gc.scenario.is_some());
+        let (config, strong) = (configure(self.config, is_churn), Some(StrongConfig::default()));
+        Self { config, strong, ..self }.with_gc()
+    }
+
+    /// Like [`with_strong`](Self::with_strong), and adapts the configuration to a scenario.
+    #[must_use]
+    pub fn with_strong_scenario(mut self, scenario: StrongScenario) -> Self {
+        if scenario == StrongScenario::Any {
+            let mut drawn = self.with_drawn_scenario().with_strong();
+            drawn.strong.get_or_insert_default().is_drawn = true;
+            return drawn;
+        }
+        self.config = scenario.configure(self.config);
+        let mut simulation = self.with_strong();
+        simulation.strong.get_or_insert_default().scenario = Some(scenario);
+        simulation
+    }
+
+    fn with_drawn_scenario(self) -> Self {
+        let mut random = Random::stream(self.config.seed, Purpose::StrongScenario);
+        let general = |it| Self { config: self.config.clone().with_scenario(it), ..self.clone() };
+        match random.below(20) {
+            0..3 => self,
+            3..6 => self.with_strong_scenario(StrongScenario::Elections),
+            6 => self.with_strong_scenario(StrongScenario::HotKey),
+            7..9 => self.with_strong_scenario(StrongScenario::FromOneNode),
+            9 => self.with_strong_scenario(StrongScenario::Truncations),
+            10..12 => general(Scenario::Growth),
+            12 => general(Scenario::StaleRows),
+            13..17 => {
+                let mut all = Scenario::value_variants().to_vec();
+                all.retain(|it| *it != Scenario::Blackout);
+                general(all[random.index(all.len())])
+            }
+            17 => self.with_gc_scenario(GcScenario::Mixed),
+            18 => self.with_gc_scenario(GcScenario::Moves),
+            _ => {
+                let all = GcScenario::value_variants();
+                self.with_gc_scenario(all[random.index(all.len())])
+            }
+        }
+    }
+}
+
+impl StrongScenario {
+    fn configure(self, drawn: SimConfig) -> SimConfig {
+        let at_least_three = |config: SimConfig| match config.replication {
+            ..3 => config.with_replication(3, 3),
+            _ => config,
+        };
+        match self {
+            Self::Elections => {
+                let mean_gap = Duration::from_millis(if drawn.seed % 4 < 2 { 150 } else { 400 });
+                let faults = FaultRates {
+                    mean_gap,
+                    crash: 30,
+                    cut: 60,
+                    storm: 40,
+                    pause: 20,
+                    ..drawn.faults
+                };
+                SimConfig { faults, limits: Limits::default(), clients: 8, ..at_least_three(drawn) }
+            }
+            Self::HotKey => {
+                let retries = Some(Retries { most: 4, storms: drawn.seed.is_multiple_of(3) });
+                let (limits, config) = (Limits::default(), at_least_three(drawn));
+                SimConfig { retries, limits, clients: 32, keys: 1, ticks: 5000, ..config }
+            }
+            Self::FromOneNode => {
+                SimConfig { centres: 1, ticks: 15_000, ..drawn.with_replication(1, 5) }
+            }
+            Self::Truncations | Self::Any => drawn,
+        }
+    }
+}
+
+/// Removes what a strong keyspace does not have, and the faults that its guarantee excludes.
+fn configure(drawn: SimConfig, is_churn: bool) -> SimConfig {
+    assert!(
+        drawn.scenario != Some(Scenario::Blackout),
+        "a blackout loses committed writes; choose another scenario for a strong keyspace"
+    );
+    let mut random = Random::stream(drawn.seed, Purpose::StrongShape);
+    let retries = Retries { most: 1 + random.below(4) as u8, storms: random.permille(333) };
+    let mut config = SimConfig {
+        mode: Mode::Lww,
+        levels: Levels::QUORUM,
+        consistency: Consistency::Strict,
+        rough_start: false,
+        keys: drawn.keys + if is_churn { 0 } else { COLD_KEYS },
+        mix: Mix { add: 0, remove: 0, list: 0, ..drawn.mix },
+        retries: drawn.retries.or(random.permille(400).then_some(retries)),
+        ..drawn
+    };
+    // One replica of every quorum must survive.
+    let survivable = u32::from(config.replication / 2);
+    let is_scripted = is_churn || config.scenario.is_some() && !config.grows();
+    let known = match is_scripted || config.faults.lost_disk == 0 {
+        true => survivable.min(config.faults.losable_disks.known),
+        false => survivable,
+    };
+    config.faults.losable_disks = LosableDisks { known, unknown: known };
+    config
+}

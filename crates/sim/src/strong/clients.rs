@@ -1,0 +1,296 @@
+//! The clients of a strong keyspace: they send requests, time out and retry. `results` interprets
+//! the responses.
+
+mod results;
+
+use core::time::Duration;
+
+use bytes::Bytes;
+use kvorum_history::model::versioned::Command;
+use kvorum_node::request::Scan;
+use kvorum_node::{ClientRef, FailureKind, KeyspaceId, Operation, Request, Response};
+use kvorum_ring::{PartitionId, Partitions, Token};
+
+use super::history::History;
+use super::workload::{Task, Workload, name};
+use crate::client::{DISCONNECT_DELAY, RESPONSE_GRACE, refused};
+use crate::config::SimConfig;
+use crate::config::retries::Retries;
+use crate::environment::Environment;
+use crate::environment::event::{Event, HostIndex};
+use crate::random::{Purpose, Random};
+use crate::workload::KeyIndex;
+
+/// The timeout of the requests after the faults.
+const FINAL_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(crate) struct StrongClients {
+    pub(crate) history: History,
+    pub(crate) keyspace: KeyspaceId,
+    workload: Workload,
+    random: Random,
+    sessions: Vec<Session>,
+    /// The first sessions run the workload, and each of the others sends one request.
+    looping: usize,
+    hosts: usize,
+    /// The partition of each key.
+    partitions: Vec<PartitionId>,
+    /// How often a rejected request is sent to another node.
+    redirects: u8,
+    retries: Option<Retries>,
+    /// The largest error of any wall clock.
+    max_offset: Duration,
+    is_running: bool,
+}
+
+/// A request that must succeed once the faults have ended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Final {
+    Read(KeyIndex),
+    Write(KeyIndex),
+    Scan(PartitionId),
+}
+
+#[derive(Default)]
+struct Session {
+    requests: u64,
+    pending: Option<Pending>,
+    /// Whether the last operation succeeded.
+    has_succeeded: bool,
+}
+
+/// An operation in progress.
+struct Pending {
+    query: Query,
+    host: HostIndex,
+    invoked: Duration,
+    timeout: Duration,
+    /// The deadline of the latest attempt.
+    deadline: Duration,
+    redirects: u8,
+    retries: u8,
+    /// Whether an earlier attempt may take effect.
+    is_in_doubt: bool,
+}
+
+enum Query {
+    One(Task),
+    Page(Scan),
+}
+
+impl StrongClients {
+    pub(crate) fn new(config: &SimConfig, partitions: Partitions, is_churn: bool) -> Self {
+        Self {
+            history: History::new(config.keys),
+            keyspace: config.keyspace(),
+            workload: Workload::new(config, is_churn),
+            random: Random::stream(config.seed, Purpose::Client),
+            sessions: (0..config.clients).map(|_| Session::default()).collect(),
+            looping: config.clients,
+            hosts: config.nodes,
+            partitions: (0..config.keys).map(|key| partitions.of(Token::of(&name(key)))).collect(),
+            redirects: config.mix.retries,
+            retries: config.retries,
+            max_offset: config.clocks.max_offset(),
+            is_running: false,
+        }
+    }
+
+    pub(crate) fn start(&mut self, env: &mut Environment) {
+        self.is_running = true;
+        (0..self.looping).for_each(|session| self.schedule_next(session, env));
+    }
+
+    /// Stops issuing operations. Those in flight still complete.
+    pub(crate) fn stop(&mut self) {
+        self.is_running = false;
+    }
+
+    pub(crate) fn are_idle(&self) -> bool {
+        self.sessions.iter().all(|session| session.pending.is_none())
+    }
+
+    /// Handles an event, or returns it if it is not for a client.
+    pub(crate) fn handle(&mut self, event: Event, env: &mut Environment) -> Option<Event> {
+        match event {
+            Event::Think { session } => self.think(session, env),
+            Event::Response { to, response } => self.on_response(to, Some(response), env),
+            Event::Disconnected { to } | Event::GiveUp { to } => self.on_response(to, None, env),
+            event => return Some(event),
+        }
+        None
+    }
+
+    /// Sends a request from a new client, and returns its session.
+    pub(crate) fn ask(&mut self, host: HostIndex, what: Final, env: &mut Environment) -> usize {
+        let query = match what {
+            Final::Read(key) => Query::One(Workload::get(key)),
+            Final::Write(key) => Query::One(self.workload.overwrite(key)),
+            Final::Scan(partition) => Query::Page(scan(partition, 4096)),
+        };
+        self.sessions.push(Session::default());
+        self.begin(self.sessions.len() - 1, host, query, FINAL_TIMEOUT, env);
+        self.sessions.len() - 1
+    }
+
+    /// Whether a session's operation succeeded, or `None` while it is in progress.
+    pub(crate) fn has_succeeded(&self, session: usize) -> Option<bool> {
+        let session = &self.sessions[session];
+        session.pending.is_none().then_some(session.has_succeeded)
+    }
+
+    /// Breaks the connections to a node that has died.
+    pub(crate) fn disconnect(&self, host: HostIndex, env: &mut Environment) {
+        self.interrupt(|pending| pending.host == host, env);
+    }
+
+    /// Makes every client with an update in flight retry it now.
+    pub(crate) fn start_retry_storm(&self, env: &mut Environment) {
+        if self.retries.is_some_and(|retries| retries.storms) {
+            self.interrupt(|pending| pending.retries > 0, env);
+        }
+    }
+
+    fn interrupt(&self, is_affected: impl Fn(&Pending) -> bool, env: &mut Environment) {
+        for (session, Session { requests, pending, .. }) in (0..).zip(&self.sessions) {
+            if pending.as_ref().is_some_and(&is_affected) {
+                let to = ClientRef { session, request: *requests };
+                env.after(DISCONNECT_DELAY, Event::Disconnected { to });
+            }
+        }
+    }
+
+    fn schedule_next(&mut self, session: usize, env: &mut Environment) {
+        if self.is_running && session < self.looping {
+            env.after(self.workload.think_time(), Event::Think { session });
+        }
+    }
+
+    fn think(&mut self, session: usize, env: &mut Environment) {
+        if !self.is_running {
+            return;
+        }
+        let key = self.workload.key(env.now);
+        let query = self.workload.draw(key).map(Query::One).unwrap_or_else(|| {
+            let after = self.random.permille(200).then(|| name(key));
+            Query::Page(Scan { after, ..scan(self.partitions[key], self.random.below(400) as u32) })
+        });
+        let (host, timeout) = (self.random.index(self.hosts), self.random.millis(50, 1500));
+        self.begin(session, host, query, timeout, env);
+    }
+
+    fn begin(
+        &mut self,
+        session: usize,
+        host: HostIndex,
+        query: Query,
+        timeout: Duration,
+        env: &mut Environment,
+    ) {
+        let is_final = session >= self.looping;
+        let has_id = matches!(&query, Query::One(task) if task.has_id());
+        let pending = Pending {
+            query,
+            host,
+            invoked: env.now,
+            timeout,
+            deadline: env.now,
+            redirects: if is_final { 0 } else { self.redirects },
+            retries: self.retries.filter(|_| has_id && !is_final).map_or(0, |it| it.most),
+            is_in_doubt: false,
+        };
+        self.send(session, pending, env);
+    }
+
+    fn send(&mut self, session: usize, mut pending: Pending, env: &mut Environment) {
+        let mut operation = match &pending.query {
+            Query::One(task) => task.operation.clone(),
+            Query::Page(scan) => Operation::Scan(scan.clone()),
+        };
+        if let Operation::Put { attempt: Some(attempt), .. }
+        | Operation::Delete { attempt: Some(attempt), .. } = &mut operation
+        {
+            let age_ms = (env.now - pending.invoked).as_millis() as u64;
+            attempt.retried_after_ms = pending.is_in_doubt.then_some(age_ms);
+        }
+        let Pending { host, timeout, .. } = pending;
+        pending.deadline = env.now + timeout;
+        let client = &mut self.sessions[session];
+        (client.requests, client.pending) = (client.requests + 1, Some(pending));
+        let to = ClientRef { session: session as u64, request: client.requests };
+        let delay = env.network.client_delay();
+        if !env.is_up(host) {
+            env.after(delay, Event::Response { to, response: refused() });
+        } else if env.network.loses_client() {
+            env.stats.lost_clients += 1;
+            env.after(delay, Event::Disconnected { to });
+        } else {
+            let request = Request { keyspace: self.keyspace, timeout, operation };
+            env.after(delay, Event::Request { host, from: to, at: env.now, request });
+            env.after(timeout + RESPONSE_GRACE, Event::GiveUp { to });
+        }
+    }
+
+    /// Handles a response, or the end of the wait for one.
+    fn on_response(&mut self, to: ClientRef, response: Option<Response>, env: &mut Environment) {
+        let session = to.session as usize;
+        let Session { requests, pending, .. } = &mut self.sessions[session];
+        let Some(mut pending) = pending.take_if(|_| *requests == to.request) else { return };
+        let is_rejected = match (response, &pending.query) {
+            (None, _) => false,
+            (Some(Response::Failed(failure)), _) => matches!(
+                failure.kind,
+                FailureKind::Invalid
+                    | FailureKind::Precondition
+                    | FailureKind::Rejected
+                    | FailureKind::Overloaded
+            ),
+            (Some(response), Query::One(task)) => {
+                self.record_result(session, &pending, task, response, env);
+                return self.finish(session, true, env);
+            }
+            (Some(response), Query::Page(scan)) => {
+                let after = self.record_page(session, &pending, scan, response, env);
+                if after.is_none() || session < self.looping {
+                    return self.finish(session, true, env);
+                }
+                let query = Query::Page(Scan { after, ..scan.clone() });
+                return self.begin(session, pending.host, query, pending.timeout, env);
+            }
+        };
+        let update = match &pending.query {
+            Query::One(task) if task.command != Command::Read => Some(task),
+            _ => None,
+        };
+        pending.is_in_doubt |= update.is_some() && !is_rejected;
+        if pending.is_in_doubt && pending.retries > 0 {
+            pending.retries -= 1;
+            env.stats.asked_again += 1;
+        } else if !pending.is_in_doubt && pending.redirects > 0 {
+            pending.redirects -= 1;
+            env.stats.retried += 1;
+        } else {
+            match update {
+                Some(task) if pending.is_in_doubt => {
+                    env.stats.indeterminate += 1;
+                    self.record_update(session, &pending, task, None);
+                }
+                Some(_) => env.stats.rejected += 1,
+                None => env.stats.failed_reads += 1,
+            }
+            return self.finish(session, false, env);
+        }
+        pending.host = self.random.index(self.hosts);
+        self.send(session, pending, env);
+    }
+
+    fn finish(&mut self, session: usize, has_succeeded: bool, env: &mut Environment) {
+        self.sessions[session].has_succeeded = has_succeeded;
+        self.schedule_next(session, env);
+    }
+}
+
+fn scan(partition: PartitionId, limit_bytes: u32) -> Scan {
+    let (prefix, after, limit_rows, level) = (Bytes::new(), None, None, None);
+    Scan { partition, prefix, after, limit_bytes, limit_rows, keys_only: false, level }
+}

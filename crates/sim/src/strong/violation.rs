@@ -1,0 +1,46 @@
+//! The violations that only runs on a strong keyspace can have.
+
+use core::fmt;
+
+/// A violation of a strong keyspace's guarantees.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct StrongViolation {
+    /// The guarantee.
+    pub kind: StrongViolationKind,
+    /// The index of the key.
+    pub key: usize,
+    /// What happened, with the operations involved.
+    pub account: String,
+}
+
+/// The ways in which a strong keyspace can fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum StrongViolationKind {
+    /// No order of a key's operations explains their results. This includes a version that does not
+    /// rise, an update that is applied twice or after its deadline, and an early expiry.
+    NotLinearizable,
+    /// The search for such an order exceeded its limits.
+    Undecided,
+    /// A value had the wrong expiry, or was returned after every clock had passed it.
+    WrongExpiry,
+}
+
+impl StrongViolationKind {
+    /// The name of the checker that reports it.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::NotLinearizable => "linearizability",
+            Self::Undecided => "undecided",
+            Self::WrongExpiry => "expiry",
+        }
+    }
+}
+
+impl fmt::Display for StrongViolation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: key-{}: {}", self.kind.name(), self.key, self.account)
+    }
+}

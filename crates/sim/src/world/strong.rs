@@ -1,0 +1,221 @@
+//! The parts of a run that differ for a strong keyspace: its creation, the operator's truncations
+//! and growth from one node, and the checks after the faults.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kvorum_history::convergence::{Divergence, divergences};
+use kvorum_history::model::versioned::{Command, Output};
+use kvorum_node::control::NodeChange;
+use kvorum_node::{KeyspaceChange, Limits};
+use kvorum_ring::PartitionId;
+
+use super::heal::{QUIET, RETRY_TIMEOUT};
+use super::{Host, READY_TIMEOUT, World};
+use crate::environment::event::{Event, HostIndex};
+use crate::faults::Fault;
+use crate::random::{Purpose, Random};
+use crate::strong::StrongScenario;
+use crate::strong::clients::{Final, StrongClients};
+use crate::strong::history::Entry;
+use crate::strong::violation::StrongViolation;
+use crate::verdict::Violation;
+
+const KEYSPACE: &str = "strong";
+/// The timeout of a truncation.
+const TRUNCATE_TIMEOUT: Duration = Duration::from_secs(3);
+/// A node may not notice the restore of a younger backup, which the guarantee excludes.
+const DETECTABLE_AGE: Duration = Duration::from_secs(6);
+/// The time allowed for a checkpoint or for anti-entropy to make the replicas equal.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// The state of a run on a strong keyspace.
+pub(super) struct StrongRun {
+    pub(super) clients: StrongClients,
+    random: Random,
+    /// When each truncation was submitted, by ticket.
+    truncations: BTreeMap<u64, Duration>,
+}
+
+impl StrongRun {
+    pub(super) fn new(clients: StrongClients, seed: u64) -> Self {
+        let random = Random::stream(seed, Purpose::StrongOperator);
+        Self { clients, random, truncations: BTreeMap::new() }
+    }
+}
+
+impl World {
+    fn strong_run(&mut self) -> &mut StrongRun {
+        self.strong.as_mut().expect("the keyspace is strong")
+    }
+
+    fn is_in(&self, scenario: StrongScenario) -> bool {
+        self.env.strong.is_some_and(|strong| strong.scenario == Some(scenario))
+    }
+
+    pub(super) fn starts_alone(&self) -> bool {
+        self.is_in(StrongScenario::FromOneNode)
+    }
+
+    /// Creates the keyspace, and waits until every node knows it.
+    pub(super) fn create_strong_keyspace(&mut self) {
+        let id = |host: &Host| Some(host.process.as_ref()?.view().catalog.by_name(KEYSPACE)?.id);
+        let all_know = |world: &mut Self| world.hosts.iter().all(|host| id(host).is_some());
+        // Retry, because saving the cluster state may fail.
+        for ticket in 1..=30 {
+            let (name, ttl_ms, pair_bytes) = (Arc::from(KEYSPACE), None, None);
+            let change = KeyspaceChange::CreateStrong { name, ttl_ms, pair_bytes };
+            let (process, disk) = self.hosts[0].running();
+            process.change_keyspaces(ticket, change, READY_TIMEOUT, disk, &mut self.env);
+            if self.run_until(Duration::from_secs(1), all_know) {
+                self.storage_id = id(&self.hosts[0]).expect("every node knows the keyspace");
+                self.strong_run().clients.keyspace = self.storage_id;
+                return;
+            }
+        }
+        self.violations.extend((0..self.hosts.len()).map(|node| Violation::NotReady { node }));
+    }
+
+    /// Removes the excluded faults from the schedule, and starts the truncations. A fifth of the
+    /// seeds have a few.
+    pub(super) fn prepare_strong_faults(&mut self) {
+        self.schedule
+            .retain(|it| !matches!(it.fault, Fault::RestoredDisk(_)) || it.lasts >= DETECTABLE_AGE);
+        if self.is_in(StrongScenario::Truncations) || self.config.seed.is_multiple_of(5) {
+            self.schedule_truncation();
+        }
+    }
+
+    fn schedule_truncation(&mut self) {
+        let longest = match self.gc_scenario() {
+            _ if self.is_in(StrongScenario::Truncations) => 2500,
+            None => 10_000,
+            Some(_) => 100_000,
+        };
+        let pause = self.strong_run().random.millis(100, longest);
+        self.env.after(pause, Event::Truncate);
+    }
+
+    /// Submits a truncation through a random node, and schedules the next.
+    pub(super) fn submit_truncation(&mut self) {
+        if self.env.faults_ended {
+            return;
+        }
+        let (now, hosts, run) = (self.env.now, self.hosts.len(), self.strong_run());
+        let (host, ticket, keyspace) =
+            (run.random.index(hosts), run.random.next(), run.clients.keyspace);
+        run.truncations.insert(ticket, now);
+        if self.env.is_up(host) {
+            let (process, disk) = self.hosts[host].running();
+            process.truncate(ticket, keyspace, TRUNCATE_TIMEOUT, disk, &mut self.env);
+        }
+        self.schedule_truncation();
+    }
+
+    /// Draws a layout change for a cluster that began as one node. `members` hold data.
+    pub(super) fn change_from_one_node(&mut self, members: &[String]) -> Option<NodeChange> {
+        let mut outside: Vec<String> = (0..self.hosts.len()).map(|it| format!("n{it}")).collect();
+        outside.retain(|name| !members.contains(name));
+        let random = &mut self.strong_run().random;
+        let (kind, index) = (random.below(8), random.index(members.len().max(1)));
+        match (kind, outside.first()) {
+            (0, _) if members.len() > 1 => {
+                let names = vec![members[index].as_str().into()];
+                Some(NodeChange::Leave { names, is_forced: false })
+            }
+            (_, Some(name)) if kind < 4 || members.len() < 2 => {
+                Some(NodeChange::Add { name: name.as_str().into(), weight: None })
+            }
+            _ => {
+                let factor = if kind < 6 { members.len() } else { 1 + index };
+                (factor > 0).then(|| NodeChange::Replicate(self.config.by_centre(factor as u8)))
+            }
+        }
+    }
+
+    /// Checks that garbage is purged, that requests succeed, and that the replicas converge.
+    pub(super) fn heal_strong(&mut self) {
+        self.run_to(self.env.now + TRUNCATE_TIMEOUT);
+        let keyspace = self.strong_run().clients.keyspace;
+        let newest = self.env.agreement.newest().and_then(|it| it.catalog.storage_id(keyspace));
+        self.storage_id = newest.unwrap_or(keyspace);
+        self.await_purge();
+        if self.config.repairs {
+            self.expect_equal_records();
+        }
+        let (hosts, keys) = (self.hosts.len(), self.config.keys);
+        // The garbage collection scenarios have hundreds of keys, each read through one node.
+        let readers = if self.gc_scenario().is_some() { 1 } else { hosts };
+        let reads: Vec<_> = (0..readers)
+            .flat_map(|turn| (0..keys).map(move |key| ((key + turn) % hosts, Final::Read(key))))
+            .collect();
+        self.expect_success(reads.clone());
+        let partitions = (0..self.config.partitions as u16).map(PartitionId);
+        let scans = partitions.flat_map(|it| (0..hosts).map(move |host| (host, Final::Scan(it))));
+        self.expect_success(scans.collect());
+        self.expect_success((0..keys).map(|key| (key % hosts, Final::Write(key))).collect());
+        self.run_to(self.env.now + QUIET);
+        self.expect_equal_records();
+        self.expect_nothing_left();
+        if self.grows() {
+            self.expect_cleared();
+        }
+        self.expect_success(reads);
+    }
+
+    /// Repeats requests until they succeed, and reports those that do not in time.
+    fn expect_success(&mut self, mut missing: Vec<(HostIndex, Final)>) {
+        let Limits { operations, undurable_bytes, .. } = self.config.limits;
+        let at_once = (operations / 4).min(undurable_bytes / self.config.max_entry_bytes()).max(1);
+        let until = self.env.now + RETRY_TIMEOUT;
+        while !missing.is_empty() && self.env.now < until {
+            for chunk in core::mem::take(&mut missing).chunks(at_once) {
+                let clients = &mut self.strong.as_mut().expect("the keyspace is strong").clients;
+                let sessions: Vec<_> =
+                    chunk.iter().map(|(host, it)| clients.ask(*host, *it, &mut self.env)).collect();
+                self.run_until(RETRY_TIMEOUT, |world| world.strong_run().clients.are_idle());
+                let clients = &self.strong_run().clients;
+                let failed = chunk.iter().zip(sessions);
+                let failed = failed.filter(|(_, it)| clients.has_succeeded(*it) != Some(true));
+                missing.extend(failed.map(|(request, _)| *request));
+            }
+        }
+        self.violations.extend(missing.into_iter().map(|(node, what)| match what {
+            Final::Read(key) => Violation::Unreadable { node, key },
+            Final::Write(key) => Violation::Unwritable { node, key },
+            Final::Scan(PartitionId(partition)) => Violation::Unscannable { node, partition },
+        }));
+    }
+
+    /// Waits until the replicas of each key have the same record, or none but tombstones.
+    fn expect_equal_records(&mut self) {
+        let until = self.env.now + CONVERGENCE_TIMEOUT;
+        while self.env.now < until && !self.unequal_records().is_empty() {
+            self.run_to(self.env.now + Duration::from_secs(1));
+        }
+        let left = self.unequal_records();
+        self.violations.extend(left.into_iter().map(Violation::Divergence));
+    }
+
+    fn unequal_records(&mut self) -> Vec<Divergence<Arc<str>, HostIndex>> {
+        let copies = self.copies().into_iter();
+        divergences(copies.map(|(key, host, it)| (key, host, it.filter(|it| it.is_live(0)))))
+    }
+
+    /// Adds the truncations that were decided to the history, and checks it.
+    pub(super) fn check_strong(&mut self) -> Vec<StrongViolation> {
+        let Some(StrongRun { clients, truncations, .. }) = self.strong.take() else {
+            return Vec::new();
+        };
+        let mut history = clients.history;
+        for (ticket, at) in truncations {
+            let returned = self.env.acknowledged.get(&ticket).map(|at| (*at, Output::Cleared));
+            if returned.is_some() || self.env.agreement.is_decided(ticket) {
+                self.env.coverage.truncations += 1;
+                history.add_to_all(Entry { returned, ..Entry::background(Command::Clear, at) });
+            }
+        }
+        history.check()
+    }
+}
