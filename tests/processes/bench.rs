@@ -7,6 +7,7 @@ mod files;
 mod others;
 mod reports;
 mod stalls;
+mod strong;
 mod verify;
 mod workloads;
 

@@ -68,6 +68,9 @@ which `run` verifies. If an overloaded cluster rejects a write, it is retried wi
               --clients 64 --ops 1000000 --distribution uniform --own-connections
   kvbench run --workload b --records 100000 --value-size 100 --clients 256 --duration 10s \\
               --find-rate 'p99<10ms'
+  kvbench run -k bank --workload incr --records 1
+
+The workloads cas (compare-and-set) and incr (increments) need a strong keyspace, or --target etcd.
 
 --assert and --find-rate take conditions on throughput, errors, outage (the longest time without a
 success), mean, p50, p95, p99, p99.9 and max, with < or >.
@@ -116,14 +119,17 @@ is still in progress can be plotted too.")]
   kvbench verify -e n1:7400,n2:7400,n3:7400 --duration 60s
   kvbench verify --mode set --duration 10m --record history.jsonl
   kvbench verify -r one        finds stale reads: a single replica may miss the latest write
+  kvbench verify -k bank --mode cas
 
 Kill, pause or partition nodes during the run. Each read must reflect all writes that were
 acknowledged or read before it started, and all acknowledged writes must be present at the end.
 Requests use strict consistency, except with --sloppy and for reads with `-r one`. Keys start with
 kvbench-verify/ and expire an hour after the run.
 
-Exit codes: 0 clean; 1 lost write, stale read or impossible read; 3 the cluster was unavailable, or
-the verification could not be completed.")]
+In a strong keyspace, several clients write each key, and its whole history must be linearizable.
+
+Exit codes: 0 clean; 1 lost write, stale read, impossible read or not linearizable; 3 the cluster
+was unavailable, or the verification could not be completed.")]
     Verify(VerifyArgs),
     /// Check a recorded history for linearizability
     #[command(after_help = "Examples:
@@ -141,6 +147,8 @@ The history has one event per line, in real-time order:
                              false); initially null
            --model set:      add (one element), read (an array of all elements)
            --model string:   write, append, read; initially \"\"
+           --model counter:  incr (value: the amount in invoke, the sum in ok), read; initially 0,
+                             which may be read as null
   key      a string or a number; each key is an independent object
   value    the value written (in invoke) or read (in ok); any JSON, compared by its representation
            (1 and 1.0 differ)

@@ -1,5 +1,5 @@
-//! Consistency checks. [`verify`] tests a running cluster for lost writes and stale reads, and
-//! [`check_history`] tests a recorded history for linearizability.
+//! Consistency checks. [`verify`] tests a running cluster for lost writes and stale reads, or a
+//! strong keyspace for linearizability. [`check_history`] tests a recorded history.
 
 mod cell;
 mod client;
@@ -8,9 +8,11 @@ mod history;
 mod ledger;
 mod online;
 mod options;
+mod single_writer;
+mod strong;
 mod verdict;
 
-pub use history::{HistoryVerdict, check_history};
+pub use history::{HistoryVerdict, check_counter_history, check_history};
 pub use online::verify;
 pub use options::{Mode, VerifyOptions};
 pub use verdict::Verdict;

@@ -12,6 +12,7 @@ pub(crate) mod random;
 pub(crate) mod records;
 mod value_size;
 pub(crate) mod values;
+pub(crate) mod versions;
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -35,17 +36,23 @@ pub(crate) enum Operation {
     /// A read, and then an update of the same record.
     Modify,
     Delete,
+    /// A compare-and-set from the record's last known version.
+    Cas,
+    /// Adds 1 to a counter. Counters have their own keys.
+    Increment,
 }
 
 impl Operation {
     /// All operations, indexed by discriminant.
-    pub(crate) const ALL: [Operation; 6] = [
+    pub(crate) const ALL: [Operation; 8] = [
         Operation::Read,
         Operation::Update,
         Operation::Insert,
         Operation::Scan,
         Operation::Modify,
         Operation::Delete,
+        Operation::Cas,
+        Operation::Increment,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -56,11 +63,14 @@ impl Operation {
             Operation::Scan => "scan",
             Operation::Modify => "modify",
             Operation::Delete => "delete",
+            Operation::Cas => "cas",
+            Operation::Increment => "incr",
         }
     }
 }
 
-/// A mix of operations. Parse it from a name (`a` to `f`, `put`, `get`) or the path of a TOML file.
+/// A mix of operations. Parse it from a name (`a` to `f`, `put`, `get`, `cas`, `incr`) or the path
+/// of a TOML file.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Workload {
     pub(crate) name: String,
@@ -78,7 +88,7 @@ pub struct Workload {
 
 impl Workload {
     fn named(name: &str) -> Option<Workload> {
-        use Operation::{Insert, Modify, Read, Scan, Update};
+        use Operation::{Cas, Increment, Insert, Modify, Read, Scan, Update};
         let shares: &[(Operation, u8)] = match name {
             "a" => &[(Read, 50), (Update, 50)],
             "b" => &[(Read, 95), (Update, 5)],
@@ -87,11 +97,17 @@ impl Workload {
             "e" => &[(Scan, 95), (Insert, 5)],
             "f" => &[(Read, 50), (Modify, 50)],
             "put" => &[(Update, 100)],
+            "cas" => &[(Cas, 100)],
+            "incr" => &[(Increment, 100)],
             _ => return None,
         };
         let mut mix = [0; Operation::ALL.len()];
         shares.iter().for_each(|(operation, percent)| mix[*operation as usize] = *percent);
-        let distribution = if name == "d" { Distribution::Latest } else { Distribution::Zipfian };
+        let distribution = match name {
+            "d" => Distribution::Latest,
+            "cas" | "incr" => Distribution::Uniform,
+            _ => Distribution::Zipfian,
+        };
         let (name, value_size, ttl) = (name.to_owned(), None, None);
         Some(Workload { name, mix, distribution, longest_scan: 100, value_size, ttl })
     }
@@ -109,6 +125,11 @@ impl Workload {
 
     pub(crate) fn has(&self, operation: Operation) -> bool {
         self.mix[operation as usize] > 0
+    }
+
+    /// Whether the mix has operations that only a strong keyspace supports.
+    pub(crate) fn is_atomic(&self) -> bool {
+        self.has(Operation::Cas) || self.has(Operation::Increment)
     }
 
     pub(crate) fn draw(&self, random: &mut Random) -> Operation {
@@ -137,7 +158,8 @@ impl Workload {
             return Ok(named);
         }
         if !text.contains(['.', '/']) {
-            return Err("expected one of a b c d e f put get, or a file such as mine.toml".into());
+            let names = "a b c d e f put get cas incr";
+            return Err(format!("expected one of {names}, or a file such as mine.toml"));
         }
         let content = kvorum_textfile::read_to_string(text.as_ref(), MAX_FILE_BYTES)
             .map_err(|error| error.to_string())?;
@@ -162,6 +184,8 @@ mod tests {
             ("f", Operation::Modify, 50),
             ("get", Operation::Read, 100),
             ("put", Operation::Read, 0),
+            ("cas", Operation::Cas, 100),
+            ("incr", Operation::Increment, 100),
         ] {
             let workload: Workload = name.parse().unwrap();
             let drawn = (0..10_000).filter(|_| workload.draw(&mut random) == operation).count();

@@ -1,13 +1,14 @@
 //! `--chaos`: scheduled fault injection in a local cluster.
 
+use std::path::Path;
+
 use super::stderr_of;
 use crate::harness::{Process, assert_success, binary, finish};
 
-#[test]
-fn chaos_kills_starts_and_pauses_dev_cluster_nodes() {
-    let directory = tempfile::tempdir().unwrap();
+/// Starts `kvnode dev`, and returns it with the client addresses of its nodes.
+pub(super) fn start_dev(directory: &Path) -> (Process, Vec<String>) {
     let mut dev = binary("kvnode");
-    dev.args(["dev", "--base-port", "0", "--partitions", "16", "--dir"]).arg(directory.path());
+    dev.args(["dev", "--base-port", "0", "--partitions", "16", "--dir"]).arg(directory);
     let dev = Process::start("dev", dev);
     let endpoints: Vec<String> = (1..=3)
         .map(|number| {
@@ -17,6 +18,13 @@ fn chaos_kills_starts_and_pauses_dev_cluster_nodes() {
         })
         .collect();
     dev.line("cluster ready");
+    (dev, endpoints)
+}
+
+#[test]
+fn chaos_kills_starts_and_pauses_dev_cluster_nodes() {
+    let directory = tempfile::tempdir().unwrap();
+    let (dev, endpoints) = start_dev(directory.path());
     let verify = |plan: &str| {
         let mut command = binary("kvbench");
         command.args(["verify", "--duration", "5s", "-e", &endpoints.join(","), "--chaos", plan]);

@@ -41,8 +41,8 @@ fn redis_and_etcd_are_targets_too() {
          default=http://127.0.0.1:{peer}"
     );
     for (kind, server, flags, port, workloads) in [
-        ("redis", "redis-server", redis_flags, redis, &["a", "d"][..]),
-        ("etcd", "etcd", etcd_flags, etcd, &["a", "e"]),
+        ("redis", "redis-server", redis_flags, redis, &["a", "d", "incr"][..]),
+        ("etcd", "etcd", etcd_flags, etcd, &["a", "e", "cas", "incr"]),
     ] {
         let Some(_server) = start(server, &flags, port, directory.path()) else { continue };
         for workload in workloads {
@@ -52,6 +52,18 @@ fn redis_and_etcd_are_targets_too() {
             let report = report(&path);
             assert_eq!((&report["target"], &report["ops"]), (&kind.into(), &200.into()));
             assert_eq!((&report["errors"], &report["misses"]), (&0.into(), &0.into()));
+            assert_eq!(report["conflicts"], 0);
+        }
+        if kind == "etcd" {
+            // Some transactions on a shared record succeed, and others conflict.
+            let mut command = binary("kvbench");
+            command.args(["run", "--target", kind, "-e", &format!("127.0.0.1:{port}")]);
+            command
+                .args("--workload cas --records 1 --clients 4 --ops 200 --warm-up 0s".split(' '));
+            command.arg("--report").arg(&path);
+            assert_success(&finish(command), "cas on one record");
+            let conflicts = report(&path)["conflicts"].as_u64().unwrap();
+            assert!((1..200).contains(&conflicts), "{conflicts}");
         }
         let output = run(kind, port, "--workload a -w all", &path);
         assert_eq!(output.status.code(), Some(2));

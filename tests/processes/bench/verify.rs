@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::harness::{Cluster, Network, Node, Process, binary, finish, wait_for};
 
 /// Starts `verify` through all nodes, and waits until its history is not empty.
-fn start_and_wait(cluster: &Cluster, flags: &str, history: &Path) -> Process {
+pub(super) fn start_and_wait(cluster: &Cluster, flags: &str, history: &Path) -> Process {
     let endpoints: Vec<&str> = cluster.nodes.iter().map(|node| node.client.as_str()).collect();
     let mut command = binary("kvbench");
     command.args(["verify", "-o", "json", "--timeout", "2s", "-e", &endpoints.join(",")]);
@@ -23,7 +23,7 @@ fn start_and_wait(cluster: &Cluster, flags: &str, history: &Path) -> Process {
 }
 
 /// Waits for the process, and returns its exit code and verdict.
-fn verdict(mut process: Process) -> (Option<i32>, Value) {
+pub(super) fn verdict(mut process: Process) -> (Option<i32>, Value) {
     let mut json = String::new();
     // The last line is the closing brace.
     while !json.ends_with("}\n") {

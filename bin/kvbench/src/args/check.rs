@@ -28,4 +28,6 @@ pub(crate) enum Model {
     Set,
     /// Write, append to and read a string
     String,
+    /// Increment and read a number
+    Counter,
 }

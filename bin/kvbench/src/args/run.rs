@@ -23,10 +23,11 @@ pub(crate) struct RunArgs {
     /// Read consistency level
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
-    /// Workload: YCSB's a to f, put, get, or a file such as mine.toml
+    /// Workload: YCSB's a to f, put, get, cas, incr, or a file such as mine.toml
     #[arg(long, value_name = "NAME|FILE", default_value = "a")]
     pub(crate) workload: Workload,
-    /// Key distribution [default: zipfian; latest for d; or as set in the workload file]
+    /// Key distribution [default: zipfian; latest for d; uniform for cas and incr; or as set in the
+    /// workload file]
     #[arg(long, value_enum)]
     pub(crate) distribution: Option<Distribution>,
     /// Number of concurrent clients, each with at most one operation in flight

@@ -43,7 +43,8 @@ pub(crate) struct VerifyArgs {
     /// Random seed for the clients' choices
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub(crate) seed: u64,
-    /// Also record the history of operations, for `kvbench check --model register`
+    /// Also record the history of operations, for `kvbench check --model register`; with counters
+    /// in a strong keyspace, use `--model counter`
     #[arg(long, value_name = "FILE.jsonl")]
     pub(crate) record: Option<PathBuf>,
     /// Output format
@@ -54,12 +55,16 @@ pub(crate) struct VerifyArgs {
 /// The values of `--mode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Mode {
-    /// Each client overwrites its own key, and reads the keys of all clients
+    /// Each client overwrites its own key, and reads the keys of all clients; in a strong keyspace,
+    /// clients share keys
     Register,
     /// Each write adds a new key, and all keys must be present at the end
     Set,
-    /// Each client increments its own key, and a read sums all of the keys
+    /// Each client increments its own key, and a read sums all of the keys; in a strong keyspace,
+    /// clients share counters
     Counter,
+    /// Clients compare-and-set, write and delete shared keys; needs a strong keyspace
+    Cas,
 }
 
 impl From<Mode> for verify::Mode {
@@ -68,6 +73,7 @@ impl From<Mode> for verify::Mode {
             Mode::Register => Self::Register,
             Mode::Set => Self::Set,
             Mode::Counter => Self::Counter,
+            Mode::Cas => Self::Cas,
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use kvorum_history::jsonl::Object;
-use kvorum_loadgen::verify::check_history;
+use kvorum_loadgen::verify::{check_counter_history, check_history};
 
 use crate::Error;
 use crate::args::{CheckArgs, Model, Output};
@@ -13,12 +13,12 @@ use crate::terminal::print;
 const NOT_LINEARIZABLE: u8 = 1;
 
 pub(crate) fn check(args: &CheckArgs) -> Result<ExitCode, Error> {
-    let model = match args.model {
-        Model::Register => Object::Register,
-        Model::Set => Object::Set,
-        Model::String => Object::String,
-    };
-    let verdict = check_history(&args.history, model)?;
+    let verdict = match args.model {
+        Model::Register => check_history(&args.history, Object::Register),
+        Model::Set => check_history(&args.history, Object::Set),
+        Model::String => check_history(&args.history, Object::String),
+        Model::Counter => check_counter_history(&args.history),
+    }?;
     match args.output {
         Output::Text => print(&verdict)?,
         Output::Json => print(verdict.to_json())?,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use std::{fmt, io};
 
-use kvorum_client::{Client, DeleteOptions, GetOptions, PutOptions, ScanOptions};
+use kvorum_client::{Client, DeleteOptions, GetOptions, PutOptions, ScanOptions, UpdateOptions};
 use tokio::task::JoinSet;
 
 use super::caller::Caller;
@@ -24,12 +24,13 @@ use crate::report::history_file::{Events, HistoryFile};
 use crate::report::schema::{Repeat, State};
 use crate::report::writer::ReportWriter;
 use crate::target::Backend;
-use crate::target::connections::open_stores;
+use crate::target::connections::{keyspace_mode, open_stores};
 use crate::target::store::{RequestOptions, Store};
 use crate::workload::Operation;
 use crate::workload::random::Random;
 use crate::workload::records::Records;
 use crate::workload::values::Values;
+use crate::workload::versions::Versions;
 use crate::{Error, Observer};
 
 /// A benchmark that is ready to run: once, repeatedly, or as a search for the highest rate.
@@ -126,6 +127,9 @@ impl Benchmark {
                 if options.workload.has(Operation::Scan) {
                     self.partitions = count_partitions(client).await?;
                 }
+                if options.workload.is_atomic() {
+                    require_strong(client, options).await?;
+                }
                 if let Some(plan) = &options.chaos {
                     self.chaos = Some(
                         Chaos::prepare(plan, client, options.duration, &*self.observer).await?,
@@ -156,8 +160,8 @@ impl Benchmark {
             store: store.clone(),
             number,
         });
-        let callers = if self.history.is_some() {
-            record_initial_values(callers, &options).await?
+        let callers = if self.history.is_some() || options.workload.has(Operation::Cas) {
+            read_initial_state(callers, &options).await?
         } else {
             callers.collect()
         };
@@ -187,8 +191,9 @@ impl fmt::Debug for Benchmark {
     }
 }
 
-/// Records the initial value of every key, which the checker needs to explain the first reads.
-async fn record_initial_values(
+/// Reads every record. The checker of a history needs the values to explain the first reads, and a
+/// compare-and-set needs the versions.
+async fn read_initial_state(
     callers: impl Iterator<Item = Caller>,
     options: &RunOptions,
 ) -> Result<Vec<Caller>, Error> {
@@ -196,7 +201,7 @@ async fn record_initial_values(
     let mut reading = JoinSet::new();
     for caller in callers {
         reading.spawn(async move {
-            let read = caller.record_initial_values(records, clients).await;
+            let read = caller.read_initial_state(records, clients).await;
             read.map(|()| caller).map_err(|error| Error::client("read the records", &error))
         });
     }
@@ -214,6 +219,7 @@ fn job(options: &RunOptions, partitions: u32, history: Option<Events>) -> io::Re
         options.rate.map(|rate| Schedule::ramp(Instant::now(), rate, options.warm_up, length));
 
     let (write, ttl) = (options.target.write_level, options.workload.ttl);
+    let versioned = if options.workload.has(Operation::Cas) { options.dataset.records } else { 0 };
     Ok(Job {
         workload: options.workload.clone(),
         records: Records::new(
@@ -222,11 +228,13 @@ fn job(options: &RunOptions, partitions: u32, history: Option<Events>) -> io::Re
             options.clients.get(),
         ),
         values: Values::new(options.dataset.value_size, options.dataset.seed),
+        versions: Versions::new(versioned, options.clients.get()),
         request_options: RequestOptions {
             reading: GetOptions::new().level(options.target.read_level).consistency(consistency),
             writing: PutOptions::new().level(write).consistency(consistency).ttl(ttl),
             deleting: DeleteOptions::new().level(write).consistency(consistency),
             scanning: ScanOptions::new().level(options.target.read_level),
+            updating: UpdateOptions::new().ttl(ttl),
             partitions,
             ttl,
         },
@@ -252,12 +260,28 @@ fn check_supported(options: &RunOptions, observer: &dyn Observer) -> Result<(), 
         _ if options.chaos.is_some() => "--chaos",
         _ if has_consistency_options => "consistency levels, --strict or --retry",
         Backend::Redis if options.workload.has(Operation::Scan) => "ordered scans",
+        Backend::Redis if options.workload.has(Operation::Cas) => "compare-and-set",
+        Backend::Redis if options.workload.is_atomic() && options.workload.ttl.is_some() => {
+            "increments with a TTL"
+        }
         Backend::Etcd if options.workload.ttl.is_some() => "TTLs without leases",
         _ => return Ok(()),
     };
     let message =
         format!("--target {} does not support {unsupported}", options.target.backend.name());
     Err(Error::Invalid(message))
+}
+
+/// Fails early if every compare-and-set and increment would be rejected.
+async fn require_strong(client: &Client, options: &RunOptions) -> Result<(), Error> {
+    let (name, workload) = (&options.target.keyspace, &options.workload.name);
+    match keyspace_mode(client, name).await? {
+        Some(mode) if mode != "strong" => Err(Error::Invalid(format!(
+            "workload {workload} needs a strong keyspace, but the mode of {name} is {mode}; create \
+             one with kvctl keyspace create NAME --mode strong, and select it with -k"
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the number of partitions. Each scan starts in a random one.

@@ -34,19 +34,44 @@ impl Caller {
     pub(crate) async fn perform(
         &self,
         operation: Operation,
-        key: Bytes,
+        record: u64,
+        keys: &mut Keys,
         random: &mut Random,
     ) -> Result<Finding, Problem> {
         match operation {
-            Operation::Read => self.read(key).await,
-            Operation::Update | Operation::Insert => self.write(key, random).await,
+            Operation::Read => self.read(keys.key(record)).await,
+            Operation::Update | Operation::Insert => self.write(keys.key(record), random).await,
             Operation::Modify => {
+                let key = keys.key(record);
                 self.read(key.clone()).await?;
                 self.write(key, random).await
             }
-            Operation::Delete => self.delete(key).await,
-            Operation::Scan => self.scan(key, random).await,
+            Operation::Delete => self.delete(keys.key(record)).await,
+            Operation::Scan => self.scan(keys.key(record), random).await,
+            Operation::Cas => {
+                let record = self.job.versions.owned_by(self.number, record);
+                self.compare_and_set(record, keys.key(record), random).await
+            }
+            Operation::Increment => {
+                let added = self.store.increment(keys.counter(record), &self.job.request_options);
+                added.await.map(|()| Finding::Intact).map_err(Problem::Error)
+            }
         }
+    }
+
+    /// Sends one request. If the version is out of date, the response has the current one.
+    async fn compare_and_set(
+        &self,
+        record: u64,
+        key: Bytes,
+        random: &mut Random,
+    ) -> Result<Finding, Problem> {
+        let Job { values, versions, request_options, .. } = &*self.job;
+        let value = values.draw(&key, random);
+        let swap = self.store.compare_and_set(key, versions.get(record), value, request_options);
+        let swap = swap.await.map_err(Problem::Error)?;
+        versions.set(record, swap.version);
+        Ok(if swap.is_applied { Finding::Intact } else { Finding::Conflict })
     }
 
     /// Scans a random number of records, starting at `key`.
@@ -91,9 +116,9 @@ impl Caller {
         written.map(|()| Finding::Intact).map_err(Problem::Error)
     }
 
-    /// Reads this client's share of the records, and adds each existing value to the history as a
-    /// completed write.
-    pub(crate) async fn record_initial_values(
+    /// Reads this client's share of the records. Notes their versions for compare-and-sets, or adds
+    /// each existing value to the history as a completed write.
+    pub(crate) async fn read_initial_state(
         &self,
         records: u64,
         clients: usize,
@@ -101,7 +126,10 @@ impl Caller {
         let mut keys = Keys::default();
         for record in (self.number as u64..records).step_by(clients) {
             let key = keys.key(record);
-            if let Some(value) = self.store.get(key.clone(), &self.job.request_options).await? {
+            let options = &self.job.request_options;
+            if self.job.workload.has(Operation::Cas) {
+                self.job.versions.set(record, self.store.version(key, options).await?);
+            } else if let Some(value) = self.store.get(key.clone(), options).await? {
                 let value = identity(&value);
                 self.record(|events| {
                     events.begin(self.number, "write", text(&key), &value);

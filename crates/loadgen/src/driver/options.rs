@@ -7,7 +7,8 @@ use std::time::Duration;
 use super::{ChaosPlan, Rate};
 use crate::Error;
 use crate::target::{Connections, Target};
-use crate::workload::{Dataset, Workload};
+use crate::workload::versions::MAX_VERSIONED_RECORDS;
+use crate::workload::{Dataset, Operation, Workload};
 
 /// The parameters and output files of a benchmark.
 #[derive(Debug, Clone)]
@@ -70,6 +71,12 @@ impl RunOptions {
     pub(super) fn validate(&self) -> Result<(), Error> {
         self.target.validate()?;
         self.dataset.validate()?;
+        if self.workload.has(Operation::Cas) && self.dataset.records > MAX_VERSIONED_RECORDS {
+            return Err(Error::Invalid(format!(
+                "with cas, --records must not exceed {MAX_VERSIONED_RECORDS}, because the version \
+                 of each record is kept in memory"
+            )));
+        }
         let has_length = self.duration.is_some_and(|duration| !duration.is_zero());
         let message = if self.duration.is_some() == self.ops.is_some() {
             "specify either --duration or --ops"
@@ -80,6 +87,9 @@ impl RunOptions {
         } else if self.history.is_some() && self.workload.ttl.is_some() {
             "cannot record a history of values that expire; omit either --record or the workload's \
              ttl"
+        } else if self.history.is_some() && self.workload.is_atomic() {
+            "--record does not support cas and incr; use kvbench verify --mode cas or --mode \
+             counter"
         } else {
             return Ok(());
         };
@@ -104,6 +114,14 @@ mod tests {
             it.duration = Some(Duration::ZERO);
             it.rate = "1..5".parse().ok();
         };
+        let recorded = |it: &mut RunOptions| {
+            it.workload = "incr".parse().unwrap();
+            it.history = Some("history.jsonl".into());
+        };
+        let huge = |it: &mut RunOptions| {
+            it.workload = "cas".parse().unwrap();
+            it.dataset.records = MAX_VERSIONED_RECORDS + 1;
+        };
         for (result, expected) in [
             (validate(|it| it.target.endpoints.clear()), "endpoint"),
             (validate(|it| it.dataset.records = 0), "--records"),
@@ -112,6 +130,8 @@ mod tests {
             (validate(|it| it.ops = NonZeroU64::new(1)), "--ops"),
             (validate(|it| it.connections = Connections::Shared(0)), "--connections"),
             (validate(ramp), "--rate"),
+            (validate(recorded), "--record does not support"),
+            (validate(huge), "with cas, --records"),
         ] {
             assert!(result.as_ref().is_err_and(|error| error.contains(expected)), "{result:?}");
         }

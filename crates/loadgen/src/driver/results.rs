@@ -90,6 +90,7 @@ impl Report {
             refusals: recorder.refusals.count(),
             refusal_us: percentiles(&recorder.refusals),
             misses: recorder.misses,
+            conflicts: recorder.conflicts,
             other_length: recorder.anomalies.other_length,
             unchecked: recorder.anomalies.unchecked,
             seconds: rounded(time.as_secs_f64(), 6),

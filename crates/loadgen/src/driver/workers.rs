@@ -13,6 +13,7 @@ use crate::workload::keys::Keys;
 use crate::workload::random::Random;
 use crate::workload::records::Records;
 use crate::workload::values::{Finding, Values};
+use crate::workload::versions::Versions;
 use crate::workload::{Operation, Workload};
 
 /// How long a closed-loop client waits after an error, so that it does not flood a cluster that
@@ -25,6 +26,8 @@ pub(crate) struct Job {
     pub(crate) workload: Workload,
     pub(crate) records: Records,
     pub(crate) values: Values,
+    /// Empty unless the workload has compare-and-sets.
+    pub(crate) versions: Versions,
     pub(crate) request_options: RequestOptions,
     pub(crate) run_state: RunState,
     /// `None` in a closed loop.
@@ -48,10 +51,10 @@ pub(crate) async fn work(caller: Caller, mut random: Random) {
             pacer.close();
         }
         let operation = job.workload.draw(&mut random);
-        let key = keys.key(job.records.choose(operation, &mut random));
+        let record = job.records.choose(operation, &mut random);
         let run_state = turn.counts.then_some(&job.run_state);
         let in_flight = InFlight { run_state, operation, start, started: Instant::now() };
-        let outcome = caller.perform(operation, key, &mut random).await;
+        let outcome = caller.perform(operation, record, &mut keys, &mut random).await;
         let end = Instant::now();
         let failed = outcome.is_err();
         if !failed {

@@ -73,6 +73,13 @@ impl Events {
         ));
     }
 
+    /// Records the completion of a compare-and-set whose outcome is known.
+    pub(crate) fn end_cas(&self, process: usize, is_swapped: bool) {
+        self.add(format!(
+            "{{\"process\":{process},\"type\":\"ok\",\"f\":\"cas\",\"swapped\":{is_swapped}}}\n"
+        ));
+    }
+
     fn add(&self, line: String) {
         // If the writer has failed, `finish` reports the error.
         let _ = self.0.send(Some(line));

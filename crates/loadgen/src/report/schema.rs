@@ -35,6 +35,8 @@ pub(crate) struct Report {
     pub(crate) refusal_us: Option<Percentiles>,
     /// Reads that found no value. They count as successful.
     pub(crate) misses: u64,
+    /// Compare-and-sets that found another version, and wrote nothing. They count as successful.
+    pub(crate) conflicts: u64,
     /// Values read that had an unexpected size. They count as successful.
     pub(crate) other_length: u64,
     /// Values read that had no checksum, so their content was not checked. They count as

@@ -123,6 +123,12 @@ fn notes(report: &Report) -> Vec<String> {
             counted(report.refusals, "operation was", "operations were"),
         ));
     }
+    if report.conflicts > 0 {
+        notes.push(format!(
+            "{} found another version and wrote nothing, which counts as a success",
+            counted(report.conflicts, "compare-and-set", "compare-and-sets"),
+        ));
+    }
     notes.extend(limit(report));
     notes.extend(missed_rate_note(report));
     notes.extend(value_notes(report));

@@ -21,6 +21,8 @@ pub(crate) struct Recorder {
     pub(crate) lateness: Latencies,
     /// Reads that found nothing.
     pub(crate) misses: u64,
+    /// Compare-and-sets that found another version.
+    pub(crate) conflicts: u64,
     /// Counts of unexpected values.
     pub(crate) anomalies: ValueAnomalies,
     /// The first few distinct error messages. Only one overload rejection is kept, so that
@@ -46,6 +48,7 @@ impl Recorder {
             refusals: Latencies::new(),
             lateness: Latencies::new(),
             misses: 0,
+            conflicts: 0,
             anomalies: ValueAnomalies::default(),
             shown: Vec::new(),
             rejection_is_shown: false,
@@ -57,10 +60,11 @@ impl Recorder {
         self.kinds[operation as usize].record(end.saturating_duration_since(start));
     }
 
-    /// Records the outcome of validating a successful read.
+    /// Records the outcome of validating a successful response.
     pub(crate) fn found(&mut self, finding: Finding) {
         match finding {
             Finding::Missing => self.misses += 1,
+            Finding::Conflict => self.conflicts += 1,
             Finding::OtherLength => self.anomalies.other_length += 1,
             Finding::Unchecked => self.anomalies.unchecked += 1,
             Finding::Intact | Finding::Corrupt => {}
@@ -129,6 +133,7 @@ impl Recorder {
         self.refusals.absorb(&mut interval.refusals);
         self.lateness.absorb(&mut interval.lateness);
         self.misses += std::mem::take(&mut interval.misses);
+        self.conflicts += std::mem::take(&mut interval.conflicts);
         let anomalies = std::mem::take(&mut interval.anomalies);
         self.anomalies.other_length += anomalies.other_length;
         self.anomalies.unchecked += anomalies.unchecked;

@@ -93,6 +93,16 @@ async fn connect_other(
     }
 }
 
+/// The mode of a keyspace. `None` if the keyspaces cannot be listed, in which case a wrong mode
+/// shows up in the results.
+pub(crate) async fn keyspace_mode(client: &Client, name: &str) -> Result<Option<String>, Error> {
+    let Ok(keyspaces) = client.keyspaces().await else { return Ok(None) };
+    match keyspaces.keyspaces.into_iter().find(|keyspace| keyspace.name == name) {
+        Some(keyspace) => Ok(Some(keyspace.mode)),
+        None => Err(Error::Invalid(format!("unknown keyspace {name}; see kvctl keyspace list"))),
+    }
+}
+
 /// The maximum number of connections being opened concurrently.
 const MAX_CONCURRENT_CONNECTS: usize = 64;
 

@@ -1,7 +1,7 @@
-//! A minimal etcd client: three methods of the gRPC service `etcdserverpb.KV`, with only the
+//! A minimal etcd client: four methods of the gRPC service `etcdserverpb.KV`, with only the
 //! message fields that are needed. Reads are linearizable, as is etcd's default.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kvorum_client::Error;
@@ -12,12 +12,13 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 use tonic_prost::ProstCodec;
 
-use super::store::no_response;
+use super::store::{Swap, no_response};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Etcd {
     endpoint: String,
     channel: Channel,
+    timeout: Duration,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -41,6 +42,9 @@ struct RangeResponse {
 struct KeyValue {
     #[prost(bytes = "bytes", tag = "1")]
     key: Bytes,
+    /// The revision of the last change.
+    #[prost(uint64, tag = "3")]
+    mod_revision: u64,
     #[prost(bytes = "bytes", tag = "5")]
     value: Bytes,
 }
@@ -59,6 +63,62 @@ struct DeleteRangeRequest {
     key: Bytes,
 }
 
+#[derive(Clone, PartialEq, Message)]
+struct TxnRequest {
+    #[prost(message, optional, tag = "1")]
+    compare: Option<Compare>,
+    #[prost(message, optional, tag = "2")]
+    success: Option<RequestOp>,
+    #[prost(message, optional, tag = "3")]
+    failure: Option<RequestOp>,
+}
+
+/// A test for equality, which is the default of the omitted field `result`.
+#[derive(Clone, PartialEq, Message)]
+struct Compare {
+    #[prost(int32, tag = "2")]
+    target: i32,
+    #[prost(bytes = "bytes", tag = "3")]
+    key: Bytes,
+    /// Part of a `oneof`, so 0 must be sent too. An absent key has revision 0.
+    #[prost(uint64, optional, tag = "6")]
+    mod_revision: Option<u64>,
+}
+
+/// The `Compare::target` that selects `mod_revision`.
+const TARGET_MOD: i32 = 2;
+
+/// Exactly one field is set.
+#[derive(Clone, PartialEq, Message)]
+struct RequestOp {
+    #[prost(message, optional, tag = "1")]
+    range: Option<RangeRequest>,
+    #[prost(message, optional, tag = "2")]
+    put: Option<PutRequest>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct TxnResponse {
+    #[prost(message, optional, tag = "1")]
+    header: Option<ResponseHeader>,
+    #[prost(bool, tag = "2")]
+    succeeded: bool,
+    #[prost(message, optional, tag = "3")]
+    response: Option<ResponseOp>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ResponseHeader {
+    #[prost(uint64, tag = "3")]
+    revision: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ResponseOp {
+    #[prost(message, optional, tag = "1")]
+    range: Option<RangeResponse>,
+}
+
 /// A response whose fields are all ignored.
 #[derive(Clone, PartialEq, Message)]
 struct Done {}
@@ -74,13 +134,46 @@ impl Etcd {
             .tcp_nodelay(true)
             .connect()
             .await?;
-        Ok(Etcd { endpoint: endpoint.to_owned(), channel })
+        Ok(Etcd { endpoint: endpoint.to_owned(), channel, timeout })
     }
 
     pub(super) async fn get(&self, key: Bytes) -> Result<Option<Bytes>, Error> {
-        let range = RangeRequest { key, range_end: Bytes::new(), limit: 1 };
-        let found: RangeResponse = self.call("/etcdserverpb.KV/Range", range, false).await?;
-        Ok(found.kvs.into_iter().next().map(|pair| pair.value))
+        Ok(self.read(key).await?.map(|pair| pair.value))
+    }
+
+    pub(super) async fn version(&self, key: Bytes) -> Result<u64, Error> {
+        Ok(revision(self.read(key).await?.as_ref()))
+    }
+
+    pub(super) async fn compare_and_set(
+        &self,
+        key: Bytes,
+        version: u64,
+        value: Bytes,
+    ) -> Result<Swap, Error> {
+        Ok(self.transact(key, version, value).await?.0)
+    }
+
+    /// etcd has no increment, so this reads the counter, and repeats a transaction until one
+    /// succeeds or the timeout has passed.
+    pub(super) async fn increment(&self, key: Bytes) -> Result<(), Error> {
+        let (started, endpoint) = (Instant::now(), || self.endpoint.clone());
+        let mut current = self.read(key.clone()).await?;
+        while started.elapsed() < self.timeout {
+            let parse = |pair: &KeyValue| str::from_utf8(&pair.value).ok()?.parse::<i64>().ok();
+            let count = current.as_ref().map_or(Some(0), parse);
+            let Some(next) = count.and_then(|count| count.checked_add(1)) else {
+                let message = "the counter is not a 64-bit integer, or would overflow".into();
+                return Err(Error::Invalid { endpoint: endpoint(), message });
+            };
+            let (version, next) = (revision(current.as_ref()), next.to_string().into());
+            match self.transact(key.clone(), version, next).await? {
+                (Swap { is_applied: true, .. }, _) => return Ok(()),
+                (_, found) => current = found,
+            }
+        }
+        let message = "every transaction until the timeout conflicted with another".into();
+        Err(Error::Rejected { endpoint: endpoint(), message })
     }
 
     pub(super) async fn put(&self, key: Bytes, value: Bytes) -> Result<(), Error> {
@@ -101,6 +194,34 @@ impl Etcd {
         Ok(found.kvs.into_iter().map(|pair| (pair.key, pair.value)).collect())
     }
 
+    async fn read(&self, key: Bytes) -> Result<Option<KeyValue>, Error> {
+        let found: RangeResponse = self.call("/etcdserverpb.KV/Range", only(key), false).await?;
+        Ok(found.kvs.into_iter().next())
+    }
+
+    /// One transaction that writes `value` if the key has this revision, and otherwise reads it.
+    async fn transact(
+        &self,
+        key: Bytes,
+        version: u64,
+        value: Bytes,
+    ) -> Result<(Swap, Option<KeyValue>), Error> {
+        let compare = Compare { target: TARGET_MOD, key: key.clone(), mod_revision: Some(version) };
+        let put = PutRequest { key: key.clone(), value };
+        let request = TxnRequest {
+            compare: Some(compare),
+            success: Some(RequestOp { range: None, put: Some(put) }),
+            failure: Some(RequestOp { range: Some(only(key)), put: None }),
+        };
+        let done: TxnResponse = self.call("/etcdserverpb.KV/Txn", request, true).await?;
+        let found = done.response.and_then(|response| response.range?.kvs.into_iter().next());
+        let version = match done.header {
+            Some(header) if done.succeeded => header.revision,
+            _ => revision(found.as_ref()),
+        };
+        Ok((Swap { is_applied: done.succeeded, version }, found))
+    }
+
     async fn call<Q, A>(&self, path: &'static str, request: Q, is_write: bool) -> Result<A, Error>
     where
         Q: Message + 'static,
@@ -114,4 +235,13 @@ impl Etcd {
         let from_status = |status: Status| failed(status.message().to_owned());
         response.map(tonic::Response::into_inner).map_err(from_status)
     }
+}
+
+/// The range of a single key.
+fn only(key: Bytes) -> RangeRequest {
+    RangeRequest { key, range_end: Bytes::new(), limit: 1 }
+}
+
+fn revision(pair: Option<&KeyValue>) -> u64 {
+    pair.map_or(0, |pair| pair.mod_revision)
 }

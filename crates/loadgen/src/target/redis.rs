@@ -51,6 +51,11 @@ impl Redis {
         Ok(())
     }
 
+    pub(super) async fn increment(&self, key: Bytes) -> Result<(), Error> {
+        let _: i64 = self.call(redis::cmd("INCR").arg(&key[..]), true).await?;
+        Ok(())
+    }
+
     async fn call<T: FromRedisValue>(&self, command: &Cmd, is_write: bool) -> Result<T, Error> {
         let response = command.query_async(&mut self.connection.clone()).await;
         response.map_err(|error: RedisError| {

@@ -4,7 +4,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_client::{Client, Cursor, DeleteOptions, Error, GetOptions, PutOptions, ScanOptions};
+use kvorum_client::{
+    Client, Cursor, DeleteOptions, Error, Expected, GetOptions, PutOptions, ScanOptions,
+    UpdateOptions,
+};
 
 #[cfg(feature = "etcd")]
 use super::etcd::Etcd;
@@ -29,11 +32,20 @@ pub(crate) struct RequestOptions {
     pub(crate) writing: PutOptions,
     pub(crate) deleting: DeleteOptions,
     pub(crate) scanning: ScanOptions,
+    pub(crate) updating: UpdateOptions,
     /// The number of partitions. Each scan starts in a random one.
     pub(crate) partitions: u32,
     /// The TTL of written values.
     #[cfg_attr(not(feature = "redis"), expect(dead_code, reason = "only Redis reads it"))]
     pub(crate) ttl: Option<Duration>,
+}
+
+/// The result of a compare-and-set.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Swap {
+    pub(crate) is_applied: bool,
+    /// The version that the key has now; 0 if it is absent.
+    pub(crate) version: u64,
 }
 
 impl Store {
@@ -98,6 +110,61 @@ impl Store {
         }
     }
 
+    /// The version of a key; 0 if it is absent.
+    pub(crate) async fn version(
+        &self,
+        key: Bytes,
+        request_options: &RequestOptions,
+    ) -> Result<u64, Error> {
+        match self {
+            Store::Kvorum(client) => {
+                client.get_with(key, &request_options.reading).await.map(|got| got.version())
+            }
+            #[cfg(feature = "redis")]
+            Store::Redis(_) => Err(no_versions()),
+            #[cfg(feature = "etcd")]
+            Store::Etcd(etcd) => Box::pin(etcd.version(key)).await,
+        }
+    }
+
+    /// Writes `value` if the key has this version.
+    pub(crate) async fn compare_and_set(
+        &self,
+        key: Bytes,
+        version: u64,
+        value: Bytes,
+        request_options: &RequestOptions,
+    ) -> Result<Swap, Error> {
+        match self {
+            Store::Kvorum(client) => {
+                let (expected, options) = (Expected::Version(version), &request_options.updating);
+                let compared = client.compare_and_set_with(key, expected, value, options).await?;
+                Ok(Swap { is_applied: compared.is_applied, version: compared.version })
+            }
+            #[cfg(feature = "redis")]
+            Store::Redis(_) => Err(no_versions()),
+            #[cfg(feature = "etcd")]
+            Store::Etcd(etcd) => Box::pin(etcd.compare_and_set(key, version, value)).await,
+        }
+    }
+
+    /// Adds 1 to a decimal counter.
+    pub(crate) async fn increment(
+        &self,
+        key: Bytes,
+        request_options: &RequestOptions,
+    ) -> Result<(), Error> {
+        match self {
+            Store::Kvorum(client) => {
+                client.increment_with(key, 1, &request_options.updating).await.map(drop)
+            }
+            #[cfg(feature = "redis")]
+            Store::Redis(redis) => redis.increment(key).await,
+            #[cfg(feature = "etcd")]
+            Store::Etcd(etcd) => Box::pin(etcd.increment(key)).await,
+        }
+    }
+
     /// Reads up to `limit` records, starting at `key`. Kvorum has no key order across partitions,
     /// so it starts in a random partition.
     pub(crate) async fn scan(
@@ -128,6 +195,11 @@ impl Store {
             Store::Etcd(etcd) => Box::pin(etcd.scan(key, limit)).await,
         }
     }
+}
+
+#[cfg(feature = "redis")]
+fn no_versions() -> Error {
+    Error::Config("Redis does not support compare-and-set".into())
 }
 
 fn drop_written(_: kvorum_client::Written) {}

@@ -15,7 +15,7 @@ use crate::workload::random::Random;
 
 /// How long a client waits after an error, so that it does not flood a cluster that rejects
 /// requests immediately.
-const RETRY_DELAY: Duration = Duration::from_millis(10);
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// State shared by all clients.
 pub(crate) struct Job {

@@ -13,7 +13,7 @@ use super::client::Worker;
 
 /// A write that is still missing after this long is lost. Keys that are still unreadable get no
 /// verdict.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Rereads each key until it has its last acknowledged value. Returns the number of keys that could

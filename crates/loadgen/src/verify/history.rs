@@ -5,7 +5,7 @@ mod json;
 mod text;
 
 use std::fmt;
-use std::io::{self, Read as _};
+use std::io::{self, Read as _, Take};
 use std::path::Path;
 
 use kvorum_history::jsonl::{self, Object, Recording};
@@ -56,7 +56,18 @@ impl fmt::Display for HistoryVerdict {
 /// The history is unreadable, empty or larger than 1 GiB; or no violation was found, but a key is
 /// too concurrent to decide.
 pub fn check_history(path: &Path, model: Object) -> Result<HistoryVerdict, Error> {
-    let recording = read(path, model)?;
+    decide(read(path, |source| jsonl::read(source, model))?)
+}
+
+/// Like [`check_history`], for a history of counters.
+///
+/// # Errors
+/// Those of [`check_history`].
+pub fn check_counter_history(path: &Path) -> Result<HistoryVerdict, Error> {
+    decide(read(path, |source| jsonl::read_counters(source))?)
+}
+
+fn decide(recording: Recording) -> Result<HistoryVerdict, Error> {
     let mut first = None;
     let mut stuck = 0;
     let mut undecided = Vec::new();
@@ -80,7 +91,10 @@ pub fn check_history(path: &Path, model: Object) -> Result<HistoryVerdict, Error
     Ok(HistoryVerdict { recording, first, stuck, undecided })
 }
 
-fn read(path: &Path, object: Object) -> Result<Recording, Error> {
+fn read(
+    path: &Path,
+    parse: impl FnOnce(&mut Take<TextFile>) -> Result<Recording, jsonl::Error>,
+) -> Result<Recording, Error> {
     let name = path.display();
     let unreadable = |error: &dyn std::fmt::Display, advice| {
         Error::Invalid(format!("cannot read {name}: {error}{advice}"))
@@ -92,7 +106,7 @@ fn read(path: &Path, object: Object) -> Result<Recording, Error> {
         return Err(too_long());
     }
     let mut source = source.take(longest + 1);
-    let recording = jsonl::read(&mut source, object);
+    let recording = parse(&mut source);
     if source.limit() == 0 {
         return Err(too_long());
     }

@@ -10,7 +10,7 @@ use super::cell::{Cell, Newest, Violation};
 use crate::workload::random::Random;
 
 /// The maximum number of violations, and of distinct errors, that are reported individually.
-const MAX_REPORTED: usize = 5;
+pub(super) const MAX_REPORTED: usize = 5;
 /// Bounds the ledger's memory to 160 MB.
 const MAX_KEYS: usize = 10_000_000;
 
@@ -49,11 +49,17 @@ pub(crate) struct Counts {
     pub(crate) lost_writes: u64,
     /// Reads of a value that was never written.
     pub(crate) invented: u64,
+    /// Compare-and-sets whose condition did not hold.
+    pub(crate) conflicts: u64,
+    /// Checks of a shared key that found no linearization.
+    pub(crate) not_linearizable: u64,
+    /// Checks of a shared key that exceeded the checker's limits.
+    pub(crate) undecided: u64,
 }
 
 impl Counts {
     pub(crate) fn violations(&self) -> u64 {
-        self.stale_reads + self.lost_writes + self.invented
+        self.stale_reads + self.lost_writes + self.invented + self.not_linearizable
     }
 }
 

@@ -14,7 +14,7 @@ use crate::target::{Backend, Target};
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct VerifyOptions {
-    /// A Kvorum cluster, and a keyspace in mode `lww`.
+    /// A Kvorum cluster, and a keyspace in mode `lww` or `strong`.
     pub target: Target,
     /// The write pattern.
     pub mode: Mode,
@@ -56,7 +56,8 @@ impl VerifyOptions {
     }
 }
 
-/// The write pattern of a verification.
+/// The write pattern of a verification. In a strong keyspace, several clients write each key,
+/// except in a set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -65,8 +66,11 @@ pub enum Mode {
     Register,
     /// Each write adds a new key, and all keys must exist at the end.
     Set,
-    /// Each client counts in its own key, and a read sums all keys.
+    /// Each client counts in its own key, and a read sums all keys. In a strong keyspace, clients
+    /// increment shared counters.
     Counter,
+    /// Clients compare-and-set, write and delete shared keys. Needs a strong keyspace.
+    Cas,
 }
 
 impl Mode {
@@ -75,6 +79,7 @@ impl Mode {
             Mode::Register => "register",
             Mode::Set => "set",
             Mode::Counter => "counter",
+            Mode::Cas => "cas",
         }
     }
 }

@@ -5,11 +5,22 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::ledger::{Counts, Ledger};
+use super::ledger::Counts;
 use super::{Mode, VerifyOptions};
 use crate::Error;
 use crate::report::format::{counted, wrapped};
 use crate::report::history_file::HistoryFile;
+
+/// What the clients of a verification found.
+#[derive(Debug)]
+pub(super) struct Findings {
+    /// Whether the histories of shared keys were checked for linearizability.
+    pub(super) is_strong: bool,
+    pub(super) keys: usize,
+    pub(super) counts: Counts,
+    /// Descriptions of the first violations.
+    pub(super) violations: Vec<String>,
+}
 
 /// The result of a verification. `Display` gives a summary with the first violations.
 // The field names are a public contract.
@@ -30,34 +41,37 @@ pub struct Verdict {
     /// Descriptions of the first violations.
     violations: Vec<String>,
     #[serde(skip)]
+    is_strong: bool,
+    #[serde(skip)]
     history: Option<HistoryFile>,
 }
 
 impl Verdict {
     pub(super) fn new(
         options: &VerifyOptions,
-        ledger: &Ledger,
+        findings: Findings,
         time: Duration,
         unread: Option<usize>,
         history: Option<HistoryFile>,
     ) -> Verdict {
-        let counts = ledger.counts();
+        let Findings { is_strong, keys, counts, violations } = findings;
         let is_checked = unread == Some(0) && counts.writes > 0 && counts.reads > 0;
         Verdict {
             mode: options.mode,
-            clean: counts.violations() == 0 && is_checked,
+            clean: counts.violations() == 0 && counts.undecided == 0 && is_checked,
             clients: options.clients.get(),
-            keys: ledger.keys(),
+            keys,
             seconds: crate::stats::rounded(time.as_secs_f64(), 3),
             counts,
             unread,
-            violations: ledger.reported(),
+            violations,
+            is_strong,
             history,
         }
     }
 
     fn text(&self) -> String {
-        let Counts { writes, reads, in_doubt, failed, stale_reads, lost_writes, invented } =
+        let Counts { writes, reads, in_doubt, failed, stale_reads, lost_writes, invented, .. } =
             self.counts;
         let mut text = wrapped(&format!(
             "{}: {} to {} and {} by {} in {:.1} s; {in_doubt} indeterminate, {failed} failed",
@@ -68,17 +82,22 @@ impl Verdict {
             counted(self.clients as u64, "client", "clients"),
             self.seconds,
         ));
-        if self.counts.violations() > 0 {
+        if self.is_strong && self.counts.violations() > 0 {
+            let violations = counted(self.counts.violations(), "violation", "violations");
+            text += &format!("not clean: {violations} of linearizability\n");
+        } else if self.counts.violations() > 0 {
             text += &wrapped(&format!(
                 "not clean: {}, {}, {}",
                 counted(stale_reads, "stale read", "stale reads"),
                 counted(lost_writes, "lost write", "lost writes"),
                 counted(invented, "impossible read", "impossible reads"),
             ));
-            self.violations.iter().for_each(|violation| text += &wrapped(violation));
+        } else if self.clean && self.is_strong {
+            text += "clean: linearizable\n";
         } else if self.clean {
             text += "clean: no lost writes and no stale reads\n";
         }
+        self.violations.iter().for_each(|violation| text += &wrapped(violation));
         text
     }
 
@@ -109,6 +128,10 @@ impl Verdict {
             None => {
                 "the final reads were interrupted, so lost writes may have gone undetected".into()
             }
+            Some(0) if self.counts.undecided > 0 => format!(
+                "{} too concurrent to decide; repeat the verification",
+                counted(self.counts.undecided, "history was", "histories were")
+            ),
             Some(0) => {
                 "nothing was verified: no write or no read succeeded; see kvctl status".into()
             }

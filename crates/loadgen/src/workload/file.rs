@@ -23,6 +23,10 @@ struct File {
     #[serde(default)]
     delete: u8,
     #[serde(default)]
+    cas: u8,
+    #[serde(default)]
+    incr: u8,
+    #[serde(default)]
     distribution: Distribution,
     longest_scan: Option<u64>,
     value_size: Option<String>,
@@ -35,7 +39,8 @@ pub(super) fn parse(name: &str, content: &str) -> Result<Workload, String> {
         format!("line {line}: {}", error.message())
     })?;
     // In the order of `Operation`'s discriminants.
-    let mix = [file.read, file.update, file.insert, file.scan, file.modify, file.delete];
+    let File { read, update, insert, scan, modify, delete, cas, incr, .. } = file;
+    let mix = [read, update, insert, scan, modify, delete, cas, incr];
     let sum: u32 = mix.iter().map(|share| u32::from(*share)).sum();
     if sum != 100 {
         let names = Operation::ALL.map(Operation::name).join(", ");
@@ -64,7 +69,9 @@ mod tests {
         let content = "
             # Sessions: read often, renewed, and ended by some.
             read = 80
-            update = 15
+            update = 10
+            cas = 3
+            incr = 2
             insert = 4
             delete = 1
             distribution = \"latest\"
@@ -73,7 +80,7 @@ mod tests {
         ";
         let workload = parse("sessions", content).unwrap();
         assert_eq!((&workload.name[..], workload.distribution), ("sessions", Distribution::Latest));
-        assert_eq!(workload.mix, [80, 15, 4, 0, 0, 1]);
+        assert_eq!(workload.mix, [80, 10, 4, 0, 0, 1, 3, 2]);
         assert_eq!(workload.value_size.unwrap().to_string(), "200 to 2048 B");
         assert_eq!(workload.ttl, Some(Duration::from_secs(1800)));
     }

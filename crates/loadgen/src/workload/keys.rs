@@ -1,5 +1,5 @@
 //! Generates keys: `user` followed by the record number in twelve digits, like YCSB with ordered
-//! inserts and zero padding.
+//! inserts and zero padding. Counters start with `incr` instead, because records hold no numbers.
 
 use bytes::{Bytes, BytesMut};
 
@@ -7,6 +7,7 @@ use bytes::{Bytes, BytesMut};
 pub(crate) const MAX_RECORDS: u64 = 1_000_000_000_000;
 
 const PREFIX: &[u8; 4] = b"user";
+const COUNTER_PREFIX: &[u8; 4] = b"incr";
 const LENGTH: usize = 16;
 /// Keys are split off buffers of this size, so that most need no allocation.
 const BUFFER_BYTES: usize = 64 * 1024;
@@ -20,10 +21,21 @@ pub(crate) struct Keys {
 impl Keys {
     /// The key of a record.
     pub(crate) fn key(&mut self, record: u64) -> Bytes {
+        self.split_off(format(record))
+    }
+
+    /// The key of a counter.
+    pub(crate) fn counter(&mut self, number: u64) -> Bytes {
+        let mut key = format(number);
+        key[..PREFIX.len()].copy_from_slice(COUNTER_PREFIX);
+        self.split_off(key)
+    }
+
+    fn split_off(&mut self, key: [u8; LENGTH]) -> Bytes {
         if self.buffer.capacity() < LENGTH {
             self.buffer = BytesMut::with_capacity(BUFFER_BYTES);
         }
-        self.buffer.extend_from_slice(&format(record));
+        self.buffer.extend_from_slice(&key);
         self.buffer.split().freeze()
     }
 }
@@ -62,6 +74,7 @@ mod tests {
         let mut keys = Keys::default();
         for record in [0, 7, 42, 1_234_567_890, MAX_RECORDS - 1] {
             assert_eq!(keys.key(record), std::format!("user{record:012}"));
+            assert_eq!(keys.counter(record), std::format!("incr{record:012}"));
         }
     }
 

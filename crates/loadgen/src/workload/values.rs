@@ -24,7 +24,7 @@ pub(crate) struct Values {
     sizes: ValueSize,
 }
 
-/// The result of validating a read.
+/// The result of validating a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Finding {
     Missing,
@@ -36,6 +36,8 @@ pub(crate) enum Finding {
     Unchecked,
     /// The checksum does not match the key and the value.
     Corrupt,
+    /// A compare-and-set found another version.
+    Conflict,
 }
 
 impl Values {
