@@ -48,7 +48,8 @@ impl Common {
         self.disk_shortage(|| record.versions().any(|version| version.value.is_none()))
     }
 
-    /// The reason why there is no space to merge `record` into `stored`.
+    /// The reason why there is no space to merge `record` into `stored`. A read of a strong key may
+    /// write the stored value again, which adds nothing.
     pub(super) fn shortage_for_merge(
         &self,
         stored: Option<&Record>,

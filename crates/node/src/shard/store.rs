@@ -114,7 +114,7 @@ impl Common {
         then: Merged,
     ) {
         if let (Merged::Reply(requester), Some(record)) = (then, change.record())
-            && record.is_causal()
+            && (record.is_causal() || record.is_strong())
             && key.keyspace() != HINTS_KEYSPACE
             && let Some(why) = self.shortage_for_merge(newest.as_ref(), record)
         {

@@ -167,6 +167,7 @@ impl Command {
     pub(crate) fn from_operation(operation: &Operation) -> Option<(Self, u8)> {
         let (value, expiry, mut context) = match operation {
             Operation::Get { .. } => return Some((Self::Read, 0)),
+            Operation::Delete { context, .. } if !context.is_empty() => return None,
             Operation::Delete { .. } => {
                 return Some((Self::Update(Update::Delete { condition: Condition::Always }), 0));
             }

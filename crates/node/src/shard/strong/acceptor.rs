@@ -94,7 +94,7 @@ impl Common {
         };
         let refusal = match (&request, self.register(partition)) {
             _ if !self.holds(partition) => Some(NO_REPLICA),
-            (Request::Accept(record), _) => self.shortage_for_record(record),
+            (Request::Accept(_), _) => None,
             (_, None) => Some(STARTING),
             (Request::Probe, _) => None,
             (_, Some(register)) => (!register.group().is_voter()).then_some(RECOVERING),

@@ -24,6 +24,8 @@ const CAMPAIGN_INTERVAL: Duration = Duration::from_millis(40);
 const RELAY_PERIOD: Duration = Duration::from_secs(1);
 /// How long the preferred replica follows another leader before it takes the partition back.
 const TAKE_BACK_AFTER: Duration = Duration::from_secs(30);
+/// How long it tries to.
+const TAKE_BACK_PERIOD: Duration = Duration::from_millis(500);
 
 /// A replica's timers and hints for elections.
 #[derive(Debug)]
@@ -35,8 +37,8 @@ pub(super) struct Election {
     relay: Option<(NodeId, Duration)>,
     /// When the leader last changed, or was last challenged.
     stable_since: Duration,
-    /// Whether the campaign is meant to depose a working leader.
-    takes_back: bool,
+    /// Until when the campaign is meant to depose a working leader.
+    takes_back_until: Duration,
 }
 
 /// Where a command goes next.
@@ -51,13 +53,13 @@ pub(super) enum Destination {
 
 impl Election {
     pub(super) fn new(now: Duration) -> Self {
-        let (waiting, campaign_at) = (Vec::new(), Duration::ZERO);
-        Self { waiting, campaign_at, relay: None, stable_since: now, takes_back: false }
+        let (waiting, campaign_at, takes_back_until) = (Vec::new(), Duration::ZERO, Duration::ZERO);
+        Self { waiting, campaign_at, relay: None, stable_since: now, takes_back_until }
     }
 
     /// Notes a change of the leader, and returns the waiting operations.
     pub(super) fn on_change(&mut self, now: Duration) -> Vec<Op> {
-        (self.stable_since, self.takes_back) = (now, false);
+        (self.stable_since, self.takes_back_until) = (now, Duration::ZERO);
         core::mem::take(&mut self.waiting)
     }
 }
@@ -87,6 +89,10 @@ impl Common {
         let has = |node: &NodeId| usable.clone().any(|it| it == *node);
         if let Some(term) = state.register.term().filter(|_| has(&me)) {
             return Some(Destination::Here(term));
+        }
+        // A command from its successor would make the deposed leader campaign again.
+        if self.now.elapsed < state.election.takes_back_until && has(&me) {
+            return Some(Destination::Campaign);
         }
         let presumed = state.register.presumed_leader().and_then(|it| self.node_at(partition, it));
         let presumed = presumed.map(|it| it.id).filter(has);
@@ -168,15 +174,17 @@ impl Common {
             && let Some(state) = self.strong.partitions.get_mut(partition)
             && is_due(&state.election)
         {
-            (state.election.stable_since, state.election.takes_back) = (now, true);
+            state.election.stable_since = now;
+            state.election.takes_back_until = now.saturating_add(TAKE_BACK_PERIOD);
             self.campaign(partition, None);
         }
     }
 
     /// Whether this node's requests for promises may be refused in favour of a working leader.
     pub(super) fn is_polite(&self, partition: PartitionId) -> bool {
-        let state = self.strong.partitions.get(partition);
-        state.is_some_and(|it| it.register.term().is_none() && !it.election.takes_back)
+        self.strong.partitions.get(partition).is_some_and(|it| {
+            it.register.term().is_none() && self.now.elapsed >= it.election.takes_back_until
+        })
     }
 
     /// Handles a campaign: promises the term, unless the presumed leader turns out to work.

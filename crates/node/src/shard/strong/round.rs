@@ -62,6 +62,8 @@ pub(in crate::shard) enum JobResult {
     Declined(Failure),
     /// The term ended after the update was proposed.
     Unresolved(Box<Unresolved>),
+    /// Not the result yet: a replica has rejected the proposal for this reason.
+    Delayed(String),
 }
 
 #[derive(Debug)]
@@ -135,7 +137,7 @@ impl Common {
         self.strong.partitions.get_mut(key.partition())?.queues.get_mut(key)
     }
 
-    fn finish_job(&mut self, job: &Job, result: JobResult) {
+    fn notify_job(&mut self, job: &Job, result: JobResult) {
         self.then(Next::Notify(job.op, ChildResult::Job(result)));
     }
 }
@@ -161,12 +163,12 @@ impl Round {
                 }
                 _ => not_run(),
             };
-            common.finish_job(&job, result);
+            common.notify_job(&job, result);
         }
         let state = common.strong.partitions.get_mut(self.key.partition());
         let queue = state.and_then(|state| state.queues.remove(&self.key));
         for job in queue.into_iter().flat_map(|queue| queue.jobs) {
-            common.finish_job(&job, not_run());
+            common.notify_job(&job, not_run());
         }
         common.end();
     }
@@ -205,7 +207,7 @@ impl Round {
         {
             common.trace(Some(job.origin), TraceEvent::Read, common.me.node);
             if job.deadline <= common.now.elapsed {
-                common.finish_job(&job, JobResult::NotRun);
+                common.notify_job(&job, JobResult::NotRun);
                 continue;
             }
             let evaluated = batch.run(common, &job);
@@ -305,7 +307,7 @@ impl Round {
         }
         let replicas = counted(&group, poll.agreed);
         for (job, Evaluated { result, .. }) in self.batch.drain(..) {
-            common.finish_job(&job, JobResult::Done(result.map(|it| Outcome { replicas, ..it })));
+            common.notify_job(&job, JobResult::Done(result.map(|it| Outcome { replicas, ..it })));
         }
         common.restart();
     }
@@ -387,11 +389,15 @@ impl InFlight for Round {
     }
 
     /// A request that has failed is repeated, unless it only asked for a vote.
-    fn on_no_response(&mut self, common: &mut Common, from: NodeId, _: NoResponse) {
+    fn on_no_response(&mut self, common: &mut Common, from: NodeId, why: NoResponse) {
         if let Some(Poll { stage: Stage::Verifying(_), .. }) = self.poll
             && let Some(place) = common.place_of(self.key.partition(), from)
         {
             self.count(common, place, false);
+        } else if let NoResponse::Rejected(failure) = why {
+            for (job, _) in &self.batch {
+                common.notify_job(job, JobResult::Delayed(failure.message.clone()));
+            }
         }
     }
 

@@ -36,6 +36,8 @@ pub(in crate::shard) struct Route {
     declined: Vec<NodeId>,
     reason: Option<Failure>,
     rounds: u8,
+    /// Why a replica has last rejected the command's proposal.
+    rejection: Option<String>,
     /// Whether an earlier attempt of this operation may take effect.
     may_be_applied: bool,
     /// The proposal whose fate is being asked for, instead of running the command.
@@ -61,6 +63,7 @@ impl Route {
             declined: Vec::new(),
             reason: None,
             rounds: 0,
+            rejection: None,
             may_be_applied: false,
             unresolved: None,
         }
@@ -239,6 +242,7 @@ impl InFlight for Route {
             ChildResult::Job(JobResult::Done(result)) => self.on_outcome(common, result),
             ChildResult::Job(JobResult::NotRun) => common.restart(),
             ChildResult::Job(JobResult::Declined(why)) => self.decline(common, common.me.node, why),
+            ChildResult::Job(JobResult::Delayed(why)) => self.rejection = Some(why),
             ChildResult::Job(JobResult::Unresolved(unresolved)) => {
                 self.unresolved = Some(unresolved);
                 common.restart();
@@ -289,7 +293,10 @@ impl InFlight for Route {
                     "timed out behind earlier operations on that key, which wait for a quorum";
                 self.fail(common, Failure::new(FailureKind::Rejected, format!("{why}. Try again")));
             }
-            Stage::Queued(_) => self.give_up(common, "too few replicas responded in time"),
+            Stage::Queued(_) => match &self.rejection {
+                Some(why) => self.give_up(common, &format!("too few replicas accepted ({why})")),
+                None => self.give_up(common, "too few replicas responded in time"),
+            },
             &Stage::Forwarded(node) if is_late => {
                 common.report_failed(node);
                 let name = common.view.name_of(node);
