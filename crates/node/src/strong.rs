@@ -5,6 +5,8 @@
 //! [`Updated::from_response`]. `docs/internals/strong.md` explains the protocol.
 
 pub(crate) mod command;
+#[cfg(test)]
+mod tests;
 pub(crate) mod update;
 
 pub use command::{Updated, is_update};

@@ -110,3 +110,74 @@ impl Catalog {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{DEFAULT_KEYSPACE, KeyspaceChange, Secret};
+
+    fn create(name: &str, ttl_ms: Option<u64>) -> KeyspaceChange {
+        KeyspaceChange::CreateStrong { name: name.into(), ttl_ms, pair_bytes: None }
+    }
+
+    fn with_locks() -> (Catalog, Keyspace) {
+        Catalog::found(Secret([7; 32])).apply(&create("locks", None)).unwrap()
+    }
+
+    #[test]
+    fn only_the_same_definition_can_be_created_again() {
+        let (catalog, locks) = with_locks();
+        assert_eq!(catalog.mode(locks.id), Some(KeyspaceMode::Strong));
+        assert_eq!(catalog.mode(DEFAULT_KEYSPACE), Some(KeyspaceMode::Lww));
+        assert_eq!(
+            catalog.apply(&create("locks", None)).unwrap(),
+            (catalog.clone(), locks.clone())
+        );
+
+        let (mode, settings) = (Mode::Lww, locks.settings);
+        let lww = |name: &str| CatalogChange::Create { name: name.into(), mode, settings }.into();
+        let catalog = catalog.apply(&lww("plain")).unwrap().0;
+        for change in [create("locks", Some(5)), lww("locks"), create("plain", None)] {
+            let result = catalog.apply(&change);
+            assert!(matches!(result, Err(CatalogError::Exists { .. })), "{change:?}");
+        }
+    }
+
+    #[test]
+    fn a_keyspace_is_strong_until_it_is_dropped() {
+        let (catalog, locks) = with_locks();
+        let truncate = KeyspaceChange::Truncate { names: vec!["locks".into()] };
+        let catalog = catalog.apply(&truncate).unwrap().0;
+        let storage_id = catalog.storage_id(locks.id).unwrap();
+        assert!(storage_id != locks.id && catalog.is_strong(storage_id));
+        assert!(catalog.is_strong(locks.id));
+        let catalog = catalog.changed(&CatalogChange::Drop { name: "locks".into() }).unwrap().0;
+        assert_eq!((catalog.mode(locks.id), catalog.has_strong()), (None, false));
+    }
+
+    #[test]
+    fn only_the_ttl_of_a_strong_keyspace_may_change() {
+        let (catalog, locks) = with_locks();
+        let check = |settings| catalog.check_strong(&Keyspace { settings, ..locks.clone() });
+        assert_eq!(check(Settings { ttl_ms: Some(5), ..locks.settings }), Ok(()));
+        for settings in [
+            Settings { read: Some(Level::One), ..locks.settings },
+            Settings { write: Some(Level::All), ..locks.settings },
+            Settings { consistency: Consistency::Sloppy, ..locks.settings },
+        ] {
+            assert_eq!(check(settings), Err(CatalogError::StrongSettings { name: "locks".into() }));
+        }
+    }
+
+    #[test]
+    fn only_existing_lww_keyspaces_are_marked_as_strong() {
+        let (name, settings) = ("carts".into(), Settings::default());
+        let causal = CatalogChange::Create { name, mode: Mode::Causal, settings };
+        let (catalog, locks) = with_locks();
+        let (catalog, carts) = catalog.changed(&causal).unwrap();
+        assert_eq!(catalog.clone().with_strong([locks.id]).as_ref(), Ok(&catalog));
+        for id in [carts.id, KeyspaceId(99)] {
+            assert!(catalog.clone().with_strong([id]).is_err());
+        }
+    }
+}

@@ -1,6 +1,7 @@
 //! Tests of record encoding, merge laws and expiry.
 
 mod attempted;
+mod strong;
 
 use super::*;
 use proptest::prelude::*;

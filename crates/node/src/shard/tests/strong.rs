@@ -2,4 +2,10 @@
 //! arrives, what is durable, and what each node believes.
 
 mod cluster;
+mod costs;
+mod leadership;
+mod load;
 mod operations;
+mod retries;
+mod scans;
+mod scenarios;

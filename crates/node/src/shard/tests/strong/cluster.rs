@@ -171,6 +171,11 @@ impl Cluster {
         self.at(node).shard.common.register(PARTITION).expect("the marks are loaded")
     }
 
+    /// The number of appends of each node so far.
+    pub(super) fn appends(&self) -> [usize; 5] {
+        NODES.map(|node| self.at(node).appends)
+    }
+
     /// A node's durable record of a key in `locks`.
     pub(super) fn stored(&self, node: u64, key: &str) -> Option<Record> {
         let storage_id = self.spec.catalog.storage_id(LOCKS).unwrap();

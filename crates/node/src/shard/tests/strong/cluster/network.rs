@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use super::Cluster;
+use super::{Cluster, NODES};
 use crate::shard::Input;
 use crate::shard::strong::is_partition_key;
 use crate::{HINTS_KEYSPACE, Message, NodeId, PeerShard, RowVersion, ShardIndex};
@@ -72,6 +72,13 @@ fn kind_of(message: &Message) -> Kind {
 }
 
 impl Packet {
+    /// Whether the message asks for a promise for the whole partition, and cannot be declined.
+    pub(in super::super) fn is_prepare(&self) -> bool {
+        let Message::Write { record, .. } = &self.message else { return false };
+        let value = record.versions().next().and_then(|version| version.value);
+        self.kind == Kind::Partition && value.is_some_and(|it| it.starts_with(&[0, 1]))
+    }
+
     /// Whether the message goes from or to a node.
     pub(in super::super) fn touches(&self, node: u64) -> bool {
         self.from == node || self.to == node
@@ -112,6 +119,14 @@ impl Cluster {
     /// Holds the matching messages that are sent from now on, until they are released.
     pub(in super::super) fn hold_if(&mut self, rule: impl Fn(&Packet) -> bool + 'static) {
         self.network.holds.push(Box::new(rule));
+    }
+
+    /// Drops a node's messages. The others notice at once, but the node itself does not.
+    pub(in super::super) fn isolate(&mut self, node: u64) {
+        self.drop_if(move |packet| packet.touches(node));
+        for other in NODES.into_iter().filter(|other| *other != node) {
+            self.handle(other, Input::PeerLost(NodeId(node)));
+        }
     }
 
     /// Removes all rules. Held messages stay held.
