@@ -113,7 +113,7 @@ fn invalid_keyspace_changes_are_rejected_with_the_reason() {
         (&["create", "a\nb"], 4, "invalid keyspace name"),
         (&["create", &"x".repeat(100_000)], 4, "invalid keyspace name"),
         (&["create", "default", "--mode", "causal"], 4, "already exists"),
-        (&["create", "a", "--mode", "strong"], 4, "use lww or causal"),
+        (&["create", "a", "--mode", "strong", "-r", "one"], 4, "strict quorum"),
         (&["create", "a", "--mode", "loose"], 2, "possible values"),
         (&["create", "a", "--replication", "1"], 4, "omit --replication"),
         (&["create", "a", "--replication", "many"], 4, "many"),

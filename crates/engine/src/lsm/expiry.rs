@@ -119,6 +119,19 @@ mod tests {
     }
 
     #[test]
+    fn an_expired_strong_value_is_kept() {
+        let expiry = Expiry { unix_ms: Arc::new(|| NOW), grace_ms: GRACE };
+        // A ballot, a type tag and an empty lineage.
+        let header = [5, 0, 0, 0, 10, 1, 1, 0, 1, 0, 0, 0, 0, 0, 0];
+        for value in [&b""[..], &[7; 5000]] {
+            let stored = [&header[..], decide(Some(value), Some(1)).0.as_bytes()].concat();
+            assert!(Record::parse(stored.clone().into()).unwrap().is_strong());
+            assert_eq!(expiry.decide(b"key", &stored), Decision::Keep);
+            assert_eq!(expiry.hint(b"key", &stored), Hint::default());
+        }
+    }
+
+    #[test]
     fn invalid_records_are_kept() {
         let expiry = Expiry { unix_ms: Arc::new(|| NOW), grace_ms: GRACE };
         for stored in [&b""[..], b"x", &[9; 40], &[1, 255, 0]] {

@@ -158,6 +158,7 @@ impl<'a> Turn<'a> {
         principal: &'a mut Principal,
         requests: impl FnOnce(&mut Self) -> T,
     ) -> T {
+        shard.adopt_posted_view();
         let (view, now) = (Arc::clone(shard.view()), shard.clock().now());
         if let Some(refreshed) = principal.refreshed(&view, now) {
             *principal = refreshed;

@@ -1,6 +1,7 @@
 //! A shard thread's inbox, used by the log thread, the disk pool, the control thread and other
 //! shard threads. Mail is posted and read in batches. Only the shard thread runs shard code.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -45,6 +46,8 @@ pub(crate) struct Traced {
 #[derive(Debug, Default)]
 pub(crate) struct Mailbox {
     state: Mutex<State>,
+    /// Whether the mail includes a view. Written under the lock.
+    has_view: AtomicBool,
     arrived: Notify,
     taken: Condvar,
 }
@@ -76,9 +79,12 @@ impl Mailbox {
     }
 
     fn post_into(&self, mut state: MutexGuard<'_, State>, mail: impl IntoIterator<Item = Mail>) {
-        let was_empty = state.mail.is_empty();
+        let before = state.mail.len();
         state.mail.extend(mail);
-        if was_empty && !state.mail.is_empty() {
+        if state.mail[before..].iter().any(|it| matches!(it, Mail::Input(Input::View(_)))) {
+            self.has_view.store(true, Ordering::Release);
+        }
+        if before == 0 && !state.mail.is_empty() {
             drop(state);
             self.arrived.notify_one();
         }
@@ -95,8 +101,14 @@ impl Mailbox {
         }
     }
 
+    /// Takes all mail if it includes a view. Otherwise this costs one atomic load.
+    pub(crate) fn take_if_view(&self) -> Option<Vec<Mail>> {
+        self.has_view.load(Ordering::Acquire).then(|| self.try_take())
+    }
+
     fn try_take(&self) -> Vec<Mail> {
         let mut state = self.state();
+        self.has_view.store(false, Ordering::Relaxed);
         if std::mem::take(&mut state.heavy_bytes) > HEAVY_BYTES {
             self.taken.notify_all();
         }
@@ -120,6 +132,18 @@ mod tests {
         assert_eq!(mailbox.take().await.len(), 2);
         assert_eq!(mailbox.take().await.len(), 1);
         poster.join().unwrap();
+    }
+
+    #[test]
+    fn a_view_is_taken_early_with_the_mail_around_it() {
+        let mailbox = Mailbox::default();
+        mailbox.post([Mail::Drain]);
+        assert!(mailbox.take_if_view().is_none());
+        let (me, catalog) = (kvorum_node::NodeId(1), Arc::default());
+        let view = kvorum_node::View::new(me, None, None, catalog, Default::default(), "dc", None);
+        mailbox.post([Mail::Input(Input::View(Arc::new(view))), Mail::Drain]);
+        assert_eq!(mailbox.take_if_view().unwrap().len(), 3);
+        assert!(mailbox.take_if_view().is_none());
     }
 
     #[test]

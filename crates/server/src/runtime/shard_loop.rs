@@ -191,6 +191,14 @@ impl ShardLoop {
         }
     }
 
+    /// Call before starting requests that do not come through the mailbox. Once a view is posted,
+    /// this node may confirm its truncations, so no later request may use an older one.
+    pub(crate) fn adopt_posted_view(&mut self) {
+        if let Some(mail) = self.shared.mailboxes[usize::from(self.index.0)].take_if_view() {
+            self.read(mail);
+        }
+    }
+
     fn read(&mut self, mail: Vec<Mail>) {
         let now = self.shared.clock.now();
         for mail in mail {

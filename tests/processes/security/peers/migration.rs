@@ -41,7 +41,10 @@ async fn connect(url: &str) -> PeerClient<Channel> {
 /// A call of a node without credentials that sends nothing.
 fn silent_call<M>() -> Request<impl tokio_stream::Stream<Item = M>> {
     let mut request = Request::new(tokio_stream::pending());
-    for (key, value) in [("kvorum-protocol", "10"), ("kvorum-node", "99"), ("kvorum-shard", "0")] {
+    let protocol = kvorum_wire::PEER_PROTOCOLS.end().to_string();
+    for (key, value) in
+        [("kvorum-protocol", &*protocol), ("kvorum-node", "99"), ("kvorum-shard", "0")]
+    {
         request.metadata_mut().insert(key, value.parse().unwrap());
     }
     request

@@ -8,6 +8,7 @@ use prost::Message;
 use prost_types::FileDescriptorSet;
 use tonic::Code::{PermissionDenied, Unauthenticated, Unimplemented};
 use tonic::Status;
+use v1::compare_and_set_request::{Change, Condition};
 use v1::error::Denial;
 use v1::request::Operation;
 
@@ -30,7 +31,10 @@ fn every_method_route_and_operation_refuses_insufficient_credentials() {
         let anonymous = Caller::new(node, None).await;
         let admin = v1::Rights { admin: true, ..Default::default() };
         let root = anonymous.create_user("root", admin, 0).await;
-        root.create_keyspace("other").await;
+        let (name, mode) = ("other".into(), "strong".into());
+        let keyspace = Some(v1::Keyspace { name, mode, ..Default::default() });
+        let create = v1::CreateKeyspaceRequest { keyspace, timeout_ms: 60_000 };
+        root.change("Admin/CreateKeyspace", create).await;
         let on_other = v1::Rights { manage: vec!["other".into()], ..rights(&[], &["other"]) };
         let other = root.create_user("neighbour", on_other, 0).await;
         let wrong = anonymous.with_token(Token::from_random([7; 32]).expose());
@@ -137,6 +141,7 @@ async fn call(caller: &Caller, method: &str) -> Result<Bytes, Status> {
             v1::SessionRequest { requests }.encode_to_vec()
         }
         "Kv/Delete" => v1::DeleteRequest { key: "k".into(), ..Default::default() }.encode_to_vec(),
+        "Strong/CompareAndSet" => compare_and_set("").encode_to_vec(),
         "Admin/CreateKeyspace" => {
             v1::CreateKeyspaceRequest { keyspace, timeout_ms: 0 }.encode_to_vec()
         }
@@ -156,6 +161,17 @@ async fn call(caller: &Caller, method: &str) -> Result<Bytes, Status> {
     Ok(caller.start_encoded(method, request).await?.message().await?.unwrap())
 }
 
+fn compare_and_set(keyspace: &str) -> v1::CompareAndSetRequest {
+    v1::CompareAndSetRequest {
+        keyspace: keyspace.into(),
+        key: "k".into(),
+        condition: Some(Condition::IfAbsent(true)),
+        change: Some(Change::Delete(true)),
+        timeout_ms: 60_000,
+        ..Default::default()
+    }
+}
+
 /// Every operation of a session.
 fn operations(name: &str) -> Vec<Operation> {
     let (keyspace, timeout_ms) = (|| name.to_owned(), 60_000);
@@ -170,6 +186,13 @@ fn operations(name: &str) -> Vec<Operation> {
             ..Default::default()
         }),
         Operation::Scan(v1::ScanRequest { keyspace: keyspace(), timeout_ms, ..Default::default() }),
+        Operation::CompareAndSet(compare_and_set(name)),
+        Operation::Increment(v1::IncrementRequest {
+            keyspace: keyspace(),
+            key: "counter".into(),
+            timeout_ms,
+            ..Default::default()
+        }),
     ];
     let mut messages = descriptors().file.into_iter().flat_map(|file| file.message_type);
     let request = messages.find(|message| message.name() == "Request").unwrap();

@@ -70,3 +70,24 @@ fn has_quorum(
     };
     has_majority(|it| !it.joins) && has_majority(|it| !it.leaves)
 }
+
+#[cfg(test)]
+mod tests {
+    use kvorum_auth::Security;
+
+    use super::*;
+    use crate::api::fixtures::view;
+
+    #[test]
+    fn a_move_needs_a_majority_of_the_old_and_of_the_new_replicas() {
+        let complete = view(Security::default()).replicas(PartitionId(0)).next().unwrap();
+        let replicas = [1, 2, 3, 4].map(|id| {
+            let mut replica = complete;
+            (replica.id, replica.leaves, replica.joins) = (NodeId(id), id == 1, id == 4);
+            replica
+        });
+        let suffices = |ids: &[u64]| has_quorum(replicas.into_iter(), |it| ids.contains(&it.0));
+        assert!(suffices(&[2, 3]) && suffices(&[1, 2, 4]));
+        assert!(!suffices(&[1, 2]) && !suffices(&[2, 4]) && !suffices(&[1, 4]));
+    }
+}

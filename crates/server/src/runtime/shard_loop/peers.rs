@@ -78,20 +78,26 @@ impl Peers {
             connections.outbox(lane).push(weight, Outgoing { until, frame })
         };
         let op = message.op();
-        let is_read_reply = matches!(
-            message,
-            Message::ReadReply { .. }
-                | Message::ScanReply { .. }
-                | Message::ForwardReply { response: Response::Value { .. }, .. }
-        );
+        let may_refuse = has_changed_nothing(&message);
         let is_queued = push(message);
-        if !is_queued && is_read_reply {
+        if !is_queued && may_refuse {
             // A refusal usually still fits, and saves the coordinator from waiting for a timeout.
             let why = "too many responses are queued between two nodes; slow down and retry";
             push(Message::Refused { op, failure: Failure::new(FailureKind::Overloaded, why) });
         }
         is_queued
     }
+}
+
+/// Whether a refusal, which means "not applied", may replace this reply. The outcome of an update is
+/// a value too, but has a record only if the update was not applied.
+fn has_changed_nothing(reply: &Message) -> bool {
+    matches!(
+        reply,
+        Message::ReadReply { .. }
+            | Message::ScanReply { .. }
+            | Message::ForwardReply { response: Response::Value { record: Some(_), .. }, .. }
+    )
 }
 
 impl ShardLoop {
@@ -103,6 +109,7 @@ impl ShardLoop {
         frames: impl Iterator<Item = Result<Received, BadFrame>>,
         arrived: Instant,
     ) {
+        self.adopt_posted_view();
         let (view, now) = (Arc::clone(self.shard.view()), self.shared.clock.now());
         let arrived = self.shared.clock.elapsed_at(arrived);
         let mut left = arrived;
@@ -137,5 +144,25 @@ impl ShardLoop {
             self.inputs.push_back(Input::PeerLost(node));
         }
         self.run();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_node::{ActorId, Record, Replicas};
+    use kvorum_vclock::{Dot, Timestamp};
+
+    use super::*;
+
+    #[test]
+    fn the_outcome_of_an_applied_update_never_becomes_a_refusal() {
+        let reply = |record| {
+            let (context, replicas) = (vec![0; 17].into(), Replicas::default());
+            let response = Response::Value { record, context, as_of_ms: 0, replicas };
+            Message::ForwardReply { op: Op::from_bits(1), response }
+        };
+        let found = Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(0) }, Some(b"v"), None);
+        assert!(has_changed_nothing(&reply(Some(found))));
+        assert!(!has_changed_nothing(&reply(None)));
     }
 }

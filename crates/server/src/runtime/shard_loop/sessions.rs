@@ -17,6 +17,9 @@ use super::ShardLoop;
 use super::unread::{Unread, UnreadBytes};
 use crate::runtime::mailbox::{Mail, Traced};
 
+#[cfg(test)]
+mod tests;
+
 /// The memory that one session may reserve for requests: 1,024 entries of 10 KiB. Further requests
 /// are rejected immediately, because retrying them elsewhere or later is better than queueing them.
 const SESSION_BYTES: usize = 10 << 20;
@@ -359,6 +362,7 @@ impl ShardLoop {
 
     /// Runs a request on the thread that owns its key, and records its steps.
     pub(crate) fn trace(&mut self, request: Request) -> oneshot::Receiver<Traced> {
+        self.adopt_posted_view();
         let (sender, receiver) = oneshot::channel();
         let owner = self.owner(partition_of_request(&request, self.shard.view()));
         let deadline = self.clock().elapsed().saturating_add(request.timeout);
