@@ -89,8 +89,8 @@ impl Peers {
     }
 }
 
-/// Whether a refusal, which means "not applied", may replace this reply. The outcome of an update is
-/// a value too, but has a record only if the update was not applied.
+/// Whether a refusal, which means "not applied", may replace this reply. The outcome of an update
+/// is a value too, but has a record only if the update was not applied.
 fn has_changed_nothing(reply: &Message) -> bool {
     matches!(
         reply,
