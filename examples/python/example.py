@@ -1,9 +1,11 @@
 """Kvorum from Python. See README.md for how to run it."""
 
 import os
+import secrets
+import time
 
 import grpc
-from kvorum.v1 import kv_pb2, kv_pb2_grpc
+from kvorum.v1 import admin_pb2, admin_pb2_grpc, kv_pb2, kv_pb2_grpc
 
 channel = grpc.insecure_channel(os.environ.get("KVORUM_ENDPOINT", "127.0.0.1:7400"))
 kv = kv_pb2_grpc.KvStub(channel)
@@ -33,3 +35,36 @@ try:
 except grpc.RpcError as error:
     outcome = dict(error.trailing_metadata())["kvorum-outcome"]
     print("error:", error.code().name, outcome, "-", error.details())
+
+# Compare-and-set and counters need a strong keyspace. Creating it again is harmless.
+bank = admin_pb2.Keyspace(name="bank", mode="strong")
+admin_pb2_grpc.AdminStub(channel).CreateKeyspace(admin_pb2.CreateKeyspaceRequest(keyspace=bank))
+strong = kv_pb2_grpc.StrongStub(channel)
+
+
+def withdraw(account, amount):
+    """Stores the new balance only if nobody has changed it since it was read."""
+    while True:
+        read = kv.Get(kv_pb2.GetRequest(keyspace="bank", key=account)).versions[0]
+        rest = int(read.value) - amount
+        if rest < 0:
+            return False
+        request = kv_pb2.CompareAndSetRequest(
+            keyspace="bank", key=account, if_version=read.timestamp, set=b"%d" % rest
+        )
+        # A failed comparison is a normal response.
+        if strong.CompareAndSet(request).applied:
+            return True
+
+
+kv.Put(kv_pb2.PutRequest(keyspace="bank", key=b"ada", value=b"100"))
+print("withdrawals:", withdraw(b"ada", 80), withdraw(b"ada", 80))
+
+# A request with an attempt id can be sent again if its response is lost. It takes effect once, and
+# the retry returns the first result.
+attempt = kv_pb2.Attempt(id=secrets.randbits(64))
+deposit = kv_pb2.IncrementRequest(keyspace="bank", key=b"ada", amount=5, attempt=attempt)
+started = time.monotonic()
+print("deposit:", strong.Increment(deposit).value)
+deposit.attempt.retried_after_ms = int((time.monotonic() - started) * 1000)
+print("retried:", strong.Increment(deposit).value)

@@ -53,6 +53,9 @@ fn the_python_example_works_as_documented() {
         "replaced: Ada Lovelace",
         "error: INVALID_ARGUMENT rejected - there is no keyspace `nowhere`; see `kvctl keyspace \
          list`",
+        "withdrawals: True False",
+        "deposit: 25",
+        "retried: 25",
     ];
     assert_eq!(printed.lines().collect::<Vec<_>>(), expected);
 }
