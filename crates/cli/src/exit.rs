@@ -144,10 +144,13 @@ pub fn verdict(error: &Error) -> (Exit, &'static str) {
         Error::Invalid { .. } | Error::Unauthenticated { .. } | Error::PermissionDenied { .. } => {
             (Exit::Refused, "")
         }
+        // Strong keyspaces have no causal contexts.
+        Error::Precondition { message, .. } if message.contains(" strong") => (Exit::Refused, ""),
         Error::Precondition { .. } => (Exit::Refused, "see kvctl get --show-context"),
         Error::Rejected { .. }
         | Error::Overloaded { .. }
         | Error::RateLimited { .. }
+        | Error::Contended { .. }
         | Error::Indeterminate { .. }
         | Error::TimedOut { .. } => (Exit::Unavailable, ""),
         Error::Connect { .. } if error.is_tls_failure() => (Exit::Unavailable, ""),
