@@ -56,7 +56,8 @@ pub enum StrongScenario {
 }
 
 impl Simulation {
-    /// Runs on a strong keyspace, with garbage collection. Call this after choosing other scenarios.
+    /// Runs on a strong keyspace, with garbage collection. Call this after choosing other
+    /// scenarios.
     ///
     /// # Panics
     /// With [`Scenario::Blackout`], which loses committed writes.

@@ -2,7 +2,6 @@
 
 use super::in_flight::InFlight;
 use super::{Common, Shard};
-use crate::strong::is_update;
 use crate::{
     Bar, DEFAULT_PAIR_BYTES, Failure, FailureKind, KeyspaceId, Operation, Record, Request,
 };
@@ -142,9 +141,7 @@ impl Common {
             "the key is empty; a key must have at least one byte".to_owned()
         } else if key > key_limit {
             format!("the key has {key} bytes; at most {key_limit} are allowed")
-        } else if matches!(operation, Operation::Put { value, .. } if !(value.is_empty() && is_update(operation)))
-            && entry > self.pair_bytes(keyspace)
-        {
+        } else if matches!(operation, Operation::Put { .. }) && entry > self.pair_bytes(keyspace) {
             let limit = self.pair_bytes(keyspace);
             let name = self.view.keyspace(keyspace).map_or("NAME", |keyspace| &keyspace.name);
             let remedy = match entry <= *crate::PAIR_BYTES_RANGE.end() as usize {

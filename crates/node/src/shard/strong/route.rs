@@ -317,8 +317,8 @@ fn too_few_replicas(common: &Common, call: &Call) -> Failure {
     let down: Vec<_> = replicas.clone().filter(|it| !it.up).map(|it| it.id).collect();
     let names: Vec<_> = down.iter().map(|id| common.view.name_of(*id)).collect();
     let why = format!(
-        "a strong keyspace needs a majority of the key's {} replicas, but these are down: {}. Start \
-         them, or use another node if this one is cut off",
+        "a strong keyspace needs a majority of the key's {} replicas, but these are down: {}. \
+         Start them, or use another node if this one is cut off",
         replicas.count(),
         names.join(", ")
     );
