@@ -218,6 +218,10 @@ impl InFlight for Route {
                     Message::Forward { op, request: Request { keyspace, timeout, operation } };
                 common.trace(Some(origin), TraceEvent::HandedOn, node);
                 common.ask(node, common.view.row_version(partition), deadline, message);
+                // The sender may have given up on that node already.
+                if hops > 0 && attempt.is_some_and(|it| it.retried_after_ms.is_some()) {
+                    common.probe(node, partition);
+                }
                 common.take_back(partition);
                 self.stage = Stage::Forwarded(node);
                 self.wake(common, PROBE_AFTER);

@@ -85,20 +85,22 @@ fn a_write_whose_leader_dies_applies_once() {
 fn a_replica_that_lost_its_disk_does_not_vouch_for_an_old_value() {
     let mut cluster = Cluster::led();
     cluster.put(A, "k", "old");
-    cluster.drop_if(|it| it.to == B && it.kind == Kind::Accept);
-    cluster.put(A, "k", "new");
-    cluster.drop_if(|it| it.to == A && it.kind == Kind::Pull);
+    cluster.isolate(A);
+    cluster.put(B, "k", "new");
+    cluster.heal();
+    // C streams from A first, which has missed the write.
+    cluster.drop_if(|it| it.to == B && it.kind == Kind::Pull);
     cluster.swap_disk(C, [].into());
     cluster.wait(ms(10_000));
     assert!(!cluster.has_streamed(C));
 
-    cluster.isolate(A);
-    failure(&cluster.call(B, get("k")));
+    cluster.isolate(B);
+    failure(&cluster.call(A, get("k")));
     failure(&cluster.call(C, get("k")));
     cluster.heal();
     cluster.finish_streaming(C);
-    cluster.kill(A);
-    assert_eq!(cluster.get(B, "k").unwrap(), "new");
+    cluster.kill(B);
+    assert_eq!(cluster.get(A, "k").unwrap(), "new");
 }
 
 #[test]
@@ -235,4 +237,37 @@ fn a_purged_key_returns_neither_with_a_late_proposal_nor_with_an_old_disk() {
     assert_purged(&mut cluster);
     // An import is an ordinary write.
     assert!(cluster.put(C, "k", "old") > version);
+}
+
+#[test]
+fn a_promise_overtakes_a_proposal_that_waits_for_the_disk() {
+    let mut cluster = Cluster::led();
+    cluster.node(C).holds_reads = true;
+    cluster.drop_if(|it| it.to == B);
+    let write = cluster.ask(A, put("k", "v"));
+    cluster.run();
+    cluster.heal();
+    cluster.isolate(A);
+    cluster.ask(B, put("other", "v"));
+    cluster.run();
+    assert_eq!(cluster.leaders(), [A, B]);
+    cluster.heal();
+    cluster.drop_if(|it| it.kind == Kind::Forward);
+    cluster.node(C).holds_reads = false;
+    cluster.run();
+    assert_eq!((cluster.reply(write), cluster.stored(C, "k")), (None, None));
+}
+
+#[test]
+fn a_move_needs_majorities_of_both_the_old_and_the_new_replicas() {
+    for (other, is_enough) in [(B, true), (C, false), (D, false)] {
+        let mut cluster = Cluster::led();
+        cluster.start_move(C, D);
+        cluster.put(A, "k", "old");
+        cluster.drop_if(move |it| !(it.touches(A) && it.touches(other)));
+        for operation in [get("k"), put("k", "new")] {
+            let response = cluster.call(A, operation);
+            assert_eq!(!matches!(response, Response::Failed(_)), is_enough, "{response:?}");
+        }
+    }
 }
