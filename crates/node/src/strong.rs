@@ -7,6 +7,7 @@
 pub(crate) mod command;
 #[cfg(test)]
 mod tests;
+mod truncation;
 pub(crate) mod update;
 
 pub use command::{Updated, is_update};

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::control::ChangeErrorKind;
-use kvorum_node::{KeyspaceChange, NodeId, Replica, View};
-use kvorum_ring::PartitionId;
+use kvorum_node::{KeyspaceChange, View};
 use tokio::time::{Instant, timeout_at};
 
 use super::changes::MAX_TIMEOUT;
@@ -46,48 +45,5 @@ impl Admin {
 fn is_complete(view: &View, names: &[Arc<str>], version: u64) -> bool {
     let catalog = &view.catalog;
     let is_plain = |name| catalog.by_name(name).is_some_and(|it| !catalog.is_strong(it.id));
-    if names.iter().all(|name| is_plain(name)) {
-        return true;
-    }
-    let Some(layout) = view.layout.as_deref().filter(|_| catalog.version() >= version) else {
-        return false;
-    };
-    let has_applied =
-        |node| node == view.me || view.members.get(&node).is_some_and(|it| it.catalog >= version);
-    (0..=u16::MAX)
-        .take(layout.partitions().count() as usize)
-        .all(|partition| has_quorum(view.replicas(PartitionId(partition)), has_applied))
-}
-
-/// Whether `counts` holds for a majority of the replicas, both before and after a move.
-fn has_quorum(
-    replicas: impl Iterator<Item = Replica> + Clone,
-    counts: impl Fn(NodeId) -> bool,
-) -> bool {
-    let has_majority = |is_member: fn(&Replica) -> bool| {
-        let members = replicas.clone().filter(is_member);
-        2 * members.clone().filter(|it| counts(it.id)).count() > members.count()
-    };
-    has_majority(|it| !it.joins) && has_majority(|it| !it.leaves)
-}
-
-#[cfg(test)]
-mod tests {
-    use kvorum_auth::Security;
-
-    use super::*;
-    use crate::api::fixtures::view;
-
-    #[test]
-    fn a_move_needs_a_majority_of_the_old_and_of_the_new_replicas() {
-        let complete = view(Security::default()).replicas(PartitionId(0)).next().unwrap();
-        let replicas = [1, 2, 3, 4].map(|id| {
-            let mut replica = complete;
-            (replica.id, replica.leaves, replica.joins) = (NodeId(id), id == 1, id == 4);
-            replica
-        });
-        let suffices = |ids: &[u64]| has_quorum(replicas.into_iter(), |it| ids.contains(&it.0));
-        assert!(suffices(&[2, 3]) && suffices(&[1, 2, 4]));
-        assert!(!suffices(&[1, 2]) && !suffices(&[2, 4]) && !suffices(&[1, 4]));
-    }
+    names.iter().all(|name| is_plain(name)) || view.quorums_have_catalog(version)
 }

@@ -1,0 +1,51 @@
+//! When the truncation of a strong keyspace is complete.
+
+use crate::{NodeId, Replica, View};
+
+impl View {
+    /// Whether a quorum of every partition is known to have this catalog version. No quorum can
+    /// then serve the keys that a truncation in that version has removed.
+    #[must_use]
+    pub fn quorums_have_catalog(&self, version: u64) -> bool {
+        let has_applied = |node| {
+            node == self.me || self.members.get(&node).is_some_and(|it| it.catalog >= version)
+        };
+        let layout = self.layout.as_deref().filter(|_| self.catalog.version() >= version);
+        layout.is_some_and(|layout| {
+            layout.partitions().iter().all(|it| has_quorum(self.replicas(it), has_applied))
+        })
+    }
+}
+
+/// Whether `counts` holds for a majority of the replicas, both before and after a move.
+fn has_quorum(
+    replicas: impl Iterator<Item = Replica> + Clone,
+    counts: impl Fn(NodeId) -> bool,
+) -> bool {
+    let has_majority = |is_member: fn(&Replica) -> bool| {
+        let members = replicas.clone().filter(is_member);
+        2 * members.clone().filter(|it| counts(it.id)).count() > members.count()
+    };
+    has_majority(|it| !it.joins) && has_majority(|it| !it.leaves)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_move_needs_a_majority_of_the_old_and_of_the_new_replicas() {
+        let replicas = [1, 2, 3, 4].map(|id| Replica {
+            id: NodeId(id),
+            centre: 0,
+            up: true,
+            silent: false,
+            joins: id == 4,
+            leaves: id == 1,
+            removed: false,
+        });
+        let suffices = |ids: &[u64]| has_quorum(replicas.into_iter(), |it| ids.contains(&it.0));
+        assert!(suffices(&[2, 3]) && suffices(&[1, 2, 4]));
+        assert!(!suffices(&[1, 2]) && !suffices(&[2, 4]) && !suffices(&[1, 4]));
+    }
+}
