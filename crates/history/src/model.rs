@@ -129,6 +129,17 @@ pub trait Abstraction {
 
     /// Whether the call is legal in every state and always produces the same state.
     fn is_blind(&self, call: usize) -> bool;
+
+    /// Whether an open call is illegal in this state and in all that can follow it.
+    fn is_obsolete(&self, _state: &Self::State, _call: usize) -> bool {
+        false
+    }
+
+    /// The family of an open call, and its rank in it. Calls of one family differ only in that
+    /// those of a lower rank become obsolete sooner.
+    fn family(&self, _call: usize) -> Option<(usize, u64)> {
+        None
+    }
 }
 
 /// The default abstraction, which distinguishes all states.

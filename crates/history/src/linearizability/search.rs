@@ -18,6 +18,8 @@
 //! 4. *Relevance.* An open call is linearized only if it changes the state, and only directly
 //!    before a call whose step it changes. A linearization with the fewest open calls satisfies
 //!    this.
+//! 5. *Obsolescence.* An open call that can never be legal again counts as used. Among the legal
+//!    open calls of a family, the one that becomes obsolete first is used first.
 
 use core::hash::BuildHasher;
 use std::rc::Rc;
@@ -410,7 +412,19 @@ impl<'a, A: Abstraction> Search<'a, A> {
             !self.is_open(*call)
                 || (after != state && effects.iter().any(|effect| serves(after, effect)))
         };
-        candidates.iter().filter_map(step).filter(is_relevant).collect()
+        let mut steps: Vec<_> = candidates.iter().filter_map(step).collect();
+        let mut most_urgent = std::collections::BTreeMap::new();
+        for (call, _) in &steps {
+            if let Some((family, rank)) = self.abstraction.family(*call) {
+                let first = most_urgent.entry(family).or_insert((rank, *call));
+                *first = (rank, *call).min(*first);
+            }
+        }
+        let is_most_urgent = |call| {
+            self.abstraction.family(call).is_none_or(|(family, _)| most_urgent[&family].1 == call)
+        };
+        steps.retain(|step| is_most_urgent(step.0) && is_relevant(step));
+        steps
     }
 
     /// Applies all eager calls to a configuration, advances it past every return that it can pass,
@@ -455,7 +469,13 @@ impl<'a, A: Abstraction> Search<'a, A> {
             .find(|(call, after)| !self.is_open(*call) || after != state)
     }
 
-    fn keep(&mut self, at: usize, configuration: Configuration<A::State>) {
+    fn keep(&mut self, at: usize, mut configuration: Configuration<A::State>) {
+        for call in &self.open[..self.layer(at).open] {
+            if self.abstraction.is_obsolete(&configuration.state, *call) {
+                let slot = self.slots[*call];
+                configuration.done[slot / 64] |= 1 << (slot % 64);
+            }
+        }
         let (pending, open) = configuration.done.split_at(self.pending_words);
         let hash = self.hasher.hash_one((&configuration.state, pending));
         let layer =

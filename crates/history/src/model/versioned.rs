@@ -125,18 +125,9 @@ impl Input {
     /// Requires that the command, even if it is indeterminate, does not follow an acknowledged
     /// change that was issued after its deadline. An old indeterminate increment then cannot
     /// explain a later one that was applied twice.
-    ///
-    /// Round deadlines up to a coarse grid: the search tries only one of several equal commands
-    /// with the same deadline.
     #[must_use]
     pub fn during(self, issued: Moment, deadline: Moment) -> Self {
         Self { issued, deadline, ..self }
-    }
-
-    /// The command.
-    #[must_use]
-    pub fn command(&self) -> Command {
-        self.command
     }
 }
 

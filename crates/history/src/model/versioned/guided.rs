@@ -10,6 +10,10 @@ use crate::model::{Abstraction, Asked, Model, Numbering};
 pub(super) struct Guided<'a> {
     calls: Vec<Asked<'a, Input, Output>>,
     classes: Vec<Option<usize>>,
+    /// The open calls with equal commands share a number.
+    families: Vec<Option<usize>>,
+    /// For each call, the latest deadline of the changes that it depends on.
+    deadlines: Vec<u64>,
     /// For each returned version, the value that it requires: that which an acknowledged increment
     /// started from, or else its own.
     versions: BTreeMap<u64, Option<i64>>,
@@ -55,7 +59,12 @@ impl<'a> Guided<'a> {
             None => Some(calls.len() + open.number((call.input.command, call.input.deadline))),
         };
         let classes = calls.iter().enumerate().map(class).collect();
-        Self { calls: calls.to_vec(), classes, versions, expected, reach }
+        let mut commands = Numbering::new();
+        let family = |call: &Asked<'_, Input, Output>| {
+            call.output.is_none().then(|| commands.number(call.input.command))
+        };
+        let (families, deadlines) = (calls.iter().map(family).collect(), deadlines(calls));
+        Self { calls: calls.to_vec(), classes, families, deadlines, versions, expected, reach }
     }
 
     fn next_version(&self, state: &State) -> Option<(&u64, &Option<i64>)> {
@@ -109,4 +118,32 @@ impl Abstraction for Guided<'_> {
     fn is_blind(&self, _: usize) -> bool {
         false
     }
+
+    fn is_obsolete(&self, state: &State, call: usize) -> bool {
+        let held = state.held.and_then(|held| held.lease).map(Command::Expire);
+        self.deadlines[call] < state.issued && held != Some(self.calls[call].input.command)
+    }
+
+    fn family(&self, call: usize) -> Option<(usize, u64)> {
+        self.families[call].map(|family| (family, self.deadlines[call]))
+    }
+}
+
+/// The deadline of each change. That of an expiry is the latest of the changes with its lease.
+fn deadlines(calls: &[Asked<'_, Input, Output>]) -> Vec<u64> {
+    let mut leases = BTreeMap::new();
+    for Asked { input, .. } in calls {
+        if let Command::Write { lease: Some(lease), .. }
+        | Command::Increment { lease: Some(lease), .. } = input.command
+        {
+            let latest = leases.entry(lease).or_insert(0);
+            *latest = input.deadline.0.max(*latest);
+        }
+    }
+    let deadline = |Asked { input, .. }: &Asked<'_, Input, Output>| match input.command {
+        Command::Expire(lease) => leases.get(&lease).copied().unwrap_or(0),
+        Command::Read | Command::Clear => u64::MAX,
+        Command::Write { .. } | Command::Increment { .. } => input.deadline.0,
+    };
+    calls.iter().map(deadline).collect()
 }
