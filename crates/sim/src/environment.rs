@@ -7,7 +7,7 @@ pub(crate) mod network;
 pub(crate) mod trace;
 
 use core::time::Duration;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use kvorum_node::{
     ActorId, Address, ClientRef, ControlBody, ControlMessage, Lane, Message, NodeId, PeerShard,
@@ -42,8 +42,6 @@ pub(crate) struct Environment {
     pub(crate) sabotage: Option<Sabotage>,
     pub(crate) gc: Option<GcConfig>,
     pub(crate) strong: Option<StrongConfig>,
-    /// When each successful change to the cluster state was acknowledged, by ticket.
-    pub(crate) acknowledged: BTreeMap<u64, Duration>,
     /// Whether the fault phase has ended.
     pub(crate) faults_ended: bool,
     /// Per-mille failure rates of state file saves and (`failed_loads`) store reads.
@@ -107,7 +105,6 @@ impl Environment {
             sabotage: config.sabotage,
             gc,
             strong: None,
-            acknowledged: BTreeMap::new(),
             faults_ended: false,
             hosts,
         }

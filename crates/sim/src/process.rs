@@ -73,6 +73,7 @@ pub(crate) struct Process {
     actor: ActorId,
     limits: Limits,
     control: Control,
+    published: Arc<View>,
     shards: Vec<Shard>,
     /// Whether the WAL has failed. It accepts no more writes until a restart.
     log_failed: bool,
@@ -181,6 +182,7 @@ impl Process {
             log_failed: false,
             engine_is_due: false,
             control,
+            published: view,
             timers: vec![None; 1 + shards.len()],
             shards,
             hop: env.disk_random.micros(5, 200),
@@ -223,6 +225,11 @@ impl Process {
 
     pub(crate) fn view(&self) -> &View {
         self.shards[0].view()
+    }
+
+    /// The control plane's view, which the shards receive a moment later.
+    pub(crate) fn published_view(&self) -> &View {
+        &self.published
     }
 
     fn now(&self, env: &Environment) -> Now {

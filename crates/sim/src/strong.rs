@@ -119,7 +119,7 @@ impl StrongScenario {
         };
         match self {
             Self::Elections => {
-                let mean_gap = Duration::from_millis(if drawn.seed % 4 < 2 { 150 } else { 400 });
+                let mean_gap = Duration::from_millis(if drawn.seed % 4 < 2 { 250 } else { 500 });
                 let faults = FaultRates {
                     mean_gap,
                     crash: 30,

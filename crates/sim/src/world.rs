@@ -420,6 +420,7 @@ impl World {
             Event::GcEnds(id) => self.end_gc_fault(id),
             Event::Released(event) => self.handle(*event),
             Event::Truncate => self.submit_truncation(),
+            Event::Truncating { host, ticket } => self.poll_truncation(host, ticket),
             Event::Audit => self.audit_floors(),
             Event::Begins(trouble) if !self.env.faults_ended => self.begin(trouble),
             Event::Ends(trouble) if !self.env.faults_ended => self.end(trouble),

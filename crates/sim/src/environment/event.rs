@@ -66,6 +66,8 @@ pub(crate) enum Event {
     Audit,
     /// An operator truncates the strong keyspace.
     Truncate,
+    /// The node that was asked checks whether the truncation with this ticket is complete.
+    Truncating { host: HostIndex, ticket: u64 },
 }
 
 /// A message's send time, and its timeout from then.
@@ -126,6 +128,7 @@ impl Event {
             Self::Peer { route, .. } | Self::Control { route, .. } => Some(route.to.0),
             Self::Broken { at: host, .. }
             | Self::Request { host, .. }
+            | Self::Truncating { host, .. }
             | Self::Local { host, .. } => Some(*host),
             Self::Response { .. }
             | Self::Disconnected { .. }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use kvorum_checkpoint::{Marks, Message};
 use kvorum_node::{HINTS_KEYSPACE, Record, StoredKey};
+use kvorum_register::Ballot;
 use kvorum_ring::PartitionId;
 
 /// The key of a partition's marks, and of its checkpoint messages.
@@ -13,6 +14,12 @@ pub(crate) fn marks_key(partition: PartitionId) -> StoredKey {
 /// The marks in a stored record, which are zero if there is none.
 pub(crate) fn stored_marks(record: Option<Record>) -> Marks {
     record.as_ref().and_then(value).and_then(|it| Marks::from_bytes(&it)).unwrap_or_default()
+}
+
+/// The floor for strong records, which follows those marks and a flag.
+pub(crate) fn stored_ballot_floor(record: Option<Record>) -> Option<Ballot> {
+    let value = value(&record?)?;
+    Some(kvorum_register::Marks::decode(&mut value.get(Marks::BYTES + 1..)?)?.floor)
 }
 
 /// Whether a checkpoint message tells its receiver the sender's floor.

@@ -178,6 +178,7 @@ impl Process {
                 ControlEffect::SaveCeiling(ceiling) => self.save(File::Ceiling(ceiling), disk, env),
                 ControlEffect::Publish(view) => {
                     env.watch.removed_nodes.published(&view);
+                    self.published = Arc::clone(&view);
                     self.verify_clock(view.fitness());
                     let view = match env.sabotage {
                         Some(Sabotage::DoubtIgnored) => {
@@ -202,9 +203,6 @@ impl Process {
                     disk.mark_resynced();
                 }
                 ControlEffect::Changed { ticket, outcome } => {
-                    if outcome.is_ok() {
-                        env.acknowledged.insert(ticket, env.now);
-                    }
                     env.agreement
                         .on_change_outcome(ChangeId { node: env.id(self.host), ticket }, &outcome);
                 }

@@ -171,7 +171,7 @@ impl StrongClients {
             return;
         }
         let key = self.workload.key(env.now);
-        let query = self.workload.draw(key).map(Query::One).unwrap_or_else(|| {
+        let query = self.workload.draw(key, env.now).map(Query::One).unwrap_or_else(|| {
             let after = self.random.permille(200).then(|| name(key));
             Query::Page(Scan { after, ..scan(self.partitions[key], self.random.below(400) as u32) })
         });

@@ -10,9 +10,6 @@ use crate::environment::event::HostIndex;
 use crate::verdict::watch::moment;
 use crate::workload::KeyIndex;
 
-/// Deadlines are rounded up to a multiple of this, so that the checker can treat indeterminate
-/// increments as interchangeable.
-const DEADLINE_GRID_SECS: u64 = 2;
 /// The number of operations that a violation shows from before the one that is stuck.
 const CONTEXT: usize = 8;
 
@@ -42,11 +39,10 @@ impl Entry {
     }
 
     fn call(&self) -> Call<Input, Output> {
-        let deadline = (self.deadline.as_secs() + 1).next_multiple_of(DEADLINE_GRID_SECS);
         let invoked = moment(self.invoked);
         Call {
             process: self.asked.map_or(u64::MAX, |(session, _)| session as u64),
-            input: Input::new(self.command).during(invoked, moment(Duration::from_secs(deadline))),
+            input: Input::new(self.command).during(invoked, moment(self.deadline)),
             invoked,
             returned: self.returned.map(|(at, output)| (moment(at), output)),
         }

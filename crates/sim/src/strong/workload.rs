@@ -45,6 +45,7 @@ pub(super) struct Workload {
     has_ids: bool,
     /// The number of writes so far.
     writes: usize,
+    next_expiring_increment: Duration,
     /// The last value that any client saw in each key.
     pub(super) seen: Vec<Option<Seen>>,
 }
@@ -73,6 +74,7 @@ impl Workload {
             is_padded: config.writes_long_values(),
             has_ids: config.retries.is_some(),
             writes: 0,
+            next_expiring_increment: Duration::ZERO,
             seen: vec![None; config.keys],
         }
     }
@@ -108,7 +110,7 @@ impl Workload {
     }
 
     /// Draws an operation on `key`, or `None` for a scan.
-    pub(super) fn draw(&mut self, key: KeyIndex) -> Option<Task> {
+    pub(super) fn draw(&mut self, key: KeyIndex, now: Duration) -> Option<Task> {
         let Mix { get, put, delete, expiring_put, scan, .. } = self.mix;
         let kinds = [(0, get.max(10)), (1, put), (2, delete), (3, expiring_put), (4, scan)];
         let ttl = self.random.millis(1, if self.is_churn { 20_000 } else { 2000 });
@@ -120,7 +122,9 @@ impl Workload {
             2 if self.is_counter(key) && self.random.permille(600) => self.increment(key, None),
             2 => self.write(key, false, None),
             3 if self.is_counter(key) && self.random.permille(700) => self.increment(key, None),
-            3 if self.is_counter(key) && self.random.permille(500) => {
+            3 if self.is_counter(key) && now >= self.next_expiring_increment => {
+                // Each is unlike all others, so many indeterminate ones would slow the checker.
+                self.next_expiring_increment = now + Duration::from_millis(500);
                 self.increment(key, Some(ttl))
             }
             3 => self.write(key, true, Some(ttl)),

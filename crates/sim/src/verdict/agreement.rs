@@ -48,6 +48,11 @@ impl Agreement {
         self.states.values().next_back()
     }
 
+    /// The version that the change with this ticket was acknowledged in.
+    pub(crate) fn acknowledged(&self, ticket: u64) -> Option<u64> {
+        self.made.iter().find(|(id, _)| id.ticket == ticket).map(|(_, version)| *version)
+    }
+
     /// Whether a decided state contains the change with this ticket.
     pub(crate) fn is_decided(&self, ticket: u64) -> bool {
         self.states.values().any(|state| state.changes.iter().any(|it| it.ticket == ticket))

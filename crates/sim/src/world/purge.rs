@@ -10,6 +10,7 @@ use kvorum_ring::PartitionId;
 use super::{Host, World};
 use crate::environment::clock::exact_unix_ms;
 use crate::environment::event::{Event, HostIndex};
+use crate::gc::marks::{marks_key, stored_ballot_floor};
 use crate::gc::violation::{GcViolation, GcViolationKind};
 use crate::gc::watch::{Role, has_seen};
 use crate::process::Process;
@@ -37,10 +38,13 @@ impl World {
     /// floor among them.
     fn audit_floor(&mut self, partition: PartitionId) {
         let hosts = self.complete_replicas(partition);
+        if self.env.strong.is_some() {
+            return self.audit_ballot_floor(partition, hosts);
+        }
         let floors = hosts.iter().map(|host| self.hosts[*host].disk.marks(partition).floor);
         let floor_ms = floors.max().unwrap_or(0);
         // A pruned context no longer shows all versions that it supersedes.
-        if floor_ms == 0 || self.env.strong.is_some() || self.env.stats.pruned > 0 {
+        if floor_ms == 0 || self.env.stats.pruned > 0 {
             return;
         }
         let replicas: Vec<_> =
@@ -62,6 +66,26 @@ impl World {
         }
     }
 
+    /// The same for a strong keyspace, whose floor is a ballot.
+    fn audit_ballot_floor(&mut self, partition: PartitionId, hosts: Vec<HostIndex>) {
+        self.follow_truncations();
+        let key = marks_key(partition);
+        let marks = hosts.iter().map(|host| self.hosts[*host].disk.store.load(&key).ok().flatten());
+        let floor = marks.filter_map(stored_ballot_floor).max();
+        let replicas: Vec<_> =
+            hosts.into_iter().map(|host| (host, self.rows(host, partition))).collect();
+        let records = replicas.iter().flat_map(|(_, rows)| rows);
+        for (key, record) in records.filter(|(_, it)| it.is_live(0) && it.ballot() <= floor) {
+            let is_missing = |rows: &Rows| rows.get(key).and_then(Record::ballot) < record.ballot();
+            if let Some((node, _)) = replicas.iter().find(|(_, rows)| is_missing(rows)) {
+                let (kind, at, version) =
+                    (GcViolationKind::DiffersBelowFloor, self.env.now, record.dot());
+                let violation = GcViolation { kind, at, node: *node, key: key.clone(), version };
+                self.env.watch.purges.report(violation);
+            }
+        }
+    }
+
     /// The running hosts that are complete replicas, both in their own view and in the newest
     /// layout.
     fn complete_replicas(&self, partition: PartitionId) -> Vec<HostIndex> {
@@ -77,9 +101,10 @@ impl World {
     }
 
     /// Waits until no replica stores a tombstone or a value with a TTL. Records with recent retry
-    /// ids are exempt; a quarter of the seeds wait for those too.
+    /// ids are exempt; some seeds wait for those too.
     pub(super) fn await_purge(&mut self) {
-        if self.config.retries.is_some() && self.config.seed.is_multiple_of(4) {
+        let one_in = if self.strong.is_some() { 16 } else { 4 };
+        if self.config.retries.is_some() && self.config.seed.is_multiple_of(one_in) {
             self.run_to(self.env.now + RETRY_IDS_KEPT);
         }
         let (since_ms, until) = (exact_unix_ms(self.env.now), self.env.now + PURGE_TIMEOUT);

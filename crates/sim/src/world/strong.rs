@@ -27,6 +27,8 @@ const KEYSPACE: &str = "strong";
 const TRUNCATE_TIMEOUT: Duration = Duration::from_secs(3);
 /// A node may not notice the restore of a younger backup, which the guarantee excludes.
 const DETECTABLE_AGE: Duration = Duration::from_secs(6);
+/// Long enough for an election. If frequent faults lasted longer, there would rarely be a quorum.
+const BRIEF_FAULT: Duration = Duration::from_millis(700);
 /// The time allowed for a checkpoint or for anti-entropy to make the replicas equal.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -34,8 +36,8 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(90);
 pub(super) struct StrongRun {
     pub(super) clients: StrongClients,
     random: Random,
-    /// When each truncation was submitted, by ticket.
-    truncations: BTreeMap<u64, Duration>,
+    /// When each truncation was submitted, and when it was reported complete, by ticket.
+    truncations: BTreeMap<u64, (Duration, Option<Duration>)>,
 }
 
 impl StrongRun {
@@ -66,8 +68,9 @@ impl World {
         for ticket in 1..=30 {
             let (name, ttl_ms, pair_bytes) = (Arc::from(KEYSPACE), None, None);
             let change = KeyspaceChange::CreateStrong { name, ttl_ms, pair_bytes };
-            let (process, disk) = self.hosts[0].running();
-            process.change_keyspaces(ticket, change, READY_TIMEOUT, disk, &mut self.env);
+            if let Host { disk, process: Some(process), .. } = &mut self.hosts[0] {
+                process.change_keyspaces(ticket, change, READY_TIMEOUT, disk, &mut self.env);
+            }
             if self.run_until(Duration::from_secs(1), all_know) {
                 self.storage_id = id(&self.hosts[0]).expect("every node knows the keyspace");
                 self.strong_run().clients.keyspace = self.storage_id;
@@ -82,6 +85,12 @@ impl World {
     pub(super) fn prepare_strong_faults(&mut self) {
         self.schedule
             .retain(|it| !matches!(it.fault, Fault::RestoredDisk(_)) || it.lasts >= DETECTABLE_AGE);
+        if self.is_in(StrongScenario::Elections) {
+            let brief = self.schedule.iter_mut();
+            for trouble in brief.filter(|it| !matches!(it.fault, Fault::RestoredDisk(_))) {
+                trouble.lasts = trouble.lasts.min(BRIEF_FAULT);
+            }
+        }
         if self.is_in(StrongScenario::Truncations) || self.config.seed.is_multiple_of(5) {
             self.schedule_truncation();
         }
@@ -105,12 +114,35 @@ impl World {
         let (now, hosts, run) = (self.env.now, self.hosts.len(), self.strong_run());
         let (host, ticket, keyspace) =
             (run.random.index(hosts), run.random.next(), run.clients.keyspace);
-        run.truncations.insert(ticket, now);
+        run.truncations.insert(ticket, (now, None));
         if self.env.is_up(host) {
             let (process, disk) = self.hosts[host].running();
             process.truncate(ticket, keyspace, TRUNCATE_TIMEOUT, disk, &mut self.env);
+            self.poll_truncation(host, ticket);
         }
         self.schedule_truncation();
+    }
+
+    /// Reports a truncation as complete when the server would.
+    pub(super) fn poll_truncation(&mut self, host: HostIndex, ticket: u64) {
+        let Some(process) = &self.hosts[host].process else { return };
+        let version = self.env.agreement.acknowledged(ticket);
+        let is_complete =
+            version.is_some_and(|it| process.published_view().quorums_have_catalog(it));
+        let now = self.env.now;
+        let (submitted, completed) = self.strong_run().truncations.entry(ticket).or_default();
+        if is_complete {
+            *completed = Some(now);
+        } else if now < *submitted + TRUNCATE_TIMEOUT {
+            self.env.after(Duration::from_millis(1), Event::Truncating { host, ticket });
+        }
+    }
+
+    /// Points the checks of the disks at the keyspace's newest storage id.
+    pub(super) fn follow_truncations(&mut self) {
+        let keyspace = self.strong_run().clients.keyspace;
+        let newest = self.env.agreement.newest().and_then(|it| it.catalog.storage_id(keyspace));
+        self.storage_id = newest.unwrap_or(keyspace);
     }
 
     /// Draws a layout change for a cluster that began as one node. `members` hold data.
@@ -137,9 +169,7 @@ impl World {
     /// Checks that garbage is purged, that requests succeed, and that the replicas converge.
     pub(super) fn heal_strong(&mut self) {
         self.run_to(self.env.now + TRUNCATE_TIMEOUT);
-        let keyspace = self.strong_run().clients.keyspace;
-        let newest = self.env.agreement.newest().and_then(|it| it.catalog.storage_id(keyspace));
-        self.storage_id = newest.unwrap_or(keyspace);
+        self.follow_truncations();
         self.await_purge();
         if self.config.repairs {
             self.expect_equal_records();
@@ -209,8 +239,8 @@ impl World {
             return Vec::new();
         };
         let mut history = clients.history;
-        for (ticket, at) in truncations {
-            let returned = self.env.acknowledged.get(&ticket).map(|at| (*at, Output::Cleared));
+        for (ticket, (at, completed)) in truncations {
+            let returned = completed.map(|at| (at, Output::Cleared));
             if returned.is_some() || self.env.agreement.is_decided(ticket) {
                 self.env.coverage.truncations += 1;
                 history.add_to_all(Entry { returned, ..Entry::background(Command::Clear, at) });

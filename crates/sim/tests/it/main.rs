@@ -13,3 +13,4 @@ mod recovery;
 mod repair;
 mod retries;
 mod simulation;
+mod strong;

@@ -1,0 +1,155 @@
+//! Strong keyspaces: every key is linearizable under all faults, and the checkers can fail.
+
+use core::ops::Range;
+
+use kvorum_sim::{
+    Clocks, FaultRates, GcScenario, Mix, Outcome, Retries, Sabotage, Scenario, SimConfig,
+    Simulation, Stats, StrongScenario,
+};
+
+fn simulation(seed: u64) -> Simulation {
+    Simulation::new(SimConfig::from_seed(seed))
+}
+
+fn run_clean(simulation: Simulation) -> Outcome {
+    let outcome = simulation.with_strong().run(None);
+    assert!(outcome.is_clean(), "{}", outcome.complaint());
+    outcome
+}
+
+/// Asserts that all runs are clean, and returns their summed counters.
+fn clean_runs(seeds: Range<u64>, simulation: impl Fn(u64) -> Simulation) -> Stats {
+    let mut total = Stats::default();
+    seeds.for_each(|seed| total.add(&run_clean(simulation(seed)).report.stats));
+    assert!(total.acknowledged > 0 && total.reads > 0, "{total}");
+    total
+}
+
+fn with(scenario: StrongScenario) -> impl Fn(u64) -> Simulation {
+    move |seed| simulation(seed).with_strong_scenario(scenario)
+}
+
+/// Three replicas without faults or tight limits, and every kind of operation.
+fn calm(seed: u64) -> SimConfig {
+    SimConfig {
+        faults: FaultRates::NONE,
+        limits: Default::default(),
+        mix: Mix { expiring_put: 15, ..Mix::ORDINARY },
+        clocks: Clocks { max_skew_ms: 0, max_jump_ms: 0 },
+        slow_disks: false,
+        ticks: 4000,
+        ..SimConfig::from_seed(seed).with_replication(3, 3)
+    }
+}
+
+/// Asserts that the checker `by` reports one of a few runs, and returns that run's outcome.
+fn assert_detected(by: &str, config: impl Fn(u64) -> SimConfig) -> Outcome {
+    let mut outcomes = (1..10).map(|seed| Simulation::new(config(seed)).with_strong().run(None));
+    let found = outcomes.find(|outcome| outcome.violation_kinds().any(|kind| kind == by));
+    found.unwrap_or_else(|| panic!("no run has a violation of {by}"))
+}
+
+#[test]
+fn a_run_has_every_operation_purges_its_garbage_and_replays() {
+    let run = || run_clean(Simulation::new(SimConfig { traced: true, ..calm(1) }));
+    let Outcome { report, coverage, .. } = run();
+    let counts = [
+        coverage.increments,
+        coverage.conditions_met,
+        coverage.conditions_unmet,
+        coverage.keys_scanned,
+        coverage.versions_purged + coverage.garbage_kept_for_retries,
+    ];
+    assert!(!counts.contains(&0), "{coverage:?}");
+    assert_eq!(run().report.digest, report.digest);
+}
+
+#[test]
+fn keys_are_linearizable_with_1_2_3_and_5_replicas() {
+    for (replication, nodes) in [(1, 1), (2, 2), (3, 4), (5, 5)] {
+        let config = |seed| SimConfig::from_seed(seed).with_replication(replication, nodes);
+        assert!(clean_runs(1..5, |seed| Simulation::new(config(seed))).crashes > 0);
+    }
+}
+
+#[test]
+fn keys_are_linearizable_while_leaders_change() {
+    let total = clean_runs(1..9, with(StrongScenario::Elections));
+    assert!(total.indeterminate > 0 && total.confirmed > 0 && total.lost_disks > 0, "{total}");
+}
+
+#[test]
+fn retries_on_a_hot_key_apply_at_most_once() {
+    assert!(clean_runs(1..3, with(StrongScenario::HotKey)).confirmed > 0);
+}
+
+#[test]
+fn keys_are_linearizable_while_a_cluster_grows_from_one_node() {
+    assert!(clean_runs(1..4, with(StrongScenario::FromOneNode)).layouts > 0);
+}
+
+#[test]
+fn keys_are_linearizable_while_partitions_move() {
+    let growth = |seed| Simulation::new(SimConfig::from_seed(seed).with_scenario(Scenario::Growth));
+    assert!(clean_runs(1..4, growth).layouts > 0);
+}
+
+#[test]
+fn truncations_are_linearizable_and_versions_rise_across_them() {
+    let runs = (1..5).map(with(StrongScenario::Truncations)).map(run_clean);
+    assert!(runs.map(|outcome| outcome.coverage.truncations).sum::<u64>() > 0);
+}
+
+/// In these runs, replicas serve the old keys after the truncation is agreed. It is complete only
+/// once a quorum of every partition has applied it.
+#[test]
+fn a_truncation_waits_for_the_replicas() {
+    for seed in [15, 20] {
+        assert!(run_clean(simulation(seed)).coverage.truncations > 0);
+    }
+}
+
+#[test]
+fn an_update_that_is_applied_twice_is_detected() {
+    let outcome = assert_detected("linearizability", |seed| SimConfig {
+        sabotage: Some(Sabotage::AttemptsForgotten),
+        retries: Some(Retries { most: 4, storms: false }),
+        faults: FaultRates { lost_clients_permille: 30, ..FaultRates::NONE },
+        ..calm(seed)
+    });
+    assert!(outcome.complaint().contains(" --strong "), "{}", outcome.complaint());
+}
+
+#[test]
+fn a_late_expiry_is_detected() {
+    assert_detected("expiry", |seed| SimConfig { skews: Some(vec![-3000; 3]), ..calm(seed) });
+}
+
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn seeds_0_to_40_are_linearizable_in_the_scenarios_that_they_choose() {
+        clean_runs(0..40, with(StrongScenario::Any));
+    }
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn keys_are_linearizable_across_purges() {
+        let outcome = run_clean(simulation(1).with_gc_scenario(GcScenario::Mixed));
+        assert!(outcome.coverage.versions_purged > 0, "{:?}", outcome.coverage);
+    }
+}
+
+/// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+mod acceptance {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn seeds_40_to_200_are_linearizable_in_the_scenarios_that_they_choose() {
+        clean_runs(40..200, with(StrongScenario::Any));
+    }
+}
