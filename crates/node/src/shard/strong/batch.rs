@@ -26,6 +26,8 @@ pub(super) struct Batch {
     /// A record with `entry` and `version`, if one is at hand.
     record: Option<Record>,
     must_write: bool,
+    /// Whether the base is from an earlier term, whose leader had some of its receipts.
+    takes_over: bool,
 }
 
 /// The result of a command, which holds once its batch is committed or verified.
@@ -46,12 +48,13 @@ impl Batch {
     ) -> Self {
         let version = base.map_or(next_version, Record::time);
         let next_version = next_version.max(base.map_or(Timestamp::MIN, |_| version.next()));
-        let mut history = History::default();
+        let (mut history, mut takes_over) = (History::default(), false);
         if let Some((ballot, known)) = base.and_then(|it| it.ballot().zip(it.history())) {
             history = History { lineage: known.lineage.extended(ballot, term), ..known };
             if ballot.term != term {
                 // The evicted receipts were in the memory of an earlier leader.
                 history.receipts.lost = history.receipts.evicted;
+                takes_over = history.receipts.lost > Timestamp::MIN;
             }
             history.receipts.expire(next_version);
         } else if let Some(register) = common.register(key.partition()) {
@@ -68,6 +71,7 @@ impl Batch {
             history,
             record: base.cloned(),
             must_write: false,
+            takes_over,
         };
         batch.expire();
         batch
@@ -78,7 +82,7 @@ impl Batch {
         self.must_write
     }
 
-    pub(super) fn run(&mut self, common: &Common, job: &Job) -> Evaluated {
+    pub(super) fn run(&mut self, common: &mut Common, job: &Job) -> Evaluated {
         let unchanged = |result| Evaluated { result, is_change: false };
         match &job.command {
             Command::Read | Command::ReadAtLeader => {
@@ -100,6 +104,9 @@ impl Batch {
                 {
                     self.history.receipts = Receipts::default();
                 }
+                if let Some(attempt) = job.attempt.filter(|it| it.retried_after_ms.is_some()) {
+                    common.remember_retry(&self.key, attempt.id);
+                }
                 match common.seen_before(job, &self.key, self.term, &self.history.receipts) {
                     Seen::Never => self.update(update, job),
                     Seen::Before(receipt) => unchanged(Ok(self.replay(receipt))),
@@ -111,6 +118,9 @@ impl Batch {
 
     /// The record to propose.
     pub(super) fn into_record(mut self, common: &mut Common, ballot: Ballot) -> Record {
+        if self.takes_over {
+            common.remember_takeover(&self.key, self.term);
+        }
         let evicted = self.history.receipts.evict();
         common.remember_receipts(&self.key, self.term, evicted);
         Record::strong(ballot, &self.history, self.version, self.entry.as_ref())

@@ -5,6 +5,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
+use bytes::Bytes;
 use kvorum_register::Term;
 use kvorum_vclock::Timestamp;
 
@@ -14,7 +15,7 @@ use crate::shard::Common;
 use crate::strong::StrongMutant;
 use crate::{Catalog, KeyspaceId, MAX_DRIFT, StoredKey};
 
-/// The maximum number of evicted receipts in a shard's memory.
+/// The maximum number of entries in each of a shard's maps.
 const MAX_REMEMBERED: usize = 1 << 16;
 /// Receipts are kept twice as long.
 const MAX_AGE: Duration = Duration::from_secs(5 * 60);
@@ -25,13 +26,52 @@ const TRUNCATION_LAG: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(super) struct Retries {
-    evicted: BTreeMap<(u64, StoredKey), (Term, Receipt)>,
-    /// The keys of `evicted`, oldest first, each with the time of its eviction.
-    order: VecDeque<((u64, StoredKey), Duration)>,
-    /// The time of the latest eviction that is no longer in `evicted`.
-    forgotten_at: Option<Duration>,
+    /// The receipts that records have evicted, by id and key.
+    evicted: Recent<(u64, StoredKey), (Term, Receipt)>,
+    /// The first write of a term to a key whose receipts were lost with an earlier leader. No other
+    /// leader's record can become the key's base after it.
+    taken_over: Recent<StoredKey, Term>,
+    /// The retries that this node has evaluated, by id and client's key. A truncation removes their
+    /// receipts, while the first attempt may still wait in a paused node.
+    retried: Recent<(u64, Bytes), ()>,
     /// When this node learned of the storage ids of truncated keyspaces.
     truncated_at: BTreeMap<KeyspaceId, Duration>,
+}
+
+/// A map that keeps at most `MAX_REMEMBERED` entries, for at most `MAX_AGE`.
+#[derive(Debug)]
+struct Recent<K, V> {
+    entries: BTreeMap<K, (V, Duration)>,
+    order: VecDeque<(K, Duration)>,
+    /// The time of the latest entry that was removed.
+    forgotten_at: Option<Duration>,
+}
+
+impl<K, V> Default for Recent<K, V> {
+    fn default() -> Self {
+        Self { entries: BTreeMap::new(), order: VecDeque::new(), forgotten_at: None }
+    }
+}
+
+impl<K: Ord + Clone, V> Recent<K, V> {
+    /// The value, and when it was inserted.
+    fn get(&self, key: &K) -> Option<&(V, Duration)> {
+        self.entries.get(key)
+    }
+
+    fn insert(&mut self, key: K, value: V, now: Duration) {
+        self.entries.insert(key.clone(), (value, now));
+        self.order.push_back((key, now));
+        while let Some((key, at)) = {
+            let is_full = self.order.len() > MAX_REMEMBERED;
+            self.order.pop_front_if(|(_, at)| is_full || at.saturating_add(MAX_AGE) < now)
+        } {
+            if self.get(&key).is_some_and(|(_, since)| *since == at) {
+                self.entries.remove(&key);
+            }
+            self.forgotten_at = Some(at);
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -56,13 +96,20 @@ impl Common {
         };
         let evicted = || {
             let is_possible = kept.evicted > kept.lost;
-            let found = is_possible.then(|| retries.evicted.get(&(attempt.id, key.clone())))??;
+            let (found, _) =
+                is_possible.then(|| retries.evicted.get(&(attempt.id, key.clone())))??;
             (found.0 == term).then_some(&found.1)
         };
         if let Some(receipt) = kept.get(attempt.id).or_else(evicted) {
             return Seen::Before(receipt.clone());
         }
-        let Some(age_ms) = attempt.retried_after_ms else { return Seen::Never };
+        let is_truncated = self.view.catalog.is_from_truncation(key.keyspace());
+        let Some(age_ms) = attempt.retried_after_ms else {
+            return match is_truncated && retries.retried.get(&(attempt.id, key.key())).is_some() {
+                true => Seen::Unknown("a retry has overtaken this attempt, before a truncation"),
+                false => Seen::Never,
+            };
+        };
         let waited = self.now.elapsed.saturating_sub(job.queued_at);
         let age = Duration::from_millis(age_ms).saturating_add(waited).saturating_add(AGE_SLACK);
         let is_since = |at: Duration| at.saturating_add(age) >= self.now.elapsed;
@@ -71,14 +118,16 @@ impl Common {
         let is_recent = |version: Timestamp| {
             version > Timestamp::MIN && version.millis().saturating_add(margin_ms) >= self.unix_ms()
         };
-        let truncated_at = (self.view.catalog.is_from_truncation(key.keyspace()))
+        let truncated_at = is_truncated
             .then(|| retries.truncated_at.get(&key.keyspace()).copied().unwrap_or_default());
+        let is_of_this_term = (retries.taken_over.get(key))
+            .is_some_and(|(taken, at)| *taken == term && !is_since(*at));
         if age > MAX_AGE {
             Seen::Unknown("the first attempt is too old for its result to be known")
         } else if truncated_at.is_some_and(|at| is_since(at.saturating_add(TRUNCATION_LAG))) {
             Seen::Unknown("the keyspace may have been truncated since the first attempt")
-        } else if is_recent(kept.lost)
-            || is_recent(kept.evicted) && retries.forgotten_at.is_some_and(is_since)
+        } else if is_recent(kept.lost) && !is_of_this_term
+            || is_recent(kept.evicted) && retries.evicted.forgotten_at.is_some_and(is_since)
             || !kept.has_room_for_retry()
         {
             Seen::Unknown(
@@ -96,20 +145,21 @@ impl Common {
         term: Term,
         receipts: Vec<Receipt>,
     ) {
-        let (now, retries) = (self.now.elapsed, &mut self.strong.retries);
         for receipt in receipts {
-            let name = (receipt.id, key.clone());
-            let output = bytes::Bytes::copy_from_slice(&receipt.output);
-            retries.evicted.insert(name.clone(), (term, Receipt { output, ..receipt }));
-            retries.order.push_back((name, now));
+            let (name, output) =
+                ((receipt.id, key.clone()), Bytes::copy_from_slice(&receipt.output));
+            let value = (term, Receipt { output, ..receipt });
+            self.strong.retries.evicted.insert(name, value, self.now.elapsed);
         }
-        while let Some((name, at)) = {
-            let is_full = retries.order.len() > MAX_REMEMBERED;
-            retries.order.pop_front_if(|(_, at)| is_full || at.saturating_add(MAX_AGE) < now)
-        } {
-            retries.evicted.remove(&name);
-            retries.forgotten_at = Some(at);
-        }
+    }
+
+    /// Notes a term's first write of a key that has lost receipts.
+    pub(super) fn remember_takeover(&mut self, key: &StoredKey, term: Term) {
+        self.strong.retries.taken_over.insert(key.clone(), term, self.now.elapsed);
+    }
+
+    pub(super) fn remember_retry(&mut self, key: &StoredKey, id: u64) {
+        self.strong.retries.retried.insert((id, key.key()), (), self.now.elapsed);
     }
 
     /// Applies a new view to the state that all partitions share.

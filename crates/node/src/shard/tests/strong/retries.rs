@@ -77,10 +77,10 @@ fn a_retry_is_indeterminate_while_its_receipt_may_have_died_with_the_leader() {
     cluster.kill(A);
     assert_indeterminate(&cluster.call(B, retry(1)), "changed too often");
     assert_eq!(sum(cluster.call(B, retry(1039))), 41);
-    cluster.wait(ms(55_000));
     assert_indeterminate(&cluster.call(B, retry(2)), "changed too often");
-    cluster.wait(ms(10_000));
-    assert_eq!(sum(cluster.call(B, retry(2))), 42);
+    cluster.wait(ms(2000));
+    assert_eq!(sum(cluster.call(B, retry(2))), 42, "its first attempt was in the new term");
+    cluster.wait(ms(63_000));
     assert_indeterminate(&cluster.call(B, attempt(increment("k"), 1, Some(65_000))), "too often");
 }
 
@@ -112,6 +112,15 @@ fn a_retry_does_not_cross_a_truncation() {
     cluster.wait(ms(12_000));
     assert_indeterminate(&cluster.call(B, attempt(increment("k"), 1, Some(12_000))), "truncated");
     assert_eq!(sum(cluster.call(B, retry(3))), 2);
+}
+
+#[test]
+fn a_late_first_attempt_does_not_run_again_after_a_truncation() {
+    let mut cluster = Cluster::led();
+    assert_eq!(sum(cluster.call(A, retry(1))), 1);
+    cluster.truncate();
+    assert_indeterminate(&cluster.call(B, first(1)), "overtaken");
+    assert_eq!(cluster.get(B, "k"), None);
 }
 
 #[test]
