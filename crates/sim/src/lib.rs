@@ -51,6 +51,7 @@ pub use gc::{GcConfig, GcSabotage, GcScenario};
 pub use report::{Report, Stats};
 pub use shrink::shrink;
 pub use simulation::{Outcome, Simulation};
+pub use strong::script::StrongScript;
 pub use strong::violation::{StrongViolation, StrongViolationKind};
 pub use strong::{StrongConfig, StrongScenario};
 pub use verdict::Violation;

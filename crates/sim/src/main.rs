@@ -9,10 +9,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+use kvorum_node::strong::StrongMutant;
 use kvorum_node::{Consistency, Mode};
 use kvorum_sim::{
     Coverage, GcSabotage, GcScenario, MOST_NODES, Outcome, Sabotage, Scenario, SimConfig,
-    Simulation, Stats, StrongScenario, TraceSink,
+    Simulation, Stats, StrongScenario, StrongScript, TraceSink,
 };
 
 /// Simulates a Kvorum cluster under faults, and checks its guarantees.
@@ -108,6 +109,22 @@ struct Options {
         conflicts_with_all = ["mode", "consistency", "scenario", "gc_scenario"]
     )]
     strong_scenario: Option<StrongScenario>,
+    /// Run a script on one key of a strong keyspace, instead of random faults
+    #[arg(
+        long,
+        value_name = "NAME",
+        value_enum,
+        conflicts_with_all = ["mode", "consistency", "scenario", "gc_scenario", "strong_scenario"]
+    )]
+    strong_script: Option<StrongScript>,
+    /// Switch off a rule of strong keyspaces, such as no-promise (implies --strong)
+    #[arg(
+        long,
+        value_name = "BUG",
+        value_parser = parse_mutant,
+        conflicts_with_all = ["mode", "consistency"]
+    )]
+    strong_sabotage: Option<StrongMutant>,
     /// The maximum number of runs spent on shrinking each failure
     #[arg(long, value_name = "RUNS", default_value_t = 200)]
     shrink_runs: u32,
@@ -180,14 +197,30 @@ impl Options {
         } else if self.strong {
             simulation = simulation.with_strong();
         }
+        if let Some(script) = self.strong_script {
+            simulation = simulation.with_strong_script(script);
+        }
+        if let Some(mutant) = self.strong_sabotage {
+            simulation = simulation.with_strong_sabotage(mutant);
+        }
         simulation.config.ticks = self.ticks.unwrap_or(simulation.config.ticks);
         simulation
     }
 }
 
+/// Accepts `no-promise` as well as `NoPromise`.
+fn parse_mutant(text: &str) -> Result<StrongMutant, String> {
+    let is_named =
+        |it: &StrongMutant| format!("{it:?}").eq_ignore_ascii_case(&text.replace('-', ""));
+    let found = StrongMutant::ALL.iter().copied().find(is_named);
+    found.ok_or_else(|| format!("expected one of {:?}", StrongMutant::ALL))
+}
+
 fn main() -> ExitCode {
     let options = Options::parse();
-    if options.strong && options.scenario == Some(Scenario::Blackout) {
+    if (options.strong || options.strong_sabotage.is_some())
+        && options.scenario == Some(Scenario::Blackout)
+    {
         eprintln!(
             "kvorum-sim: a blackout loses committed writes; use another scenario with --strong"
         );

@@ -174,6 +174,9 @@ impl Process {
         if let Some(gc) = env.gc {
             shards.iter_mut().for_each(|shard| gc::prepare(shard, gc));
         }
+        if let Some(mutant) = env.strong.and_then(|strong| strong.sabotage) {
+            shards.iter_mut().for_each(|shard| shard.mutate_strong(mutant));
+        }
         let mut process = Self {
             host: settings.host,
             started: env.now,

@@ -120,7 +120,9 @@ impl Simulation {
         let SimConfig { seed, nodes, replication, ticks, scenario, .. } = self.config;
         let gc = self.gc.unwrap_or_default();
         let mut flags = vec![format!("--seed {seed} --ticks {ticks} --strong")];
-        if strong.is_drawn {
+        if let Some(script) = strong.script {
+            flags.push(format!("--strong-script {}", name(script)));
+        } else if strong.is_drawn {
             flags.push("--strong-scenario any".to_owned());
         } else {
             flags.extend(strong.scenario.map(|it| format!("--strong-scenario {}", name(it))));
@@ -134,6 +136,7 @@ impl Simulation {
             flags.push(format!("--nodes {nodes} --replication {replication}"));
         }
         flags.extend(gc.sabotage.map(|it| format!("--gc-sabotage {}", name(it))));
+        flags.extend(strong.sabotage.map(|it| format!("--strong-sabotage {it:?}")));
         flags.extend(self.config.sabotage.map(|it| format!("--sabotage {}", name(it))));
         if let Some(only) = &self.config.only_faults {
             let ids: Vec<String> = only.iter().map(u32::to_string).collect();

@@ -5,12 +5,14 @@
 
 pub(crate) mod clients;
 pub(crate) mod history;
+pub(crate) mod script;
 pub(crate) mod violation;
 mod workload;
 
 use core::time::Duration;
 
 use clap::ValueEnum;
+use kvorum_node::strong::StrongMutant;
 use kvorum_node::{Consistency, Limits, Mode};
 
 use crate::config::retries::Retries;
@@ -21,6 +23,7 @@ use crate::gc::GcScenario;
 use crate::random::{Purpose, Random};
 use crate::simulation::Simulation;
 use crate::workload::Mix;
+use script::StrongScript;
 
 /// The number of keys that are added to the configured ones, and used rarely. Their records outlive
 /// terms, moves and checkpoints.
@@ -32,6 +35,10 @@ const COLD_KEYS: usize = 10;
 pub struct StrongConfig {
     /// The scenario.
     pub scenario: Option<StrongScenario>,
+    /// The script, which replaces the workload and the faults.
+    pub script: Option<StrongScript>,
+    /// A rule that the nodes ignore.
+    pub sabotage: Option<StrongMutant>,
     /// Whether [`StrongScenario::Any`] chose the run's scenarios.
     pub(crate) is_drawn: bool,
 }

@@ -7,6 +7,7 @@ mod heal;
 mod mistakes;
 mod operator;
 mod purge;
+mod script;
 mod settle;
 mod strong;
 mod trouble;
@@ -61,6 +62,8 @@ pub struct World {
     strong: Option<StrongRun>,
     schedule: Vec<Trouble>,
     gc_faults: GcFaults,
+    /// The active rules of a script, oldest first.
+    filters: Vec<script::Filter>,
     /// The id in the stored keys of the clients' keyspace, which a truncation changes.
     storage_id: KeyspaceId,
     /// Active faults that were skipped because the cluster could not tolerate them.
@@ -151,6 +154,7 @@ impl World {
         Self {
             strong: strong_clients.map(|clients| StrongRun::new(clients, config.seed)),
             gc_faults: GcFaults::new(config.seed),
+            filters: Vec::new(),
             storage_id: config.keyspace(),
             config,
             env,
@@ -191,7 +195,10 @@ impl World {
             self.create_keyspace();
             self.truncate_keyspace();
         }
-        self.run_fault_phase();
+        match strong.and_then(|it| it.script) {
+            Some(script) => self.run_script(script),
+            None => self.run_fault_phase(),
+        }
         let calm = self.heal();
         self.collect_engine_reports();
         let replicas = self.replicas();
@@ -353,7 +360,8 @@ impl World {
     }
 
     fn dispatch(&mut self, event: Event) {
-        if let Some(event) = self.env.defer(event).and_then(|event| self.intercept(event)) {
+        let event = self.env.defer(event).and_then(|event| self.filter(event));
+        if let Some(event) = event.and_then(|event| self.intercept(event)) {
             self.handle(event);
         }
     }

@@ -12,6 +12,7 @@ use kvorum_node::{ClientRef, FailureKind, KeyspaceId, Operation, Request, Respon
 use kvorum_ring::{PartitionId, Partitions, Token};
 
 use super::history::History;
+use super::script::step::Action;
 use super::workload::{Task, Workload, name};
 use crate::client::{DISCONNECT_DELAY, RESPONSE_GRACE, refused};
 use crate::config::SimConfig;
@@ -130,6 +131,20 @@ impl StrongClients {
         };
         self.sessions.push(Session::default());
         self.begin(self.sessions.len() - 1, host, query, FINAL_TIMEOUT, env);
+        self.sessions.len() - 1
+    }
+
+    /// Sends a script's request from a new client, and returns its session.
+    pub(crate) fn act(
+        &mut self,
+        host: HostIndex,
+        action: Action,
+        timeout: Duration,
+        env: &mut Environment,
+    ) -> usize {
+        let query = Query::One(self.workload.scripted(action));
+        self.sessions.push(Session::default());
+        self.begin(self.sessions.len() - 1, host, query, timeout, env);
         self.sessions.len() - 1
     }
 

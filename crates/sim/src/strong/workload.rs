@@ -8,6 +8,7 @@ use kvorum_history::model::versioned::{self, Command};
 use kvorum_node::strong::{Condition, Expiry, Update};
 use kvorum_node::{Attempt, Operation};
 
+use super::script::step::Action;
 use crate::client::churn::{KEYS_PER_SECOND, MAX_THINK_MICROS};
 use crate::config::SimConfig;
 use crate::random::{Purpose, Random};
@@ -143,6 +144,30 @@ impl Workload {
             true => self.increment(key, None),
             false => self.write_if(key, true, None, Condition::Always),
         }
+    }
+
+    /// A script's operation. Of the first two keys, it uses the counter.
+    pub(super) fn scripted(&mut self, action: Action) -> Task {
+        let key = usize::from(!self.is_counter(0));
+        let mut task = match action {
+            Action::Get => Self::get(key),
+            Action::Add(amount) => {
+                let update = Update::Increment { amount, expiry: Expiry::Ttl(None) };
+                let command = Command::Increment { amount, lease: None };
+                Task { key, command, operation: update.into_operation(name(key), None), ttl: None }
+            }
+            Action::Put | Action::PutWithId => self.write_if(key, true, None, Condition::Always),
+            Action::Delete => self.write_if(key, false, None, Condition::Always),
+            Action::Touch => self.overwrite(1 - key),
+        };
+        if let Operation::Put { attempt, .. } | Operation::Delete { attempt, .. } =
+            &mut task.operation
+        {
+            let has_id = !matches!(action, Action::Put | Action::Delete);
+            let id = self.random.next();
+            *attempt = has_id.then_some(Attempt { id, retried_after_ms: None, first_asked: None });
+        }
+        task
     }
 
     fn increment(&mut self, key: KeyIndex, ttl: Option<Duration>) -> Task {

@@ -48,7 +48,7 @@ impl StrongRun {
 }
 
 impl World {
-    fn strong_run(&mut self) -> &mut StrongRun {
+    pub(super) fn strong_run(&mut self) -> &mut StrongRun {
         self.strong.as_mut().expect("the keyspace is strong")
     }
 

@@ -14,3 +14,4 @@ mod repair;
 mod retries;
 mod simulation;
 mod strong;
+mod strong_mutants;
