@@ -1,7 +1,7 @@
 //! The clients. They run on a separate thread, so that the test can block while it injects faults.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use kvorum_client::{Client, LockOptions, Outcome, Route};
@@ -88,16 +88,24 @@ impl Load {
         println!("{situation}: progress after {:.1?}; {outcomes}", started.elapsed());
     }
 
-    pub(super) fn stop_and_check(self) {
+    pub(super) fn stop_and_check(mut self) {
         self.shared.is_stopped.store(true, Ordering::Relaxed);
-        self.runtime.block_on(self.tasks.join_all());
+        self.runtime.block_on(std::mem::take(&mut self.tasks).join_all());
         let client = self.shared.clients.lock().unwrap()[0].clone();
         let got =
             wait_for("the counter is read", || self.runtime.block_on(client.get(COUNTER)).ok());
         let count = str::from_utf8(got.value().unwrap()).unwrap().parse().unwrap();
         let mut outcomes = self.shared.outcomes.lock().unwrap();
-        println!("the count is {count}; {outcomes}; errors: {:#?}", outcomes.errors);
+        println!("the count is {count}");
         assert_eq!(outcomes.check(count), Ok(()));
+    }
+}
+
+/// Shows why the clients failed, also if the test times out.
+impl Drop for Load {
+    fn drop(&mut self) {
+        let outcomes = self.shared.outcomes.lock().unwrap_or_else(PoisonError::into_inner);
+        println!("{outcomes}; errors: {:#?}", outcomes.errors);
     }
 }
 
