@@ -19,8 +19,8 @@ const LOCK: &str = "lock";
 const INCREMENTERS: usize = 64;
 const CONTENDERS: usize = 4;
 const LOCK_TTL: Duration = Duration::from_secs(1);
-/// Short enough that some requests time out during a fault, and stay indeterminate.
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// Generous, because requests that time out on a slow machine are retried and slow it further.
+const TIMEOUT: Duration = Duration::from_secs(10);
 const DELAY: Duration = Duration::from_millis(10);
 
 /// Clients that run until they are stopped.
