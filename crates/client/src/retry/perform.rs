@@ -96,6 +96,11 @@ pub(crate) async fn perform(
             }
             Err(failed) => failed,
         };
+        // All writes to a key go to its preferred leader. While that node starts, their retries
+        // would use up the budget.
+        if matches!((target, &error), (Target::Leader(_), Error::Rejected { .. })) {
+            node.avoid();
+        }
         if age_ms.is_none() {
             first_asked = process;
         }

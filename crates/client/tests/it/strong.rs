@@ -179,3 +179,13 @@ async fn a_lost_lock_is_neither_renewed_nor_released() {
     node.pause();
     assert!(matches!(held.keep_alive().await, LockLost::NotRenewed(_)));
 }
+
+#[tokio::test]
+async fn updates_avoid_a_node_that_rejects_them() {
+    let (starting, second) = (Fake::start(|_| error(Kind::Rejected)).await, Fake::healthy().await);
+    let client = client(&[&starting, &second]);
+    for _ in 0..200 {
+        client.increment("n", 1).await.unwrap();
+    }
+    assert!(starting.log().count() < 100, "{} rejections", starting.log().count());
+}
