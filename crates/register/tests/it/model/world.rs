@@ -250,11 +250,9 @@ impl World {
         for effect in effects {
             match effect {
                 Effect::Pull(pull) => drop(self.node_mut(at).pulls.insert(pull)),
-                Effect::Send {
-                    to,
-                    message:
-                        message @ (Message::Prepare(_) | Message::Spread { .. } | Message::Floor(_)),
-                } => drop(self.requests.insert((epoch, at, to, message))),
+                Effect::Send { to, message } if is_request(message) => {
+                    drop(self.requests.insert((epoch, at, to, message)))
+                }
                 Effect::Send { to, message } if self.node(to).group.epoch == epoch => {
                     self.deliver(at, to, message);
                 }
@@ -411,4 +409,8 @@ impl World {
 fn seen_by(mut group: Group, at: Place) -> Group {
     group.me = group.all().contains(at).then_some(at);
     group
+}
+
+fn is_request(message: Message) -> bool {
+    matches!(message, Message::Prepare(_) | Message::Spread { .. } | Message::Floor(_))
 }
