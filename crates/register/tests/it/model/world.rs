@@ -251,7 +251,7 @@ impl World {
             match effect {
                 Effect::Pull(pull) => drop(self.node_mut(at).pulls.insert(pull)),
                 Effect::Send { to, message } if is_request(message) => {
-                    drop(self.requests.insert((epoch, at, to, message)))
+                    self.requests.insert((epoch, at, to, message));
                 }
                 Effect::Send { to, message } if self.node(to).group.epoch == epoch => {
                     self.deliver(at, to, message);
