@@ -47,6 +47,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-gossip",
             "kvorum-merkle",
             "kvorum-checkpoint",
+            "kvorum-register",
             "kvorum-history",
         ],
     ),
