@@ -109,6 +109,14 @@ fn a_truncation_waits_for_the_replicas() {
     }
 }
 
+/// An increment waited at a partitioned node while its retry succeeded elsewhere. It then ran again
+/// after a truncation had removed the receipt.
+#[test]
+fn an_overtaken_first_attempt_does_not_cross_a_truncation() {
+    let outcome = run_clean(with(StrongScenario::Truncations)(1001));
+    assert!(outcome.coverage.truncations > 0 && outcome.report.stats.confirmed > 0);
+}
+
 #[test]
 fn an_update_that_is_applied_twice_is_detected() {
     let outcome = assert_detected("linearizability", |seed| SimConfig {
@@ -131,14 +139,17 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn seeds_0_to_40_are_linearizable_in_the_scenarios_that_they_choose() {
-        clean_runs(0..40, with(StrongScenario::Any));
+    fn seeds_0_to_20_are_linearizable_in_the_scenarios_that_they_choose() {
+        clean_runs(0..20, with(StrongScenario::Any));
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn keys_are_linearizable_across_purges() {
-        let outcome = run_clean(simulation(1).with_gc_scenario(GcScenario::Mixed));
+        let mut simulation = simulation(1).with_gc_scenario(GcScenario::Mixed).with_strong();
+        // Receipts would keep the tombstones for ten minutes.
+        simulation.config.retries = None;
+        let outcome = run_clean(simulation);
         assert!(outcome.coverage.versions_purged > 0, "{:?}", outcome.coverage);
     }
 }
@@ -149,7 +160,7 @@ mod acceptance {
 
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]
-    fn seeds_40_to_200_are_linearizable_in_the_scenarios_that_they_choose() {
-        clean_runs(40..200, with(StrongScenario::Any));
+    fn seeds_20_to_200_are_linearizable_in_the_scenarios_that_they_choose() {
+        clean_runs(20..200, with(StrongScenario::Any));
     }
 }

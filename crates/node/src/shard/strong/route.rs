@@ -17,7 +17,7 @@ use crate::shard::{READ_FIRST, TraceEvent};
 use crate::strong::Update;
 use crate::strong::command::{Command, Outcome};
 use crate::strong::update::Status;
-use crate::{Attempt, Failure, FailureKind, Message, NodeId, Op, Request, StoredKey};
+use crate::{Attempt, Failure, FailureKind, KeyspaceId, Message, NodeId, Op, Request, StoredKey};
 
 /// A command is forwarded at most this often: to a replica, to a relay, and to the leader.
 const MAX_HOPS: u8 = 3;
@@ -40,6 +40,8 @@ pub(in crate::shard) struct Route {
     rejection: Option<String>,
     /// Whether an earlier attempt of this operation may take effect.
     may_be_applied: bool,
+    /// The keyspace's storage id at the first step.
+    first_storage_id: Option<KeyspaceId>,
     /// The proposal whose fate is being asked for, instead of running the command.
     unresolved: Option<Box<Unresolved>>,
 }
@@ -65,6 +67,7 @@ impl Route {
             rounds: 0,
             rejection: None,
             may_be_applied: false,
+            first_storage_id: None,
             unresolved: None,
         }
     }
@@ -182,6 +185,9 @@ impl InFlight for Route {
             Ok(storage_id) => storage_id,
             Err(failure) => return self.fail(common, failure),
         };
+        // A retry may have overtaken this attempt, and a truncation removes its receipt.
+        let is_truncated = *self.first_storage_id.get_or_insert(storage_id) != storage_id;
+        self.may_be_applied |= is_truncated && self.call.attempt.is_some();
         if common.now.elapsed >= deadline {
             return self.fail_without_leader(common);
         }
