@@ -27,7 +27,7 @@ impl IdentityFiles {
 
     /// Finds `tls.crt` and `tls.key` in `dir`, or else `fullchain.pem` and `privkey.pem`.
     ///
-    /// Symbolic links are not resolved, so a reload follows them anew.
+    /// Symbolic links are not resolved, so a reload follows them again.
     ///
     /// # Errors
     ///

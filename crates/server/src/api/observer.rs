@@ -1,4 +1,4 @@
-//! Is told of every decision of the API, and keeps the records: the audit log, the counts of
+//! Observes every decision of the API, and keeps the records: the audit log, the counts of
 //! refusals, and the list of anonymous and unencrypted clients.
 
 mod allowances;

@@ -1,5 +1,5 @@
 //! Finds the leader of a partition, or has one elected. This affects only progress: whoever holds
-//! the highest term is safe to use, and nobody else can commit.
+//! the highest term is safe to use, and no other node can commit.
 //!
 //! Leaders are elected on demand. The first complete replica that responds is preferred. A replica
 //! refuses a campaign while it reaches a working leader, and relays commands instead, so a partial
