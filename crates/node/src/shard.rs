@@ -243,6 +243,9 @@ impl Shard {
     }
 
     fn spawn(&mut self, mut pending: Pending) {
+        if let Pending::SettlePage(page) = &mut pending {
+            page.fit(self.common.limits.operations.saturating_sub(self.operations()));
+        }
         self.held_bytes += pending.operation().held_bytes();
         self.background += usize::from(pending.is_background());
         let op = self.ops.insert(pending);

@@ -206,8 +206,9 @@ impl Pending {
         match self {
             Self::HintRecovery(_) | Self::HintPage(_) | Self::Delivery(_) => true,
             Self::MarksLoad(_) | Self::Purge(_) => true,
-            // The commands of a round count themselves.
-            Self::Round(_) | Self::Probe(_) => true,
+            // The commands of a round, and the reads of a page, count themselves.
+            Self::Round(_) | Self::SettlePage(_) | Self::Probe(_) => true,
+            Self::Route(route) => route.is_background,
             _ if self.is_repair() => true,
             Self::BaseLoad(load) => load.in_background,
             _ => false,

@@ -61,6 +61,14 @@ pub(super) struct Strong {
     mutant: Option<StrongMutant>,
 }
 
+/// An operation that has a key read through its leader.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Parent {
+    Scan(Op),
+    /// Its reads are background work.
+    Purge(Op),
+}
+
 /// A command, and the recipient of its outcome.
 #[derive(Clone, Debug)]
 struct Call {
@@ -178,10 +186,11 @@ impl Common {
 
     /// Reads a key through its leader, which deletes it if it has expired. `parent` receives a
     /// [`ChildResult::Settled`].
-    pub(super) fn settle(&mut self, parent: Op, key: &StoredKey, deadline: Duration) {
+    pub(super) fn settle(&mut self, parent: Parent, key: &StoredKey, deadline: Duration) {
         let keyspace = self.view.catalog.by_storage_id(key.keyspace());
+        let (Parent::Scan(op) | Parent::Purge(op)) = parent;
         let call = Call {
-            origin: Origin::Parent(parent),
+            origin: Origin::Parent(op),
             respond: Outcome::into_value,
             keyspace: keyspace.map_or(key.keyspace(), |it| it.id),
             partition: key.partition(),
@@ -191,6 +200,8 @@ impl Common {
             hops: 0,
             deadline,
         };
-        call.start(self);
+        let mut route = Route::new(call, self.now.elapsed);
+        route.is_background = matches!(parent, Parent::Purge(_));
+        self.spawn(Pending::Route(Box::new(route)));
     }
 }

@@ -117,6 +117,12 @@ fn an_overtaken_first_attempt_does_not_cross_a_truncation() {
     assert!(outcome.coverage.truncations > 0 && outcome.report.stats.confirmed > 0);
 }
 
+/// A scan started more reads through the leader than the limit on operations had room for.
+#[test]
+fn a_scan_keeps_to_the_limit_on_operations() {
+    run_clean(with(StrongScenario::Any)(500_006));
+}
+
 #[test]
 fn an_update_that_is_applied_twice_is_detected() {
     let outcome = assert_detected("linearizability", |seed| SimConfig {

@@ -12,6 +12,7 @@ use crate::shard::common::Next;
 use crate::shard::coordinator::scan::PAGE_BYTES;
 use crate::shard::in_flight::{ChildResult, InFlight};
 use crate::shard::store::overlay::Merged;
+use crate::shard::strong::Parent;
 use crate::shard::{Common, Effect, Page, StoreError};
 use crate::{KeyRange, KeyspaceId, Op, Record, StoredKey};
 
@@ -113,7 +114,7 @@ impl Purge {
             && let Some(key) = self.expired.pop()
         {
             self.expiring += 1;
-            common.settle(self.op, &key, deadline);
+            common.settle(Parent::Purge(self.op), &key, deadline);
         }
         if self.expiring == 0 {
             self.end(common);

@@ -340,7 +340,7 @@ impl InFlight for Round {
         if let Some(error) = common.log.failure().cloned() {
             return self.decline(common, &error.to_string());
         }
-        if let Some((stored, _)) = common.newest_or_wait(&self.key, || Waiter::Operation(op), false)
+        if let Some((stored, _)) = common.newest_or_wait(&self.key, || Waiter::Operation(op), true)
         {
             self.evaluate(common, stored);
         }

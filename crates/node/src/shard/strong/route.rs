@@ -30,6 +30,7 @@ const MAX_ROUNDS: u8 = 5;
 pub(in crate::shard) struct Route {
     op: Op,
     call: Call,
+    pub(in crate::shard) is_background: bool,
     started_at: Duration,
     stage: Stage,
     /// The nodes that have declined the command in this round, and the last one's reason.
@@ -60,6 +61,7 @@ impl Route {
         Self {
             op: Op::UNNAMED,
             call,
+            is_background: false,
             started_at: now,
             stage: Stage::Searching,
             declined: Vec::new(),

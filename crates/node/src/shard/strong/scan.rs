@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
+use super::Parent;
 use crate::shard::Page;
 use crate::shard::common::{Common, Origin};
 use crate::shard::coordinator::scan::{PageLimits, merge_pages};
@@ -65,6 +66,15 @@ impl SettlePage {
         Self { origin, place, limits, replicas, deadline, page, unsettled }
     }
 
+    /// Ends the page early, so that it needs no more operations than the shard has `room` for.
+    pub(in crate::shard) fn fit(&mut self, room: usize) {
+        if let Some(first_left) = self.unsettled.get(room.max(1)).cloned() {
+            self.unsettled.retain(|key| *key < first_left);
+            self.page.rows.retain(|(key, _)| *key < first_left);
+            self.page.more = true;
+        }
+    }
+
     fn finish_if_settled(&mut self, common: &mut Common) {
         if self.unsettled.is_empty() {
             // Only a committed write ends a value, so none counts as expired.
@@ -86,7 +96,7 @@ impl SettlePage {
 impl InFlight for SettlePage {
     fn on_start(&mut self, common: &mut Common, op: Op) {
         for key in &self.unsettled {
-            common.settle(op, key, self.deadline);
+            common.settle(Parent::Scan(op), key, self.deadline);
         }
         self.finish_if_settled(common);
     }
