@@ -130,12 +130,12 @@ fn many_keys_match_the_model() {
     seeds(100, 104, 8_000, 2_000);
 }
 
-/// Slow tests: skipped by `cargo test`, run by `cargo xtask ci`.
-mod long {
+/// Slow tests: skipped by `cargo test`, run by `cargo xtask acceptance`.
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_million_operations_match_the_model() {
         seeds(1_000, 1_009, 100_000, 5_000);
     }
