@@ -16,7 +16,7 @@ impl Cluster {
     }
 
     /// Waits until `node` sees no pending partition moves, and `data_nodes` nodes that hold data.
-    fn wait_until_rebalanced(&self, node: &str, data_nodes: usize) {
+    pub(crate) fn wait_until_rebalanced(&self, node: &str, data_nodes: usize) {
         let (mut left, mut is_done) = (usize::MAX, false);
         while !is_done {
             // The timeout applies to each step of progress, not to the whole rebalancing.

@@ -97,7 +97,7 @@ mod acceptance {
             load.connect(&cluster, &members);
             load.wait_for_progress(&format!("{node} is joining"));
         }
-        cluster.wait_until_up(5);
+        cluster.wait_until_rebalanced(members[0], 5);
 
         let leaving = replicas(&cluster, "n4").remove(0);
         members.retain(|member| *member != leaving);

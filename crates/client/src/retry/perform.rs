@@ -41,6 +41,9 @@ const SESSION_ACCEPT_TIMEOUT: Duration = Duration::from_millis(500);
 /// over seconds, during which a failure may be detected or fixed.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(25);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// A write to a `strong` keyspace ends after this many indeterminate retries. They all reach the
+/// same leader, and once its receipts are gone, waiting does not bring them back.
+const MAX_UNRESOLVED: u8 = 3;
 
 /// Performs one operation, with retries, within `timeout`. The response type matches the operation.
 pub(crate) async fn perform(
@@ -59,7 +62,7 @@ pub(crate) async fn perform(
     let (mut is_first_round, mut overloaded) = (true, false);
     let mut next = candidates.next();
     let mut left = timeout;
-    let mut first_asked = None;
+    let (mut first_asked, mut unresolved) = (None, 0);
     let mut opening = Opening::default();
     core.budget.earn();
     loop {
@@ -101,12 +104,15 @@ pub(crate) async fn perform(
         if matches!((target, &error), (Target::Leader(_), Error::Rejected { .. })) {
             node.avoid();
         }
+        let is_unresolved = matches!(error, Error::Indeterminate { .. }) && age_ms.is_some();
+        unresolved += u8::from(is_strong && is_unresolved && again == RetryAction::Elsewhere);
         if age_ms.is_none() {
             first_asked = process;
         }
         failures.add(error);
         left = deadline.saturating_duration_since(Instant::now());
-        if again == RetryAction::Never || failures.is_denied() || left.is_zero() {
+        let is_final = again == RetryAction::Never || unresolved == MAX_UNRESOLVED;
+        if is_final || failures.is_denied() || left.is_zero() {
             return Err(failures.into_error());
         }
         if let RetryAction::AfterWait(wait) = again {

@@ -189,3 +189,11 @@ async fn updates_avoid_a_node_that_rejects_them() {
     }
     assert!(starting.log().count() < 100, "{} rejections", starting.log().count());
 }
+
+#[tokio::test]
+async fn an_update_that_the_leader_cannot_resolve_ends_before_its_timeout() {
+    let node = Fake::start(|_| error(Kind::Indeterminate)).await;
+    let error = client(&[&node]).increment("n", 1).await.unwrap_err();
+    assert!(matches!(error, Error::Indeterminate { .. }), "{error}");
+    assert_eq!(node.log().count(), 4);
+}
