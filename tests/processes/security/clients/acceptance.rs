@@ -73,7 +73,14 @@ fn an_open_cluster_is_secured_under_load_and_then_reveals_no_value() {
     assert!(before.contains(Port::Client, VALUE) && before.contains(Port::Peer, VALUE));
 
     let restarts = Verify::start(&cluster, "restarts", &open);
+    // A restarting node rejects its own clients, with or without TLS. No other client may notice.
+    let mut bystanders: Option<Verify> = None;
     for (index, proxy) in proxies.iter().enumerate() {
+        let others: Vec<&str> =
+            proxies.iter().filter(|it| *it != proxy).map(String::as_str).collect();
+        let next =
+            Verify::start(&cluster, &format!("others{index}"), &format!("-e {}", others.join(",")));
+        assert_eq!(bystanders.replace(next).map_or(0, Verify::stop), 0);
         let node = &mut cluster.nodes[index];
         node.process().signal(Signal::TERM);
         assert!(node.process().wait().success());
@@ -90,8 +97,8 @@ fn an_open_cluster_is_secured_under_load_and_then_reveals_no_value() {
         status.contains(r#""peers_need_tls":true"#).then_some(())
     });
     let anonymous = Verify::start(&cluster, "anonymous", &open);
-    let errors = restarts.stop();
-    assert!(errors <= 3 * CLIENTS, "{errors} errors: more than were in flight at the restarts");
+    assert_eq!(bystanders.map(Verify::stop), Some(0));
+    restarts.stop();
 
     let tls = format!("{open} --tls-ca {}", secrets.ca);
     let create = |name: &str, rights: &str| {
