@@ -23,10 +23,13 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-paxos", &[]),
     ("kvorum-checkpoint", &[]),
     ("kvorum-register", &[]),
+    ("kvorum-redis", &[]),
     ("kvorum-auth", &[]),
     ("kvorum-tls", &[]),
     ("kvorum-history", &[]),
     ("kvorum-lsm", &[]),
+    // Lua scripts, which call Redis commands.
+    ("kvorum-script", &["kvorum-redis"]),
     // Text file encodings and compression.
     ("kvorum-textfile", &[]),
     // Plain protobuf types; conversions live in the I/O layers.
@@ -67,6 +70,8 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-paxos",
             "kvorum-auth",
             "kvorum-tls",
+            "kvorum-redis",
+            "kvorum-script",
         ],
     ),
     // `quorum` provides `Level`, so that consistency levels are parsed and printed in one place.
@@ -81,7 +86,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ),
     // Dump files, bulk operations on a cluster, and the autoscaling policy.
     ("kvorum-dump", &["kvorum-textfile"]),
-    ("kvorum-bulk", &["kvorum-client", "kvorum-dump"]),
+    ("kvorum-bulk", &["kvorum-client", "kvorum-dump", "kvorum-redis"]),
     ("kvorum-autoscale", &["kvorum-client"]),
     // The programs.
     ("kvnode", &["kvorum-server", "kvorum-cli", "kvorum-devcluster"]),

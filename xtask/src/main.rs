@@ -58,7 +58,7 @@ enum Task {
 
 /// The publishable crates without workspace dependencies, which build from their package before any
 /// other crate is published.
-const STANDALONE: [&str; 14] = [
+const STANDALONE: [&str; 15] = [
     "kvorum-ring",
     "kvorum-vclock",
     "kvorum-quorum",
@@ -70,6 +70,7 @@ const STANDALONE: [&str; 14] = [
     "kvorum-paxos",
     "kvorum-checkpoint",
     "kvorum-register",
+    "kvorum-redis",
     "kvorum-auth",
     "kvorum-tls",
     "kvorum-textfile",

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-const PURE: [&str; 13] = [
+const PURE: [&str; 14] = [
     "ring",
     "vclock",
     "quorum",
@@ -15,6 +15,7 @@ const PURE: [&str; 13] = [
     "paxos",
     "checkpoint",
     "register",
+    "redis",
     "auth",
     "history",
     "node",

@@ -1,0 +1,122 @@
+//! Replies and errors, independent of the protocol version.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+
+/// The reply to a command. [`resp::encode`](crate::resp::encode) writes it in either version of the
+/// protocol.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Reply {
+    /// A short status, such as `OK`.
+    Status(Cow<'static, str>),
+    /// An error.
+    Error(Error),
+    /// An integer.
+    Integer(i64),
+    /// A binary string.
+    Bulk(Bytes),
+    /// A missing string.
+    Null,
+    /// A missing array. RESP3 does not distinguish it from [`Reply::Null`].
+    NullArray,
+    /// A floating-point number; a string in RESP2.
+    Double(f64),
+    /// A truth value; 1 or 0 in RESP2.
+    Bool(bool),
+    /// Text for people to read; a string in RESP2.
+    Text(Bytes),
+    /// An array.
+    Array(Vec<Reply>),
+    /// A set; an array in RESP2.
+    Set(Vec<Reply>),
+    /// A map; a flat array in RESP2.
+    Map(Vec<(Reply, Reply)>),
+    /// An array of pairs, such as members and scores; a flat array in RESP2.
+    Pairs(Vec<(Reply, Reply)>),
+    /// A message outside the order of requests; an array in RESP2.
+    Push(Vec<Reply>),
+}
+
+impl Reply {
+    /// The status `OK`.
+    pub const OK: Self = Self::Status(Cow::Borrowed("OK"));
+
+    /// A binary string.
+    pub fn bulk(bytes: impl Into<Bytes>) -> Self {
+        Self::Bulk(bytes.into())
+    }
+
+    /// A count or a length.
+    #[must_use]
+    pub fn count(count: usize) -> Self {
+        Self::Integer(i64::try_from(count).unwrap_or(i64::MAX))
+    }
+}
+
+impl From<Error> for Reply {
+    fn from(error: Error) -> Self {
+        Self::Error(error)
+    }
+}
+
+impl From<Result<Self, Error>> for Reply {
+    fn from(result: Result<Self, Error>) -> Self {
+        result.unwrap_or_else(Self::Error)
+    }
+}
+
+impl From<Option<Bytes>> for Reply {
+    fn from(bytes: Option<Bytes>) -> Self {
+        bytes.map_or(Self::Null, Self::Bulk)
+    }
+}
+
+/// An error reply. Its first word is a code that clients act on, such as `ERR` or `WRONGTYPE`.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Error(Cow<'static, str>);
+
+impl Error {
+    /// The key holds another type.
+    pub const WRONG_TYPE: Self =
+        Self::fixed("WRONGTYPE Operation against a key holding the wrong kind of value");
+    /// The options are unknown, or contradict each other.
+    pub const SYNTAX: Self = Self::fixed("ERR syntax error");
+    /// An argument or a value is not a 64-bit integer.
+    pub const NOT_AN_INTEGER: Self = Self::fixed("ERR value is not an integer or out of range");
+    /// An argument or a value is not a floating-point number.
+    pub const NOT_A_FLOAT: Self = Self::fixed("ERR value is not a valid float");
+    /// The key does not exist.
+    pub const NO_SUCH_KEY: Self = Self::fixed("ERR no such key");
+
+    /// An error with this text, which starts with its code.
+    pub fn new(text: impl Into<String>) -> Self {
+        Self(Cow::Owned(text.into()))
+    }
+
+    /// The same, for a constant.
+    #[must_use]
+    pub const fn fixed(text: &'static str) -> Self {
+        Self(Cow::Borrowed(text))
+    }
+
+    /// The error for a command with too few or too many arguments.
+    #[must_use]
+    pub fn arity(command: &str) -> Self {
+        Self::new(format!("ERR wrong number of arguments for '{command}' command"))
+    }
+
+    /// The whole text, with the code.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// The first word.
+    #[must_use]
+    pub fn code(&self) -> &str {
+        self.0.split(' ').next().unwrap_or_default()
+    }
+}

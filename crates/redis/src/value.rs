@@ -1,0 +1,73 @@
+//! What a key holds.
+
+use bytes::Bytes;
+
+/// The type of a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum Kind {
+    /// A binary string, which is stored as it is.
+    String = 0,
+    /// A map from fields to strings.
+    Hash = 1,
+    /// A sequence of strings.
+    List = 2,
+    /// A set of strings.
+    Set = 3,
+    /// A set of strings that are ordered by their scores.
+    SortedSet = 4,
+}
+
+impl Kind {
+    const ALL: [Self; 5] = [Self::String, Self::Hash, Self::List, Self::Set, Self::SortedSet];
+
+    /// The number that is stored with a value. It never changes.
+    #[must_use]
+    pub fn tag(self) -> u8 {
+        self as u8
+    }
+
+    /// The type with this [`tag`](Self::tag).
+    #[must_use]
+    pub fn from_tag(tag: u8) -> Option<Self> {
+        Self::ALL.get(usize::from(tag)).copied()
+    }
+
+    /// The name that `TYPE` returns.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::String => "string",
+            Self::Hash => "hash",
+            Self::List => "list",
+            Self::Set => "set",
+            Self::SortedSet => "zset",
+        }
+    }
+
+    /// The type with this [`name`](Self::name), in any case.
+    #[must_use]
+    pub fn from_name(name: &[u8]) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| name.eq_ignore_ascii_case(kind.name().as_bytes()))
+    }
+}
+
+/// A key's value and expiry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Entry {
+    /// The type of the value.
+    pub kind: Kind,
+    /// The string, or the encoded collection.
+    pub bytes: Bytes,
+    /// When the key expires, in milliseconds since the Unix epoch.
+    pub expires_at_ms: Option<u64>,
+}
+
+impl Entry {
+    /// Creates an entry.
+    #[must_use]
+    pub fn new(kind: Kind, bytes: Bytes, expires_at_ms: Option<u64>) -> Self {
+        Self { kind, bytes, expires_at_ms }
+    }
+}
