@@ -9,6 +9,7 @@ mod cluster;
 mod faults;
 mod harness;
 mod observability;
+mod redis;
 mod replication;
 mod resources;
 mod security;

@@ -15,6 +15,9 @@ use super::{Network, Process, binary, wait_for};
 /// The clusters in `tests/released` have their addresses stored in their data.
 const RELEASED_PORTS: std::ops::Range<u16> = 19_700..19_900;
 
+/// The flags of a node that serves the Redis protocol. Each node gets a free port of its own.
+pub(crate) const REDIS: [&str; 2] = ["--redis-listen", "127.0.0.1:0"];
+
 /// A free port below the ephemeral range, so that no outgoing connection takes it while a node
 /// restarts.
 pub(crate) fn free_port() -> u16 {
@@ -34,6 +37,8 @@ pub(crate) struct Node {
     pub(crate) client: String,
     pub(crate) http: String,
     pub(crate) peer: String,
+    /// Empty unless the flags include [`REDIS`].
+    pub(crate) redis: String,
     /// The address that other nodes connect to: the peer port, or its proxy.
     pub(super) advertised: String,
     network: Option<Arc<Network>>,
@@ -89,7 +94,12 @@ impl Node {
 
     fn new(directory: &Path, data: PathBuf, name: &str, flags: &[&str]) -> Self {
         let [client, peer, http] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
-        let flags = flags.iter().map(ToString::to_string).collect();
+        let mut flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
+        let mut redis = String::new();
+        if let Some(at) = flags.windows(2).position(|pair| pair == REDIS) {
+            redis = format!("127.0.0.1:{}", free_port());
+            flags[at + 1].clone_from(&redis);
+        }
         let (name, directory, advertised) = (name.to_owned(), directory.to_owned(), peer.clone());
         let (variables, process, network) = (Vec::new(), None, None);
         Self {
@@ -97,6 +107,7 @@ impl Node {
             client,
             http,
             peer,
+            redis,
             advertised,
             network,
             directory,
@@ -155,6 +166,9 @@ impl Node {
         };
         assert_eq!(field("name"), self.name);
         (self.client, self.peer, self.http) = (field("client"), field("peer"), field("http"));
+        if !self.redis.is_empty() {
+            assert_eq!(field("redis"), self.redis);
+        }
     }
 
     /// The data directory.

@@ -1,0 +1,16 @@
+//! The Redis protocol, through stock clients and a raw one.
+
+#![allow(dead_code, unused_imports, reason = "until all tests use the harness")]
+
+mod connections;
+mod differential;
+mod failover;
+mod haproxy;
+mod harness;
+mod import;
+mod keys;
+mod pipelines;
+mod scripts;
+mod security;
+mod server;
+mod transactions;

@@ -1,0 +1,44 @@
+//! Clusters with a Redis port, clients for it, and a real Redis to compare with.
+
+mod raw;
+mod real;
+mod value;
+
+use std::process::Command;
+
+pub(crate) use raw::{Raw, request};
+pub(crate) use real::RedisServer;
+pub(crate) use value::Value;
+
+use crate::harness::{Cluster, REDIS, WAIT_TIMEOUT, missing};
+
+/// Starts a cluster whose nodes serve the Redis protocol. It has few partitions unless `flags` set
+/// their number, since each needs an election and a scan visits them all.
+pub(crate) fn start(nodes: usize, flags: &[&str]) -> Cluster {
+    let partitions =
+        if flags.contains(&"--partitions") { &[][..] } else { &["--partitions", "16"] };
+    Cluster::start(nodes, &[&REDIS, partitions, flags].concat())
+}
+
+/// A connection of the `redis` crate, with its defaults.
+pub(crate) fn stock(address: &str) -> ::redis::Connection {
+    stock_url(&format!("redis://{address}"))
+}
+
+/// Like [`stock`], for a URL that may name a user, a database or the protocol.
+pub(crate) fn stock_url(url: &str) -> ::redis::Connection {
+    let client = ::redis::Client::open(url).unwrap();
+    let connection = client.get_connection_with_timeout(WAIT_TIMEOUT).unwrap();
+    connection.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+    connection.set_write_timeout(Some(WAIT_TIMEOUT)).unwrap();
+    connection
+}
+
+/// Whether a program is installed. If not, the test is reported as skipped.
+pub(crate) fn has_tool(name: &str) -> bool {
+    let is_installed = Command::new(name).arg("-v").output().is_ok();
+    if !is_installed {
+        missing(name);
+    }
+    is_installed
+}

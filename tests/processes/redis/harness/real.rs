@@ -1,0 +1,40 @@
+//! A real `redis-server`, without persistence.
+
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use super::has_tool;
+use crate::harness::{Process, free_port, wait_for};
+
+/// The process is killed when this is dropped.
+pub(crate) struct RedisServer {
+    pub(crate) address: String,
+    _process: Process,
+    _directory: TempDir,
+}
+
+impl RedisServer {
+    /// Returns `None`, and reports the test as skipped, if Redis is not installed.
+    pub(crate) fn start() -> Option<Self> {
+        Self::start_with(&[])
+    }
+
+    /// Like [`Self::start`], with additional flags.
+    pub(crate) fn start_with(flags: &[&str]) -> Option<Self> {
+        if !has_tool("redis-server") {
+            return None;
+        }
+        let (directory, port) = (tempfile::tempdir().unwrap(), free_port().to_string());
+        let mut command = Command::new("redis-server");
+        command.args(["--bind", "127.0.0.1", "--port", &port, "--save", ""]).args(flags);
+        command.current_dir(directory.path());
+        let process = Process::start("redis-server", command);
+        let address = format!("127.0.0.1:{port}");
+        wait_for("redis-server listens", || {
+            assert_eq!(process.ended(), None, "redis-server has exited");
+            std::net::TcpStream::connect(&address).ok()
+        });
+        Some(Self { address, _process: process, _directory: directory })
+    }
+}
