@@ -4,17 +4,19 @@
 //! read-modify-write: submit [`Update::into_operation`], and pass the response to
 //! [`Updated::from_response`]. `docs/internals/strong.md` explains the protocol.
 
+mod call;
 pub(crate) mod command;
 #[cfg(test)]
 mod tests;
 mod truncation;
 pub(crate) mod update;
 
+pub use call::{CALL_PROTOCOL, CallInput, Evaluation, Evaluator, MAX_CALL_BYTES, MAX_OUTPUT_BYTES};
 pub use command::{Updated, is_update};
 pub use kvorum_register::Ballot;
 #[doc(hidden)]
 pub use kvorum_register::Mutant as StrongMutant;
-pub use update::{Condition, Expiry, Update};
+pub use update::{Condition, Entry, Expiry, Update};
 
 /// The first peer protocol with strong keyspaces.
 pub const STRONG_PROTOCOL: u32 = 11;

@@ -53,7 +53,7 @@ pub fn wrong_cluster(actual: &str, expected: &str) -> String {
 }
 
 /// The supported peer protocol versions. A cluster uses the newest one that all members support.
-pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=11;
+pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=12;
 
 #[cfg(test)]
 mod tests {

@@ -34,6 +34,7 @@ pub struct View {
     waiting_for: Option<(usize, usize)>,
     fitness: Fitness,
     gc: Option<GcTimes>,
+    protocol: u32,
 }
 
 /// The member attributes that request handling needs.
@@ -148,6 +149,7 @@ impl View {
             waiting_for,
             fitness,
             gc: None,
+            protocol: 0,
         }
     }
 
@@ -161,6 +163,7 @@ impl View {
             && self.waiting_for == other.waiting_for
             && self.fitness == other.fitness
             && self.gc == other.gc
+            && self.protocol == other.protocol
     }
 
     /// Whether both views have the same layout.
@@ -189,6 +192,19 @@ impl View {
     pub fn with_gc(mut self, gc: Option<GcTimes>) -> Self {
         self.gc = gc;
         self
+    }
+
+    /// Sets the peer protocol that the cluster uses.
+    #[must_use]
+    pub fn with_protocol(mut self, protocol: u32) -> Self {
+        self.protocol = protocol;
+        self
+    }
+
+    /// The peer protocol that the cluster uses; 0 until this node has joined one.
+    #[must_use]
+    pub fn protocol(&self) -> u32 {
+        self.protocol
     }
 
     /// The times of garbage collection, once all members support it.

@@ -39,7 +39,8 @@ impl Publisher {
         }
         let view = build_view(topo, cx.cluster(), identity)
             .with_fitness(identity.fitness(topo, clock))
-            .with_gc(gc);
+            .with_gc(gc)
+            .with_protocol(topo.current().map_or(0, |current| current.protocol));
         if self.published.as_deref().is_none_or(|published| !published.same_as(&view)) {
             let view = Arc::new(view);
             self.published = Some(Arc::clone(&view));

@@ -234,7 +234,14 @@ impl Record {
         let Some(Version { dot, value, expires_at_ms }) = self.versions().next() else {
             unreachable!("an lww record has one version")
         };
-        Self::lww(dot, value.map(|_| &[][..]), expires_at_ms)
+        match (self.ballot(), self.tag()) {
+            (Some(ballot), tag @ 1..) => {
+                let entry =
+                    value.map(|_| crate::strong::Entry::new(Bytes::new(), tag, expires_at_ms));
+                Self::strong(ballot, &History::default(), dot.time, entry.as_ref())
+            }
+            _ => Self::lww(dot, value.map(|_| &[][..]), expires_at_ms),
+        }
     }
 
     /// A copy in which each value that has expired by `unix_ms` is a tombstone; `None` if there is

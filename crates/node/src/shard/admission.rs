@@ -104,7 +104,7 @@ impl Common {
     }
 
     /// The maximum entry size of a keyspace: key plus value.
-    fn pair_bytes(&self, keyspace: KeyspaceId) -> usize {
+    pub(super) fn pair_bytes(&self, keyspace: KeyspaceId) -> usize {
         let cluster = self.view.layout.as_ref().map_or(DEFAULT_PAIR_BYTES, |it| it.pair_bytes());
         self.view.catalog.pair_bytes(keyspace).unwrap_or(cluster) as usize
     }

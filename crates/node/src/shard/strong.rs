@@ -38,7 +38,7 @@ use super::common::{Next, Origin};
 use super::in_flight::{ChildResult, Pending};
 use super::{Common, Shard};
 use crate::strong::command::{Command, Outcome};
-use crate::strong::{StrongMutant, is_update};
+use crate::strong::{CALL_PROTOCOL, Evaluator, MAX_CALL_BYTES, StrongMutant, Update, is_update};
 use crate::{
     Attempt, Consistency, Failure, FailureKind, GcMutant, KeyspaceId, Op, Operation,
     PAIR_BYTES_RANGE, Request, Response, StoredKey,
@@ -58,6 +58,7 @@ pub(super) struct Strong {
     partitions: partitions::Partitions,
     suspects: probe::Suspects,
     retries: retries::Retries,
+    evaluator: Option<Evaluator>,
     mutant: Option<StrongMutant>,
 }
 
@@ -107,6 +108,11 @@ impl Call {
 }
 
 impl Shard {
+    /// Sets the function that evaluates [`Update::Call`]. All nodes must use the same one.
+    pub fn set_evaluator(&mut self, evaluator: Evaluator) {
+        self.common.strong.evaluator = Some(evaluator);
+    }
+
     /// Switches off one rule of strong keyspaces in a new shard. Only for simulations.
     #[doc(hidden)]
     pub fn mutate_strong(&mut self, mutant: StrongMutant) {
@@ -170,8 +176,26 @@ impl Common {
         let ((command, hops), key) = (Command::from_operation(operation))
             .zip(operation.key().cloned())
             .ok_or_else(|| invalid("a strong keyspace takes no causal context; omit it"))?;
-        if command.update().is_some_and(|it| it.bytes() > 2 * *PAIR_BYTES_RANGE.end() as usize) {
-            return Err(invalid("the expected value exceeds 1 MiB; compare the version instead"));
+        match command.update() {
+            Some(Update::Call { .. } | Update::SetTyped { .. })
+                if !matches!(origin, Origin::Peer(_)) && self.view.protocol() < CALL_PROTOCOL =>
+            {
+                let why = format!(
+                    "Redis commands and typed values need peer protocol {CALL_PROTOCOL}: upgrade \
+                     all nodes first"
+                );
+                return Err(Failure::new(FailureKind::Precondition, why));
+            }
+            Some(Update::Call { call, .. }) if call.len() > MAX_CALL_BYTES => {
+                return Err(invalid("the commands for one key exceed 2 MiB; split them"));
+            }
+            Some(Update::Call { .. }) | None => {}
+            Some(update) if update.bytes() > 2 * *PAIR_BYTES_RANGE.end() as usize => {
+                return Err(invalid(
+                    "the expected value exceeds 1 MiB; compare the version instead",
+                ));
+            }
+            Some(_) => {}
         }
         let respond = match operation {
             Operation::Get { .. } => Outcome::into_value,

@@ -5,6 +5,7 @@
 //! ```text
 //! command:    0xf5 | hops | kind | operand
 //! condition:  0 always, 1 absent, 2 and the value, 3 and the version (8, BE)
+//! call:       flags (1 needs space, 2 anchored) | storage id (4, BE) | version (8, BE) | call
 //! outcome:    status | version (8, BE) | expiry (8, BE; 0 for none) | output
 //! ```
 
@@ -19,6 +20,8 @@ use crate::{
 
 /// No causal context starts with this byte.
 const MARKER: u8 = 0xf5;
+const NEEDS_SPACE: u8 = 1;
+const ANCHORED: u8 = 2;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Command {
@@ -27,12 +30,24 @@ pub(crate) enum Command {
     /// A read for which the replicas' votes did not suffice.
     ReadAtLeader,
     Update(Update),
+    /// A call, after the node that received it has anchored it.
+    Anchored(Update, Anchor),
     /// Commits the key, to find out whether a deposed leader's proposal took effect. The status is
     /// `Applied` if it did, and `ConditionUnmet` if it never will.
     Resolve {
         storage_id: KeyspaceId,
         proposal: Ballot,
     },
+}
+
+/// What was known of a key before a call's first attempt. It tells a leader where the receipt of an
+/// earlier attempt would be, without relying on clocks.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Anchor {
+    /// No attempt runs under another storage id, so no truncation hides a receipt.
+    pub(crate) storage_id: KeyspaceId,
+    /// A committed version of the key, or `Timestamp::MIN`. Any receipt has a higher one.
+    pub(crate) version: Timestamp,
 }
 
 /// The result of a command.
@@ -59,7 +74,7 @@ pub struct Updated {
     pub version: u64,
     /// The expiry of that version, in milliseconds since the Unix epoch.
     pub expires_at_ms: Option<u64>,
-    /// What an applied update returned.
+    /// What an applied update, or any call, returned.
     pub output: Bytes,
     /// If the update was not applied: the current value. For a retry, that may be a later one than
     /// the condition was checked against.
@@ -120,7 +135,12 @@ impl Updated {
 impl Command {
     /// The operation for the next node. `hops` counts the nodes that have forwarded it.
     pub(crate) fn to_operation(&self, key: Bytes, attempt: Option<Attempt>, hops: u8) -> Operation {
-        let mut context = vec![MARKER, hops];
+        let call_bytes = match self.update() {
+            Some(Update::Call { call, .. }) => call.len(),
+            _ => 0,
+        };
+        let mut context = Vec::with_capacity(16 + call_bytes);
+        context.extend([MARKER, hops]);
         let (mut value, mut lifetime) = (Bytes::new(), Expiry::Ttl(None));
         match self {
             Self::Read => context.push(0),
@@ -130,19 +150,8 @@ impl Command {
                 context.put_u32(storage_id.0);
                 proposal.encode(&mut context);
             }
-            Self::Update(Update::Set { condition, value: new, expiry }) => {
-                context.push(3);
-                put_condition(&mut context, condition);
-                (value, lifetime) = (new.clone(), *expiry);
-            }
-            Self::Update(Update::Delete { condition }) => {
-                context.push(4);
-                put_condition(&mut context, condition);
-            }
-            Self::Update(Update::Increment { amount, expiry }) => {
-                context.push(5);
-                context.put_i64(*amount);
-                lifetime = *expiry;
+            Self::Update(update) | Self::Anchored(update, _) => {
+                (value, lifetime) = put_update(&mut context, update, self.anchor());
             }
         }
         let (ttl_ms, expires_at_ms) = match lifetime {
@@ -177,9 +186,9 @@ impl Command {
             }
             Operation::Scan(_) | Operation::Why { .. } => return None,
         };
-        let set = |condition| Self::Update(Update::Set { condition, value, expiry });
+        let set = |condition, value| Self::Update(Update::Set { condition, value, expiry });
         if context.is_empty() {
-            return Some((set(Condition::Always), 0));
+            return Some((set(Condition::Always, value), 0));
         }
         let [MARKER, hops, kind] = *context.first_chunk()? else { return None };
         context.advance(3);
@@ -190,17 +199,77 @@ impl Command {
                 let storage_id = KeyspaceId(context.try_get_u32().ok()?);
                 Self::Resolve { storage_id, proposal: Ballot::decode(&mut &context[..])? }
             }
-            3 => set(condition(context)?),
+            3 => set(condition(context)?, value),
             4 => Self::Update(Update::Delete { condition: condition(context)? }),
             5 => Self::Update(Update::Increment { amount: context.try_get_i64().ok()?, expiry }),
+            6 => {
+                let tag = context.try_get_u8().ok()?;
+                Self::Update(Update::SetTyped {
+                    condition: condition(context)?,
+                    value,
+                    tag,
+                    expiry,
+                })
+            }
+            7 => {
+                let flags = context.try_get_u8().ok()?;
+                let storage_id = KeyspaceId(context.try_get_u32().ok()?);
+                let version = Timestamp::from_bits(context.try_get_u64().ok()?);
+                let call = Update::Call { call: context, needs_space: flags & NEEDS_SPACE != 0 };
+                match flags & ANCHORED {
+                    0 => Self::Update(call),
+                    _ => Self::Anchored(call, Anchor { storage_id, version }),
+                }
+            }
             _ => return None,
         };
         Some((command, hops))
     }
 
     pub(crate) fn update(&self) -> Option<&Update> {
-        if let Self::Update(update) = self { Some(update) } else { None }
+        if let Self::Update(update) | Self::Anchored(update, _) = self {
+            Some(update)
+        } else {
+            None
+        }
     }
+
+    pub(crate) fn anchor(&self) -> Option<Anchor> {
+        if let Self::Anchored(_, anchor) = self { Some(*anchor) } else { None }
+    }
+}
+
+/// Encodes an update, and returns the parts that travel in the put's own fields.
+fn put_update(out: &mut Vec<u8>, update: &Update, anchor: Option<Anchor>) -> (Bytes, Expiry) {
+    match update {
+        Update::Set { condition, value, expiry } => {
+            out.push(3);
+            put_condition(out, condition);
+            return (value.clone(), *expiry);
+        }
+        Update::Delete { condition } => {
+            out.push(4);
+            put_condition(out, condition);
+        }
+        Update::Increment { amount, expiry } => {
+            out.push(5);
+            out.put_i64(*amount);
+            return (Bytes::new(), *expiry);
+        }
+        Update::SetTyped { condition, value, tag, expiry } => {
+            out.extend([6, *tag]);
+            put_condition(out, condition);
+            return (value.clone(), *expiry);
+        }
+        Update::Call { call, needs_space } => {
+            let flags = if *needs_space { NEEDS_SPACE } else { 0 };
+            out.extend([7, flags | anchor.map_or(0, |_| ANCHORED)]);
+            out.put_u32(anchor.map_or(0, |it| it.storage_id.0));
+            out.put_u64(anchor.map_or(0, |it| it.version.to_bits()));
+            out.put_slice(call);
+        }
+    }
+    (Bytes::new(), Expiry::Ttl(None))
 }
 
 fn put_condition(out: &mut Vec<u8>, condition: &Condition) {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use kvorum_register::{Ballot, Term};
 use kvorum_vclock::Timestamp;
 
-use super::command::{Command, Outcome, dot_of};
+use super::command::{Anchor, Command, Outcome, dot_of};
 use super::update::{Decision, Entry, Environment, PLAIN, Status};
 use super::{Condition, Expiry, Update, Updated, is_update};
 use crate::{Attempt, FailureKind, KeyspaceId, Operation, Record, Response};
@@ -35,9 +35,15 @@ fn commands() -> Vec<Command> {
     for condition in conditions() {
         let expiries = [Expiry::Ttl(None), Expiry::Ttl(Some(0)), Expiry::At(5)];
         updates.extend(expiries.map(|expiry| set(condition.clone(), expiry)));
+        let (value, expiry) = ("new".into(), Expiry::At(5));
+        updates.push(Update::SetTyped { condition: condition.clone(), value, tag: 4, expiry });
         updates.push(Update::Delete { condition });
     }
-    let others = [Command::Read, Command::ReadAtLeader, resolve];
+    let call = |needs_space| Update::Call { call: "call".into(), needs_space };
+    updates.extend([call(true), call(false)]);
+    let anchor = Anchor { storage_id: KeyspaceId(9), version: Timestamp::from_bits(7) };
+    let others =
+        [Command::Read, Command::ReadAtLeader, resolve, Command::Anchored(call(true), anchor)];
     updates.into_iter().map(Command::Update).chain(others).collect()
 }
 

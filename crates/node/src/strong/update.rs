@@ -28,6 +28,25 @@ pub enum Update {
         /// The expiry of a new key. An existing one keeps its own.
         expiry: Expiry,
     },
+    /// Stores a value with a type tag, if the condition holds.
+    SetTyped {
+        /// The condition.
+        condition: Condition,
+        /// The new value.
+        value: Bytes,
+        /// Its type.
+        tag: u8,
+        /// Its expiry, which replaces that of the current value.
+        expiry: Expiry,
+    },
+    /// Runs the shard's [`Evaluator`](super::Evaluator). Give each submission a new attempt id: the
+    /// node repeats the call where that is safe, and the caller must not.
+    Call {
+        /// The evaluator's input.
+        call: Bytes,
+        /// Whether it can do anything but delete. If not, it also runs on a full disk.
+        needs_space: bool,
+    },
 }
 
 /// What an update requires of the current value.
@@ -56,11 +75,14 @@ pub enum Expiry {
 
 /// The value of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Entry {
-    pub(crate) value: Bytes,
-    /// The type of the value; [`PLAIN`] for bytes.
-    pub(crate) tag: u8,
-    pub(crate) expires_at_ms: Option<u64>,
+#[non_exhaustive]
+pub struct Entry {
+    /// The value.
+    pub value: Bytes,
+    /// Its type; 0 for plain bytes. The node does not interpret other types.
+    pub tag: u8,
+    /// When it expires, in milliseconds since the Unix epoch.
+    pub expires_at_ms: Option<u64>,
 }
 
 pub(crate) const PLAIN: u8 = 0;
@@ -72,6 +94,8 @@ pub(crate) enum Decision {
     Change { next: Option<Entry>, output: Bytes },
     /// Changes nothing, for this reason.
     Keep(Status),
+    /// Changes nothing, and returns a call's output.
+    Return(Bytes),
 }
 
 /// The result of an update. Receipts store the number.
@@ -98,13 +122,15 @@ pub(crate) struct Environment {
 }
 
 impl Update {
-    /// Evaluates the update on the key's live value and its version.
+    /// Evaluates the update on the key's live value and its version. It must not be a call.
     pub(crate) fn apply(&self, current: Option<(&Entry, u64)>, given: Environment) -> Decision {
         let store = |value: &Bytes, expires_at_ms| {
             Some(Entry { value: value.clone(), tag: PLAIN, expires_at_ms })
         };
         match self {
-            Self::Set { condition, .. } | Self::Delete { condition }
+            Self::Set { condition, .. }
+            | Self::SetTyped { condition, .. }
+            | Self::Delete { condition }
                 if !condition.holds(current) =>
             {
                 Decision::Keep(Status::ConditionUnmet)
@@ -112,6 +138,11 @@ impl Update {
             Self::Set { value, expiry, .. } => {
                 Decision::Change { next: store(value, expiry.time_ms(given)), output: Bytes::new() }
             }
+            Self::SetTyped { value, tag, expiry, .. } => {
+                let next = Some(Entry::new(value.clone(), *tag, expiry.time_ms(given)));
+                Decision::Change { next, output: Bytes::new() }
+            }
+            Self::Call { .. } => unreachable!("the evaluator runs calls"),
             Self::Delete { .. } => Decision::Change { next: None, output: Bytes::new() },
             Self::Increment { amount, expiry } => {
                 let entry = current.map(|(entry, _)| entry);
@@ -133,10 +164,18 @@ impl Update {
         let expected =
             |it: &Condition| if let Condition::Value(value) = it { value.len() } else { 0 };
         match self {
-            Self::Set { condition, value, .. } => expected(condition) + value.len(),
+            Self::Set { condition, value, .. } | Self::SetTyped { condition, value, .. } => {
+                expected(condition) + value.len()
+            }
+            Self::Call { call, .. } => call.len(),
             Self::Delete { condition } => expected(condition),
             Self::Increment { .. } => 0,
         }
+    }
+
+    /// Whether the update can do anything but delete.
+    pub(crate) fn needs_space(&self) -> bool {
+        !matches!(self, Self::Delete { .. } | Self::Call { needs_space: false, .. })
     }
 }
 
@@ -166,6 +205,12 @@ impl Expiry {
 }
 
 impl Entry {
+    /// Creates an entry.
+    #[must_use]
+    pub fn new(value: Bytes, tag: u8, expires_at_ms: Option<u64>) -> Self {
+        Self { value, tag, expires_at_ms }
+    }
+
     /// The value as an integer, if it is exactly the decimal form of one.
     fn integer(&self) -> Option<i64> {
         let text = str::from_utf8(&self.value).ok().filter(|_| self.tag == PLAIN)?;

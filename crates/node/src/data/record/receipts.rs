@@ -15,6 +15,13 @@ use crate::strong::update::Status;
 /// The maximum number of receipts of retries. They are never evicted early, because the first
 /// attempt may still be on its way.
 const MAX_RETRIES: usize = 128;
+/// A hot key keeps the receipts of this many proposals' calls, which covers those whose responses
+/// a failed leader may not have sent.
+const PROPOSALS_KEPT: usize = 6;
+const MAX_FIRST_ATTEMPTS: usize = 1024;
+/// Larger outputs are kept only in records, the newest first, up to `LARGE_OUTPUTS_BYTES`.
+const SMALL_OUTPUT_BYTES: usize = 128;
+const LARGE_OUTPUTS_BYTES: usize = 16 << 10;
 const RETRY: u8 = 0x80;
 const PREFIX: usize = 8 + 8;
 const RECEIPT_BYTES: usize = 8 + 8 + 1 + 4;
@@ -26,6 +33,7 @@ pub(crate) struct Receipt {
     /// The version that the update wrote, or would have written.
     pub(crate) version: Timestamp,
     pub(crate) status: Status,
+    /// Empty if it was too large to keep.
     pub(crate) output: Bytes,
     /// Whether a retry ran the update.
     pub(crate) is_retry: bool,
@@ -38,6 +46,14 @@ pub(crate) struct Receipts {
     pub(crate) evicted: Timestamp,
     /// The version of the newest one that the record's leader does not have in memory either.
     pub(crate) lost: Timestamp,
+}
+
+impl Receipt {
+    /// The receipt with a copy of its output, or without it if that is large.
+    pub(crate) fn for_memory(self) -> Self {
+        let kept = if self.output.len() <= SMALL_OUTPUT_BYTES { &self.output[..] } else { &[] };
+        Self { output: Bytes::copy_from_slice(kept), ..self }
+    }
 }
 
 impl Receipts {
@@ -62,13 +78,33 @@ impl Receipts {
         self.evicted = self.evicted.max(self.lost);
     }
 
-    /// Removes and returns the oldest receipts of first attempts beyond the limit.
-    pub(crate) fn evict(&mut self) -> Vec<Receipt> {
-        let first_attempts = self.kept.iter().filter(|receipt| !receipt.is_retry).count();
-        let excess = first_attempts.saturating_sub(MAX_ATTEMPTS);
+    /// The number of receipts of first attempts.
+    pub(crate) fn first_attempts(&self) -> usize {
+        self.kept.iter().filter(|receipt| !receipt.is_retry).count()
+    }
+
+    /// Removes and returns the oldest receipts of first attempts beyond the limit, for a proposal
+    /// with this many `calls` on a record that had `before` of them. The limit rises with the size
+    /// of proposals, and falls slowly, because large and small ones alternate.
+    pub(crate) fn evict(&mut self, before: usize, calls: usize) -> Vec<Receipt> {
+        let limit = (PROPOSALS_KEPT * calls).max(before - before.div_ceil(16));
+        let excess =
+            self.first_attempts().saturating_sub(limit.clamp(MAX_ATTEMPTS, MAX_FIRST_ATTEMPTS));
         let evicted: Vec<_> = self.kept.extract_if(.., |it| !it.is_retry).take(excess).collect();
         self.evicted = evicted.iter().map(|it| it.version).fold(self.evicted, Timestamp::max);
         evicted
+    }
+
+    /// Empties the large outputs that there is no room for.
+    pub(crate) fn drop_large_outputs(&mut self) {
+        let mut room = LARGE_OUTPUTS_BYTES;
+        for receipt in self.kept.iter_mut().rev().filter(|it| it.output.len() > SMALL_OUTPUT_BYTES)
+        {
+            match room.checked_sub(receipt.output.len()) {
+                Some(left) => room = left,
+                None => receipt.output = Bytes::new(),
+            }
+        }
     }
 
     /// The length of the encoding, at most.

@@ -13,7 +13,7 @@ use kvorum_vclock::Timestamp;
 use super::receipts::Receipts;
 use super::{BadRecord, HEADER, LWW, RECORD_OVERHEAD, Record};
 use crate::strong::command::dot_of;
-use crate::strong::update::Entry;
+use crate::strong::update::{Entry, PLAIN};
 
 pub(super) const STRONG: u8 = 5;
 const PREFIX: usize = 1 + 4;
@@ -92,11 +92,25 @@ impl Record {
         Some(&header[..header.len() - rest.len()])
     }
 
-    /// The value of a strong record, even if it has expired.
-    pub(crate) fn entry(&self) -> Option<Entry> {
-        let (_, tag, ..) = split(self.header()?)?;
-        let version = self.versions().next()?;
-        Some(Entry { value: version.value?, tag, expires_at_ms: version.expires_at_ms })
+    /// The value of a strong or `lww` record, even if it has expired.
+    #[must_use]
+    pub fn entry(&self) -> Option<Entry> {
+        let version = self.versions().next().filter(|_| !self.is_causal())?;
+        Some(Entry { value: version.value?, tag: self.tag(), expires_at_ms: version.expires_at_ms })
+    }
+
+    /// The type tag of the value; 0 for plain bytes, and outside strong keyspaces.
+    #[must_use]
+    pub fn tag(&self) -> u8 {
+        let after_ballot =
+            |mut header: &[u8]| Ballot::decode(&mut header).and(header.first().copied());
+        self.header().and_then(after_ballot).unwrap_or(PLAIN)
+    }
+
+    /// The version of a strong record, as [`Condition::Version`](crate::strong::Condition) takes it.
+    #[must_use]
+    pub fn version(&self) -> u64 {
+        self.time().to_bits()
     }
 
     /// The history of a strong record.

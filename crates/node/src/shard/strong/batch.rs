@@ -9,8 +9,11 @@ use crate::data::record::{History, Receipt, Receipts};
 use crate::shard::{Common, READ_FIRST};
 use crate::strong::command::{Command, Outcome};
 use crate::strong::update::{Decision, Entry, Environment, Status};
-use crate::strong::{StrongMutant, Update};
+use crate::strong::{CallInput, Evaluation, StrongMutant, Update};
 use crate::{Failure, FailureKind, Record, StoredKey};
+
+/// A batch takes no more commands once its calls have handled this many bytes.
+const FULL_BYTES: usize = 8 << 20;
 
 /// The state of a key between two commands.
 #[derive(Debug)]
@@ -28,6 +31,11 @@ pub(super) struct Batch {
     must_write: bool,
     /// Whether the base is from an earlier term, whose leader had some of its receipts.
     takes_over: bool,
+    /// The number of receipts of first attempts in the base.
+    receipts_before: usize,
+    calls: usize,
+    /// The size of the values that calls have worked on, and of their outputs.
+    call_bytes: usize,
 }
 
 /// The result of a command, which holds once its batch is committed or verified.
@@ -68,6 +76,9 @@ impl Batch {
             entry: base.and_then(Record::entry),
             version,
             next_version,
+            receipts_before: history.receipts.first_attempts(),
+            calls: 0,
+            call_bytes: 0,
             history,
             record: base.cloned(),
             must_write: false,
@@ -80,6 +91,11 @@ impl Batch {
     /// Whether the results hold only once a new record is committed.
     pub(super) fn must_write(&self) -> bool {
         self.must_write
+    }
+
+    /// Whether further calls would hold up the shard, or take much memory.
+    pub(super) fn is_full(&self) -> bool {
+        self.call_bytes >= FULL_BYTES
     }
 
     pub(super) fn run(&mut self, common: &mut Common, job: &Job) -> Evaluated {
@@ -98,7 +114,7 @@ impl Batch {
                     _ => Err(indeterminate("the key's history does not reach back far enough")),
                 })
             }
-            Command::Update(update) => {
+            Command::Update(update) | Command::Anchored(update, _) => {
                 if common.strong.omits(StrongMutant::BlindPut)
                     && matches!(update, Update::Set { .. })
                 {
@@ -108,8 +124,11 @@ impl Batch {
                     common.remember_retry(&self.key, attempt.id);
                 }
                 match common.seen_before(job, &self.key, self.term, &self.history.receipts) {
-                    Seen::Never => self.update(update, job),
-                    Seen::Before(receipt) => unchanged(Ok(self.replay(receipt))),
+                    Seen::Never => match self.decide(common, update) {
+                        Ok(decision) => self.update(decision, job),
+                        Err(failure) => unchanged(Err(failure)),
+                    },
+                    Seen::Before(receipt) => unchanged(Ok(self.replay(update, receipt))),
                     Seen::Unknown(why) => unchanged(Err(indeterminate(why))),
                 }
             }
@@ -121,15 +140,51 @@ impl Batch {
         if self.takes_over {
             common.remember_takeover(&self.key, self.term);
         }
-        let evicted = self.history.receipts.evict();
+        let evicted = self.history.receipts.evict(self.receipts_before, self.calls);
+        self.history.receipts.drop_large_outputs();
         common.remember_receipts(&self.key, self.term, evicted);
         Record::strong(ballot, &self.history, self.version, self.entry.as_ref())
     }
 
-    fn update(&mut self, update: &Update, job: &Job) -> Evaluated {
+    fn decide(&mut self, common: &Common, update: &Update) -> Result<Decision, Failure> {
         let current = self.entry.as_ref().map(|entry| (entry, self.version.to_bits()));
+        let Update::Call { call, .. } = update else {
+            return Ok(update.apply(current, self.given));
+        };
+        let invalid =
+            |why| Failure::new(FailureKind::Invalid, format!("{}{why}", common.my_name()));
+        let evaluate = common.strong.evaluator.ok_or_else(|| invalid(" cannot evaluate calls"))?;
+        let (key, keyspace) =
+            (self.key.key(), common.view.catalog.by_storage_id(self.key.keyspace()));
+        let pair_bytes = common.pair_bytes(keyspace.map_or(self.key.keyspace(), |it| it.id));
+        let input = CallInput {
+            key: &key,
+            current: self.entry.as_ref(),
+            version: current.map_or(0, |(_, version)| version),
+            unix_ms: self.given.unix_ms,
+            seed: self.next_version.to_bits().wrapping_add(self.calls as u64),
+            default_ttl_ms: self.given.default_ttl_ms,
+            max_value_bytes: pair_bytes.saturating_sub(key.len()),
+        };
+        let evaluation = evaluate(call, input);
+        if !input.allows(&evaluation) {
+            return Err(invalid(": the value or the result exceeds the size limit; split it"));
+        }
+        let (Evaluation::Keep { output } | Evaluation::Change { output, .. }) = &evaluation;
+        self.call_bytes += output.len() + input.current.map_or(0, |entry| entry.value.len());
+        self.calls += 1;
+        Ok(match evaluation {
+            Evaluation::Keep { output } => Decision::Return(output),
+            Evaluation::Change { next, output } => Decision::Change { next, output },
+        })
+    }
+
+    fn update(&mut self, decision: Decision, job: &Job) -> Evaluated {
         let version = self.next_version;
-        let outcome = match update.apply(current, self.given) {
+        let outcome = match decision {
+            Decision::Return(output) => {
+                Outcome { output, ..Outcome::unchanged(Status::ConditionUnmet, None) }
+            }
             Decision::Keep(status) => Outcome::unchanged(status, self.found()),
             Decision::Change { next, output } => {
                 let expires_at_ms = next.as_ref().and_then(|entry| entry.expires_at_ms);
@@ -152,10 +207,12 @@ impl Batch {
     }
 
     /// The first result of an update that has run before. It may be uncommitted.
-    fn replay(&mut self, Receipt { version, status, output, .. }: Receipt) -> Outcome {
+    fn replay(&mut self, update: &Update, receipt: Receipt) -> Outcome {
+        let Receipt { version, status, output, .. } = receipt;
         self.must_write = true;
         if status != Status::Applied {
-            return Outcome::unchanged(status, self.found());
+            let found = if matches!(update, Update::Call { .. }) { None } else { self.found() };
+            return Outcome { output, ..Outcome::unchanged(status, found) };
         }
         let entry = self.entry.as_ref().filter(|_| self.version == version);
         let expires_at_ms = entry.and_then(|entry| entry.expires_at_ms);

@@ -2,6 +2,7 @@
 //! the leader keeps in memory those that a busy key has evicted in its term. An id that is in
 //! neither has not run, unless a receipt from its time may be gone.
 
+use core::hash::BuildHasher;
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,10 +14,13 @@ use super::round::Job;
 use crate::data::record::{Receipt, Receipts};
 use crate::shard::Common;
 use crate::strong::StrongMutant;
+use crate::strong::command::Anchor;
 use crate::{Catalog, KeyspaceId, MAX_DRIFT, StoredKey};
 
 /// The maximum number of entries in each of a shard's maps.
 const MAX_REMEMBERED: usize = 1 << 16;
+/// The number of keys whose last version a shard remembers, for anchors.
+const WRITTEN_SLOTS: usize = 1 << 12;
 /// Receipts are kept twice as long.
 const MAX_AGE: Duration = Duration::from_secs(5 * 60);
 /// Added to a retry's age, for its time in transit.
@@ -36,6 +40,8 @@ pub(super) struct Retries {
     retried: Recent<(u64, Bytes), ()>,
     /// When this node learned of the storage ids of truncated keyspaces.
     truncated_at: BTreeMap<KeyspaceId, Duration>,
+    /// The last versions that this node's forwarded calls wrote, each in the slot of its key's hash.
+    written: Vec<Option<(StoredKey, Timestamp)>>,
 }
 
 /// A map that keeps at most `MAX_REMEMBERED` entries, for at most `MAX_AGE`.
@@ -103,7 +109,8 @@ impl Common {
         if let Some(receipt) = kept.get(attempt.id).or_else(evicted) {
             return Seen::Before(receipt.clone());
         }
-        let is_truncated = self.view.catalog.is_from_truncation(key.keyspace());
+        let anchor = job.command.anchor();
+        let is_truncated = anchor.is_none() && self.view.catalog.is_from_truncation(key.keyspace());
         let Some(age_ms) = attempt.retried_after_ms else {
             return match is_truncated && retries.retried.get(&(attempt.id, key.key())).is_some() {
                 true => Seen::Unknown("a retry has overtaken this attempt, before a truncation"),
@@ -116,7 +123,8 @@ impl Common {
         // A version is at least the time on the clock of the leader that issued it.
         let margin_ms = crate::gc::millis(age.saturating_add(2 * MAX_DRIFT));
         let is_recent = |version: Timestamp| {
-            version > Timestamp::MIN && version.millis().saturating_add(margin_ms) >= self.unix_ms()
+            version > anchor.map_or(Timestamp::MIN, |it| it.version)
+                && version.millis().saturating_add(margin_ms) >= self.unix_ms()
         };
         let truncated_at = is_truncated
             .then(|| retries.truncated_at.get(&key.keyspace()).copied().unwrap_or_default());
@@ -146,9 +154,7 @@ impl Common {
         receipts: Vec<Receipt>,
     ) {
         for receipt in receipts {
-            let (name, output) =
-                ((receipt.id, key.clone()), Bytes::copy_from_slice(&receipt.output));
-            let value = (term, Receipt { output, ..receipt });
+            let (name, value) = ((receipt.id, key.clone()), (term, receipt.for_memory()));
             self.strong.retries.evicted.insert(name, value, self.now.elapsed);
         }
     }
@@ -156,6 +162,20 @@ impl Common {
     /// Notes a term's first write of a key that has lost receipts.
     pub(super) fn remember_takeover(&mut self, key: &StoredKey, term: Term) {
         self.strong.retries.taken_over.insert(key.clone(), term, self.now.elapsed);
+    }
+
+    /// The anchor for a call that has not been sent yet.
+    pub(super) fn anchor(&self, key: &StoredKey) -> Anchor {
+        let written = self.strong.retries.written.get(slot_of(key)).and_then(Option::as_ref);
+        let version = written.filter(|(it, _)| it == key).map_or(Timestamp::MIN, |(_, it)| *it);
+        Anchor { storage_id: key.keyspace(), version }
+    }
+
+    /// Notes a committed version of a key.
+    pub(super) fn remember_version(&mut self, key: StoredKey, version: Timestamp) {
+        let (slot, version) = (slot_of(&key), version.max(self.anchor(&key).version));
+        self.strong.retries.written.resize(WRITTEN_SLOTS, None);
+        self.strong.retries.written[slot] = Some((key, version));
     }
 
     pub(super) fn remember_retry(&mut self, key: &StoredKey, id: u64) {
@@ -173,4 +193,8 @@ impl Common {
             truncated_at.extend(new.map(|id| (id, self.now.elapsed)));
         }
     }
+}
+
+fn slot_of(key: &StoredKey) -> usize {
+    foldhash::fast::FixedState::default().hash_one(key.as_bytes()) as usize % WRITTEN_SLOTS
 }

@@ -203,6 +203,7 @@ impl Round {
         };
         let mut batch = Batch::new(common, &self.key, self.term, base.as_ref(), version);
         while self.batch.len() < MAX_BATCH
+            && !batch.is_full()
             && let Some(job) = common.queue(&self.key).and_then(|queue| queue.jobs.pop_front())
         {
             common.trace(Some(job.origin), TraceEvent::Read, common.me.node);

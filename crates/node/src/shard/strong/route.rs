@@ -87,6 +87,21 @@ impl Route {
         (self.call.command.clone(), attempt)
     }
 
+    /// Anchors a client's call, and again after a truncation if no attempt may have run.
+    fn anchor(&mut self, common: &Common, key: &StoredKey) {
+        let Call { origin, command, attempt, .. } = &self.call;
+        let is_first = attempt.is_some_and(|it| it.retried_after_ms.is_none())
+            && !matches!(origin, Origin::Peer(_))
+            && !self.may_be_applied
+            && self.unresolved.is_none();
+        if let Some(call @ Update::Call { .. }) = command.update()
+            && is_first
+            && command.anchor().is_none_or(|it| it.storage_id != key.keyspace())
+        {
+            self.call.command = Command::Anchored(call.clone(), common.anchor(key));
+        }
+    }
+
     /// Whether the command that was sent last changes nothing.
     fn is_harmless(&self) -> bool {
         self.unresolved.is_some() || self.call.command.update().is_none()
@@ -187,9 +202,23 @@ impl InFlight for Route {
             Ok(storage_id) => storage_id,
             Err(failure) => return self.fail(common, failure),
         };
-        // A retry may have overtaken this attempt, and a truncation removes its receipt.
-        let is_truncated = *self.first_storage_id.get_or_insert(storage_id) != storage_id;
-        self.may_be_applied |= is_truncated && self.call.attempt.is_some();
+        let key = StoredKey::new(storage_id, partition, &self.call.key);
+        self.anchor(common, &key);
+        match self.call.command.anchor().map(|it| it.storage_id) {
+            Some(anchored) if anchored == storage_id => {}
+            Some(anchored) if common.view.catalog.is_retired(anchored) => {
+                let why = "the keyspace was truncated meanwhile. Try again";
+                return self.fail(common, Failure::new(FailureKind::Rejected, why));
+            }
+            Some(_) if common.now.elapsed >= deadline => {}
+            // This node has yet to learn of a truncation.
+            Some(_) => return self.wake(common, POLL_INTERVAL),
+            None => {
+                // A retry may have overtaken this attempt, and a truncation removes its receipt.
+                let is_truncated = *self.first_storage_id.get_or_insert(storage_id) != storage_id;
+                self.may_be_applied |= is_truncated && self.call.attempt.is_some();
+            }
+        }
         if common.now.elapsed >= deadline {
             return self.fail_without_leader(common);
         }
@@ -198,7 +227,7 @@ impl InFlight for Route {
         }
         common.probe_suspects(partition);
         let (command, attempt) = self.command(common);
-        let needs_space = command.update().is_some_and(|it| !matches!(it, Update::Delete { .. }));
+        let needs_space = command.update().is_some_and(Update::needs_space);
         let obstacle = common.obstacle_to_leading(needs_space).filter(|_| common.holds(partition));
         let is_excluded = |node| {
             self.declined.contains(&node)
@@ -207,7 +236,6 @@ impl InFlight for Route {
         };
         match common.destination(partition, hops > 0, is_excluded) {
             Some(Destination::Here(term)) => {
-                let key = StoredKey::new(storage_id, partition, &self.call.key);
                 let queued_at = common.now.elapsed;
                 let job = Job { op, origin, command, attempt, queued_at, deadline };
                 common.enqueue(&key, term, job);
@@ -272,7 +300,17 @@ impl InFlight for Route {
             Err(failure) if failure.kind == FailureKind::Rejected => {
                 self.decline(common, from, failure);
             }
-            result => self.on_outcome(common, result),
+            result => {
+                if let (Ok(outcome), Some(anchor)) = (&result, self.call.command.anchor())
+                    && outcome.status == Status::Applied
+                    && self.unresolved.is_none()
+                {
+                    let key =
+                        StoredKey::new(anchor.storage_id, self.call.partition, &self.call.key);
+                    common.remember_version(key, outcome.version);
+                }
+                self.on_outcome(common, result);
+            }
         }
     }
 

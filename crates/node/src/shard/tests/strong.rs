@@ -1,6 +1,7 @@
 //! Strong keyspaces on connected shards. `cluster` is the harness, in which a test decides what
 //! arrives, what is durable, and what each node believes.
 
+mod calls;
 mod cluster;
 mod costs;
 mod leadership;

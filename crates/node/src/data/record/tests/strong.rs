@@ -130,10 +130,10 @@ fn a_rewrite_differs_for_repair() {
 #[test]
 fn only_the_oldest_first_attempts_are_evicted() {
     let mut all = receipts((1..=MAX_ATTEMPTS as u64 + 3).map(|id| receipt(id, id == 2)));
-    assert_eq!(all.evict(), [receipt(1, false), receipt(3, false)]);
+    assert_eq!(all.evict(0, 0), [receipt(1, false), receipt(3, false)]);
     assert_eq!([1, 2, 3, 4].map(|id| all.get(id).is_some()), [false, true, false, true]);
     assert_eq!((all.evicted, all.lost), (at(3), Timestamp::MIN));
-    assert_eq!(all.evict(), []);
+    assert_eq!(all.evict(0, 0), []);
 }
 
 #[test]

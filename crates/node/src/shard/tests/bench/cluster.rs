@@ -151,7 +151,9 @@ impl ViewSpec {
                 .fold(layout.renewed(self.row), |layout, id| layout.with_lost(id, self.row))
         });
         let (layout, catalog) = (layout.map(Arc::new), self.catalog.clone());
-        View::new(NodeId(self.me), None, layout, catalog, members, &dc_of(self.me), None).into()
+        let view =
+            View::new(NodeId(self.me), None, layout, catalog, members, &dc_of(self.me), None);
+        view.with_protocol(crate::strong::CALL_PROTOCOL).into()
     }
 }
 

@@ -144,7 +144,9 @@ impl Cluster {
             limits: Limits { repair_every, tree_bytes: 1 << 16, ..Limits::default() },
             seed: (1000 * self.processes) << 32 | self.processes,
         };
-        Shard::new(config, ViewSpec { me, ..self.spec.clone() }.view())
+        let mut shard = Shard::new(config, ViewSpec { me, ..self.spec.clone() }.view());
+        shard.set_evaluator(super::calls::evaluate);
+        shard
     }
 
     pub(super) fn node(&mut self, node: u64) -> &mut Node {

@@ -1,0 +1,147 @@
+//! Calls, typed values, and the anchors that make retries of calls certain.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::cluster::*;
+use crate::shard::Input;
+use crate::strong::{CallInput, Condition, Entry, Evaluation, Expiry, Update, Updated};
+use crate::{FailureKind, Operation, Response};
+
+/// Evaluates `add`, `peek`, `grow`, and `pad`, which adds and has a large output.
+pub(super) fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
+    let text = input.current.map_or("0", |entry| str::from_utf8(&entry.value).unwrap());
+    let sum = bytes(&(text.parse::<i64>().unwrap() + 1).to_string());
+    let change =
+        |value, output| Evaluation::Change { next: Some(Entry::new(value, 0, None)), output };
+    match &call[..] {
+        b"add" => change(sum.clone(), sum),
+        b"pad" => change(sum, vec![0; 10_000].into()),
+        b"grow" => change(vec![0; input.max_value_bytes + 1].into(), sum),
+        _ => Evaluation::Keep { output: bytes(text) },
+    }
+}
+
+fn call(name: &str, id: u64) -> Operation {
+    let update = Update::Call { call: bytes(name), needs_space: true };
+    attempt(update.into_operation(bytes("k"), None), id, None)
+}
+
+/// Has `A` commit these calls from `D`, and die before it responds.
+fn lose_responses(cluster: &mut Cluster, calls: Vec<Operation>) -> Vec<Ticket> {
+    cluster.drop_if(|it| it.to == D);
+    let tickets = calls.into_iter().map(|call| cluster.ask(D, call)).collect();
+    cluster.run();
+    cluster.heal();
+    cluster.kill(A);
+    tickets
+}
+
+#[test]
+fn a_call_returns_its_output_and_writes_only_a_change() {
+    let mut cluster = Cluster::led();
+    assert_eq!(sum(cluster.call(D, call("add", 1))), 1);
+    let appends = cluster.appends();
+    let kept = cluster.update(D, call("peek", 2)).unwrap();
+    assert_eq!((kept.is_applied, kept.output, kept.current), (false, bytes("1"), None));
+    assert_eq!(failure(&cluster.call(D, call("grow", 3))).kind, FailureKind::Invalid);
+    assert_eq!(cluster.appends(), appends);
+}
+
+#[test]
+fn calls_wait_for_their_protocol() {
+    let mut cluster = Cluster::led();
+    let view = cluster.node(B).shard.view().as_ref().clone().with_protocol(11);
+    cluster.handle(B, Input::View(Arc::new(view)));
+    assert!(failure(&cluster.call(B, call("add", 1))).message.contains("upgrade all nodes"));
+}
+
+#[test]
+fn a_type_tag_is_stored_and_survives_without_the_value() {
+    let mut cluster = Cluster::led();
+    let (condition, expiry) = (Condition::Absent, Expiry::At(u64::MAX));
+    let set = Update::SetTyped { condition, value: bytes("v"), tag: 3, expiry };
+    let version = cluster.update(D, set.into_operation(bytes("k"), None)).unwrap().version;
+    let Response::Value { record: Some(record), .. } = cluster.call(B, get("k")) else {
+        panic!("the key exists")
+    };
+    assert_eq!(record.entry(), Some(Entry::new(bytes("v"), 3, Some(u64::MAX))));
+    assert_eq!(record.without_values().entry(), Some(Entry::new(bytes(""), 3, Some(u64::MAX))));
+    assert_eq!(record.version(), version);
+}
+
+#[test]
+fn all_calls_on_a_hot_key_survive_the_death_of_the_leader() {
+    let mut cluster = Cluster::led();
+    (0..400).for_each(|id| drop(cluster.call(D, call("add", id))));
+    let mut tickets = lose_responses(&mut cluster, (400..460).map(|id| call("add", id)).collect());
+    // These never reach the leader.
+    tickets.extend((460..470).map(|id| cluster.ask(D, call("add", id))));
+    let mut sums: Vec<_> = tickets.into_iter().map(|it| sum(cluster.finish(it))).collect();
+    sums.sort_unstable();
+    assert_eq!(sums, (401..=470).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_call_that_never_arrived_runs_if_no_receipt_since_its_anchor_is_lost() {
+    for (others, expected) in [(10, Some(111)), (40, None)] {
+        let mut cluster = Cluster::led();
+        (0..100).for_each(|id| drop(cluster.call(D, call("add", id))));
+        cluster.drop_if(|it| it.from == D);
+        let ticket = cluster.ask(D, call("add", 100));
+        (0..others).for_each(|id| drop(cluster.call(A, call("add", 200 + id))));
+        cluster.heal();
+        cluster.kill(A);
+        match (cluster.finish(ticket), expected) {
+            (response, Some(expected)) => assert_eq!(sum(response), expected),
+            (response, None) => assert_eq!(failure(&response).kind, FailureKind::Indeterminate),
+        }
+    }
+}
+
+#[test]
+fn a_call_is_retried_right_after_a_truncation_but_not_across_one() {
+    let mut cluster = Cluster::led();
+    cluster.truncate();
+    cluster.call(D, call("add", 1));
+    cluster.drop_if(|it| it.from == D);
+    let ticket = cluster.ask(D, call("add", 2));
+    cluster.run();
+    cluster.heal();
+    cluster.kill(A);
+    assert_eq!(sum(cluster.finish(ticket)), 2);
+
+    let mut cluster = Cluster::led();
+    cluster.drop_if(|it| it.to == D);
+    let ticket = cluster.ask(D, call("add", 1));
+    cluster.run();
+    cluster.truncate();
+    cluster.heal();
+    cluster.kill(A);
+    assert_eq!(failure(&cluster.finish(ticket)).kind, FailureKind::Indeterminate);
+    assert_eq!(cluster.get(B, "k"), None);
+}
+
+#[test]
+fn a_call_that_a_truncation_overtakes_runs_in_the_emptied_keyspace() {
+    let mut cluster = Cluster::led();
+    cluster.call(D, call("add", 1));
+    cluster.hold_if(|it| it.from == D);
+    let ticket = cluster.ask(D, call("add", 2));
+    cluster.truncate();
+    cluster.heal();
+    cluster.release(|_| true);
+    assert_eq!(sum(cluster.finish(ticket)), 1);
+}
+
+#[test]
+fn a_record_keeps_only_the_newest_large_outputs() {
+    let mut cluster = Cluster::led();
+    cluster.call(D, call("add", 0));
+    let tickets = lose_responses(&mut cluster, (1..=3).map(|id| call("pad", id)).collect());
+    let output = |response| Updated::from_response(response).unwrap().output.len();
+    let sizes: Vec<_> = tickets.into_iter().map(|it| output(cluster.finish(it))).collect();
+    assert_eq!(sizes, [0, 0, 10_000]);
+    assert_eq!(cluster.get(B, "k").unwrap(), "4");
+}
