@@ -5,3 +5,4 @@ mod credentials;
 pub(crate) mod grpc;
 pub(crate) mod http;
 pub(crate) mod peer;
+pub(crate) mod redis;

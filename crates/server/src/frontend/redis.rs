@@ -1,0 +1,3 @@
+//! The Redis port.
+
+#![allow(dead_code)]
