@@ -171,6 +171,7 @@ impl Process {
         let configs: Vec<ShardConfig> = (0..settings.shards).map(shard).collect();
         let mut shards: Vec<Shard> =
             configs.into_iter().map(|config| Shard::new(config, Arc::clone(&view))).collect();
+        shards.iter_mut().for_each(|shard| shard.set_evaluator(crate::strong::calls::evaluate));
         if let Some(gc) = env.gc {
             shards.iter_mut().for_each(|shard| gc::prepare(shard, gc));
         }

@@ -3,6 +3,7 @@
 //! `strong::clients` issues the requests and records them in `strong::history`, which checks them.
 //! `world::strong` has the operator and the healing phase.
 
+pub(crate) mod calls;
 pub(crate) mod clients;
 pub(crate) mod history;
 pub(crate) mod script;
@@ -57,6 +58,9 @@ pub enum StrongScenario {
     FromOneNode,
     /// Operators truncate the keyspace every second or two.
     Truncations,
+    /// Increments are calls, as Redis commands are, so that only nodes retry them. The seed chooses
+    /// between a hot key, frequent elections and frequent truncations.
+    Calls,
     /// The seed chooses among all scenarios, including the general ones and those of garbage
     /// collection.
     Any,
@@ -145,8 +149,14 @@ impl StrongScenario {
             Self::FromOneNode => {
                 SimConfig { centres: 1, ticks: 15_000, ..drawn.with_replication(1, 5) }
             }
+            Self::Calls => Self::with_calls(drawn.seed).configure(drawn),
             Self::Truncations | Self::Any => drawn,
         }
+    }
+
+    /// The scenario that [`Self::Calls`] runs for a seed.
+    pub(crate) fn with_calls(seed: u64) -> Self {
+        [Self::HotKey, Self::Elections, Self::Truncations][(seed % 3) as usize]
     }
 }
 

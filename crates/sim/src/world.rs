@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvorum_node::control::Founding;
-use kvorum_node::strong::STRONG_PROTOCOL;
+use kvorum_node::strong::{CALL_PROTOCOL, STRONG_PROTOCOL};
 use kvorum_node::{
     CatalogChange, ClusterId, ControlInput, DEFAULT_KEYSPACE, DirectoryId, GC_PROTOCOL, KeyspaceId,
     Limits, NodeId, Plan, Secret,
@@ -99,6 +99,7 @@ impl World {
         env.strong = strong;
         let starts_alone =
             strong.is_some_and(|it| it.scenario == Some(StrongScenario::FromOneNode));
+        let has_calls = strong.is_some_and(|it| it.scenario == Some(StrongScenario::Calls));
         let plan = Plan {
             nodes: if starts_alone { 1 } else { config.nodes as u32 },
             partitions,
@@ -133,6 +134,7 @@ impl World {
                 joins: config.has_mistakes(),
                 // The other runs cover clusters that have not finished a rolling upgrade.
                 protocol: match gc {
+                    _ if has_calls => CALL_PROTOCOL,
                     _ if strong.is_some() => STRONG_PROTOCOL,
                     Some(_) => GC_PROTOCOL,
                     None if config.has_mistakes() => 8,
@@ -150,7 +152,8 @@ impl World {
         if is_churn {
             clients.use_churn();
         }
-        let strong_clients = strong.map(|_| StrongClients::new(&config, partitions, is_churn));
+        let strong_clients =
+            strong.map(|_| StrongClients::new(&config, partitions, is_churn, has_calls));
         Self {
             strong: strong_clients.map(|clients| StrongRun::new(clients, config.seed)),
             gc_faults: GcFaults::new(config.seed),

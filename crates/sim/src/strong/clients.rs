@@ -80,11 +80,16 @@ enum Query {
 }
 
 impl StrongClients {
-    pub(crate) fn new(config: &SimConfig, partitions: Partitions, is_churn: bool) -> Self {
+    pub(crate) fn new(
+        config: &SimConfig,
+        partitions: Partitions,
+        is_churn: bool,
+        has_calls: bool,
+    ) -> Self {
         Self {
             history: History::new(config.keys),
             keyspace: config.keyspace(),
-            workload: Workload::new(config, is_churn),
+            workload: Workload::new(config, is_churn, has_calls),
             random: Random::stream(config.seed, Purpose::Client),
             sessions: (0..config.clients).map(|_| Session::default()).collect(),
             looping: config.clients,
@@ -203,7 +208,7 @@ impl StrongClients {
         env: &mut Environment,
     ) {
         let is_final = session >= self.looping;
-        let has_id = matches!(&query, Query::One(task) if task.has_id());
+        let has_id = matches!(&query, Query::One(task) if task.has_id() && !task.is_call);
         let pending = Pending {
             query,
             host,

@@ -33,6 +33,8 @@ pub(super) struct Task {
     pub(super) command: Command,
     pub(super) operation: Operation,
     pub(super) ttl: Option<Duration>,
+    /// Whether the operation is a call, which a client must not retry.
+    pub(super) is_call: bool,
 }
 
 pub(super) struct Workload {
@@ -44,6 +46,7 @@ pub(super) struct Workload {
     is_churn: bool,
     is_padded: bool,
     has_ids: bool,
+    has_calls: bool,
     /// The number of writes so far.
     writes: usize,
     next_expiring_increment: Duration,
@@ -65,7 +68,7 @@ impl Task {
 }
 
 impl Workload {
-    pub(super) fn new(config: &SimConfig, is_churn: bool) -> Self {
+    pub(super) fn new(config: &SimConfig, is_churn: bool, has_calls: bool) -> Self {
         Self {
             random: Random::stream(config.seed, Purpose::StrongWorkload),
             seed: config.seed,
@@ -74,6 +77,7 @@ impl Workload {
             is_churn,
             is_padded: config.writes_long_values(),
             has_ids: config.retries.is_some(),
+            has_calls,
             writes: 0,
             next_expiring_increment: Duration::ZERO,
             seen: vec![None; config.keys],
@@ -94,7 +98,7 @@ impl Workload {
     }
 
     fn is_counter(&self, key: KeyIndex) -> bool {
-        (key as u64).wrapping_add(self.seed / 2).is_multiple_of(2)
+        (key as u64).wrapping_add(if self.has_calls { 0 } else { self.seed / 2 }).is_multiple_of(2)
     }
 
     /// Draws a key. Each is used about two thirds as often as the one before.
@@ -135,7 +139,7 @@ impl Workload {
 
     pub(super) fn get(key: KeyIndex) -> Task {
         let operation = Operation::Get { key: name(key), level: None, consistency: None };
-        Task { key, command: Command::Read, operation, ttl: None }
+        Task { key, command: Command::Read, operation, ttl: None, is_call: false }
     }
 
     /// An update that changes the key whatever it holds.
@@ -154,7 +158,13 @@ impl Workload {
             Action::Add(amount) => {
                 let update = Update::Increment { amount, expiry: Expiry::Ttl(None) };
                 let command = Command::Increment { amount, lease: None };
-                Task { key, command, operation: update.into_operation(name(key), None), ttl: None }
+                Task {
+                    key,
+                    command,
+                    operation: update.into_operation(name(key), None),
+                    ttl: None,
+                    is_call: false,
+                }
             }
             Action::Put | Action::PutWithId => self.write_if(key, true, None, Condition::Always),
             Action::Delete => self.write_if(key, false, None, Condition::Always),
@@ -174,8 +184,21 @@ impl Workload {
         self.writes += 1;
         let amount = if self.random.permille(900) { 1 } else { -1000 };
         let command = Command::Increment { amount, lease: ttl.map(|_| self.writes as u64) };
+        if self.has_calls && ttl.is_none() {
+            let attempt =
+                Attempt { id: self.random.next(), retried_after_ms: None, first_asked: None };
+            let operation =
+                super::calls::increment(amount).into_operation(name(key), Some(attempt));
+            return Task { key, command, operation, ttl, is_call: true };
+        }
         let update = Update::Increment { amount, expiry: Expiry::Ttl(ttl.map(millis)) };
-        Task { key, command, operation: update.into_operation(name(key), self.attempt()), ttl }
+        Task {
+            key,
+            command,
+            operation: update.into_operation(name(key), self.attempt()),
+            ttl,
+            is_call: false,
+        }
     }
 
     fn write(&mut self, key: KeyIndex, has_value: bool, ttl: Option<Duration>) -> Task {
@@ -232,7 +255,7 @@ impl Workload {
                 .into_operation(name(key), attempt),
             (condition, false) => Update::Delete { condition }.into_operation(name(key), attempt),
         };
-        Task { key, command, operation, ttl }
+        Task { key, command, operation, ttl, is_call: false }
     }
 
     /// In a run with retries, most updates have an id.

@@ -53,7 +53,10 @@ impl World {
     }
 
     fn is_in(&self, scenario: StrongScenario) -> bool {
-        self.env.strong.is_some_and(|strong| strong.scenario == Some(scenario))
+        let own = self.env.strong.and_then(|strong| strong.scenario);
+        own == Some(scenario)
+            || own == Some(StrongScenario::Calls)
+                && StrongScenario::with_calls(self.config.seed) == scenario
     }
 
     pub(super) fn starts_alone(&self) -> bool {

@@ -84,6 +84,15 @@ fn retries_on_a_hot_key_apply_at_most_once() {
 }
 
 #[test]
+fn calls_apply_at_most_once_although_nodes_repeat_them() {
+    assert!(clean_runs(1..7, with(StrongScenario::Calls)).crashes > 0);
+    let mut sabotaged = (1..30).map(with(StrongScenario::Calls)).map(|simulation| {
+        simulation.with_strong_sabotage(kvorum_node::strong::StrongMutant::NoIds).run(None)
+    });
+    assert!(sabotaged.any(|outcome| !outcome.is_clean()), "the scenario must be able to fail");
+}
+
+#[test]
 fn keys_are_linearizable_while_a_cluster_grows_from_one_node() {
     assert!(clean_runs(1..4, with(StrongScenario::FromOneNode)).layouts > 0);
 }
