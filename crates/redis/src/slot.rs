@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::{Entry, Error, Kind};
+use crate::{Budget, Entry, Error, Kind};
 
 /// The inputs of a command besides its key and arguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,13 +32,14 @@ pub struct Slot {
     entry: Option<Entry>,
     context: Context,
     is_changed: bool,
+    budget: Budget,
 }
 
 impl Slot {
     /// A key with this entry. The store decides what has expired: `entry` counts as live.
     #[must_use]
     pub fn new(entry: Option<Entry>, context: Context) -> Self {
-        Self { entry, context, is_changed: false }
+        Self { entry, context, is_changed: false, budget: Budget::FULL }
     }
 
     /// The current entry.
@@ -108,6 +109,11 @@ impl Slot {
         existed
     }
 
+    /// The budget of the running command, for work that is not linear in its arguments and value.
+    pub(crate) fn budget(&mut self) -> &mut Budget {
+        &mut self.budget
+    }
+
     /// The expiry of a key that is created or replaced now, without a TTL.
     pub(crate) fn default_expiry(&self) -> Option<u64> {
         self.context.default_ttl_ms.map(|ttl_ms| self.context.now_ms.saturating_add(ttl_ms))
@@ -133,5 +139,33 @@ impl Slot {
         bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         ((u128::from(bits ^ (bits >> 31)) * bound as u128) >> 64) as usize
+    }
+}
+
+/// Working copies of the keys of one command.
+pub(crate) struct Slots {
+    /// Sorted by key.
+    slots: Vec<(Bytes, Slot)>,
+    absent: Slot,
+}
+
+impl Slots {
+    /// `slots` must be sorted by key.
+    pub(crate) fn new(slots: Vec<(Bytes, Slot)>) -> Self {
+        let context = slots.first().map_or(Context::new(0, 0), |(_, slot)| slot.context);
+        Self { slots, absent: Slot::new(None, context) }
+    }
+
+    /// The slot of a key. A command with a malformed key count has no keys, and sees empty slots.
+    pub(crate) fn get(&mut self, key: &[u8]) -> &mut Slot {
+        match self.slots.binary_search_by(|(other, _)| other[..].cmp(key)) {
+            Ok(index) => &mut self.slots[index].1,
+            Err(_) => &mut self.absent,
+        }
+    }
+
+    /// The slots, in the order of their keys.
+    pub(crate) fn into_slots(self) -> impl Iterator<Item = Slot> {
+        self.slots.into_iter().map(|(_, slot)| slot)
     }
 }

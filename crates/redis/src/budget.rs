@@ -1,0 +1,89 @@
+//! A limit on work, counted in steps so that it does not depend on a clock.
+
+use crate::Error;
+
+const BYTES_PER_STEP: usize = 64;
+
+/// The work that a program may still do. A step takes about 10 ns: one Lua instruction, one
+/// comparison in a pattern, or 64 bytes touched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Budget {
+    remaining: u64,
+    is_exhausted: bool,
+}
+
+/// More work was asked for than the [`Budget`] allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the step budget is exhausted")]
+pub struct Exhausted;
+
+impl Budget {
+    /// About 1 ms, for a thread that serves other keys too.
+    pub const SHARD: Self = Self::new(100_000);
+    /// About 1 s, for a worker thread.
+    pub const FULL: Self = Self::new(100_000_000);
+
+    /// A budget of this many steps.
+    #[must_use]
+    pub const fn new(steps: u64) -> Self {
+        Self { remaining: steps, is_exhausted: false }
+    }
+
+    /// The steps that are left.
+    #[must_use]
+    pub fn remaining(&self) -> u64 {
+        self.remaining
+    }
+
+    /// Whether work has been refused.
+    #[must_use]
+    pub fn is_exhausted(&self) -> bool {
+        self.is_exhausted
+    }
+
+    /// Pays for work that is about to be done.
+    ///
+    /// # Errors
+    /// Too few steps are left. All later calls fail too.
+    pub fn spend(&mut self, steps: u64) -> Result<(), Exhausted> {
+        self.is_exhausted |= steps > self.remaining;
+        self.remaining = self.remaining.saturating_sub(steps);
+        if self.is_exhausted { Err(Exhausted) } else { Ok(()) }
+    }
+
+    /// Pays for touching this many bytes.
+    ///
+    /// # Errors
+    /// As for [`spend`](Self::spend).
+    pub fn spend_bytes(&mut self, bytes: usize) -> Result<(), Exhausted> {
+        self.spend((bytes / BYTES_PER_STEP) as u64)
+    }
+
+    /// Pays for work that is already done, and so is never refused.
+    pub(crate) fn settle_bytes(&mut self, bytes: usize) {
+        self.remaining = self.remaining.saturating_sub((bytes / BYTES_PER_STEP) as u64);
+    }
+}
+
+impl From<Exhausted> for Error {
+    fn from(_: Exhausted) -> Self {
+        Self::fixed(
+            "ERR the command needs more work than one request may do; use smaller values, counts \
+             or patterns",
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_is_final() {
+        let mut budget = Budget::new(3);
+        assert_eq!((budget.spend(1), budget.spend_bytes(128)), (Ok(()), Ok(())));
+        budget.settle_bytes(1000);
+        assert!(!budget.is_exhausted());
+        assert_eq!((budget.spend(1), budget.spend(0)), (Err(Exhausted), Err(Exhausted)));
+    }
+}

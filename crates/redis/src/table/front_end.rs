@@ -1,0 +1,156 @@
+//! The commands that need a connection, a node or a whole database. The caller runs them.
+
+use bytes::Bytes;
+
+use super::{Action, Command, Keys};
+use crate::{Error, Reply};
+
+pub(super) const KEYSPACE: &[Command] = &[
+    command("keys", 2, "Returns all keys that match a pattern.").reads().differs(
+        "Not a snapshot. It reads every partition, and its reply is limited in size: prefer `SCAN`.",
+    ),
+    command("scan", -2, "Iterates over the keys of the database.").reads().differs(
+        "A cursor works on any node, but may repeat keys on another node than the one that \
+         returned it.",
+    ),
+    command("randomkey", 1, "Returns some key of the database.")
+        .reads()
+        .differs("The choice is not uniform."),
+    command("wait", 3, "Returns the number of replicas that have the connection's writes.")
+        .differs("Returns at once: a write is acknowledged only when a majority has stored it."),
+];
+
+pub(super) const TRANSACTIONS: &[Command] = &[
+    command("multi", 1, "Starts to queue commands for a transaction."),
+    command("exec", 1, "Runs the queued commands.")
+        .differs("Atomic for each key, not across keys."),
+    command("discard", 1, "Drops the queued commands."),
+    command("watch", -2, "Makes the next transaction depend on a key staying unchanged.")
+        .on(Keys::ALL)
+        .reads()
+        .differs("One key only, and the transaction may touch no other."),
+    command("unwatch", 1, "Forgets the watched key."),
+];
+
+const ONE_KEY: &str = "A script may touch one key, and has limits on time and memory.";
+
+pub(super) const SCRIPTING: &[Command] = &[
+    command("eval", -3, "Runs a Lua script.").on(Keys::SCRIPT).writes().differs(ONE_KEY),
+    command("evalsha", -3, "Runs a cached script.").on(Keys::SCRIPT).writes().differs(ONE_KEY),
+    command("eval_ro", -3, "Runs a Lua script that only reads.")
+        .on(Keys::SCRIPT)
+        .reads()
+        .differs(ONE_KEY),
+    command("evalsha_ro", -3, "Runs a cached script that only reads.")
+        .on(Keys::SCRIPT)
+        .reads()
+        .differs(ONE_KEY),
+    command("script", -2, "Manages cached scripts."),
+    command("script|load", 3, "Caches a script, and returns its SHA-1 digest.")
+        .writes()
+        .differs("The script is stored for all nodes, and survives restarts."),
+    command("script|exists", -3, "Tells which scripts are cached.").reads(),
+    command("script|flush", -2, "Forgets all cached scripts.").frees_space(),
+    command("script|kill", 2, "Reports that no script blocks the server.")
+        .differs("Always `NOTBUSY`: a script that runs too long is stopped by its limits."),
+    help("script|help"),
+];
+
+pub(super) const CONNECTION: &[Command] = &[
+    Command::new("ping", -1, Action::Constant(ping), "Returns PONG, or its argument."),
+    Command::new("echo", 2, Action::Constant(echo), "Returns its argument."),
+    command("hello", -1, "Chooses the protocol version, and optionally authenticates."),
+    command("auth", -2, "Authenticates the connection.")
+        .differs("Takes Kvorum's credentials; there are no Redis ACL users."),
+    command("select", 2, "Chooses a database.")
+        .differs("Database n, from 0 to 15, is the strong keyspace `dbN`."),
+    command("quit", -1, "Closes the connection."),
+    command("reset", 1, "Returns the connection to its initial state."),
+    command("readonly", 1, "Allows reads from a replica.").differs("Has no effect."),
+    command("readwrite", 1, "Ends reads from a replica.").differs("Has no effect."),
+    command("client", -2, "Inspects and manages connections."),
+    command("client|id", 2, "Returns the id of the connection.")
+        .differs("Ids are unique within one node."),
+    command("client|info", 2, "Describes the connection."),
+    command("client|list", -2, "Describes all connections.").differs(THIS_NODE),
+    command("client|kill", -3, "Closes connections.").differs(THIS_NODE),
+    command("client|getname", 2, "Returns the name of the connection."),
+    command("client|setname", 3, "Names the connection."),
+    command("client|setinfo", 4, "Records the name or version of the client library.")
+        .differs("From Redis 7.2."),
+    command("client|no-evict", 3, "Exempts the connection from eviction.")
+        .differs("Has no effect."),
+    command("client|getredir", 2, "Returns -1, because tracking is off."),
+    help("client|help"),
+];
+
+const THIS_NODE: &str = "Covers this node only.";
+const NO_EVENTS: &str = "No events are recorded; see the node's metrics.";
+
+pub(super) const SERVER: &[Command] = &[
+    command("dbsize", 1, "Counts the keys of the database.")
+        .reads()
+        .differs("Reads all keys, so its time grows with their number."),
+    command("flushdb", -1, "Deletes all keys of the database.").frees_space(),
+    command("flushall", -1, "Deletes all keys of all databases.")
+        .frees_space()
+        .differs("One database after another. Other keyspaces are untouched."),
+    command("info", -1, "Returns facts and statistics about the server.")
+        .differs("A subset of the fields. Every node reports itself as a standalone primary."),
+    command("role", 1, "Returns the replication role.").differs("Always `master`."),
+    command("time", 1, "Returns the server's time."),
+    command("lastsave", 1, "Returns when data was last saved.")
+        .differs("The current time, because every write is stored before it is acknowledged."),
+    command("config", -2, "Reads settings."),
+    command("config|get", -3, "Returns the settings that match patterns.")
+        .differs("Only the settings that clients and tools ask for."),
+    command("config|resetstat", 2, "Resets the statistics."),
+    help("config|help"),
+    command("slowlog", -2, "Inspects the log of slow commands."),
+    command("slowlog|get", -2, "Returns the latest slow commands."),
+    command("slowlog|len", 2, "Counts the logged slow commands."),
+    command("slowlog|reset", 2, "Empties the log of slow commands."),
+    help("slowlog|help"),
+    command("latency", -2, "Inspects latency events."),
+    command("latency|latest", 2, "Returns the latest latency events.").differs(NO_EVENTS),
+    command("latency|history", 3, "Returns the samples of an event.").differs(NO_EVENTS),
+    command("latency|histogram", -2, "Returns latencies by command.").differs(NO_EVENTS),
+    command("latency|doctor", 2, "Returns a report on latency.").differs(NO_EVENTS),
+    command("latency|reset", -2, "Forgets latency events.").differs(NO_EVENTS),
+    help("latency|help"),
+    command("acl", -2, "Inspects the connection's identity."),
+    command("acl|whoami", 2, "Returns the name of the connection's user."),
+    help("acl|help"),
+    command("module", -2, "Inspects modules."),
+    command("module|list", 2, "Returns an empty list, because there are no modules."),
+    help("module|help"),
+    command("memory", -2, "Inspects the size of keys."),
+    help("memory|help"),
+];
+
+pub(super) const PUB_SUB: &[Command] = &[
+    command("subscribe", -2, "Subscribes to a channel on which nothing is ever sent.").differs(
+        "Only `__Booksleeve_MasterChanged`, without which StackExchange.Redis does not connect.",
+    ),
+    command("unsubscribe", -1, "Ends a subscription."),
+];
+
+const fn command(name: &'static str, arity: i8, summary: &'static str) -> Command {
+    Command::new(name, arity, Action::FrontEnd, summary)
+}
+
+pub(super) const fn help(name: &'static str) -> Command {
+    Command::new(name, 2, Action::Help, "Lists the subcommands.")
+}
+
+fn ping(args: &[Bytes]) -> Result<Reply, Error> {
+    match args {
+        [_] => Ok(Reply::Status("PONG".into())),
+        [_, _] => echo(args),
+        _ => Err(Error::arity("ping")),
+    }
+}
+
+fn echo(args: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::Bulk(args[1].clone()))
+}

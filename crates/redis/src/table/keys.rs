@@ -1,0 +1,53 @@
+//! Where a command's keys are among its arguments.
+
+use bytes::Bytes;
+
+use crate::number::parse_integer;
+
+/// The positions of keys. The command's name is at 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Keys {
+    /// The first key at a fixed position, or 0 if there is none.
+    pub(crate) first: u8,
+    /// The last such key, or -1 for the last argument.
+    pub(crate) last: i8,
+    pub(crate) step: u8,
+    /// The position of a count, which is followed by that many more keys.
+    pub(crate) count_at: Option<u8>,
+}
+
+impl Keys {
+    pub(crate) const NONE: Self = Self::range(0, 0, 0);
+    pub(crate) const ONE: Self = Self::range(1, 1, 1);
+    pub(crate) const TWO: Self = Self::range(1, 2, 1);
+    pub(crate) const ALL: Self = Self::range(1, -1, 1);
+    pub(crate) const WITH_VALUES: Self = Self::range(1, -1, 2);
+    pub(crate) const COUNTED: Self = Self { count_at: Some(1), ..Self::NONE };
+    pub(crate) const DESTINATION_AND_COUNTED: Self = Self { count_at: Some(2), ..Self::ONE };
+    pub(crate) const SCRIPT: Self = Self { count_at: Some(2), ..Self::NONE };
+
+    pub(crate) const fn range(first: u8, last: i8, step: u8) -> Self {
+        Self { first, last, step, count_at: None }
+    }
+
+    pub(crate) fn of(self, args: &[Bytes]) -> impl Iterator<Item = &Bytes> {
+        let (fixed, counted) = self.fixed(args).zip(self.counted(args)).unwrap_or_default();
+        fixed.iter().step_by(self.step.max(1).into()).chain(counted)
+    }
+
+    fn fixed(self, args: &[Bytes]) -> Option<&[Bytes]> {
+        match (usize::from(self.first), usize::try_from(self.last)) {
+            (0, _) => Some(&[]),
+            (first, Ok(last)) => args.get(first..=last),
+            (first, Err(_)) => {
+                args.get(first..).filter(|rest| rest.len().is_multiple_of(self.step.into()))
+            }
+        }
+    }
+
+    fn counted(self, args: &[Bytes]) -> Option<&[Bytes]> {
+        let Some(position) = self.count_at else { return Some(&[]) };
+        let (count, rest) = args.get(position.into()..)?.split_first()?;
+        rest.get(..usize::try_from(parse_integer(count).ok()?).ok()?)
+    }
+}

@@ -1,0 +1,101 @@
+//! The commands of Redis 7.0 that are refused, and why.
+
+use super::{Action, Command, Group};
+
+/// The reason for refusing channels.
+pub const NO_PUB_SUB: &str = "Kvorum has no publish/subscribe; use a message broker";
+const BLOCKING: &str = "Kvorum has no blocking commands; poll with the non-blocking form";
+const DUMP: &str =
+    "Kvorum does not use Redis's dump format; copy data with kvctl import and export";
+const DATABASES: &str = "each database is a separate keyspace; read the keys and write them again";
+
+/// A group, the reason, and the names.
+const UNSUPPORTED: &[(Group, &str, &str)] = &[
+    (Group::List, BLOCKING, "blmove blmpop blpop brpop brpoplpush"),
+    (Group::SortedSet, BLOCKING, "bzmpop bzpopmax bzpopmin"),
+    (Group::Connection, BLOCKING, "client|unblock"),
+    (
+        Group::PubSub,
+        NO_PUB_SUB,
+        "psubscribe publish pubsub punsubscribe spublish ssubscribe sunsubscribe",
+    ),
+    (
+        Group::Stream,
+        "Kvorum has no streams; use a message broker, or a list for a short log",
+        "xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup \
+         xrevrange xsetid xtrim",
+    ),
+    (
+        Group::Geo,
+        "Kvorum has no geospatial indexes; keep geohashes in a sorted set",
+        "geoadd geodist geohash geopos georadius georadius_ro georadiusbymember \
+         georadiusbymember_ro geosearch geosearchstore",
+    ),
+    (
+        Group::HyperLogLog,
+        "Kvorum has no HyperLogLog; count with a set or a bitmap",
+        "pfadd pfcount pfdebug pfmerge pfselftest",
+    ),
+    (Group::Scripting, "Kvorum has no functions; use EVAL", "fcall fcall_ro function"),
+    (Group::Scripting, "Kvorum has no script debugger; debug the script on Redis", "script|debug"),
+    (
+        Group::Generic,
+        "its patterns read other keys; sort in the client, or use a sorted set",
+        "sort sort_ro",
+    ),
+    (Group::Generic, DUMP, "dump migrate restore restore-asking"),
+    (Group::Generic, DATABASES, "move swapdb"),
+    (
+        Group::Generic,
+        "Kvorum records neither encodings nor accesses; use TYPE or MEMORY USAGE",
+        "object",
+    ),
+    (
+        Group::Cluster,
+        "every node serves all keys; connect in standalone mode, to any node",
+        "asking cluster",
+    ),
+    (
+        Group::Connection,
+        "Kvorum sends no invalidations; turn client-side caching off",
+        "client|caching client|tracking client|trackinginfo",
+    ),
+    (Group::Connection, "every command gets a reply; use a pipeline instead", "client|reply"),
+    (
+        Group::Server,
+        "Kvorum replicates and fails over by itself; manage the nodes with kvctl",
+        "client|pause client|unpause failover psync replconf replicaof slaveof sync",
+    ),
+    (
+        Group::Server,
+        "every write is stored before it is acknowledged; make backups with kvctl",
+        "bgrewriteaof bgsave save",
+    ),
+    (
+        Group::Server,
+        "Kvorum has its own credentials and rights; manage them with kvctl",
+        "acl|cat acl|deluser acl|dryrun acl|genpass acl|getuser acl|list acl|load acl|log \
+         acl|save acl|setuser acl|users",
+    ),
+    (
+        Group::Server,
+        "Redis's settings do not apply; configure the node or the keyspace instead",
+        "config|rewrite config|set",
+    ),
+    (
+        Group::Server,
+        "it inspects the internals of Redis; use the node's metrics and logs",
+        "debug latency|graph lolwut memory|doctor memory|malloc-stats memory|purge memory|stats \
+         monitor",
+    ),
+    (Group::Server, "Kvorum has no modules", "module|load module|loadex module|unload"),
+    (Group::Server, "a client cannot stop a node; send SIGTERM to its process", "shutdown"),
+];
+
+/// They accept any arguments, because the reason helps more than a complaint about those.
+pub(super) fn commands() -> impl Iterator<Item = Command> {
+    UNSUPPORTED.iter().flat_map(|&(group, reason, names)| {
+        let action = Action::Unsupported(reason);
+        names.split(' ').map(move |name| Command::new(name, -1, action, "").in_group(group))
+    })
+}
