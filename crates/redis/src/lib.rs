@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod budget;
+pub mod collections;
 mod decimal;
 mod generic;
 pub mod glob;
