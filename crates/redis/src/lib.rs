@@ -7,6 +7,7 @@ mod decimal;
 mod generic;
 pub mod glob;
 pub mod number;
+pub mod pipeline;
 mod program;
 mod reply;
 pub mod resp;
