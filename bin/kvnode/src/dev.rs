@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::io::Write;
 
 use anyhow::{Context, Result, ensure};
-use kvorum_devcluster::{Cluster, Directory, Event, shell_command};
+use kvorum_devcluster::{Cluster, Directory, Event, Node, shell_command};
 
 use crate::args::DevArgs;
 use crate::{Failure, KVNODE, warn_about_unknown_variables};
@@ -39,10 +39,12 @@ async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
         let export = secrets.export_command();
         format!("TLS and a token are required; to connect as the user admin:\n  {export}\n")
     });
+    let is_secure = directory.secrets().is_some();
+    let redis = redis_hint(&nodes, is_secure).unwrap_or_default();
     let on_event = |event: Event<'_>| match event {
         Event::Ready => print(format!(
             "{event}\n{connect}try: {kvctl} put hello world; {kvctl} get hello; {kvctl} status    \
-             (Ctrl-C stops all nodes)"
+             (Ctrl-C stops all nodes){redis}"
         )),
         Event::StopTimedOut(_) | Event::KillFailed(_) => KVNODE.complain(&event.to_string()),
         _ => print(event),
@@ -50,13 +52,25 @@ async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
     Ok(Cluster::new(kvnode, nodes).run(on_event).await?)
 }
 
+/// A line that shows how to reach the first Redis port. If the cluster is secure, it uses the
+/// variables of the printed `export` command.
+fn redis_hint(nodes: &[Node], is_secure: bool) -> Option<String> {
+    let (_, port) = nodes.iter().find_map(Node::redis_address)?.rsplit_once(':')?;
+    let redis_cli = match is_secure {
+        true => r#"REDISCLI_AUTH="$KVORUM_TOKEN" redis-cli --tls --cacert "$KVORUM_TLS_CA""#,
+        false => "redis-cli",
+    };
+    Some(format!("\nor with a Redis client: {redis_cli} -p {port} set hello world"))
+}
+
 async fn add(args: &DevArgs, directory: &Directory) -> Result<()> {
-    let node = directory.next_node()?;
+    let mut node = directory.next_node()?;
     ensure!(
         !args.secure || directory.secrets().is_some(),
         "the cluster in {} is not secure: restart it with --secure, or omit that flag",
         args.dir.display()
     );
+    settings::check_redis_port(&mut node);
     let first = directory.add(&node, &settings::settings_for_added_node(directory, &node)?).await?;
     let kvctl = format!("{} -e {}", shell_command("kvctl"), first.client_address());
     print(format!(

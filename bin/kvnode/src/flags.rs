@@ -38,11 +38,15 @@ impl FromArgMatches for Flags {
 }
 
 fn flag(setting: &'static Setting) -> Arg {
-    Arg::new(setting.key())
+    let flag = Arg::new(setting.key())
         .long(setting.key())
         .help(setting.help())
         .value_name(setting.placeholder())
         .value_parser(clap::value_parser!(OsString))
         .action(if setting.is_list() { ArgAction::Append } else { ArgAction::Set })
-        .allow_negative_numbers(true)
+        .allow_negative_numbers(true);
+    match setting.is_switch() {
+        true => flag.num_args(0..=1).default_missing_value("true"),
+        false => flag,
+    }
 }

@@ -35,16 +35,15 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
             () = stdin_ended(), if stop_with_stdin => {}
         }
     };
-    let ready = |ready: &kvorum_server::Ready| {
-        let kvorum_server::Ready { name, id, client, peer, http } = ready;
+    let ready = |serving: &kvorum_server::Serving| {
         let mut out = std::io::stdout();
         // The parent process may have closed the pipe; the node keeps serving regardless.
-        let _ = writeln!(out, "ready name={name} id={id} client={client} peer={peer} http={http}")
+        let _ = writeln!(out, "{serving}")
             .and_then(|()| out.flush());
     };
     let mut explicit = BootstrapSetting::ALL.to_vec();
     explicit.retain(|setting| settings.get(setting.key()).is_some());
-    kvorum_server::run_validated(validated, &explicit, ready, stop).map_err(|error| match error {
+    kvorum_server::serve(validated, &explicit, ready, stop).map_err(|error| match error {
         // A setting points to an invalid key or certificate, or is missing: a usage error.
         ServerError::ClusterKey(_)
         | ServerError::Tls(_)

@@ -12,6 +12,7 @@ pub(crate) mod keyspace;
 pub(crate) mod layout;
 pub(crate) mod members;
 pub(crate) mod outline;
+pub(crate) mod redis;
 pub(crate) mod repair;
 pub(crate) mod security;
 pub(crate) mod status;

@@ -29,6 +29,7 @@ pub use admin::layout::rebalance::{LayoutReport, RebalanceError};
 pub use admin::layout::{Layout, LayoutNode, NodeChange, NodeChangeOptions, ReplicaMove};
 pub use admin::members::Unanswered;
 pub use admin::outline::Outline;
+pub use admin::redis::RedisStatus;
 pub use admin::repair::{Agreement, NodeRepair, RepairOptions, Repairs, SyncSummary};
 pub use admin::security::status::{InsecureClient, NodeSecurity, SecurityPolicy, SecurityStatus};
 pub use admin::security::users::{

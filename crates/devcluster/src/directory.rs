@@ -9,6 +9,9 @@ const MAX_NODES: u16 = 100;
 /// The distance between the client ports of consecutive nodes.
 pub(crate) const PORT_STEP: u16 = 10;
 
+/// The client, peer and HTTP port of a node, and its Redis port unless that would exceed 65535.
+type Ports = ([u16; 3], Option<u16>);
+
 /// The directory with the settings, data and logs of all nodes. Nodes are numbered from 1.
 #[derive(Debug, Clone)]
 pub struct Directory {
@@ -54,9 +57,9 @@ impl Directory {
         Ok(())
     }
 
-    /// Creates the directory and assigns addresses to `count` nodes. The first node's client, peer
-    /// and HTTP ports start at `base_port`, and each further node's are 10 higher. With `base_port`
-    /// 0, free ports are chosen. The caller then writes each node's settings.
+    /// Creates the directory and assigns addresses to `count` nodes. The first node's client, peer,
+    /// HTTP and Redis ports start at `base_port`, and each further node's are 10 higher. With
+    /// `base_port` 0, free ports are chosen. The caller then writes each node's settings.
     ///
     /// # Errors
     /// `count` is not from 1 to 100, the directory is unusable, or there are not enough ports.
@@ -75,7 +78,7 @@ impl Directory {
         (1..).zip(ports).map(|(number, ports)| self.node(number, ports)).collect()
     }
 
-    pub(crate) fn node(&self, number: u16, ports: [u16; 3]) -> Result<Node, Error> {
+    pub(crate) fn node(&self, number: u16, (ports, redis): Ports) -> Result<Node, Error> {
         let name = format!("n{number}");
         let absolute = self
             .path
@@ -84,13 +87,14 @@ impl Directory {
         let data_dir = absolute.join(&name).into_os_string().into_string();
         let data_dir = data_dir
             .map_err(|path| Error::Invalid(format!("{} is not valid UTF-8", path.display())))?;
-        let [client, peer, http] = ports.map(|port| format!("127.0.0.1:{port}"));
-        Ok(Node { name, data_dir, client, peer, http, settings_file: self.settings_file(number) })
+        let address = |port| format!("127.0.0.1:{port}");
+        let [client, peer, http] = ports.map(address);
+        let settings_file = self.settings_file(number);
+        Ok(Node { name, data_dir, client, peer, http, redis: redis.map(address), settings_file })
     }
 }
 
-/// The client, peer and HTTP port of a node.
-pub(crate) fn ports(base_port: u16, number: u16) -> Result<[u16; 3], Error> {
+pub(crate) fn ports(base_port: u16, number: u16) -> Result<Ports, Error> {
     if base_port == 0 {
         return Ok(free_ports(1)?[0]);
     }
@@ -100,18 +104,18 @@ pub(crate) fn ports(base_port: u16, number: u16) -> Result<[u16; 3], Error> {
             "--base-port {base_port}: {number} nodes need ports up to {last}, beyond 65535"
         ))
     })?;
-    Ok([last - 2, last - 1, last])
+    Ok(([last - 2, last - 1, last], last.checked_add(1)))
 }
 
 /// Keeps all listeners open until the end, so that no port is returned twice.
-fn free_ports(nodes: u16) -> Result<Vec<[u16; 3]>, Error> {
+fn free_ports(nodes: u16) -> Result<Vec<Ports>, Error> {
     let bind = |_| {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         Ok((listener.local_addr()?.port(), listener))
     };
-    let bound: std::io::Result<Vec<_>> = (0..3 * nodes).map(bind).collect();
+    let bound: std::io::Result<Vec<_>> = (0..4 * nodes).map(bind).collect();
     let bound = bound.map_err(Error::io("no free ports"))?;
-    Ok(bound.chunks_exact(3).map(|ports| [ports[0].0, ports[1].0, ports[2].0]).collect())
+    Ok(bound.chunks_exact(4).map(|it| ([it[0].0, it[1].0, it[2].0], Some(it[3].0))).collect())
 }
 
 #[cfg(test)]
@@ -136,6 +140,7 @@ mod tests {
         assert_eq!(Node::read(&directory.settings_file(2)).unwrap(), nodes[1]);
         let next = directory.next_node().unwrap();
         assert_eq!((next.name(), next.peer_address()), ("n3", "127.0.0.1:8421"));
+        assert_eq!(next.redis_address(), Some("127.0.0.1:8423"));
     }
 
     #[test]

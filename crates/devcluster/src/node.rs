@@ -1,6 +1,7 @@
 //! One node of a local cluster: its name, addresses and files.
 
 use std::fmt;
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 use crate::Error;
@@ -16,6 +17,7 @@ pub struct Node {
     pub(crate) client: String,
     pub(crate) peer: String,
     pub(crate) http: String,
+    pub(crate) redis: Option<String>,
     pub(crate) settings_file: PathBuf,
 }
 
@@ -27,6 +29,7 @@ impl Node {
         "listen",
         "peer-listen",
         "http-listen",
+        "redis-listen",
         "seeds",
         "advertise",
         "peer-advertise",
@@ -47,6 +50,17 @@ impl Node {
         &self.peer
     }
 
+    /// The address for Redis clients, if the node has one.
+    pub fn redis_address(&self) -> Option<&str> {
+        self.redis.as_deref()
+    }
+
+    /// Removes the Redis address if it cannot be bound now, and then returns it. The node does not
+    /// need that port, and would fail to start with it.
+    pub fn drop_taken_redis_address(&mut self) -> Option<String> {
+        self.redis.take_if(|address| TcpListener::bind(address.as_str()).is_err())
+    }
+
     /// The file that receives the node's standard error.
     pub(crate) fn log_file(&self) -> PathBuf {
         self.settings_file.with_extension("log")
@@ -62,6 +76,7 @@ impl Node {
             ("http-listen", &self.http),
         ]
         .into_iter()
+        .chain(self.redis.iter().map(|address| ("redis-listen", address)))
         .map(|(key, value)| (key, value.as_str()))
     }
 
@@ -93,6 +108,7 @@ impl Node {
             client: value("listen")?,
             peer: value("peer-listen")?,
             http: value("http-listen")?,
+            redis: value("redis-listen").ok(),
             settings_file: path.to_owned(),
         })
     }
@@ -101,11 +117,11 @@ impl Node {
 impl fmt::Display for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Node { name, client, peer, http, .. } = self;
-        write!(
-            f,
-            "{name}  client {client}  peer {peer}  http {http}  log {}",
-            self.log_file().display()
-        )
+        write!(f, "{name}  client {client}  peer {peer}  http {http}")?;
+        if let Some(redis) = &self.redis {
+            write!(f, "  redis {redis}")?;
+        }
+        write!(f, "  log {}", self.log_file().display())
     }
 }
 

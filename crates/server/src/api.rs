@@ -12,7 +12,9 @@ mod gate;
 mod identity;
 mod observer;
 mod principal;
+mod redis_usage;
 mod refusal;
+mod server_access;
 
 pub(crate) use action::{Action, Right};
 pub(crate) use audit::{AuditLog, DropCause};
@@ -20,4 +22,6 @@ pub(crate) use gate::Gate;
 pub(crate) use identity::{Bearer, Credentials, Method, Origin};
 pub(crate) use observer::{Listeners, Observer, OpenClient};
 pub(crate) use principal::Principal;
+pub(crate) use redis_usage::RedisUsage;
 pub(crate) use refusal::{Refusal, RefusalKind};
+pub(crate) use server_access::ServerAccess;

@@ -18,6 +18,7 @@ mod address;
 mod error;
 mod file;
 mod layers;
+mod redis;
 mod render;
 mod security;
 mod seeds;
@@ -37,6 +38,7 @@ pub use kvorum_wire::PEER_PROTOCOLS;
 
 pub use self::error::SettingsError;
 pub use self::layers::Settings;
+pub use self::redis::RedisSettings;
 pub use self::security::{CertificateSource, PeerTlsFiles, SecuritySettings};
 pub use self::table::{Setting, format_size};
 pub use self::unknown_variables::unknown_variable_warnings;

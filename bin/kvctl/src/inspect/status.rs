@@ -1,9 +1,10 @@
 //! `kvctl status`.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use kvorum_cli::{Failure, one_line};
-use kvorum_client::{Member, Status};
+use kvorum_client::{Member, RedisStatus, Status};
 
 use crate::inspect::states::meaning;
 use crate::output::{
@@ -25,8 +26,34 @@ pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
         for holdup in status.gc.iter().flat_map(|gc| &gc.held_back_by) {
             text += &wrapped(&format!("note: {}", one_line(&holdup.message)), width);
         }
+        for line in status.redis.iter().flat_map(|it| redis(&status.status.answered_by, it)) {
+            text += &wrapped(&one_line(&line), width);
+        }
         print(text.as_bytes())
     }
+}
+
+/// Describes the Redis port of the responding node, and its most frequent unsupported commands.
+fn redis(node: &str, status: &RedisStatus) -> Vec<String> {
+    const SHOWN: usize = 10;
+    let RedisStatus { address, connections, unsupported_commands, .. } = status;
+    let plural = if *connections == 1 { "" } else { "s" };
+    let port = format!("redis: {node} listens on {address}, with {connections} connection{plural}");
+    let mut counts: Vec<_> = unsupported_commands.iter().collect();
+    if counts.is_empty() {
+        return vec![port];
+    }
+    counts.sort_by_key(|(_, count)| Reverse(**count));
+    let entry = |(name, count): &(&String, &u64)| match name.as_str() {
+        "unknown" => format!("unknown commands ({count})"),
+        _ => format!("{} ({count})", name.to_uppercase().replace('|', " ")),
+    };
+    let mut entries: Vec<String> = counts.iter().take(SHOWN).map(entry).collect();
+    if counts.len() > SHOWN {
+        entries.push(format!("and {} more (see -o json)", counts.len() - SHOWN));
+    }
+    let list = entries.join(", ");
+    vec![port, format!("note: {node} has refused unsupported Redis commands: {list}")]
 }
 
 type Column = (&'static str, Align, fn(&Member) -> Cell);

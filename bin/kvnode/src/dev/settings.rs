@@ -6,6 +6,7 @@ use kvorum_server::config::{Setting, Settings, default_memory, format_size};
 use kvorum_server::data_dir::{DataDir, DataDirError};
 use kvorum_server::memory::MIN_MEMORY;
 
+use crate::KVNODE;
 use crate::args::DevArgs;
 
 const DEFAULT_NODES: u16 = 3;
@@ -22,7 +23,8 @@ pub(super) fn write(args: &DevArgs, directory: &Directory) -> Result<Vec<Node>> 
     let count = args.nodes.unwrap_or(if known == 0 { DEFAULT_NODES } else { known });
     let is_secure = args.secure || directory.secrets().is_some();
     let given = common(&args.flags.0, is_secure, |name| std::env::var_os(name))?;
-    let nodes = directory.plan(count, args.base_port)?;
+    let mut nodes = directory.plan(count, args.base_port)?;
+    nodes.iter_mut().for_each(check_redis_port);
     let mut defaults = Settings::default();
     if is_secure {
         directory.create_secrets()?.settings().for_each(|(key, value)| defaults.set(key, value));
@@ -46,7 +48,20 @@ pub(super) fn settings_for_added_node(directory: &Directory, node: &Node) -> Res
     Ok(file(Settings::from_file(&directory.settings_file(1), "`kvnode dev`")?, node))
 }
 
+/// Lets a node start without its Redis port if that is taken, with a warning.
+pub(super) fn check_redis_port(node: &mut Node) {
+    if let Some(address) = node.drop_taken_redis_address() {
+        KVNODE.complain(&format!(
+            "warning: {} starts without the Redis protocol, because {address} is in use; stop the \
+             process that listens there, or choose another --base-port",
+            node.name()
+        ));
+    }
+}
+
 fn file(mut settings: Settings, node: &Node) -> String {
+    // An added node starts from the settings of the first, and may have no Redis port.
+    settings.unset("redis-listen");
     node.settings().for_each(|(key, value)| settings.set(key, value));
     format!("# Written by `kvnode dev` at every start.\n{}", settings.to_toml())
 }

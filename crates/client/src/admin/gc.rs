@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use kvorum_wire::v1;
 
-use crate::{Status, Why, WhyBallot};
+use crate::{RedisStatus, Status, Why, WhyBallot};
 
-/// A [`Status`] with the state of garbage collection.
+/// A [`Status`] with the state of garbage collection and of the Redis port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StatusWithGc {
@@ -15,6 +15,8 @@ pub struct StatusWithGc {
     pub status: Status,
     /// `None` if the responding node runs a version without garbage collection.
     pub gc: Option<GcStatus>,
+    /// `None` if the responding node has no Redis port.
+    pub redis: Option<RedisStatus>,
 }
 
 /// A [`Why`] with the reasons why the key's tombstone or expired value is still stored.
@@ -65,7 +67,8 @@ impl From<v1::StatusResponse> for StatusWithGc {
             horizon_age: gc.horizon_age_ms.map(Duration::from_millis),
             held_back_by: waits(gc.held_back_by),
         });
-        Self { status: response.into(), gc }
+        let redis = response.redis.take().map(RedisStatus::from);
+        Self { status: response.into(), gc, redis }
     }
 }
 

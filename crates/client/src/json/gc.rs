@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Serialize, Serializer};
 
-use crate::{GcStatus, GcWait, Status, StatusWithGc, WhyBallot, WhyWithGc};
+use crate::{GcStatus, GcWait, RedisStatus, Status, StatusWithGc, WhyBallot, WhyWithGc};
 
 /// As [`why`](super::why), with the field `purge_waits_for`, and for a stored key of a `strong`
 /// keyspace `ballots`.
@@ -33,8 +33,9 @@ impl Serialize for StatusWithGc {
             #[serde(flatten)]
             status: &'a Status,
             gc: Option<&'a GcStatus>,
+            redis: Option<&'a RedisStatus>,
         }
-        Shape { status: &self.status, gc: self.gc.as_ref() }.serialize(serializer)
+        Shape { status: &self.status, gc: self.gc.as_ref(), redis: self.redis.as_ref() }.serialize(serializer)
     }
 }
 
@@ -46,6 +47,12 @@ shape!(GcStatus, |it| {
 });
 
 shape!(GcWait, |it| { reason: it.reason, node: it.node, until: it.until_ms, message: it.message });
+
+shape!(RedisStatus, |it| {
+    address: it.address,
+    connections: it.connections,
+    unsupported_commands: it.unsupported_commands,
+});
 
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)

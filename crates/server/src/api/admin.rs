@@ -19,7 +19,7 @@ use kvorum_node::control::{ChangeError, ChangeErrorKind, ClusterStatus, Health, 
 use kvorum_node::{Failure, FailureKind, HintQueue, Keyspace, Layout, View};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
-use super::{Action, Gate, Principal, Refusal, Right};
+use super::{Action, Gate, Principal, RedisUsage, Refusal, Right};
 use crate::host::clock::Clock;
 use crate::net::certificate::ServerCertificate;
 use crate::runtime::control_loop::{ControlEvent, RepairChange, RepairStatus, Snapshot};
@@ -95,6 +95,8 @@ pub(crate) struct NodeHandle {
     pub(crate) last_event: watch::Receiver<u64>,
     pub(crate) compactor: Compactor,
     pub(crate) stopped: watch::Receiver<bool>,
+    /// `None` without a Redis port.
+    pub(crate) redis: Option<Arc<RedisUsage>>,
 }
 
 /// The cluster as this node sees it.
@@ -104,6 +106,7 @@ pub(crate) struct StatusReport {
     pub(crate) status: Status,
     pub(crate) snapshot: Snapshot,
     pub(crate) unix_ms: u64,
+    pub(crate) redis: Option<Arc<RedisUsage>>,
 }
 
 /// One principal's access to a node.
@@ -210,7 +213,7 @@ impl NodeHandle {
         status.warnings.extend(about_certificate.map(|it| format!("{}: {it}", self.name)));
         let snapshot = self.snapshot.borrow().clone();
         status.warnings.extend(self.gate.observer.warnings(snapshot.view.catalog.security()));
-        Ok(StatusReport { status, snapshot, unix_ms: self.clock.now().unix_ms })
+        Ok(StatusReport { status, snapshot, unix_ms: self.clock.now().unix_ms, redis: self.redis.clone() })
     }
 }
 

@@ -78,6 +78,11 @@ impl Principal {
         Some(user)
     }
 
+    /// The name under which the client is recorded; `None` if its credentials belong to nobody.
+    pub(crate) fn user_name(&self) -> Option<&Arc<str>> {
+        self.caller().user.as_ref()
+    }
+
     /// How the client has authenticated.
     pub(crate) fn method(&self) -> Method {
         self.caller().method
@@ -122,6 +127,12 @@ impl Principal {
     ) -> Result<Option<Arc<dyn ReplyObserver>>, Refusal> {
         self.authorize(request.action())?;
         self.0.meter.admit(&self.gate().observer, self.caller(), request, now)
+    }
+
+    /// Like [`Self::authorize`], for an answer that only leaves out what the client may not see.
+    /// Nothing is recorded.
+    pub(super) fn may(&self, action: Action<'_>) -> bool {
+        self.0.identity.holder.as_ref().is_ok_and(|holder| holder.may(action))
     }
 
     /// Whether the client may know that a keyspace exists.

@@ -92,7 +92,7 @@ fn unquoted(line: &str) -> Option<String> {
         text.trim_matches(|c: char| CURLY.contains(&c) || c.is_whitespace()).to_owned()
     };
     Some(match setting.kind {
-        Kind::Number => {
+        Kind::Number | Kind::Switch => {
             format!("{key}: `{value}` is not {} ({})", setting.kind.words(), setting.allowed)
         }
         Kind::Text | Kind::TextOrNumber if value.starts_with(CURLY) => {
@@ -122,6 +122,7 @@ fn text_of(kind: Kind, value: &DeValue<'_>) -> Option<String> {
                 .ok()
                 .map(|number| number.to_string())
         }
+        (Kind::Switch, DeValue::Boolean(is_on)) => Some(is_on.to_string()),
         (Kind::List, DeValue::Array(elements)) => {
             let elements: Option<Vec<&str>> =
                 elements.iter().map(|element| element.get_ref().as_str()).collect();

@@ -89,6 +89,11 @@ impl Settings {
         self.insert(key, text, Source::Default);
     }
 
+    /// Returns a setting to its default.
+    pub fn unset(&mut self, key: &str) {
+        self.given.remove(key);
+    }
+
     /// Sets a value from the occurrences of its command-line flag.
     ///
     /// # Errors
@@ -159,6 +164,9 @@ impl Value<'_> {
         let value = match self.setting.kind {
             Kind::Number => {
                 self.text.parse().map_or_else(|_| text(&self.text), toml::Value::Integer)
+            }
+            Kind::Switch => {
+                self.text.parse().map_or_else(|_| text(&self.text), toml::Value::Boolean)
             }
             Kind::List => toml::Value::Array(self.elements().map(text).collect()),
             Kind::Text | Kind::TextOrNumber => text(&self.text),

@@ -11,7 +11,7 @@ use super::validate::path;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SecuritySettings {
-    /// The certificate of the client and HTTP ports.
+    /// The certificate of the client, HTTP and Redis ports.
     pub tls: Option<CertificateSource>,
     /// The CA whose client certificates identify users.
     pub tls_client_ca: Option<PathBuf>,

@@ -26,6 +26,8 @@ pub(super) enum Kind {
     /// Rendered as a string, but also accepted as a number.
     TextOrNumber,
     List,
+    /// On or off. Its flag needs no value.
+    Switch,
 }
 
 /// The default of a setting.
@@ -40,10 +42,11 @@ pub(super) enum Fallback {
 }
 
 const ADDRESS: &str = "HOST:PORT, such as 127.0.0.1:7400";
+const BOOLEAN: &str = "true or false";
 const PEM_FILE: &str = "the path of a PEM file";
 const WORD: &str = "a word of at most 255 bytes, without spaces, commas or equals signs";
 
-pub(super) static SETTINGS: [Setting; 36] = [
+pub(super) static SETTINGS: [Setting; 39] = [
     Setting {
         key: "name",
         kind: Kind::Text,
@@ -88,6 +91,33 @@ pub(super) static SETTINGS: [Setting; 36] = [
         fallback: Fallback::Value("127.0.0.1:7402"),
     },
     Setting {
+        key: "redis-listen",
+        kind: Kind::Text,
+        placeholder: "HOST:PORT",
+        meaning: "Listen address for Redis clients, whose databases 0 to 15 are the strong \
+                  keyspaces db0 to db15; port 0 picks a free port",
+        allowed: "HOST:PORT, such as 127.0.0.1:6379",
+        fallback: Fallback::Open("none: the Redis protocol is off"),
+    },
+    Setting {
+        key: "redis-ordered",
+        kind: Kind::Switch,
+        placeholder: "BOOL",
+        meaning: "Apply the pipelined commands of a Redis connection strictly in order, instead of \
+                  running plain reads and writes of different keys concurrently",
+        allowed: BOOLEAN,
+        fallback: Fallback::Value("false"),
+    },
+    Setting {
+        key: "redis-single-key-transactions",
+        kind: Kind::Switch,
+        placeholder: "BOOL",
+        meaning: "Refuse Redis transactions over several keys, instead of applying them \
+                  atomically per key",
+        allowed: BOOLEAN,
+        fallback: Fallback::Value("false"),
+    },
+    Setting {
         key: "advertise",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
@@ -125,8 +155,8 @@ pub(super) static SETTINGS: [Setting; 36] = [
         key: "tls-dir",
         kind: Kind::Text,
         placeholder: "DIR",
-        meaning: "Directory with the certificate for the client and HTTP ports: tls.crt and \
-                  tls.key, or fullchain.pem and privkey.pem",
+        meaning: "Directory with the certificate for the client, HTTP and Redis ports: tls.crt \
+                  and tls.key, or fullchain.pem and privkey.pem",
         allowed: "the path of a directory",
         fallback: Fallback::Open("none: clients cannot use TLS"),
     },
@@ -134,7 +164,7 @@ pub(super) static SETTINGS: [Setting; 36] = [
         key: "tls-cert",
         kind: Kind::Text,
         placeholder: "FILE",
-        meaning: "Certificate chain for the client and HTTP ports, instead of --tls-dir",
+        meaning: "Certificate chain for the client, HTTP and Redis ports, instead of --tls-dir",
         allowed: PEM_FILE,
         fallback: Fallback::Open("none"),
     },
@@ -384,6 +414,12 @@ impl Setting {
         self.kind == Kind::List
     }
 
+    /// Whether the value is `true` or `false`, so that the flag alone means `true`.
+    #[must_use]
+    pub fn is_switch(&self) -> bool {
+        self.kind == Kind::Switch
+    }
+
     pub(super) fn find(key: &str) -> Option<&'static Setting> {
         SETTINGS.iter().find(|setting| setting.key == key)
     }
@@ -417,6 +453,7 @@ impl Kind {
             Kind::Text => "a quoted string",
             Kind::Number => "a number without quotes",
             Kind::TextOrNumber => "a quoted string or a number",
+            Kind::Switch => "a boolean without quotes",
             Kind::List => "a list of quoted strings, such as [\"10.0.0.1:7401\"]",
         }
     }

@@ -16,6 +16,7 @@ use tracing_subscriber::EnvFilter;
 use super::address::{self, Advice};
 use super::error::{Result, invalid};
 use super::layers::{Settings, Value};
+use super::redis::{self, RedisSettings};
 use super::security::{self, SecuritySettings};
 use super::table::Setting;
 use super::{Config, PAIR_BYTES_RANGE, Plan, Tuning, is_name};
@@ -24,6 +25,8 @@ use super::{Config, PAIR_BYTES_RANGE, Plan, Tuning, is_name};
 pub(super) const CLIENT_PORT: u16 = 7400;
 pub(super) const PEER_PORT: u16 = 7401;
 const HTTP_PORT: u16 = 7402;
+/// The usual port of Redis, which errors suggest.
+pub(super) const REDIS_PORT: u16 = 6379;
 /// The allowed form of a seed, for error messages.
 const SEED: &str = "HOST:PORT, such as 10.0.0.1:7401";
 
@@ -43,6 +46,8 @@ pub struct Validated {
     pub gc_grace: Duration,
     /// The settings for TLS and the audit log.
     pub security: SecuritySettings,
+    /// The settings of the Redis protocol.
+    pub redis: RedisSettings,
     /// The log filter, in the syntax of `tracing_subscriber::EnvFilter`.
     pub log_filter: String,
     /// Whether to log JSON instead of text.
@@ -56,10 +61,14 @@ impl Settings {
     /// The first value that is not allowed, with its origin.
     pub fn validate(&self) -> Result<Validated> {
         let formats = [("text", false), ("json", true)];
+        let log_filter = parse(self, "log", filter)?;
+        let log_json = parse(self, "log-format", |text| one_of(&formats, text))?;
+        let config = config(self)?;
         Ok(Validated {
-            log_filter: parse(self, "log", filter)?,
-            log_json: parse(self, "log-format", |text| one_of(&formats, text))?,
-            config: config(self)?,
+            log_filter,
+            log_json,
+            redis: redis::parse(self, &config)?,
+            config,
             tuning: tuning(self)?,
             security: security::parse(self)?,
             gc_grace: parse(self, "gc-grace", |text| {
@@ -151,6 +160,11 @@ pub(super) fn path(settings: &Settings, key: &str) -> Result<Option<PathBuf>> {
     parse_given(settings, key, |text| (!text.is_empty()).then(|| text.into()))
 }
 
+pub(super) fn switch(settings: &Settings, key: &str) -> Result<bool> {
+    let choices = [("true", true), ("1", true), ("false", false), ("0", false)];
+    parse(settings, key, |text| one_of(&choices, text))
+}
+
 fn value<'a>(settings: &'a Settings, key: &str) -> Result<Value<'a>> {
     let setting = setting(key);
     let value = settings.value(setting);
@@ -184,7 +198,7 @@ fn listen(
     Ok(address)
 }
 
-fn address(settings: &Settings, key: &str, port: u16) -> Result<SocketAddr> {
+pub(super) fn address(settings: &Settings, key: &str, port: u16) -> Result<SocketAddr> {
     let value = value(settings, key)?;
     // Try this first, because only it accepts the scope of a link-local address:
     // `[fe80::1%2]:7400`.

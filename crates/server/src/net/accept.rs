@@ -1,8 +1,9 @@
-//! Accepts a bounded number of connections, and only those that promptly send the HTTP/2 preface or
-//! the port's raw TCP preface, inside TLS or not. A client that sends nothing, or another protocol,
-//! costs only a socket for a few seconds.
+//! Accepts a bounded number of connections. A gRPC port takes only those that promptly send the
+//! HTTP/2 preface or its raw TCP preface, inside TLS or not. There, a client that sends nothing, or
+//! another protocol, costs only a socket for a few seconds.
 
 mod connection;
+mod protocol;
 mod rejections;
 mod unauthenticated;
 
@@ -15,7 +16,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use kvorum_wire::plain::Preface;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinHandle;
@@ -25,29 +26,28 @@ use crate::host::descriptors::Bound;
 use crate::net::arrival::StallWatch;
 use crate::net::handshake::{Opened, Opener};
 use crate::net::socket::Socket;
+use protocol::{PREFACE, keep_alive, read_preface};
 use unauthenticated::Unauthenticated;
 
 pub(crate) use crate::net::handshake::Acceptor;
 pub(crate) use connection::{ConnectionInfo, for_grpc};
+pub(crate) use protocol::Speaks;
 pub(crate) use rejections::Rejections;
 
-/// The HTTP/2 client preface (RFC 9113, section 3.4).
-const PREFACE: &Preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// How long a new connection waits for the permit or descriptor of one that was closed for it.
 const EVICTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long another thread gets to close an evicted connection before one more is evicted.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
-/// The response to HTTP/1 on a gRPC port, readable in a browser or `curl`.
-const WRONG_PROTOCOL: &[u8] =
-    b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
-      this port speaks gRPC; use kvctl, or the HTTP port for /readyz\n";
+/// A Redis connection that sends nothing for this long does not start with a handshake, unless its
+/// port has TLS.
+const SILENCE: Duration = Duration::from_millis(250);
 
 /// A connection that is being handed to a shard thread.
 pub(crate) struct Accepted {
     opened: Opened,
     permit: OwnedSemaphorePermit,
-    /// The preface that the client sent.
-    preface: &'static Preface,
+    /// The preface that the client sent, if its protocol has one.
+    preface: Option<&'static Preface>,
     handed_over: Instant,
 }
 
@@ -80,7 +80,7 @@ impl Limits {
 /// There, a new one evicts the oldest, so that idle connections cannot lock others out.
 pub(crate) async fn accept(
     (listener, opener): (TcpListener, Opener),
-    plain: &'static Preface,
+    speaks: Speaks,
     threads: Vec<mpsc::Sender<Accepted>>,
     limits: Limits,
     rejections: Arc<Rejections>,
@@ -88,7 +88,7 @@ pub(crate) async fn accept(
 ) {
     let port = Arc::new(Port {
         opener,
-        plain,
+        speaks,
         threads,
         turns: Default::default(),
         limits,
@@ -102,7 +102,7 @@ pub(crate) async fn accept(
 
 struct Port {
     opener: Opener,
-    plain: &'static Preface,
+    speaks: Speaks,
     threads: Vec<mpsc::Sender<Accepted>>,
     /// A client opens one connection of each kind. With a shared counter, all the busy ones would
     /// land on the same threads.
@@ -180,11 +180,22 @@ impl Port {
     }
 
     /// `delayed_since` is the start of a stall that may have delayed the connection.
-    async fn hand_over(self: Arc<Self>, stream: TcpStream, delayed_since: Option<Instant>) {
-        let Ok(Some(mut accepted)) = timeout(self.limits.preface_timeout, self.admit(stream)).await
-        else {
-            return;
-        };
+    async fn hand_over(self: Arc<Self>, stream: TcpStream, mut delayed_since: Option<Instant>) {
+        let mut is_plaintext = false;
+        if self.speaks == Speaks::Redis {
+            // Fails only if the connection has ended, which the next read reports.
+            let _ = keep_alive(&stream);
+            if timeout(SILENCE, stream.peek(&mut [0])).await.is_err() {
+                // Nothing was waiting, so nothing has been delayed.
+                delayed_since = None;
+                is_plaintext = self.opener.acceptor.tls().is_none();
+                if !is_plaintext && !self.wait_for_input(&stream).await {
+                    return;
+                }
+            }
+        }
+        let admitted = timeout(self.limits.preface_timeout, self.admit(stream, is_plaintext));
+        let Ok(Some(mut accepted)) = admitted.await else { return };
         let opened = &mut accepted.opened;
         opened.socket.detach();
         let stalls = [delayed_since, opened.delayed_since, self.stalls.moment().stalled_since];
@@ -193,15 +204,31 @@ impl Port {
         if let Some(mut unauthenticated) = self.evictable() {
             unauthenticated.close_beyond(self.limits.unauthenticated);
         }
-        let turn = &self.turns[usize::from(accepted.preface == self.plain)];
+        let turn = &self.turns[usize::from(accepted.preface == Some(PREFACE))];
         let thread = &self.threads[turn.fetch_add(1, Ordering::Relaxed) % self.threads.len()];
         // Sending fails only when the node is stopping.
         let _ = thread.send(accepted).await;
     }
 
-    async fn admit(&self, stream: TcpStream) -> Option<Accepted> {
-        let mut opened = self.opener.open(stream).await?;
-        let preface = read_preface(&mut opened.socket, self.plain).await?;
+    /// Returns `false` if the client stays silent for longer than it may be unauthenticated.
+    async fn wait_for_input(&self, stream: &TcpStream) -> bool {
+        while timeout(self.limits.authentication_timeout, stream.peek(&mut [0])).await.is_err() {
+            if self.opener.acceptor.must_authenticate() {
+                return false;
+            }
+        }
+        true
+    }
+
+    async fn admit(&self, stream: TcpStream, is_plaintext: bool) -> Option<Accepted> {
+        let mut opened = match is_plaintext {
+            true => Opened::plaintext(stream)?,
+            false => self.opener.open(stream).await?,
+        };
+        let preface = match self.speaks {
+            Speaks::Grpc(plain) => Some(read_preface(&mut opened.socket, plain).await?),
+            Speaks::Redis => None,
+        };
         let Some(permit) = self.permit().await else {
             say_last(&mut opened.socket, self.rejections.record()).await;
             return None;
@@ -266,25 +293,6 @@ async fn next_connection(
         accepted.map_ok(|(stream, _)| stream)
     })
     .await
-}
-
-/// Reads the preface. Returns `None` if the client sends other data.
-async fn read_preface(socket: &mut Socket, plain: &'static Preface) -> Option<&'static Preface> {
-    let mut first = Preface::default();
-    let mut seen = 0;
-    loop {
-        let more = socket.read(&mut first[seen..]).await.ok()?;
-        seen += more;
-        let fits = |preface: &&Preface| more > 0 && preface.starts_with(&first[..seen]);
-        let Some(preface) = [PREFACE, plain].into_iter().find(fits) else {
-            // For people: a program that uses another protocol will not read it.
-            say_last(socket, WRONG_PROTOCOL).await;
-            return None;
-        };
-        if seen == preface.len() {
-            return Some(preface);
-        }
-    }
 }
 
 /// Best effort: the connection is dropped either way.

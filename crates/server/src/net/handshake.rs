@@ -66,6 +66,16 @@ pub(crate) struct Opened {
     pub(super) delayed_since: Option<Instant>,
 }
 
+impl Opened {
+    /// Opens a connection without TLS. Returns `None` if it has ended.
+    pub(super) fn plaintext(stream: TcpStream) -> Option<Self> {
+        stream.set_nodelay(true).ok()?;
+        let (remote, closed) = Remote::new(stream.peer_addr().ok(), Transport::Plaintext);
+        let socket = Box::new(Movable::Attached(stream));
+        Some(Self { socket, remote, closed, delayed_since: None })
+    }
+}
+
 impl Opener {
     /// `thread` is needed only if the port has TLS.
     pub(crate) fn new(acceptor: Arc<dyn Acceptor>, thread: Option<HandshakeThread>) -> Self {
@@ -75,15 +85,14 @@ impl Opener {
     /// Waits for the first byte, and performs the handshake if it starts one. Returns `None` if the
     /// connection has ended.
     pub(crate) async fn open(&self, stream: TcpStream) -> Option<Opened> {
-        let address = stream.peer_addr().ok();
-        stream.set_nodelay(true).ok()?;
         let mut first = [0];
         stream.peek(&mut first).await.ok().filter(|bytes| *bytes > 0)?;
-        let mut socket = Movable::Attached(stream);
         if !is_handshake(first[0]) {
-            let (remote, closed) = Remote::new(address, Transport::Plaintext);
-            return Some(Opened { socket: Box::new(socket), remote, closed, delayed_since: None });
+            return Opened::plaintext(stream);
         }
+        let address = stream.peer_addr().ok();
+        stream.set_nodelay(true).ok()?;
+        let mut socket = Movable::Attached(stream);
         let Some((config, slots)) = self.acceptor.tls().zip(self.slots.as_ref()) else {
             self.acceptor.on_handshake_failure(address, None);
             let _ = refuse_tls(socket).await;

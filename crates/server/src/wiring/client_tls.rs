@@ -1,5 +1,5 @@
-//! TLS on the client and HTTP ports: loads their certificate, and tells the listener how to treat
-//! their connections.
+//! TLS on the client, HTTP and Redis ports: loads their certificate, and tells the listener how to
+//! treat their connections.
 
 use std::io;
 use std::net::SocketAddr;

@@ -7,14 +7,15 @@ use std::time::Instant;
 use kvorum_wire::plain;
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
-use tokio::task::AbortHandle;
+use tokio::task::{AbortHandle, JoinHandle};
 
 use super::ports::Ports;
 use super::server::ServerError;
 use super::shard_thread::{ShardThread, runtime};
 use crate::frontend::http::{self, metrics::Sources};
+use crate::frontend::redis::server::MAX_CONNECTIONS;
 use crate::host::descriptors::{self, Bounds};
-use crate::net::accept::{Acceptor, Limits, accept};
+use crate::net::accept::{Acceptor, Limits, Speaks, accept};
 use crate::net::arrival::StallWatch;
 use crate::net::handshake::{HandshakeThread, Opener};
 use crate::net::wrong_port::WrongPort;
@@ -27,11 +28,12 @@ pub(crate) struct Acceptors {
     pub(crate) clients: Arc<dyn Acceptor>,
     pub(crate) peers: Arc<dyn Acceptor>,
     pub(crate) http: Arc<dyn Acceptor>,
+    pub(crate) redis: Arc<dyn Acceptor>,
 }
 
 pub(crate) struct ListenerThread {
     thread: ThreadHandle<()>,
-    accepting: [AbortHandle; 2],
+    accepting: Vec<AbortHandle>,
     /// Dropping it ends the thread.
     stop: oneshot::Sender<()>,
 }
@@ -56,27 +58,36 @@ impl ListenerThread {
         let adopt = |listener: TcpListener| listener.into_std().and_then(TcpListener::from_std);
         let listeners = [ports.client, ports.peer, ports.http].map(|port| adopt(port.listener));
         let [clients, peers, probes] = listeners.map(|listener| listener.map_err(no_thread));
-        let acceptors = [acceptors.clients, acceptors.peers, acceptors.http];
+        let acceptors = [acceptors.clients, acceptors.peers, acceptors.http, acceptors.redis];
         let has_tls = acceptors.iter().any(|acceptor| acceptor.tls().is_some());
         let handshakes = has_tls.then(HandshakeThread::start).transpose().map_err(no_thread)?;
-        let [for_clients, for_peers, for_probes] =
+        let [for_clients, for_peers, for_probes, for_redis] =
             acceptors.map(|acceptor| Opener::new(acceptor, handshakes.clone()));
         let (clients, peers) = ((clients?, for_clients), (peers?, for_peers));
         let probes = (probes?, for_probes);
+        let redis = ports.redis.map(|port| adopt(port.listener)).transpose().map_err(no_thread)?;
 
         let stalls = StallWatch::start_at(opened);
         let descriptors = Bounds::of(descriptors::limit());
         let [client_rejections, peer_rejections] = sources.rejections.clone();
         let queues = shards.iter().map(|shard| shard.clients.clone()).collect();
         let limits = Limits::new(MAX_CLIENT_CONNECTIONS, descriptors.clients);
-        let clients =
-            accept(clients, plain::SESSION, queues, limits, client_rejections, Arc::clone(&stalls));
+        let speaks = Speaks::Grpc(plain::SESSION);
+        let clients = accept(clients, speaks, queues, limits, client_rejections, Arc::clone(&stalls));
         // A peer has two connections per shard, one for gossip, and one more while it reconnects.
         let connections = MAX_PEERS * (2 * shards.len() + 2);
         let limits = Limits::new(connections, descriptors.peers);
         let queues = shards.iter().map(|shard| shard.peers.clone()).collect();
-        let peers = accept(peers, plain::LANE, queues, limits, peer_rejections, stalls);
-        let accepting = [tokio::spawn(clients), tokio::spawn(peers)].map(|it| it.abort_handle());
+        let speaks = Speaks::Grpc(plain::LANE);
+        let peers = accept(peers, speaks, queues, limits, peer_rejections, Arc::clone(&stalls));
+        let mut tasks = vec![tokio::spawn(clients), tokio::spawn(peers)];
+        if let Some((listener, (_, rejections))) = redis.zip(sources.redis.clone()) {
+            let queues = shards.iter().map(|shard| shard.redis.clone()).collect();
+            let limits = Limits::new(MAX_CONNECTIONS, descriptors.clients);
+            let port = (listener, for_redis);
+            tasks.push(tokio::spawn(accept(port, Speaks::Redis, queues, limits, rejections, stalls)));
+        }
+        let accepting = tasks.iter().map(JoinHandle::abort_handle).collect();
         tokio::spawn(http::serve(probes, descriptors.http, sources, stopped, wrong_port));
         drop(entered);
 
@@ -88,7 +99,7 @@ impl ListenerThread {
         Ok(Self { thread, accepting, stop })
     }
 
-    /// Closes the client and peer ports. HTTP is still served.
+    /// Closes the client, peer and Redis ports. HTTP is still served.
     pub(crate) fn stop_accepting(&self) {
         self.accepting.iter().for_each(AbortHandle::abort);
     }

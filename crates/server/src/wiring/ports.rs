@@ -1,16 +1,17 @@
-//! Opens the node's three ports, and keeps their addresses stable across restarts within a process.
+//! Opens the node's ports, and keeps their addresses stable across restarts within a process.
 
 use std::net::SocketAddr;
 
 use tokio::net::TcpListener;
 
-use crate::config::Config;
+use crate::config::{Config, RedisSettings};
 use crate::wiring::server::ServerError;
 
 pub(crate) struct Ports {
     pub(crate) client: Port,
     pub(crate) peer: Port,
     pub(crate) http: Port,
+    pub(crate) redis: Option<Port>,
 }
 
 pub(crate) struct Port {
@@ -19,13 +20,17 @@ pub(crate) struct Port {
 }
 
 impl Ports {
-    /// Writes the bound addresses back to `config`, so that a port chosen by the OS is reused when
-    /// the node restarts within this process.
-    pub(crate) async fn open(config: &mut Config) -> Result<Self, ServerError> {
+    /// Writes the bound addresses back to the settings, so that a port chosen by the OS is reused
+    /// when the node restarts within this process.
+    pub(crate) async fn open(config: &mut Config, redis: &mut RedisSettings) -> Result<Self, ServerError> {
         let client = Port::open(&mut config.listen, "listen").await?;
         let peer = Port::open(&mut config.peer_listen, "peer-listen").await?;
         let http = Port::open(&mut config.http_listen, "http-listen").await?;
-        Ok(Self { client, peer, http })
+        let redis = match &mut redis.listen {
+            Some(address) => Some(Port::open(address, "redis-listen").await?),
+            None => None,
+        };
+        Ok(Self { client, peer, http, redis })
     }
 }
 

@@ -13,11 +13,12 @@ use tokio::task::JoinHandle;
 
 use crate::api::Gate;
 use crate::api::admin::NodeHandle;
-use crate::api::{AuditLog, Listeners, Observer};
-use crate::config::{Config, SecuritySettings, Tuning, default_hints};
+use crate::api::{AuditLog, Listeners, Observer, RedisUsage};
+use crate::config::{Config, RedisSettings, SecuritySettings, Tuning, default_hints};
 use crate::engine::EngineKind;
 use crate::frontend::http::metrics::Sources;
 use crate::frontend::peer::PeerService;
+use crate::frontend::redis::server::Server;
 use crate::net::accept::Rejections;
 use crate::net::certificate::ServerCertificate;
 use crate::net::wrong_port::WrongPort;
@@ -51,7 +52,7 @@ use crate::wiring::listener_thread::{Acceptors, ListenerThread};
 use crate::wiring::peer_tls::PeerSecurity;
 use crate::wiring::ports::Ports;
 use crate::wiring::process::Process;
-use crate::wiring::server::{Ready, ServerError};
+use crate::wiring::server::{Ready, ServerError, Serving};
 use crate::wiring::shard_thread::{Services, ShardThread};
 use crate::wiring::store::Store;
 
@@ -72,7 +73,7 @@ pub(crate) enum Ended {
 }
 
 pub(crate) struct Running {
-    ready: Ready,
+    serving: Serving,
     data_dir: Arc<DataDir>,
     saves: Run,
     store: Store,
@@ -90,7 +91,7 @@ pub(crate) struct Running {
 impl Running {
     /// Starts all components. The ports are already bound, so connections queue in the meantime.
     pub(crate) fn start(
-        (config, tuning): (&Config, &Tuning),
+        (config, tuning, redis_settings): (&Config, &Tuning, RedisSettings),
         (security, certificate): (&SecuritySettings, Option<ServerCertificate>),
         peer_security: PeerSecurity,
         gc_grace: Duration,
@@ -193,7 +194,9 @@ impl Running {
         };
         let wrong_port = WrongPort { node: config.name.clone(), clients: process.client.clone() };
         let [client, peer, http] = [&ports.client, &ports.peer, &ports.http].map(|it| it.address);
-        let listeners = Listeners { client, peer, http };
+        let redis = ports.redis.as_ref().map(|port| port.address);
+        let listeners = Listeners { client, peer, http, redis };
+        let redis_usage = redis.map(|address| Arc::new(RedisUsage::new(address, config.shards)));
         let observer = Observer::new(&config.name, clock, listeners, audit_log.clone());
         let gate = Gate::new(
             snapshots.clone(),
@@ -202,7 +205,7 @@ impl Running {
             certificate.is_some(),
             observer,
         );
-        let node = NodeHandle {
+        let node = Arc::new(NodeHandle {
             name: config.name.clone(),
             gate: Arc::clone(&gate),
             control: to_control.operators,
@@ -213,7 +216,10 @@ impl Running {
             last_event: last_event_receiver,
             compactor: Compactor::new(Arc::downgrade(&store.engine)),
             stopped: stopped.clone(),
-        };
+            redis: redis_usage.clone(),
+        });
+        let redis_server = Server::new(&node, me, config, redis_settings);
+        let redis_rejections = redis_server.as_ref().map(Server::rejections);
         let peers = PeerService {
             protocols: tuning.peer_protocols.clone(),
             process: actor,
@@ -223,7 +229,8 @@ impl Running {
             traffic: Arc::clone(&traffic),
         };
         let services = Services {
-            node: Arc::new(node),
+            node,
+            redis: redis_server,
             peers: Arc::new(peers),
             wrong_port: wrong_port.clone(),
             all_drained: Arc::new(Barrier::new(config.shards)),
@@ -276,6 +283,7 @@ impl Running {
             traffic: Arc::clone(&traffic),
             peer_credentials: credentials.clone(),
             rejections: ["client", "peer"].map(|port| Arc::new(Rejections::new(port))),
+            redis: redis_usage.zip(redis_rejections),
             certificate: certificate.clone(),
             shards: shard_stats,
             gate,
@@ -284,6 +292,7 @@ impl Running {
         let acceptors = Acceptors {
             clients: client_tls::acceptor(Protocol::Grpc, certificate.as_ref(), &snapshots),
             http: client_tls::acceptor(Protocol::Http1, certificate.as_ref(), &snapshots),
+            redis: client_tls::acceptor(Protocol::Other, certificate.as_ref(), &snapshots),
             peers: Arc::new(PeerAcceptor { credentials, traffic }),
         };
         let listener = ListenerThread::start(
@@ -296,7 +305,7 @@ impl Running {
             wrong_port,
         )?;
         Ok(Self {
-            ready,
+            serving: Serving { ready, redis },
             data_dir,
             saves,
             store,
@@ -330,7 +339,7 @@ impl Running {
     /// Waits until the run ends. Calls `ready` once, when the node starts serving.
     pub(crate) async fn serve(
         &mut self,
-        ready: &mut dyn FnMut(&Ready),
+        ready: &mut dyn FnMut(&Serving),
         stop: impl Future<Output = ()>,
         backoff: &Mutex<ReopenBackoff>,
     ) -> Ended {
@@ -349,7 +358,7 @@ impl Running {
             ended = &mut ends => return ended,
             _ = self.snapshots.wait_for(|snapshot| snapshot.serving) => {}
         }
-        ready(&self.ready);
+        ready(&self.serving);
         ends.await
     }
 

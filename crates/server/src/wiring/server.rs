@@ -1,6 +1,7 @@
 //! A node's lifecycle. It serves until it is asked to stop, and restarts within the process after
 //! taking over another member's identity or to reopen its store.
 
+use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -11,7 +12,7 @@ use std::time::Duration;
 use kvorum_gossip::MAX_ADDRESS_BYTES;
 use kvorum_node::{NodeId, StoreError};
 
-use crate::config::{Config, DEFAULT_GC_GRACE, SecuritySettings, Tuning, Validated};
+use crate::config::{Config, DEFAULT_GC_GRACE, RedisSettings, SecuritySettings, Tuning, Validated};
 use crate::host::reload::Reloads;
 use crate::peer::cluster_key::ClusterKeyError;
 use crate::storage::corruption::CorruptTables;
@@ -108,6 +109,24 @@ pub struct Ready {
     pub http: SocketAddr,
 }
 
+/// [`Ready`] with the addresses of optional ports. `Display` formats it as `kvnode run` prints it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Serving {
+    /// The node's identity, and the addresses that every node has.
+    pub ready: Ready,
+    /// The bound address for Redis clients.
+    pub redis: Option<SocketAddr>,
+}
+
+impl fmt::Display for Serving {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Ready { name, id, client, peer, http } = &self.ready;
+        write!(f, "ready name={name} id={id} client={client} peer={peer} http={http}")?;
+        self.redis.map_or(Ok(()), |redis| write!(f, " redis={redis}"))
+    }
+}
+
 /// Runs a node until `stop` completes. Calls `ready` once, when the node starts serving.
 ///
 /// # Errors
@@ -145,7 +164,8 @@ pub fn run_checked(
     ready: impl FnOnce(&Ready),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
-    run_node(config, tuning, DEFAULT_GC_GRACE, &SecuritySettings::default(), explicit, ready, stop)
+    let ports = (&SecuritySettings::default(), RedisSettings::default());
+    run_node(config, tuning, DEFAULT_GC_GRACE, ports, explicit, |it| ready(&it.ready), stop)
 }
 
 /// Like [`run_checked`], with all settings, including those that [`Config`] and [`Tuning`] do not
@@ -159,17 +179,30 @@ pub fn run_validated(
     ready: impl FnOnce(&Ready),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
-    let Validated { config, tuning, gc_grace, security, .. } = settings;
-    run_node(config, &tuning, gc_grace, &security, explicit, ready, stop)
+    serve(settings, explicit, |it| ready(&it.ready), stop)
+}
+
+/// Like [`run_validated`], and tells `ready` the addresses of all ports.
+///
+/// # Errors
+/// The node cannot start, or its store cannot be closed.
+pub fn serve(
+    settings: Validated,
+    explicit: &[BootstrapSetting],
+    ready: impl FnOnce(&Serving),
+    stop: impl Future<Output = ()>,
+) -> Result<(), ServerError> {
+    let Validated { config, tuning, gc_grace, security, redis, .. } = settings;
+    run_node(config, &tuning, gc_grace, (&security, redis), explicit, ready, stop)
 }
 
 fn run_node(
     config: Config,
     tuning: &Tuning,
     gc_grace: Duration,
-    security: &SecuritySettings,
+    (security, mut redis): (&SecuritySettings, RedisSettings),
     explicit: &[BootstrapSetting],
-    ready: impl FnOnce(&Ready),
+    ready: impl FnOnce(&Serving),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
     let runtime = runtime("kvorum-control")?;
@@ -190,13 +223,13 @@ fn run_node(
         let corrupt_tables = Arc::new(CorruptTables::default());
         let mut is_reopening = false;
         loop {
-            let mut on_ready = |it: &Ready| ready.take().into_iter().for_each(|ready| ready(it));
+            let mut on_ready = |it: &Serving| ready.take().into_iter().for_each(|ready| ready(it));
             let run = async {
-                let ports = Ports::open(&mut config).await?;
+                let ports = Ports::open(&mut config, &mut redis).await?;
                 let (data_dir, corrupt_tables) =
                     (Arc::clone(&data_dir), Arc::clone(&corrupt_tables));
                 let mut running = Running::start(
-                    (&config, tuning),
+                    (&config, tuning, redis),
                     (security, certificate.clone()),
                     peer_security.clone(),
                     gc_grace,

@@ -11,6 +11,7 @@ use super::server::ServerError;
 use crate::api::admin::NodeHandle;
 use crate::frontend::grpc;
 use crate::frontend::peer::{self, PeerService};
+use crate::frontend::redis::{self, server::Server};
 use crate::net::accept::Accepted;
 use crate::net::arrival::StallWatch;
 use crate::net::wrong_port::WrongPort;
@@ -43,6 +44,8 @@ pub(crate) fn runtime(name: &str) -> Result<tokio::runtime::Runtime, ServerError
 pub(crate) struct Services {
     pub(crate) node: Arc<NodeHandle>,
     pub(crate) peers: Arc<PeerService>,
+    /// `None` without a Redis port.
+    pub(crate) redis: Option<Server>,
     pub(crate) wrong_port: WrongPort,
     /// Each thread waits here after it has responded to all its clients.
     pub(crate) all_drained: Arc<Barrier>,
@@ -53,6 +56,7 @@ pub(crate) struct ShardThread {
     pub(crate) thread: JoinHandle<()>,
     pub(crate) clients: mpsc::Sender<Accepted>,
     pub(crate) peers: mpsc::Sender<Accepted>,
+    pub(crate) redis: mpsc::Sender<Accepted>,
 }
 
 impl ShardThread {
@@ -64,13 +68,15 @@ impl ShardThread {
     ) -> Result<Self, ServerError> {
         let (clients, client_connections) = mpsc::channel(ACCEPT_QUEUE);
         let (peers, peer_connections) = mpsc::channel(ACCEPT_QUEUE);
+        let (redis, redis_connections) = mpsc::channel(ACCEPT_QUEUE);
+        let connections = [client_connections, peer_connections, redis_connections];
         let runtime = runtime("kvorum-shard")?;
         let thread = std::thread::Builder::new()
             .name(format!("kvorum-shard-{}", index.0))
             .spawn(move || {
                 runtime.block_on(async {
                     shard_loop::install(index, shard, shared);
-                    run_services(services, client_connections, peer_connections).await;
+                    run_services(index, services, connections).await;
                     // Also store appends that no request is waiting for.
                     shard_loop::with(ShardLoop::submit);
                 });
@@ -79,26 +85,33 @@ impl ShardThread {
                 shard_loop::uninstall();
             })
             .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
-        Ok(Self { thread, clients, peers })
+        Ok(Self { thread, clients, peers, redis })
     }
 }
 
 type Connections = mpsc::Receiver<Accepted>;
 
 /// Serves the connections of one shard thread until the node stops and has drained.
-async fn run_services(services: Services, clients: Connections, peers: Connections) {
-    let Services { node, peers: peer_service, wrong_port, all_drained } = services;
+async fn run_services(index: ShardIndex, services: Services, connections: [Connections; 3]) {
+    let [clients, peers, redis_clients] = connections;
+    let Services { node, peers: peer_service, redis, wrong_port, all_drained } = services;
     let stalls = StallWatch::start();
     let mut stopped = node.stopped.clone();
     let process = peer_service.process;
     let clients_task = tokio::spawn(grpc::serve(clients, Arc::clone(&stalls), node, process));
+    let redis_task = redis.map(|server| {
+        let server = Arc::new(server.on_shard(index.0.into()));
+        tokio::spawn(redis::listener::serve(redis_clients, Arc::clone(&stalls), server))
+    });
     let peers_task = tokio::spawn(peer::serve(peers, stalls, peer_service, wrong_port));
     let _ = stopped.wait_for(|stopped| *stopped).await;
     let drained = async {
         while shard_loop::with(|shard_loop| shard_loop.sessions.in_flight()) > 0 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        let _ = clients_task.await;
+        for task in [clients_task].into_iter().chain(redis_task) {
+            let _ = task.await;
+        }
     };
     let until = tokio::time::Instant::now() + DRAIN_TIMEOUT;
     if tokio::time::timeout_at(until, drained).await.is_err() {

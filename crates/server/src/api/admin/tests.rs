@@ -59,6 +59,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         last_event,
         compactor: Compactor::new(std::sync::Weak::<crate::engine::MemoryEngine>::new()),
         stopped,
+        redis: None,
     };
     (Arc::new(node), Control { events, last, stop, snapshot: publisher })
 }

@@ -10,6 +10,7 @@ pub(crate) struct Listeners {
     pub(crate) client: SocketAddr,
     pub(crate) peer: SocketAddr,
     pub(crate) http: SocketAddr,
+    pub(crate) redis: Option<SocketAddr>,
 }
 
 impl Listeners {
@@ -23,6 +24,7 @@ impl Listeners {
         ];
         let exposed: Vec<String> = ports
             .into_iter()
+            .chain(self.redis.map(|redis| (redis, true)))
             .filter(|(address, is_open)| *is_open && !address.ip().to_canonical().is_loopback())
             .map(|(address, _)| address.to_string())
             .collect();
@@ -53,12 +55,20 @@ mod tests {
 
     fn warning([client, peer, http]: [&str; 3], security: &Security) -> Option<String> {
         let at = |host, port| SocketAddr::new(str::parse(host).unwrap(), port);
-        Listeners { client: at(client, 1), peer: at(peer, 2), http: at(http, 3) }
+        Listeners { client: at(client, 1), peer: at(peer, 2), http: at(http, 3), redis: None }
             .warning("n1", security)
     }
 
     fn changed(security: &Security, change: &Change) -> Security {
         security.apply(change, Circumstances::new(0, true)).unwrap()
+    }
+
+    #[test]
+    fn an_exposed_redis_port_is_named() {
+        let [local, redis] = ["127.0.0.1:1", "0.0.0.0:6379"].map(|it| it.parse().unwrap());
+        let listeners = Listeners { client: local, peer: local, http: local, redis: Some(redis) };
+        let warning = listeners.warning("n1", &Security::default()).unwrap();
+        assert!(warning.contains("beyond loopback, on 0.0.0.0:6379, and"), "{warning}");
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod audit;
 mod exposition;
 mod gc;
+mod redis;
 mod tls;
 
 use std::collections::HashMap;
@@ -19,7 +20,7 @@ use prometheus_client::metrics::exemplar::Exemplar;
 use prometheus_client::registry::{Registry, Unit};
 use tokio::sync::watch;
 
-use crate::api::Gate;
+use crate::api::{Gate, RedisUsage};
 use crate::engine::{Engine, Figure, FigureKind, Number, Unit as FigureUnit};
 use crate::host::clock::Clock;
 use crate::host::descriptors;
@@ -56,7 +57,10 @@ pub(crate) struct Sources {
     pub(crate) snapshot: watch::Receiver<Snapshot>,
     pub(crate) clock: Clock,
     pub(crate) traffic: Arc<Traffic>,
+    /// Those of the client and peer ports.
     pub(crate) rejections: [Arc<Rejections>; 2],
+    /// `None` without a Redis port.
+    pub(crate) redis: Option<(Arc<RedisUsage>, Arc<Rejections>)>,
     pub(crate) peer_credentials: PeerCredentials,
     pub(crate) certificate: Option<ServerCertificate>,
     pub(crate) shards: Shards,
@@ -191,6 +195,7 @@ impl Sources {
         figures.extend(self.repair(&control));
         figures.extend(self.membership(&control));
         figures.extend(self.connections());
+        figures.extend(self.redis.iter().flat_map(|(usage, _)| redis::figures(usage)));
         figures.extend(tls::expiry(self.certificate.as_ref(), &self.peer_credentials));
         figures.push(tls::peer_tls_required(&self.peer_credentials));
         figures.extend(self.disk());
@@ -345,6 +350,7 @@ impl Sources {
         let rejected = self
             .rejections
             .iter()
+            .chain(self.redis.iter().map(|(_, rejections)| rejections))
             .map(|rejections| (rejections.port().to_owned(), rejections.count()));
         let mut figures = vec![
             Figure::counter(

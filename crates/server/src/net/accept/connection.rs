@@ -48,25 +48,34 @@ pub(crate) fn for_grpc<F: Future<Output = ()> + Send + 'static>(
     serve_plain: impl Fn(Socket, Remote, Backlog) -> F,
 ) -> impl Stream<Item = io::Result<Connection>> {
     ReceiverStream::new(connections).filter_map(move |accepted| {
-        if accepted.preface == PREFACE {
+        if accepted.preface == Some(PREFACE) {
             return Some(Ok(Connection::open(accepted, &stalls)));
         }
-        let backlog = accepted.backlog(&stalls);
-        let Opened { socket, remote, closed, .. } = accepted.opened;
-        let serving = serve_plain(socket, remote, backlog);
+        accepted.spawn(&stalls, &serve_plain);
+        None
+    })
+}
+
+impl Accepted {
+    /// Serves the connection in a task of its own, which [`Remote::close`] ends.
+    pub(crate) fn spawn<F: Future<Output = ()> + Send + 'static>(
+        self,
+        stalls: &Arc<StallWatch>,
+        serve: impl FnOnce(Socket, Remote, Backlog) -> F,
+    ) {
+        let backlog = self.backlog(stalls);
+        let Opened { socket, remote, closed, .. } = self.opened;
+        let serving = serve(socket, remote, backlog);
         tokio::spawn(async move {
             tokio::select! {
                 biased;
                 () = closed => {}
                 () = serving => {}
             }
-            drop(accepted.permit);
+            drop(self.permit);
         });
-        None
-    })
-}
+    }
 
-impl Accepted {
     /// The input that may have accumulated on the way to the shard thread that `stalls` watches.
     fn backlog(&self, stalls: &Arc<StallWatch>) -> Backlog {
         let queued_since = Some(self.handed_over).filter(|since| since.elapsed() >= STALL);
@@ -79,6 +88,7 @@ impl Connection {
         let backlog = SharedBacklog::new(accepted.backlog(stalls));
         let Accepted { opened, permit, preface, .. } = accepted;
         let Opened { socket, remote, closed, .. } = opened;
+        let preface = preface.map_or(&[][..], |preface| preface);
         Self { stream: socket, remote, closed, preface, backlog, _permit: permit }
     }
 }

@@ -16,18 +16,29 @@ const GOAWAY: &[u8; 64] = b"\0\0\0\x04\0\0\0\0\0\
     \0\0\x2e\x07\0\0\0\0\0\0\0\0\0\0\0\0\x0b\
     too many connections; ask another node";
 
+/// The error by which Redis clients recognise a full server.
+const REDIS_ERROR: &[u8] = b"-ERR max number of clients reached\r\n";
+
 /// Counts the rejected connections of one port.
 #[derive(Debug)]
 pub(crate) struct Rejections {
     /// The port's name, for logs and metrics.
     port: &'static str,
+    /// The bytes that tell a client.
+    notice: &'static [u8],
     count: AtomicU64,
     logged: Mutex<Option<Instant>>,
 }
 
 impl Rejections {
+    /// For a gRPC port.
     pub(crate) fn new(port: &'static str) -> Self {
-        Self { port, count: AtomicU64::new(0), logged: Mutex::default() }
+        Self { port, notice: GOAWAY, count: AtomicU64::new(0), logged: Mutex::default() }
+    }
+
+    /// For the Redis port.
+    pub(crate) fn redis() -> Self {
+        Self { notice: REDIS_ERROR, ..Self::new("redis") }
     }
 
     pub(crate) fn port(&self) -> &'static str {
@@ -40,8 +51,9 @@ impl Rejections {
 
     /// Rejects a connection. It is closed when the stream is dropped.
     pub(crate) fn reject(&self, stream: &TcpStream) {
-        // Best effort: never block on a rejected client.
-        let _ = stream.try_write(self.record());
+        // Best effort: never block on a rejected client. The runtime has yet to learn that a new
+        // socket is writable, so this bypasses it.
+        let _ = socket2::SockRef::from(stream).send(self.record());
     }
 
     /// Counts a rejection, and returns the bytes that tell the client.
@@ -56,7 +68,7 @@ impl Rejections {
                  limit; close some, or raise the open-file limit (nofile)"
             );
         }
-        GOAWAY
+        self.notice
     }
 
     /// Logs a failure of `accept`.

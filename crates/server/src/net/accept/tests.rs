@@ -29,7 +29,7 @@ async fn listening_with(
     let thread = acceptor.tls().map(|_| HandshakeThread::start().unwrap());
     tokio::spawn(accept(
         (listener, Opener::new(Arc::new(acceptor), thread)),
-        kvorum_wire::plain::SESSION,
+        Speaks::Grpc(kvorum_wire::plain::SESSION),
         vec![send],
         limits,
         Arc::clone(&rejections),

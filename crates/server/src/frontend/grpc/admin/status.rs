@@ -6,11 +6,12 @@ use kvorum_ring::PartitionId;
 use kvorum_wire::v1;
 use v1::watch_status_response::Update;
 
+use crate::api::RedisUsage;
 use crate::api::admin::{Admin, StatusReport, StatusUpdate};
 use crate::runtime::control_loop::Snapshot;
 
 pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse {
-    let StatusReport { status, snapshot, unix_ms } = report;
+    let StatusReport { status, snapshot, unix_ms, redis } = report;
     let members = status.members.into_iter().map(|member| v1::Member {
         name: member.name,
         id: member.id.to_string(),
@@ -57,6 +58,16 @@ pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse
         ready,
         in_step: in_step.iter().map(in_step_for).collect(),
         gc: gc.map(|gc| gc_to_wire(&gc, unix_ms)),
+        redis: redis.as_deref().map(redis_to_wire),
+    }
+}
+
+fn redis_to_wire(usage: &RedisUsage) -> v1::RedisStatus {
+    let count = |(name, count): (&str, u64)| v1::RedisCommandCount { command: name.into(), count };
+    v1::RedisStatus {
+        address: usage.address().to_string(),
+        connections: usage.open_connections(),
+        unsupported_commands: usage.unsupported().into_iter().map(count).collect(),
     }
 }
 

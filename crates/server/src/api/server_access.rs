@@ -1,0 +1,42 @@
+//! What a client may learn about the node that it is connected to, and do to its other connections.
+
+use super::observer::Outcome;
+use super::{Action, Principal, Refusal, Right};
+
+const MONITOR: Action<'static> = Action::new("info", Right::Monitor);
+const CLOSE_ANY: Action<'static> = Action::new("client.kill", Right::Admin);
+
+/// The present rights of a client whose credentials are still accepted.
+pub(crate) struct ServerAccess(Principal);
+
+impl ServerAccess {
+    pub(crate) fn of(principal: &Principal) -> Result<Self, Refusal> {
+        let principal = principal.resolve_again();
+        principal.authorize(Action::new("session", Right::Connect))?;
+        Ok(Self(principal))
+    }
+
+    /// Whether the client may see figures that describe the activity of others.
+    pub(crate) fn may_monitor(&self) -> bool {
+        self.0.may(MONITOR)
+    }
+
+    /// Whether the client may see and close a connection of `user`, which is `None` before a login.
+    pub(crate) fn controls(&self, user: Option<&str>) -> bool {
+        self.0.may(CLOSE_ANY) || user.is_some() && user == self.0.caller().user.as_deref()
+    }
+
+    /// Closes a connection of `user` if the client may, and returns whether it did. Closing that of
+    /// another user is audited.
+    pub(crate) fn close(&self, user: Option<&str>, close: impl FnOnce()) -> bool {
+        if !self.controls(user) {
+            return false;
+        }
+        close();
+        let caller = self.0.caller();
+        if let Some(other) = user.filter(|_| user != caller.user.as_deref()) {
+            self.0.gate().observer.administered(caller, CLOSE_ANY.on(other), Outcome::Applied);
+        }
+        true
+    }
+}

@@ -1,0 +1,62 @@
+//! `CONFIG GET`: the parameters that clients and tools ask for, with the values that describe this
+//! node.
+
+use bytes::Bytes;
+use kvorum_redis::{Budget, Error, Reply, glob};
+
+use super::{MAX_CONNECTIONS, Server};
+use crate::engine::Durability;
+use crate::frontend::redis::store::DATABASES;
+
+pub(super) fn get(server: &Server, patterns: &[Bytes]) -> Result<Reply, Error> {
+    let (mut left, mut found) = (parameters(server), Vec::new());
+    let mut budget = Budget::SHARD;
+    for pattern in patterns {
+        budget.spend_bytes(pattern.len())?;
+        let lower_case = pattern.to_ascii_lowercase();
+        let mut unmatched = Vec::new();
+        for (name, value) in left {
+            if lower_case == name.as_bytes() {
+                // Redis repeats a plain name as the client spelt it.
+                found.push((Reply::bulk(pattern.clone()), Reply::bulk(value)));
+            } else if glob::matches_within(&lower_case, name.as_bytes(), &mut budget)? {
+                found.push((Reply::bulk(name), Reply::bulk(value)));
+            } else {
+                unmatched.push((name, value));
+            }
+        }
+        left = unmatched;
+    }
+    Ok(Reply::Map(found))
+}
+
+fn parameters(server: &Server) -> Vec<(&'static str, String)> {
+    let sync = match server.durability {
+        Some(Durability::Always) => "always",
+        Some(Durability::Interval) => "everysec",
+        Some(Durability::Never) | None => "no",
+    };
+    let texts = [
+        ("appendonly", if server.durability.is_some() { "yes" } else { "no" }),
+        ("appendfsync", sync),
+        ("save", ""),
+        // The data is on disk, and nothing is evicted.
+        ("maxmemory", "0"),
+        ("maxmemory-policy", "noeviction"),
+        ("timeout", "0"),
+        ("notify-keyspace-events", ""),
+        ("cluster-enabled", "no"),
+        ("replica-read-only", "yes"),
+        ("slave-read-only", "yes"),
+        ("slowlog-log-slower-than", "-1"),
+        ("slowlog-max-len", "0"),
+        ("latency-monitor-threshold", "0"),
+        ("latency-tracking", "no"),
+    ];
+    let numbers = [
+        ("databases", DATABASES.to_string()),
+        ("maxclients", MAX_CONNECTIONS.to_string()),
+        ("port", server.usage.address().port().to_string()),
+    ];
+    numbers.into_iter().chain(texts.map(|(name, value)| (name, value.to_owned()))).collect()
+}

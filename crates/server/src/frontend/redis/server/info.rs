@@ -1,0 +1,133 @@
+//! `INFO`. It has the fields that clients need, and figures that this node really measures. It
+//! reads no data, so it cannot count keys.
+
+use std::fmt::{Display, Write};
+
+use bytes::Bytes;
+use kvorum_redis::Reply;
+
+use super::{MAX_CONNECTIONS, Server, VERSION};
+use crate::api::ServerAccess;
+use crate::host::resident::resident_bytes;
+
+/// Writes the fields of a section.
+type Fields = fn(&mut Report<'_>);
+
+/// Each section's title, whether it is shown by default, and its fields.
+const SECTIONS: [(&str, bool, Fields); 9] = [
+    ("Server", true, server),
+    ("Clients", true, clients),
+    ("Memory", true, memory),
+    ("Persistence", true, persistence),
+    ("Stats", true, stats),
+    ("Replication", true, replication),
+    ("Commandstats", false, command_stats),
+    ("Cluster", true, |report| report.field("cluster_enabled", 0)),
+    ("Keyspace", true, |_| {}),
+];
+
+struct Report<'a> {
+    server: &'a Server,
+    /// Whether to include the figures that describe the activity of other clients.
+    has_figures: bool,
+    text: String,
+}
+
+pub(super) fn info(server: &Server, access: &ServerAccess, sections: &[Bytes]) -> Reply {
+    let is_named = |name: &str| sections.iter().any(|it| it.eq_ignore_ascii_case(name.as_bytes()));
+    let wants_all = is_named("all") || is_named("everything");
+    let wants_default = sections.is_empty() || is_named("default");
+    let mut report = Report { server, has_figures: access.may_monitor(), text: String::new() };
+    for (title, is_default, fields) in SECTIONS {
+        if wants_all || wants_default && is_default || is_named(title) {
+            let gap = if report.text.is_empty() { "" } else { "\r\n" };
+            report.line(format_args!("{gap}# {title}"));
+            fields(&mut report);
+        }
+    }
+    Reply::Text(report.text.into())
+}
+
+impl Report<'_> {
+    fn line(&mut self, line: impl Display) {
+        write!(self.text, "{line}\r\n").expect("writing to a string cannot fail");
+    }
+
+    fn field(&mut self, name: &str, value: impl Display) {
+        self.line(format_args!("{name}:{value}"));
+    }
+}
+
+fn server(report: &mut Report<'_>) {
+    let Server { node, id, started, usage, .. } = report.server;
+    let now = node.clock.now();
+    let uptime = now.elapsed.saturating_sub(started.elapsed).as_secs();
+    report.field("redis_version", VERSION);
+    report.field("redis_mode", "standalone");
+    report.field("kvorum_version", env!("CARGO_PKG_VERSION"));
+    report.field("kvorum_node", &node.name);
+    report.field("arch_bits", usize::BITS);
+    report.field("process_id", std::process::id());
+    report.field("run_id", format_args!("{:016x}{:024x}", id.0, started.unix_ms));
+    report.field("tcp_port", usage.address().port());
+    report.field("server_time_usec", now.unix_ms * 1000);
+    report.field("uptime_in_seconds", uptime);
+    report.field("uptime_in_days", uptime / (24 * 60 * 60));
+}
+
+fn clients(report: &mut Report<'_>) {
+    if report.has_figures {
+        report.field("connected_clients", report.server.usage.open_connections());
+    }
+    report.field("maxclients", MAX_CONNECTIONS);
+    report.field("blocked_clients", 0);
+}
+
+fn memory(report: &mut Report<'_>) {
+    if report.has_figures {
+        if let Some(bytes) = resident_bytes() {
+            for name in ["used_memory", "used_memory_rss"] {
+                report.field(name, bytes);
+                let mebibytes = bytes as f64 / f64::from(1 << 20);
+                report.line(format_args!("{name}_human:{mebibytes:.2}M"));
+            }
+        }
+        report.field("number_of_cached_scripts", report.server.store.cached_scripts());
+    }
+    report.field("maxmemory", 0);
+    report.field("maxmemory_human", "0B");
+    report.field("maxmemory_policy", "noeviction");
+}
+
+fn persistence(report: &mut Report<'_>) {
+    report.field("loading", 0);
+    report.field("async_loading", 0);
+    report.field("rdb_bgsave_in_progress", 0);
+    report.field("aof_enabled", u8::from(report.server.durability.is_some()));
+    report.field("aof_rewrite_in_progress", 0);
+}
+
+fn stats(report: &mut Report<'_>) {
+    let Server { usage, rejections, .. } = report.server;
+    if report.has_figures {
+        let total = |counts: Vec<(&str, u64)>| counts.iter().map(|(_, count)| count).sum::<u64>();
+        report.field("total_connections_received", usage.accepted_connections());
+        report.field("total_commands_processed", total(usage.commands()));
+        report.field("kvorum_unsupported_commands", total(usage.unsupported()));
+        report.field("rejected_connections", rejections.count());
+    }
+    report.field("evicted_keys", 0);
+}
+
+fn replication(report: &mut Report<'_>) {
+    report.field("role", "master");
+    report.field("connected_slaves", 0);
+}
+
+fn command_stats(report: &mut Report<'_>) {
+    if report.has_figures {
+        for (name, calls) in report.server.usage.commands() {
+            report.line(format_args!("cmdstat_{name}:calls={calls}"));
+        }
+    }
+}

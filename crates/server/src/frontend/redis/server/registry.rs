@@ -1,0 +1,207 @@
+//! The open connections of the Redis port, and what each has said about itself. The registry is
+//! locked only to connect, to disconnect and to list.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use kvorum_auth::ANONYMOUS;
+use kvorum_redis::resp::Protocol;
+use kvorum_redis::{Command, Error};
+
+use super::{Server, protocol_version};
+use crate::api::Principal;
+use crate::net::remote::Remote;
+
+/// The limit on a connection's name, and on its library's name and version.
+const MAX_LABEL_BYTES: usize = 256;
+/// The index of the last command if there was none, or it was unknown.
+const NO_COMMAND: usize = usize::MAX;
+
+#[derive(Default)]
+pub(super) struct Registry(Mutex<BTreeMap<u64, Arc<Peer>>>);
+
+/// A connection as other connections see it.
+pub(super) struct Peer {
+    pub(super) id: u64,
+    pub(super) remote: Remote,
+    /// This and the next are seconds on the node's monotonic clock.
+    connected_at: u64,
+    active_at: AtomicU64,
+    last_command: AtomicUsize,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    /// `None` before a login.
+    user: Option<Arc<str>>,
+    database: u8,
+    protocol: Protocol,
+    pub(super) name: String,
+    pub(super) library: String,
+    pub(super) library_version: String,
+}
+
+/// A connection's entry in the registry, which is removed when this is dropped.
+pub(in crate::frontend::redis) struct Client {
+    server: Arc<Server>,
+    peer: Arc<Peer>,
+    is_killed: AtomicBool,
+}
+
+impl Registry {
+    /// The open connections, oldest first.
+    pub(super) fn all(&self) -> Vec<Arc<Peer>> {
+        lock(&self.0).values().cloned().collect()
+    }
+}
+
+impl Client {
+    pub(super) fn register(server: Arc<Server>, remote: Remote) -> Self {
+        let now = server.node.clock.elapsed().as_secs();
+        let peer = Arc::new(Peer {
+            id: server.usage.on_connect(),
+            remote,
+            connected_at: now,
+            active_at: AtomicU64::new(now),
+            last_command: AtomicUsize::new(NO_COMMAND),
+            state: Mutex::default(),
+        });
+        lock(&server.clients.0).insert(peer.id, Arc::clone(&peer));
+        Self { server, peer, is_killed: AtomicBool::new(false) }
+    }
+
+    pub(super) fn server(&self) -> &Server {
+        &self.server
+    }
+
+    pub(super) fn peer(&self) -> &Peer {
+        &self.peer
+    }
+
+    pub(in crate::frontend::redis) fn id(&self) -> u64 {
+        self.peer.id
+    }
+
+    /// Counts a command as it is received; `None` is an unknown one. It is also counted as
+    /// unsupported if it is unknown, or the table says so.
+    pub(in crate::frontend::redis) fn record(&self, command: Option<&'static Command>) {
+        let (server, peer) = (&self.server, &self.peer);
+        server.usage.count(server.shard, command);
+        if command.is_none_or(|command| command.unsupported().is_some()) {
+            self.record_unsupported(command);
+        }
+        peer.last_command.store(command.map_or(NO_COMMAND, Command::index), Ordering::Relaxed);
+        peer.active_at.store(server.node.clock.elapsed().as_secs(), Ordering::Relaxed);
+    }
+
+    /// Counts a command that is supported, but not with these arguments.
+    pub(in crate::frontend::redis) fn record_unsupported(&self, command: Option<&'static Command>) {
+        self.server.usage.count_unsupported(command);
+    }
+
+    pub(in crate::frontend::redis) fn set_user(&self, principal: &Principal) {
+        self.peer.state().user = principal.user_name().cloned();
+    }
+
+    pub(in crate::frontend::redis) fn set_database(&self, database: u8) {
+        self.peer.state().database = database;
+    }
+
+    pub(in crate::frontend::redis) fn set_protocol(&self, protocol: Protocol) {
+        self.peer.state().protocol = protocol;
+    }
+
+    /// An empty name removes the name.
+    pub(in crate::frontend::redis) fn set_name(&self, name: &[u8]) -> Result<(), Error> {
+        self.peer.state().name = label("Client names", name)?;
+        Ok(())
+    }
+
+    /// Forgets everything that the client has set, and its user.
+    pub(in crate::frontend::redis) fn reset(&self) {
+        *self.peer.state() = State::default();
+    }
+
+    /// Whether the client has killed its own connection, which must end after the reply.
+    pub(in crate::frontend::redis) fn is_killed(&self) -> bool {
+        self.is_killed.load(Ordering::Relaxed)
+    }
+
+    /// Closes a connection on behalf of this client.
+    pub(super) fn kill(&self, peer: &Peer) {
+        if peer.id == self.peer.id {
+            self.is_killed.store(true, Ordering::Relaxed);
+        } else {
+            // Its task may run on another thread, and must not be listed until it notices.
+            lock(&self.server.clients.0).remove(&peer.id);
+            peer.remote.close();
+        }
+    }
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        lock(&self.server.clients.0).remove(&self.peer.id);
+        self.server.usage.on_disconnect();
+    }
+}
+
+impl Peer {
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+
+    pub(super) fn user(&self) -> Option<Arc<str>> {
+        self.state().user.clone()
+    }
+
+    /// The user as Redis names it: a client without credentials is `default`.
+    pub(super) fn shown_user(&self) -> Arc<str> {
+        self.user().filter(|user| **user != *ANONYMOUS).unwrap_or_else(|| "default".into())
+    }
+
+    pub(super) fn address(&self) -> String {
+        self.remote.address().map(|address| address.to_string()).unwrap_or_default()
+    }
+
+    /// Appends the connection's line of `CLIENT LIST`. Libraries require the fields about buffers,
+    /// subscriptions and transactions, which are not tracked and have their resting values.
+    pub(super) fn describe(&self, server: &Server, out: &mut String) {
+        let now = server.node.clock.elapsed().as_secs();
+        let age = now.saturating_sub(self.connected_at);
+        let idle = now.saturating_sub(self.active_at.load(Ordering::Relaxed));
+        let command = Command::all().get(self.last_command.load(Ordering::Relaxed));
+        let (id, address, user) = (self.id, self.address(), self.shown_user());
+        let State { database, protocol, name, library, library_version, .. } = &*self.state();
+        writeln!(
+            out,
+            "id={id} addr={address} laddr={} fd=-1 name={name} age={age} idle={idle} flags=N \
+             db={database} sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 \
+             obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={} user={user} redir=-1 resp={} \
+             lib-name={library} lib-ver={library_version}",
+            server.usage.address(),
+            command.map_or("NULL", Command::name),
+            protocol_version(*protocol),
+        )
+        .expect("writing to a string cannot fail");
+    }
+}
+
+/// Checks text that will appear as one word in `CLIENT LIST`. `what` starts the error message.
+pub(super) fn label(what: &str, text: &[u8]) -> Result<String, Error> {
+    if !text.iter().all(u8::is_ascii_graphic) {
+        let problem = "cannot contain spaces, newlines or special characters.";
+        return Err(Error::new(format!("ERR {what} {problem}")));
+    }
+    if text.len() > MAX_LABEL_BYTES {
+        return Err(Error::new(format!("ERR {what} cannot be longer than {MAX_LABEL_BYTES} bytes")));
+    }
+    Ok(String::from_utf8_lossy(text).into_owned())
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

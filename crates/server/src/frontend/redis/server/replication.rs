@@ -1,0 +1,31 @@
+//! `WAIT` and `ROLE`. Replication is synchronous and hidden from the client.
+
+use kvorum_node::View;
+use kvorum_redis::number::parse_integer;
+use kvorum_redis::{Error, Reply};
+
+use super::Server;
+
+/// Never waits: every write that the connection has had acknowledged is on a majority already.
+pub(super) fn wait(server: &Server, replicas: &[u8], timeout: &[u8]) -> Result<Reply, Error> {
+    parse_integer(replicas)?;
+    match parse_integer(timeout) {
+        Err(_) => Err(Error::fixed("ERR timeout is not an integer or out of range")),
+        Ok(..0) => Err(Error::fixed("ERR timeout is negative")),
+        Ok(_) => Ok(Reply::count(further_copies(&server.node.snapshot.borrow().view))),
+    }
+}
+
+pub(super) fn role() -> Reply {
+    Reply::Array(vec![Reply::bulk("master"), Reply::Integer(0), Reply::Array(Vec::new())])
+}
+
+/// The number of copies that any acknowledged write has, apart from the one that stands for the
+/// primary. Replicas that are being moved do not count.
+fn further_copies(view: &View) -> usize {
+    let partitions = view.layout.iter().flat_map(|layout| layout.table().rows());
+    let settled = partitions
+        .map(|(partition, _)| view.replicas(partition).filter(|it| !it.joins && !it.leaves).count());
+    // A majority of n is n / 2 + 1.
+    settled.min().unwrap_or(0) / 2
+}
