@@ -28,7 +28,7 @@ pub(crate) use client::{
 };
 pub(crate) use cluster::Cluster;
 pub(crate) use network::Network;
-pub(crate) use node::{Node, REDIS, free_port};
+pub(crate) use node::{Node, REDIS, base_port, free_port};
 pub(crate) use process::{Process, memory};
 pub(crate) use secrets::Secrets;
 pub(crate) use small_disk::SmallDisk;

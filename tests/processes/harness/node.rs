@@ -30,6 +30,15 @@ pub(crate) fn free_port() -> u16 {
     })
 }
 
+/// The first of enough consecutive ports for the nodes of `kvnode dev`. `--base-port 0` would pick
+/// ephemeral ports, which another process may take before the node listens.
+pub(crate) fn base_port(nodes: u16) -> u16 {
+    wait_for("consecutive ports are free", || {
+        let first = free_port();
+        (1..10 * nodes).all(|step| free_port() == first + step).then_some(first)
+    })
+}
+
 /// One node of a cluster under test, running or not.
 pub(crate) struct Node {
     pub(crate) name: String,

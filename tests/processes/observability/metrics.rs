@@ -191,19 +191,21 @@ fn the_monitoring_page_lists_exactly_the_exported_metrics() {
     };
     let named: BTreeSet<String> = words.filter(is_name).map(full).collect();
 
-    let cluster = Cluster::start(1, &[]);
+    let cluster = Cluster::start(1, &crate::harness::REDIS);
     let text = cluster.node("n1").http("/metrics");
     let lines = text.lines().filter(|line| line.starts_with("kvorum_"));
     let exported: BTreeSet<String> =
         lines.filter_map(|line| line.split(['{', ' ']).next()).map(family_of).collect();
     // A single node has no peers to compare its clock and data with, or to wait for. It has a
-    // horizon only after its second step, and no certificate.
+    // horizon only after its second step, and no certificate. No Redis command has been sent.
     let alone = [
         "kvorum_certificate_expiry_timestamp_seconds",
         "kvorum_clock_offset_ms",
         "kvorum_partition_in_step_seconds",
         "kvorum_gc_held_back",
         "kvorum_gc_horizon_age_seconds",
+        "kvorum_redis_commands_total",
+        "kvorum_redis_unsupported_commands_total",
     ];
     let differing = exported.symmetric_difference(&named);
     let absent: Vec<&String> = differing.filter(|name| !alone.contains(&name.as_str())).collect();

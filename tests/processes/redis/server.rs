@@ -1,1 +1,172 @@
-//! The Redis protocol: server.
+//! Server commands, the figures of the Redis port, its limits, and `kvnode dev`.
+
+use std::collections::BTreeMap;
+use std::net::TcpListener;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use kvorum_redis::{Command, Group};
+use serde_json::json;
+
+use super::harness::{Raw, RedisServer, Value, request, start};
+use crate::harness::{
+    Node, Process, REDIS, assert_success, base_port, binary, finish, wait_for,
+};
+use crate::resources::descriptors::limited;
+
+/// Commands whose replies do not depend on the server's state.
+const STATELESS: &str = "CLIENT GETNAME; CLIENT SETNAME web-1; CLIENT GETNAME; CLIENT SETNAME é;
+    CLIENT NO-EVICT on; CLIENT NO-EVICT x; CLIENT GETREDIR; CLIENT NOPE;
+    CLIENT LIST TYPE master; CLIENT LIST TYPE x; CLIENT LIST ID 999; CLIENT LIST ID x;
+    CLIENT LIST ID; CLIENT KILL 127.0.0.1:1; CLIENT KILL ID 0; CLIENT KILL ID 999;
+    CLIENT KILL TYPE pubsub; CLIENT KILL TYPE x; CLIENT KILL SKIPME x; CLIENT KILL ID 1 ADDR;
+    CONFIG GET DataBases; CONFIG GET databases DATAB* nope; CONFIG GET save; CONFIG GET timeout;
+    CONFIG GET maxmemory-pol?cy; CONFIG GET notify-*; CONFIG GET; INFO nope; INFO cluster;
+    WAIT 0 0; WAIT x 0; WAIT 0 x; WAIT 0 -1; ROLE; READONLY; READWRITE; CLUSTER NODES; CLUSTER INFO;
+    SENTINEL MASTERS; SLOWLOG GET 0; SLOWLOG GET -2; SLOWLOG GET 1 2; SLOWLOG RESET; LATENCY LATEST;
+    LATENCY HISTORY command; LATENCY HISTOGRAM get; LATENCY RESET; ACL WHOAMI; MODULE LIST";
+
+#[test]
+fn server_commands_reply_as_redis_does() {
+    let Some(real) = RedisServer::start() else { return };
+    let cluster = start(1, &[]);
+    for connect in [Raw::connect, Raw::resp3] {
+        let (mut ours, mut theirs) = (connect(&cluster.node("n1").redis), connect(&real.address));
+        for command in STATELESS.split(';') {
+            assert_eq!(ours.run(command), theirs.run(command), "{command}");
+        }
+    }
+}
+
+/// The fields of `INFO`, or of one line of `CLIENT LIST`.
+pub(super) fn fields(reply: &Value, separator: char) -> BTreeMap<String, String> {
+    let text = reply.text();
+    let pairs = text.split_whitespace().filter_map(|field| field.split_once(separator));
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+#[test]
+fn a_node_describes_itself_and_its_connections() {
+    let cluster = start(3, &["--shards", "2", "--redis-ordered"]);
+    let node = cluster.node("n1");
+    let mut raw = Raw::connect(&node.redis);
+    // A pool opens connections before it needs them.
+    let mut silent = Raw::connect(&node.redis);
+    wait_for("both are counted", || (node.metric("kvorum_redis_connections") == 2.0).then_some(()));
+
+    let info = fields(&raw.run("INFO"), ':');
+    let port = node.redis.rsplit(':').next().unwrap();
+    for (name, value) in [
+        ("redis_version", "7.0.15"),
+        ("loading", "0"),
+        ("role", "master"),
+        ("maxmemory_policy", "noeviction"),
+        ("connected_clients", "2"),
+        ("tcp_port", port),
+        ("kvorum_node", "n1"),
+    ] {
+        assert_eq!(info[name], value, "{name}");
+    }
+    assert!(info["used_memory"].parse::<u64>().unwrap() > 1 << 20);
+    assert_eq!(fields(&raw.run("INFO commandstats"), ':')["cmdstat_info"], "calls=2");
+    assert_eq!(raw.run("CONFIG GET appendfsync"), Value::bulks(&["appendfsync", "always"]));
+    assert_eq!(raw.run("WAIT 2 0"), Value::Integer(1), "a majority of three has one more copy");
+    let seconds: u64 = raw.run("TIME").items()[0].text().parse().unwrap();
+    assert!(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs().abs_diff(seconds) < 60);
+
+    silent.pipeline(&["CLIENT SETNAME pool", "CLIENT SETINFO lib-name demo", "SELECT 3"]);
+    let id = silent.run("CLIENT ID").integer();
+    let listed = fields(&raw.run(&format!("CLIENT LIST ID {id}")), '=');
+    let shown = ["name", "lib-name", "db", "cmd", "user"].map(|name| listed[name].as_str());
+    assert_eq!(shown, ["pool", "demo", "3", "client|id", "default"]);
+    assert_eq!(listed["addr"], silent.socket().local_addr().unwrap().to_string());
+    assert_eq!(raw.run("CLIENT KILL TYPE normal"), Value::Integer(1));
+    assert!(silent.is_closed());
+    assert_eq!(raw.run("CLIENT LIST").text().lines().count(), 1);
+    let address = raw.socket().local_addr().unwrap();
+    assert_eq!(raw.run(&format!("CLIENT KILL {address}")), Value::ok());
+    assert!(raw.is_closed());
+    wait_for("none is left", || (node.metric("kvorum_redis_connections") == 0.0).then_some(()));
+
+    Raw::connect(&node.client).run("PING").assert_error("--redis-listen");
+}
+
+#[test]
+fn unsupported_commands_are_counted_and_shown_by_status() {
+    let cluster = start(1, &[]);
+    let node = cluster.node("n1");
+    let mut raw = Raw::connect(&node.redis);
+    let refused =
+        ["BLPOP k 0", "BLPOP k 0", "SUBSCRIBE news", "XADD s * a b", "CONFIG SET a b", "NOPE"];
+    for reply in raw.pipeline(&refused) {
+        reply.assert_error("ERR ");
+    }
+    raw.run("GET").assert_error("wrong number of arguments");
+    let status = cluster.run("n1", &["-o", "json", "status"]);
+    let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+    let counts = json!({"blpop": 2, "subscribe": 1, "xadd": 1, "config|set": 1, "unknown": 1});
+    let expected = json!({"address": node.redis, "connections": 1, "unsupported_commands": counts});
+    assert_eq!(status["redis"], expected);
+    let text = cluster.run("n1", &["status", "--wide"]);
+    for part in [&node.redis, "n1 has refused unsupported Redis commands: BLPOP (2), CONFIG SET (1)"] {
+        assert!(text.contains(part), "{text}");
+    }
+    assert_eq!(node.metric_with("kvorum_redis_unsupported_commands_total", "blpop"), Some(2.0));
+    assert_eq!(node.metric("kvorum_redis_unsupported_commands_total"), 6.0);
+    assert_eq!(node.metric("kvorum_redis_commands_total"), 7.0);
+
+    let is_local = |command: &&Command| matches!(command.group(), Group::Server | Group::Connection);
+    for command in Command::all().iter().filter(is_local).filter(|it| it.unsupported().is_none()) {
+        for arguments in ["", " 0", " 0 0"] {
+            let line = command.name().replace('|', " ") + arguments;
+            let reply = format!("{:?}", Raw::connect(&node.redis).run(&line));
+            assert!(!reply.contains("no handler"), "{line}: {reply}");
+        }
+    }
+}
+
+#[test]
+fn a_node_without_descriptors_refuses_as_redis_does() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut node = Node::configured(directory.path(), "n1", &[&REDIS[..], &["--shards", "1"]].concat());
+    node.launch_as(|command| limited(command, "-n 64"));
+    node.wait_until_ready();
+    let mut served = Vec::new();
+    let refusal = loop {
+        let mut raw = Raw::connect(&node.redis);
+        // The node may close the connection before the write.
+        let _ = std::io::Write::write_all(&mut raw.socket(), &request(&["PING"]));
+        match raw.read() {
+            Value::Error(error) => break error,
+            _ => served.push(raw),
+        }
+        assert!(served.len() < 64);
+    };
+    assert_eq!(refusal, "ERR max number of clients reached");
+    assert_eq!(served[0].run("PING"), Value::status("PONG"));
+    assert_eq!(node.metric_with("kvorum_connections_refused_total", "redis"), Some(1.0));
+}
+
+#[test]
+fn dev_nodes_serve_redis_unless_the_port_is_taken() {
+    let (directory, base) = (tempfile::tempdir().unwrap(), base_port(3));
+    let address = |offset: u16| format!("127.0.0.1:{}", base + offset);
+    let dev = |flags: &[&str]| {
+        let mut command = binary("kvnode");
+        command.args(["dev", "--dir"]).arg(directory.path()).args(flags);
+        command
+    };
+    let _taken = TcpListener::bind(address(13)).unwrap();
+    let command = dev(&["--nodes", "1", "--partitions", "4", "--base-port", &base.to_string()]);
+    let process = Process::start("dev", command);
+    assert!(process.line("  n1").contains(&format!("redis {}", address(3))));
+    assert!(process.line("or with a Redis client").contains(&format!("redis-cli -p {}", base + 3)));
+    assert_eq!(Raw::connect(&address(3)).run("SET hello world"), Value::ok());
+
+    let added = finish(dev(&["--add"]));
+    assert_success(&added, "--add");
+    let warning = String::from_utf8(added.stderr).unwrap();
+    assert!(warning.contains("n2 starts without") && warning.contains(&address(13)), "{warning}");
+    assert_success(&finish(dev(&["--add"])), "--add");
+    assert_eq!(Raw::connect(&address(23)).run("GET hello"), Value::bulk("world"));
+    assert_eq!(process.interrupt(), Some(0));
+}

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::harness::{
-    Process, Secrets, assert_success, binaries, binary, finish, free_port, kvctl, wait_for,
+    Process, Secrets, assert_success, base_port, binaries, binary, finish, kvctl, wait_for,
 };
 
 fn dev(dir: &Path, flags: &[&str]) -> Command {
@@ -15,18 +15,9 @@ fn dev(dir: &Path, flags: &[&str]) -> Command {
     command
 }
 
-/// The first of enough consecutive ports for two nodes. `--base-port 0` would pick ephemeral ports,
-/// which another process may take before the node listens.
-fn base_port() -> u16 {
-    wait_for("20 consecutive ports are free", || {
-        let first = free_port();
-        (1..20).all(|step| free_port() == first + step).then_some(first)
-    })
-}
-
 /// Returns the running cluster, and the client address of its first node.
 fn start(dir: &Path, flags: &[&str]) -> (Process, String) {
-    let port = base_port().to_string();
+    let port = base_port(2).to_string();
     let process = Process::start("dev", dev(dir, &[&["--base-port", &port], flags].concat()));
     process.line("cluster ready");
     (process, format!("127.0.0.1:{port}"))
