@@ -38,8 +38,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
     let ready = |serving: &kvorum_server::Serving| {
         let mut out = std::io::stdout();
         // The parent process may have closed the pipe; the node keeps serving regardless.
-        let _ = writeln!(out, "{serving}")
-            .and_then(|()| out.flush());
+        let _ = writeln!(out, "{serving}").and_then(|()| out.flush());
     };
     let mut explicit = BootstrapSetting::ALL.to_vec();
     explicit.retain(|setting| settings.get(setting.key()).is_some());

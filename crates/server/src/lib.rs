@@ -23,7 +23,9 @@ pub use kvorum_engine as engine;
 pub use peer::cluster_key;
 pub use storage::data_dir;
 pub use wiring::bootstrap_settings::BootstrapSetting;
-pub use wiring::server::{Ready, ServerError, Serving, run, run_checked, run_tuned, run_validated, serve};
+pub use wiring::server::{
+    Ready, ServerError, Serving, run, run_checked, run_tuned, run_validated, serve,
+};
 
 /// A node's memory: the limit of the machine or container, and how the budget is divided.
 pub mod memory {

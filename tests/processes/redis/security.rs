@@ -17,7 +17,8 @@ impl Secured {
     fn start() -> Self {
         let secrets = Secrets::new();
         let flags = ["--audit-log", &secrets.path("audit.log"), "--tls-client-ca", &secrets.ca];
-        let this = Self { cluster: start(1, &[&secrets.node_flags()[..], &flags].concat()), secrets };
+        let this =
+            Self { cluster: start(1, &[&secrets.node_flags()[..], &flags].concat()), secrets };
         this.kvctl("user create root --admin");
         this.kvctl("user revoke anonymous --admin");
         this
@@ -119,7 +120,9 @@ fn a_user_can_do_only_what_its_rights_allow() {
     wait_for("the connection ends", || shop.is_closed().then_some(()));
     node.connect().call(&["AUTH", &shop_token]).assert_error("WRONGPASS");
 
-    for line in ["shop keyspace.create db1 ok", "shop keyspace.truncate db1 ok", "reader get db1 ok"] {
+    for line in
+        ["shop keyspace.create db1 ok", "shop keyspace.truncate db1 ok", "reader get db1 ok"]
+    {
         node.audited(line);
     }
     node.audited("shop get db0 permission_denied");

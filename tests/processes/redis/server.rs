@@ -8,9 +8,7 @@ use kvorum_redis::{Command, Group};
 use serde_json::json;
 
 use super::harness::{Raw, RedisServer, Value, request, start};
-use crate::harness::{
-    Node, Process, REDIS, assert_success, base_port, binary, finish, wait_for,
-};
+use crate::harness::{Node, Process, REDIS, assert_success, base_port, binary, finish, wait_for};
 use crate::resources::descriptors::limited;
 
 /// Commands whose replies do not depend on the server's state.
@@ -21,7 +19,7 @@ const STATELESS: &str = "CLIENT GETNAME; CLIENT SETNAME web-1; CLIENT GETNAME; C
     CLIENT KILL TYPE pubsub; CLIENT KILL TYPE x; CLIENT KILL SKIPME x; CLIENT KILL ID 1 ADDR;
     CONFIG GET DataBases; CONFIG GET databases DATAB* nope; CONFIG GET save; CONFIG GET timeout;
     CONFIG GET maxmemory-pol?cy; CONFIG GET notify-*; CONFIG GET; INFO nope; INFO cluster;
-    WAIT 0 0; WAIT x 0; WAIT 0 x; WAIT 0 -1; ROLE; READONLY; READWRITE; CLUSTER NODES; CLUSTER INFO;
+    WAIT 0 0; WAIT x 0; WAIT 0 x; WAIT 0 -1; ROLE; CLUSTER NODES; CLUSTER INFO;
     SENTINEL MASTERS; SLOWLOG GET 0; SLOWLOG GET -2; SLOWLOG GET 1 2; SLOWLOG RESET; LATENCY LATEST;
     LATENCY HISTORY command; LATENCY HISTOGRAM get; LATENCY RESET; ACL WHOAMI; MODULE LIST";
 
@@ -107,14 +105,17 @@ fn unsupported_commands_are_counted_and_shown_by_status() {
     let expected = json!({"address": node.redis, "connections": 1, "unsupported_commands": counts});
     assert_eq!(status["redis"], expected);
     let text = cluster.run("n1", &["status", "--wide"]);
-    for part in [&node.redis, "n1 has refused unsupported Redis commands: BLPOP (2), CONFIG SET (1)"] {
+    for part in
+        [&node.redis, "n1 has refused unsupported Redis commands: BLPOP (2), CONFIG SET (1)"]
+    {
         assert!(text.contains(part), "{text}");
     }
     assert_eq!(node.metric_with("kvorum_redis_unsupported_commands_total", "blpop"), Some(2.0));
     assert_eq!(node.metric("kvorum_redis_unsupported_commands_total"), 6.0);
     assert_eq!(node.metric("kvorum_redis_commands_total"), 7.0);
 
-    let is_local = |command: &&Command| matches!(command.group(), Group::Server | Group::Connection);
+    let is_local =
+        |command: &&Command| matches!(command.group(), Group::Server | Group::Connection);
     for command in Command::all().iter().filter(is_local).filter(|it| it.unsupported().is_none()) {
         for arguments in ["", " 0", " 0 0"] {
             let line = command.name().replace('|', " ") + arguments;
@@ -127,7 +128,8 @@ fn unsupported_commands_are_counted_and_shown_by_status() {
 #[test]
 fn a_node_without_descriptors_refuses_as_redis_does() {
     let directory = tempfile::tempdir().unwrap();
-    let mut node = Node::configured(directory.path(), "n1", &[&REDIS[..], &["--shards", "1"]].concat());
+    let mut node =
+        Node::configured(directory.path(), "n1", &[&REDIS[..], &["--shards", "1"]].concat());
     node.launch_as(|command| limited(command, "-n 64"));
     node.wait_until_ready();
     let mut served = Vec::new();

@@ -35,7 +35,8 @@ impl Serialize for StatusWithGc {
             gc: Option<&'a GcStatus>,
             redis: Option<&'a RedisStatus>,
         }
-        Shape { status: &self.status, gc: self.gc.as_ref(), redis: self.redis.as_ref() }.serialize(serializer)
+        Shape { status: &self.status, gc: self.gc.as_ref(), redis: self.redis.as_ref() }
+            .serialize(serializer)
     }
 }
 

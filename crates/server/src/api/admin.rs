@@ -213,7 +213,12 @@ impl NodeHandle {
         status.warnings.extend(about_certificate.map(|it| format!("{}: {it}", self.name)));
         let snapshot = self.snapshot.borrow().clone();
         status.warnings.extend(self.gate.observer.warnings(snapshot.view.catalog.security()));
-        Ok(StatusReport { status, snapshot, unix_ms: self.clock.now().unix_ms, redis: self.redis.clone() })
+        Ok(StatusReport {
+            status,
+            snapshot,
+            unix_ms: self.clock.now().unix_ms,
+            redis: self.redis.clone(),
+        })
     }
 }
 

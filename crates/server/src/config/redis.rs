@@ -74,7 +74,8 @@ mod tests {
 
     #[test]
     fn the_port_of_another_listener_is_rejected() {
-        for (address, other) in [("127.0.0.1:7400", "--listen"), ("0.0.0.0:7402", "--http-listen")] {
+        for (address, other) in [("127.0.0.1:7400", "--listen"), ("0.0.0.0:7402", "--http-listen")]
+        {
             let error = with(&[("redis-listen", address)]).unwrap_err().to_string();
             assert!(error.starts_with("flag --redis-listen: ") && error.contains(other), "{error}");
         }

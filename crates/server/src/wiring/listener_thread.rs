@@ -73,7 +73,8 @@ impl ListenerThread {
         let queues = shards.iter().map(|shard| shard.clients.clone()).collect();
         let limits = Limits::new(MAX_CLIENT_CONNECTIONS, descriptors.clients);
         let speaks = Speaks::Grpc(plain::SESSION);
-        let clients = accept(clients, speaks, queues, limits, client_rejections, Arc::clone(&stalls));
+        let clients =
+            accept(clients, speaks, queues, limits, client_rejections, Arc::clone(&stalls));
         // A peer has two connections per shard, one for gossip, and one more while it reconnects.
         let connections = MAX_PEERS * (2 * shards.len() + 2);
         let limits = Limits::new(connections, descriptors.peers);
@@ -85,7 +86,14 @@ impl ListenerThread {
             let queues = shards.iter().map(|shard| shard.redis.clone()).collect();
             let limits = Limits::new(MAX_CONNECTIONS, descriptors.clients);
             let port = (listener, for_redis);
-            tasks.push(tokio::spawn(accept(port, Speaks::Redis, queues, limits, rejections, stalls)));
+            tasks.push(tokio::spawn(accept(
+                port,
+                Speaks::Redis,
+                queues,
+                limits,
+                rejections,
+                stalls,
+            )));
         }
         let accepting = tasks.iter().map(JoinHandle::abort_handle).collect();
         tokio::spawn(http::serve(probes, descriptors.http, sources, stopped, wrong_port));

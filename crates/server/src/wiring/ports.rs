@@ -22,7 +22,10 @@ pub(crate) struct Port {
 impl Ports {
     /// Writes the bound addresses back to the settings, so that a port chosen by the OS is reused
     /// when the node restarts within this process.
-    pub(crate) async fn open(config: &mut Config, redis: &mut RedisSettings) -> Result<Self, ServerError> {
+    pub(crate) async fn open(
+        config: &mut Config,
+        redis: &mut RedisSettings,
+    ) -> Result<Self, ServerError> {
         let client = Port::open(&mut config.listen, "listen").await?;
         let peer = Port::open(&mut config.peer_listen, "peer-listen").await?;
         let http = Port::open(&mut config.http_listen, "http-listen").await?;

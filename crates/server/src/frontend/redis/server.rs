@@ -30,8 +30,6 @@ const VERSION: &str = "7.0.15";
 /// The limit on connections, which is the default of Redis.
 pub(crate) const MAX_CONNECTIONS: usize = 10_000;
 
-const NO_CLUSTER: Error = Error::fixed("ERR This instance has cluster support disabled");
-
 /// The Redis port of a node. Each shard thread has its own value, and they share its parts.
 #[derive(Clone)]
 pub(crate) struct Server {
@@ -60,7 +58,7 @@ impl Server {
             usage: node.redis.clone()?,
             node: Arc::clone(node),
             settings,
-            store: store::Shared::new(settings.has_single_key_transactions),
+            store: store::Shared::new(Arc::clone(node), settings.has_single_key_transactions),
             clients: Arc::default(),
             rejections: Arc::new(Rejections::redis()),
             id,
@@ -125,7 +123,7 @@ fn run_authorized(
         "lastsave" => Reply::Integer((unix_ms / 1000).cast_signed()),
         "wait" => replication::wait(server, &args[1], &args[2])?,
         "role" => replication::role(),
-        "readonly" | "readwrite" => return Err(NO_CLUSTER),
+        "readonly" | "readwrite" => Reply::OK,
         // These reply as Redis does with the slow log and latency monitoring turned off.
         "slowlog|get" => slow_log(args)?,
         "slowlog|len" | "latency|reset" => Reply::Integer(0),

@@ -197,7 +197,9 @@ pub(super) fn label(what: &str, text: &[u8]) -> Result<String, Error> {
         return Err(Error::new(format!("ERR {what} {problem}")));
     }
     if text.len() > MAX_LABEL_BYTES {
-        return Err(Error::new(format!("ERR {what} cannot be longer than {MAX_LABEL_BYTES} bytes")));
+        return Err(Error::new(format!(
+            "ERR {what} cannot be longer than {MAX_LABEL_BYTES} bytes"
+        )));
     }
     Ok(String::from_utf8_lossy(text).into_owned())
 }

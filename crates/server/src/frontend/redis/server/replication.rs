@@ -24,8 +24,9 @@ pub(super) fn role() -> Reply {
 /// primary. Replicas that are being moved do not count.
 fn further_copies(view: &View) -> usize {
     let partitions = view.layout.iter().flat_map(|layout| layout.table().rows());
-    let settled = partitions
-        .map(|(partition, _)| view.replicas(partition).filter(|it| !it.joins && !it.leaves).count());
+    let settled = partitions.map(|(partition, _)| {
+        view.replicas(partition).filter(|it| !it.joins && !it.leaves).count()
+    });
     // A majority of n is n / 2 + 1.
     settled.min().unwrap_or(0) / 2
 }

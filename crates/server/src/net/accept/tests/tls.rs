@@ -47,7 +47,7 @@ async fn one_port_serves_tls_and_plaintext_and_knows_which_is_which() {
         let client = send(&tls, address, preface).await;
         let connection = eventually(accepted.recv()).await.unwrap();
         let remote = &connection.opened.remote;
-        assert_eq!(connection.preface, preface);
+        assert_eq!(connection.preface, Some(preface));
         assert_eq!(remote.address(), client.get_ref().0.local_addr().ok());
         assert!(remote.is_encrypted());
         assert_eq!((remote.certificate_user(), remote.certificates().len()), (Some("shop"), 1));
