@@ -84,7 +84,7 @@ pub(super) const CONNECTION: &[Command] = &[
     help("client|help"),
 ];
 
-const THIS_NODE: &str = "Covers this node only.";
+const THIS_NODE: &str = "Covers this node only, and only the user's own unless it is an admin.";
 const NO_EVENTS: &str = "No events are recorded; see the node's metrics.";
 
 pub(super) const SERVER: &[Command] = &[
@@ -104,12 +104,11 @@ pub(super) const SERVER: &[Command] = &[
     command("config", -2, "Reads settings."),
     command("config|get", -3, "Returns the settings that match patterns.")
         .differs("Only the settings that clients and tools ask for."),
-    command("config|resetstat", 2, "Resets the statistics."),
     help("config|help"),
     command("slowlog", -2, "Inspects the log of slow commands."),
-    command("slowlog|get", -2, "Returns the latest slow commands."),
-    command("slowlog|len", 2, "Counts the logged slow commands."),
-    command("slowlog|reset", 2, "Empties the log of slow commands."),
+    command("slowlog|get", -2, "Returns the latest slow commands.").differs(NO_EVENTS),
+    command("slowlog|len", 2, "Counts the logged slow commands.").differs(NO_EVENTS),
+    command("slowlog|reset", 2, "Empties the log of slow commands.").differs(NO_EVENTS),
     help("slowlog|help"),
     command("latency", -2, "Inspects latency events."),
     command("latency|latest", 2, "Returns the latest latency events.").differs(NO_EVENTS),

@@ -88,6 +88,7 @@ const UNSUPPORTED: &[(Group, &str, &str)] = &[
         "debug latency|graph lolwut memory|doctor memory|malloc-stats memory|purge memory|stats \
          monitor",
     ),
+    (Group::Server, "the counters also feed the metrics, and never go back", "config|resetstat"),
     (Group::Server, "Kvorum has no modules", "module|load module|loadex module|unload"),
     (Group::Server, "a client cannot stop a node; send SIGTERM to its process", "shutdown"),
 ];

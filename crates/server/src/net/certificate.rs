@@ -1,4 +1,4 @@
-//! The certificate of the client and HTTP ports over time: it is read again when its files change,
+//! The certificate of the ports for clients over time: it is read again when its files change,
 //! and the operator is warned before clients start to refuse it.
 
 use std::path::Path;

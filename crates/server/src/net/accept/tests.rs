@@ -22,6 +22,14 @@ async fn listening_with(
     acceptor: impl Acceptor + 'static,
     limits: Limits,
 ) -> (std::net::SocketAddr, mpsc::Receiver<Accepted>, Arc<Rejections>) {
+    listening_for(Speaks::Grpc(kvorum_wire::plain::SESSION), acceptor, limits).await
+}
+
+async fn listening_for(
+    speaks: Speaks,
+    acceptor: impl Acceptor + 'static,
+    limits: Limits,
+) -> (std::net::SocketAddr, mpsc::Receiver<Accepted>, Arc<Rejections>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let (send, accepted) = mpsc::channel(1);
@@ -29,7 +37,7 @@ async fn listening_with(
     let thread = acceptor.tls().map(|_| HandshakeThread::start().unwrap());
     tokio::spawn(accept(
         (listener, Opener::new(Arc::new(acceptor), thread)),
-        Speaks::Grpc(kvorum_wire::plain::SESSION),
+        speaks,
         vec![send],
         limits,
         Arc::clone(&rejections),

@@ -131,3 +131,32 @@ async fn a_port_without_a_certificate_says_so_in_clear_text() {
     eventually(client.read_to_string(&mut response)).await.unwrap();
     assert!(response.contains("no TLS certificate"), "{response}");
 }
+
+#[tokio::test]
+async fn a_redis_client_may_stay_silent_unless_it_has_to_authenticate() {
+    struct Guarded(Tls);
+
+    impl Acceptor for Guarded {
+        fn tls(&self) -> Option<Arc<ServerConfig>> {
+            self.0.tls()
+        }
+
+        fn must_authenticate(&self) -> bool {
+            true
+        }
+    }
+
+    let authentication_timeout = Duration::from_millis(100);
+    let limits = Limits { authentication_timeout, ..Limits::new(8, Bound::NONE) };
+    let (server, tls) = pair();
+    let (open, mut accepted, _) = listening_for(Speaks::Redis, server, limits).await;
+    let (guarded, _queue, _) = listening_for(Speaks::Redis, Guarded(pair().0), limits).await;
+    let patient = TcpStream::connect(open).await.unwrap();
+    // Two timeouts in a row are longer than one on the open port.
+    for _ in 0..2 {
+        wait_until_closed(TcpStream::connect(guarded).await.unwrap()).await;
+    }
+    let _stream = tls.connect("127.0.0.1", Protocol::Other, patient).await.unwrap();
+    let connection = eventually(accepted.recv()).await.unwrap();
+    assert_eq!(connection.opened.remote.certificate_user(), Some("shop"));
+}
