@@ -4,6 +4,8 @@
 //! This is that type as x86-64 has it, with a 64-bit significand, so that the digits are the same.
 
 mod natural;
+#[cfg(test)]
+mod tests;
 
 use bytes::Bytes;
 

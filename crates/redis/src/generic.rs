@@ -1,6 +1,8 @@
 //! Commands on keys of any type.
 
 pub(crate) mod expiry;
+#[cfg(test)]
+mod tests;
 
 use bytes::Bytes;
 
@@ -44,7 +46,7 @@ pub(crate) const COMMANDS: &[Command] = &[
     )
     .differs(COPY_THEN_DELETE),
     Command::gathered_write("copy", -3, Keys::TWO, copy, "Copies a key with its expiry.")
-        .differs("The source is read first, and the copy written then. No `DB` option."),
+        .differs("The source is read first, and the copy written then."),
     Command::read("memory|usage", -3, memory_usage, "Returns the size of a key.")
         .on(Keys::range(2, 2, 1))
         .fast()
@@ -82,16 +84,11 @@ fn renamenx(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
 
 fn copy(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
     let mut replaces = false;
-    let mut options = args[3..].iter();
-    while let Some(option) = options.next() {
+    for option in &args[3..] {
         if option.eq_ignore_ascii_case(b"replace") {
             replaces = true;
         } else if option.eq_ignore_ascii_case(b"db") {
-            parse_integer(options.next().ok_or(Error::SYNTAX)?)?;
-            return Err(Error::fixed(
-                "ERR COPY with DB is not supported: each database is a separate keyspace; read \
-                 the key and write it again",
-            ));
+            return Err(Error::fixed("ERR a script cannot use COPY with DB; it has only one key"));
         } else {
             return Err(Error::SYNTAX);
         }

@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+mod bitmaps;
 mod budget;
 pub mod collections;
 mod decimal;
@@ -16,6 +17,8 @@ mod run;
 mod slot;
 mod strings;
 mod table;
+#[cfg(test)]
+mod transcript;
 mod value;
 
 pub use budget::{Budget, Exhausted};

@@ -2,6 +2,8 @@
 
 mod codec;
 mod outcome;
+#[cfg(test)]
+mod tests;
 
 use bytes::Bytes;
 

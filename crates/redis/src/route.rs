@@ -1,5 +1,8 @@
 //! Decides where a command runs, and plans the commands that have several keys.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -35,6 +38,10 @@ impl Command {
     pub fn route(&'static self, args: &[Bytes]) -> Route {
         if !self.accepts(args.len()) {
             return Route::Reply(Error::arity(self.name).into());
+        }
+        // Only the caller knows the databases.
+        if self.name == "copy" && args[3..].iter().any(|arg| arg.eq_ignore_ascii_case(b"db")) {
+            return Route::FrontEnd;
         }
         if let Some(key) = self.only_key(args).filter(|_| self.is_data_command()) {
             return Route::Key(key.clone());

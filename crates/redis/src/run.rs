@@ -1,5 +1,8 @@
 //! Runs one command on one key, within a budget: for programs, and for scripts.
 
+#[cfg(test)]
+mod tests;
+
 use bytes::Bytes;
 
 use crate::table::{Action, GatheredHandler};

@@ -2,6 +2,8 @@
 
 mod lcs;
 mod set;
+#[cfg(test)]
+mod tests;
 
 use bytes::Bytes;
 

@@ -3,7 +3,12 @@
 mod builder;
 mod command;
 mod front_end;
+mod introspection;
 mod keys;
+#[cfg(test)]
+mod reference;
+#[cfg(test)]
+mod tests;
 mod unsupported;
 
 use std::sync::LazyLock;
@@ -15,11 +20,12 @@ pub use command::{Command, Group};
 pub(crate) use keys::Keys;
 pub use unsupported::NO_PUB_SUB;
 
-use crate::{Error, generic, strings};
+use crate::{Error, bitmaps, generic, strings};
 
 /// The supported commands.
 const GROUPS: &[(Group, &[Command])] = &[
     (Group::String, strings::COMMANDS),
+    (Group::Bitmap, bitmaps::COMMANDS),
     (Group::Generic, generic::COMMANDS),
     (Group::Generic, generic::expiry::COMMANDS),
     (Group::Generic, front_end::KEYSPACE),
@@ -27,6 +33,7 @@ const GROUPS: &[(Group, &[Command])] = &[
     (Group::Scripting, front_end::SCRIPTING),
     (Group::Connection, front_end::CONNECTION),
     (Group::Server, front_end::SERVER),
+    (Group::Server, introspection::COMMANDS),
     (Group::PubSub, front_end::PUB_SUB),
 ];
 

@@ -98,6 +98,7 @@ pub struct Command {
     pub(crate) arity: i8,
     pub(crate) key_positions: Keys,
     pub(crate) action: Action,
+    #[cfg_attr(not(test), expect(dead_code, reason = "a test writes it into the manual"))]
     pub(crate) difference: Option<&'static str>,
     /// Whether the work is independent of the size of the stored value.
     pub(crate) is_fast: bool,

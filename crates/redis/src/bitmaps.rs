@@ -1,0 +1,176 @@
+//! Strings as arrays of bits. Bit 0 is the most significant bit of the first byte.
+
+mod field;
+#[cfg(test)]
+mod tests;
+
+use std::ops::{BitAnd, BitOr, BitXor};
+
+use bytes::Bytes;
+
+use crate::number::parse_integer;
+use crate::strings::{REDIS_MAX_BYTES, clamp_range, padded};
+use crate::table::{Command, Keys};
+use crate::{Entry, Error, Kind, Reply, Slot, Slots};
+
+pub(crate) const COMMANDS: &[Command] = &[
+    Command::write("setbit", 4, setbit, "Sets or clears a bit, and returns its old value.")
+        .blind()
+        .differs("The limit on a value's size keeps offsets below about 8 million."),
+    Command::read("getbit", 3, getbit, "Returns a bit.").fast(),
+    Command::read("bitcount", -2, bitcount, "Counts the set bits in a range."),
+    Command::read("bitpos", -3, bitpos, "Finds the first set or clear bit in a range."),
+    Command::write("bitfield", -2, field::bitfield, "Reads and changes integers of any width.")
+        .blind_if(field::is_blind),
+    Command::read("bitfield_ro", -2, field::bitfield_ro, "Reads integers of any width.").fast(),
+    Command::gathered_write(
+        "bitop",
+        -4,
+        Keys::range(2, -1, 1),
+        bitop,
+        "Stores the AND, OR, XOR or NOT of strings.",
+    )
+    .differs("The sources are read separately, and the result is written then."),
+];
+
+const BAD_OFFSET: Error = Error::fixed("ERR bit offset is not an integer or out of range");
+
+/// Parses an offset that counts in units of this many bits.
+fn parse_offset(text: &[u8], unit: u64) -> Result<u64, Error> {
+    let count = parse_integer(text).ok().and_then(|count| u64::try_from(count).ok());
+    let offset = count.and_then(|count| count.checked_mul(unit));
+    offset.filter(|offset| offset / 8 < REDIS_MAX_BYTES).ok_or(BAD_OFFSET)
+}
+
+/// Bits beyond the end are clear.
+fn bit_at(value: &[u8], offset: u64) -> bool {
+    value.get((offset / 8) as usize).is_some_and(|byte| byte & (0x80 >> (offset % 8)) != 0)
+}
+
+fn put_bit(value: &mut [u8], offset: u64, is_set: bool) {
+    let (byte, mask) = (&mut value[(offset / 8) as usize], 0x80 >> (offset % 8));
+    *byte = if is_set { *byte | mask } else { *byte & !mask };
+}
+
+fn setbit(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    let offset = parse_offset(&args[2], 1)?;
+    let (b"0" | b"1") = &args[3][..] else {
+        return Err(Error::fixed("ERR bit is not an integer or out of range"));
+    };
+    let old = slot.get(Kind::String)?.unwrap_or_default();
+    let mut value = padded(slot, &old, (offset / 8 + 1) as usize)?;
+    put_bit(&mut value, offset, args[3] == "1");
+    if value != old {
+        slot.update(Kind::String, value.into())?;
+    }
+    Ok(Reply::Integer(bit_at(&old, offset).into()))
+}
+
+fn getbit(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    let offset = parse_offset(&args[2], 1)?;
+    Ok(Reply::Integer(bit_at(&slot.get(Kind::String)?.unwrap_or_default(), offset).into()))
+}
+
+fn bitcount(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    let Some(value) = slot.get(Kind::String)? else { return Ok(Reply::Integer(0)) };
+    let (start, end) = match &args[2..] {
+        [] => (0, -1),
+        [start, end] | [start, end, _] => (parse_integer(start)?, parse_integer(end)?),
+        _ => return Err(Error::SYNTAX),
+    };
+    if end < start && start < 0 {
+        return Ok(Reply::Integer(0));
+    }
+    let Some((first, last)) = bit_range(&value, start, end, parse_unit(args.get(4))?) else {
+        return Ok(Reply::Integer(0));
+    };
+    let bytes = &value[(first / 8) as usize..=(last / 8) as usize];
+    let (words, rest) = bytes.as_chunks();
+    let words = words.iter().map(|word| u64::from_ne_bytes(*word));
+    let words = words.chain(rest.iter().copied().map(u64::from));
+    let in_bytes: usize = words.map(|word| word.count_ones() as usize).sum();
+    let outside = (first & !7..first).chain(last + 1..=last | 7);
+    Ok(Reply::count(in_bytes - outside.filter(|&offset| bit_at(&value, offset)).count()))
+}
+
+fn bitpos(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    let wanted = match parse_integer(&args[2])? {
+        bit @ (0 | 1) => bit == 1,
+        _ => return Err(Error::fixed("ERR The bit argument must be 1 or 0.")),
+    };
+    let Some(value) = slot.get(Kind::String)? else {
+        return Ok(Reply::Integer(-i64::from(wanted)));
+    };
+    if args.len() > 6 {
+        return Err(Error::SYNTAX);
+    }
+    let bound = |at: usize| args.get(at).map(|bound| parse_integer(bound)).transpose();
+    let (start, unit, end) = (bound(3)?, parse_unit(args.get(5))?, bound(4)?);
+    let Some((first, last)) = bit_range(&value, start.unwrap_or(0), end.unwrap_or(-1), unit) else {
+        return Ok(Reply::Integer(-1));
+    };
+    // Looks at the bits of the first byte, and then at those of the next byte that has a match.
+    let next = (first / 8 + 1) as usize;
+    let without_match = if wanted { 0x00 } else { 0xff };
+    let later = &value[next..=(last / 8) as usize];
+    let skipped = later.iter().take_while(|&&byte| byte == without_match).count();
+    let mut candidates = (first..=last.min(first | 7)).chain((next + skipped) as u64 * 8..=last);
+    let found = candidates.find(|&offset| bit_at(&value, offset) == wanted);
+    // Without an explicit end, the string goes on with clear bits.
+    let found = found.or((!wanted && end.is_none()).then_some(last + 1));
+    Ok(Reply::Integer(found.map_or(-1, u64::cast_signed)))
+}
+
+/// The number of bits that a bound of a range counts in.
+fn parse_unit(word: Option<&Bytes>) -> Result<u64, Error> {
+    match word {
+        Some(word) if word.eq_ignore_ascii_case(b"bit") => Ok(1),
+        Some(word) if !word.eq_ignore_ascii_case(b"byte") => Err(Error::SYNTAX),
+        _ => Ok(8),
+    }
+}
+
+/// The first and last bit of a range, unless it is empty.
+fn bit_range(value: &[u8], start: i64, end: i64, unit: u64) -> Option<(u64, u64)> {
+    let (first, last) = clamp_range(start, end, value.len() as u64 * 8 / unit)?;
+    Some((first * unit, (last + 1) * unit - 1))
+}
+
+/// Combines a source into the result, which is at least as long.
+type Operation = fn(&mut [u8], &[u8]);
+
+fn bitop(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    let (initial, combine): (u8, Operation) = match &args[1].to_ascii_lowercase()[..] {
+        b"and" => (0xff, |result, source| apply(result, source, u8::bitand)),
+        b"or" => (0, |result, source| apply(result, source, u8::bitor)),
+        b"xor" => (0, |result, source| apply(result, source, u8::bitxor)),
+        b"not" if args.len() == 4 => (0xff, |result, source| apply(result, source, u8::bitxor)),
+        b"not" => {
+            return Err(Error::fixed("ERR BITOP NOT must be called with a single source key."));
+        }
+        _ => return Err(Error::SYNTAX),
+    };
+    let read = |key: &Bytes| slots.get(key).get(Kind::String).map(Option::unwrap_or_default);
+    let sources = args[3..].iter().map(read).collect::<Result<Vec<_>, _>>()?;
+    let lengths = sources.iter().map(Bytes::len);
+    let (shortest, longest) = (lengths.clone().min().unwrap_or(0), lengths.max().unwrap_or(0));
+    let destination = slots.get(&args[2]);
+    if longest == 0 {
+        destination.delete();
+        return Ok(Reply::Integer(0));
+    }
+    // Shorter strings go on with zeros, and so does their AND.
+    let mut result = vec![0; longest];
+    result[..shortest].fill(initial);
+    for source in &sources {
+        combine(&mut result, source);
+    }
+    destination.set(Entry::new(Kind::String, result.into(), destination.default_expiry()))?;
+    Ok(Reply::count(longest))
+}
+
+fn apply(result: &mut [u8], source: &[u8], operator: impl Fn(u8, u8) -> u8) {
+    for (byte, &other) in result.iter_mut().zip(source) {
+        *byte = operator(*byte, other);
+    }
+}

@@ -1,0 +1,99 @@
+//! Generates `docs/redis-commands.md` from the table, and checks that the file is current.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::command::Order;
+use super::{Action, Command, Group};
+
+const INTRODUCTION: &str = "\
+# Redis commands
+
+<!-- Generated from the command table: UPDATE_DOCS=1 cargo test -p kvorum-redis reference -->
+
+Every command of Redis 7.0 is listed here. A supported command takes the same options and gives the
+same replies as in Redis 7.0, except for the difference beside it. [Redis](redis.md) describes what
+applies to all commands: the limit on a value's size, the order within a pipeline, and failures.
+
+A command marked † can run concurrently with the connection's commands on other keys, if it names
+one key. With ‡, that depends on its options: `SET` can unless it has `NX`, `XX` or `GET`. Every
+other command waits for the earlier ones, and later ones wait for it.
+";
+
+const ONE_KEY_ONLY: &str = "All keys must be the same, because Kvorum cannot write several keys \
+                            atomically.";
+
+fn heading(group: Group) -> &'static str {
+    match group {
+        Group::String => "Strings and counters",
+        Group::Bitmap => "Bitmaps",
+        Group::Generic => "Keys and expiry",
+        Group::Hash => "Hashes",
+        Group::List => "Lists",
+        Group::Set => "Sets",
+        Group::SortedSet => "Sorted sets",
+        Group::Transactions => "Transactions",
+        Group::Scripting => "Scripts",
+        Group::Connection => "Connection",
+        Group::Server => "Server",
+        Group::PubSub => "Channels",
+        Group::Stream | Group::Geo | Group::HyperLogLog | Group::Cluster => {
+            panic!("{group:?} has no supported command")
+        }
+    }
+}
+
+fn row(command: &Command) -> String {
+    let mark = match command.order {
+        Order::Concurrent => " †",
+        Order::ConcurrentIf(_) => " ‡",
+        Order::Barrier => "",
+    };
+    let is_one_key_only = matches!(command.action, Action::OneKeyOnly(_));
+    let difference = command.difference.or(is_one_key_only.then_some(ONE_KEY_ONLY));
+    let difference = difference.map(|text| format!("{text} ")).unwrap_or_default();
+    format!("| `{}`{mark} | {} | {difference}|\n", command.title(), command.summary)
+}
+
+fn page() -> String {
+    let mut commands: Vec<_> = Command::all().iter().collect();
+    commands.sort_by_key(|command| command.name);
+    let mut groups = BTreeMap::<_, String>::new();
+    let mut reasons = BTreeMap::<_, Vec<_>>::new();
+    for command in commands {
+        match command.action {
+            Action::Unsupported(reason) => {
+                reasons.entry(reason).or_default().push(format!("`{}`", command.title()));
+            }
+            // A container such as `CLIENT` does nothing by itself.
+            _ if command.has_subcommands && !command.accepts(1) => {}
+            _ => *groups.entry(command.group).or_default() += &row(command),
+        }
+    }
+    let mut page = INTRODUCTION.to_owned();
+    for (group, rows) in groups {
+        page += &format!("\n## {}\n\n", heading(group));
+        page += &format!("| command | purpose | difference from Redis |\n|---|---|---|\n{rows}");
+    }
+    page += "\n## Not supported\n\n\
+             These fail at once, with an error that gives the reason, and are counted in\n\
+             `kvorum_redis_unsupported_commands_total`. `CLUSTER` and `ASKING` get the error of a \
+             standalone\nRedis, which clients look for.\n\n| commands | reason |\n|---|---|\n";
+    let mut rows: Vec<_> =
+        reasons.iter().map(|(why, names)| format!("| {} | {why} |\n", names.join(", "))).collect();
+    rows.sort();
+    page + &rows.concat()
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the test maintains a file")]
+fn the_manual_lists_the_table() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/redis-commands.md");
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        std::fs::write(&path, page()).unwrap();
+    }
+    assert!(
+        std::fs::read_to_string(&path).unwrap() == page(),
+        "docs/redis-commands.md is out of date; run this test with UPDATE_DOCS=1"
+    );
+}
