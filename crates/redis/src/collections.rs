@@ -18,7 +18,22 @@
 //! Set members are ordered by length, then by bytes. Those that start with `-` come first, in the
 //! reverse of that order. Integers are therefore in numeric order without being parsed.
 
+mod algebra;
+mod arguments;
 mod convert;
 mod encoding;
+mod hash;
+mod list;
+mod sample;
+mod scan;
+mod set;
+mod sorted_set;
+mod stored;
+#[cfg(test)]
+mod tests;
 
 pub use convert::{Collection, EncodingError, validate};
+pub(crate) use hash::HASHES;
+pub(crate) use list::LISTS;
+pub(crate) use set::SETS;
+pub(crate) use sorted_set::SORTED_SETS;

@@ -20,7 +20,7 @@ pub use command::{Command, Group};
 pub(crate) use keys::Keys;
 pub use unsupported::NO_PUB_SUB;
 
-use crate::{Error, bitmaps, generic, strings};
+use crate::{Error, bitmaps, collections, generic, strings};
 
 /// The supported commands.
 const GROUPS: &[(Group, &[Command])] = &[
@@ -29,6 +29,10 @@ const GROUPS: &[(Group, &[Command])] = &[
     (Group::Generic, generic::COMMANDS),
     (Group::Generic, generic::expiry::COMMANDS),
     (Group::Generic, front_end::KEYSPACE),
+    (Group::Hash, collections::HASHES),
+    (Group::List, collections::LISTS),
+    (Group::Set, collections::SETS),
+    (Group::SortedSet, collections::SORTED_SETS),
     (Group::Transactions, front_end::TRANSACTIONS),
     (Group::Scripting, front_end::SCRIPTING),
     (Group::Connection, front_end::CONNECTION),

@@ -1,0 +1,166 @@
+//! The commands of hashes.
+
+use bytes::Bytes;
+
+use super::convert::distinct;
+use super::encoding::{Element, Item};
+use super::stored::Stored;
+use super::{sample, scan};
+use crate::decimal::Decimal;
+use crate::number::{format_integer, parse_integer};
+use crate::table::Command;
+use crate::{Error, Kind, Reply, Slot};
+
+pub(crate) const HASHES: &[Command] = &[
+    Command::write("hdel", -3, hdel, "Removes fields.").frees_space(),
+    Command::read("hexists", 3, hexists, "Tells whether a field exists."),
+    Command::read("hget", 3, hget, "Returns the value of a field."),
+    Command::read("hgetall", 2, hgetall, "Returns all fields with their values."),
+    Command::write("hincrby", 4, hincrby, "Adds an integer to a field.").blind(),
+    Command::write("hincrbyfloat", 4, hincrbyfloat, "Adds a decimal number to a field.").blind(),
+    Command::read("hkeys", 2, hkeys, "Returns all fields."),
+    Command::read("hlen", 2, hlen, "Counts the fields.").fast(),
+    Command::read("hmget", -3, hmget, "Returns the values of several fields.")
+        .differs("A reply of more than 16 MiB, which takes repeated fields, is an error."),
+    Command::write("hmset", -4, hmset, "Sets fields, and replies OK.").blind(),
+    Command::read("hrandfield", -2, hrandfield, "Returns random fields.")
+        .differs(sample::DIFFERENCE),
+    Command::read("hscan", -3, hscan, "Returns the fields that match a pattern.")
+        .differs(scan::DIFFERENCE),
+    Command::write("hset", -4, hset, "Sets fields, and counts the new ones.").blind(),
+    Command::write("hsetnx", 4, hsetnx, "Sets a field unless it exists."),
+    Command::read("hstrlen", 3, hstrlen, "Returns the length of a field's value."),
+    Command::read("hvals", 2, hvals, "Returns all values."),
+];
+
+fn hdel(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    read(slot)?.remove_all(slot, &args[2..])
+}
+
+fn hexists(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::Integer(read(slot)?.find(&args[2]).is_some().into()))
+}
+
+fn hget(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    let hash = read(slot)?;
+    Ok(hash.find(&args[2]).map_or(Reply::Null, |field| hash.bulk(field.item.value)))
+}
+
+fn hgetall(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+    let hash = read(slot)?;
+    Ok(Reply::Map(hash.items().map(|item| hash.pair(item)).collect()))
+}
+
+fn hincrby(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    let increment = parse_integer(&args[3])?;
+    let hash = read(slot)?;
+    let field = hash.find(&args[2]);
+    let current = field.map_or(Ok(0), |field| parse_integer(field.item.value));
+    let sum = current
+        .map_err(|_| Error::fixed("ERR hash value is not an integer"))?
+        .checked_add(increment)
+        .ok_or(Error::fixed("ERR increment or decrement would overflow"))?;
+    set_field(slot, &hash, field, Item::field(&args[2], &format_integer(sum)))?;
+    Ok(Reply::Integer(sum))
+}
+
+fn hincrbyfloat(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    let increment = Decimal::parse(&args[3]).ok_or(Error::NOT_A_FLOAT)?;
+    if !increment.is_finite() {
+        return Err(Error::fixed("ERR value is NaN or Infinity"));
+    }
+    let hash = read(slot)?;
+    let field = hash.find(&args[2]);
+    let current = field.map_or(Some(Decimal::ZERO), |field| Decimal::parse(field.item.value));
+    let sum = current
+        .ok_or(Error::fixed("ERR hash value is not a float"))?
+        .add(&increment)
+        .ok_or(Error::fixed("ERR increment would produce NaN or Infinity"))?;
+    set_field(slot, &hash, field, Item::field(&args[2], &sum))?;
+    Ok(Reply::Bulk(sum))
+}
+
+fn hkeys(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+    let hash = read(slot)?;
+    Ok(hash.list(hash.items(), false))
+}
+
+fn hlen(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::count(read(slot)?.len()))
+}
+
+fn hmget(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    let (hash, names) = (read(slot)?, args[2..].iter().map(AsRef::as_ref));
+    let found = hash.find_all(names.clone());
+    let values = names.map(|name| found.get(name).map(|field| field.item.value));
+    sample::check_reply_size(values.clone().flatten().map(<[u8]>::len))?;
+    Ok(Reply::Array(values.map(|value| value.map_or(Reply::Null, |it| hash.bulk(it))).collect()))
+}
+
+fn hmset(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    set_fields(slot, &args[2..], "hmset").map(|_| Reply::OK)
+}
+
+fn hrandfield(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    sample::random(slot, args, Kind::Hash)
+}
+
+fn hscan(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    scan::scan(slot, args, Kind::Hash)
+}
+
+fn hset(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    set_fields(slot, &args[2..], "hset").map(Reply::count)
+}
+
+fn hsetnx(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    let hash = read(slot)?;
+    let is_new = hash.find(&args[2]).is_none();
+    if is_new {
+        set_field(slot, &hash, None, Item::field(&args[2], &args[3]))?;
+    }
+    Ok(Reply::Integer(is_new.into()))
+}
+
+fn hstrlen(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::count(read(slot)?.find(&args[2]).map_or(0, |field| field.item.value.len())))
+}
+
+fn hvals(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+    let hash = read(slot)?;
+    Ok(Reply::Array(hash.items().map(|item| hash.bulk(item.value)).collect()))
+}
+
+fn read(slot: &Slot) -> Result<Stored, Error> {
+    Stored::read(slot, Kind::Hash)
+}
+
+fn set_field(
+    slot: &mut Slot,
+    hash: &Stored,
+    old: Option<Element<'_>>,
+    new: Item<'_>,
+) -> Result<(), Error> {
+    let mut splice = hash.splice();
+    match old {
+        Some(old) => splice.replace(&old, new),
+        None => splice.insert(hash.span().end, new),
+    }
+    splice.apply(slot).map(drop)
+}
+
+/// Sets alternating fields and values, and returns the number of new fields.
+fn set_fields(slot: &mut Slot, pairs: &[Bytes], command: &str) -> Result<usize, Error> {
+    let (pairs, []) = pairs.as_chunks() else { return Err(Error::arity(command)) };
+    let hash = read(slot)?;
+    let items = distinct(pairs.iter().map(|[name, value]| Item::field(name, value)));
+    let found = hash.find_all(items.iter().map(|item| item.name));
+    let mut splice = hash.splice();
+    for item in items {
+        match found.get(item.name) {
+            Some(old) => splice.replace(old, item),
+            None => splice.insert(hash.span().end, item),
+        }
+    }
+    Ok(splice.apply(slot)? - hash.len())
+}

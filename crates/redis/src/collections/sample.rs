@@ -1,0 +1,103 @@
+//! Random elements: `HRANDFIELD`, `SRANDMEMBER`, `ZRANDMEMBER`, and the choice of `SPOP`.
+
+use bytes::Bytes;
+
+use super::arguments::{is, magnitude, negatable};
+use super::encoding::Element;
+use super::stored::Stored;
+use crate::{Error, Kind, Reply, Slot};
+
+/// The largest negative count. Unlike a positive one, it is not bounded by the collection.
+const MAX_REPEATED_ELEMENTS: usize = 100_000;
+
+/// The most bytes in a reply that can repeat elements.
+const MAX_REPEATED_BYTES: usize = 16 << 20;
+
+pub(super) const DIFFERENCE: &str =
+    "A negative count returns at most 100,000 elements and 16 MiB; more is an error.";
+
+/// Runs `HRANDFIELD`, `SRANDMEMBER` or `ZRANDMEMBER`.
+pub(super) fn random(slot: &mut Slot, args: &[Bytes], kind: Kind) -> Result<Reply, Error> {
+    let Some((count, is_paired)) = parse(&args[2..], kind)? else {
+        let stored = Stored::read(slot, kind)?;
+        let chosen = distinct(slot, &stored, 1);
+        return Ok(chosen.first().map_or(Reply::Null, |it| stored.bulk(it.item.name)));
+    };
+    let stored = Stored::read(slot, kind)?;
+    let chosen = match count {
+        0.. => distinct(slot, &stored, magnitude(count)),
+        _ => repeated(slot, &stored, magnitude(count))?,
+    };
+    let items = chosen.iter().map(|element| element.item);
+    check_reply_size(
+        items.clone().map(|it| it.name.len() + it.value.len() * usize::from(is_paired)),
+    )?;
+    Ok(stored.list(items, is_paired))
+}
+
+/// Checks the total of the strings in a reply that can repeat them.
+pub(super) fn check_reply_size(sizes: impl Iterator<Item = usize>) -> Result<(), Error> {
+    match sizes.fold(0, usize::saturating_add) {
+        ..=MAX_REPEATED_BYTES => Ok(()),
+        size => Err(Error::new(format!(
+            "ERR the reply would have {size} bytes, but the limit is {MAX_REPEATED_BYTES}; ask for \
+             fewer elements"
+        ))),
+    }
+}
+
+/// Up to `count` distinct elements. They are in random order, unless they are all of them.
+pub(super) fn distinct<'a>(slot: &mut Slot, stored: &'a Stored, count: usize) -> Vec<Element<'a>> {
+    if count >= stored.len() {
+        return stored.elements().collect();
+    }
+    if count == 1 {
+        return Vec::from_iter(stored.elements().nth(slot.random_below(stored.len())));
+    }
+    // Selection sampling (Knuth, TAOCP volume 2, algorithm S), with an inside-out shuffle.
+    let mut chosen = Vec::with_capacity(count);
+    for (element, remaining) in stored.elements().zip((1..=stored.len()).rev()) {
+        if slot.random_below(remaining) < count - chosen.len() {
+            chosen.push(element);
+            let last = chosen.len() - 1;
+            chosen.swap(last, slot.random_below(last + 1));
+        }
+    }
+    chosen
+}
+
+/// `count` elements that are chosen independently.
+fn repeated<'a>(
+    slot: &mut Slot,
+    stored: &'a Stored,
+    count: usize,
+) -> Result<Vec<Element<'a>>, Error> {
+    if stored.is_empty() {
+        return Ok(Vec::new());
+    }
+    if count > MAX_REPEATED_ELEMENTS {
+        return Err(Error::new(format!(
+            "ERR the reply would have {count} elements, but the limit for a negative count is \
+             {MAX_REPEATED_ELEMENTS}; ask for fewer elements"
+        )));
+    }
+    slot.budget().spend(count as u64)?;
+    let all: Vec<_> = stored.elements().collect();
+    Ok((0..count).filter_map(|_| all.get(slot.random_below(stored.len())).copied()).collect())
+}
+
+/// Parses the count, and whether values or scores are wanted.
+fn parse(options: &[Bytes], kind: Kind) -> Result<Option<(i64, bool)>, Error> {
+    let (count, rest) = match options {
+        [] => return Ok(None),
+        [_, _, ..] if kind == Kind::Set => return Err(Error::SYNTAX),
+        [count, rest @ ..] => (negatable(count)?, rest),
+    };
+    let keyword = if kind == Kind::Hash { "withvalues" } else { "withscores" };
+    match rest {
+        [] => Ok(Some((count, false))),
+        [option] if is(option, keyword) && count.abs() <= i64::MAX / 2 => Ok(Some((count, true))),
+        [option] if is(option, keyword) => Err(Error::fixed("ERR value is out of range")),
+        _ => Err(Error::SYNTAX),
+    }
+}

@@ -1,0 +1,153 @@
+//! The commands of sets.
+
+use bytes::Bytes;
+
+use super::algebra::{self, Operation};
+use super::arguments::{NEGATIVE_LIMIT, NO_KEYS, at_least, is, pop_count};
+use super::convert::distinct;
+use super::encoding::Item;
+use super::stored::{Stored, store};
+use super::{sample, scan};
+use crate::table::{Command, Keys};
+use crate::{Error, Kind, Reply, Slot, Slots};
+
+pub(crate) const SETS: &[Command] = &[
+    Command::write("sadd", -3, sadd, "Adds members.").blind(),
+    Command::read("scard", 2, scard, "Counts the members.").fast(),
+    Command::gathered_read("sdiff", -2, Keys::ALL, sdiff, "Subtracts sets from the first."),
+    Command::gathered_write("sdiffstore", -3, Keys::ALL, sdiffstore, "Stores a difference."),
+    Command::gathered_read("sinter", -2, Keys::ALL, sinter, "Intersects sets."),
+    Command::gathered_read("sintercard", -3, Keys::COUNTED, sintercard, "Counts common members."),
+    Command::gathered_write("sinterstore", -3, Keys::ALL, sinterstore, "Stores an intersection."),
+    Command::read("sismember", 3, sismember, "Tells whether a string is a member."),
+    Command::read("smembers", 2, smembers, "Returns all members."),
+    Command::read("smismember", -3, smismember, "Tells which strings are members."),
+    Command::gathered_write("smove", 4, Keys::TWO, smove, "Moves a member onto its own set.")
+        .one_key_only(),
+    Command::write("spop", -2, spop, "Takes random members.").frees_space(),
+    Command::read("srandmember", -2, srandmember, "Returns random members.")
+        .differs(sample::DIFFERENCE),
+    Command::write("srem", -3, srem, "Removes members.").frees_space(),
+    Command::read("sscan", -3, sscan, "Returns the members that match a pattern.")
+        .differs(scan::DIFFERENCE),
+    Command::gathered_read("sunion", -2, Keys::ALL, sunion, "Returns the union of sets."),
+    Command::gathered_write("sunionstore", -3, Keys::ALL, sunionstore, "Stores a union."),
+];
+
+fn sadd(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    let set = read(slot)?;
+    let mut splice = set.splice();
+    let added = splice.insert_in_order(distinct(args[2..].iter().map(|it| Item::plain(it))));
+    splice.apply(slot)?;
+    Ok(Reply::count(added))
+}
+
+fn scard(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::count(read(slot)?.len()))
+}
+
+fn sdiff(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    combine(slots, args, Operation::Difference)
+}
+
+fn sdiffstore(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    combine_and_store(slots, args, Operation::Difference)
+}
+
+fn sinter(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    combine(slots, args, Operation::Intersection)
+}
+
+fn sintercard(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    let (keys, options) = args[2..]
+        .split_at_checked(at_least(1, &args[1], NO_KEYS)?)
+        .ok_or(Error::fixed("ERR Number of keys can't be greater than number of args"))?;
+    let mut limit = 0;
+    for option in options.chunks(2) {
+        match option {
+            [name, value] if is(name, "limit") => limit = at_least(0, value, NEGATIVE_LIMIT)?,
+            _ => return Err(Error::SYNTAX),
+        }
+    }
+    Ok(algebra::count_common(&algebra::read(slots, keys, Kind::Set)?, limit))
+}
+
+fn sinterstore(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    combine_and_store(slots, args, Operation::Intersection)
+}
+
+fn sismember(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::Integer(read(slot)?.find(&args[2]).is_some().into()))
+}
+
+fn smembers(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+    let set = read(slot)?;
+    Ok(Reply::Set(set.items().map(|item| set.bulk(item.name)).collect()))
+}
+
+fn smismember(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    let (set, names) = (read(slot)?, args[2..].iter().map(AsRef::as_ref));
+    let found = set.find_all(names.clone());
+    Ok(Reply::Array(names.map(|name| Reply::Integer(found.contains_key(name).into())).collect()))
+}
+
+/// Both keys are the same, so nothing moves.
+fn smove(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    sismember(slots.get(&args[1]), &args[1..])
+}
+
+fn spop(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    if args.len() > 3 {
+        return Err(Error::SYNTAX);
+    }
+    let count = pop_count(args.get(2))?;
+    let set = read(slot)?;
+    let chosen = sample::distinct(slot, &set, count.unwrap_or(1));
+    set.remove(slot, chosen.iter().copied())?;
+    let mut members = chosen.iter().map(|element| set.bulk(element.item.name));
+    Ok(match count {
+        Some(_) => Reply::Set(members.collect()),
+        None => members.next().unwrap_or(Reply::Null),
+    })
+}
+
+fn srandmember(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    sample::random(slot, args, Kind::Set)
+}
+
+fn srem(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    read(slot)?.remove_all(slot, &args[2..])
+}
+
+fn sscan(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    scan::scan(slot, args, Kind::Set)
+}
+
+fn sunion(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    combine(slots, args, Operation::Union)
+}
+
+fn sunionstore(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    combine_and_store(slots, args, Operation::Union)
+}
+
+fn read(slot: &Slot) -> Result<Stored, Error> {
+    Stored::read(slot, Kind::Set)
+}
+
+fn combine(slots: &mut Slots, args: &[Bytes], operation: Operation) -> Result<Reply, Error> {
+    let inputs = algebra::read(slots, &args[1..], Kind::Set)?;
+    let members = algebra::combine(&inputs, operation, |score, _| score);
+    Ok(Reply::Set(members.iter().map(|it| inputs[it.input].set.bulk(it.name)).collect()))
+}
+
+fn combine_and_store(
+    slots: &mut Slots,
+    args: &[Bytes],
+    operation: Operation,
+) -> Result<Reply, Error> {
+    let inputs = algebra::read(slots, &args[2..], Kind::Set)?;
+    let members = algebra::combine(&inputs, operation, |score, _| score);
+    let items: Vec<_> = members.iter().map(|member| Item::plain(member.name)).collect();
+    store(slots.get(&args[1]), Kind::Set, &items)
+}

@@ -1,0 +1,136 @@
+//! The commands of sorted sets: their table, and those that deal with single members.
+
+mod add;
+mod bounds;
+mod combine;
+mod range;
+
+use bytes::Bytes;
+
+use self::add::{zadd, zincrby};
+use self::combine::{zdiff, zdiffstore, zinter, zintercard, zinterstore, zunion, zunionstore};
+use self::range::{zcount, zlexcount, zrange, zrangebylex, zrangebyscore, zrangestore};
+use self::range::{zremrangebylex, zremrangebyrank, zremrangebyscore};
+use self::range::{zrevrange, zrevrangebylex, zrevrangebyscore};
+use super::arguments::{End, multi_pop, pop_count};
+use super::stored::Stored;
+use super::{sample, scan};
+use crate::table::{Command, Keys};
+use crate::{Error, Kind, Reply, Slot, Slots};
+
+const STORE: Keys = Keys::DESTINATION_AND_COUNTED;
+
+pub(crate) const SORTED_SETS: &[Command] = &[
+    Command::write("zadd", -4, zadd, "Adds members or changes their scores.")
+        .blind_if(add::is_unconditional),
+    Command::read("zcard", 2, zcard, "Counts the members.").fast(),
+    Command::read("zcount", 4, zcount, "Counts the members between two scores."),
+    Command::gathered_read("zdiff", -3, Keys::COUNTED, zdiff, "Subtracts sets from the first."),
+    Command::gathered_write("zdiffstore", -4, STORE, zdiffstore, "Stores a difference."),
+    Command::write("zincrby", 4, zincrby, "Adds to the score of a member.").blind(),
+    Command::gathered_read("zinter", -3, Keys::COUNTED, zinter, "Intersects sets."),
+    Command::gathered_read("zintercard", -3, Keys::COUNTED, zintercard, "Counts common members."),
+    Command::gathered_write("zinterstore", -4, STORE, zinterstore, "Stores an intersection."),
+    Command::read("zlexcount", 4, zlexcount, "Counts the members between two strings."),
+    Command::gathered_write("zmpop", -4, Keys::COUNTED, zmpop, "Takes members from one end.")
+        .one_key_only()
+        .frees_space(),
+    Command::read("zmscore", -3, zmscore, "Returns the scores of several members."),
+    Command::write("zpopmax", -2, zpopmax, "Takes the highest members.").frees_space(),
+    Command::write("zpopmin", -2, zpopmin, "Takes the lowest members.").frees_space(),
+    Command::read("zrandmember", -2, zrandmember, "Returns random members.")
+        .differs(sample::DIFFERENCE),
+    Command::read("zrange", -4, zrange, "Returns a range by rank, score or string."),
+    Command::read("zrangebylex", -4, zrangebylex, "Returns the members between two strings."),
+    Command::read("zrangebyscore", -4, zrangebyscore, "Returns the members between two scores."),
+    Command::gathered_write("zrangestore", -5, Keys::TWO, zrangestore, "Stores a range."),
+    Command::read("zrank", 3, zrank, "Returns a member's rank from the lowest."),
+    Command::write("zrem", -3, zrem, "Removes members.").frees_space(),
+    Command::write("zremrangebylex", 4, zremrangebylex, "Removes a range by string.").frees_space(),
+    Command::write("zremrangebyrank", 4, zremrangebyrank, "Removes a range by rank.").frees_space(),
+    Command::write("zremrangebyscore", 4, zremrangebyscore, "Removes a range by score.")
+        .frees_space(),
+    Command::read("zrevrange", -4, zrevrange, "Returns a range by rank, highest first."),
+    Command::read("zrevrangebylex", -4, zrevrangebylex, "Returns a range by string, last first."),
+    Command::read("zrevrangebyscore", -4, zrevrangebyscore, "Returns a score range, top first."),
+    Command::read("zrevrank", 3, zrevrank, "Returns a member's rank from the highest."),
+    Command::read("zscan", -3, zscan, "Returns the members that match a pattern.")
+        .differs(scan::DIFFERENCE),
+    Command::read("zscore", 3, zscore, "Returns the score of a member."),
+    Command::gathered_read("zunion", -3, Keys::COUNTED, zunion, "Returns the union of sets."),
+    Command::gathered_write("zunionstore", -4, STORE, zunionstore, "Stores a union."),
+];
+
+fn zcard(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::count(read(slot)?.len()))
+}
+
+fn zmpop(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    let (key, end, count) = multi_pop(args, ["min", "max"])?;
+    let slot = slots.get(key);
+    let set = read(slot)?;
+    if set.is_empty() {
+        return Ok(Reply::NullArray);
+    }
+    let pairs = set.take(slot, end, count)?.into_iter().map(|item| set.pair(item));
+    let pairs = pairs.map(|(member, score)| Reply::Array(vec![member, score]));
+    Ok(Reply::Array(vec![Reply::Bulk(key.clone()), Reply::Array(pairs.collect())]))
+}
+
+fn zmscore(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    let (set, names) = (read(slot)?, args[2..].iter().map(AsRef::as_ref));
+    let found = set.find_all(names.clone());
+    let score = |name| found.get(name).map_or(Reply::Null, |it| Reply::Double(it.item.score));
+    Ok(Reply::Array(names.map(score).collect()))
+}
+
+fn zpopmax(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    pop(slot, args, End::Tail)
+}
+
+fn zpopmin(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    pop(slot, args, End::Head)
+}
+
+fn zrandmember(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    sample::random(slot, args, Kind::SortedSet)
+}
+
+fn zrank(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    Ok(read(slot)?.items().position(|item| item.name == args[2]).map_or(Reply::Null, Reply::count))
+}
+
+fn zrem(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    read(slot)?.remove_all(slot, &args[2..])
+}
+
+fn zrevrank(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    let set = read(slot)?;
+    let found = set.items().zip((0..set.len()).rev()).find(|(item, _)| item.name == args[2]);
+    Ok(found.map_or(Reply::Null, |(_, rank)| Reply::count(rank)))
+}
+
+fn zscan(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    scan::scan(slot, args, Kind::SortedSet)
+}
+
+fn zscore(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    Ok(read(slot)?.find(&args[2]).map_or(Reply::Null, |member| Reply::Double(member.item.score)))
+}
+
+fn read(slot: &Slot) -> Result<Stored, Error> {
+    Stored::read(slot, Kind::SortedSet)
+}
+
+fn pop(slot: &mut Slot, args: &[Bytes], end: End) -> Result<Reply, Error> {
+    if args.len() > 3 {
+        return Err(Error::SYNTAX);
+    }
+    let count = pop_count(args.get(2))?;
+    let set = read(slot)?;
+    let pairs = set.take(slot, end, count.unwrap_or(1))?.into_iter().map(|item| set.pair(item));
+    Ok(match count {
+        Some(_) => Reply::Pairs(pairs.collect()),
+        None => Reply::Array(pairs.flat_map(<[Reply; 2]>::from).collect()),
+    })
+}

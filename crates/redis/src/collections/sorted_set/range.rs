@@ -1,0 +1,161 @@
+//! The commands that count, return, store or remove a range of a sorted set.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use super::bounds::{Bounds, By};
+use super::read;
+use crate::collections::arguments::{End, is};
+use crate::collections::stored::{Stored, store};
+use crate::number::parse_integer;
+use crate::{Error, Kind, Reply, Slot, Slots};
+
+pub(super) fn zcount(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    count(slot, args, By::Score)
+}
+
+pub(super) fn zlexcount(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    count(slot, args, By::Lex)
+}
+
+pub(super) fn zrange(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    list(slot, &Query::parse(&args[2..], Syntax::Range)?)
+}
+
+pub(super) fn zrangebylex(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    list(slot, &Query::parse(&args[2..], Syntax::Fixed(By::Lex, End::Head))?)
+}
+
+pub(super) fn zrangebyscore(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    list(slot, &Query::parse(&args[2..], Syntax::Fixed(By::Score, End::Head))?)
+}
+
+pub(super) fn zrangestore(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    let query = Query::parse(&args[3..], Syntax::Store)?;
+    let set = read(slots.get(&args[2]))?;
+    let items: Vec<_> = set.range(query.ranks(&set)).map(|element| element.item).collect();
+    store(slots.get(&args[1]), Kind::SortedSet, &items)
+}
+
+pub(super) fn zremrangebylex(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    remove(slot, args, By::Lex)
+}
+
+pub(super) fn zremrangebyrank(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    remove(slot, args, By::Rank)
+}
+
+pub(super) fn zremrangebyscore(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    remove(slot, args, By::Score)
+}
+
+pub(super) fn zrevrange(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    list(slot, &Query::parse(&args[2..], Syntax::Fixed(By::Rank, End::Tail))?)
+}
+
+pub(super) fn zrevrangebylex(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    list(slot, &Query::parse(&args[2..], Syntax::Fixed(By::Lex, End::Tail))?)
+}
+
+pub(super) fn zrevrangebyscore(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    list(slot, &Query::parse(&args[2..], Syntax::Fixed(By::Score, End::Tail))?)
+}
+
+/// Which options a command has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Syntax {
+    /// All of them.
+    Range,
+    /// All but `WITHSCORES`.
+    Store,
+    /// The command's name stands for `BYSCORE`, `BYLEX` and `REV`.
+    Fixed(By, End),
+}
+
+#[derive(Debug)]
+struct Query<'a> {
+    bounds: Bounds<'a>,
+    /// Where the reply starts, and where ranks and the offset count from.
+    from: End,
+    offset: i64,
+    /// Negative for no limit.
+    limit: i64,
+    has_scores: bool,
+}
+
+impl<'a> Query<'a> {
+    /// Parses the two bounds and the options after them.
+    fn parse(args: &'a [Bytes], syntax: Syntax) -> Result<Self, Error> {
+        let (mut by, mut from) = match syntax {
+            Syntax::Fixed(by, from) => (Some(by), Some(from)),
+            Syntax::Range | Syntax::Store => (None, None),
+        };
+        let (mut offset, mut limit, mut has_scores) = (0, -1, false);
+        let mut options = &args[2..];
+        while let Some(name) = options.split_off_first() {
+            match options {
+                _ if syntax != Syntax::Store && is(name, "withscores") => has_scores = true,
+                [first, second, rest @ ..] if is(name, "limit") => {
+                    (offset, limit, options) =
+                        (parse_integer(first)?, parse_integer(second)?, rest);
+                }
+                _ if from.is_none() && is(name, "rev") => from = Some(End::Tail),
+                _ if by.is_none() && is(name, "byscore") => by = Some(By::Score),
+                _ if by.is_none() && is(name, "bylex") => by = Some(By::Lex),
+                _ => return Err(Error::SYNTAX),
+            }
+        }
+        let (by, from) = (by.unwrap_or(By::Rank), from.unwrap_or(End::Head));
+        if by == By::Rank && limit != -1 {
+            return Err(Error::fixed(
+                "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or \
+                 BYLEX",
+            ));
+        }
+        if by == By::Lex && has_scores {
+            return Err(Error::fixed(
+                "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
+            ));
+        }
+        let bounds = match by != By::Rank && from == End::Tail {
+            true => Bounds::parse(by, &args[1], &args[0])?,
+            false => Bounds::parse(by, &args[0], &args[1])?,
+        };
+        Ok(Self { bounds, from, offset, limit, has_scores })
+    }
+
+    /// The ranks of the selected members, counted from the lowest.
+    fn ranks(&self, set: &Stored) -> Range<usize> {
+        let Range { start, end } = self.bounds.ranks(set);
+        // A negative offset skips everything, and a negative limit takes everything.
+        let offset = usize::try_from(self.offset).unwrap_or(usize::MAX).min(end - start);
+        let count = usize::try_from(self.limit).unwrap_or(usize::MAX).min(end - start - offset);
+        match (self.bounds, self.from) {
+            (Bounds::Ranks(..), End::Head) => start..end,
+            (Bounds::Ranks(..), End::Tail) => set.len() - end..set.len() - start,
+            (Bounds::Values(..), End::Head) => start + offset..start + offset + count,
+            (Bounds::Values(..), End::Tail) => end - offset - count..end - offset,
+        }
+    }
+}
+
+fn count(slot: &Slot, args: &[Bytes], by: By) -> Result<Reply, Error> {
+    let bounds = Bounds::parse(by, &args[2], &args[3])?;
+    Ok(Reply::count(bounds.ranks(&read(slot)?).len()))
+}
+
+fn list(slot: &Slot, query: &Query<'_>) -> Result<Reply, Error> {
+    let set = read(slot)?;
+    let items = set.range(query.ranks(&set)).map(|element| element.item);
+    Ok(match query.from {
+        End::Head => set.list(items, query.has_scores),
+        End::Tail => set.list(Vec::from_iter(items).into_iter().rev(), query.has_scores),
+    })
+}
+
+fn remove(slot: &mut Slot, args: &[Bytes], by: By) -> Result<Reply, Error> {
+    let bounds = Bounds::parse(by, &args[2], &args[3])?;
+    let set = read(slot)?;
+    set.remove(slot, set.range(bounds.ranks(&set))).map(Reply::count)
+}
