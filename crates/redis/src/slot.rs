@@ -133,7 +133,7 @@ impl Slot {
     }
 
     /// A pseudo-random number below `bound`, which must not be 0 (SplitMix64).
-    pub(crate) fn random_below(&mut self, bound: usize) -> usize {
+    pub fn random_below(&mut self, bound: usize) -> usize {
         self.context.seed = self.context.seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut bits = self.context.seed;
         bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,0 +1,33 @@
+//! The library `cjson`, with its default settings.
+
+mod decode;
+mod encode;
+
+use mlua::Value;
+
+use crate::fault::Fault;
+use crate::host::Module;
+
+/// The functions that change settings, which would outlive the script.
+const SETTINGS: [&str; 8] = [
+    "decode_invalid_numbers",
+    "decode_max_depth",
+    "encode_invalid_numbers",
+    "encode_keep_buffer",
+    "encode_max_depth",
+    "encode_number_precision",
+    "encode_sparse_array",
+    "new",
+];
+
+pub(super) fn install(module: &Module<'_>) -> mlua::Result<()> {
+    module.table.raw_set("null", Value::NULL)?;
+    module.define("encode", encode::encode)?;
+    module.define("decode", decode::decode)?;
+    SETTINGS.into_iter().try_for_each(|name| {
+        module.define::<()>(name, |args| {
+            let name = args.name;
+            Err(Fault::Message(format!("cjson.{name} is not supported; use the default settings")))
+        })
+    })
+}

@@ -1,0 +1,62 @@
+//! What a script may use.
+
+use std::time::Instant;
+
+use kvorum_redis::Error;
+
+/// The limits of one run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Limits {
+    /// The work, in the steps of [`kvorum_redis::Budget`]. It includes compiling the source and
+    /// converting the result.
+    pub steps: u64,
+    /// The growth of the Lua heap, including uncollected garbage. It also bounds each buffer
+    /// outside that heap, such as the reply.
+    pub memory_bytes: usize,
+    /// When the script is stopped, whatever it has used.
+    pub deadline: Option<Instant>,
+}
+
+impl Limits {
+    /// About 1 ms and 2 MiB, for a thread that serves other keys too.
+    pub const INLINE: Self = Self { steps: 100_000, memory_bytes: 2 << 20, deadline: None };
+    /// About 1 s and 64 MiB, for a worker thread.
+    pub const WORKER: Self = Self { steps: 100_000_000, memory_bytes: 64 << 20, deadline: None };
+
+    /// The same limits, with a deadline.
+    #[must_use]
+    pub fn until(self, deadline: Instant) -> Self {
+        Self { deadline: Some(deadline), ..self }
+    }
+}
+
+/// One of the [`Limits`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Limit {
+    /// [`Limits::steps`].
+    Steps,
+    /// [`Limits::memory_bytes`].
+    Memory,
+    /// [`Limits::deadline`].
+    Time,
+}
+
+impl Limit {
+    /// The reply for a script that has reached this limit.
+    #[must_use]
+    pub fn error(self, limits: &Limits) -> Error {
+        let (limit, remedy) = match self {
+            Self::Steps => (format!("limit of {} steps", limits.steps), "do less work"),
+            Self::Memory => {
+                (format!("memory limit of {} bytes", limits.memory_bytes), "hold less data")
+            }
+            Self::Time => ("time limit".to_owned(), "do less work"),
+        };
+        Error::new(format!(
+            "ERR the script exceeded its {limit} and was stopped; nothing was written. Look for \
+             an endless loop, or {remedy} in one call"
+        ))
+    }
+}

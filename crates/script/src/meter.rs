@@ -1,0 +1,159 @@
+//! Counts the work of a run, and remembers why it must stop.
+//!
+//! Some single instructions take time in proportion to their operands, and Lua does not report
+//! them: comparing long strings, converting one to a number, probing a table whose keys collide.
+//! So the thread's CPU time counts as steps too. Unlike wall time, it does not grow while a busy
+//! machine runs other threads.
+
+use std::cell::{Cell, RefCell};
+use std::time::{Duration, Instant};
+
+use rustix::time::{ClockId, clock_gettime};
+
+use crate::fault::Fault;
+use crate::{Limit, Limits, Outcome};
+
+/// Lua instructions between two calls of the hook. A script can overrun a limit by this many.
+pub(crate) const HOOK_INTERVAL: u32 = 10;
+const BYTES_PER_STEP: usize = 64;
+/// CPU time that counts as one step. It is several times that of an ordinary step, so that the
+/// count decides for ordinary scripts.
+const NANOS_PER_STEP: u64 = if cfg!(debug_assertions) { 500 } else { 50 };
+/// CPU time that is free, to allow for page faults and cold caches.
+const GRACE: Duration = Duration::from_micros(200);
+/// Steps of library functions between two readings of the clock.
+const CLOCK_INTERVAL: u64 = 4096;
+
+pub(crate) struct Meter {
+    limits: Cell<Limits>,
+    steps: Cell<u64>,
+    /// The step count from which `charge` checks the limits again; 0 once the run is stopped.
+    check_at: Cell<u64>,
+    heap_bytes: Cell<usize>,
+    started: Cell<Instant>,
+    started_cpu: Cell<Duration>,
+    /// Wall time that is known not to have been CPU time.
+    idle: Cell<Duration>,
+    stop: RefCell<Option<Outcome>>,
+}
+
+impl Meter {
+    pub(crate) fn new() -> Self {
+        Self {
+            limits: Cell::new(Limits::WORKER),
+            steps: Cell::new(0),
+            check_at: Cell::new(0),
+            heap_bytes: Cell::new(0),
+            started: Cell::new(Instant::now()),
+            started_cpu: Cell::new(cpu_time()),
+            idle: Cell::new(Duration::ZERO),
+            stop: RefCell::new(None),
+        }
+    }
+
+    /// Starts a run, with a Lua heap of this size.
+    pub(crate) fn start(&self, limits: Limits, heap_bytes: usize) {
+        self.limits.set(limits);
+        self.steps.set(0);
+        self.check_at.set(CLOCK_INTERVAL.min(limits.steps));
+        self.heap_bytes.set(heap_bytes);
+        self.started.set(Instant::now());
+        self.started_cpu.set(cpu_time());
+        self.idle.set(Duration::ZERO);
+        self.stop.replace(None);
+    }
+
+    /// Ends the run. Returns its steps, and why it was stopped if it was.
+    pub(crate) fn finish(&self) -> (u64, Option<Outcome>) {
+        let counted = self.steps.get();
+        let steps = self.timed_steps_above(counted, Instant::now()).unwrap_or(counted);
+        (steps.min(self.limits.get().steps), self.stop.take())
+    }
+
+    /// Pays for the instructions and the allocations since the last call of the hook.
+    pub(crate) fn tick(&self, heap_bytes: usize) -> Result<(), Fault> {
+        let grown = heap_bytes.saturating_sub(self.heap_bytes.replace(heap_bytes));
+        let steps = u64::from(HOOK_INTERVAL) + (grown / BYTES_PER_STEP) as u64;
+        self.steps.set(self.steps.get().saturating_add(steps));
+        self.check()
+    }
+
+    #[inline]
+    pub(crate) fn charge(&self, steps: u64) -> Result<(), Fault> {
+        self.steps.set(self.steps.get().saturating_add(steps));
+        if self.steps.get() < self.check_at.get() { Ok(()) } else { self.check() }
+    }
+
+    /// Pays for copying or searching this many bytes.
+    pub(crate) fn charge_bytes(&self, bytes: usize) -> Result<(), Fault> {
+        self.charge((bytes / BYTES_PER_STEP) as u64)
+    }
+
+    /// Checks the size that a buffer outside the Lua heap is about to have.
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<(), Fault> {
+        if bytes > self.limits.get().memory_bytes {
+            return Err(self.exceed(Limit::Memory));
+        }
+        Ok(())
+    }
+
+    /// Appends to a buffer outside the Lua heap, and pays for it.
+    pub(crate) fn append(&self, buffer: &mut Vec<u8>, bytes: &[u8]) -> Result<(), Fault> {
+        self.reserve(buffer.len() + bytes.len())?;
+        self.charge(1 + (bytes.len() / BYTES_PER_STEP) as u64)?;
+        buffer.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    pub(crate) fn remaining(&self) -> u64 {
+        self.limits.get().steps.saturating_sub(self.steps.get())
+    }
+
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.stop.borrow().is_some()
+    }
+
+    /// Stops the run. The first reason is kept, and every later charge fails.
+    pub(crate) fn stop(&self, outcome: Outcome) -> Fault {
+        self.stop.borrow_mut().get_or_insert(outcome);
+        self.check_at.set(0);
+        Fault::Stopped
+    }
+
+    pub(crate) fn exceed(&self, limit: Limit) -> Fault {
+        self.stop(Outcome::Exceeded(limit))
+    }
+
+    fn check(&self) -> Result<(), Fault> {
+        if self.is_stopped() {
+            return Err(Fault::Stopped);
+        }
+        let (limits, steps, now) = (self.limits.get(), self.steps.get(), Instant::now());
+        if steps > limits.steps || self.timed_steps_above(limits.steps, now).is_some() {
+            return Err(self.exceed(Limit::Steps));
+        }
+        if limits.deadline.is_some_and(|deadline| now >= deadline) {
+            return Err(self.exceed(Limit::Time));
+        }
+        self.check_at.set(steps.saturating_add(CLOCK_INTERVAL).min(limits.steps));
+        Ok(())
+    }
+
+    /// The run's CPU time in steps, if it is above `threshold`. Reading it is a system call, which
+    /// the wall time usually makes unnecessary.
+    fn timed_steps_above(&self, threshold: u64, now: Instant) -> Option<u64> {
+        let in_steps = |time: Duration| {
+            let nanos = u64::try_from(time.saturating_sub(GRACE).as_nanos()).unwrap_or(u64::MAX);
+            Some(nanos / NANOS_PER_STEP).filter(|steps| *steps > threshold)
+        };
+        let elapsed = now.duration_since(self.started.get());
+        in_steps(elapsed.saturating_sub(self.idle.get()))?;
+        let busy = cpu_time().saturating_sub(self.started_cpu.get());
+        self.idle.set(elapsed.saturating_sub(busy));
+        in_steps(busy)
+    }
+}
+
+fn cpu_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
+}
