@@ -2,6 +2,7 @@
 
 #![allow(dead_code, unused_imports, reason = "until all tests use the harness")]
 
+mod compatibility;
 mod connections;
 mod differential;
 mod failover;

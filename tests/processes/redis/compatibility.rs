@@ -1,0 +1,133 @@
+//! Runs the cases of a public Redis compatibility suite against a node.
+//!
+//! The suite is a JSON list of commands and their replies, which is not part of this project.
+//! `KVORUM_TEST_REDIS_SUITE` names its file, `cts.json`.
+
+use bytes::Bytes;
+use kvorum_redis::{Command, Route};
+use serde_json::Value as Json;
+
+use super::harness::{Raw, Value};
+
+/// Commands on an empty server, and their replies in RESP2.
+struct Case {
+    name: String,
+    steps: Vec<(Vec<Bytes>, Json)>,
+    is_unordered: bool,
+}
+
+/// What a case needs, from least to most.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Need {
+    Supported,
+    AtomicWriteToSeveralKeys,
+    UnsupportedCommand,
+}
+
+impl Case {
+    /// Reads a case, if it applies to a standalone Redis 7.0.
+    fn parse(case: &Json) -> Option<Self> {
+        let text = |json: &Json| json.as_str().unwrap().to_owned();
+        let since: Vec<u32> = text(&case["since"]).split('.').map(|it| it.parse().unwrap()).collect();
+        if since[..2] > [7, 0][..] || case["tags"] == "cluster" || case["skipped"] == true {
+            return None;
+        }
+        // Only the cases of unsupported commands use quotes or escapes.
+        let split = |line| text(line).split(' ').map(|word| word.to_owned().into()).collect();
+        let commands = case["command"].as_array().unwrap().iter().map(split);
+        Some(Self {
+            name: text(&case["name"]),
+            steps: commands.zip(case["result"].as_array().unwrap().clone()).collect(),
+            is_unordered: case["sort_result"] == true,
+        })
+    }
+
+    fn need(&self) -> Need {
+        let need = |args: &[Bytes]| {
+            let command = Command::resolve(args).unwrap();
+            // SUBSCRIBE accepts one channel, for the sake of one library.
+            if command.unsupported().is_some() || command.name() == "subscribe" {
+                Need::UnsupportedCommand
+            } else if matches!(command.route(args), Route::Refused(_)) {
+                Need::AtomicWriteToSeveralKeys
+            } else {
+                Need::Supported
+            }
+        };
+        self.steps.iter().map(|(args, _)| need(args)).max().unwrap()
+    }
+
+    /// Describes the first reply that differs.
+    fn failure(&self, address: &str) -> Option<String> {
+        let mut connection = Raw::connect(address);
+        assert_eq!(connection.run("FLUSHALL"), Value::ok());
+        self.steps.iter().find_map(|(args, expected)| {
+            let reply = to_json(&connection.call(args));
+            let is_equal = match self.is_unordered {
+                true => sorted(&reply) == sorted(expected),
+                false => reply == *expected,
+            };
+            (!is_equal).then(|| format!("{}: {args:?} gave {reply}, not {expected}", self.name))
+        })
+    }
+}
+
+fn to_json(value: &Value) -> Json {
+    match value {
+        Value::Integer(number) => (*number).into(),
+        Value::Status(text) => text.as_str().into(),
+        Value::Bulk(bytes) => String::from_utf8_lossy(bytes).into(),
+        Value::Array(items) => items.iter().map(to_json).collect(),
+        Value::NullBulk | Value::NullArray => Json::Null,
+        other => format!("{other:?}").into(),
+    }
+}
+
+fn sorted(json: &Json) -> Json {
+    let Json::Array(items) = json else { return json.clone() };
+    let mut items: Vec<_> = items.iter().map(sorted).collect();
+    items.sort_by_key(Json::to_string);
+    items.into()
+}
+
+mod acceptance {
+    use super::super::harness::{RedisServer, start};
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn every_case_with_supported_commands_passes() {
+        // Not `missing`, which would fail CI: the file cannot be installed there.
+        let Some(path) = std::env::var_os("KVORUM_TEST_REDIS_SUITE") else {
+            println!("skipped: this test needs KVORUM_TEST_REDIS_SUITE");
+            return;
+        };
+        let suite: Vec<Json> = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+        let cases: Vec<_> = suite.iter().filter_map(Case::parse).collect();
+        let with = |need| cases.iter().filter(move |case| case.need() == need);
+        let failures = |need, address: &str| -> Vec<_> {
+            with(need).filter_map(|case| case.failure(address)).collect()
+        };
+        if let Some(real) = RedisServer::start() {
+            let failures = failures(Need::Supported, &real.address);
+            assert!(failures.is_empty(), "Redis itself fails:\n{}", failures.join("\n"));
+        }
+
+        let cluster = start(1, &[]);
+        let address = &cluster.node("n1").redis;
+        let failed = failures(Need::Supported, address);
+        let passed = with(Need::Supported).count() - failed.len();
+        let refused = failures(Need::AtomicWriteToSeveralKeys, address);
+        println!(
+            "{passed} of {} cases pass; {} use an unsupported command; {} write several keys \
+             atomically:\n{}",
+            cases.len(),
+            with(Need::UnsupportedCommand).count(),
+            refused.len(),
+            refused.join("\n")
+        );
+        assert!(failed.is_empty(), "{} cases fail:\n{}", failed.len(), failed.join("\n"));
+        assert!(refused.iter().all(|failure| failure.contains("is not supported")));
+        assert!(passed >= 180, "only {passed} cases use nothing but supported commands");
+    }
+}
