@@ -51,10 +51,14 @@ impl Decimal {
         self.exponent + 64 <= MAX_POWER
     }
 
-    /// The steps that parsing took, and that formatting may take: both are quadratic in the
-    /// exponent.
-    pub(crate) fn steps(&self) -> u64 {
-        (self.exponent / 64).unsigned_abs().pow(2)
+    /// The steps to parse a text and to format a sum with it. Both are quadratic in the number of
+    /// digits, including the zeros that an exponent stands for.
+    pub(crate) fn steps(text: &[u8]) -> u64 {
+        let text = &text[..text.len().min(MAX_TEXT_BYTES)];
+        let marker = text.iter().rposition(|byte| b"eEpP".contains(byte));
+        let exponent = marker.and_then(|at| parse_exponent(&text[at + 1..]));
+        let zeros = exponent.unwrap_or(0).abs().min(MAX_POWER);
+        ((text.len() as u64 + zeros.unsigned_abs()) / 16).pow(2)
     }
 
     /// The sum as text, unless it is not finite.

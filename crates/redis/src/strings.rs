@@ -163,9 +163,10 @@ fn add(slot: &mut Slot, increment: i64) -> Result<Reply, Error> {
 }
 
 fn incrbyfloat(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    let old = slot.get(Kind::String)?.map_or(Some(Decimal::ZERO), |value| Decimal::parse(&value));
+    let old = slot.get(Kind::String)?;
+    slot.budget().spend(old.iter().chain([&args[2]]).map(|text| Decimal::steps(text)).sum())?;
+    let old = old.map_or(Some(Decimal::ZERO), |value| Decimal::parse(&value));
     let (old, increment) = old.zip(Decimal::parse(&args[2])).ok_or(Error::NOT_A_FLOAT)?;
-    slot.budget().spend(old.steps() + increment.steps())?;
     let sum = old.add(&increment);
     let sum = sum.ok_or(Error::fixed("ERR increment would produce NaN or Infinity"))?;
     slot.update(Kind::String, sum.clone())?;

@@ -14,7 +14,10 @@ fn a_script_is_interrupted_by_another_key_or_by_its_budget() {
     assert_eq!(call(None, "GET k", false), Err(Interruption::OtherKey("k".into())));
     assert_eq!(call(Some("k"), "DEL k j", false), Err(Interruption::OtherKey("j".into())));
     assert_eq!(call(Some("k"), "SETRANGE k 100000 x", false), Err(Interruption::Exhausted));
-    assert_eq!(call(Some("k"), "INCRBYFLOAT k 1e4000", false), Err(Interruption::Exhausted));
+    for slow in ["1e4000", "1e-4951", &format!("0.{}", "1".repeat(4000))] {
+        let reply = call(Some("k"), &format!("INCRBYFLOAT k {slow}"), false);
+        assert_eq!(reply, Err(Interruption::Exhausted));
+    }
 }
 
 #[test]
