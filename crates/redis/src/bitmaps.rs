@@ -29,8 +29,7 @@ pub(crate) const COMMANDS: &[Command] = &[
         Keys::range(2, -1, 1),
         bitop,
         "Stores the AND, OR, XOR or NOT of strings.",
-    )
-    .differs("The sources are read separately, and the result is written then."),
+    ),
 ];
 
 const BAD_OFFSET: Error = Error::fixed("ERR bit offset is not an integer or out of range");

@@ -45,8 +45,7 @@ pub(crate) const COMMANDS: &[Command] = &[
         "Renames a key unless the new name exists.",
     )
     .differs(COPY_THEN_DELETE),
-    Command::gathered_write("copy", -3, Keys::TWO, copy, "Copies a key with its expiry.")
-        .differs("The source is read first, and the copy written then."),
+    Command::gathered_write("copy", -3, Keys::TWO, copy, "Copies a key with its expiry."),
     Command::read("memory|usage", -3, memory_usage, "Returns the size of a key.")
         .on(Keys::range(2, 2, 1))
         .fast()

@@ -16,12 +16,14 @@ same replies as in Redis 7.0, except for the difference beside it. [Redis](redis
 applies to all commands: the limit on a value's size, the order within a pipeline, and failures.
 
 A command marked † can run concurrently with the connection's commands on other keys, if it names
-one key. With ‡, that depends on its options: `SET` can unless it has `NX`, `XX` or `GET`. Every
-other command waits for the earlier ones, and later ones wait for it.
+one key. With ‡, it can unless an option makes it conditional or returns the old value, as `NX`,
+`XX` and `GET` do for `SET`. Every other command waits for the earlier ones, and later ones for it.
 ";
 
 const ONE_KEY_ONLY: &str = "All keys must be the same, because Kvorum cannot write several keys \
                             atomically.";
+const GATHERED_READ: &str = "Each key is read separately.";
+const GATHERED_WRITE: &str = "Each source is read separately, and the result is stored afterwards.";
 
 fn heading(group: Group) -> &'static str {
     match group {
@@ -49,8 +51,12 @@ fn row(command: &Command) -> String {
         Order::ConcurrentIf(_) => " ‡",
         Order::Barrier => "",
     };
-    let is_one_key_only = matches!(command.action, Action::OneKeyOnly(_));
-    let difference = command.difference.or(is_one_key_only.then_some(ONE_KEY_ONLY));
+    let difference = command.difference.or(match command.action {
+        Action::OneKeyOnly(_) => Some(ONE_KEY_ONLY),
+        Action::Gathered(_) if command.is_write() => Some(GATHERED_WRITE),
+        Action::Gathered(_) => Some(GATHERED_READ),
+        _ => None,
+    });
     let difference = difference.map(|text| format!("{text} ")).unwrap_or_default();
     format!("| `{}`{mark} | {} | {difference}|\n", command.title(), command.summary)
 }
