@@ -6,6 +6,7 @@ mod action;
 pub(crate) mod admin;
 mod audit;
 pub(crate) mod data;
+pub(crate) mod database;
 #[cfg(test)]
 mod fixtures;
 mod gate;

@@ -3,6 +3,7 @@
 mod access;
 mod changes;
 mod compact;
+mod databases;
 mod inspect;
 mod layout;
 mod security;
@@ -25,6 +26,7 @@ use crate::net::certificate::ServerCertificate;
 use crate::runtime::control_loop::{ControlEvent, RepairChange, RepairStatus, Snapshot};
 use crate::storage::compaction::Compactor;
 
+pub(crate) use databases::Databases;
 pub(crate) use layout::LayoutReport;
 pub(crate) use security::{IssuedToken, SecurityChanged, SecurityStatus, WhoAmI};
 pub(crate) use verify::VerifyProgress;

@@ -35,12 +35,16 @@ pub(crate) struct ClientRequest {
     /// The name of the action, if this is an update. An update's operation is a put with a special
     /// context, so only this tells it from a client's put that imitates one.
     update: Option<&'static str>,
+    /// The keyspace that holds the data, if it is not the one whose rights apply.
+    pub(super) stored_in: Option<&'static str>,
+    /// The name and the right of the action, if the operation only stands in for it.
+    pub(super) acts_as: Option<(&'static str, Right)>,
 }
 
 impl ClientRequest {
     /// A request that is not an update.
     pub(crate) fn new(keyspace: String, timeout: Duration, operation: Operation) -> Self {
-        Self { keyspace, timeout, operation, update: None }
+        Self { keyspace, timeout, operation, update: None, stored_in: None, acts_as: None }
     }
 
     /// A read-modify-write in a strong keyspace.
@@ -51,9 +55,13 @@ impl ClientRequest {
         update: Update,
         attempt: Option<Attempt>,
     ) -> Self {
-        let name = if matches!(update, Update::Increment { .. }) { "increment" } else { "cas" };
+        let name = match update {
+            Update::Increment { .. } => "increment",
+            Update::Call { .. } => "update",
+            _ => "cas",
+        };
         let operation = update.into_operation(key, attempt);
-        Self { keyspace, timeout, operation, update: Some(name) }
+        Self { keyspace, timeout, operation, update: Some(name), stored_in: None, acts_as: None }
     }
 
     pub(super) fn is_update(&self) -> bool {
@@ -68,11 +76,12 @@ impl ClientRequest {
             Operation::Put { .. } => (self.update.unwrap_or("put"), Right::Write),
             Operation::Delete { .. } => ("delete", Right::Write),
         };
-        Action::new(name, right).on_keyspace(&self.keyspace)
+        let (name, right) = self.acts_as.unwrap_or((name, right));
+        Action { target: self.stored_in, ..Action::new(name, right).on_keyspace(&self.keyspace) }
     }
 
     pub(super) fn resolve(self, view: &View) -> Result<Request, Failure> {
-        let keyspace = keyspace(view, &self.keyspace)?.id;
+        let keyspace = keyspace(view, self.stored_in.unwrap_or(&self.keyspace))?.id;
         if let Operation::Put { context, .. } | Operation::Delete { context, .. } = &self.operation
             && !context.is_empty()
             && !self.is_update()
@@ -237,6 +246,14 @@ pub(crate) fn call(
 /// The current time, on the clock used for deadlines.
 pub(crate) fn now() -> Duration {
     shard_loop::with(|shard| shard.clock().elapsed())
+}
+
+/// Runs `f` with the newest view of this thread's shard.
+pub(crate) fn with_view<T>(f: impl FnOnce(&View) -> T) -> T {
+    shard_loop::with(|shard| {
+        shard.adopt_posted_view();
+        f(shard.view())
+    })
 }
 
 /// Whether the node is shutting down. Sessions end once they are idle.

@@ -16,6 +16,7 @@ pub struct Requester {
     user: Arc<str>,
     token: Option<TokenId>,
     keyspaces: Vec<Arc<str>>,
+    access: Access,
 }
 
 impl Requester {
@@ -23,7 +24,13 @@ impl Requester {
     /// `manage` on all `keyspaces`, or `admin` if there are none.
     #[must_use]
     pub fn new(user: Arc<str>, token: Option<TokenId>, keyspaces: Vec<Arc<str>>) -> Self {
-        Self { user, token, keyspaces }
+        Self { user, token, keyspaces, access: Access::Manage }
+    }
+
+    /// The same for a change that needs the right `write` instead of `manage`.
+    #[must_use]
+    pub fn with_write_access(self) -> Self {
+        Self { access: Access::Write, ..self }
     }
 
     /// Fails unless the user still has the right in `security`.
@@ -33,8 +40,8 @@ impl Requester {
             None => security.user(&self.user),
         };
         let is_allowed = user.map(|user| user.rights()).is_some_and(|rights| {
-            let manages = |name: &Arc<str>| rights.allows(Access::Manage, name);
-            rights.is_admin() || !self.keyspaces.is_empty() && self.keyspaces.iter().all(manages)
+            let covers = |name: &Arc<str>| rights.allows(self.access, name);
+            rights.is_admin() || !self.keyspaces.is_empty() && self.keyspaces.iter().all(covers)
         });
         if is_allowed {
             return Ok(());

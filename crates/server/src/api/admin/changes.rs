@@ -113,6 +113,18 @@ impl NodeHandle {
         event: impl FnOnce(Duration, oneshot::Sender<ChangeOutcome>) -> ControlEvent,
         timeout: Duration,
     ) -> Result<Changed, AdminError> {
+        let deadline = Instant::now() + timeout.min(MAX_TIMEOUT);
+        let changed = self.decide(event, timeout).await?;
+        self.wait_until_known(changed.version, deadline).await;
+        Ok(changed)
+    }
+
+    /// Proposes a change to the voters, and waits for their decision.
+    pub(super) async fn decide(
+        &self,
+        event: impl FnOnce(Duration, oneshot::Sender<ChangeOutcome>) -> ControlEvent,
+        timeout: Duration,
+    ) -> Result<Changed, AdminError> {
         let timeout = timeout.min(MAX_TIMEOUT);
         let deadline = Instant::now() + timeout;
         let indeterminate = |why: &str| {
@@ -123,13 +135,11 @@ impl NodeHandle {
         if self.control.send(event(timeout, reply)).await.is_err() {
             return Err(AdminError::change(ChangeErrorKind::Rejected, "this node is stopping"));
         }
-        let changed = match timeout_at(deadline + GRACE, outcome).await {
-            Ok(Ok(outcome)) => outcome?,
-            Ok(Err(_)) => return Err(indeterminate("this node is stopping")),
-            Err(_) => return Err(indeterminate("this node could not save the new state in time")),
-        };
-        self.wait_until_known(changed.version, deadline).await;
-        Ok(changed)
+        match timeout_at(deadline + GRACE, outcome).await {
+            Ok(Ok(outcome)) => Ok(outcome?),
+            Ok(Err(_)) => Err(indeterminate("this node is stopping")),
+            Err(_) => Err(indeterminate("this node could not save the new state in time")),
+        }
     }
 
     /// The sorted names of the members that are not known to have this catalog version.
@@ -143,7 +153,7 @@ impl NodeHandle {
     }
 
     /// Waits briefly until this node and all live members have at least this catalog version.
-    async fn wait_until_known(&self, version: u64, deadline: Instant) {
+    pub(super) async fn wait_until_known(&self, version: u64, deadline: Instant) {
         let known = |view: &View| {
             let lagging = |state: State, has: u64| state == State::Up && has < version;
             view.catalog.version() >= version

@@ -9,7 +9,7 @@ use kvorum_node::{KeyspaceChange, View};
 use tokio::time::{Instant, timeout_at};
 
 use super::changes::MAX_TIMEOUT;
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, NodeHandle};
 
 impl Admin {
     /// Removes all keys of the keyspaces. Returns the names of the members that have not confirmed.
@@ -24,10 +24,23 @@ impl Admin {
         let deadline = Instant::now() + timeout.min(MAX_TIMEOUT);
         let change = KeyspaceChange::Truncate { names: names.clone() };
         let version = self.change_catalog(change, timeout).await?.version;
-        let mut snapshot = self.node.snapshot.clone();
-        let complete = snapshot.wait_for(|it| is_complete(&it.view, &names, version));
+        self.node.complete_truncation(&names, version, deadline).await
+    }
+}
+
+impl NodeHandle {
+    /// Waits until the truncation in this catalog version is complete. Returns the names of the
+    /// members that have not confirmed it.
+    pub(super) async fn complete_truncation(
+        &self,
+        names: &[Arc<str>],
+        version: u64,
+        deadline: Instant,
+    ) -> Result<Vec<String>, AdminError> {
+        let mut snapshot = self.snapshot.clone();
+        let complete = snapshot.wait_for(|it| is_complete(&it.view, names, version));
         let is_complete = matches!(timeout_at(deadline, complete).await, Ok(Ok(_)));
-        let unconfirmed = self.node.unconfirmed(version);
+        let unconfirmed = self.unconfirmed(version);
         if is_complete {
             return Ok(unconfirmed);
         }

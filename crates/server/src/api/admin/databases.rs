@@ -1,0 +1,145 @@
+//! Creates and truncates numbered databases, and decides when one may be read as missing.
+//!
+//! A node whose catalog lacks a database may just be out of date. So it asks the voters, and trusts
+//! their answer for a short lease. In return, no node writes to a new database before all members
+//! have it, or every lease from before its creation has ended.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use kvorum_node::control::{ChangeErrorKind, ChangeOutcome, Requester};
+use kvorum_node::{
+    Alteration, CatalogChange, DEFAULT_KEYSPACE_NAME, KeyspaceChange, KeyspaceId, PAIR_BYTES_RANGE,
+};
+use tokio::sync::{Mutex, MutexGuard, oneshot};
+use tokio::time::{Instant, timeout_at};
+
+use super::{Admin, AdminError, NodeHandle, layout_of};
+use crate::api::database::{Database, KEYSPACES};
+use crate::api::{Principal, Right};
+use crate::runtime::control_loop::ControlEvent;
+
+/// How long the voters' answer is trusted.
+const LEASE: Duration = Duration::from_millis(250);
+
+/// One per node.
+pub(crate) struct Databases {
+    node: Arc<NodeHandle>,
+    /// When the voters were last asked, and the catalog version that they had.
+    lease: Mutex<Option<(Instant, u64)>>,
+    /// For each keyspace, the id under which this node may write to it.
+    writable: [AtomicU64; KEYSPACES.len()],
+    /// Held during a creation, so that many first writes make one proposal.
+    creating: Mutex<()>,
+}
+
+impl Databases {
+    pub(crate) fn new(node: Arc<NodeHandle>) -> Self {
+        let writable = std::array::from_fn(|_| AtomicU64::new(u64::MAX));
+        Self { node, lease: Mutex::default(), writable, creating: Mutex::default() }
+    }
+
+    /// Whether [`Self::create`] has completed for the keyspace with this id.
+    pub(crate) fn is_writable(&self, database: Database, id: KeyspaceId) -> bool {
+        self.writable[database.index()].load(Ordering::Relaxed) == u64::from(id.0)
+    }
+
+    /// Creates a database unless it exists, and waits until it may be written.
+    pub(crate) async fn create(
+        &self,
+        principal: Principal,
+        database: Database,
+        deadline: Instant,
+    ) -> Result<(), AdminError> {
+        let admin = Admin::new(Arc::clone(&self.node), principal);
+        let (name, action) =
+            (database.keyspace(), database.action("keyspace.create", Right::Write));
+        admin.authorize(action)?;
+        let _creating = lock(&self.creating, deadline).await?;
+        let view = self.node.view();
+        layout_of(&view)?;
+        let (id, version, since) = match view.catalog.by_name(name) {
+            Some(keyspace) => (keyspace.id, view.catalog.version(), Instant::now()),
+            None => {
+                let pair_bytes = Some(*PAIR_BYTES_RANGE.end());
+                let change =
+                    KeyspaceChange::CreateStrong { name: name.into(), ttl_ms: None, pair_bytes };
+                let event = proposal(change, admin.requester(&[action]));
+                let changed = admin
+                    .administer(action, async |node| node.decide(event, left(deadline)).await)
+                    .await?;
+                let missing = || AdminError::Internal("the creation returned no keyspace".into());
+                (changed.keyspace.ok_or_else(missing)?.id, changed.version, Instant::now())
+            }
+        };
+        if !self.is_writable(database, id) {
+            self.node.wait_until_known(version, deadline).await;
+            let mut snapshot = self.node.snapshot.clone();
+            let confirmed = async {
+                while !self.node.unconfirmed(version).is_empty() {
+                    if snapshot.changed().await.is_err() {
+                        std::future::pending::<()>().await;
+                    }
+                }
+            };
+            let _ = timeout_at(since + LEASE, confirmed).await;
+            self.writable[database.index()].store(id.0.into(), Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// A catalog version that has every database to which a write has completed.
+    pub(crate) async fn current_version(&self, deadline: Instant) -> Result<u64, AdminError> {
+        let called_at = Instant::now();
+        let mut lease = lock(&self.lease, deadline).await?;
+        if let Some((_, version)) = lease.filter(|(asked_at, _)| called_at < *asked_at + LEASE) {
+            return Ok(version);
+        }
+        layout_of(&self.node.view())?;
+        // A change that changes nothing is answered only after a quorum of voters has responded.
+        let (name, alteration) = (DEFAULT_KEYSPACE_NAME.into(), Alteration::default());
+        let event = proposal(CatalogChange::Alter { name, alteration }.into(), None);
+        let asked_at = Instant::now();
+        let version = self.node.decide(event, left(deadline)).await?.version;
+        *lease = Some((asked_at, version));
+        Ok(version)
+    }
+
+    /// Removes all keys of the databases, which must exist.
+    pub(crate) async fn truncate(
+        &self,
+        principal: Principal,
+        databases: &[Database],
+        deadline: Instant,
+    ) -> Result<(), AdminError> {
+        let admin = Admin::new(Arc::clone(&self.node), principal);
+        let actions: Vec<_> =
+            databases.iter().map(|it| it.action("keyspace.truncate", Right::Write)).collect();
+        let names: Vec<Arc<str>> = databases.iter().map(|it| it.keyspace().into()).collect();
+        let change = KeyspaceChange::Truncate { names: names.clone() };
+        let event = proposal(change, admin.requester(&actions));
+        let changed = admin
+            .administer_all(&actions, async |node| node.propose(event, left(deadline)).await)
+            .await?;
+        self.node.complete_truncation(&names, changed.version, deadline).await.map(drop)
+    }
+}
+
+/// The event that proposes a change, for which the right `write` suffices.
+fn proposal(
+    change: KeyspaceChange,
+    requester: Option<Requester>,
+) -> impl FnOnce(Duration, oneshot::Sender<ChangeOutcome>) -> ControlEvent {
+    let requester = requester.map(Requester::with_write_access);
+    |timeout, reply| ControlEvent::ChangeCatalog { change, requester, timeout, reply }
+}
+
+async fn lock<T>(mutex: &Mutex<T>, deadline: Instant) -> Result<MutexGuard<'_, T>, AdminError> {
+    let late = |_| AdminError::change(ChangeErrorKind::Rejected, "the voters did not respond in time");
+    timeout_at(deadline, mutex.lock()).await.map_err(late)
+}
+
+fn left(deadline: Instant) -> Duration {
+    deadline.saturating_duration_since(Instant::now())
+}
