@@ -4,8 +4,11 @@
 
 pub(crate) mod listener;
 pub(crate) mod server;
+mod store;
 
-// Replace these two with `mod connection;` and `mod store;`.
+pub(crate) use store::evaluate;
+
+// Replace this with `mod connection;`.
 mod connection {
     use crate::net::{arrival::Backlog, remote::Remote, socket::Socket};
     pub(super) async fn serve(
@@ -14,22 +17,5 @@ mod connection {
         _: Backlog,
         _: std::sync::Arc<super::server::Server>,
     ) {
-    }
-}
-mod store {
-    use crate::api::{Refusal, admin::NodeHandle};
-    use std::sync::Arc;
-    pub(crate) const DATABASES: u8 = 16;
-    pub(crate) struct Shared;
-    impl Shared {
-        pub(crate) fn new(_: Arc<NodeHandle>, _: bool) -> Arc<Self> {
-            Arc::new(Self)
-        }
-        pub(crate) fn cached_scripts(&self) -> usize {
-            0
-        }
-    }
-    pub(crate) fn refusal_error(refusal: &Refusal) -> kvorum_redis::Error {
-        kvorum_redis::Error::new(&refusal.message)
     }
 }

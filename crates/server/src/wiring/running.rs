@@ -445,7 +445,8 @@ fn start_threads(
 ) -> Result<Vec<ShardThread>, ServerError> {
     let start = |index: ShardIndex| {
         let shard_config = process.shard_config(index, config.shards, limits)?;
-        let shard = Shard::new(shard_config, Arc::clone(first_view));
+        let mut shard = Shard::new(shard_config, Arc::clone(first_view));
+        shard.set_evaluator(crate::frontend::redis::evaluate);
         ShardThread::start(index, shard, shared.clone(), services.clone())
     };
     (0..).map(ShardIndex).take(config.shards).map(start).collect()

@@ -1,0 +1,171 @@
+//! Runs data commands against the cluster. A connection hands over [`Job`]s in an order that it has
+//! chosen; nothing here orders one job after another, or touches a socket.
+
+mod command;
+mod cursor;
+mod db;
+mod evaluator;
+mod fault;
+mod keyspace;
+mod link;
+mod memory;
+mod program;
+mod scan;
+mod script_cache;
+mod scripts;
+mod several;
+mod transaction;
+mod workers;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use kvorum_redis::Reply;
+
+use crate::api::admin::{Databases, NodeHandle};
+use crate::api::data::Session;
+pub(crate) use crate::api::database::DATABASES;
+use crate::api::{Principal, Refusal};
+use cursor::Cursors;
+use db::Db;
+pub(crate) use evaluator::evaluate;
+pub(crate) use fault::refusal_error;
+use link::Link;
+use memory::Memory;
+use script_cache::ScriptCache;
+use workers::Workers;
+
+/// A command's name and arguments. The command exists, and has a valid number of them.
+pub(crate) type Args = Vec<Bytes>;
+
+pub(crate) enum Job {
+    /// Commands other than scripts that touch only `key`. They run as one program.
+    Key { db: u8, key: Bytes, commands: Vec<Args> },
+    /// Any data command, or `WATCH`.
+    Command { db: u8, args: Args },
+    /// The data commands of a transaction, each with its database.
+    Exec { commands: Vec<(u8, Args)> },
+}
+
+pub(crate) enum Outcome {
+    /// One reply for each command.
+    Replies(Vec<Reply>),
+    /// The reply to a transaction that has no results.
+    Aborted(Reply),
+}
+
+/// What the connections of a node share.
+pub(crate) struct Shared {
+    node: Arc<NodeHandle>,
+    databases: Databases,
+    workers: Workers,
+    memory: Memory,
+    scripts: ScriptCache,
+    cursors: Cursors,
+    is_ordered: bool,
+    has_single_key_transactions: bool,
+}
+
+impl Shared {
+    pub(crate) fn new(
+        node: Arc<NodeHandle>,
+        is_ordered: bool,
+        has_single_key_transactions: bool,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            databases: Databases::new(Arc::clone(&node)),
+            node,
+            workers: Workers::default(),
+            memory: Memory::default(),
+            scripts: ScriptCache::default(),
+            cursors: Cursors::default(),
+            is_ordered,
+            has_single_key_transactions,
+        })
+    }
+
+    /// The number of scripts in this node's cache.
+    pub(crate) fn cached_scripts(&self) -> usize {
+        let storage = script_cache::Storage::of(&self.node.snapshot.borrow().view);
+        self.scripts.count(storage)
+    }
+}
+
+/// One connection's access to the data. Requests are submitted only during [`Self::poll`], so
+/// dropping it abandons the jobs.
+pub(crate) struct Store {
+    session: Session,
+    link: Arc<Link>,
+    jobs: FuturesUnordered<BoxFuture<'static, (u64, Outcome)>>,
+}
+
+impl Store {
+    pub(crate) fn open(principal: Principal, shared: Arc<Shared>) -> Self {
+        let (link, session) = Link::open(principal, shared);
+        Self { session, link, jobs: FuturesUnordered::new() }
+    }
+
+    /// Queues a job, whose outcome will carry `id`.
+    pub(crate) fn start(&mut self, id: u64, job: Job) {
+        let link = Arc::clone(&self.link);
+        self.jobs.push(match job {
+            Job::Key { db, key, commands } => Box::pin(async move {
+                let replies = command::run_on_key(Db::new(&link, db), &key, commands).await;
+                (id, Outcome::Replies(replies))
+            }),
+            Job::Command { db, args } => Box::pin(async move {
+                let reply = command::run(Db::new(&link, db), args).await;
+                (id, Outcome::Replies(vec![reply.unwrap_or_else(Reply::from)]))
+            }),
+            Job::Exec { commands } => {
+                let watch = link.watch().take();
+                Box::pin(async move { (id, transaction::exec(&link, watch, commands).await) })
+            }
+        });
+    }
+
+    /// Advances the jobs, and appends those that end to `done`. The task is woken when a job can
+    /// advance, when the node starts to drain, and when [`Self::refusal`] changes.
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>, done: &mut Vec<(u64, Outcome)>) {
+        self.link.register(cx.waker());
+        loop {
+            while let Poll::Ready(Some(outcome)) = self.jobs.poll_next_unpin(cx) {
+                done.push(outcome);
+            }
+            if !self.link.submit(&mut self.session) {
+                return;
+            }
+        }
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.jobs.is_empty()
+    }
+
+    /// Why the connection must end, once its credentials are no longer accepted.
+    pub(crate) fn refusal(&self) -> Option<&Refusal> {
+        self.session.refusal()
+    }
+
+    pub(crate) fn unwatch(&mut self) {
+        *self.link.watch() = None;
+    }
+
+    pub(crate) fn is_watching(&self) -> bool {
+        self.link.watch().is_some()
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// An unpredictable number, for attempt ids and seeds. Every `RandomState` has new keys.
+fn random() -> u64 {
+    use std::hash::BuildHasher;
+    std::hash::RandomState::new().hash_one(())
+}

@@ -1,0 +1,115 @@
+//! `SCAN` cursors. Clients keep them as numbers, some as doubles, so one has 53 bits: a partition,
+//! and a hash of the last key that was returned from it. A node remembers the keys of its recent
+//! cursors. Any other node can find the key again, by looking for the hash in the partition.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Mutex;
+
+use bytes::Bytes;
+use kvorum_redis::Error;
+
+use super::lock;
+use crate::api::database::Database;
+
+const PARTITION_BITS: u32 = 16;
+const HASH_BITS: u32 = 37;
+const REMEMBERED: usize = 4096;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Cursor(u64);
+
+impl Cursor {
+    /// The start and the end of a scan.
+    pub(super) const ZERO: Self = Self(0);
+
+    /// Like Redis, accepts whatever `strtoul` does, except for leading spaces.
+    pub(super) fn parse(text: &[u8]) -> Result<Self, Error> {
+        let number = str::from_utf8(text).ok().and_then(|text| match text.strip_prefix('-') {
+            _ if text.is_empty() => Some(0),
+            Some(digits) if !digits.starts_with('+') => digits.parse().ok().map(u64::wrapping_neg),
+            _ => text.parse().ok(),
+        });
+        number.map(Self).ok_or(Error::fixed("ERR invalid cursor"))
+    }
+
+    pub(super) fn at_start_of(partition: u32) -> Self {
+        Self(partition.into())
+    }
+
+    pub(super) fn after(database: Database, partition: u32, key: &[u8]) -> Self {
+        let mut hasher = blake3::Hasher::new();
+        let hash = hasher.update(database.keyspace().as_bytes()).update(&[0]).update(key).finalize();
+        let bits = hash.as_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes);
+        Self((bits >> (64 - HASH_BITS)).max(1) << PARTITION_BITS | u64::from(partition))
+    }
+
+    pub(super) fn partition(self) -> u32 {
+        (self.0 % (1 << PARTITION_BITS)) as u32
+    }
+
+    pub(super) fn has_key(self) -> bool {
+        self.0 >> PARTITION_BITS != 0
+    }
+
+    pub(super) fn to_bytes(self) -> Bytes {
+        self.0.to_string().into()
+    }
+}
+
+/// The keys of the latest cursors that this node has returned.
+#[derive(Default)]
+pub(super) struct Cursors(Mutex<Remembered>);
+
+#[derive(Default)]
+struct Remembered {
+    keys: HashMap<(Cursor, &'static str), Bytes>,
+    oldest_first: VecDeque<(Cursor, &'static str)>,
+}
+
+impl Cursors {
+    pub(super) fn remember(&self, database: Database, partition: u32, key: &[u8]) -> Cursor {
+        let cursor = Cursor::after(database, partition, key);
+        let (id, mut remembered) = ((cursor, database.keyspace()), lock(&self.0));
+        if remembered.keys.insert(id, Bytes::copy_from_slice(key)).is_none() {
+            remembered.oldest_first.push_back(id);
+        }
+        if remembered.oldest_first.len() > REMEMBERED
+            && let Some(oldest) = remembered.oldest_first.pop_front()
+        {
+            remembered.keys.remove(&oldest);
+        }
+        cursor
+    }
+
+    pub(super) fn key(&self, database: Database, cursor: Cursor) -> Option<Bytes> {
+        lock(&self.0).keys.get(&(cursor, database.keyspace())).cloned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cursors_fit_in_a_double_and_only_the_latest_are_remembered() {
+        let (cursors, db) = (Cursors::default(), Database::new(0));
+        let key = |number: usize| Bytes::from(number.to_string());
+        let all: Vec<_> = (0..=REMEMBERED).map(|it| cursors.remember(db, 65_535, &key(it))).collect();
+        for (number, cursor) in all.iter().copied().enumerate() {
+            assert!(cursor.0 < 1 << 53 && cursor.has_key() && cursor.partition() == 65_535);
+            assert_eq!(Cursor::parse(&cursor.to_bytes()), Ok(cursor));
+            assert_eq!(cursors.key(db, cursor), (number > 0).then(|| key(number)));
+            assert_eq!(cursors.key(Database::new(1), cursor), None);
+        }
+    }
+
+    #[test]
+    fn a_cursor_is_an_unsigned_number() {
+        for (text, number) in [("", 0), ("007", 7), ("+7", 7), ("-1", u64::MAX)] {
+            assert_eq!(Cursor::parse(text.as_bytes()), Ok(Cursor(number)));
+        }
+        for text in ["x", " 1", "1 ", "-", "-+1", "1.0", "18446744073709551616"] {
+            assert!(Cursor::parse(text.as_bytes()).is_err(), "{text}");
+        }
+    }
+}

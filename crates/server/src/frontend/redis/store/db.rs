@@ -1,0 +1,302 @@
+//! Requests to one database, with their retries. A database that does not exist is read as empty,
+//! and is created by the first write.
+
+use bytes::Bytes;
+use kvorum_node::strong::{Update, Updated};
+use kvorum_node::{
+    Attempt, KeyspaceId, Limits, Operation, PAIR_BYTES_RANGE, Record, Response, View, request,
+};
+use kvorum_redis::{Context, Slot};
+use kvorum_ring::PartitionId;
+use tokio::time::Instant;
+
+use super::evaluator::decode_entry;
+use super::fault::{Fault, Retry};
+use super::link::Link;
+use super::{Shared, random};
+use crate::api::Right;
+use crate::api::data::{self, ClientRequest, RequestKind};
+use crate::api::database::Database;
+
+/// A connection's access to a database.
+#[derive(Clone, Copy)]
+pub(super) struct Db<'a> {
+    pub(super) link: &'a Link,
+    pub(super) database: Database,
+    waits_for_rate_limit: bool,
+}
+
+/// A key as it was read.
+#[derive(Clone)]
+pub(super) struct Found {
+    pub(super) slot: Slot,
+    /// 0 for an absent key.
+    pub(super) version: u64,
+}
+
+/// Keys of one partition, in order, with records that have no values.
+#[derive(Default)]
+pub(super) struct Page {
+    pub(super) rows: Vec<(Bytes, Record)>,
+    /// The key after which the partition goes on.
+    pub(super) next: Option<Bytes>,
+}
+
+enum Presence {
+    Strong(KeyspaceId),
+    OtherMode,
+    /// The catalog in this version does not have it.
+    Missing(u64),
+}
+
+/// Checks that the store can hold a key. Any other key is simply absent.
+pub(super) fn check_key(key: &[u8]) -> Result<(), Fault> {
+    let limit = Limits::default().key_bytes;
+    match key.len() {
+        0 => Err(Fault::refused("the key is empty; a key must have at least one byte")),
+        bytes if bytes > limit => Err(Fault::refused(format_args!(
+            "the key has {bytes} bytes, but at most {limit} are allowed; use a shorter key, such \
+             as a hash of this one"
+        ))),
+        _ => Ok(()),
+    }
+}
+
+impl<'a> Db<'a> {
+    pub(super) fn new(link: &'a Link, number: u8) -> Self {
+        Self { link, database: Database::new(number), waits_for_rate_limit: false }
+    }
+
+    /// For a command of several requests, which a rate limit slows down instead of breaking it off.
+    pub(super) fn patient(self) -> Self {
+        Self { waits_for_rate_limit: true, ..self }
+    }
+
+    pub(super) fn with(self, database: Database) -> Self {
+        Self { database, ..self }
+    }
+
+    pub(super) fn shared(self) -> &'a Shared {
+        &self.link.shared
+    }
+
+    pub(super) fn authorize(self, right: Right) -> Result<(), Fault> {
+        Ok(self.database.authorize(&mut self.link.principal(), right)?)
+    }
+
+    /// Authorises and charges a request that this node answers alone.
+    pub(super) fn admit(self, right: Right) -> Result<(), Fault> {
+        Ok(self.database.admit(&mut self.link.principal(), right)?)
+    }
+
+    /// The inputs of commands that this node evaluates on `key`.
+    pub(super) fn context(self, key: &[u8]) -> Context {
+        let mut context = Context::new(self.shared().node.clock.now().unix_ms, random());
+        let pair_bytes = data::with_view(|view| {
+            let keyspace = view.catalog.by_name(self.database.keyspace())?;
+            context.default_ttl_ms = keyspace.settings.ttl_ms;
+            view.catalog.pair_bytes(keyspace.id).or(view.layout.as_ref().map(|it| it.pair_bytes()))
+        });
+        let pair_bytes = pair_bytes.unwrap_or(*PAIR_BYTES_RANGE.end()) as usize;
+        context.max_value_bytes = pair_bytes.saturating_sub(key.len());
+        context
+    }
+
+    pub(super) async fn read(self, key: &Bytes) -> Result<Found, Fault> {
+        let get = || Operation::Get { key: key.clone(), level: None, consistency: None };
+        let response = match check_key(key) {
+            Ok(()) => self.fetch(RequestKind::Get, get).await?,
+            Err(_) => self.admit(Right::Read).map(|()| None)?,
+        };
+        let record = match response {
+            Some(Response::Value { record, .. }) => record,
+            Some(_) => return Err(unexpected()),
+            None => None,
+        };
+        let entry = record.as_ref().and_then(Record::entry);
+        let version = record.filter(|_| entry.is_some()).map_or(0, |record| record.version());
+        let entry = entry.as_ref().map(decode_entry).transpose()?;
+        Ok(Found { slot: Slot::new(entry, self.context(key)), version })
+    }
+
+    /// Up to `rows` keys that start with `prefix`.
+    pub(super) async fn page(
+        self,
+        partition: u32,
+        prefix: &Bytes,
+        after: Option<Bytes>,
+        rows: Option<u32>,
+    ) -> Result<Page, Fault> {
+        let scan = || {
+            Operation::Scan(request::Scan {
+                partition: PartitionId(partition as u16),
+                prefix: prefix.clone(),
+                after: after.clone(),
+                limit_bytes: u32::MAX,
+                limit_rows: rows,
+                keys_only: true,
+                level: None,
+            })
+        };
+        match self.fetch(RequestKind::Scan, scan).await? {
+            Some(Response::Page { rows, next, .. }) => Ok(Page { rows, next }),
+            Some(_) => Err(unexpected()),
+            None => Ok(Page::default()),
+        }
+    }
+
+    /// The number of partitions to scan; 0 if the database does not exist.
+    pub(super) async fn partitions(self) -> Result<u32, Fault> {
+        let mut retry = Retry::new(self.waits_for_rate_limit);
+        loop {
+            let count = |view: &View| view.layout.as_ref().map(|it| it.partitions().count());
+            let fault = match self.exists(&retry).await {
+                Ok(false) => return self.admit(Right::Read).map(|()| 0),
+                Ok(true) => match data::with_view(count) {
+                    Some(count) => return Ok(count),
+                    None => Fault::Unavailable(data::with_view(View::not_ready_because)),
+                },
+                Err(fault) => fault,
+            };
+            retry.after(fault).await?;
+        }
+    }
+
+    /// Runs an update that carries `bytes`. It is sent again only if it was certainly not applied.
+    pub(super) async fn update(
+        self,
+        key: &Bytes,
+        update: Update,
+        bytes: usize,
+    ) -> Result<Updated, Fault> {
+        let mut retry = Retry::new(self.waits_for_rate_limit);
+        loop {
+            let attempt = async {
+                self.open_for_writing(&retry).await?;
+                let attempt = Attempt { id: random(), retried_after_ms: None, first_asked: None };
+                let (key, update) = (key.clone(), update.clone());
+                let request = self.database.update(retry.timeout(), key, update, attempt);
+                let response = self.send(RequestKind::CompareAndSet, bytes, request).await?;
+                Ok(Updated::from_response(response)?)
+            };
+            match attempt.await {
+                Err(fault) => retry.after(fault).await?,
+                updated => return updated,
+            }
+        }
+    }
+
+    /// Creates the database if it is missing.
+    pub(super) async fn open_for_writing(self, retry: &Retry) -> Result<(), Fault> {
+        let databases = &self.shared().databases;
+        let is_writable = || match self.presence() {
+            Presence::Strong(id) => Ok(databases.is_writable(self.database, id)),
+            Presence::OtherMode => Err(self.other_mode(Right::Write)),
+            Presence::Missing(_) => Ok(false),
+        };
+        if is_writable()? {
+            return Ok(());
+        }
+        let (principal, deadline) = (self.link.principal().clone(), Instant::now() + retry.timeout());
+        let created = Box::pin(databases.create(principal, self.database, deadline)).await;
+        created.map_err(|error| self.catalog_fault("create", error.into()))?;
+        is_writable()?.then_some(()).ok_or_else(out_of_date)
+    }
+
+    /// Whether the database exists in the cluster, and not just as far as this node knows.
+    pub(super) async fn exists(self, retry: &Retry) -> Result<bool, Fault> {
+        let mut current = None;
+        loop {
+            match (self.presence(), current) {
+                (Presence::Strong(_), _) => return Ok(true),
+                (Presence::OtherMode, _) => return Err(self.other_mode(Right::Read)),
+                (Presence::Missing(known), Some(current)) if known >= current => return Ok(false),
+                (Presence::Missing(_), Some(_)) => return Err(out_of_date()),
+                (Presence::Missing(_), None) => {
+                    self.authorize(Right::Read)?;
+                    current = Some(Box::pin(self.current_catalog(retry)).await?);
+                }
+            }
+        }
+    }
+
+    /// A catalog version that has all databases with data.
+    pub(super) async fn current_catalog(self, retry: &Retry) -> Result<u64, Fault> {
+        let version = self.shared().databases.current_version(Instant::now() + retry.timeout());
+        version.await.map_err(|error| self.catalog_fault("look up", error.into()))
+    }
+
+    /// The response to a read; `None` if the database does not exist.
+    async fn fetch(
+        self,
+        kind: RequestKind,
+        operation: impl Fn() -> Operation,
+    ) -> Result<Option<Response>, Fault> {
+        let mut retry = Retry::new(self.waits_for_rate_limit);
+        loop {
+            let attempt = async {
+                if !self.exists(&retry).await? {
+                    return self.admit(Right::Read).map(|()| None);
+                }
+                let request = self.database.request(retry.timeout(), operation());
+                self.send(kind, 0, request).await.map(Some).map_err(Fault::in_preparation)
+            };
+            match attempt.await {
+                Err(fault) => retry.after(fault).await?,
+                response => return response,
+            }
+        }
+    }
+
+    async fn send(
+        self,
+        kind: RequestKind,
+        bytes: usize,
+        request: ClientRequest,
+    ) -> Result<Response, Fault> {
+        let reply = self.link.send(kind, bytes, request).await;
+        match reply.response {
+            Response::Failed(failure) => Err(Fault::of_reply(failure, reply.refusal)),
+            response => Ok(response),
+        }
+    }
+
+    fn presence(self) -> Presence {
+        data::with_view(|view| match view.catalog.by_name(self.database.keyspace()) {
+            Some(it) if view.catalog.is_strong(it.id) => Presence::Strong(it.id),
+            Some(_) => Presence::OtherMode,
+            None => Presence::Missing(view.catalog.version()),
+        })
+    }
+
+    /// Only a client with the right learns that the keyspace exists.
+    fn other_mode(self, right: Right) -> Fault {
+        let name = self.database.keyspace();
+        self.authorize(right).err().unwrap_or_else(|| {
+            Fault::refused(format_args!(
+                "the keyspace `{name}` is not strong, so the Redis port cannot use it; select \
+                 another database, or drop the keyspace with `kvctl keyspace drop {name}`"
+            ))
+        })
+    }
+
+    fn catalog_fault(self, verb: &str, fault: Fault) -> Fault {
+        let name = self.database.keyspace();
+        let explain = |why: &str| format!("cannot {verb} the keyspace `{name}`: {why}");
+        match fault.in_preparation() {
+            Fault::Unavailable(why) => Fault::Unavailable(explain(&why)),
+            Fault::Refused(error) if error.code() == "ERR" => {
+                Fault::refused(explain(Fault::Refused(error).why()))
+            }
+            other => other,
+        }
+    }
+}
+
+pub(super) fn out_of_date() -> Fault {
+    Fault::Unavailable("this node's list of keyspaces is out of date".to_owned())
+}
+
+fn unexpected() -> Fault {
+    Fault::refused("the node's response does not fit the request")
+}

@@ -1,0 +1,207 @@
+//! Why a command has no result, whether it is tried again, and the error that its client gets.
+
+use std::time::Duration;
+
+use kvorum_node::control::ChangeErrorKind;
+use kvorum_node::{DISK_LOW, Failure, FailureKind};
+use kvorum_redis::{Error, Reply};
+use tokio::time::Instant;
+
+use super::random;
+use crate::api::admin::AdminError;
+use crate::api::data::{self, DEFAULT_TIMEOUT};
+use crate::api::{Refusal, RefusalKind};
+
+const FIRST_BACKOFF: Duration = Duration::from_millis(4);
+const MAX_BACKOFF: Duration = Duration::from_millis(250);
+/// The timeout of an attempt just before the deadline. With less, it could become indeterminate
+/// although the cluster has recovered.
+const MIN_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Fault {
+    /// Not applied, and another attempt may succeed.
+    Unavailable(String),
+    /// Not applied, because of the user's rate limit.
+    Limited { wait: Duration, why: String },
+    /// Not applied, and another attempt would fail too.
+    Refused(Error),
+    /// Possibly applied, in whole or in part.
+    Indeterminate(String),
+}
+
+impl Fault {
+    pub(super) fn refused(why: impl std::fmt::Display) -> Self {
+        Self::Refused(Error::new(format!("ERR {why}")))
+    }
+
+    pub(super) fn of_reply(failure: Failure, refusal: Option<RefusalKind>) -> Self {
+        match refusal {
+            Some(kind) => Refusal { kind, message: failure.message }.into(),
+            None => failure.into(),
+        }
+    }
+
+    /// The fault of a step that only prepares a command, which is thus not applied in any case.
+    pub(super) fn in_preparation(self) -> Self {
+        match self {
+            Self::Indeterminate(why) => Self::Unavailable(why),
+            other => other,
+        }
+    }
+
+    /// The explanation, for use within another one.
+    pub(super) fn why(&self) -> &str {
+        match self {
+            Self::Unavailable(why) | Self::Limited { why, .. } | Self::Indeterminate(why) => why,
+            Self::Refused(error) => error.as_str().strip_prefix("ERR ").unwrap_or(error.as_str()),
+        }
+    }
+}
+
+/// The error for a client that the API has turned away.
+pub(crate) fn refusal_error(refusal: &Refusal) -> Error {
+    Fault::from(refusal.clone()).into()
+}
+
+impl From<Refusal> for Fault {
+    fn from(Refusal { kind, message: why }: Refusal) -> Self {
+        match kind {
+            RefusalKind::Unauthenticated => Self::Refused(Error::new(format!("NOAUTH {why}"))),
+            RefusalKind::PermissionDenied => Self::Refused(Error::new(format!("NOPERM {why}"))),
+            RefusalKind::NotReady => Self::Unavailable(why),
+            RefusalKind::RateLimited { retry_after_ms } => {
+                Self::Limited { wait: Duration::from_millis(retry_after_ms.into()), why }
+            }
+        }
+    }
+}
+
+impl From<Failure> for Fault {
+    fn from(Failure { kind, message: why }: Failure) -> Self {
+        // No kind of failure means a full disk, but all its messages have this clause.
+        let full_disk = DISK_LOW.split(',').next().unwrap_or(DISK_LOW);
+        match kind {
+            FailureKind::Rejected if why.contains(full_disk) => {
+                Self::Refused(Error::new(format!("OOM {why}")))
+            }
+            FailureKind::Rejected | FailureKind::Overloaded | FailureKind::TimedOut => {
+                Self::Unavailable(why)
+            }
+            FailureKind::Indeterminate => {
+                Self::Indeterminate(why.trim_start_matches("indeterminate: ").to_owned())
+            }
+            FailureKind::Invalid | FailureKind::Precondition | FailureKind::DataLoss => {
+                Self::refused(why)
+            }
+        }
+    }
+}
+
+impl From<AdminError> for Fault {
+    fn from(error: AdminError) -> Self {
+        match error {
+            AdminError::Request(failure) => failure.into(),
+            AdminError::Refused(refusal) => refusal.into(),
+            AdminError::Internal(why) => Self::Indeterminate(why),
+            AdminError::Change(error) => match error.kind {
+                // The last two mean that this node's catalog was out of date.
+                ChangeErrorKind::Rejected | ChangeErrorKind::Exists | ChangeErrorKind::Missing => {
+                    Self::Unavailable(error.message)
+                }
+                ChangeErrorKind::Indeterminate => Self::Indeterminate(error.message),
+                ChangeErrorKind::Invalid | ChangeErrorKind::Refused => Self::refused(error.message),
+            },
+        }
+    }
+}
+
+impl From<Error> for Fault {
+    fn from(error: Error) -> Self {
+        Self::Refused(error)
+    }
+}
+
+impl From<Fault> for Error {
+    /// Some clients repeat a command after `TRYAGAIN`, so that means "certainly not applied".
+    fn from(fault: Fault) -> Self {
+        match fault {
+            Fault::Unavailable(why) | Fault::Limited { why, .. } => {
+                Self::new(format!("TRYAGAIN {why}"))
+            }
+            Fault::Refused(error) => error,
+            Fault::Indeterminate(why) => Self::new(format!("ERR indeterminate: {why}")),
+        }
+    }
+}
+
+impl From<Fault> for Reply {
+    fn from(fault: Fault) -> Self {
+        Self::Error(fault.into())
+    }
+}
+
+/// The attempts at one request, up to its deadline.
+pub(super) struct Retry {
+    deadline: Instant,
+    timeout: Duration,
+    backoff: Duration,
+    waits_for_rate_limit: bool,
+}
+
+impl Retry {
+    pub(super) fn new(waits_for_rate_limit: bool) -> Self {
+        let (deadline, timeout) = (Instant::now() + DEFAULT_TIMEOUT, DEFAULT_TIMEOUT);
+        Self { deadline, timeout, backoff: FIRST_BACKOFF, waits_for_rate_limit }
+    }
+
+    /// The timeout of the next attempt.
+    pub(super) fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    /// Waits for the next attempt, or returns the fault if there is none.
+    pub(super) async fn after(&mut self, fault: Fault) -> Result<(), Fault> {
+        let backoff = self.backoff.mul_f64(0.5 + (random() % 512) as f64 / 1024.0);
+        let wait = match &fault {
+            Fault::Unavailable(_) => backoff,
+            Fault::Limited { wait, .. } if self.waits_for_rate_limit => *wait + backoff,
+            _ => return Err(fault),
+        };
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        if wait >= left || data::is_draining() {
+            return Err(fault);
+        }
+        self.backoff = MAX_BACKOFF.min(self.backoff * 2);
+        self.timeout = MIN_TIMEOUT.max(left - wait);
+        Box::pin(tokio::time::sleep(wait)).await;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn error(kind: FailureKind, why: &str) -> String {
+        Error::from(Fault::from(Failure::new(kind, why))).to_string()
+    }
+
+    #[test]
+    fn only_a_command_that_was_not_applied_may_be_tried_again() {
+        for kind in [FailureKind::Rejected, FailureKind::Overloaded, FailureKind::TimedOut] {
+            assert_eq!(error(kind, "why"), "TRYAGAIN why");
+        }
+        for why in ["why", "indeterminate: why"] {
+            assert_eq!(error(FailureKind::Indeterminate, why), "ERR indeterminate: why");
+        }
+        assert_eq!(error(FailureKind::Precondition, "upgrade"), "ERR upgrade");
+    }
+
+    #[test]
+    fn a_full_disk_is_out_of_memory_unless_the_write_may_be_applied() {
+        let why = format!("n1: {DISK_LOW}");
+        assert!(error(FailureKind::Rejected, &why).starts_with("OOM n1: its disk"));
+        assert!(error(FailureKind::Indeterminate, &why).starts_with("ERR indeterminate"));
+    }
+}

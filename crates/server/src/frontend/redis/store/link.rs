@@ -1,0 +1,168 @@
+//! Connects the jobs of a connection to its session. Jobs queue requests and await the replies; the
+//! connection submits all that are queued in one turn. Both run in one task, so the locks are never
+//! contended.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Poll, Waker};
+
+use futures_util::task::AtomicWaker;
+use slab::Slab;
+
+use super::transaction::Watch;
+use super::{Shared, lock};
+use crate::api::Principal;
+use crate::api::data::{ClientRequest, Reply, ReplySink, RequestKind, Session};
+
+pub(super) struct Link {
+    pub(super) shared: Arc<Shared>,
+    principal: Mutex<Principal>,
+    watch: Mutex<Option<Watch>>,
+    exchange: Mutex<Exchange>,
+    connection: AtomicWaker,
+}
+
+#[derive(Default)]
+struct Exchange {
+    queued: Vec<Queued>,
+    /// Indexed by the ids of the requests.
+    awaited: Slab<Awaited>,
+    /// The weight of the replies that the session still counts as unread.
+    taken_bytes: usize,
+}
+
+struct Queued {
+    id: usize,
+    kind: RequestKind,
+    bytes: usize,
+    request: ClientRequest,
+}
+
+enum Awaited {
+    Pending(Option<Waker>),
+    Arrived(Reply),
+    /// Nobody waits any more, but the id is in use until the reply arrives.
+    Abandoned,
+}
+
+/// The future reply to a request.
+pub(super) struct Answer<'a> {
+    link: &'a Link,
+    id: Option<usize>,
+}
+
+struct Sink(Arc<Link>);
+
+impl Link {
+    pub(super) fn open(principal: Principal, shared: Arc<Shared>) -> (Arc<Self>, Session) {
+        let link = Arc::new(Self {
+            shared,
+            principal: Mutex::new(principal.clone()),
+            watch: Mutex::default(),
+            exchange: Mutex::default(),
+            connection: AtomicWaker::new(),
+        });
+        let session = Session::open(principal, Sink(Arc::clone(&link)));
+        (link, session)
+    }
+
+    pub(super) fn principal(&self) -> MutexGuard<'_, Principal> {
+        lock(&self.principal)
+    }
+
+    pub(super) fn watch(&self) -> MutexGuard<'_, Option<Watch>> {
+        lock(&self.watch)
+    }
+
+    pub(super) fn register(&self, connection: &Waker) {
+        self.connection.register(connection);
+    }
+
+    /// Queues a request that carries `bytes`.
+    pub(super) fn send(&self, kind: RequestKind, bytes: usize, request: ClientRequest) -> Answer<'_> {
+        let mut exchange = lock(&self.exchange);
+        let id = exchange.awaited.insert(Awaited::Pending(None));
+        exchange.queued.push(Queued { id, kind, bytes, request });
+        Answer { link: self, id: Some(id) }
+    }
+
+    /// Submits the queued requests, and returns whether there were any.
+    pub(super) fn submit(&self, session: &mut Session) -> bool {
+        let (mut queued, taken_bytes) = {
+            let mut exchange = lock(&self.exchange);
+            let queued = (!exchange.queued.is_empty()).then(|| std::mem::take(&mut exchange.queued));
+            (queued.unwrap_or_default(), std::mem::take(&mut exchange.taken_bytes))
+        };
+        if taken_bytes > 0 {
+            session.mark_sent(taken_bytes);
+        }
+        if queued.is_empty() {
+            return false;
+        }
+        session.turn(|turn| {
+            for Queued { id, kind, bytes, request } in queued.drain(..) {
+                if let Some(ticket) = turn.reserve(id as u64, kind, bytes) {
+                    let deadline = turn.now() + request.timeout;
+                    turn.submit(ticket, request, deadline);
+                }
+            }
+        });
+        // Keep the allocation. Only jobs queue requests, and none has run meanwhile.
+        lock(&self.exchange).queued = queued;
+        true
+    }
+}
+
+impl ReplySink for Sink {
+    fn send(&mut self, reply: Reply) {
+        let (id, weight) = (reply.id as usize, reply.weight);
+        let mut exchange = lock(&self.0.exchange);
+        match std::mem::replace(&mut exchange.awaited[id], Awaited::Arrived(reply)) {
+            Awaited::Pending(waker) => {
+                drop(exchange);
+                waker.into_iter().for_each(Waker::wake);
+            }
+            Awaited::Abandoned => {
+                exchange.awaited.remove(id);
+                exchange.taken_bytes += weight;
+                self.wake();
+            }
+            Awaited::Arrived(_) => unreachable!("a request has one reply"),
+        }
+    }
+
+    fn wake(&self) {
+        self.0.connection.wake();
+    }
+}
+
+impl Future for Answer<'_> {
+    type Output = Reply;
+
+    fn poll(mut self: std::pin::Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Reply> {
+        let (link, id) = (self.link, self.id.expect("a future is not polled after its end"));
+        let mut exchange = lock(&link.exchange);
+        if let Awaited::Pending(waker) = &mut exchange.awaited[id] {
+            *waker = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        let Awaited::Arrived(reply) = exchange.awaited.remove(id) else {
+            unreachable!("only a dropped answer is abandoned");
+        };
+        exchange.taken_bytes += reply.weight;
+        self.id = None;
+        Poll::Ready(reply)
+    }
+}
+
+impl Drop for Answer<'_> {
+    fn drop(&mut self) {
+        let Some(id) = self.id else { return };
+        let mut exchange = lock(&self.link.exchange);
+        if let Awaited::Arrived(reply) =
+            std::mem::replace(&mut exchange.awaited[id], Awaited::Abandoned)
+        {
+            exchange.awaited.remove(id);
+            exchange.taken_bytes += reply.weight;
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! `SCAN`. A reply ends with a partition, unless that is large: such a cursor is good on any node.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use kvorum_node::{Limits, Record};
+use kvorum_redis::{Error, Exhausted, Kind, Reply, glob, number};
+use tokio::time::Instant;
+
+use super::cursor::Cursor;
+use super::db::{Db, Page};
+use super::evaluator::Tier;
+use super::fault::Fault;
+
+/// The partitions that a command reads together. Their pages fit in a session's memory.
+pub(super) const CONCURRENT_PARTITIONS: u32 = 32;
+const DEFAULT_COUNT: usize = 10;
+const MAX_COUNT: usize = 10_000;
+/// A reply ends within a partition only after this many of its keys, or after [`MAX_PAGES`].
+const MIN_PART: usize = 1000;
+const MAX_PAGES: usize = 16;
+/// A reply ends after this many partitions, even without a key.
+const MAX_PARTITIONS: u32 = 1024;
+/// The limit for commands that read a whole database or partition.
+const MAX_TIME: Duration = Duration::from_secs(60);
+
+type Rows = Vec<(Bytes, Record)>;
+
+/// Selects keys by a glob pattern.
+pub(super) struct Pattern {
+    /// `None` matches every key.
+    glob: Option<Bytes>,
+    /// What all matching keys start with.
+    pub(super) prefix: Bytes,
+}
+
+impl Pattern {
+    pub(super) fn new(glob: Option<&Bytes>) -> Self {
+        let mut prefix = glob.map(|glob| glob::literal_prefix(glob)).unwrap_or_default();
+        prefix.truncate(Limits::default().key_bytes);
+        Self { glob: glob.filter(|glob| *glob != "*").cloned(), prefix: prefix.into() }
+    }
+
+    /// The matching keys, copied so that they do not keep their pages in memory.
+    pub(super) async fn select(&self, db: Db<'_>, rows: Rows) -> Result<Vec<Reply>, Fault> {
+        let select = |tier: Tier, glob: Option<&Bytes>, rows: &Rows| {
+            let (mut budget, mut keys) = (tier.budget(), Vec::new());
+            for (key, _) in rows {
+                if glob.map_or(Ok(true), |glob| glob::matches_within(glob, key, &mut budget))? {
+                    keys.push(Reply::Bulk(Bytes::copy_from_slice(key)));
+                }
+            }
+            Ok::<_, Exhausted>(keys)
+        };
+        if let Ok(keys) = select(Tier::Shard, self.glob.as_ref(), &rows) {
+            return Ok(keys);
+        }
+        let glob = self.glob.clone();
+        let keys = db.shared().workers.run(move || select(Tier::worker(), glob.as_ref(), &rows));
+        keys.await?.map_err(|_| Fault::refused("the pattern takes too long to match; simplify it"))
+    }
+}
+
+/// The time limit of a command that reads an unknown number of pages.
+#[derive(Clone, Copy)]
+pub(super) struct TimeLimit(Instant);
+
+impl TimeLimit {
+    pub(super) fn start() -> Self {
+        Self(Instant::now() + MAX_TIME)
+    }
+
+    pub(super) fn check(self, remedy: &str) -> Result<(), Fault> {
+        if Instant::now() < self.0 {
+            return Ok(());
+        }
+        let seconds = MAX_TIME.as_secs();
+        Err(Fault::refused(format_args!("the keys cannot be read within {seconds} s; {remedy}")))
+    }
+}
+
+struct Scan<'a> {
+    db: Db<'a>,
+    pattern: Pattern,
+    count: usize,
+    time: TimeLimit,
+}
+
+pub(super) async fn scan(db: Db<'_>, args: &[Bytes]) -> Result<Reply, Fault> {
+    let cursor = Cursor::parse(&args[1])?;
+    let (mut glob, mut count, mut kind) = (None, DEFAULT_COUNT, None);
+    for option in args[2..].chunks(2) {
+        match option {
+            [name, value] if name.eq_ignore_ascii_case(b"match") => glob = Some(value),
+            [name, value] if name.eq_ignore_ascii_case(b"type") => {
+                kind = Some(Kind::from_name(value));
+            }
+            [name, value] if name.eq_ignore_ascii_case(b"count") => {
+                let asked = usize::try_from(number::parse_integer(value)?).ok();
+                count = asked.filter(|it| *it > 0).ok_or(Error::SYNTAX)?.min(MAX_COUNT);
+            }
+            _ => return Err(Error::SYNTAX.into()),
+        }
+    }
+    let (db, pattern, time) = (db.patient(), Pattern::new(glob), TimeLimit::start());
+    let scan = Scan { db, pattern, count, time };
+    let (next, mut rows) = scan.read_from(cursor).await?;
+    rows.retain(|(_, record)| kind.is_none_or(|kind| kind.map(Kind::tag) == Some(record.tag())));
+    let keys = scan.pattern.select(db, rows).await?;
+    Ok(Reply::Array(vec![Reply::Bulk(next.to_bytes()), Reply::Array(keys)]))
+}
+
+impl Scan<'_> {
+    /// Reads more and more partitions at a time, until it has enough keys.
+    async fn read_from(&self, cursor: Cursor) -> Result<(Cursor, Rows), Fault> {
+        let (partitions, first) = (self.db.partitions().await?, cursor.partition());
+        if first >= partitions {
+            return Ok((Cursor::ZERO, Rows::new()));
+        }
+        let (mut after, end) = (self.resume(cursor).await?, partitions.min(first + MAX_PARTITIONS));
+        let (mut next, mut width, mut rows) = (first, 1, Rows::new());
+        while next < end && rows.len() < self.count {
+            let wave = next..end.min(next + width);
+            let pages = wave.clone().map(|partition| self.page(partition, after.take()));
+            for (partition, page) in wave.zip(try_join_all(pages.collect::<Vec<_>>()).await?) {
+                if rows.len() >= self.count.max(MIN_PART) {
+                    break;
+                }
+                if let Some(cursor) = self.read_on(partition, page, &mut rows).await? {
+                    return Ok((cursor, rows));
+                }
+                next += 1;
+            }
+            width = CONCURRENT_PARTITIONS.min(4 * width);
+        }
+        Ok((Cursor::at_start_of(next % partitions), rows))
+    }
+
+    /// Adds a partition's keys to `rows`. Returns a cursor if it stops before their end.
+    async fn read_on(
+        &self,
+        partition: u32,
+        mut page: Page,
+        rows: &mut Rows,
+    ) -> Result<Option<Cursor>, Fault> {
+        let (before, mut pages) = (rows.len(), 1);
+        loop {
+            rows.append(&mut page.rows);
+            let Some(next) = page.next else { return Ok(None) };
+            let is_enough = rows.len() - before >= self.count.max(MIN_PART) || pages >= MAX_PAGES;
+            // A page may end at a deleted key, which another node could not find.
+            if is_enough && let Some((last, _)) = rows[before..].last() {
+                return Ok(Some(self.db.shared().cursors.remember(self.db.database, partition, last)));
+            }
+            self.time.check("try again when the deleted keys have been purged")?;
+            (page, pages) = (self.page(partition, Some(next)).await?, pages + 1);
+        }
+    }
+
+    /// The key after which a cursor goes on. If that is gone, its partition is read again.
+    async fn resume(&self, cursor: Cursor) -> Result<Option<Bytes>, Fault> {
+        let (database, partition) = (self.db.database, cursor.partition());
+        let remembered = self.db.shared().cursors.key(database, cursor);
+        if !cursor.has_key() || remembered.is_some() {
+            return Ok(remembered);
+        }
+        let mut after = None;
+        loop {
+            let page = self.db.page(partition, &self.pattern.prefix, after, None).await?;
+            let mut keys = page.rows.into_iter().map(|(key, _)| key);
+            let found = keys.find(|key| Cursor::after(database, partition, key) == cursor);
+            if found.is_some() || page.next.is_none() {
+                return Ok(found);
+            }
+            self.time.check("continue the scan on the node that returned the cursor")?;
+            after = page.next;
+        }
+    }
+
+    async fn page(&self, partition: u32, after: Option<Bytes>) -> Result<Page, Fault> {
+        let rows = self.count.max(MIN_PART) as u32;
+        self.db.page(partition, &self.pattern.prefix, after, Some(rows)).await
+    }
+}

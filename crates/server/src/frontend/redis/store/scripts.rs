@@ -1,0 +1,160 @@
+//! `EVAL`, `EVALSHA` and `SCRIPT`: finds a script's source and its key. `SCRIPT LOAD` stores the
+//! source in a keyspace, so that every node has it; `EVAL` caches it on this node only.
+
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use kvorum_node::strong::{Condition, Expiry, Update};
+use kvorum_redis::{Command, Error, Reply, Script, Slot, Step, number};
+use kvorum_script::sha1_hex;
+
+use super::db::Db;
+use super::evaluator::{Ending, Tier};
+use super::fault::{Fault, Retry};
+use super::script_cache::Storage;
+use super::{Args, keyspace};
+use crate::api::{Right, data};
+
+/// A script cannot be stopped by hand, because its limits stop it.
+pub(super) const NOT_BUSY: Error = Error::fixed("NOTBUSY No scripts in execution right now.");
+const NO_SCRIPT: Error = Error::fixed("NOSCRIPT No matching script. Please use EVAL.");
+const DIGEST_BYTES: usize = 40;
+/// A longer source is compiled on a worker.
+const INLINE_SOURCE_BYTES: usize = 8 << 10;
+const CONCURRENT_LOOKUPS: usize = 16;
+
+pub(super) enum Prepared {
+    /// The script touches no key, and has run.
+    Done(Reply),
+    OnKey(Bytes, Step),
+}
+
+pub(super) fn is_eval(command: &Command) -> bool {
+    matches!(command.name(), "eval" | "evalsha" | "eval_ro" | "evalsha_ro")
+}
+
+/// Does everything for `EVAL` and its relatives that comes before the script's key is touched.
+pub(super) async fn prepare(db: Db<'_>, command: &Command, mut args: Args) -> Result<Prepared, Fault> {
+    db.authorize(Right::Write)?;
+    let is_digest = command.name().starts_with("evalsha");
+    if is_digest && args[1].len() != DIGEST_BYTES {
+        return Err(NO_SCRIPT.into());
+    }
+    let count = usize::try_from(number::parse_integer(&args[2])?)
+        .map_err(|_| Fault::refused("Number of keys can't be negative"))?;
+    if count > args.len() - 3 {
+        return Err(Fault::refused("Number of keys can't be greater than number of args"));
+    }
+    let source = if is_digest {
+        find(db, &args[1]).await?.ok_or(NO_SCRIPT)?
+    } else {
+        cache(db, &args[1]).await?;
+        args[1].clone()
+    };
+    let (rest, keys) = (args.split_off(3 + count), args.split_off(3));
+    let only_key = keys.first().filter(|first| keys.iter().all(|key| key == *first)).cloned();
+    let script = Script::new(source, keys, rest, command.name().ends_with("_ro"));
+    let ending = match only_key {
+        Some(key) => Ending::NeedsKey(key),
+        None => Box::pin(run_without_key(db, &script)).await?,
+    };
+    Ok(match ending {
+        Ending::Reply(reply) => Prepared::Done(reply),
+        Ending::NeedsKey(key) => Prepared::OnKey(key, Step::Script(script)),
+    })
+}
+
+pub(super) async fn load(db: Db<'_>, source: &Bytes) -> Result<Reply, Fault> {
+    db.authorize(Right::Write)?;
+    let (digest, cache) = (cache(db, source).await?, &db.shared().scripts);
+    // From before the write, so that a flush in between leaves the script invalid.
+    let storage = data::with_view(Storage::of);
+    let key = Bytes::from(digest.clone());
+    if !cache.is_stored(&digest, storage) {
+        let (value, expiry) = (source.clone(), Expiry::Ttl(Some(0)));
+        let update = Update::Set { condition: Condition::Always, value, expiry };
+        let stored = db.with(db.database.scripts()).update(&key, update, source.len()).await;
+        // Storing a script twice does no harm.
+        stored.map_err(Fault::in_preparation)?;
+        cache.insert(&digest, source, storage, true);
+    }
+    Ok(Reply::Bulk(key))
+}
+
+pub(super) async fn exist(db: Db<'_>, digests: &[Bytes]) -> Result<Reply, Fault> {
+    db.authorize(Right::Read)?;
+    let exists = |index: usize| async move {
+        let source = find(db.patient(), &digests[index]).await?;
+        Ok::<_, Fault>(Reply::Integer(source.is_some().into()))
+    };
+    let replies = stream::iter(0..digests.len()).map(exists).buffered(CONCURRENT_LOOKUPS);
+    Ok(Reply::Array(replies.try_collect().await?))
+}
+
+/// Truncates the keyspace. It is created first, since its new storage id is what makes the other
+/// nodes forget the scripts that they have from `EVAL`.
+pub(super) async fn flush(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fault> {
+    if !keyspace::is_flush_mode(options) {
+        return Err(Fault::refused("SCRIPT FLUSH only support SYNC|ASYNC option"));
+    }
+    let (db, mut retry) = (db.with(db.database.scripts()), Retry::new(false));
+    loop {
+        let attempt = async {
+            db.open_for_writing(&retry).await?;
+            keyspace::truncate(db, &[db.database], &retry).await
+        };
+        match attempt.await {
+            Ok(()) => return Ok(Reply::OK),
+            Err(fault) => retry.after(fault).await?,
+        }
+    }
+}
+
+/// Caches a script if it compiles, and returns its digest.
+async fn cache(db: Db<'_>, source: &Bytes) -> Result<String, Fault> {
+    if source.len() > kvorum_script::MAX_SOURCE_BYTES {
+        kvorum_script::check(source)?;
+    }
+    let (digest, storage, shared) = (sha1_hex(source), data::with_view(Storage::of), db.shared());
+    if shared.scripts.get(&digest, storage).is_none() {
+        if source.len() <= INLINE_SOURCE_BYTES {
+            kvorum_script::check(source)?;
+        } else {
+            let source = source.clone();
+            shared.workers.run(move || kvorum_script::check(&source)).await??;
+        }
+        shared.scripts.insert(&digest, source, storage, false);
+    }
+    Ok(digest)
+}
+
+async fn find(db: Db<'_>, digest: &[u8]) -> Result<Option<Bytes>, Fault> {
+    let digest = str::from_utf8(digest).ok().filter(|digest| digest.len() == DIGEST_BYTES);
+    let Some(digest) = digest.map(str::to_ascii_lowercase) else { return Ok(None) };
+    let (storage, cache) = (data::with_view(Storage::of), &db.shared().scripts);
+    if let Some(source) = cache.get(&digest, storage) {
+        return Ok(Some(source));
+    }
+    let key = Bytes::from(digest.clone());
+    let found = Box::pin(db.with(db.database.scripts()).read(&key)).await?;
+    // Whoever may write to the keyspace directly must not be able to replace a script.
+    let source = found.slot.into_entry().map(|it| it.bytes).filter(|it| sha1_hex(it) == digest);
+    source.iter().for_each(|source| cache.insert(&digest, source, storage, true));
+    Ok(source)
+}
+
+/// Runs a script until it ends or touches a key.
+async fn run_without_key(db: Db<'_>, script: &Script) -> Result<Ending, Fault> {
+    db.admit(Right::Write)?;
+    let context = db.context(&[]);
+    let run = move |tier: Tier, script: &Script| {
+        tier.run_script(script, None, &mut Slot::new(None, context), &mut tier.budget())
+    };
+    if let Ok(ending) = run(Tier::Shard, script) {
+        // Nothing else here waits, so a pipeline of such scripts would keep the thread.
+        tokio::task::yield_now().await;
+        return Ok(ending);
+    }
+    let script = script.clone();
+    let ending = db.shared().workers.run(move || run(Tier::worker(), &script)).await?;
+    Ok(ending.map_err(Error::from)?)
+}
