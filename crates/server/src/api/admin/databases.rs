@@ -136,7 +136,8 @@ fn proposal(
 }
 
 async fn lock<T>(mutex: &Mutex<T>, deadline: Instant) -> Result<MutexGuard<'_, T>, AdminError> {
-    let late = |_| AdminError::change(ChangeErrorKind::Rejected, "the voters did not respond in time");
+    let late =
+        |_| AdminError::change(ChangeErrorKind::Rejected, "the voters did not respond in time");
     timeout_at(deadline, mutex.lock()).await.map_err(late)
 }
 

@@ -58,7 +58,11 @@ impl Server {
             usage: node.redis.clone()?,
             node: Arc::clone(node),
             settings,
-            store: store::Shared::new(Arc::clone(node), settings.is_ordered, settings.has_single_key_transactions),
+            store: store::Shared::new(
+                Arc::clone(node),
+                settings.is_ordered,
+                settings.has_single_key_transactions,
+            ),
             clients: Arc::default(),
             rejections: Arc::new(Rejections::redis()),
             id,

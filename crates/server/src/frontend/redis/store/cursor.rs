@@ -38,7 +38,8 @@ impl Cursor {
 
     pub(super) fn after(database: Database, partition: u32, key: &[u8]) -> Self {
         let mut hasher = blake3::Hasher::new();
-        let hash = hasher.update(database.keyspace().as_bytes()).update(&[0]).update(key).finalize();
+        let hash =
+            hasher.update(database.keyspace().as_bytes()).update(&[0]).update(key).finalize();
         let bits = hash.as_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes);
         Self((bits >> (64 - HASH_BITS)).max(1) << PARTITION_BITS | u64::from(partition))
     }
@@ -94,7 +95,8 @@ mod tests {
     fn cursors_fit_in_a_double_and_only_the_latest_are_remembered() {
         let (cursors, db) = (Cursors::default(), Database::new(0));
         let key = |number: usize| Bytes::from(number.to_string());
-        let all: Vec<_> = (0..=REMEMBERED).map(|it| cursors.remember(db, 65_535, &key(it))).collect();
+        let all: Vec<_> =
+            (0..=REMEMBERED).map(|it| cursors.remember(db, 65_535, &key(it))).collect();
         for (number, cursor) in all.iter().copied().enumerate() {
             assert!(cursor.0 < 1 << 53 && cursor.has_key() && cursor.partition() == 65_535);
             assert_eq!(Cursor::parse(&cursor.to_bytes()), Ok(cursor));

@@ -197,7 +197,8 @@ impl<'a> Db<'a> {
         if is_writable()? {
             return Ok(());
         }
-        let (principal, deadline) = (self.link.principal().clone(), Instant::now() + retry.timeout());
+        let (principal, deadline) =
+            (self.link.principal().clone(), Instant::now() + retry.timeout());
         let created = Box::pin(databases.create(principal, self.database, deadline)).await;
         created.map_err(|error| self.catalog_fault("create", error.into()))?;
         is_writable()?.then_some(()).ok_or_else(out_of_date)

@@ -32,7 +32,8 @@ pub(super) enum Ending {
 pub(crate) fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
     let keep = |outcome: Outcome| Evaluation::Keep { output: outcome.encode() };
     let Ok(program) = Program::decode(call) else {
-        let why = "ERR the key's leader cannot decode the command; upgrade all nodes to one version";
+        let why =
+            "ERR the key's leader cannot decode the command; upgrade all nodes to one version";
         return keep(Outcome::Replies(vec![Error::fixed(why).into()]));
     };
     let entry = match input.current.map(decode_entry).transpose() {
@@ -55,7 +56,8 @@ pub(crate) fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
 }
 
 pub(super) fn decode_entry(entry: &strong::Entry) -> Result<Entry, Error> {
-    let why = "ERR the value has a type that this version of Kvorum does not know; upgrade the node";
+    let why =
+        "ERR the value has a type that this version of Kvorum does not know; upgrade the node";
     let kind = Kind::from_tag(entry.tag).ok_or(Error::fixed(why))?;
     Ok(Entry::new(kind, entry.value.clone(), entry.expires_at_ms))
 }

@@ -56,7 +56,8 @@ pub(super) async fn random_key(db: Db<'_>) -> Result<Reply, Fault> {
     let (start, mut read, mut width) = (random() as u16, 0, 1);
     while read < partitions {
         let wave = read..partitions.min(read + width);
-        let wave: Vec<_> = wave.map(|it| first_keys((u32::from(start) + it) % partitions)).collect();
+        let wave: Vec<_> =
+            wave.map(|it| first_keys((u32::from(start) + it) % partitions)).collect();
         let rows = try_join_all(wave).await?.concat();
         if let Some(index) = (random() as usize).checked_rem(rows.len()) {
             return Ok(Reply::Bulk(rows[index].0.clone()));
@@ -108,7 +109,11 @@ pub(super) fn is_flush_mode(options: &[Bytes]) -> bool {
     }
 }
 
-pub(super) async fn truncate(db: Db<'_>, databases: &[Database], retry: &Retry) -> Result<(), Fault> {
+pub(super) async fn truncate(
+    db: Db<'_>,
+    databases: &[Database],
+    retry: &Retry,
+) -> Result<(), Fault> {
     if databases.is_empty() {
         return Ok(());
     }

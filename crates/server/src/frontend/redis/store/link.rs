@@ -78,7 +78,12 @@ impl Link {
     }
 
     /// Queues a request that carries `bytes`.
-    pub(super) fn send(&self, kind: RequestKind, bytes: usize, request: ClientRequest) -> Answer<'_> {
+    pub(super) fn send(
+        &self,
+        kind: RequestKind,
+        bytes: usize,
+        request: ClientRequest,
+    ) -> Answer<'_> {
         let mut exchange = lock(&self.exchange);
         let id = exchange.awaited.insert(Awaited::Pending(None));
         exchange.queued.push(Queued { id, kind, bytes, request });
@@ -89,7 +94,8 @@ impl Link {
     pub(super) fn submit(&self, session: &mut Session) -> bool {
         let (mut queued, taken_bytes) = {
             let mut exchange = lock(&self.exchange);
-            let queued = (!exchange.queued.is_empty()).then(|| std::mem::take(&mut exchange.queued));
+            let queued =
+                (!exchange.queued.is_empty()).then(|| std::mem::take(&mut exchange.queued));
             (queued.unwrap_or_default(), std::mem::take(&mut exchange.taken_bytes))
         };
         if taken_bytes > 0 {

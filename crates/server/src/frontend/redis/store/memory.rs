@@ -78,7 +78,8 @@ mod tests {
     #[test]
     fn a_command_and_the_node_are_limited_until_the_memory_is_released() {
         let memory = Memory::default();
-        let mut full: Vec<_> = (0..NODE_BYTES / COMMAND_BYTES).map(|_| memory.reserve("")).collect();
+        let mut full: Vec<_> =
+            (0..NODE_BYTES / COMMAND_BYTES).map(|_| memory.reserve("")).collect();
         for reservation in &mut full {
             reservation.grow(COMMAND_BYTES).unwrap();
             assert!(matches!(reservation.grow(1), Err(Fault::Refused(_))));

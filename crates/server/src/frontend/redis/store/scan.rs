@@ -151,7 +151,11 @@ impl Scan<'_> {
             let is_enough = rows.len() - before >= self.count.max(MIN_PART) || pages >= MAX_PAGES;
             // A page may end at a deleted key, which another node could not find.
             if is_enough && let Some((last, _)) = rows[before..].last() {
-                return Ok(Some(self.db.shared().cursors.remember(self.db.database, partition, last)));
+                return Ok(Some(self.db.shared().cursors.remember(
+                    self.db.database,
+                    partition,
+                    last,
+                )));
             }
             self.time.check("try again when the deleted keys have been purged")?;
             (page, pages) = (self.page(partition, Some(next)).await?, pages + 1);

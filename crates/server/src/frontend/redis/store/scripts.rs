@@ -33,7 +33,11 @@ pub(super) fn is_eval(command: &Command) -> bool {
 }
 
 /// Does everything for `EVAL` and its relatives that comes before the script's key is touched.
-pub(super) async fn prepare(db: Db<'_>, command: &Command, mut args: Args) -> Result<Prepared, Fault> {
+pub(super) async fn prepare(
+    db: Db<'_>,
+    command: &Command,
+    mut args: Args,
+) -> Result<Prepared, Fault> {
     db.authorize(Right::Write)?;
     let is_digest = command.name().starts_with("evalsha");
     if is_digest && args[1].len() != DIGEST_BYTES {

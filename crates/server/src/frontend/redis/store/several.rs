@@ -70,7 +70,12 @@ pub(super) async fn split(db: Db<'_>, command: &Command, split: Split) -> Result
 }
 
 /// Reads all keys, evaluates the command, and writes the changed ones back.
-pub(super) async fn gather(db: Db<'_>, command: &Command, args: &[Bytes], gather: Gather) -> Result<Reply, Fault> {
+pub(super) async fn gather(
+    db: Db<'_>,
+    command: &Command,
+    args: &[Bytes],
+    gather: Gather,
+) -> Result<Reply, Fault> {
     db.authorize(right(command))?;
     let (db, gather, mut retry) = (db.patient(), Arc::new(gather), Retry::new(true));
     let keys = gather.keys();

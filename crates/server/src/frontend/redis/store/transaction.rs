@@ -119,9 +119,14 @@ async fn plan(link: &Link, commands: Vec<(u8, Args)>) -> Result<Vec<Part>, Fault
             Route::Refused(error) => return Err(error.into()),
             _ if scripts::is_eval(command) => scripts::prepare(db, command, args).await,
             // A later command of the transaction may need the script.
-            _ if command.base_name() == "script" => command::run(db, args).await.map(Prepared::Done),
+            _ if command.base_name() == "script" => {
+                command::run(db, args).await.map(Prepared::Done)
+            }
             _ => {
-                parts.extend([Part::Stage(std::mem::take(&mut stage)), Part::Alone(db.database, args)]);
+                parts.extend([
+                    Part::Stage(std::mem::take(&mut stage)),
+                    Part::Alone(db.database, args),
+                ]);
                 continue;
             }
         };
@@ -209,7 +214,8 @@ impl Run<'_> {
         match self.memory.grow(bytes) {
             Err(fault) if !is_small(bytes) => {
                 let why = fault.why();
-                Error::new(format!("ERR the command has run, but its reply is dropped: {why}")).into()
+                Error::new(format!("ERR the command has run, but its reply is dropped: {why}"))
+                    .into()
             }
             _ => reply,
         }

@@ -48,7 +48,8 @@ impl Stage {
     }
 
     pub(super) fn push_split(&mut self, database: Database, split: Split) {
-        let add = |(key, step): &(Bytes, Step)| self.add_step(database, key.clone(), step.clone(), true);
+        let add =
+            |(key, step): &(Bytes, Step)| self.add_step(database, key.clone(), step.clone(), true);
         let batches = split.parts().iter().map(add).collect();
         self.sources.push(Source::Split(split, batches));
     }
@@ -81,7 +82,9 @@ impl Stage {
         let reply = |source| match source {
             Source::Known(reply) => reply,
             Source::Batch(batch) => next(batch),
-            Source::Split(split, batches) => split.combine(batches.into_iter().map(&mut next).collect()),
+            Source::Split(split, batches) => {
+                split.combine(batches.into_iter().map(&mut next).collect())
+            }
         };
         self.sources.into_iter().map(reply).collect()
     }
@@ -118,7 +121,9 @@ mod tests {
             let command = Command::resolve(&args).unwrap();
             let is_barrier = command.is_barrier(&args);
             match command.route(&args) {
-                Route::Key(key) => stage.push(database, key, Step::Command(command, args), is_barrier),
+                Route::Key(key) => {
+                    stage.push(database, key, Step::Command(command, args), is_barrier)
+                }
                 Route::Split(split) => stage.push_split(database, split),
                 _ => panic!("{line}"),
             }
