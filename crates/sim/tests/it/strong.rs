@@ -126,6 +126,18 @@ fn an_overtaken_first_attempt_does_not_cross_a_truncation() {
     assert!(outcome.coverage.truncations > 0 && outcome.report.stats.confirmed > 0);
 }
 
+/// A deposed leader proposed a version after a truncation that its successor had issued before it.
+#[test]
+fn versions_rise_across_a_truncation_at_a_deposed_leader() {
+    assert!(run_clean(with(StrongScenario::Calls)(287)).coverage.truncations > 0);
+}
+
+/// Each replica took another for the leader, so none deleted an expired value.
+#[test]
+fn expired_values_are_purged_without_a_leader() {
+    assert!(run_clean(with(StrongScenario::Calls)(640)).coverage.versions_purged > 0);
+}
+
 /// A scan started more reads through the leader than the limit on operations had room for.
 #[test]
 fn a_scan_keeps_to_the_limit_on_operations() {

@@ -157,9 +157,10 @@ impl Common {
         let is_due = self.garbage_in(Some(kept)).is_some_and(|garbage| garbage.due_ms <= floor);
         let Some(state) = self.gc.get_mut(partition).filter(|_| is_due) else { return };
         state.index.list(key, floor + 1, limit_bytes);
-        if kept.has_tombstone() {
+        if kept.has_tombstone() || !self.would_lead(partition) {
+            // This also brings about an election, if each replica takes another for the leader.
             self.request_strong_checkpoint(partition);
-        } else if let (Merged::Notify(op), true) = (purge, self.would_lead(partition)) {
+        } else if let Merged::Notify(op) = purge {
             self.then(Next::Notify(op, ChildResult::Expired(key.clone())));
         }
     }

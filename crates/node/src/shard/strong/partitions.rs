@@ -16,7 +16,7 @@ use crate::shard::common::Next;
 use crate::shard::in_flight::ChildResult;
 use crate::shard::repair::{Outcome, Source};
 use crate::shard::store::log::AfterDurable;
-use crate::{NodeId, Op, Record, StoredKey, View};
+use crate::{KeyspaceId, NodeId, Op, Record, StoredKey, View};
 
 /// The stored version ceiling is raised to this far ahead of the clock. After a restart or a move,
 /// versions continue from there.
@@ -35,6 +35,8 @@ pub(super) struct Partition {
     pub(super) election: Election,
     /// On the leader: the keys with commands in progress.
     pub(super) queues: BTreeMap<StoredKey, Queue>,
+    /// The storage ids from truncations that this node, as the leader, has prepared a key under.
+    pub(super) confirmed: Vec<KeyspaceId>,
     /// Whether a tombstone on some replica waits for a checkpoint.
     needs_checkpoint: bool,
     checkpoint_at: Option<Duration>,
@@ -93,6 +95,7 @@ impl Common {
             register: Replica::new(group(&self.view, partition), marks).mutated(self.strong.mutant),
             election: Election::new(self.now.elapsed),
             queues: BTreeMap::new(),
+            confirmed: Vec::new(),
             needs_checkpoint: false,
             checkpoint_at: None,
             resent_at: Duration::ZERO,

@@ -133,6 +133,24 @@ impl Common {
         jobs.iter().position(|job| job.op == op).and_then(|at| jobs.remove(at)).is_some()
     }
 
+    /// Whether this leader knows the versions from before the last truncation of a key's keyspace.
+    /// It does once a quorum has responded to its term under the new storage id. A deposed leader
+    /// does not, and its successor could still commit what it proposes.
+    fn knows_old_versions(&self, key: &StoredKey) -> bool {
+        let state = self.strong.partitions.get(key.partition());
+        !self.view.catalog.is_from_truncation(key.keyspace())
+            || state.is_some_and(|it| it.confirmed.contains(&key.keyspace()))
+    }
+
+    fn confirm_truncation(&mut self, key: &StoredKey) {
+        if !self.knows_old_versions(key)
+            && let Some(state) = self.strong.partitions.get_mut(key.partition())
+        {
+            state.confirmed.retain(|id| self.view.catalog.by_storage_id(*id).is_some());
+            state.confirmed.push(key.keyspace());
+        }
+    }
+
     fn queue(&mut self, key: &StoredKey) -> Option<&mut Queue> {
         self.strong.partitions.get_mut(key.partition())?.queues.get_mut(key)
     }
@@ -192,7 +210,8 @@ impl Round {
         let (true, Some(register)) = (self.is_leading(common), common.register(partition)) else {
             return self.end(common, None);
         };
-        if prepared.is_none() && !register.is_up_to_date(stored.as_ref().and_then(Record::ballot)) {
+        let is_up_to_date = register.is_up_to_date(stored.as_ref().and_then(Record::ballot));
+        if prepared.is_none() && !(is_up_to_date && common.knows_old_versions(&self.key)) {
             let me = Places::EMPTY.with(self.term.place);
             return self.start_poll(common, Stage::Preparing(None), me);
         }
@@ -305,6 +324,7 @@ impl Round {
         }
         if let Stage::Preparing(newest) = &mut poll.stage {
             self.prepared = Some(newest.take());
+            common.confirm_truncation(&self.key);
         }
         let replicas = counted(&group, poll.agreed);
         for (job, Evaluated { result, .. }) in self.batch.drain(..) {

@@ -145,3 +145,18 @@ fn a_record_keeps_only_the_newest_large_outputs() {
     assert_eq!(sizes, [0, 0, 10_000]);
     assert_eq!(cluster.get(B, "k").unwrap(), "4");
 }
+
+#[test]
+fn a_deposed_leader_does_not_repeat_a_version_after_a_truncation() {
+    let mut cluster = Cluster::led();
+    cluster.isolate(A);
+    cluster.node(B).skew_ms = 20_000;
+    let before = cluster.put(B, "k", "7");
+    cluster.truncate();
+    // The accept of `A` would reach no other node, but its successor would find it.
+    let ticket = cluster.ask(A, call("add", 1));
+    cluster.run();
+    assert_eq!(cluster.stored(A, "k"), None);
+    cluster.heal();
+    assert!(Updated::from_response(cluster.finish(ticket)).unwrap().version > before);
+}
