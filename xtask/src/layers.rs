@@ -85,8 +85,8 @@ const TABLE: &[(&str, &[&str])] = &[
         &["kvorum-client", "kvorum-devcluster", "kvorum-history", "kvorum-textfile"],
     ),
     // Dump files, bulk operations on a cluster, and the autoscaling policy.
-    ("kvorum-dump", &["kvorum-textfile"]),
-    ("kvorum-bulk", &["kvorum-client", "kvorum-dump", "kvorum-redis"]),
+    ("kvorum-dump", &["kvorum-redis", "kvorum-textfile"]),
+    ("kvorum-bulk", &["kvorum-client", "kvorum-dump", "kvorum-redis", "kvorum-tls"]),
     ("kvorum-autoscale", &["kvorum-client"]),
     // The programs.
     ("kvnode", &["kvorum-server", "kvorum-cli", "kvorum-devcluster"]),

@@ -9,8 +9,10 @@ mod suggestions;
 use std::ffi::OsString;
 use std::time::Duration;
 
-use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
+use clap::parser::ValueSource;
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
+use kvorum_bulk::RedisUrl;
 use kvorum_cli::{CredentialArgs, duration, endpoint};
 use kvorum_client::{Bytes, Retry};
 
@@ -151,7 +153,8 @@ once. If the nodes cannot determine the outcome, it is still an error.")]
 Siblings (concurrent values in a causal keyspace) are printed one per line. A
 put with the context of this get replaces them. In a strong keyspace, JSON
 output has the `version` for cas --if-version. Exits with 1 if the key does not
-exist.
+exist. A Redis hash, list, set or sorted set is shown on one line, with its type
+and elements; in JSON it has a `type`, and its `value` is an object or an array.
 
 --sloppy (the default, unless the keyspace is strict) uses a sloppy quorum: if
 too few replicas are reachable, fallback nodes respond with the data they have,
@@ -190,7 +193,8 @@ returned are deleted. For --strict, --sloppy and --retry, see kvctl put --help."
 Prints key<TAB>value lines, in the format that import reads. If a key has
 siblings, only the newest is printed. Keys are ordered by partition, then by
 key. A scan is not a snapshot: concurrent writes may or may not be included. An
-empty result is not an error.
+empty result is not an error. Redis collections are shown as in get, which
+import does not read: use export to copy them.
 
 JSON output is one document with all entries (`rows`), and the replica counts of
 the page with the fewest responses (`replicas`).")]
@@ -202,13 +206,16 @@ the page with the fewest responses (`replicas`).")]
 
 Counting scans every matching key, without its value.")]
     Count(CountArgs),
-    /// Import key-value pairs from a file
+    /// Import key-value pairs from a file, or from a running Redis
     #[command(after_help = "Examples:
   kvctl import packages.tsv
   kvctl import dump.jsonl.gz -w all
   kvctl import customers.csv --key id          store the other columns as JSON
   kvctl import customers.csv --key id --value name
   kvctl import dump.tsv --from-line 40001      resume an interrupted import
+  kvctl import redis://10.0.0.5:6379/0         copy a Redis database to db0
+  kvctl import redis://10.0.0.5/2 -k sessions  copy it to another keyspace
+  KVORUM_REDIS_PASSWORD=... kvctl import rediss://ada@cache.example:6380/0
 
 tsv: key<TAB>value. Tab, newline, carriage return and backslash are escaped as
 \\t \\n \\r \\\\; any other backslash is literal.
@@ -227,7 +234,15 @@ Invalid lines are skipped, the first ten are reported with their line numbers,
 and the exit code is 4. If a key occurs more than once, the last line wins.
 Indeterminate writes are retried within the timeout. If an entry cannot be
 stored, or on Ctrl-C or SIGTERM, the import stops and prints how to resume. In a
-causal keyspace, it adds the values that are not present yet.")]
+causal keyspace, it adds the values that are not present yet.
+
+redis://[USER:PASSWORD@]HOST[:PORT][/DB] (rediss:// for TLS) copies strings,
+hashes, lists, sets and sorted sets with their TTLs. The default keyspace is dbN
+for database N, and is created if it is missing. Keys of other types, and keys
+or values above the limits, are listed and skipped, and the exit code is 4.
+Existing keys are overwritten, and none is deleted. The copy is not a snapshot:
+stop the writers first. Of the flags for files, only --ttl and --no-ttl apply,
+and -w in an lww keyspace. Without --ttl, a key that has no TTL gets none.")]
     Import(ImportArgs),
     /// Export all key-value pairs to a file or to standard output
     #[command(after_help = "Examples:
@@ -238,7 +253,8 @@ causal keyspace, it adds the values that are not present yet.")]
 The output is written to FILE.partial, and renamed to FILE when it is complete.
 Keys are ordered by partition, then by key. An export is not a snapshot:
 concurrent writes may or may not be included. tsv omits expiry times and
-siblings; jsonl includes both, and import restores them.")]
+siblings; jsonl includes both, and import restores them. Redis hashes, lists,
+sets and sorted sets need jsonl: an export as tsv stops at the first one.")]
     Export(ExportArgs),
     /// Create, list, alter, truncate and drop keyspaces
     #[command(after_help = "Examples:
@@ -523,7 +539,30 @@ impl Command {
 }
 
 pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::Error> {
-    Args::try_parse_from(args).map_err(|error| suggestions::improve(error, &definition()))
+    let improve = |error| suggestions::improve(error, &definition());
+    let line: Vec<_> = args.collect();
+    let matches = Args::command().try_get_matches_from(&line).map_err(|error| {
+        // An error quotes the offending argument, which must not reveal a password.
+        let redacted = Args::command().try_get_matches_from(line.iter().map(without_password));
+        improve(redacted.err().unwrap_or(error))
+    })?;
+    let mut args = Args::from_arg_matches(&matches).map_err(improve)?;
+    // An import from Redis has another default: the keyspace that the Redis port serves.
+    if let Command::Import(import) = &args.command
+        && let Some(Ok(url)) = import.redis_url()
+        && matches.value_source("keyspace") == Some(ValueSource::DefaultValue)
+    {
+        args.global.keyspace = format!("db{}", url.database());
+    }
+    Ok(args)
+}
+
+fn without_password(argument: &OsString) -> OsString {
+    let text = argument.to_string_lossy();
+    if !RedisUrl::is_meant(&text) {
+        return argument.clone();
+    }
+    text.parse().map_or_else(|_| "redis://...".into(), |url: RedisUrl| url.to_string().into())
 }
 
 /// Returns the raw bytes of an argument.

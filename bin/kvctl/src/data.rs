@@ -1,6 +1,7 @@
 //! Commands that read and write keys.
 
 pub(crate) mod atomic;
+mod collection;
 pub(crate) mod count;
 pub(crate) mod del;
 pub(crate) mod get;

@@ -6,7 +6,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fmt, io};
 
-use kvorum_client::{Client, Error, Keyspace, Level, Page, Row, Scan, ScanOptions, Version};
+use kvorum_client::{
+    Bytes, Client, Error, Keyspace, Level, Row, Scan, ScanOptions, TypedPage, TypedRow, ValueType,
+    Version,
+};
 use kvorum_dump::{Checkpoint, Expiry, OutputFormat, Record, Value, add_bom_if_ambiguous};
 
 use crate::keyspace::is_transient;
@@ -69,6 +72,16 @@ pub enum ExportError {
         /// The unfinished file.
         partial: Option<PathBuf>,
     },
+    /// A key holds a collection that the format cannot represent. An unfinished file is removed.
+    #[error("{format} cannot represent a {value_type}")]
+    Unrepresentable {
+        /// The first such key.
+        key: Bytes,
+        /// The type of its value.
+        value_type: ValueType,
+        /// The format. TSV holds no collections, and JSON Lines those of known types.
+        format: OutputFormat,
+    },
     /// A stop was requested.
     #[error("stopped before the end of the keyspace")]
     Stopped {
@@ -77,7 +90,7 @@ pub enum ExportError {
     },
 }
 
-/// Converts a scanned entry to a dump record. If the keyspace has a default TTL, values without an
+/// Converts a scanned string to a dump record. If the keyspace has a default TTL, values without an
 /// expiry are marked as permanent, so that an import does not apply that TTL to them.
 #[must_use]
 pub fn to_record(row: &Row, has_default_ttl: bool) -> Record {
@@ -126,7 +139,8 @@ impl Export {
     /// Runs the export to its end, and calls `progress` after each record.
     ///
     /// # Errors
-    /// If a page cannot be read or written, or a stop is requested.
+    /// If a page cannot be read or written, the format cannot represent a value, or a stop is
+    /// requested.
     pub async fn run(
         mut self,
         mut stop: StopSignal,
@@ -135,7 +149,7 @@ impl Export {
         let mut attempts = 1;
         while let Some(page) = self.next_page(attempts, &mut stop).await? {
             attempts = PAGE_ATTEMPTS;
-            let lines = self.encode(&page, &mut progress);
+            let lines = self.encode(&page, &mut progress).inspect_err(|_| self.sink.discard())?;
             let written = match &mut self.sink {
                 Sink::Stream(_) if lines.is_empty() => Ok(()),
                 Sink::Stream(stream) => tokio::select! {
@@ -155,7 +169,7 @@ impl Export {
         &mut self,
         attempts: u32,
         stop: &mut StopSignal,
-    ) -> Result<Option<Page>, ExportError> {
+    ) -> Result<Option<TypedPage>, ExportError> {
         let mut attempt = 1;
         loop {
             let result = tokio::select! {
@@ -180,12 +194,22 @@ impl Export {
         }
     }
 
-    fn encode(&mut self, page: &Page, progress: &mut impl FnMut(Totals)) -> Vec<u8> {
+    fn encode(
+        &mut self,
+        page: &TypedPage,
+        progress: &mut impl FnMut(Totals),
+    ) -> Result<Vec<u8>, ExportError> {
         let is_first = self.summary.totals.records == 0;
         let mut lines = Vec::new();
-        for row in page.rows.iter().filter(|row| !row.versions.is_empty()) {
-            let record = to_record(row, self.keyspace.ttl.is_some());
+        let rows = page.rows.iter().filter(|it| !it.row.versions.is_empty());
+        for &TypedRow { ref row, value_type, .. } in rows {
+            let mut record = to_record(row, self.keyspace.ttl.is_some());
+            record.values.iter_mut().for_each(|value| value.tag = value_type.tag());
             let loss = self.format.write(&record, &mut lines);
+            if loss.record {
+                let (key, format) = (record.key, self.format);
+                return Err(ExportError::Unrepresentable { key, value_type, format });
+            }
             self.summary.expiries_lost += u64::from(loss.expiry);
             self.summary.siblings_lost += u64::from(loss.siblings);
             self.summary.totals.count(record.size());
@@ -194,7 +218,7 @@ impl Export {
         if is_first {
             add_bom_if_ambiguous(&mut lines);
         }
-        lines
+        Ok(lines)
     }
 
     /// Stores any unsaved progress, and returns the file to resume.

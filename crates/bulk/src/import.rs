@@ -2,8 +2,10 @@
 
 mod input;
 mod pipeline;
+pub(crate) mod redis;
 mod store;
 mod window;
+mod writes;
 
 use std::time::Duration;
 

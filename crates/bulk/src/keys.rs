@@ -30,7 +30,7 @@ pub async fn count_keys(client: &Client, scan: ScanOptions) -> Result<u64, Error
     let mut scan = client.scan(scan.keys_only());
     let mut count = 0;
     while let Some(page) = next_page(&mut scan).await? {
-        count += page.rows.iter().filter(|row| !row.versions.is_empty()).count() as u64;
+        count += page.rows.iter().filter(|it| !it.row.versions.is_empty()).count() as u64;
     }
     Ok(count)
 }
@@ -75,7 +75,8 @@ impl Deletes {
     ) -> Result<(), Failed> {
         let mut scan = client.scan(scan.keys_only());
         while let Some(page) = next_page(&mut scan).await.map_err(|error| (None, error))? {
-            for row in page.rows.into_iter().filter(|row| !row.versions.is_empty()) {
+            let rows = page.rows.into_iter().map(|it| it.row);
+            for row in rows.filter(|row| !row.versions.is_empty()) {
                 if self.in_flight.len() >= MAX_IN_FLIGHT {
                     self.finish_one().await?;
                 }

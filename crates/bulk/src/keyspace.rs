@@ -2,20 +2,54 @@
 
 use std::time::{Duration, Instant};
 
-use kvorum_client::{Client, Error, Keyspace};
+use kvorum_client::{Client, Error, Keyspace, KeyspaceDescription, NewKeyspace};
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// The number of databases of the Redis port, and the size limit that it gives their keyspaces.
+const DATABASES: u8 = 16;
+const DATABASE_PAIR_BYTES: u32 = 1 << 20;
 
 /// Returns the settings of the client's keyspace, or `None` if it does not exist.
 ///
 /// # Errors
 /// If no node responds within the client's timeout, retries included.
 pub async fn find_keyspace(client: &Client) -> Result<Option<Keyspace>, Error> {
+    Ok(describe(client).await?.map(|it| it.keyspace))
+}
+
+/// Whether the Redis port serves the keyspace with this name: `db0` to `db15`.
+#[must_use]
+pub fn is_database(keyspace: &str) -> bool {
+    (0..DATABASES).any(|number| keyspace == format!("db{number}"))
+}
+
+/// Like [`find_keyspace`], with the size limit. A missing [database](is_database) is created as the
+/// Redis port would create it: `strong`, with a limit of 1 MiB.
+///
+/// # Errors
+/// As [`find_keyspace`] and [`Client::create_keyspace`].
+pub async fn find_or_create_database(
+    client: &Client,
+) -> Result<Option<KeyspaceDescription>, Error> {
+    let name = client.keyspace_name();
+    match describe(client).await? {
+        None if is_database(name) => {
+            let new = NewKeyspace::new(name).mode("strong").max_pair_bytes(DATABASE_PAIR_BYTES);
+            client.create_and_describe_keyspace(&new).await.map(Some)
+        }
+        found => Ok(found),
+    }
+}
+
+async fn describe(client: &Client) -> Result<Option<KeyspaceDescription>, Error> {
     let start = Instant::now();
     loop {
-        match client.keyspaces().await {
+        match client.describe_keyspaces().await {
             Ok(all) => {
-                return Ok(all.keyspaces.into_iter().find(|it| it.name == client.keyspace_name()));
+                return Ok(all
+                    .keyspaces
+                    .into_iter()
+                    .find(|it| it.keyspace.name == client.keyspace_name()));
             }
             Err(error)
                 if is_transient(&error)

@@ -1,7 +1,7 @@
 //! Slows a bulk operation down to its user's rate limit. The timeout does not apply to that wait:
 //! the cluster is working, and has said when to continue.
 
-use kvorum_client::{Error, Page, Scan};
+use kvorum_client::{Error, Scan, TypedPage};
 
 /// Waits if `result` is a rejection because of the rate limit, and returns whether it was.
 pub(crate) async fn waited_out<T>(result: &Result<T, Error>) -> bool {
@@ -11,9 +11,9 @@ pub(crate) async fn waited_out<T>(result: &Result<T, Error>) -> bool {
 }
 
 /// Fetches the next page of a scan, as soon as the rate limit allows it.
-pub(crate) async fn next_page(scan: &mut Scan) -> Result<Option<Page>, Error> {
+pub(crate) async fn next_page(scan: &mut Scan) -> Result<Option<TypedPage>, Error> {
     loop {
-        let page = scan.next_page().await;
+        let page = scan.next_typed_page().await;
         if !waited_out(&page).await {
             return page;
         }

@@ -111,7 +111,7 @@ impl Client {
         self.core.routes.dialer.cluster.id()
     }
 
-    /// Reads a key.
+    /// Reads a key. For a Redis collection this returns its encoding; see [`Client::get_typed`].
     ///
     /// # Errors
     /// Any error except [`Error::Indeterminate`].
@@ -128,8 +128,15 @@ impl Client {
         key: impl Into<Bytes>,
         options: &GetOptions,
     ) -> Result<Got, Error> {
+        self.read(key.into(), options).await.map(Got::from)
+    }
+
+    pub(crate) async fn read(
+        &self,
+        key: Bytes,
+        options: &GetOptions,
+    ) -> Result<v1::GetResponse, Error> {
         let timeout = self.timeout_of(options.timeout)?;
-        let key = key.into();
         let get = v1::GetRequest {
             keyspace: self.keyspace(),
             key: key.clone(),
@@ -139,7 +146,7 @@ impl Client {
             asked_ms: None,
         };
         match perform(&self.core, Target::Key(&key), Operation::Get(get), timeout).await? {
-            Answer::Get(get) => Ok(get.into()),
+            Answer::Get(get) => Ok(get),
             _ => unreachable!("{RESPONSE_MATCHES}"),
         }
     }

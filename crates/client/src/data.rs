@@ -5,3 +5,4 @@ pub(crate) mod level;
 pub(crate) mod options;
 pub(crate) mod result;
 pub(crate) mod scan;
+pub(crate) mod typed;

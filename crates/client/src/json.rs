@@ -32,5 +32,7 @@ mod security;
 mod strong;
 
 pub use gc::why_with_gc;
-pub use keys::{decode_context, delete, encode_context, get, key, put, row, trace, why};
+pub use keys::{
+    decode_context, delete, encode_context, get, get_as, key, put, row, row_as, trace, why,
+};
 pub use strong::{compare_and_set, increment, with_key};

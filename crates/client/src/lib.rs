@@ -49,6 +49,7 @@ pub use data::consistency::Consistency;
 pub use data::options::{DeleteOptions, GetOptions, PutOptions, ScanOptions};
 pub use data::result::{Got, Replicas, Timestamp, Version, Written};
 pub use data::scan::{Cursor, Page, Row, Scan, UnknownCursor};
+pub use data::typed::{TypedGot, TypedPage, TypedRow, ValueType};
 pub use error::{Attempt, Cause, Error, Outcome};
 pub use kvorum_quorum::Level;
 pub use strong::atomic::{Compared, Expected, Incremented, UpdateOptions};

@@ -125,7 +125,7 @@ impl Header {
             }
             Layout::Object(names) => (object(names, cell)?.into(), Expiry::Unspecified),
         };
-        Ok(Record { key, values: vec![Value { bytes, expiry }] })
+        Ok(Record { key, values: vec![Value::new(bytes, expiry)] })
     }
 }
 

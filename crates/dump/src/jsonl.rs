@@ -1,7 +1,8 @@
 //! JSON Lines: one object per line. It can represent any bytes, expiry times and siblings.
-//! `jsonl/document.rs` splits arrays and multi-line objects, and `jsonl/loose.rs` parses objects
-//! that deviate from the export format.
+//! `jsonl/document.rs` splits arrays and multi-line objects, `jsonl/loose.rs` parses objects that
+//! deviate from the export format, and `jsonl/collection.rs` has the lines of Redis collections.
 
+pub(crate) mod collection;
 mod document;
 mod loose;
 mod text;
@@ -154,8 +155,11 @@ impl<R: BufRead + Send> Parser for JsonReader<R> {
 
 /// Returns the record, and a note about ignored fields.
 fn parse(text: &[u8]) -> Result<(Record, Option<String>), BadLine> {
-    check_json(text)?;
-    match serde_json::from_slice::<Object>(text) {
+    let strict = check_json(text).map(|()| serde_json::from_slice::<Object>(text));
+    if !matches!(strict, Ok(Ok(_))) && collection::is_collection(text) {
+        return Ok((collection::parse(text)?, None));
+    }
+    match strict? {
         // The value is missing or null, and only the loose parser can distinguish the two.
         Ok(Object { value: None, values: None, .. }) => loose::parse(text, ""),
         Ok(object) => Ok((pair(object)?, None)),
@@ -191,7 +195,7 @@ fn pair(object: Object) -> Result<Record, BadLine> {
             Some(None) => Expiry::Never,
             Some(Some(unix_ms)) => expiry::checked(unix_ms)?,
         };
-        Ok(crate::Value { bytes: bytes("value", value, encoding)?, expiry })
+        Ok(crate::Value::new(bytes("value", value, encoding)?, expiry))
     };
     Ok(Record { key, values: values.into_iter().map(value).collect::<Result<_, _>>()? })
 }
@@ -220,11 +224,7 @@ pub(crate) fn write(record: &Record, out: &mut Vec<u8>) -> Loss {
 
 impl Value {
     fn of(value: &crate::Value) -> Value {
-        let expires_at = match value.expiry {
-            Expiry::Unspecified => None,
-            Expiry::Never => Some(None),
-            Expiry::At(unix_ms) => Some(Some(unix_ms)),
-        };
+        let expires_at = expires_at(value.expiry);
         let (value, encoding) = text(&value.bytes);
         Value { value, encoding, expires_at }
     }
@@ -237,10 +237,19 @@ impl Encoding {
     }
 }
 
+/// The field for an expiry: missing, `null` or a time.
+fn expires_at(expiry: Expiry) -> Option<Option<u64>> {
+    match expiry {
+        Expiry::Unspecified => None,
+        Expiry::Never => Some(None),
+        Expiry::At(unix_ms) => Some(Some(unix_ms)),
+    }
+}
+
 /// Distinguishes an explicit `null` from a missing field.
-fn explicit_null<'de, D: Deserializer<'de>>(
+fn explicit_null<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     deserializer: D,
-) -> Result<Option<Option<u64>>, D::Error> {
+) -> Result<Option<Option<T>>, D::Error> {
     Deserialize::deserialize(deserializer).map(Some)
 }
 

@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod csv;
+mod elements;
 mod error;
 mod expiry;
 mod format;
@@ -19,6 +20,7 @@ mod testing;
 mod tsv;
 mod write;
 
+pub use elements::Elements;
 pub use error::Error;
 pub use format::{Format, OutputFormat};
 pub use kvorum_textfile::{Encoding, Position};

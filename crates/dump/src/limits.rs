@@ -7,6 +7,8 @@ use crate::BadLine;
 pub(crate) const MAX_DEPTH: usize = 127;
 /// Maximum number of fields and array elements in one JSON object, across all levels.
 const MAX_ELEMENTS: usize = 65_536;
+/// Maximum number of elements of a collection. Each takes at least a byte of the largest entry.
+pub(crate) const MAX_COLLECTION: usize = 1 << 20;
 /// Maximum number of siblings of one key; ten times the limit of a node.
 pub(crate) const MAX_VALUES: usize = 1000;
 /// Maximum number of cells in a CSV row; the column limit of a spreadsheet.

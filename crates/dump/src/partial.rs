@@ -170,6 +170,15 @@ impl PartialFile {
         File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
     }
 
+    /// Removes the file and its checkpoint, for a dump that cannot be completed.
+    ///
+    /// # Errors
+    /// If either cannot be removed.
+    pub fn discard(&mut self) -> io::Result<()> {
+        remove(&self.checkpoint_path())?;
+        remove(&self.path)
+    }
+
     /// Returns the checkpoint, if there is one and the file is at least as long as it records.
     fn read_checkpoint(&self) -> io::Result<Option<Checkpoint>> {
         let mut text = Vec::new();

@@ -1,6 +1,7 @@
 //! The contents of a dump, independent of its format.
 
 use bytes::Bytes;
+use kvorum_redis::Kind;
 
 /// A key and its values.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,8 +17,11 @@ pub struct Record {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Value {
-    /// The value.
+    /// The value, or the encoding of a collection.
     pub bytes: Bytes,
+    /// The stored number of its type: 0 for a string, else that of a Redis collection. A collection
+    /// has no siblings.
+    pub tag: u8,
     /// When it expires.
     pub expiry: Expiry,
 }
@@ -49,9 +53,21 @@ impl Record {
 }
 
 impl Value {
-    /// A value with its expiry.
+    /// A string with its expiry.
     #[must_use]
     pub fn new(bytes: Bytes, expiry: Expiry) -> Value {
-        Value { bytes, expiry }
+        Value::typed(Kind::String.tag(), bytes, expiry)
+    }
+
+    /// A value of the type with this tag.
+    #[must_use]
+    pub fn typed(tag: u8, bytes: Bytes, expiry: Expiry) -> Value {
+        Value { bytes, tag, expiry }
+    }
+
+    /// Whether the value is plain bytes, and not a collection.
+    #[must_use]
+    pub fn is_string(&self) -> bool {
+        self.tag == Kind::String.tag()
     }
 }

@@ -21,7 +21,7 @@ pub(crate) fn row(key: &[u8], values: &[(&[u8], Option<u64>)]) -> Record {
 
 pub(crate) fn pair(key: &[u8], value: &[u8], expiry: Expiry) -> Record {
     let bytes = Bytes::copy_from_slice(value);
-    Record { key: Bytes::copy_from_slice(key), values: vec![Value { bytes, expiry }] }
+    Record { key: Bytes::copy_from_slice(key), values: vec![Value::new(bytes, expiry)] }
 }
 
 /// Reads all entries of a file.

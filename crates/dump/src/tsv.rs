@@ -82,7 +82,7 @@ pub(crate) fn has_old_line_ends(head: &[u8]) -> bool {
 fn parse(line: &[u8], has_escapes: bool) -> Result<Record, BadLine> {
     let decode = if has_escapes { unescape } else { <[u8]>::to_vec };
     let (key, value) = split(line)?;
-    let value = Value { bytes: decode(value).into(), expiry: Expiry::Unspecified };
+    let value = Value::new(decode(value).into(), Expiry::Unspecified);
     Ok(Record { key: decode(key).into(), values: vec![value] })
 }
 
@@ -93,7 +93,11 @@ pub(crate) fn write(record: &Record, out: &mut Vec<u8>) -> Loss {
     out.push(b'\t');
     escape(&newest.bytes, out);
     out.push(b'\n');
-    Loss { expiry: matches!(newest.expiry, Expiry::At(_)), siblings: record.values.len() > 1 }
+    Loss {
+        expiry: matches!(newest.expiry, Expiry::At(_)),
+        siblings: record.values.len() > 1,
+        record: false,
+    }
 }
 
 fn split(line: &[u8]) -> Result<(&[u8], &[u8]), BadLine> {
@@ -257,7 +261,7 @@ mod tests {
     fn dropped_expiries_and_siblings_are_reported() {
         let mut line = Vec::new();
         let loss = write(&row(b"k", &[(b"new", Some(1)), (b"old", None)]), &mut line);
-        assert_eq!(loss, Loss { expiry: true, siblings: true });
+        assert_eq!(loss, Loss { expiry: true, siblings: true, record: false });
         assert_eq!(line, b"k\tnew\n");
         line.clear();
         write(&row(b"k", &[]), &mut line);

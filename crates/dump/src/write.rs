@@ -2,7 +2,7 @@
 
 use kvorum_textfile::{MARK, needs_mark};
 
-use crate::{OutputFormat, Record, jsonl, tsv};
+use crate::{OutputFormat, Record, Value, jsonl, tsv};
 
 /// The parts of a record that a format could not represent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -12,11 +12,18 @@ pub struct Loss {
     pub expiry: bool,
     /// All values but the newest were dropped.
     pub siblings: bool,
+    /// Nothing was written, because the value is a collection: TSV holds none, and JSON Lines only
+    /// those that [`Elements`](crate::Elements) can decode.
+    pub record: bool,
 }
 
 impl OutputFormat {
     /// Appends the record's line to `out`, or nothing if it has no values.
     pub fn write(self, record: &Record, out: &mut Vec<u8>) -> Loss {
+        if !record.values.iter().all(Value::is_string) {
+            let is_written = self == OutputFormat::Jsonl && jsonl::collection::write(record, out);
+            return Loss { record: !is_written, ..Loss::default() };
+        }
         match self {
             OutputFormat::Tsv => tsv::write(record, out),
             OutputFormat::Jsonl => jsonl::write(record, out),

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use kvorum_bulk::{BadRedisUrl, RedisUrl};
 use kvorum_cli::duration;
 use kvorum_client::{Bytes, Consistency, Level};
 use kvorum_dump::{Encoding, Format, OutputFormat};
@@ -147,7 +148,7 @@ impl QuorumArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ImportArgs {
-    /// File to import; - reads standard input
+    /// File to import, - for standard input, or redis://HOST:PORT/DB for a running Redis
     pub(crate) file: PathBuf,
     /// Write consistency level for each entry
     #[arg(short, long = "write-level", value_name = "LEVEL")]
@@ -181,6 +182,23 @@ pub(crate) struct ImportArgs {
         value_parser = clap::value_parser!(u64).range(1..)
     )]
     pub(crate) from_line: u64,
+    /// rediss://: trust the certificates in this PEM file [default: the system's]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) source_tls_ca: Option<PathBuf>,
+    /// rediss://: present this client certificate
+    #[arg(long, value_name = "FILE")]
+    pub(crate) source_tls_cert: Option<PathBuf>,
+    /// rediss://: private key of --source-tls-cert, if it is not in the same file
+    #[arg(long, value_name = "FILE", requires = "source_tls_cert")]
+    pub(crate) source_tls_key: Option<PathBuf>,
+}
+
+impl ImportArgs {
+    /// The source, if it is meant as a Redis URL and not as a file.
+    pub(crate) fn redis_url(&self) -> Option<Result<RedisUrl, BadRedisUrl>> {
+        let text = self.file.to_string_lossy();
+        RedisUrl::is_meant(&text).then(|| text.parse())
+    }
 }
 
 #[derive(Debug, clap::Args)]

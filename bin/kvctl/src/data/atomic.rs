@@ -66,6 +66,9 @@ pub(crate) fn failure(action: &str, error: &Error) -> Failure {
 
 fn found(compared: &Compared) -> String {
     match &compared.current {
+        Some(_) if !compared.current_type.is_string() => {
+            format!("its value is a {} (version {})", compared.current_type, compared.version)
+        }
         Some(value) => format!("its value is {} (version {})", quoted(value), compared.version),
         None => "the key does not exist".to_owned(),
     }

@@ -1,11 +1,12 @@
 //! `kvctl get`: reads one or more keys, sequentially.
 
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{Bytes, GetOptions, Got, json};
-use kvorum_dump::{Expiry, OutputFormat, Record, Value};
+use kvorum_client::{Bytes, GetOptions, Got, TypedGot, json};
+use kvorum_dump::{Elements, Expiry, OutputFormat, Record, Value};
 
 use crate::KVCTL;
 use crate::args::{self, GetArgs};
+use crate::data::collection;
 use crate::data::several::MissingKeys;
 use crate::output::terminal::print_data;
 use crate::output::{note_fallback, print, print_json, quoted, unix_ms};
@@ -55,8 +56,9 @@ async fn one(
     style: Style,
     show_context: bool,
 ) -> Result<(), Failure> {
-    let got = target.client.get_with(key.clone(), options).await;
-    let got = got.map_err(|error| Failure::of(&key_action("read", &key), &error).offering("-r"))?;
+    let got = target.client.get_typed(key.clone(), options).await;
+    let TypedGot { got, value_type, .. } =
+        got.map_err(|error| Failure::of(&key_action("read", &key), &error).offering("-r"))?;
     if show_context {
         let none = || {
             format!("cannot show the context of {}: the node has none yet; try again", quoted(&key))
@@ -64,6 +66,17 @@ async fn one(
         let context = json::encode_context(&got.context)
             .ok_or_else(|| Failure::new(Exit::Unavailable, none()))?;
         return print(format!("{context}\n").as_bytes());
+    }
+    if let Some(elements) = collection::elements(&key, value_type, &got.versions)? {
+        if target.wants_json() {
+            return print_json(&json::get_as(&key, &got, &elements, unix_ms()));
+        }
+        let message = format!(
+            "--raw prints only strings, but {} is a {value_type}; omit it, or use -o json",
+            quoted(&key)
+        );
+        let text = shown_collection(&key, &elements, style);
+        return print_data(&text.ok_or_else(|| Failure::new(Exit::Refused, message))?);
     }
     let found = !got.versions.is_empty();
     if target.wants_json() {
@@ -91,6 +104,16 @@ async fn one(
         format!(" in keyspace `{}`", target.keyspace)
     };
     Err(Failure::new(Exit::Nothing, format!("there is no key {}{keyspace}", quoted(&key))))
+}
+
+fn shown_collection(key: &[u8], elements: &Elements, style: Style) -> Option<Vec<u8>> {
+    let mut text = Vec::new();
+    match style {
+        Style::Raw => return None,
+        Style::Values => text = format!("{elements}\n").into(),
+        Style::Pairs => collection::write_pair(key, elements, &mut text),
+    }
+    Some(text)
 }
 
 fn shown(key: &Bytes, got: &Got, style: Style) -> Vec<u8> {

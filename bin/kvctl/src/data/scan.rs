@@ -1,13 +1,14 @@
-//! `kvctl scan`: streams keys and values page by page. Text output is the TSV of `export`; JSON
-//! output is one document.
+//! `kvctl scan`: streams keys and values page by page. Text output is the TSV of `export`, except
+//! for collections; JSON output is one document.
 
 use kvorum_bulk::to_record;
 use kvorum_cli::Failure;
-use kvorum_client::{Page, Replicas, Row, Scan, ScanOptions, json};
-use kvorum_dump::{OutputFormat, add_bom_if_ambiguous, write_tsv_key};
+use kvorum_client::{Replicas, Row, Scan, ScanOptions, TypedPage, TypedRow, json};
+use kvorum_dump::{Elements, OutputFormat, add_bom_if_ambiguous, write_tsv_key};
 
 use crate::KVCTL;
 use crate::args::{self, ScanArgs};
+use crate::data::collection;
 use crate::output::terminal::{print_data, print_json_text};
 use crate::output::{number_of_keys, print, unix_ms};
 use crate::target::Target;
@@ -20,6 +21,8 @@ struct ScanOutput {
     rows: u64,
     /// Number of keys whose older siblings the text output omits.
     siblings_hidden: u64,
+    /// Number of collections in the text output.
+    collections: u64,
     /// Replica counts of the page with the fewest responses.
     replicas: Option<Replicas>,
 }
@@ -37,7 +40,7 @@ pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> 
     print(printer.header())?;
     while let Some(current) = page {
         let is_first = printer.rows == 0;
-        let mut rows = printer.page(&current);
+        let mut rows = printer.page(&current)?;
         // As in `export`: keep a first key that resembles a byte-order mark or magic number from
         // being misread on import.
         if is_first && !printer.json && !printer.keys_only {
@@ -57,11 +60,18 @@ pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> 
             number_of_keys(printer.siblings_hidden)
         ));
     }
+    if printer.collections > 0 {
+        KVCTL.complain(&format!(
+            "note: import would read the collections above ({}) as strings; to copy them, use \
+             export --format jsonl",
+            number_of_keys(printer.collections)
+        ));
+    }
     Ok(())
 }
 
-async fn next_page(scan: &mut Scan, printer: &ScanOutput) -> Result<Option<Page>, Failure> {
-    let page = scan.next_page().await;
+async fn next_page(scan: &mut Scan, printer: &ScanOutput) -> Result<Option<TypedPage>, Failure> {
+    let page = scan.next_typed_page().await;
     page.map_err(|error| {
         let what = match printer.rows {
             0 => "scan the keys".to_owned(),
@@ -73,7 +83,7 @@ async fn next_page(scan: &mut Scan, printer: &ScanOutput) -> Result<Option<Page>
 
 impl ScanOutput {
     fn new(json: bool, keys_only: bool) -> ScanOutput {
-        ScanOutput { json, keys_only, rows: 0, siblings_hidden: 0, replicas: None }
+        ScanOutput { json, keys_only, rows: 0, siblings_hidden: 0, collections: 0, replicas: None }
     }
 
     /// Returns the output that precedes the first page.
@@ -81,13 +91,20 @@ impl ScanOutput {
         if self.json { br#"{"rows":["# } else { b"" }
     }
 
-    fn page(&mut self, page: &Page) -> Vec<u8> {
+    fn page(&mut self, page: &TypedPage) -> Result<Vec<u8>, Failure> {
         let mut out = Vec::new();
-        for row in page.rows.iter().filter(|row| !row.versions.is_empty()) {
-            match (self.json, self.keys_only) {
-                (true, _) => self.json_row(row, &mut out),
-                (false, true) => write_tsv_key(&row.key, &mut out),
-                (false, false) => {
+        let rows = page.rows.iter().filter(|it| !it.row.versions.is_empty());
+        for TypedRow { row, value_type, .. } in rows {
+            let values = if self.keys_only { &[][..] } else { &row.versions };
+            match (self.json, self.keys_only, collection::elements(&row.key, *value_type, values)?)
+            {
+                (true, _, elements) => self.json_row(row, elements.as_ref(), &mut out),
+                (false, true, _) => write_tsv_key(&row.key, &mut out),
+                (false, false, Some(elements)) => {
+                    collection::write_pair(&row.key, &elements, &mut out);
+                    self.collections += 1;
+                }
+                (false, false, None) => {
                     self.siblings_hidden += u64::from(
                         OutputFormat::Tsv.write(&to_record(row, false), &mut out).siblings,
                     );
@@ -99,13 +116,15 @@ impl ScanOutput {
         let weakest = self.replicas.filter(|earlier| counts(earlier) <= counts(&page.replicas));
         let sloppy = page.replicas.sloppy || self.replicas.is_some_and(|earlier| earlier.sloppy);
         self.replicas = Some(Replicas { sloppy, ..weakest.unwrap_or(page.replicas) });
-        out
+        Ok(out)
     }
 
-    fn json_row(&self, row: &Row, out: &mut Vec<u8>) {
+    fn json_row(&self, row: &Row, elements: Option<&Elements>, out: &mut Vec<u8>) {
         out.extend_from_slice(if self.rows > 0 { b",\n" } else { b"\n" });
         let written = if self.keys_only {
             serde_json::to_writer(out, &json::key(&row.key))
+        } else if let Some(elements) = elements {
+            serde_json::to_writer(out, &json::row_as(row, elements, unix_ms()))
         } else {
             serde_json::to_writer(out, &json::row(row, unix_ms()))
         };
@@ -126,7 +145,7 @@ impl ScanOutput {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_client::{Bytes, Timestamp, Version};
+    use kvorum_client::{Bytes, Page, Timestamp, Version};
 
     use super::*;
 
@@ -150,7 +169,7 @@ mod tests {
 
     fn printer(mut printer: ScanOutput, pages: &[Page]) -> (Vec<u8>, ScanOutput) {
         let mut out = printer.header().to_vec();
-        pages.iter().for_each(|page| out.extend(printer.page(page)));
+        pages.iter().for_each(|page| out.extend(printer.page(&page.clone().into()).unwrap()));
         out.extend(printer.end());
         (out, printer)
     }

@@ -11,7 +11,7 @@ use super::interrupt;
 use super::progress::{Progress, print_summary};
 use crate::args::ExportArgs;
 use crate::output::terminal::Screen;
-use crate::output::{amended, number_of_keys};
+use crate::output::{amended, number_of_keys, quoted};
 use crate::target::Target;
 
 #[derive(Debug, Serialize)]
@@ -111,6 +111,15 @@ fn failure(target: &Target, name: &str, error: ExportError) -> Failure {
                     path.display()
                 )
             })
+        }
+        ExportError::Unrepresentable { key, value_type, format } => {
+            let why = match format {
+                OutputFormat::Tsv => "which tsv cannot represent; use --format jsonl",
+                _ => "which this kvctl cannot decode; use that of the nodes' version",
+            };
+            let key = quoted(&key);
+            let message = format!("cannot export to {name}: {key} is a {value_type}, {why}");
+            Failure::new(Exit::Refused, message)
         }
         ExportError::Stopped { partial: Some(path) } => {
             Failure::other(format!("stopped; {}", resume(&path)))

@@ -1,5 +1,6 @@
 //! `kvctl import`: opens the input, runs the import, and explains why it ended early.
 
+mod redis;
 mod report;
 
 use std::io;
@@ -16,6 +17,13 @@ use crate::target::Target;
 use report::Report;
 
 pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure> {
+    if let Some(url) = args.redis_url() {
+        let unusable = |error| Failure::new(Exit::Usage, format!("cannot import: {error}"));
+        return redis::run(target, url.map_err(unusable)?, &args).await;
+    }
+    if args.source_tls_ca.is_some() || args.source_tls_cert.is_some() {
+        return Err(redis::needless_tls());
+    }
     let mut stop = interrupt::on_signals();
     let file = Some(args.file.clone()).filter(|file| file != Path::new("-"));
     let name =
@@ -32,14 +40,19 @@ pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure
             return Err(Failure::other(message));
         }
     };
-    let mut options = ImportOptions::default();
-    options.level = args.write;
-    options.ttl = args.ttl.map_or(if args.no_ttl { Ttl::Never } else { Ttl::Auto }, Ttl::After);
+    let options = options(&args);
     let mut report = Report::new(&name, &reader, &keyspace, options.ttl);
     let result =
         import(&target.client, &keyspace, reader, &options, stop, |it| report.event(it)).await;
     report.progress.clear();
     report.finish(&result.map_err(|error| failure(&name, error))?, target.wants_json())
+}
+
+fn options(args: &ImportArgs) -> ImportOptions {
+    let mut options = ImportOptions::default();
+    options.level = args.write;
+    options.ttl = args.ttl.map_or(if args.no_ttl { Ttl::Never } else { Ttl::Auto }, Ttl::After);
+    options
 }
 
 /// Opens the file, or standard input, on another thread, because a pipe may block.

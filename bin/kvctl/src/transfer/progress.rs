@@ -33,9 +33,9 @@ impl Progress {
         Progress { line, started: Instant::now() }
     }
 
-    /// Sets the total number of input bytes read so far.
-    pub(crate) fn read(&self, bytes: u64) {
-        self.line.reached(bytes);
+    /// Sets the amount of input read so far, in the unit of its length.
+    pub(crate) fn read(&self, position: u64) {
+        self.line.reached(position);
     }
 
     /// Updates the displayed totals on every 256th record.

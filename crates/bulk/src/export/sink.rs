@@ -96,6 +96,14 @@ impl Sink {
         Some(partial.path())
     }
 
+    /// Removes an unfinished file that resuming could not complete.
+    pub(super) fn discard(&mut self) {
+        if let Sink::File { partial, .. } = self {
+            // If this fails, the next export replaces the file.
+            let _ = partial.discard();
+        }
+    }
+
     pub(super) fn finish(self) -> io::Result<()> {
         match self {
             Sink::Stream(mut stream) => stream.flush(),

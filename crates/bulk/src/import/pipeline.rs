@@ -1,21 +1,14 @@
 //! Keeps many writes in flight, and tracks the line from which an import can resume.
 
-use std::collections::{BTreeMap, HashSet};
-use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::collections::BTreeMap;
 
 use kvorum_client::{Bytes, Client, Error, Keyspace};
 use kvorum_dump::{Entry, Expiry, Reader, Record};
-use tokio::task::JoinSet;
 
-use super::store::Store;
-use super::window::Window;
+use super::store::unix_ms;
+use super::writes::{Done, Writes};
 use super::{ImportError, ImportEvent, ImportOptions, ImportSummary, Ttl, input};
 use crate::StopSignal;
-
-/// Limits on the records in flight, and on the size of their keys and values.
-const MAX_IN_FLIGHT: usize = 256;
-const MAX_BYTES_IN_FLIGHT: usize = 8 * 1024 * 1024;
 
 /// Writes the records of a dump to the client's keyspace, whose settings are `keyspace`.
 ///
@@ -34,26 +27,16 @@ pub async fn import(
     stop: StopSignal,
     on_event: impl FnMut(ImportEvent<'_>),
 ) -> Result<ImportSummary, ImportError> {
-    let store = Store {
-        client: client.clone(),
-        level: options.level,
-        is_causal: keyspace.mode == "causal",
-        ttl: match options.ttl {
-            Ttl::Auto if reader.has_expiries() => Ttl::Never,
-            ttl => ttl,
-        },
-        keyspace_ttl: keyspace.ttl,
-        window: Arc::new(Window::new(MAX_IN_FLIGHT)),
+    let ttl = match options.ttl {
+        Ttl::Auto if reader.has_expiries() => Ttl::Never,
+        ttl => ttl,
     };
     let mut pipeline = Pipeline {
-        store,
         stop,
         stop_requests: 0,
         on_event,
         summary: ImportSummary::default(),
-        writes: JoinSet::new(),
-        keys: HashSet::new(),
-        bytes: 0,
+        writes: Writes::new(client, keyspace, options.level, ttl),
         lines: BTreeMap::new(),
         next_line: reader.start_line(),
         failed: None,
@@ -78,24 +61,14 @@ pub async fn import(
     pipeline.finish(read_error)
 }
 
-/// The result of one write.
-struct Done {
-    line: u64,
-    key: Bytes,
-    size: usize,
-    result: Result<(), Error>,
-}
-
 struct Pipeline<F> {
-    store: Store,
     stop: StopSignal,
     stop_requests: u32,
     on_event: F,
     summary: ImportSummary,
-    writes: JoinSet<Done>,
-    /// The keys of these writes, their size, and their number on each line.
-    keys: HashSet<Bytes>,
-    bytes: usize,
+    /// Labelled with their lines.
+    writes: Writes<u64>,
+    /// The number of these writes on each line.
     lines: BTreeMap<u64, usize>,
     /// All earlier lines have been started or skipped.
     next_line: u64,
@@ -127,16 +100,10 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
 
     /// Starts to write the values of a record that have not expired.
     async fn accept(&mut self, line: u64, mut record: Record) {
-        if !self.store.is_causal && record.values.len() > 1 {
-            let reason = format!(
-                "the key has {} siblings, but `{}` is not a causal keyspace",
-                record.values.len(),
-                self.store.client.keyspace_name()
-            );
+        if let Some(reason) = self.writes.store.objection(&record) {
             return self.bad_line(line, &reason);
         }
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
+        let now_ms = unix_ms();
         record.values.retain(|value| !matches!(value.expiry, Expiry::At(at) if at <= now_ms));
         if record.values.is_empty() {
             self.summary.expired += 1;
@@ -154,42 +121,26 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
 
     /// Starts a write as soon as there is capacity and none of the same key is in flight.
     async fn start_write(&mut self, line: u64, record: Record, now_ms: u64) {
-        let size = record.size();
-        while self.writes.len() >= MAX_IN_FLIGHT
-            || (self.bytes + size > MAX_BYTES_IN_FLIGHT && !self.writes.is_empty())
-            || self.keys.contains(&record.key)
-        {
+        while !self.writes.can_start(&record) {
             self.settle_one().await;
             if self.is_finished() {
                 return;
             }
         }
-        self.bytes += size;
-        self.keys.insert(record.key.clone());
         *self.lines.entry(line).or_default() += 1;
-        let store = self.store.clone();
-        self.writes.spawn(async move {
-            let result = store.store(&record, now_ms).await;
-            Done { line, key: record.key, size, result }
-        });
+        self.writes.start(line, record, now_ms);
     }
 
     /// Waits for one write. Returns false if none is in flight, or after a second stop request.
     async fn settle_one(&mut self) -> bool {
         let done = tokio::select! {
-            done = self.writes.join_next() => done,
+            done = self.writes.next() => done,
             () = self.stop.requested() => {
                 self.stop_requests += 1;
                 return self.stop_requests < 2;
             }
         };
-        let Done { line, key, size, result } = match done {
-            Some(Ok(done)) => done,
-            Some(Err(error)) => std::panic::resume_unwind(error.into_panic()),
-            None => return false,
-        };
-        self.bytes -= size;
-        self.keys.remove(&key);
+        let Some(Done { label: line, key, size, result }) = done else { return false };
         if let Some(count) = self.lines.get_mut(&line) {
             *count -= 1;
             if *count == 0 {

@@ -5,9 +5,9 @@
 //! missing values are written, each as an idempotent copy ([`PutOptions::copy`]).
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use kvorum_client::{Client, Error, GetOptions, Level, PutOptions, Version};
+use kvorum_client::{Client, Error, GetOptions, Level, PutOptions, ValueType, Version};
 use kvorum_dump::{Expiry, Record, Value};
 
 use super::Ttl;
@@ -24,6 +24,7 @@ pub(super) struct Store {
     pub(super) client: Client,
     pub(super) level: Option<Level>,
     pub(super) is_causal: bool,
+    pub(super) is_strong: bool,
     /// TTL of values that have no expiry in the dump.
     pub(super) ttl: Ttl,
     pub(super) keyspace_ttl: Option<Duration>,
@@ -32,6 +33,20 @@ pub(super) struct Store {
 }
 
 impl Store {
+    /// Explains why the keyspace cannot hold a record, if that is so.
+    pub(super) fn objection(&self, record: &Record) -> Option<String> {
+        let keyspace = self.client.keyspace_name();
+        if !self.is_causal && record.values.len() > 1 {
+            let count = record.values.len();
+            return Some(format!(
+                "the key has {count} siblings, but `{keyspace}` is not a causal keyspace"
+            ));
+        }
+        let collection = record.values.iter().find(|it| !self.is_strong && !it.is_string())?;
+        let value_type = ValueType::from_tag(collection.tag);
+        Some(format!("the value is a {value_type}, but `{keyspace}` is not a strong keyspace"))
+    }
+
     /// Writes a record, retrying within the timeout with exponential backoff, so that a struggling
     /// cluster gets fewer writes rather than more. The client's own retry budget is too small for
     /// this many writes in flight. Time spent waiting for the window or for the user's rate limit
@@ -81,7 +96,8 @@ impl Store {
             (_, Ttl::After(ttl)) => options.ttl(ttl),
             (_, Ttl::Auto) => options,
         };
-        self.client.put_with(record.key.clone(), value.bytes.clone(), &options).await.map(drop)
+        let (key, value_type) = (record.key.clone(), ValueType::from_tag(value.tag));
+        self.client.put_typed(key, value_type, value.bytes.clone(), &options).await.map(drop)
     }
 
     /// Writes the values that the key does not have yet.
@@ -116,6 +132,12 @@ impl Store {
             (_, Ttl::Auto) => self.keyspace_ttl.map(after),
         }
     }
+}
+
+/// The wall clock, in milliseconds since the Unix epoch.
+pub(super) fn unix_ms() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Returns the values that are not in `held`, each with its index among equal values, in write

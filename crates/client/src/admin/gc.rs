@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use kvorum_wire::v1;
 
-use crate::{RedisStatus, Status, Why, WhyBallot};
+use crate::{RedisStatus, Status, ValueType, Why, WhyBallot};
 
 /// A [`Status`] with the state of garbage collection and of the Redis port.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +29,8 @@ pub struct WhyWithGc {
     pub purge_waits_for: Vec<GcWait>,
     /// In a `strong` keyspace: the ballot of each replica that has a record, by its name.
     pub ballots: BTreeMap<String, WhyBallot>,
+    /// The type of the value on each replica that holds a collection, by its name.
+    pub value_types: BTreeMap<String, ValueType>,
 }
 
 /// Garbage collection as the responding node sees it.
@@ -77,7 +79,10 @@ impl From<v1::WhyResponse> for WhyWithGc {
         let purge_waits_for = waits(core::mem::take(&mut response.purge_waits_for));
         let ballot = |it: &v1::WhyReplica| Some((it.name.clone(), it.ballot?.into()));
         let ballots = response.replicas.iter().filter_map(ballot).collect();
-        Self { why: response.into(), purge_waits_for, ballots }
+        let typed = |it: &v1::WhyReplica| (it.name.clone(), ValueType::from_wire(it.value_type));
+        let value_types =
+            response.replicas.iter().map(typed).filter(|(_, it)| !it.is_string()).collect();
+        Self { why: response.into(), purge_waits_for, ballots, value_types }
     }
 }
 

@@ -10,7 +10,7 @@ use kvorum_wire::v1;
 use crate::convert::timeout_ms;
 use crate::data::level;
 use crate::routing::route::Target;
-use crate::{Client, Error, Replicas, ScanOptions, Version};
+use crate::{Client, Error, Replicas, ScanOptions, TypedPage, Version};
 
 /// A scan in progress, created by [`Client::scan`]. Keys are returned partition by partition, in
 /// key order within each. A scan is not a snapshot: concurrent writes may or may not be seen.
@@ -76,6 +76,18 @@ impl Scan {
     /// # Errors
     /// Any error except [`Error::Indeterminate`], as for a get.
     pub async fn next_page(&mut self) -> Result<Option<Page>, Error> {
+        Ok(self.advance().await?.map(Page::from))
+    }
+
+    /// Like [`Scan::next_page`], with the type of each value.
+    ///
+    /// # Errors
+    /// As [`Scan::next_page`].
+    pub async fn next_typed_page(&mut self) -> Result<Option<TypedPage>, Error> {
+        Ok(self.advance().await?.map(TypedPage::from))
+    }
+
+    async fn advance(&mut self) -> Result<Option<v1::ScanResponse>, Error> {
         if self.complete || self.options.limit == Some(0) {
             return Ok(None);
         }
@@ -92,13 +104,13 @@ impl Scan {
             timeout_ms: timeout_ms(timeout),
             asked_ms: None,
         };
-        let page: Page = self.client.page(target, request, timeout).await?.into();
+        let page = self.client.page(target, request, timeout).await?;
         if let Some(limit) = &mut self.options.limit {
             *limit = limit.saturating_sub(page.rows.len() as u64);
         }
         self.complete = page.next.is_none();
-        if page.next.is_some() {
-            self.options.from.clone_from(&page.next);
+        if let Some(next) = &page.next {
+            self.options.from = Some(next.clone().into());
         }
         Ok(Some(page))
     }

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use serde::{Serialize, Serializer};
 
-use crate::{GcStatus, GcWait, RedisStatus, Status, StatusWithGc, WhyBallot, WhyWithGc};
+use crate::{GcStatus, GcWait, RedisStatus, Status, StatusWithGc, ValueType, WhyBallot, WhyWithGc};
 
 /// As [`why`](super::why), with the field `purge_waits_for`, and for a stored key of a `strong`
-/// keyspace `ballots`.
+/// keyspace `ballots`, and `types` if it is a collection.
 #[must_use]
 pub fn why_with_gc(key: &[u8], why: &WhyWithGc) -> impl Serialize {
     #[derive(Serialize)]
@@ -18,11 +18,14 @@ pub fn why_with_gc(key: &[u8], why: &WhyWithGc) -> impl Serialize {
         purge_waits_for: &'a [GcWait],
         #[serde(skip_serializing_if = "BTreeMap::is_empty")]
         ballots: &'a BTreeMap<String, WhyBallot>,
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        types: &'a BTreeMap<String, ValueType>,
     }
     Shape {
         why: super::why(key, &why.why),
         purge_waits_for: &why.purge_waits_for,
         ballots: &why.ballots,
+        types: &why.value_types,
     }
 }
 

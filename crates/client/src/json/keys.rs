@@ -16,8 +16,14 @@ use crate::{
 /// The result of a get. `now_ms`, in milliseconds since the Unix epoch, gives the remaining TTLs.
 #[must_use]
 pub fn get(key: &[u8], got: &Got, now_ms: u64) -> impl Serialize {
-    let version = got.versions.first().and_then(|it| strong_version(it.actor, it.timestamp));
-    keyed(key, Versioned { result: Read { got, now_ms }, version })
+    read(key, got, values(&got.versions, now_ms, Plain::of))
+}
+
+/// Like [`get`], with the fields of `content` in place of a value's `value` and `encoding`. This
+/// shows a collection as its elements. `content` must serialise as an object.
+#[must_use]
+pub fn get_as(key: &[u8], got: &Got, content: &impl Serialize, now_ms: u64) -> impl Serialize {
+    read(key, got, values(&got.versions, now_ms, |_| content))
 }
 
 /// The result of a put.
@@ -35,7 +41,13 @@ pub fn delete(key: &[u8], written: &Written, existed: Option<bool>) -> impl Seri
 /// An entry of a scan, with its values as in [`get`].
 #[must_use]
 pub fn row(row: &Row, now_ms: u64) -> impl Serialize {
-    keyed(&row.key, Values { values: values(&row.versions, now_ms) })
+    keyed(&row.key, Values { values: values(&row.versions, now_ms, Plain::of) })
+}
+
+/// An entry of a scan, with its value as in [`get_as`].
+#[must_use]
+pub fn row_as(row: &Row, content: &impl Serialize, now_ms: u64) -> impl Serialize {
+    keyed(&row.key, Values { values: values(&row.versions, now_ms, |_| content) })
 }
 
 /// An entry of a scan without its values.
@@ -87,20 +99,37 @@ struct Versioned<T> {
     version: Option<String>,
 }
 
-struct Read<'a> {
-    got: &'a Got,
-    now_ms: u64,
+#[derive(Serialize)]
+struct Read<C> {
+    found: bool,
+    values: Vec<Value<C>>,
+    context: Option<String>,
+    replicas: Replicas,
 }
 
 #[derive(Serialize)]
-struct Values<'a> {
-    values: Vec<Value<'a>>,
+struct Values<C> {
+    values: Vec<Value<C>>,
 }
 
+/// The content of a string.
 #[derive(Serialize)]
-struct Value<'a> {
+struct Plain<'a> {
     value: Cow<'a, str>,
     encoding: &'static str,
+}
+
+impl Plain<'_> {
+    fn of(version: &Version) -> Plain<'_> {
+        let (value, encoding) = text(&version.value);
+        Plain { value, encoding: encoding.unwrap_or("utf8") }
+    }
+}
+
+#[derive(Serialize)]
+struct Value<C> {
+    #[serde(flatten)]
+    content: C,
     actor: String,
     timestamp: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -140,13 +169,6 @@ impl Write {
         }
     }
 }
-
-shape!(Read<'_>, |it| {
-    found: !it.got.versions.is_empty(),
-    values: values(&it.got.versions, it.now_ms),
-    context: encode_context(&it.got.context),
-    replicas: it.got.replicas,
-});
 
 shape!(Replicas, |it| {
     wanted: it.wanted,
@@ -209,20 +231,27 @@ pub(super) fn keyed<T>(key: &[u8], result: T) -> Keyed<'_, T> {
     Keyed { key, key_encoding, result }
 }
 
-fn values(versions: &[Version], now_ms: u64) -> Vec<Value<'_>> {
+fn read<'a, C>(key: &'a [u8], got: &Got, values: Vec<Value<C>>) -> Keyed<'a, Versioned<Read<C>>> {
+    let version = got.versions.first().and_then(|it| strong_version(it.actor, it.timestamp));
+    let context = encode_context(&got.context);
+    let result = Read { found: !values.is_empty(), values, context, replicas: got.replicas };
+    keyed(key, Versioned { result, version })
+}
+
+fn values<'a, C>(
+    versions: &'a [Version],
+    now_ms: u64,
+    content: impl Fn(&'a Version) -> C,
+) -> Vec<Value<C>> {
     versions
         .iter()
-        .map(|version| {
-            let (value, encoding) = text(&version.value);
-            Value {
-                value,
-                encoding: encoding.unwrap_or("utf8"),
-                actor: actor(version.actor),
-                timestamp: version.timestamp.to_string(),
-                version: strong_version(version.actor, version.timestamp),
-                expires_at: version.expires_at_ms,
-                expires_in_ms: version.expires_at_ms.map(|at| at.saturating_sub(now_ms)),
-            }
+        .map(|version| Value {
+            content: content(version),
+            actor: actor(version.actor),
+            timestamp: version.timestamp.to_string(),
+            version: strong_version(version.actor, version.timestamp),
+            expires_at: version.expires_at_ms,
+            expires_in_ms: version.expires_at_ms.map(|at| at.saturating_sub(now_ms)),
         })
         .collect()
 }

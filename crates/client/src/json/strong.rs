@@ -1,10 +1,12 @@
 //! The shapes of results in `strong` keyspaces. Versions are decimal strings, because many JSON
 //! tools round numbers above 2^53.
 
-use serde::Serialize;
+use std::borrow::Cow;
+
+use serde::{Serialize, Serializer};
 
 use super::keys::{keyed, text};
-use crate::{Compared, Incremented, WhyBallot};
+use crate::{Compared, Incremented, Replicas, ValueType, WhyBallot};
 
 /// The result of a compare-and-set.
 #[must_use]
@@ -24,14 +26,38 @@ pub fn with_key(key: &[u8], result: impl Serialize) -> impl Serialize {
     keyed(key, result)
 }
 
-shape!(Compared, |it| {
-    applied: it.is_applied,
-    version: it.version.to_string(),
-    current: it.current.as_ref().map(|value| text(value).0),
-    encoding: it.current.as_ref().map(|value| text(value).1.unwrap_or("utf8")),
-    expires_at: it.expires_at_ms,
-    replicas: it.replicas,
-});
+impl Serialize for Compared {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct Shape<'a> {
+            applied: bool,
+            version: String,
+            #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+            value_type: Option<ValueType>,
+            current: Option<Cow<'a, str>>,
+            encoding: Option<&'static str>,
+            expires_at: Option<u64>,
+            replicas: Replicas,
+        }
+        let (current, encoding) = self.current.as_deref().map(text).unzip();
+        let shape = Shape {
+            applied: self.is_applied,
+            version: self.version.to_string(),
+            value_type: Some(self.current_type).filter(|it| !it.is_string()),
+            current,
+            encoding: encoding.map(|encoding| encoding.unwrap_or("utf8")),
+            expires_at: self.expires_at_ms,
+            replicas: self.replicas,
+        };
+        shape.serialize(serializer)
+    }
+}
+
+impl Serialize for ValueType {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
 
 shape!(Incremented, |it| {
     value: it.value,

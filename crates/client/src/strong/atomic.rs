@@ -13,7 +13,7 @@ use crate::client::{RESPONSE_MATCHES, new_attempt};
 use crate::data::options::Ttl;
 use crate::retry::perform::perform;
 use crate::routing::route::Target;
-use crate::{Client, Error, Replicas};
+use crate::{Client, Error, Replicas, ValueType};
 
 /// A node's message for an operation that it does not know.
 const UNKNOWN_OPERATION: &str = "the request has no operation";
@@ -52,6 +52,8 @@ pub struct Compared {
     /// If the comparison failed: the current value, unless the key does not exist. After a retry,
     /// it can be later than the value that was compared.
     pub current: Option<Bytes>,
+    /// The type of `current`. A collection never equals an expected value.
+    pub current_type: ValueType,
     /// The expiry time of that version in milliseconds since the Unix epoch, if it has one.
     pub expires_at_ms: Option<u64>,
     /// The replica counts of the request.
@@ -248,6 +250,7 @@ impl Client {
                 is_applied: compared.applied(),
                 version: compared.version,
                 current: compared.current,
+                current_type: ValueType::from_wire(compared.current_type),
                 expires_at_ms: compared.expires_at,
                 replicas: compared.replicas.map(Replicas::from).unwrap_or_default(),
             }),
@@ -255,7 +258,7 @@ impl Client {
         }
     }
 
-    async fn send_update(
+    pub(crate) async fn send_update(
         &self,
         key: &[u8],
         operation: Operation,

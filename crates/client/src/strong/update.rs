@@ -42,7 +42,8 @@ pub struct Updated {
 impl Client {
     /// Atomically replaces a key's value with a function of it. If another writer changes the key
     /// first, `change` is called again with the new value, after a random delay, so it should have
-    /// no side effects. An existing key keeps its expiry.
+    /// no side effects. An existing key keeps its expiry. The new value is a string, so do not use
+    /// this on a Redis collection.
     ///
     /// ```no_run
     /// # async fn example(client: kvorum_client::Client) -> Result<(), kvorum_client::Error> {

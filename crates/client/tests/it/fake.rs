@@ -260,7 +260,8 @@ pub(crate) fn done(operation: &Operation) -> Answer {
 }
 
 pub(crate) fn found(value: bytes::Bytes) -> v1::GetResponse {
-    let version = v1::Version { value, actor: 7, timestamp: 3 << 16 | 1, expires_at: Some(9) };
+    let version =
+        v1::Version { value, actor: 7, timestamp: 3 << 16 | 1, expires_at: Some(9), value_type: 0 };
     let replicas = v1::Replicas { wanted: 2, answered: 3, agreed: 1, sloppy: true };
     v1::GetResponse {
         versions: vec![version],

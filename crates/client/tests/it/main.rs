@@ -14,4 +14,5 @@ mod security;
 mod sessions;
 mod slow_accept;
 mod strong;
+mod typed;
 mod upgrade;

@@ -34,7 +34,13 @@ impl Register {
         let version = if self.value.is_some() { self.version } else { 0 };
         let Operation::CompareAndSet(request) = operation else {
             let expires_at = self.expires_at;
-            let found = |value| v1::Version { value, actor: 0, timestamp: version, expires_at };
+            let found = |value| v1::Version {
+                value,
+                actor: 0,
+                timestamp: version,
+                expires_at,
+                value_type: 0,
+            };
             let versions = self.value.clone().map(found).into_iter().collect();
             return Reply::Answer(Answer::Get(v1::GetResponse { versions, ..Default::default() }));
         };
@@ -47,6 +53,7 @@ impl Register {
             Condition::IfAbsent(_) => self.value.is_none(),
             Condition::IfValue(value) => self.value.as_ref() == Some(value),
             Condition::IfVersion(expected) => version == *expected,
+            Condition::Always(_) => true,
         };
         let mut response = v1::CompareAndSetResponse { version, ..Default::default() };
         if holds {

@@ -7,11 +7,12 @@ use super::table::{SETTINGS, Setting};
 
 const PREFIX: &str = "KVORUM_";
 /// Variables that are not settings of a node, but that a Kvorum program reads or sets.
-const OTHERS: [&str; 7] = [
+const OTHERS: [&str; 8] = [
     "KVORUM_CONFIG",
     "KVORUM_ENDPOINT",
     "KVORUM_TLS_CA",
     "KVORUM_TOKEN",
+    "KVORUM_REDIS_PASSWORD",
     "KVORUM_KEYSPACES",
     "KVORUM_NODE",
     "KVORUM_FENCING_TOKEN",

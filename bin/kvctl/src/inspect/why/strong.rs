@@ -19,7 +19,10 @@ pub(super) fn text(report: &WhyWithGc, unix_ms: u64) -> String {
         let version = replica.versions.first();
         let content = match (&replica.error, version) {
             (Some(error), _) => format!("no response: {error}"),
-            (None, Some(version)) => holds(version, unix_ms),
+            (None, Some(version)) => match report.value_types.get(&replica.name) {
+                Some(value_type) => format!("{} ({value_type})", holds(version, unix_ms)),
+                None => holds(version, unix_ms),
+            },
             (None, None) => "nothing".to_owned(),
         };
         let cell =

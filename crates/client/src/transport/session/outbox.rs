@@ -116,7 +116,11 @@ pub(super) fn weight(operation: &Operation) -> usize {
             use kvorum_wire::v1::compare_and_set_request::{Change, Condition};
             let old =
                 if let Some(Condition::IfValue(it)) = &update.condition { it.len() } else { 0 };
-            let new = if let Some(Change::Set(it)) = &update.change { it.len() } else { 0 };
+            let new = match &update.change {
+                Some(Change::Set(value)) => value.len(),
+                Some(Change::SetTyped(typed)) => typed.value.len(),
+                _ => 0,
+            };
             update.keyspace.len() + update.key.len() + old + new
         }
         Operation::Increment(update) => update.keyspace.len() + update.key.len(),

@@ -41,9 +41,10 @@ pub(super) fn kind_of(operation: &v1::request::Operation) -> RequestKind {
 pub(super) fn reserved_bytes(operation: &v1::request::Operation, turn: &Turn<'_>) -> usize {
     match operation {
         v1::request::Operation::Put(put) => put.key.len() + put.value.len(),
-        v1::request::Operation::CompareAndSet(request) => {
+        v1::request::Operation::CompareAndSet(request) if update::is_conditional(request) => {
             update::bytes(request).max(turn.comparison_bytes(&request.keyspace))
         }
+        v1::request::Operation::CompareAndSet(request) => update::bytes(request),
         _ => 0,
     }
 }
@@ -187,10 +188,12 @@ fn next_cursor(
 
 /// The versions that a reader sees, newest first.
 fn versions(record: &Record, as_of_ms: u64) -> impl Iterator<Item = v1::Version> + use<> {
-    record.live_versions(as_of_ms).map(|version| v1::Version {
+    let value_type = record.tag().into();
+    record.live_versions(as_of_ms).map(move |version| v1::Version {
         value: version.value.unwrap_or_default(),
         actor: version.dot.actor.0,
         timestamp: version.dot.time.to_bits(),
         expires_at: version.expires_at_ms,
+        value_type,
     })
 }

@@ -2,6 +2,7 @@
 
 use kvorum_node::strong::{Condition, Expiry, Update, Updated};
 use kvorum_node::{Failure, FailureKind, PAIR_BYTES_RANGE, Response};
+use kvorum_redis::{Kind, collections};
 use kvorum_wire::v1;
 use v1::compare_and_set_request::{Change, Condition as WireCondition};
 use v1::response::Result as Answer;
@@ -20,8 +21,16 @@ pub(super) fn bytes(request: &v1::CompareAndSetRequest) -> usize {
         Some(WireCondition::IfValue(value)) => value.len(),
         _ => 0,
     };
-    let new = if let Some(Change::Set(value)) = &request.change { value.len() } else { 0 };
+    let new = match &request.change {
+        Some(Change::Set(value) | Change::SetTyped(v1::TypedValue { value, .. })) => value.len(),
+        _ => 0,
+    };
     request.key.len() + expected + new
+}
+
+/// Whether the comparison can fail, so that its response carries the current value.
+pub(super) fn is_conditional(request: &v1::CompareAndSetRequest) -> bool {
+    !matches!(request.condition, Some(WireCondition::Always(_)))
 }
 
 pub(super) fn comparison_from_wire(
@@ -29,11 +38,13 @@ pub(super) fn comparison_from_wire(
 ) -> Result<ClientRequest, Failure> {
     let v1::CompareAndSetRequest { keyspace, key, ttl_ms, expires_at, timeout_ms, .. } = request;
     let condition = condition_from_wire(request.condition)?;
+    let expiry = expires_at.map_or(Expiry::Ttl(ttl_ms), Expiry::At);
     let update = match request.change {
-        Some(Change::Set(value)) => {
-            let expiry = expires_at.map_or(Expiry::Ttl(ttl_ms), Expiry::At);
-            Update::Set { condition, value, expiry }
-        }
+        Some(Change::Set(value)) => Update::Set { condition, value, expiry },
+        Some(Change::SetTyped(typed)) => match checked_kind(&typed)? {
+            Kind::String => Update::Set { condition, value: typed.value, expiry },
+            kind => Update::SetTyped { condition, value: typed.value, tag: kind.tag(), expiry },
+        },
         Some(Change::Delete(true)) if ttl_ms.or(expires_at).is_some() => {
             return Err(invalid("a delete takes no `ttl_ms` or `expires_at`; omit them".into()));
         }
@@ -47,6 +58,24 @@ pub(super) fn comparison_from_wire(
     Ok(ClientRequest::update(keyspace, timeout(timeout_ms), key, update, attempt))
 }
 
+/// Checks that a value is what its type says, because the Redis commands rely on that.
+fn checked_kind(typed: &v1::TypedValue) -> Result<Kind, Failure> {
+    let v1::TypedValue { value_type, value } = typed;
+    let kind = u8::try_from(*value_type).ok().and_then(Kind::from_tag).ok_or_else(|| {
+        invalid(format!("this node does not know the value type {value_type}; upgrade all nodes"))
+    })?;
+    let name = kind.name();
+    if kind != Kind::String && value.is_empty() {
+        return Err(invalid(format!("an empty {name} cannot be stored; delete the key instead")));
+    }
+    collections::validate(kind, value).map_err(|error| {
+        invalid(format!(
+            "the value is not an encoded {name}: {error}; pass the bytes that a get returned"
+        ))
+    })?;
+    Ok(kind)
+}
+
 fn condition_from_wire(condition: Option<WireCondition>) -> Result<Condition, Failure> {
     match condition {
         Some(WireCondition::IfValue(value)) if value.len() > MAX_EXPECTED_BYTES => {
@@ -58,7 +87,8 @@ fn condition_from_wire(condition: Option<WireCondition>) -> Result<Condition, Fa
         Some(WireCondition::IfValue(value)) => Ok(Condition::Value(value)),
         Some(WireCondition::IfAbsent(true)) => Ok(Condition::Absent),
         Some(WireCondition::IfVersion(version)) => Ok(Condition::Version(version)),
-        Some(WireCondition::IfAbsent(false)) | None => Err(invalid(
+        Some(WireCondition::Always(true)) => Ok(Condition::Always),
+        Some(WireCondition::IfAbsent(false) | WireCondition::Always(false)) | None => Err(invalid(
             "the compare-and-set has no condition; give `if_value`, `if_version`, or `if_absent` \
              as true"
                 .into(),
@@ -74,10 +104,15 @@ pub(super) fn increment_from_wire(request: v1::IncrementRequest) -> ClientReques
 }
 
 pub(super) fn comparison_to_wire(response: Response) -> Answer {
+    let current_type = match &response {
+        Response::Value { record: Some(record), .. } => record.tag().into(),
+        _ => 0,
+    };
     match Updated::from_response(response) {
         Ok(updated) => Answer::CompareAndSet(v1::CompareAndSetResponse {
             applied: Some(updated.is_applied),
             version: updated.version,
+            current_type: if updated.current.is_some() { current_type } else { 0 },
             current: updated.current,
             expires_at: updated.expires_at_ms,
             replicas: Some(replicas_to_wire(updated.replicas)),
@@ -99,4 +134,38 @@ pub(super) fn increment_to_wire(response: Response) -> Answer {
         })
     });
     incremented.map_or_else(|failure| Answer::Error(error_to_wire(failure)), Answer::Increment)
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_redis::collections::Collection;
+
+    use super::*;
+
+    #[test]
+    fn the_numbers_of_value_types_are_the_stored_tags() {
+        use v1::ValueType::{Hash, List, Set, SortedSet, String};
+        let kinds = [Kind::String, Kind::Hash, Kind::List, Kind::Set, Kind::SortedSet];
+        let numbers = [String, Hash, List, Set, SortedSet].map(i32::from);
+        assert_eq!(kinds.map(|kind| i32::from(kind.tag())), numbers);
+    }
+
+    #[test]
+    fn a_typed_value_must_be_what_its_type_says() {
+        let list = Collection::List(vec!["one".into()]).encode().unwrap();
+        let check = |value_type, value| {
+            checked_kind(&v1::TypedValue { value_type, value }).map_err(|it| it.message)
+        };
+        assert_eq!(check(2, list.clone()), Ok(Kind::List));
+        assert_eq!(check(0, "".into()), Ok(Kind::String));
+        for (value_type, value, why) in [
+            (2, list.slice(..list.len() - 1), "not an encoded list"),
+            (1, list.clone(), "not an encoded hash"),
+            (3, "".into(), "an empty set"),
+            (256 + 2, list, "value type 258"),
+        ] {
+            let message = check(value_type, value).unwrap_err();
+            assert!(message.contains(why), "{message}");
+        }
+    }
 }

@@ -112,7 +112,8 @@ impl Names<'_> {
         });
         let versions = record.versions().map(|version| self.version(version.into()));
         let size = record.as_bytes().len() as u64;
-        let replica = v1::WhyReplica { found: true, bytes: size, ..replica };
+        let value_type = record.tag().into();
+        let replica = v1::WhyReplica { found: true, bytes: size, value_type, ..replica };
         match record.ballot() {
             Some(ballot) => v1::WhyReplica {
                 versions: versions

@@ -1,0 +1,156 @@
+//! `kvctl import redis://`: checks the flags, connects to both sides, and explains failures.
+
+mod report;
+
+use std::io;
+
+use kvorum_bulk::{
+    RedisError, RedisImportError, RedisSource, RedisUrl, find_or_create_database, import_redis,
+    is_database,
+};
+use kvorum_cli::{Exit, Failure};
+use kvorum_client::{ClientTls, IdentityFiles, KeyspaceDescription};
+use kvorum_dump::Encoding;
+
+use crate::args::{self, ImportArgs};
+use crate::output::{amended, quoted};
+use crate::target::Target;
+use crate::transfer::interrupt;
+use report::Report;
+
+/// An alternative to a password in the URL, which other users of the machine can read.
+const PASSWORD_VARIABLE: &str = "KVORUM_REDIS_PASSWORD";
+const INCOMPLETE: &str = "The copy is incomplete: run the import again";
+
+pub(super) async fn run(target: &Target, url: RedisUrl, args: &ImportArgs) -> Result<(), Failure> {
+    if let Some(flag) = file_flag(args) {
+        let message = format!("{flag} applies to files, not to an import from Redis; remove it");
+        return Err(Failure::new(Exit::Usage, message));
+    }
+    let url = match std::env::var_os(PASSWORD_VARIABLE).filter(|it| !it.is_empty()) {
+        Some(password) => url.or_password(args::bytes(password)),
+        None => url,
+    };
+    // The source comes first, so that a wrong address creates no keyspace.
+    let source = RedisSource::connect(&url, tls(&url, args)?.as_ref(), target.timeout).await;
+    let source = source.map_err(|error| unreadable(&url, &error))?;
+    let keyspace = keyspace(target, &url).await?;
+    if args.write.is_some() && keyspace.keyspace.is_strong() {
+        let message = format!("`{}` is strong, and always uses a quorum; omit -w", target.keyspace);
+        return Err(Failure::new(Exit::Usage, message));
+    }
+    let mut report = Report::new(&url, source.info(), &target.keyspace);
+    let (options, stop) = (super::options(args), interrupt::on_signals());
+    let result =
+        import_redis(&target.client, &keyspace, source, &options, stop, |it| report.event(it))
+            .await;
+    report.progress.clear();
+    report.finish(&result.map_err(|error| failure(target, &url, error))?, target.wants_json())
+}
+
+pub(super) fn needless_tls() -> Failure {
+    let message = "--source-tls-ca and --source-tls-cert need a source that starts with rediss://";
+    Failure::new(Exit::Usage, message)
+}
+
+/// The first flag that has a meaning only for files.
+fn file_flag(args: &ImportArgs) -> Option<&'static str> {
+    let flags = [
+        ("--format", args.format.is_some()),
+        ("--encoding", args.encoding != Encoding::Detect),
+        ("--key", args.key.is_some()),
+        ("--value", args.value.is_some()),
+        ("--no-escapes", args.no_escapes),
+        ("--from-line", args.from_line != 1),
+    ];
+    flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
+}
+
+fn tls(url: &RedisUrl, args: &ImportArgs) -> Result<Option<ClientTls>, Failure> {
+    let identity = (args.source_tls_cert.as_ref())
+        .map(|cert| IdentityFiles::new(cert, args.source_tls_key.as_ref().unwrap_or(cert)));
+    let tls = match (url.is_tls(), &args.source_tls_ca) {
+        (false, None) if identity.is_none() => return Ok(None),
+        (false, _) => return Err(needless_tls()),
+        (true, Some(ca)) => ClientTls::with_ca_file(ca, identity.as_ref()),
+        (true, None) => ClientTls::with_system_roots(identity.as_ref()),
+    };
+    tls.map(Some).map_err(|error| Failure::new(Exit::Usage, error.to_string()))
+}
+
+async fn keyspace(target: &Target, url: &RedisUrl) -> Result<KeyspaceDescription, Failure> {
+    let name = &target.keyspace;
+    let what = format!("import {url} into `{name}`");
+    let found = find_or_create_database(&target.client).await;
+    let why = match found.map_err(|error| Failure::of(&what, &error))? {
+        Some(found) if found.keyspace.is_strong() || !is_database(name) => return Ok(found),
+        Some(_) => {
+            "it is not a strong keyspace, so the Redis port cannot serve it; drop it, or \
+                    choose another with --keyspace"
+        }
+        None => {
+            "there is no such keyspace; create it with --mode strong, or use --keyspace to \
+                 choose one of db0 to db15, which the Redis port serves"
+        }
+    };
+    Err(Failure::new(Exit::Refused, format!("cannot {what}: {why}")))
+}
+
+fn unreadable(url: &RedisUrl, error: &RedisError) -> Failure {
+    let password = format!("in the URL or in {PASSWORD_VARIABLE}");
+    let scheme = if url.is_tls() {
+        "use redis:// if the port has no TLS, or --source-tls-cert if it needs a certificate"
+    } else {
+        "use rediss:// if the port needs TLS"
+    };
+    let (exit, advice) = match error {
+        RedisError::Connect(_) => {
+            (Exit::Unavailable, "check the address, and that Redis is running".into())
+        }
+        RedisError::Tls(error) => {
+            // The message's own advice is about nodes.
+            let message = error.to_string();
+            let (why, _) = message.split_once("; ").unwrap_or((&message, ""));
+            let advice = format!("give a private CA with --source-tls-ca; {scheme}");
+            return Failure::new(Exit::Unavailable, format!("cannot read {url}: {why}; {advice}"));
+        }
+        RedisError::Io(error) if error.kind() == io::ErrorKind::TimedOut => {
+            (Exit::Unavailable, format!("raise --timeout if it is busy, or {scheme}"))
+        }
+        RedisError::Io(_) => (Exit::Unavailable, format!("check that Redis is running; {scheme}")),
+        RedisError::Protocol => (Exit::Other, format!("check the port, and {scheme}")),
+        RedisError::PasswordNeeded => (Exit::Refused, format!("give it {password}")),
+        RedisError::WrongPassword => (Exit::Refused, format!("check those {password}")),
+        RedisError::PasswordUnexpected => (Exit::Refused, format!("remove the one {password}")),
+        RedisError::Redirected => {
+            (Exit::Refused, "import from each of its primaries, while no slots are moving".into())
+        }
+        RedisError::Sentinel => (Exit::Refused, "use the address of the primary".into()),
+        RedisError::Refused { command: "SELECT", .. } => {
+            (Exit::Refused, "check the database number at the end of the URL".into())
+        }
+        _ => (Exit::Refused, "check the server's state, and its user's permissions".into()),
+    };
+    Failure::new(exit, format!("cannot read {url}: {error}; {advice}"))
+}
+
+fn failure(target: &Target, url: &RedisUrl, error: RedisImportError) -> Failure {
+    let failure = match error {
+        RedisImportError::Causal => {
+            let message = format!(
+                "cannot import {url} into `{}`: it is a causal keyspace; choose a strong one",
+                target.keyspace
+            );
+            return Failure::new(Exit::Refused, message);
+        }
+        RedisImportError::Source(error) => unreadable(url, &error),
+        RedisImportError::Write { key, source } => {
+            Failure::of(&format!("import {} from {url}", quoted(&key)), &source).offering("-w")
+        }
+        other => Failure::other(format!("the import of {url} {other}")),
+    };
+    amended(failure, |message| {
+        let stop = if message.ends_with('?') { "" } else { "." };
+        format!("{message}{stop} {INCOMPLETE}")
+    })
+}

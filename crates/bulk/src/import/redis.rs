@@ -1,0 +1,159 @@
+//! Copies a database of a running Redis: the events and result of such an import, and its loop.
+//! `redis/source.rs` connects, and `redis/walk.rs` reads the keys.
+
+mod connection;
+mod error;
+mod source;
+#[cfg(test)]
+mod tests;
+mod url;
+mod value;
+mod walk;
+
+use kvorum_client::{Client, Error, KeyspaceDescription};
+use kvorum_dump::{Expiry, Record};
+use tokio::sync::mpsc;
+
+use super::store::unix_ms;
+use super::writes::{Done, Writes};
+use super::{ImportOptions, Ttl};
+use crate::{StopSignal, Totals};
+pub use error::{RedisError, RedisImportError, SkipReason};
+pub use source::{RedisInfo, RedisSource};
+pub use url::{BadRedisUrl, RedisUrl};
+use walk::Found;
+
+/// The largest entry of any keyspace.
+const MAX_PAIR_BYTES: u32 = 1 << 20;
+/// The number of keys that have been read, and wait for their writes to start.
+const QUEUE: usize = 16;
+
+/// Progress and diagnostics of an import from Redis.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub enum RedisImportEvent<'a> {
+    /// This many keys of the source have been read.
+    Read(u64),
+    /// Another key was stored.
+    Stored(Totals),
+    /// A key was not copied.
+    Skipped {
+        /// The key. One that is too long is cut off.
+        key: &'a [u8],
+        /// Why not.
+        reason: &'a SkipReason,
+    },
+}
+
+/// The result of an import that has visited every key. Redis can list a key twice while it resizes
+/// its table, and that key is counted twice.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RedisImportSummary {
+    /// The stored keys.
+    pub totals: Totals,
+    /// The number of keys that could not be copied.
+    pub skipped: u64,
+    /// The number of keys that expired or were deleted during the import.
+    pub vanished: u64,
+}
+
+/// Copies every key of `source` to the client's keyspace, whose settings are `keyspace`, with its
+/// type and expiry. With [`Ttl::Auto`], a key without an expiry gets none.
+///
+/// Each key is read atomically, but the copy is not a snapshot. Existing keys are overwritten and
+/// none is deleted, so the import can be repeated. The source is only read.
+///
+/// # Errors
+/// If the source or a write fails, or a stop is requested. Keys that cannot be copied are events,
+/// not errors.
+pub async fn import_redis(
+    client: &Client,
+    keyspace: &KeyspaceDescription,
+    source: RedisSource,
+    options: &ImportOptions,
+    mut stop: StopSignal,
+    on_event: impl FnMut(RedisImportEvent<'_>),
+) -> Result<RedisImportSummary, RedisImportError> {
+    // Each import would add a sibling to every key that has changed or has a TTL.
+    if keyspace.keyspace.mode == "causal" {
+        return Err(RedisImportError::Causal);
+    }
+    let ttl = if options.ttl == Ttl::Auto { Ttl::Never } else { options.ttl };
+    let writes = Writes::new(client, &keyspace.keyspace, options.level, ttl);
+    let mut copy = Copying { writes, on_event, summary: RedisImportSummary::default() };
+    let limit = keyspace.max_pair_bytes.unwrap_or(MAX_PAIR_BYTES) as usize;
+    let (sender, receiver) = mpsc::channel(QUEUE);
+    let reading = async {
+        walk::walk(source.connection, limit, sender).await.map_err(RedisImportError::Source)
+    };
+    tokio::select! {
+        done = async { tokio::try_join!(reading, copy.run(receiver)) } => done?,
+        () = stop.requested() => return Err(RedisImportError::Stopped),
+    };
+    Ok(copy.summary)
+}
+
+/// The writing side of an import.
+struct Copying<F> {
+    writes: Writes<()>,
+    on_event: F,
+    summary: RedisImportSummary,
+}
+
+impl<F: FnMut(RedisImportEvent<'_>)> Copying<F> {
+    async fn run(&mut self, mut keys: mpsc::Receiver<Found>) -> Result<(), RedisImportError> {
+        let mut read = 0;
+        while let Some(found) = keys.recv().await {
+            read += 1;
+            (self.on_event)(RedisImportEvent::Read(read));
+            match found {
+                Found::Record(record) => self.write(record).await?,
+                Found::Skipped(key, reason) => self.skip(&key, &reason),
+                Found::Vanished => self.summary.vanished += 1,
+            }
+        }
+        while self.settle_one().await? {}
+        Ok(())
+    }
+
+    async fn write(&mut self, record: Record) -> Result<(), RedisImportError> {
+        if let Some(objection) = self.writes.store.objection(&record) {
+            self.skip(&record.key, &SkipReason::Rejected(objection));
+            return Ok(());
+        }
+        while !self.writes.can_start(&record) {
+            self.settle_one().await?;
+        }
+        let now_ms = unix_ms();
+        if record.values.iter().any(|it| matches!(it.expiry, Expiry::At(at) if at <= now_ms)) {
+            self.summary.vanished += 1;
+        } else {
+            self.writes.start((), record, now_ms);
+        }
+        Ok(())
+    }
+
+    /// Waits for one write. Returns false if none is in flight.
+    async fn settle_one(&mut self) -> Result<bool, RedisImportError> {
+        let Some(Done { key, size, result, .. }) = self.writes.next().await else {
+            return Ok(false);
+        };
+        match result {
+            Ok(()) => {
+                self.summary.totals.count(size);
+                (self.on_event)(RedisImportEvent::Stored(self.summary.totals));
+            }
+            Err(Error::Invalid { message, .. } | Error::Precondition { message, .. }) => {
+                self.skip(&key, &SkipReason::Rejected(message));
+            }
+            Err(error) => return Err(RedisImportError::Write { key, source: Box::new(error) }),
+        }
+        Ok(true)
+    }
+
+    fn skip(&mut self, key: &[u8], reason: &SkipReason) {
+        self.summary.skipped += 1;
+        (self.on_event)(RedisImportEvent::Skipped { key, reason });
+    }
+}

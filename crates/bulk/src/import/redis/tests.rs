@@ -1,0 +1,129 @@
+//! A scripted source, for races and faults that a real server does not produce on demand.
+
+use std::io::Cursor;
+use std::time::Duration;
+
+use kvorum_dump::Value;
+use kvorum_redis::collections::Collection;
+
+use super::connection::Connection;
+use super::*;
+
+const LIMIT: usize = 32;
+/// The replies to `MULTI` and the three commands in it, and the start of that to `EXEC`.
+const EXEC: &str = "+OK|+QUEUED|+QUEUED|+QUEUED|*3";
+const ONE_KEY: &str = "*2|$1|0|*1|$1|k";
+
+/// A server that sends these lines, which are separated by bars, and then closes the connection.
+fn scripted(lines: &[&str]) -> Connection {
+    let replies = (lines.join("|") + "|").replace('|', "\r\n");
+    let stream = tokio::io::join(Cursor::new(replies), tokio::io::sink());
+    Connection::new(stream, Duration::from_secs(600))
+}
+
+async fn walked(lines: &[&str]) -> Result<Vec<Found>, RedisError> {
+    let (sender, mut receiver) = mpsc::channel(QUEUE);
+    walk::walk(scripted(lines), LIMIT, sender).await?;
+    Ok(std::iter::from_fn(|| receiver.try_recv().ok()).collect())
+}
+
+fn skipped(reason: SkipReason) -> [Found; 1] {
+    [Found::Skipped("k".into(), reason)]
+}
+
+fn stored(key: &'static str, value: Value) -> Found {
+    Found::Record(Record::new(key.into(), vec![value]))
+}
+
+#[tokio::test]
+async fn a_key_that_vanishes_at_any_step_is_counted() {
+    for steps in [
+        &["+none"][..],
+        &["+string|:0", EXEC, "+none|:-2|$-1"],
+        &["+list|:1|$-1", EXEC, "+list|:0|*0"],
+    ] {
+        assert_eq!(walked(&[&[ONE_KEY], steps].concat()).await.unwrap(), [Found::Vanished]);
+    }
+}
+
+#[tokio::test]
+async fn a_key_that_changes_its_type_is_read_again_a_few_times() {
+    let changed = ["+string|-WRONGTYPE", "+set|:1|:9", EXEC, "+list|:-1|-WRONGTYPE"].join("|");
+    let list = Collection::List(vec!["a".into()]).encode().unwrap();
+    assert_eq!(
+        walked(&[ONE_KEY, &changed, "+list|:1|:9", EXEC, "+list|:-1|*1|$1|a"]).await.unwrap(),
+        [stored("k", Value::typed(2, list, Expiry::Unspecified))]
+    );
+    let restless = walked(&[ONE_KEY, &changed, &changed]).await;
+    assert_eq!(restless.unwrap(), skipped(SkipReason::Unstable));
+}
+
+#[tokio::test]
+async fn a_huge_key_is_not_fetched() {
+    for sizes in ["+string|:32", "+zset|:4", "+hash|:1|:100000000"] {
+        assert_eq!(walked(&[ONE_KEY, sizes]).await.unwrap(), skipped(SkipReason::TooLarge(LIMIT)));
+    }
+}
+
+#[tokio::test]
+async fn a_key_that_has_grown_is_discarded_and_the_next_one_is_read() {
+    let long = format!("${}|{}", 100_000, "x".repeat(100_000));
+    let full = format!("${LIMIT}|{}", "x".repeat(LIMIT));
+    for grown in [
+        &["+string|:1", EXEC, "+string|:-1", &long][..],
+        &["+string|:1", EXEC, "+string|:-1", &full],
+        &["+list|:1|-ERR unknown command", EXEC, "+list|:-1|*2", &long, "$0|"],
+    ] {
+        let next = ["*2|$1|0|*1|$1|n|+string|:1", EXEC, "+string|:-1|$1|v"];
+        let found = walked(&[&["*2|$1|7|*1|$1|k"], grown, &next].concat()).await.unwrap();
+        let [too_large] = skipped(SkipReason::TooLarge(LIMIT));
+        assert_eq!(found, [too_large, stored("n", Value::new("v".into(), Expiry::Unspecified))]);
+    }
+}
+
+#[tokio::test]
+async fn a_denied_key_is_skipped_but_a_denied_command_ends_the_import() {
+    let key = "-NOPERM No permissions to access a key";
+    for steps in [&[key][..], &["+string|:1|+OK|+QUEUED|+QUEUED", key, "-EXECABORT"]] {
+        let found = walked(&[&[ONE_KEY], steps].concat()).await;
+        assert_eq!(found.unwrap(), skipped(SkipReason::Forbidden));
+    }
+    let denied = walked(&[ONE_KEY, "+string|:1|-NOPERM no permissions to run 'multi'"]).await;
+    assert!(matches!(denied, Err(RedisError::Refused { command: "MULTI", .. })), "{denied:?}");
+}
+
+#[tokio::test]
+async fn a_faulty_source_is_an_error() {
+    let endless = format!("+{}", "x".repeat(100_000));
+    for (lines, why) in [
+        (&["HTTP/1.1 400 Bad Request"][..], "as Redis does"),
+        (&["*2|$1|0|*999999999999"], "as Redis does"),
+        (&[ONE_KEY, &endless], "as Redis does"),
+        (&[ONE_KEY, "+hash|:1|:9", EXEC, "+hash|:-1|*1|$1|a"], "as Redis does"),
+        (&[ONE_KEY, "+string|:1", EXEC, "+string|:-1|$9|cut"], "closed the connection"),
+        (&[ONE_KEY, "-MOVED 7629 other:6379"], "Redis Cluster"),
+        (&["-LOADING wait"], "refuses SCAN: LOADING"),
+    ] {
+        let message = walked(lines).await.unwrap_err().to_string();
+        assert!(message.contains(why), "{message}");
+    }
+}
+
+#[tokio::test]
+async fn a_source_reports_its_kind_and_never_the_password() {
+    let open = async |url: &str, lines: &[&str]| {
+        let opened = RedisSource::open(scripted(lines), &url.parse().unwrap()).await;
+        opened.map(|it| it.info().clone()).map_err(|error| error.to_string())
+    };
+    let info = |text: &str| format!("${}|{text}", text.replace('|', "\r\n").len());
+    let node = info("# Cluster|cluster_enabled:1|db0:keys=1,expires=0|db2:keys=70,expires=3");
+    assert_eq!(
+        open("redis://host/2", &["+PONG|+OK", &node]).await,
+        Ok(RedisInfo { keys: Some(70), other_databases: vec![0], is_cluster_node: true })
+    );
+    assert_eq!(open("redis://host", &["+PONG|-NOPERM"]).await, Ok(RedisInfo::default()));
+    let sentinel = open("redis://host", &["+PONG", &info("redis_mode:sentinel")]).await;
+    assert!(sentinel.unwrap_err().contains("Sentinel"));
+    let echoed = open("redis://:secret@host", &["+PONG|-ERR unknown command AUTH secret"]).await;
+    assert_eq!(echoed.unwrap_err(), "a password was given, but the server has none");
+}

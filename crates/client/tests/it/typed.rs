@@ -1,0 +1,52 @@
+//! Typed values: types in responses, and a put that no node can mistake for one of a string.
+
+use kvorum_client::{Client, Config, Error, GetOptions, PutOptions, Route, ScanOptions, ValueType};
+use kvorum_wire::v1;
+use kvorum_wire::v1::error::Kind;
+use kvorum_wire::v1::request::Operation;
+use kvorum_wire::v1::response::Result as Answer;
+
+use crate::fake::{Fake, Reply, done};
+
+fn client(node: &Fake) -> Client {
+    Client::lazy(Config::new([&node.address]).route(Route::InOrder)).unwrap()
+}
+
+#[tokio::test]
+async fn gets_and_scans_report_types_and_keep_unknown_ones() {
+    let versions = |value_type| vec![v1::Version { value_type, ..Default::default() }];
+    let node = Fake::start(move |operation| {
+        let rows = [0, 4, 9].map(|it| v1::Row { key: "k".into(), versions: versions(it) }).into();
+        Reply::Answer(match operation {
+            Operation::Scan(_) => Answer::Scan(v1::ScanResponse { rows, ..Default::default() }),
+            _ => Answer::Get(v1::GetResponse { versions: versions(1), ..Default::default() }),
+        })
+    })
+    .await;
+    let client = client(&node);
+    let got = client.get_typed("k", &GetOptions::new()).await.unwrap();
+    assert_eq!(got.value_type, ValueType::HASH);
+    let page = client.scan(ScanOptions::new()).next_typed_page().await.unwrap().unwrap();
+    let types: Vec<_> = page.rows.iter().map(|row| row.value_type).collect();
+    assert_eq!(types, [ValueType::STRING, ValueType::SORTED_SET, ValueType::from_tag(9)]);
+}
+
+#[tokio::test]
+async fn a_node_that_predates_types_stores_strings_and_refuses_collections() {
+    let node = Fake::start(|operation| {
+        let message = "the compare-and-set has no condition; give `if_value`".into();
+        let refusal = v1::Error { kind: Kind::Invalid.into(), message, ..Default::default() };
+        Reply::Answer(match operation {
+            Operation::CompareAndSet(_) => Answer::Error(refusal),
+            _ => done(operation),
+        })
+    })
+    .await;
+    let (client, options) = (client(&node), PutOptions::new());
+    client.put_typed("k", ValueType::STRING, "v", &options).await.unwrap();
+    let refused = client.put_typed("k", ValueType::LIST, "\x01v", &options).await.unwrap_err();
+    assert!(
+        matches!(&refused, Error::Invalid { message, .. } if message.contains("too old")),
+        "{refused}"
+    );
+}
