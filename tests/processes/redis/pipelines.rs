@@ -1,1 +1,139 @@
-//! The Redis protocol: pipelines.
+//! Pipelines: the order of replies and of effects, shared rounds, and back-pressure.
+
+use std::io::Write;
+use std::thread;
+use std::time::Duration;
+
+use rustix::process::Signal;
+
+use super::harness::{Raw, Value, request, start};
+use crate::harness::{Cluster, REDIS, wait_for};
+
+/// A TTL that outlasts the test. A key's expiry then tells when its command ran.
+const TTL_MS: u64 = 3_600_000;
+
+/// A connection whose database exists and has its leaders.
+pub(super) fn ready(address: &str) -> Raw {
+    let mut client = Raw::connect(address);
+    let writes: Vec<_> = (0..64).map(|key| format!("SET warm:{key} 1")).collect();
+    wait_for("all partitions accept writes", || {
+        client.pipeline(&writes).iter().all(|reply| *reply == Value::ok()).then_some(())
+    });
+    client
+}
+
+#[test]
+fn replies_keep_their_order_and_a_write_shares_a_round_with_its_expiry() {
+    let cluster = start(1, &[]);
+    let address = &cluster.node("n1").redis;
+    let mut client = ready(address);
+
+    let mut commands = Vec::new();
+    let mut expected = Vec::new();
+    for step in 0..600 {
+        commands.push(format!("INCR counter:{}", step % 20));
+        expected.push(Value::Integer(step / 20 + 1));
+        if step % 7 == 0 {
+            commands.push(format!("GET counter:{}", step % 20));
+            expected.push(Value::bulk((step / 20 + 1).to_string()));
+        }
+        if step % 97 == 0 {
+            commands.push(format!("ECHO {step}"));
+            expected.push(Value::bulk(step.to_string()));
+        }
+    }
+    assert_eq!(client.pipeline(&commands), expected);
+
+    let replies = client.pipeline(&["SET k 0", "SELECT 1", "GET k", "SELECT 0", "GET k"]);
+    assert_eq!(replies[2..], [Value::NullBulk, Value::ok(), Value::bulk("0")]);
+
+    thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            for _ in 0..200 {
+                let replies = client.pipeline(&["HSET session user 7", "EXPIRE session 3600"]);
+                assert_eq!(replies, [Value::Integer(1), Value::Integer(1)]);
+                assert!(client.run("TTL session").integer() > 0);
+                client.run("DEL session");
+            }
+        });
+        let mut observer = Raw::connect(address);
+        while !writer.is_finished() {
+            assert_ne!(observer.run("TTL session").integer(), -1, "the key had no TTL");
+        }
+    });
+}
+
+#[test]
+fn barriers_and_the_ordered_setting_wait_for_slow_writes_to_other_keys() {
+    let flags = [&REDIS[..], &["--partitions", "16"]].concat();
+    let mut cluster = Cluster::bootstrap(3, &["--redis-ordered"], &flags);
+    let mut ordered = ready(&cluster.node("n1").redis);
+    let mut usual = ready(&cluster.node("n2").redis);
+    let mut observer = Raw::connect(&cluster.node("n2").redis);
+    let writes = |name: &str| -> Vec<String> {
+        (0..32).map(|key| format!("SET {name}:{key} v PX {TTL_MS}")).collect()
+    };
+    let times = |client: &mut Raw, name: &str| -> Vec<i64> {
+        (0..32).map(|key| client.run(&format!("PEXPIRETIME {name}:{key}")).integer()).collect()
+    };
+    assert_eq!(usual.pipeline(&["SET lock me", "SET lease me"]), [Value::ok(), Value::ok()]);
+    let last = [format!("PEXPIRE lease {TTL_MS}"), "DEL lock".to_owned()];
+
+    // The writes that n3 leads are late, so the others would overtake them.
+    cluster.node_mut("n3").process().signal(Signal::STOP);
+    thread::scope(|scope| {
+        scope.spawn(|| assert_eq!(ordered.pipeline(&writes("ordered")), vec![Value::ok(); 32]));
+        scope.spawn(|| usual.pipeline(&[&writes("data")[..], &last].concat()));
+        scope.spawn(|| {
+            wait_for("the lock is released", || observer.run("GET lock").is_null().then_some(()));
+            assert!(times(&mut observer, "data").iter().all(|time| *time > 0));
+        });
+        thread::sleep(Duration::from_millis(300));
+        cluster.node_mut("n3").process().signal(Signal::CONT);
+    });
+
+    let data = times(&mut usual, "data");
+    let lease = usual.run("PEXPIRETIME lease").integer();
+    assert!(data.iter().all(|time| *time <= lease), "{lease} is before some of {data:?}");
+    let ordered = times(&mut usual, "ordered");
+    assert!(ordered.is_sorted(), "{ordered:?}");
+}
+
+#[test]
+fn a_client_may_write_a_huge_pipeline_before_it_reads() {
+    const COMMANDS: usize = 100_000;
+    let cluster = start(1, &[]);
+    let mut client = ready(&cluster.node("n1").redis);
+
+    // Both directions hold far more than the socket buffers do.
+    let value = "v".repeat(200);
+    client.send_bytes(&request(&["ECHO", &value]).repeat(COMMANDS));
+    assert!((0..COMMANDS).all(|_| client.read() == Value::bulk(&value)));
+
+    let increments = (0..COMMANDS).flat_map(|step| request(&["INCR", &format!("n{}", step % 16)]));
+    client.send_bytes(&increments.collect::<Vec<u8>>());
+    for step in 0..COMMANDS {
+        assert_eq!(client.read(), Value::Integer(step as i64 / 16 + 1));
+    }
+}
+
+mod acceptance {
+    use super::*;
+
+    #[test]
+    #[ignore = "waits until a stuck connection is given up"]
+    fn a_pipeline_beyond_the_memory_limit_ends_with_an_error_instead_of_a_deadlock() {
+        let cluster = start(1, &[]);
+        let address = &cluster.node("n1").redis;
+        let mut client = Raw::connect(address);
+        let value = Value::bulk("v".repeat(1 << 20));
+        let echo = request(&["ECHO", &value.text()]);
+        for _ in 0..200 {
+            client.socket().write_all(&echo).unwrap();
+        }
+        assert_eq!(Raw::connect(address).run("PING"), Value::status("PONG"));
+        let last = std::iter::repeat_with(|| client.read()).find(|reply| *reply != value).unwrap();
+        last.assert_error("send shorter pipelines");
+        assert!(client.is_closed());
+    }
+}

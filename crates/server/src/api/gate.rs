@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::action::Action;
-use super::identity::Credentials;
+use super::identity::{Credentials, Method};
 use super::observer::Observer;
 use super::principal::Principal;
 use super::refusal::Refusal;
@@ -49,5 +49,40 @@ impl Gate {
         principal.authorize(action)?;
         self.observer.admitted(principal.caller(), action);
         Ok(principal)
+    }
+
+    /// Like [`Self::admit`], for a client that also names its user. The name is ignored where the
+    /// token is, in a cluster without users.
+    pub(crate) fn admit_user(
+        self: &Arc<Self>,
+        credentials: Credentials<'_>,
+        name: &[u8],
+        action: Action<'_>,
+    ) -> Result<Principal, Refusal> {
+        let principal = Principal::new(Arc::clone(self), credentials);
+        principal.authorize(action)?;
+        let caller = principal.caller();
+        let is_named = caller.user.as_ref().is_some_and(|user| user.as_bytes() == name);
+        if !is_named && caller.method != Method::Anonymous {
+            let refusal = Refusal::unauthenticated("the token belongs to another user");
+            self.observer.refused(caller, action, &refusal);
+            return Err(refusal);
+        }
+        self.observer.admitted(caller, action);
+        Ok(principal)
+    }
+
+    /// Whether [`Self::admit`] would succeed. Nothing is recorded.
+    pub(crate) fn accepts(
+        self: &Arc<Self>,
+        credentials: Credentials<'_>,
+        action: Action<'_>,
+    ) -> bool {
+        Principal::new(Arc::clone(self), credentials).may(action)
+    }
+
+    /// Whether the cluster refuses unencrypted clients.
+    pub(crate) fn requires_tls(&self) -> bool {
+        self.snapshot.borrow().view.catalog.security().policy().clients_need_tls()
     }
 }

@@ -1,21 +1,17 @@
-//! The Redis port.
+//! The Redis port. The commands themselves, the codec and the ordering rules are in `kvorum-redis`.
+//!
+//! | part | job |
+//! |---|---|
+//! | `listener` | starts a task for each connection of a shard thread |
+//! | `connection` | moves requests and replies, with back-pressure |
+//! | `dispatch` | keeps a connection's login, database and transaction, and routes its commands |
+//! | `store` | runs the commands on data against the cluster |
+//! | `server` | runs the commands about the node and its clients |
 
-#![allow(dead_code)]
-
+mod connection;
+mod dispatch;
 pub(crate) mod listener;
 pub(crate) mod server;
 mod store;
 
 pub(crate) use store::evaluate;
-
-// Replace this with `mod connection;`.
-mod connection {
-    use crate::net::{arrival::Backlog, remote::Remote, socket::Socket};
-    pub(super) async fn serve(
-        _: Socket,
-        _: Remote,
-        _: Backlog,
-        _: std::sync::Arc<super::server::Server>,
-    ) {
-    }
-}

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use kvorum_tls::ServerStream;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -14,6 +15,10 @@ pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {
     /// Whether input is waiting. A pending read proves nothing: the runtime may not have polled
     /// the socket since a stall, or the task may have used up its turn.
     fn has_unread_bytes(&self) -> bool;
+
+    /// Whether the other end has closed or reset the connection, even if input is still waiting.
+    /// A closed sending side counts, because TCP does not tell it from a full close.
+    fn is_closed_by_peer(&self) -> bool;
 
     /// Leaves the current runtime. The next read or write joins the runtime that performs it.
     fn detach(&mut self);
@@ -52,6 +57,20 @@ impl ByteStream for Movable {
         unread.is_ok_and(|bytes| bytes > 0)
     }
 
+    fn is_closed_by_peer(&self) -> bool {
+        #[cfg(target_os = "linux")]
+        const CLOSED: PollFlags = PollFlags::RDHUP;
+        #[cfg(not(target_os = "linux"))]
+        const CLOSED: PollFlags = PollFlags::HUP;
+        let mut sockets = [match self {
+            Self::Attached(stream) => PollFd::new(stream, CLOSED),
+            Self::Detached(stream) => PollFd::new(stream, CLOSED),
+            Self::Lost => return true,
+        }];
+        let ready = rustix::io::retry_on_intr(|| poll(&mut sockets, Some(&Timespec::default())));
+        ready.is_ok_and(|count| count > 0)
+    }
+
     fn detach(&mut self) {
         *self = match std::mem::replace(self, Self::Lost) {
             Self::Attached(stream) => stream.into_std().map_or(Self::Lost, Self::Detached),
@@ -66,6 +85,10 @@ impl ByteStream for ServerStream<Movable> {
         // count: as with an empty socket, the rest is still on its way.
         let (socket, session) = self.get_ref();
         !session.wants_read() || socket.has_unread_bytes()
+    }
+
+    fn is_closed_by_peer(&self) -> bool {
+        self.get_ref().0.is_closed_by_peer()
     }
 
     fn detach(&mut self) {

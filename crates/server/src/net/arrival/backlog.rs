@@ -99,6 +99,17 @@ impl Backlog {
     pub(crate) fn is_catching_up(&self) -> bool {
         self.piles.iter().any(|pile| pile.drained.is_none() && pile.noticed.elapsed() < GRACE)
     }
+
+    /// Whether the backlog was so large that the rest of it may still be on its way, although the
+    /// socket is empty.
+    pub(crate) fn may_continue(&self) -> bool {
+        let is_open = |pile: &Pile| {
+            pile.bytes >= WINDOW_BYTES
+                && pile.noticed.elapsed() < GRACE
+                && !pile.has_expired(self.watch.moment())
+        };
+        self.piles.iter().any(is_open)
+    }
 }
 
 /// The backlog of an HTTP/2 connection, which all of its calls consult.

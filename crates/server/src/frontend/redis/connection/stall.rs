@@ -1,0 +1,84 @@
+//! Keeps commands from starting after their client has given up.
+//!
+//! A Redis request has no deadline. A client that times out closes its connection, and may then
+//! write newer values through another node, which its old commands must not overwrite. But scripts
+//! also close a connection, or their side of it, right after sending. So a closed connection counts
+//! as abandoned only if its commands were delayed: by a stall of this node, or by a stuck command.
+
+use std::time::{Duration, Instant};
+
+use crate::net::arrival::Backlog;
+use crate::net::socket::Socket;
+
+/// After this long, even a client that closed before the delay no longer expects its commands to
+/// run.
+const LONG_DELAY: Duration = Duration::from_secs(1);
+/// How long commands wait at a time for the input from a stall, which may end with a close.
+const MAX_WAIT: Duration = Duration::from_millis(250);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Proceed,
+    /// Read on, and ask again.
+    Wait,
+    /// Start nothing more. `was_paused` is whether the node itself did not run for long.
+    Abandon {
+        was_paused: bool,
+    },
+}
+
+pub(super) struct StallGuard {
+    backlog: Backlog,
+    /// Whether the end of the input arrived without delay; `None` until it arrives.
+    has_ended_in_time: Option<bool>,
+    waiting_since: Option<Instant>,
+}
+
+impl StallGuard {
+    pub(super) fn new(backlog: Backlog) -> Self {
+        Self { backlog, has_ended_in_time: None, waiting_since: None }
+    }
+
+    /// Call this in every poll, even if nothing was read.
+    pub(super) fn record_read(&mut self, bytes: usize, socket: &Socket, is_at_end: bool) {
+        self.backlog.record_read(None, || bytes);
+        self.backlog.check_drained(|| is_at_end || !socket.has_unread_bytes());
+        if is_at_end {
+            self.has_ended_in_time.get_or_insert_with(|| self.backlog.delayed_since().is_none());
+        }
+    }
+
+    /// Whether the last verdict was to wait.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.waiting_since.is_some()
+    }
+
+    /// Decides whether commands may start. The oldest has `waited` for its reply.
+    pub(super) fn judge(
+        &mut self,
+        socket: &Socket,
+        now: Instant,
+        waited: Duration,
+        can_read: bool,
+    ) -> Verdict {
+        let waiting_since = self.waiting_since.take().unwrap_or(now);
+        let stall = self.backlog.delayed_since().map(|since| now.saturating_duration_since(since));
+        let was_paused = stall.is_some_and(|stall| stall >= LONG_DELAY);
+        let is_delayed = was_paused
+            || waited >= LONG_DELAY
+            || stall.is_some() && self.has_ended_in_time != Some(true);
+        if !is_delayed {
+            return Verdict::Proceed;
+        }
+        if self.has_ended_in_time.is_some() || socket.is_closed_by_peer() {
+            return Verdict::Abandon { was_paused };
+        }
+        // A close travels behind the client's data, which may not have fitted into the socket.
+        let expects_more = self.backlog.is_catching_up() || self.backlog.may_continue();
+        if can_read && expects_more && now - waiting_since < MAX_WAIT {
+            self.waiting_since = Some(waiting_since);
+            return Verdict::Wait;
+        }
+        Verdict::Proceed
+    }
+}

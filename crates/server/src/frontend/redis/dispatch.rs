@@ -1,0 +1,199 @@
+//! The state of a connection that commands depend on, and who runs each command: the `store` runs
+//! those on data, `server` those about the node, and this module those about the connection.
+
+mod auth;
+mod local;
+mod subscription;
+mod transaction;
+
+use std::sync::Arc;
+use std::task::Context;
+
+use bytes::Bytes;
+use kvorum_redis::pipeline::{Access, Batch};
+use kvorum_redis::resp::{Protocol, Request};
+use kvorum_redis::{Command, Error, Reply, Route};
+
+use super::server::{Client, Server};
+use super::store::{Args, Job, Outcome};
+use crate::net::remote::Remote;
+use auth::Login;
+use transaction::Transaction;
+
+/// What a request needs next.
+pub(super) enum Step {
+    /// A place in the pipeline.
+    Data(Access, Args),
+    /// The replies to all earlier commands.
+    Local(Local),
+}
+
+pub(super) enum Local {
+    Reply(Reply),
+    /// A subscription is confirmed once for each channel.
+    Replies(Vec<Reply>),
+    /// A command for [`Dispatcher::run`].
+    Command(&'static Command, Args),
+}
+
+impl Step {
+    fn reply(reply: impl Into<Reply>) -> Self {
+        Self::Local(Local::Reply(reply.into()))
+    }
+}
+
+/// Only local commands and `EXEC` change the state, and they run alone. So it is the same when a
+/// command starts as when it was classified.
+pub(super) struct Dispatcher {
+    server: Arc<Server>,
+    client: Client,
+    remote: Remote,
+    login: Option<Login>,
+    /// The client has sent a wrong token, so it does not count as anonymous.
+    has_failed_login: bool,
+    database: u8,
+    protocol: Protocol,
+    /// The transaction that is being queued.
+    queueing: Option<Transaction>,
+    /// The transaction whose `EXEC` is in the pipeline.
+    executing: Option<Transaction>,
+    /// Keys were watched under an earlier login, and so can no longer be checked.
+    has_lost_watch: bool,
+    is_subscribed: bool,
+    has_quit: bool,
+}
+
+impl Dispatcher {
+    pub(super) fn new(server: Arc<Server>, remote: Remote) -> Self {
+        Self {
+            client: server.connect(&remote),
+            server,
+            remote,
+            login: None,
+            has_failed_login: false,
+            database: 0,
+            protocol: Protocol::default(),
+            queueing: None,
+            executing: None,
+            has_lost_watch: false,
+            is_subscribed: false,
+            has_quit: false,
+        }
+    }
+
+    /// Checks a request in the order that Redis does, and queues it if a transaction is open.
+    /// `has_room` is whether the connection may take more memory.
+    pub(super) fn classify(&mut self, request: Request, has_room: bool) -> Step {
+        let args = match request {
+            Request::Command(args) => args,
+            Request::TooLarge(error) => return self.reject(error),
+            _ => return self.reject(Error::SYNTAX),
+        };
+        let command = match Command::resolve(&args) {
+            Ok(command) => command,
+            Err(error) => {
+                let command = Command::find(&args[0]);
+                self.client.record(command);
+                return self.reject_command(command, error);
+            }
+        };
+        self.client.record(Some(command));
+        if !command.is_allowed_before_auth()
+            && let Err(error) = self.require_login()
+        {
+            return self.reject_command(Some(command), error);
+        }
+        if let Err(error) = self.check_subscription(command, &args) {
+            return self.reject_command(Some(command), error);
+        }
+        let is_barrier = || self.server.settings.is_ordered || command.is_barrier(&args);
+        let access = match command.route(&args) {
+            Route::Key(key) if is_barrier() => Some(Access::Barrier((self.database, key))),
+            Route::Key(key) => Some(Access::Concurrent((self.database, key))),
+            Route::Refused(error) => {
+                if command.unsupported().is_none() {
+                    self.client.record_unsupported(Some(command));
+                }
+                return self.reject(error);
+            }
+            Route::Reply(reply) if self.queueing.is_none() && !self.is_subscriber() => {
+                return Step::reply(reply);
+            }
+            Route::Reply(_) => None,
+            Route::FrontEnd if !needs_store(command) => None,
+            _ => Some(Access::Alone),
+        };
+        match access {
+            _ if self.queueing.is_some() && !transaction::is_immediate(command) => {
+                self.enqueue(command, &args, access.is_some(), has_room)
+            }
+            _ if self.queueing.is_some() => Step::Local(Local::Command(command, args)),
+            Some(access) => Step::Data(access, args),
+            None => Step::Local(Local::Command(command, args)),
+        }
+    }
+
+    /// Runs a local command. Only `EXEC` goes on to the pipeline.
+    pub(super) fn run(&mut self, command: &'static Command, args: Args) -> Step {
+        match command.name() {
+            "exec" => self.exec(args),
+            "subscribe" => self.subscribe(&args[1..]),
+            "unsubscribe" => self.unsubscribe(&args[1..]),
+            _ => Step::reply(self.answer(command, &args)),
+        }
+    }
+
+    /// Hands a batch to the store, which submits it in the next [`poll`](Self::poll).
+    pub(super) fn start(&mut self, batch: Batch<Args>) {
+        let Batch { id, key, mut commands, .. } = batch;
+        let job = match (key, &mut self.executing) {
+            (Some((db, key)), _) => Job::Key { db, key, commands },
+            (None, Some(transaction)) => transaction.take_job(),
+            (None, None) => Job::Command { db: self.database, args: commands.swap_remove(0) },
+        };
+        self.login.as_mut().expect("a data command follows a login").store.start(id, job);
+    }
+
+    /// Advances the running batches, and adds those that have finished to `finished`.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, finished: &mut Vec<(u64, Outcome)>) {
+        if let Some(login) = &mut self.login {
+            login.store.poll(cx, finished);
+        }
+    }
+
+    /// The replies to the commands of a finished batch.
+    pub(super) fn replies(&mut self, outcome: Outcome) -> Vec<Reply> {
+        match (outcome, self.executing.take()) {
+            (Outcome::Aborted(reply), _) => vec![reply],
+            (Outcome::Replies(replies), Some(queued)) => vec![self.complete(queued, replies)],
+            (Outcome::Replies(replies), None) => replies,
+        }
+    }
+
+    pub(super) fn protocol(&self) -> Protocol {
+        self.protocol
+    }
+
+    /// Whether the connection ends after the latest reply.
+    pub(super) fn is_closing(&self) -> bool {
+        self.has_quit || self.client.is_killed()
+    }
+
+    fn reject_command(&mut self, command: Option<&Command>, error: Error) -> Step {
+        match command {
+            Some(command) if command.name() == "exec" => self.abort_exec(&error),
+            _ => self.reject(error),
+        }
+    }
+}
+
+/// The approximate memory of a queued command.
+pub(super) fn weight(args: &[Bytes]) -> usize {
+    const OVERHEAD: usize = 64;
+    OVERHEAD + args.iter().map(|arg| size_of::<Bytes>() + arg.len()).sum::<usize>()
+}
+
+/// Whether a command that the table leaves to the front end works on data.
+fn needs_store(command: &Command) -> bool {
+    command.is_read() || command.is_write() || command.base_name() == "script"
+}

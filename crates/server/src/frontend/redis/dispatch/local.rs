@@ -1,0 +1,119 @@
+//! The commands that need no data: `HELLO`, `SELECT`, `RESET` and their like.
+
+use bytes::Bytes;
+use kvorum_redis::number::parse_integer;
+use kvorum_redis::resp::Protocol;
+use kvorum_redis::{Command, Error, Reply, Route};
+
+use super::Dispatcher;
+use crate::frontend::redis::server;
+use crate::frontend::redis::store::DATABASES;
+
+const HELLO_NEEDS_AUTH: Error = Error::fixed(
+    "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH \
+     <user> <pass> option can be used to authenticate the client and select the RESP protocol \
+     version at the same time",
+);
+
+impl Dispatcher {
+    pub(super) fn answer(
+        &mut self,
+        command: &'static Command,
+        args: &[Bytes],
+    ) -> Result<Reply, Error> {
+        match (command.name(), &args[1..]) {
+            ("hello", options) => return self.hello(options),
+            ("auth", [token]) => self.authenticate(None, token)?,
+            ("auth", [user, token]) => self.authenticate(Some(user), token)?,
+            ("auth", _) => return Err(Error::SYNTAX),
+            ("select", [index]) => self.select(parse_database(index)?),
+            ("multi", _) => self.multi()?,
+            ("discard", _) => self.discard()?,
+            ("watch", _) => return Err(Error::fixed("ERR WATCH inside MULTI is not allowed")),
+            ("unwatch", _) => self.unwatch(),
+            ("quit", _) => self.has_quit = true,
+            ("reset", _) => return Ok(self.reset()),
+            ("ping", message @ ([] | [_])) if self.is_subscriber() => {
+                let message = message.first().cloned().unwrap_or_default();
+                return Ok(Reply::Array(vec![Reply::bulk("pong"), Reply::Bulk(message)]));
+            }
+            _ => {
+                return Ok(match command.route(args) {
+                    Route::Reply(reply) => reply,
+                    _ => server::run(&self.client, self.principal(), command, args),
+                });
+            }
+        }
+        Ok(Reply::OK)
+    }
+
+    fn hello(&mut self, mut options: &[Bytes]) -> Result<Reply, Error> {
+        let protocol = match options.split_off_first().map(|version| parse_integer(version)) {
+            None => self.protocol,
+            Some(Ok(2)) => Protocol::Resp2,
+            Some(Ok(3)) => Protocol::Resp3,
+            Some(Ok(_)) => return Err(Error::fixed("NOPROTO unsupported protocol version")),
+            Some(Err(_)) => {
+                return Err(Error::fixed("ERR Protocol version is not an integer or out of range"));
+            }
+        };
+        let mut credentials = None;
+        let mut name = None;
+        while let Some((option, values)) = options.split_first() {
+            options = match values {
+                [user, token, rest @ ..] if option.eq_ignore_ascii_case(b"auth") => {
+                    credentials = Some((user, token));
+                    rest
+                }
+                [value, rest @ ..] if option.eq_ignore_ascii_case(b"setname") => {
+                    name = Some(value);
+                    rest
+                }
+                _ => {
+                    let option = String::from_utf8_lossy(&option[..option.len().min(128)]);
+                    return Err(Error::new(format!("ERR Syntax error in HELLO option '{option}'")));
+                }
+            };
+        }
+        match credentials {
+            Some((user, token)) => self.authenticate(Some(user), token)?,
+            None => self.require_login_or(HELLO_NEEDS_AUTH)?,
+        }
+        if let Some(name) = name {
+            self.client.set_name(name)?;
+        }
+        self.set_protocol(protocol);
+        Ok(server::hello(&self.client, protocol))
+    }
+
+    fn reset(&mut self) -> Reply {
+        self.queueing = None;
+        self.unwatch();
+        self.login = None;
+        self.has_failed_login = false;
+        self.is_subscribed = false;
+        self.select(0);
+        self.set_protocol(Protocol::default());
+        self.client.reset();
+        Reply::Status("RESET".into())
+    }
+
+    fn select(&mut self, database: u8) {
+        self.database = database;
+        self.client.set_database(database);
+    }
+
+    fn set_protocol(&mut self, protocol: Protocol) {
+        self.protocol = protocol;
+        self.client.set_protocol(protocol);
+    }
+}
+
+/// Parses the argument of `SELECT`.
+pub(super) fn parse_database(index: &[u8]) -> Result<u8, Error> {
+    let index = i32::try_from(parse_integer(index)?).map_err(|_| {
+        Error::fixed("ERR value is out of range, value must between -2147483648 and 2147483647")
+    })?;
+    let database = u8::try_from(index).ok().filter(|database| *database < DATABASES);
+    database.ok_or(Error::fixed("ERR DB index is out of range"))
+}

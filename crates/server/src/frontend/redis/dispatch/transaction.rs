@@ -1,0 +1,170 @@
+//! Queues the commands between `MULTI` and `EXEC`. The store runs those on data. The others run
+//! here afterwards, unless the transaction was aborted.
+
+use bytes::Bytes;
+use kvorum_redis::pipeline::Access;
+use kvorum_redis::{Command, Error, Reply};
+
+use super::local::parse_database;
+use super::{Dispatcher, Step, weight};
+use crate::frontend::redis::store::{Args, Job};
+
+/// The maximum memory of a transaction's commands.
+const MAX_BYTES: usize = 64 << 20;
+/// The same while the connection's thread is short of memory.
+const FLOOR_BYTES: usize = 32 << 10;
+/// What a command such as `INFO` counts for. `EXEC` runs these without a pause, and their replies
+/// are large.
+const SERVER_COMMAND_BYTES: usize = 64 << 10;
+
+#[derive(Default)]
+pub(super) struct Transaction {
+    /// The commands on data, each with its database.
+    data: Vec<(u8, Args)>,
+    /// The other commands, each with the number of commands on data before it.
+    local: Vec<(usize, &'static Command, Args)>,
+    /// The database after the queued `SELECT`s.
+    database: u8,
+    bytes: usize,
+    /// A command was rejected, so `EXEC` will fail, and nothing is kept.
+    has_failed: bool,
+}
+
+impl Transaction {
+    pub(super) fn take_job(&mut self) -> Job {
+        Job::Exec { commands: std::mem::take(&mut self.data) }
+    }
+}
+
+/// Whether a command runs at once inside a transaction.
+pub(super) fn is_immediate(command: &Command) -> bool {
+    matches!(command.name(), "exec" | "discard" | "multi" | "watch" | "quit" | "reset")
+}
+
+impl Dispatcher {
+    /// Whether an `EXEC` is in the pipeline. It may change the database of later commands.
+    pub(in crate::frontend::redis) fn is_executing(&self) -> bool {
+        self.executing.is_some()
+    }
+
+    /// Forgets an `EXEC` that will not start.
+    pub(in crate::frontend::redis) fn cancel_exec(&mut self) {
+        self.executing = None;
+    }
+
+    pub(in crate::frontend::redis) fn transaction_bytes(&self) -> usize {
+        self.queueing.as_ref().or(self.executing.as_ref()).map_or(0, |it| it.bytes)
+    }
+
+    pub(super) fn multi(&mut self) -> Result<(), Error> {
+        if self.queueing.is_some() {
+            return Err(Error::fixed("ERR MULTI calls can not be nested"));
+        }
+        self.queueing = Some(Transaction { database: self.database, ..Transaction::default() });
+        Ok(())
+    }
+
+    pub(super) fn discard(&mut self) -> Result<(), Error> {
+        self.queueing.take().ok_or(Error::fixed("ERR DISCARD without MULTI"))?;
+        self.unwatch();
+        Ok(())
+    }
+
+    pub(super) fn unwatch(&mut self) {
+        self.has_lost_watch = false;
+        if let Some(login) = &mut self.login {
+            login.store.unwatch();
+        }
+    }
+
+    /// Answers a command that cannot run. An open transaction then fails as a whole.
+    pub(super) fn reject(&mut self, error: Error) -> Step {
+        if let Some(transaction) = &mut self.queueing {
+            *transaction = Transaction { has_failed: true, ..Transaction::default() };
+        }
+        Step::reply(error)
+    }
+
+    pub(super) fn enqueue(
+        &mut self,
+        command: &'static Command,
+        args: &[Bytes],
+        needs_store: bool,
+        has_room: bool,
+    ) -> Step {
+        let transaction = self.queueing.as_mut().expect("a transaction is open");
+        let extra = match command.name() {
+            // They would take effect only after the commands on data that follow them.
+            "auth" | "hello" | "subscribe" | "unsubscribe" => {
+                return self.reject(Error::fixed("ERR Command not allowed inside a transaction"));
+            }
+            "ping" | "echo" | "select" | "unwatch" | "time" => 0,
+            _ if needs_store => 0,
+            _ => SERVER_COMMAND_BYTES,
+        };
+        if !transaction.has_failed {
+            transaction.bytes += weight(args) + extra;
+            if transaction.bytes > MAX_BYTES {
+                return self.reject(Error::new(format!(
+                    "ERR the transaction exceeds the limit of {} MiB; split it, or send a pipeline \
+                     without MULTI",
+                    MAX_BYTES >> 20
+                )));
+            }
+            if transaction.bytes > FLOOR_BYTES && !has_room {
+                return self.reject(Error::fixed(
+                    "TRYAGAIN too many requests and replies are waiting on this node to queue a \
+                     large transaction; retry, or split it",
+                ));
+            }
+            // A slice would keep all the input that arrived with it.
+            let args: Args = args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
+            if command.name() == "select" {
+                transaction.database = parse_database(&args[1]).unwrap_or(transaction.database);
+            }
+            match needs_store {
+                true => transaction.data.push((transaction.database, args)),
+                false => transaction.local.push((transaction.data.len(), command, args)),
+            }
+        }
+        Step::reply(Reply::Status("QUEUED".into()))
+    }
+
+    pub(super) fn exec(&mut self, args: Args) -> Step {
+        let Some(transaction) = self.queueing.take() else {
+            return Step::reply(Error::fixed("ERR EXEC without MULTI"));
+        };
+        let reply = if transaction.has_failed {
+            Error::fixed("EXECABORT Transaction discarded because of previous errors.").into()
+        } else if self.has_lost_watch {
+            Reply::NullArray
+        } else {
+            self.executing = Some(transaction);
+            return Step::Data(Access::Alone, args);
+        };
+        self.unwatch();
+        Step::reply(reply)
+    }
+
+    /// Answers an `EXEC` that is itself refused.
+    pub(super) fn abort_exec(&mut self, error: &Error) -> Step {
+        // Inside a transaction no command is running, so the watch can be dropped at once.
+        let _ = self.discard();
+        let reason = error.as_str().trim_start_matches("ERR ");
+        Step::reply(Error::new(format!("EXECABORT Transaction discarded because of: {reason}")))
+    }
+
+    /// Runs the local commands of a transaction, and puts their replies among those of the store.
+    pub(super) fn complete(&mut self, transaction: Transaction, from_store: Vec<Reply>) -> Reply {
+        let mut replies = Vec::with_capacity(from_store.len() + transaction.local.len());
+        let mut from_store = from_store.into_iter();
+        let mut taken = 0;
+        for (position, command, args) in transaction.local {
+            replies.extend(from_store.by_ref().take(position - taken));
+            taken = position;
+            replies.push(self.answer(command, &args).into());
+        }
+        replies.extend(from_store);
+        Reply::Array(replies)
+    }
+}
