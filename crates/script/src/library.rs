@@ -3,6 +3,8 @@
 mod bit;
 mod json;
 mod math;
+mod msgpack;
+mod records;
 mod redis;
 mod strings;
 
@@ -13,9 +15,11 @@ type Install = fn(&Module<'_>) -> mlua::Result<()>;
 const LIBRARIES: &[(&str, Install)] = &[
     ("bit", bit::install),
     ("cjson", json::install),
+    ("cmsgpack", msgpack::install),
     ("math", math::install),
     ("redis", redis::install),
     ("string", strings::install),
+    ("struct", records::install),
 ];
 
 /// Adds the table `libraries`, which `sandbox.lua` completes, and the functions that it needs.
