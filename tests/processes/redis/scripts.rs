@@ -3,6 +3,7 @@
 use std::thread;
 
 use super::harness::{Raw, Value, start};
+use crate::harness::Node;
 
 /// Admits `ARGV[1]` requests in an hour, and returns the number of each or 0.
 const LIMITER: &str = "
@@ -54,8 +55,9 @@ fn a_loaded_script_counts_exactly_through_every_node_and_survives_a_restart() {
     assert_eq!(replies, (1..=9).collect::<Vec<_>>());
 
     // No node keeps the script in memory.
-    (0..3).for_each(|index| cluster.nodes[index].kill());
-    (0..3).for_each(|index| cluster.nodes[index].restart());
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes.iter_mut().for_each(Node::launch);
+    cluster.nodes.iter_mut().for_each(Node::wait_until_ready);
     let mut client = Raw::connect(addresses[2]);
     assert_eq!(persist(&mut client, &["EVALSHA", &name, "1", "limit", "101"]), Value::Integer(101));
     persist(&mut client, &["EVALSHA", &"0".repeat(40), "0"]).assert_error("NOSCRIPT");
@@ -68,18 +70,23 @@ fn a_script_beyond_its_limits_fails_alone_and_writes_nothing() {
     let mut other = Raw::connect(&cluster.nodes[0].redis);
     assert_eq!(persist(&mut client, &["SET", "k", "before"]), Value::ok());
 
+    let mut was_served_meanwhile = false;
     for work in [
         "while true do end",
         "while true do pcall(function() while true do end end) end",
         "string.find(('a'):rep(99), ('a*'):rep(20) .. 'b')",
     ] {
-        client.send(&["EVAL", &format!("redis.call('set', KEYS[1], 'after') {work}"), "1", "k"]);
-        // Several writes end before the script does, so they cannot all have preceded it.
-        for _ in 0..3 {
-            assert_eq!(other.run("GET k"), Value::bulk("before"));
-        }
-        client.read().assert_error("was stopped; nothing was written");
+        let source = format!("redis.call('set', KEYS[1], 'after') {work}");
+        thread::scope(|scope| {
+            let script = scope.spawn(|| persist(&mut client, &["EVAL", &source, "1", "k"]));
+            for _ in 0..20 {
+                assert_eq!(persist(&mut other, &["GET", "k"]), Value::bulk("before"));
+            }
+            was_served_meanwhile |= !script.is_finished();
+            script.join().unwrap().assert_error("was stopped; nothing was written");
+        });
     }
+    assert!(was_served_meanwhile, "reads of the key waited for every script");
 
     let hoard = "redis.call('del', KEYS[1]) local t = {} \
         for i = 1, 1e9 do pcall(function() t[i] = ('x'):rep(4e6 + i) end) end";

@@ -68,8 +68,8 @@ fn a_deadline_stops_instructions_and_patterns() {
 #[test]
 fn a_single_call_cannot_run_long() {
     let slow = "('a'):rep(99), ('a*'):rep(20) .. 'b'";
-    // With a key at each power of two, the length is 2^30.
-    let keys: String = (0..=30).map(|power| format!("[{}] = 1, ", 1 << power)).collect();
+    // With a key at each power of two, the length is 2^29.
+    let keys: String = (0..=29).map(|power| format!("[{}] = 1, ", 1 << power)).collect();
     let sparse = format!("local t = {{{keys}}}");
     let digits = "local s, t = ('0'):rep(5e5), {} for i = 1, 999 do t[i] = s end";
     let shared = "local t = {} for i = 1, 15 do t = {t, t, t, t} end";
