@@ -95,6 +95,7 @@ fn render(reply: &Reply) -> String {
         Reply::Status(text) => text.to_string(),
         Reply::Error(error) => error.to_string(),
         Reply::Integer(number) => number.to_string(),
+        Reply::Bulk(bytes) if bytes.len() > 1000 => format!("<{} bytes>", bytes.len()),
         Reply::Bulk(bytes) => format!("'{}'", bytes.escape_ascii()),
         Reply::Null => "nil".to_owned(),
         Reply::Array(items) => format!("[{}]", list(items)),

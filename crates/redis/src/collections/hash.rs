@@ -65,12 +65,14 @@ fn hincrby(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn hincrbyfloat(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+    slot.budget().spend(Decimal::steps(&args[3]))?;
     let increment = Decimal::parse(&args[3]).ok_or(Error::NOT_A_FLOAT)?;
     if !increment.is_finite() {
         return Err(Error::fixed("ERR value is NaN or Infinity"));
     }
     let hash = read(slot)?;
     let field = hash.find(&args[2]);
+    slot.budget().spend(field.map_or(0, |field| Decimal::steps(field.item.value)))?;
     let current = field.map_or(Some(Decimal::ZERO), |field| Decimal::parse(field.item.value));
     let sum = current
         .ok_or(Error::fixed("ERR hash value is not a float"))?
