@@ -7,12 +7,12 @@ use crate::{Error, Reply};
 
 pub(super) const KEYSPACE: &[Command] = &[
     command("keys", 2, "Returns all keys that match a pattern.").reads().differs(
-        "Not a snapshot. It reads every partition, and its reply is limited in size: prefer `SCAN`.",
+        "Not a snapshot. It reads every partition, and its reply is limited in size: prefer \
+         `SCAN`.",
     ),
-    command("scan", -2, "Iterates over the keys of the database.").reads().differs(
-        "A cursor works on any node, but may repeat keys on another node than the one that \
-         returned it.",
-    ),
+    command("scan", -2, "Iterates over the keys of the database.")
+        .reads()
+        .differs("A cursor works on any node, and after a restart. `COUNT` is at most 10,000."),
     command("randomkey", 1, "Returns some key of the database.")
         .reads()
         .differs("The choice is not uniform."),
@@ -40,11 +40,11 @@ pub(super) const SCRIPTING: &[Command] = &[
     command("eval_ro", -3, "Runs a Lua script that only reads.")
         .on(Keys::SCRIPT)
         .reads()
-        .differs(ONE_KEY),
+        .differs("As for `EVAL`. It needs the right `write` too."),
     command("evalsha_ro", -3, "Runs a cached script that only reads.")
         .on(Keys::SCRIPT)
         .reads()
-        .differs(ONE_KEY),
+        .differs("As for `EVAL`. It needs the right `write` too."),
     command("script", -2, "Manages cached scripts."),
     command("script|load", 3, "Caches a script, and returns its SHA-1 digest.")
         .writes()
@@ -91,7 +91,9 @@ pub(super) const SERVER: &[Command] = &[
     command("dbsize", 1, "Counts the keys of the database.")
         .reads()
         .differs("Reads all keys, so its time grows with their number."),
-    command("flushdb", -1, "Deletes all keys of the database.").frees_space(),
+    command("flushdb", -1, "Deletes all keys of the database.")
+        .frees_space()
+        .differs("`ASYNC` waits too."),
     command("flushall", -1, "Deletes all keys of all databases.")
         .frees_space()
         .differs("One database after another. Other keyspaces are untouched."),

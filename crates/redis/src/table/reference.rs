@@ -13,7 +13,7 @@ const INTRODUCTION: &str = "\
 
 Every command of Redis 7.0 is listed here. A supported command takes the same options and gives the
 same replies as in Redis 7.0, except for the difference beside it. [Redis](redis.md) describes what
-applies to all commands: the limit on a value's size, the order within a pipeline, and failures.
+applies to all commands: the limits on keys and values, the order within a pipeline, and failures.
 
 A command marked † can run concurrently with the connection's commands on other keys, if it names
 one key. With ‡, it can unless an option makes it conditional or returns the old value, as `NX`,

@@ -1,4 +1,5 @@
 use proptest::prelude::*;
+use proptest::sample::{Index, select};
 
 use super::*;
 use crate::Reply;
@@ -106,7 +107,7 @@ proptest! {
     #[test]
     fn no_arguments_make_a_command_panic_or_exceed_the_size_limit(
         requests in prop::collection::vec(
-            (any::<prop::sample::Index>(), prop::collection::vec(prop::sample::select(args(WORDS)), 6)),
+            (any::<Index>(), prop::collection::vec(select(args(WORDS)), 6)),
             100,
         ),
     ) {
