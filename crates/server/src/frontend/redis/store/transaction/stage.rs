@@ -122,7 +122,7 @@ mod tests {
             let is_barrier = command.is_barrier(&args);
             match command.route(&args) {
                 Route::Key(key) => {
-                    stage.push(database, key, Step::Command(command, args), is_barrier)
+                    stage.push(database, key, Step::Command(command, args), is_barrier);
                 }
                 Route::Split(split) => stage.push_split(database, split),
                 _ => panic!("{line}"),
