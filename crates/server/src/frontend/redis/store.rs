@@ -142,10 +142,6 @@ impl Store {
         }
     }
 
-    pub(crate) fn is_idle(&self) -> bool {
-        self.jobs.is_empty()
-    }
-
     /// Why the connection must end, once its credentials are no longer accepted.
     pub(crate) fn refusal(&self) -> Option<&Refusal> {
         self.session.refusal()

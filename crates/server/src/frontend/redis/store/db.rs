@@ -34,10 +34,10 @@ pub(super) struct Found {
     pub(super) version: u64,
 }
 
-/// Keys of one partition, in order, with records that have no values.
+/// Keys of one partition, in order, each with the tag of its type.
 #[derive(Default)]
 pub(super) struct Page {
-    pub(super) rows: Vec<(Bytes, Record)>,
+    pub(super) rows: Vec<(Bytes, u8)>,
     /// The key after which the partition goes on.
     pub(super) next: Option<Bytes>,
 }
@@ -139,7 +139,12 @@ impl<'a> Db<'a> {
             })
         };
         match self.fetch(RequestKind::Scan, scan).await? {
-            Some(Response::Page { rows, next, .. }) => Ok(Page { rows, next }),
+            Some(Response::Page { rows, next, .. }) => {
+                // A key may share its buffer with the values of its page.
+                let row =
+                    |(key, record): &(Bytes, Record)| (Bytes::copy_from_slice(key), record.tag());
+                Ok(Page { rows: rows.iter().map(row).collect(), next })
+            }
             Some(_) => Err(unexpected()),
             None => Ok(Page::default()),
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use kvorum_node::{Limits, Record};
+use kvorum_node::Limits;
 use kvorum_redis::{Error, Exhausted, Kind, Reply, glob, number};
 use tokio::time::Instant;
 
@@ -24,8 +24,9 @@ const MAX_PAGES: usize = 16;
 const MAX_PARTITIONS: u32 = 1024;
 /// The limit for commands that read a whole database or partition.
 const MAX_TIME: Duration = Duration::from_secs(60);
+const SAME_NODE: &str = "continue the scan on the node that returned the cursor";
 
-type Rows = Vec<(Bytes, Record)>;
+type Rows = Vec<(Bytes, u8)>;
 
 /// Selects keys by a glob pattern.
 pub(super) struct Pattern {
@@ -42,13 +43,13 @@ impl Pattern {
         Self { glob: glob.filter(|glob| *glob != "*").cloned(), prefix: prefix.into() }
     }
 
-    /// The matching keys, copied so that they do not keep their pages in memory.
+    /// The matching keys.
     pub(super) async fn select(&self, db: Db<'_>, rows: Rows) -> Result<Vec<Reply>, Fault> {
         let select = |tier: Tier, glob: Option<&Bytes>, rows: &Rows| {
             let (mut budget, mut keys) = (tier.budget(), Vec::new());
             for (key, _) in rows {
                 if glob.map_or(Ok(true), |glob| glob::matches_within(glob, key, &mut budget))? {
-                    keys.push(Reply::Bulk(Bytes::copy_from_slice(key)));
+                    keys.push(Reply::Bulk(key.clone()));
                 }
             }
             Ok::<_, Exhausted>(keys)
@@ -106,7 +107,7 @@ pub(super) async fn scan(db: Db<'_>, args: &[Bytes]) -> Result<Reply, Fault> {
     let (db, pattern, time) = (db.patient(), Pattern::new(glob), TimeLimit::start());
     let scan = Scan { db, pattern, count, time };
     let (next, mut rows) = scan.read_from(cursor).await?;
-    rows.retain(|(_, record)| kind.is_none_or(|kind| kind.map(Kind::tag) == Some(record.tag())));
+    rows.retain(|(_, tag)| kind.is_none_or(|kind| kind.map(Kind::tag) == Some(*tag)));
     let keys = scan.pattern.select(db, rows).await?;
     Ok(Reply::Array(vec![Reply::Bulk(next.to_bytes()), Reply::Array(keys)]))
 }
@@ -119,6 +120,9 @@ impl Scan<'_> {
             return Ok((Cursor::ZERO, Rows::new()));
         }
         let (mut after, end) = (self.resume(cursor).await?, partitions.min(first + MAX_PARTITIONS));
+        if cursor.has_key() && after.is_none() {
+            return self.read_again(first, partitions).await;
+        }
         let (mut next, mut width, mut rows) = (first, 1, Rows::new());
         while next < end && rows.len() < self.count {
             let wave = next..end.min(next + width);
@@ -135,6 +139,26 @@ impl Scan<'_> {
             width = CONCURRENT_PARTITIONS.min(4 * width);
         }
         Ok((Cursor::at_start_of(next % partitions), rows))
+    }
+
+    /// Reads a whole partition, as far as memory allows. With less, a client that deletes keys and
+    /// changes nodes could start the partition again and again.
+    async fn read_again(&self, partition: u32, partitions: u32) -> Result<(Cursor, Rows), Fault> {
+        let (shared, mut rows, mut after) = (self.db.shared(), Rows::new(), None);
+        let mut memory = shared.memory.reserve(SAME_NODE);
+        loop {
+            self.time.check(SAME_NODE)?;
+            let mut page = self.db.page(partition, &self.pattern.prefix, after, None).await?;
+            let bytes = page.rows.iter().map(|row| size_of_val(row) + row.0.len()).sum();
+            rows.append(&mut page.rows);
+            if page.next.is_none() {
+                return Ok((Cursor::at_start_of((partition + 1) % partitions), rows));
+            }
+            if let (Err(_), Some((last, _))) = (memory.grow(bytes), rows.last()) {
+                return Ok((shared.cursors.remember(self.db.database, partition, last), rows));
+            }
+            after = page.next;
+        }
     }
 
     /// Adds a partition's keys to `rows`. Returns a cursor if it stops before their end.
@@ -162,7 +186,7 @@ impl Scan<'_> {
         }
     }
 
-    /// The key after which a cursor goes on. If that is gone, its partition is read again.
+    /// The key after which a cursor goes on. `None` if it has none, or that key is gone.
     async fn resume(&self, cursor: Cursor) -> Result<Option<Bytes>, Fault> {
         let (database, partition) = (self.db.database, cursor.partition());
         let remembered = self.db.shared().cursors.key(database, cursor);
@@ -177,7 +201,7 @@ impl Scan<'_> {
             if found.is_some() || page.next.is_none() {
                 return Ok(found);
             }
-            self.time.check("continue the scan on the node that returned the cursor")?;
+            self.time.check(SAME_NODE)?;
             after = page.next;
         }
     }
