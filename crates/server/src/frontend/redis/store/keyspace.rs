@@ -86,12 +86,20 @@ pub(super) async fn flush_all(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fa
     let mut retry = start_flush(db, options)?;
     loop {
         let attempt = async {
-            let current = db.current_catalog(&retry).await?;
-            let existing = data::with_view(|view| {
-                let existing = Database::all().filter(|database| is_strong(view, *database));
-                (view.catalog.version() >= current).then(|| existing.collect::<Vec<_>>())
-            });
-            truncate(db, &existing.ok_or_else(out_of_date)?, &retry).await
+            // A truncation brings the catalog up to date, so the voters need not be asked twice.
+            let known = data::with_view(existing);
+            let current = if known.is_empty() { db.current_catalog(&retry).await? } else { 0 };
+            truncate(db, &known, &retry).await?;
+            let all =
+                data::with_view(|view| (view.catalog.version() >= current).then(|| existing(view)));
+            let mut others = all.ok_or_else(out_of_date)?;
+            others.retain(|database| !known.contains(database));
+            truncate(db, &others, &retry).await.map_err(|fault| match known.is_empty() {
+                true => fault,
+                false => {
+                    Fault::Indeterminate(format!("some databases are not flushed: {}", fault.why()))
+                }
+            })
         };
         match attempt.await {
             Ok(()) => return Ok(Reply::OK),
@@ -126,8 +134,9 @@ fn start_flush(db: Db<'_>, options: &[Bytes]) -> Result<Retry, Fault> {
     is_flush_mode(options).then(|| Retry::new(false)).ok_or(Error::SYNTAX.into())
 }
 
-fn is_strong(view: &View, database: Database) -> bool {
-    view.catalog.by_name(database.keyspace()).is_some_and(|it| view.catalog.is_strong(it.id))
+fn existing(View { catalog, .. }: &View) -> Vec<Database> {
+    let is_strong = |name| catalog.by_name(name).is_some_and(|it| catalog.is_strong(it.id));
+    Database::all().filter(|database| is_strong(database.keyspace())).collect()
 }
 
 /// All pages of a database, in no particular order.
