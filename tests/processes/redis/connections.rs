@@ -38,7 +38,7 @@ fn a_connection_follows_the_protocol() {
         assert_eq!(count(), before + 1.0, "{command}");
     }
     let status = cluster.kvctl("n1", &["status"]);
-    assert!(String::from_utf8_lossy(&status.stdout).contains("blpop"), "{status:?}");
+    assert!(String::from_utf8_lossy(&status.stdout).contains("BLPOP"), "{status:?}");
 
     let mut victim = Raw::connect(&node.redis);
     let id = victim.run("CLIENT ID").integer();
