@@ -1,0 +1,150 @@
+//! The commands' part of one poll: parse, start, collect and encode, as far as the limits allow.
+
+use std::task::Context;
+
+use kvorum_redis::{Error, Reply};
+
+use super::Connection;
+use crate::frontend::redis::dispatch::{Local, Step, weight};
+
+/// The number of requests and replies that one poll handles before other tasks get their turn.
+const STEPS_PER_POLL: usize = 256;
+
+/// What one poll has done.
+#[derive(Default)]
+pub(super) struct Turn {
+    pub(super) steps: usize,
+    pub(super) has_replied: bool,
+    /// A limit has held something back, for which no wake-up is arranged.
+    pub(super) is_limited: bool,
+}
+
+impl Turn {
+    /// Whether one more step may be taken, if the limits on memory allow it.
+    fn allows(&mut self, has_memory: bool) -> bool {
+        let is_allowed = has_memory && self.steps < STEPS_PER_POLL;
+        self.is_limited |= !is_allowed;
+        is_allowed
+    }
+}
+
+impl Connection {
+    /// Moves commands and replies along until all of them wait for something.
+    pub(super) fn advance(&mut self, cx: &mut Context<'_>, turn: &mut Turn) {
+        let mut must_poll = true;
+        loop {
+            self.admit(turn);
+            let before = turn.steps;
+            must_poll |= self.start(turn) | self.dispatcher.take_new_login();
+            if std::mem::take(&mut must_poll) {
+                self.collect(cx, turn);
+            }
+            self.reply(turn);
+            if turn.steps == before {
+                return;
+            }
+        }
+    }
+
+    /// Parses requests into the pipeline, and runs the local ones whose turn has come.
+    fn admit(&mut self, turn: &mut Turn) {
+        loop {
+            if self.local.is_some() {
+                if !self.pipeline.is_empty() || !turn.allows(self.usage().may_reply()) {
+                    return;
+                }
+                self.run_local(turn);
+            }
+            if self.input.is_starved() || self.dispatcher.is_executing() {
+                return;
+            }
+            let usage = self.usage();
+            if !turn.allows(usage.may_parse(self.pipeline.len())) {
+                return;
+            }
+            let step = match self.input.next(self.dispatcher.limits()) {
+                Ok(None) => return,
+                Ok(Some(request)) => match &self.rejection {
+                    Some(error) => Step::Local(Local::Reply(error.clone().into())),
+                    None => self.dispatcher.classify(request, usage.has_room()),
+                },
+                Err(error) => {
+                    self.input.discard();
+                    Step::Local(Local::Reply(Error::from(error).into()))
+                }
+            };
+            turn.steps += 1;
+            self.queue(step);
+        }
+    }
+
+    fn queue(&mut self, step: Step) {
+        match step {
+            Step::Data(access, args) => {
+                let bytes = weight(&args);
+                self.pipeline.push(access, args, bytes);
+            }
+            Step::Local(local) => self.local = Some(local),
+        }
+    }
+
+    fn run_local(&mut self, turn: &mut Turn) {
+        let Some(local) = self.local.take() else { return };
+        turn.steps += 1;
+        match (local, &self.rejection) {
+            (Local::Reply(reply), _) => self.send(&reply, turn),
+            (Local::Replies(replies), _) => replies.iter().for_each(|it| self.send(it, turn)),
+            (Local::Command(..), Some(error)) => self.send(&error.clone().into(), turn),
+            (Local::Command(command, args), None) => {
+                let step = self.dispatcher.run(command, args);
+                self.queue(step);
+                self.run_local(turn);
+            }
+        }
+    }
+
+    /// Starts the batches that may run, and returns whether there was one.
+    fn start(&mut self, turn: &mut Turn) -> bool {
+        let mut has_started = false;
+        while !self.pipeline.is_empty() {
+            if !self.usage().may_start(self.pipeline.running()) {
+                turn.is_limited = true;
+                break;
+            }
+            let Some(batch) = self.pipeline.start() else { break };
+            turn.steps += 1;
+            if let Some(error) = &self.rejection {
+                self.dispatcher.cancel_exec();
+                self.pipeline.finish(batch.id, vec![error.clone().into(); batch.commands.len()]);
+            } else {
+                self.dispatcher.start(batch);
+                has_started = true;
+            }
+        }
+        has_started
+    }
+
+    fn collect(&mut self, cx: &mut Context<'_>, turn: &mut Turn) {
+        self.dispatcher.poll(cx, &mut self.finished);
+        for (id, outcome) in self.finished.drain(..) {
+            turn.steps += 1;
+            self.pipeline.finish(id, self.dispatcher.replies(outcome));
+        }
+    }
+
+    fn reply(&mut self, turn: &mut Turn) {
+        while self.pipeline.reply_bytes() > 0 && turn.allows(self.usage().may_reply()) {
+            let Some(reply) = self.pipeline.pop_reply() else { return };
+            turn.steps += 1;
+            self.send(&reply, turn);
+        }
+    }
+
+    fn send(&mut self, reply: &Reply, turn: &mut Turn) {
+        turn.has_replied = true;
+        self.output.push(reply, self.dispatcher.protocol());
+        if self.dispatcher.is_closing() {
+            self.input.discard();
+        }
+    }
+}
