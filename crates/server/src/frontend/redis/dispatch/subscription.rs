@@ -1,5 +1,5 @@
-//! The one subscription that is accepted. StackExchange.Redis subscribes to a channel that announces
-//! a new primary, and does not connect without it. No message is ever sent.
+//! The one subscription that is accepted. StackExchange.Redis subscribes to a channel that
+//! announces a new primary, and does not connect without it. No message is ever sent.
 
 use bytes::Bytes;
 use kvorum_redis::resp::Protocol;
