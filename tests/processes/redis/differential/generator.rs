@@ -1,0 +1,214 @@
+//! Turns a seed into rounds of commands. Each round is sent as one pipeline.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use kvorum_redis::{Command, Group, Route};
+
+use super::grammar::{GROUPS, JUNK, RARE, RULES, SETUP};
+use super::{Args, compare, is_keyword, limits, name_of};
+
+/// Commands that together show all there is to a key.
+const INSPECTION: [&str; 7] =
+    ["TYPE", "PEXPIRETIME", "GET", "HGETALL", "LRANGE 0 -1", "SMEMBERS", "ZRANGE 0 -1 WITHSCORES"];
+
+const WRAPPERS: [&str; 3] = [
+    "return redis.pcall(unpack(ARGV))",
+    "return {redis.call(unpack(ARGV)), 1}",
+    "redis.setresp(3) return redis.pcall(unpack(ARGV))",
+];
+
+pub(super) struct Generator {
+    state: u64,
+    preferred: &'static str,
+}
+
+impl Generator {
+    pub(super) fn new(seed: u64) -> Self {
+        // Each group gets an even and an odd seed in turn, and so both protocols.
+        Self { state: seed, preferred: GROUPS[(seed / 2) as usize % GROUPS.len()] }
+    }
+
+    /// Commands that remove all data and scripts, and create keys of all types.
+    pub(super) fn setup(&mut self) -> Vec<Args> {
+        SETUP.split('|').map(|template| self.expand(template)).collect()
+    }
+
+    /// Some commands, and then others that inspect the keys that they wrote.
+    pub(super) fn round(&mut self) -> Vec<Args> {
+        let mut round = match self.below(200) {
+            0 => vec![self.expand(RARE)],
+            1..20 => self.transaction(|_| true),
+            20..40 => self.watched_transaction(),
+            40..100 => (0..8).flat_map(|_| self.commands(is_pipelined)).collect(),
+            100..120 => self.wrapped_in_script(),
+            _ => self.commands(|_| true),
+        };
+        let written = round.iter().filter_map(|args| {
+            let command = Command::resolve(args).ok().filter(|command| command.is_write())?;
+            Some(command.keys(args).cloned())
+        });
+        for key in written.flatten().collect::<BTreeSet<_>>() {
+            round.extend(INSPECTION.map(|template| self.on_key(template, &key)));
+        }
+        round
+    }
+
+    fn transaction(&mut self, is_wanted: impl Fn(&Args) -> bool) -> Vec<Args> {
+        let mut round = vec![self.expand("MULTI")];
+        for _ in 0..self.below(5) {
+            round.extend(self.commands(|args| is_pipelined(args) && is_wanted(args)));
+        }
+        if self.below(10) == 0 {
+            round.push(self.expand("MULTI | WATCH s1 | UNWATCH | PING | ECHO $value"));
+        }
+        round.push(self.expand("EXEC | EXEC | EXEC | EXEC | EXEC | DISCARD"));
+        if self.below(10) == 0 {
+            round.push(self.expand("EXEC | DISCARD"));
+        }
+        round
+    }
+
+    /// A command between `WATCH` and `MULTI` shows whether it counts as a change.
+    fn watched_transaction(&mut self) -> Vec<Args> {
+        let between = self.commands(|args| is_pipelined(args) && only_key(args).is_some());
+        let key = only_key(&between[0]).unwrap();
+        let mut round = [vec![self.on_key("WATCH", &key)], between].concat();
+        if self.below(10) == 0 {
+            round.push(self.expand("UNWATCH"));
+        }
+        // A key that only a mutation names would take too long to come up again.
+        let is_common = key.len() == 2 && key[0].is_ascii_lowercase();
+        match is_common {
+            true => round.extend(self.transaction(|args| only_key(args).as_ref() == Some(&key))),
+            false => round.extend(["MULTI", "EXEC"].map(|template| self.expand(template))),
+        }
+        round
+    }
+
+    fn wrapped_in_script(&mut self) -> Vec<Args> {
+        let mut commands = self.commands(|args| {
+            let is_script = Command::resolve(args).is_ok_and(|it| it.group() == Group::Scripting);
+            only_key(args).is_some() && compare::is_exact(args) && is_pipelined(args) && !is_script
+        });
+        let (inner, wrapper) = (commands.pop().unwrap(), WRAPPERS[self.below(WRAPPERS.len())]);
+        let outer = ["EVAL".into(), wrapper.into(), "1".into(), only_key(&inner).unwrap()];
+        commands.push([&outer[..], &inner].concat());
+        commands
+    }
+
+    /// One wanted command, with those that it needs for its effect to be determined.
+    fn commands(&mut self, is_wanted: impl Fn(&Args) -> bool) -> Vec<Args> {
+        let args = loop {
+            let any = GROUPS[self.below(GROUPS.len())];
+            let group = if self.below(3) == 0 { any } else { self.preferred };
+            let mut args = self.expand(group);
+            if self.below(5) == 0 {
+                self.mutate(&mut args);
+            }
+            if limits::is_comparable(&args) && is_wanted(&args) {
+                break args;
+            }
+        };
+        let name = name_of(&args);
+        if name == "spop" {
+            // The servers take different members.
+            let after = ["SCARD", "DEL"].map(|template| self.on_key(template, &args[1]));
+            return [&[args][..], &after].concat();
+        }
+        let has_bylex = name.starts_with("zrange") && args.iter().any(|it| is_keyword(it, "bylex"));
+        if name.contains("lex") || has_bylex {
+            // A range of strings is specified only among equal scores.
+            let key = &args[if name == "zrangestore" { 2 } else { 1 }];
+            let mut level = self.on_key("ZUNIONSTORE 1 WEIGHTS 0", key);
+            level.insert(3, key.clone());
+            return vec![level, args];
+        }
+        vec![args]
+    }
+
+    /// Removes, inserts or replaces arguments, or changes their case.
+    fn mutate(&mut self, args: &mut Args) {
+        let (position, junk) = (1 + self.below(args.len()), self.expand(JUNK).remove(0));
+        match self.below(6) {
+            _ if position == args.len() => args.push(junk),
+            0 => args.truncate(position),
+            1 => drop(args.remove(position)),
+            2 => args.insert(position, junk),
+            3 => args.iter_mut().for_each(|arg| *arg = arg.to_ascii_lowercase().into()),
+            _ => args[position] = junk,
+        }
+    }
+
+    /// A command with the key inserted after its name.
+    fn on_key(&mut self, template: &str, key: &Bytes) -> Args {
+        let mut args = self.expand(template);
+        args.insert(1, key.clone());
+        args
+    }
+
+    fn expand(&mut self, alternatives: &str) -> Args {
+        let alternatives: Vec<_> = alternatives.split('|').collect();
+        let mut args = Vec::new();
+        for word in alternatives[self.below(alternatives.len())].split_whitespace() {
+            let Some(rule) = word.strip_prefix('$') else {
+                args.push(unescape(word));
+                continue;
+            };
+            let times = match rule.as_bytes().last() {
+                Some(b'?') => self.below(2),
+                Some(b'*') => self.below(3),
+                Some(b'+') => 1 + self.below(3),
+                _ => 1,
+            };
+            for _ in 0..times {
+                args.extend(self.apply(rule.trim_end_matches(['?', '*', '+'])));
+            }
+        }
+        args
+    }
+
+    fn apply(&mut self, name: &str) -> Args {
+        match name {
+            // Each TTL is new, since comparing two equal ones depends on the time between them.
+            "distant" => {
+                let ttl = limits::DISTANT.start + self.below(limits::DISTANT.len());
+                vec![ttl.to_string().into()]
+            }
+            "long" => vec!["ab".repeat(60 + self.below(10)).into()],
+            _ => self.expand(RULES.iter().find(|rule| rule.0 == name).expect(name).1),
+        }
+    }
+
+    /// SplitMix64.
+    fn below(&mut self, bound: usize) -> usize {
+        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let bits = (self.state ^ (self.state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        ((bits ^ (bits >> 31)) % bound as u64) as usize
+    }
+}
+
+/// Whether a command can share a round with others. A scan needs its own to be followed, and an
+/// expired key needs the inspection to come next.
+fn is_pipelined(args: &Args) -> bool {
+    limits::cursor_position(args).is_none() && !limits::may_store_expired_key(args)
+}
+
+fn only_key(args: &Args) -> Option<Bytes> {
+    let command = Command::resolve(args).ok()?;
+    match command.route(args) {
+        Route::Key(key) => Some(key),
+        _ => command.keys(args).next().filter(|_| command.group() == Group::Scripting).cloned(),
+    }
+}
+
+fn unescape(word: &str) -> Bytes {
+    let mut parts = word.strip_prefix("''").unwrap_or(word).split('%');
+    let mut bytes = parts.next().unwrap().as_bytes().to_vec();
+    for part in parts {
+        bytes.push(u8::from_str_radix(&part[..2], 16).unwrap());
+        bytes.extend(&part.as_bytes()[2..]);
+    }
+    bytes.into()
+}
