@@ -88,8 +88,10 @@ async fn a_denied_key_is_skipped_but_a_denied_command_ends_the_import() {
         let found = walked(&[&[ONE_KEY], steps].concat()).await;
         assert_eq!(found.unwrap(), skipped(SkipReason::Forbidden));
     }
-    let denied = walked(&[ONE_KEY, "+string|:1|-NOPERM no permissions to run 'multi'"]).await;
-    assert!(matches!(denied, Err(RedisError::Refused { command: "MULTI", .. })), "{denied:?}");
+    for (steps, name) in [("+string", "STRLEN"), ("+string|:1", "MULTI")] {
+        let denied = walked(&[ONE_KEY, steps, "-NOPERM no permissions to run the command"]).await;
+        assert!(matches!(denied, Err(RedisError::Refused { command, .. }) if command == name));
+    }
 }
 
 #[tokio::test]
