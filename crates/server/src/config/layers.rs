@@ -166,7 +166,7 @@ impl Value<'_> {
                 self.text.parse().map_or_else(|_| text(&self.text), toml::Value::Integer)
             }
             Kind::Switch => {
-                self.text.parse().map_or_else(|_| text(&self.text), toml::Value::Boolean)
+                parse_switch(&self.text).map_or_else(|| text(&self.text), toml::Value::Boolean)
             }
             Kind::List => toml::Value::Array(self.elements().map(text).collect()),
             Kind::Text | Kind::TextOrNumber => text(&self.text),
@@ -190,6 +190,14 @@ impl Source {
             Source::Flag => format!("flag --{key}"),
             Source::Seeds => format!("{key}, detected from the route to the seeds"),
         }
+    }
+}
+
+pub(super) fn parse_switch(text: &str) -> Option<bool> {
+    match text {
+        "true" | "1" => Some(true),
+        "false" | "0" => Some(false),
+        _ => None,
     }
 }
 

@@ -88,8 +88,9 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let line = "redis-single-key-transactions = true\n";
         std::fs::write(&file, line).unwrap();
-        let settings = Settings::from_file(file.path(), "flag --config").unwrap();
+        let mut settings = Settings::from_file(file.path(), "flag --config").unwrap();
         assert!(settings.validate().unwrap().redis.has_single_key_transactions);
-        assert_eq!(settings.to_toml(), line);
+        settings.insert("redis-ordered", "0", Source::Variable);
+        assert_eq!(settings.to_toml(), format!("redis-ordered = false\n{line}"));
     }
 }

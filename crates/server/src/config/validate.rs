@@ -15,7 +15,7 @@ use tracing_subscriber::EnvFilter;
 
 use super::address::{self, Advice};
 use super::error::{Result, invalid};
-use super::layers::{Settings, Value};
+use super::layers::{Settings, Value, parse_switch};
 use super::redis::{self, RedisSettings};
 use super::security::{self, SecuritySettings};
 use super::table::Setting;
@@ -161,8 +161,7 @@ pub(super) fn path(settings: &Settings, key: &str) -> Result<Option<PathBuf>> {
 }
 
 pub(super) fn switch(settings: &Settings, key: &str) -> Result<bool> {
-    let choices = [("true", true), ("1", true), ("false", false), ("0", false)];
-    parse(settings, key, |text| one_of(&choices, text))
+    parse(settings, key, parse_switch)
 }
 
 fn value<'a>(settings: &'a Settings, key: &str) -> Result<Value<'a>> {
