@@ -191,8 +191,9 @@ mod tests {
         let help = command.find_subcommand_mut("run").unwrap().render_long_help().to_string();
         let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
         for setting in Setting::all() {
-            let flag =
-                format!("--{} <{}> {}", setting.key(), setting.placeholder(), setting.help());
+            let value = format!("<{}>", setting.placeholder());
+            let value = if setting.is_switch() { format!("[{value}]") } else { value };
+            let flag = format!("--{} {value} {}", setting.key(), setting.help());
             assert!(help.contains(&flag), "{flag}");
         }
         assert!(help.contains("a path [default: ./kvorum-data] [env: KVORUM_DATA_DIR]"), "{help}");
