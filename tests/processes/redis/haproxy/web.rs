@@ -1,0 +1,93 @@
+//! The web example, driven by curl as its README shows.
+
+use std::net::TcpStream;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use super::proxy::Proxy;
+use crate::harness::{Process, assert_success, finish, free_port, missing, wait_for};
+use crate::redis::harness::{has_tool, start};
+
+/// Cargo runs tests in the directory of their package.
+const APP: &str = "../examples/web/app.py";
+
+/// The running application, and the cookies of one browser.
+struct Site {
+    address: String,
+    cookies: TempDir,
+    _process: Process,
+}
+
+impl Site {
+    fn is_installed() -> bool {
+        let mut python = Command::new("python3");
+        python.args(["-c", "import flask_limiter, flask_session, redis"]);
+        let is_installed = python.output().is_ok_and(|output| output.status.success());
+        if !is_installed {
+            missing("the Python packages in examples/web/requirements.txt");
+        }
+        is_installed
+    }
+
+    fn start(redis: &str) -> Self {
+        let port = free_port().to_string();
+        let mut command = Command::new("python3");
+        // `-B` keeps compiled files out of the project.
+        command.args(["-B", "-m", "flask", "--app", APP, "run", "--host", "127.0.0.1"]);
+        command.args(["--port", &port]).env("REDIS_URL", format!("redis://{redis}"));
+        let (process, address) = (Process::start("flask", command), format!("127.0.0.1:{port}"));
+        wait_for("the application listens", || TcpStream::connect(&address).ok());
+        Self { address, cookies: tempfile::tempdir().unwrap(), _process: process }
+    }
+
+    /// Returns the body of the response. With a `form`, the request is a POST.
+    fn request(&self, path: &str, form: Option<&str>) -> String {
+        let mut curl = Command::new("curl");
+        curl.args(["-sS", "--noproxy", "*", "-b", "cookies", "-c", "cookies"]);
+        curl.args(form.into_iter().flat_map(|form| ["-d", form]));
+        curl.arg(format!("http://{}{path}", self.address)).current_dir(self.cookies.path());
+        let output = finish(curl);
+        assert_success(&output, path);
+        String::from_utf8(output.stdout).unwrap().trim_end().to_owned()
+    }
+
+    fn log_in(&self, password: &str) -> String {
+        self.request("/login", Some(&format!("user=ada&password={password}")))
+    }
+}
+
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn a_login_and_a_rate_limit_survive_killed_nodes() {
+        if !(Proxy::is_installed() && has_tool("curl") && Site::is_installed()) {
+            return;
+        }
+        let mut cluster = start(3, &[]);
+        let proxy = Proxy::start(&cluster);
+        let site = Site::start(&proxy.address);
+        assert_eq!(site.request("/", None), "not logged in");
+        assert_eq!(site.log_in("lovelace"), "logged in");
+
+        // Every node dies once, so this hits the application's connections and the keys' leaders.
+        for node in ["n1", "n2", "n3"] {
+            cluster.node_mut(node).kill();
+            assert_eq!(site.request("/", None), "hello, ada", "without {node}");
+            assert_eq!(site.log_in("guess"), "wrong user or password", "without {node}");
+            proxy.wait_until(node, "DOWN");
+            cluster.node_mut(node).restart();
+            cluster.wait_until_up(3);
+            proxy.wait_until(node, "UP");
+        }
+
+        assert_eq!(site.log_in("guess"), "wrong user or password");
+        assert_eq!(site.log_in("lovelace"), "too many attempts; try again later");
+        assert_eq!(site.request("/", None), "hello, ada");
+        assert_eq!(site.request("/logout", Some("")), "logged out");
+        assert_eq!(site.request("/", None), "not logged in");
+    }
+}
