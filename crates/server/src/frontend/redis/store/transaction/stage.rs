@@ -60,8 +60,9 @@ impl Stage {
         self.batches[batch].program.version = Some(version);
     }
 
-    /// The batches that run concurrently, in order. A batch takes the place of its last command, and
-    /// the rule is that of pipelines: a barrier waits for earlier commands, and later ones for it.
+    /// The batches that run concurrently, in order. A batch takes the place of its last command,
+    /// and the rule is that of pipelines: a barrier waits for earlier commands, and later ones for
+    /// it.
     pub(super) fn waves(&self) -> Vec<Vec<usize>> {
         let mut order: Vec<usize> = (0..self.batches.len()).collect();
         order.sort_by_key(|index| self.batches[*index].last);
