@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use super::proxy::Proxy;
 use crate::harness::{Process, assert_success, finish, free_port, missing, wait_for};
-use crate::redis::harness::{has_tool, start};
+use crate::redis::harness::{Raw, has_tool, start};
 
 /// Cargo runs tests in the directory of their package.
 const APP: &str = "../examples/web/app.py";
@@ -72,6 +72,8 @@ mod long {
         let site = Site::start(&proxy.address);
         assert_eq!(site.request("/", None), "not logged in");
         assert_eq!(site.log_in("lovelace"), "logged in");
+        // The session and the count are in the cluster, not in the application's memory.
+        assert_eq!(Raw::connect(&proxy.address).run("DBSIZE").integer(), 2);
 
         // Every node dies once, so this hits the application's connections and the keys' leaders.
         for node in ["n1", "n2", "n3"] {
