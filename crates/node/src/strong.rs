@@ -6,9 +6,9 @@
 
 mod call;
 pub(crate) mod command;
+mod quorums;
 #[cfg(test)]
 mod tests;
-mod truncation;
 pub(crate) mod update;
 
 pub use call::{CALL_PROTOCOL, CallInput, Evaluation, Evaluator, MAX_CALL_BYTES, MAX_OUTPUT_BYTES};

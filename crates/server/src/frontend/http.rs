@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::routing::get;
 use kvorum_node::DISK_LOW;
 use tokio::net::TcpListener;
@@ -45,10 +45,14 @@ fn router(
     disk_space: Arc<DiskSpace>,
     metrics: Arc<Metrics>,
 ) -> Router {
-    let ready = move || async move {
+    let ready = move |uri: Uri| async move {
         let snapshot = snapshot.borrow();
+        let needs_quorum = uri.query().is_some_and(|it| it.split('&').any(|it| it == "quorum"));
         if *stopped.borrow() {
             (StatusCode::SERVICE_UNAVAILABLE, "not ready: the node is stopping\n".to_owned())
+        } else if snapshot.ready && needs_quorum && !snapshot.view.reaches_most_quorums() {
+            let why = "not ready: this node reaches too few replicas for a quorum\n";
+            (StatusCode::SERVICE_UNAVAILABLE, why.to_owned())
         } else if snapshot.ready && disk_space.is_low() {
             // Load balancers must keep routing here: reads are served, and rejected writes are
             // retried elsewhere.

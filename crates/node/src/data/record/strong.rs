@@ -107,7 +107,8 @@ impl Record {
         self.header().and_then(after_ballot).unwrap_or(PLAIN)
     }
 
-    /// The version of a strong record, as [`Condition::Version`](crate::strong::Condition) takes it.
+    /// The version of a strong record, as [`Condition::Version`](crate::strong::Condition) takes
+    /// it.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.time().to_bits()

@@ -40,7 +40,8 @@ pub(super) struct Retries {
     retried: Recent<(u64, Bytes), ()>,
     /// When this node learned of the storage ids of truncated keyspaces.
     truncated_at: BTreeMap<KeyspaceId, Duration>,
-    /// The last versions that this node's forwarded calls wrote, each in the slot of its key's hash.
+    /// The last versions that this node's forwarded calls wrote, each in the slot of its key's
+    /// hash.
     written: Vec<Option<(StoredKey, Timestamp)>>,
 }
 

@@ -1,8 +1,19 @@
-//! When the truncation of a strong keyspace is complete.
+//! What a view says about the quorums of all partitions.
 
 use crate::{NodeId, Replica, View};
 
 impl View {
+    /// Whether this node reaches a quorum of at least half of the partitions. One that does not is
+    /// probably cut off, and clients of strong keyspaces are better served by another.
+    #[must_use]
+    pub fn reaches_most_quorums(&self) -> bool {
+        self.layout.as_deref().is_some_and(|layout| {
+            let is_reached = |it: &_| has_quorum(self.replicas(*it), |node| self.is_up(node));
+            let reached = layout.partitions().iter().filter(is_reached).count();
+            2 * reached >= layout.partitions().iter().count()
+        })
+    }
+
     /// Whether a quorum of every partition is known to have this catalog version. No quorum can
     /// then serve the keys that a truncation in that version has removed.
     #[must_use]
