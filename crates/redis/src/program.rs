@@ -10,7 +10,7 @@ use bytes::Bytes;
 pub use codec::DecodeError;
 pub use outcome::{MAX_REPLY_DEPTH, Outcome};
 
-use crate::run::run;
+use crate::run::{MAX_REPLY_BYTES, run, size_of_reply};
 use crate::{Budget, Command, Entry, Exhausted, Reply, Slot};
 
 /// Steps that run on one key without anything in between.
@@ -110,8 +110,8 @@ impl Program {
     }
 
     /// Runs the steps on the key in `slot`, which has this `version`. As in a Redis transaction, a
-    /// step that fails does not stop the others. Unless the outcome has replies, `slot` is
-    /// unchanged.
+    /// step that fails does not stop the others. Replies that together exceed the limit of one
+    /// count as too much work. Unless the outcome has replies, `slot` is unchanged.
     pub fn evaluate(
         &self,
         slot: &mut Slot,
@@ -123,7 +123,7 @@ impl Program {
             return Outcome::VersionDiffers;
         }
         let before = slot.clone();
-        let mut replies = Vec::with_capacity(self.steps.len());
+        let (mut replies, mut reply_bytes) = (Vec::with_capacity(self.steps.len()), 0);
         for step in &self.steps {
             let result = match step {
                 Step::Command(command, args) => run(command, slot, args, budget),
@@ -134,7 +134,8 @@ impl Program {
                     Ok(Reply::OK)
                 }
             };
-            let Ok(reply) = result else {
+            reply_bytes += result.as_ref().map_or(0, size_of_reply);
+            let (Ok(reply), ..=MAX_REPLY_BYTES) = (result, reply_bytes) else {
                 *slot = before;
                 return Outcome::TooSlow;
             };

@@ -66,6 +66,17 @@ fn commands_pay_for_the_bytes_that_they_touch() {
 }
 
 #[test]
+fn the_replies_of_a_program_are_limited_together() {
+    let run = |reads: usize| {
+        let steps = [vec![step("SETRANGE k 1000000 x")], vec![step("GET k"); reads]].concat();
+        let (outcome, slot) = evaluate(&Program::new(steps), 0, Budget::FULL.remaining());
+        (outcome == Outcome::TooSlow, slot.is_changed())
+    };
+    assert_eq!(run(200), (false, true));
+    assert_eq!(run(300), (true, false));
+}
+
+#[test]
 fn a_program_knows_what_it_may_do() {
     let facts = |it: Program| (it.is_read_only(), it.needs_space(), it.has_script());
     assert_eq!(facts(Program::new(vec![step("GET k")])), (true, false, false));
