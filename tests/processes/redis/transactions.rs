@@ -54,6 +54,13 @@ fn a_transaction_answers_in_order_whatever_its_commands_touch() {
     let reply = exec(&mut client, &["DEL x", &refused, "DEL k"]);
     reply.items()[2].assert_error("ERR the transaction has run only in part");
     assert_eq!(client.run("GET k"), Value::bulk("2"));
+
+    // Scripts without a key run before the other commands, and share their limit on replies.
+    let reply = exec(&mut client, &["EVAL return(('x'):rep(23e6)) 0"; 3]);
+    let [Value::Bulk(_), Value::Bulk(_), Value::Error(error)] = reply.items() else {
+        panic!("only the last reply should be dropped");
+    };
+    assert!(error.contains("its reply is dropped"), "{error}");
 }
 
 #[test]

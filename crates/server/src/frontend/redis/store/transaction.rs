@@ -69,7 +69,9 @@ pub(super) async fn watch(db: Db<'_>, keys: &[Bytes]) -> Result<Reply, Fault> {
 }
 
 pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, Args)>) -> Outcome {
-    let parts = match plan(link, commands).await.and_then(|parts| check(link, watch, parts)) {
+    let mut memory = link.shared.memory.reserve("read less in one transaction");
+    let planned = plan(link, commands, &mut memory).await;
+    let parts = match planned.and_then(|parts| check(link, watch, parts)) {
         Ok(parts) => parts,
         Err(Fault::Refused(error)) => {
             let why = error.as_str().strip_prefix("ERR ").unwrap_or(error.as_str());
@@ -82,7 +84,7 @@ pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, A
     let mut run = Run {
         db: if is_atomic { db } else { db.patient() },
         replies: Vec::new(),
-        memory: link.shared.memory.reserve("read less in one transaction"),
+        memory,
         fault: None,
         may_be_applied: false,
         is_watch_broken: false,
@@ -101,7 +103,11 @@ pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, A
 }
 
 /// Authorises all commands and finds their keys, without changing any.
-async fn plan(link: &Link, commands: Vec<(u8, Args)>) -> Result<Vec<Part>, Fault> {
+async fn plan(
+    link: &Link,
+    commands: Vec<(u8, Args)>,
+    memory: &mut Reservation<'_>,
+) -> Result<Vec<Part>, Fault> {
     for (number, args) in &commands {
         Db::new(link, *number).authorize(right(Command::resolve(args)?))?;
     }
@@ -132,7 +138,7 @@ async fn plan(link: &Link, commands: Vec<(u8, Args)>) -> Result<Vec<Part>, Fault
         };
         match prepared {
             Ok(Prepared::OnKey(key, step)) => stage.push(db.database, key, step, is_barrier),
-            Ok(Prepared::Done(reply)) => stage.push_reply(reply),
+            Ok(Prepared::Done(reply)) => stage.push_reply(keep(memory, reply)),
             Err(Fault::Refused(error)) => stage.push_reply(error.into()),
             Err(fault) => return Err(fault.in_preparation()),
         }
@@ -180,7 +186,8 @@ impl Run<'_> {
                     Ok(replies) => {
                         self.is_watch_broken |= replies.is_none();
                         self.may_be_applied |= !batches[index].program.is_read_only();
-                        Ok(replies.into_iter().flatten().map(|it| self.keep(it)).collect())
+                        let replies = replies.into_iter().flatten();
+                        Ok(replies.map(|it| keep(&mut self.memory, it)).collect())
                     }
                     Err(fault) => Err(self.fail(fault)),
                 });
@@ -199,26 +206,12 @@ impl Run<'_> {
         let reply = match command::run(self.db.with(database), args).await {
             Ok(reply) => {
                 self.may_be_applied |= is_write;
-                self.keep(reply)
+                keep(&mut self.memory, reply)
             }
             Err(Fault::Refused(error)) => error.into(),
             Err(fault) => self.fail(fault).into(),
         };
         self.replies.push(reply);
-    }
-
-    /// Counts a reply against the memory limit, or replaces it with an error.
-    fn keep(&mut self, reply: Reply) -> Reply {
-        let is_small = |bytes: usize| bytes <= 2 * size_of::<Reply>();
-        let bytes = weight(&reply);
-        match self.memory.grow(bytes) {
-            Err(fault) if !is_small(bytes) => {
-                let why = fault.why();
-                Error::new(format!("ERR the command has run, but its reply is dropped: {why}"))
-                    .into()
-            }
-            _ => reply,
-        }
     }
 
     /// Notes a failure, and returns the error for the commands that it has hit. That is never
@@ -234,6 +227,19 @@ impl Run<'_> {
 
     fn skipped(&self) -> Error {
         not_applied(self.fault.as_ref().map_or("", Fault::why))
+    }
+}
+
+/// Counts a reply against the memory limit, or replaces it with an error.
+fn keep(memory: &mut Reservation<'_>, reply: Reply) -> Reply {
+    let is_small = |bytes: usize| bytes <= 2 * size_of::<Reply>();
+    let bytes = weight(&reply);
+    match memory.grow(bytes) {
+        Err(fault) if !is_small(bytes) => {
+            let why = fault.why();
+            Error::new(format!("ERR the command has run, but its reply is dropped: {why}")).into()
+        }
+        _ => reply,
     }
 }
 
