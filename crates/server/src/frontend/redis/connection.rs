@@ -110,6 +110,7 @@ impl Connection {
         let now = Instant::now();
         let mut turn = Turn::default();
         let has_read = self.read(cx, &self.usage());
+        let unparsed = self.input.ahead_bytes();
         if let Some(error) = self.dispatcher.revocation() {
             self.reject_rest(error);
         }
@@ -126,7 +127,9 @@ impl Connection {
             }
         }
         let has_written = self.output.write(&mut self.socket, cx);
-        if has_read || has_written || turn.steps > 0 {
+        // Parsing a part of a request makes room to read, although it is not a step.
+        let has_parsed = self.input.ahead_bytes() < unparsed;
+        if has_read || has_parsed || has_written || turn.steps > 0 {
             self.active_at = now;
             if turn.is_limited || self.input.is_paused() {
                 cx.waker().wake_by_ref();
