@@ -8,7 +8,8 @@ use std::path::PathBuf;
 use prost::Message;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let files = ["kv", "admin", "security", "peer"].map(|it| format!("proto/kvorum/v1/{it}.proto"));
+    let files = ["kv", "admin", "security", "monitor", "peer"];
+    let files = files.map(|it| format!("proto/kvorum/v1/{it}.proto"));
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);

@@ -20,6 +20,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-gossip", &[]),
     ("kvorum-hints", &[]),
     ("kvorum-merkle", &[]),
+    ("kvorum-stats", &[]),
     ("kvorum-paxos", &[]),
     ("kvorum-checkpoint", &[]),
     ("kvorum-register", &[]),
@@ -72,6 +73,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-tls",
             "kvorum-redis",
             "kvorum-script",
+            "kvorum-stats",
         ],
     ),
     // `quorum` provides `Level`, so that consistency levels are parsed and printed in one place.

@@ -58,7 +58,7 @@ enum Task {
 
 /// The publishable crates without workspace dependencies, which build from their package before any
 /// other crate is published.
-const STANDALONE: [&str; 15] = [
+const STANDALONE: [&str; 16] = [
     "kvorum-ring",
     "kvorum-vclock",
     "kvorum-quorum",
@@ -67,6 +67,7 @@ const STANDALONE: [&str; 15] = [
     "kvorum-history",
     "kvorum-lsm",
     "kvorum-merkle",
+    "kvorum-stats",
     "kvorum-paxos",
     "kvorum-checkpoint",
     "kvorum-register",

@@ -5,13 +5,14 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-const PURE: [&str; 14] = [
+const PURE: [&str; 15] = [
     "ring",
     "vclock",
     "quorum",
     "gossip",
     "hints",
     "merkle",
+    "stats",
     "paxos",
     "checkpoint",
     "register",

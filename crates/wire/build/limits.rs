@@ -131,7 +131,9 @@ const OPAQUE: &str = "Message(&[])";
 fn longest(file: &str, field: &str, kind: Type) -> Option<usize> {
     match file {
         _ if CHECKED_BY_HANDLER.contains(&field) => None,
-        "kvorum/v1/admin.proto" | "kvorum/v1/security.proto" => Some(ADMIN_BYTES),
+        "kvorum/v1/admin.proto" | "kvorum/v1/security.proto" | "kvorum/v1/monitor.proto" => {
+            Some(ADMIN_BYTES)
+        }
         "kvorum/v1/peer.proto" if kind == Type::String => Some(PEER_TEXT_BYTES),
         _ => None,
     }

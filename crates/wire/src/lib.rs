@@ -17,7 +17,7 @@ pub mod v1 {
 /// The compiled descriptors of all files, for gRPC server reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
-/// The compiled descriptors of the services on the client port: all but `Peer`.
+/// The compiled descriptors of the services on the client port: all but those of `peer.proto`.
 pub const CLIENT_DESCRIPTORS: &[u8] =
     include_bytes!(concat!(env!("OUT_DIR"), "/client_descriptors.bin"));
 
@@ -64,7 +64,7 @@ mod tests {
     fn every_file_sets_go_and_java_packages() {
         let files: Vec<FileDescriptorProto> =
             FileDescriptorSet::decode(super::DESCRIPTORS).unwrap().file;
-        assert_eq!(files.len(), 4);
+        assert_eq!(files.len(), 5);
         for file in files {
             let options = file.options.unwrap();
             assert_eq!(options.go_package(), "kvorum/v1;kvorumv1", "{:?}", file.name);
