@@ -1,1 +1,48 @@
-export {};
+// Recent changes of the cluster, newest first.
+
+import { h } from "./dom.js";
+import { clock, dateTime, duration } from "./format.js";
+import { state, update } from "./model.js";
+import { kvctl } from "./shell.js";
+import { commandCard, empty, heading, icon, select } from "./widgets.js";
+
+/** The node whose events are shown; "" for all. */
+let chosen = "";
+
+export const events = { path: "events", title: "Events", view };
+
+export function eventList(shown) {
+  if (shown.length === 0) return empty("No events", "Membership and layout changes appear here.");
+  return h("ol.events", null, shown.map((event) =>
+    h("li", { key: `${event.at_ms} ${event.message}` },
+      h("time.muted", { title: dateTime(event.at_ms) }, clock(event.at_ms)),
+      icon(toneOf(event)),
+      h("span", null, event.message),
+      h("span.muted.age", null, `${duration(state.cluster.now_ms - event.at_ms)} ago`))));
+}
+
+function view() {
+  const { events: all, node } = state.cluster;
+  const names = [...new Set([chosen, ...all.map((event) => event.node)])].filter(Boolean).sort();
+  const onchange = ({ target }) => {
+    chosen = target.value;
+    update();
+  };
+  return [
+    heading("Events", `What ${node} has observed since it started, newest first`,
+      h("div.row.inline", null, select("Node", { value: chosen, onchange },
+        [["", "All nodes"], ...names.map((name) => [name, name])]))),
+    h("section.card", null, eventList(all.filter((event) => !chosen || event.node === chosen))),
+    commandCard([
+      ["Follow membership changes", kvctl("status --watch")],
+      ["Collect the events and settings of all nodes", kvctl("debug-bundle")],
+    ]),
+  ];
+}
+
+/** Only a hint for the eye: the message has the facts, and unknown ones are neutral. */
+function toneOf({ message }) {
+  if (/ is (down|unreachable)\b/.test(message)) return "bad";
+  if (/ is suspect\b/.test(message)) return "warn";
+  return / is up\b/.test(message) ? "good" : "idle";
+}

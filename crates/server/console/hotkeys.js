@@ -1,1 +1,46 @@
-export {};
+// The keys that receive a large share of the requests.
+
+import { h } from "./dom.js";
+import { UNKNOWN, bytes, duration, printable, rate } from "./format.js";
+import { keyLink, state } from "./model.js";
+import { kvctl } from "./shell.js";
+import { commandCard, empty, heading, meter, missingNote, note, table } from "./widgets.js";
+
+const COLUMNS = [
+  { title: "Key", class: "name", cell: name },
+  { title: "Keyspace", cell: (it) => it.keyspace },
+  { title: "Operation", cell: (it) => h("span.tag", null, it.operation) },
+  { title: "Share", cell: (it) => meter(it.share) },
+  {
+    title: "Requests/s",
+    class: "number",
+    cell: (it) => [rate(it.rate), h("span.muted", null, ` ± ${rate(it.error)}`)],
+  },
+  { title: "Bytes/s", class: "number", cell: (it) => bytes(it.bytes) },
+  { title: "Partition", class: "number", cell: (it) => it.partition ?? UNKNOWN },
+  { title: "Replicas", cell: (it) => it.holders.join(", ") || UNKNOWN },
+];
+
+export const hotKeys = { path: "hotkeys", title: "Hot keys", source: "hotkeys", view };
+
+function view() {
+  const { keys, missing, window_ms: windowMs } = state.hotkeys;
+  const identity = (it) => `${it.keyspace} ${it.operation} ${it.key?.hex}`;
+  return [
+    heading("Hot keys",
+      "Estimated from a sample of the requests" +
+      (windowMs ? ` over ${duration(windowMs)}` : "")),
+    missingNote(missing),
+    keys.some((it) => it.key === null) &&
+      note("idle", "Key names need a token that may read the keyspace, or --console data."),
+    h("section.card", null, keys.length > 0
+      ? table("Hot keys", COLUMNS, keys, identity)
+      : empty("No hot keys", "No single key receives a notable share of the requests.")),
+    commandCard([["The same list in a terminal", kvctl("hotkeys")]]),
+  ];
+}
+
+function name({ keyspace, key }) {
+  if (key === null) return h("span.muted", null, "hidden");
+  return h("a.key", { href: keyLink(keyspace, key) }, printable(key));
+}

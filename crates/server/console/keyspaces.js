@@ -1,1 +1,56 @@
-export {};
+// The keyspaces, with their settings, size and load.
+
+import { h } from "./dom.js";
+import { bytes, duration, plural, rate } from "./format.js";
+import { byName, state, update } from "./model.js";
+import { kvctl } from "./shell.js";
+import { card, command, heading, missingNote, select, table } from "./widgets.js";
+
+const COLUMNS = [
+  { title: "Keyspace", class: "name", cell: name },
+  { title: "Mode", cell: (it) => h("span.tag", null, it.mode) },
+  { title: "Quorum", cell: (it) => it.consistency },
+  { title: "Read / write level", cell: (it) => `${it.read} / ${it.write}` },
+  { title: "Default TTL", cell: (it) => (it.ttl_ms == null ? "none" : duration(it.ttl_ms)) },
+  { title: "Entry limit", class: "number", cell: (it) => bytes(it.max_pair_bytes || null) },
+  { title: "Stored", class: "number", cell: (it) => bytes(it.bytes) },
+  { title: "Reads/s", class: "number", cell: (it) => rate(it.reads) },
+  { title: "Writes/s", class: "number", cell: (it) => rate(it.writes) },
+];
+
+/** The keyspace that the commands are for. */
+let chosen = "default";
+
+export const keyspaces = { path: "keyspaces", title: "Keyspaces", view };
+
+function view() {
+  const all = state.cluster.keyspaces.toSorted(byName);
+  const names = all.map((keyspace) => keyspace.name);
+  return [
+    heading("Keyspaces", `${plural(all.length, "keyspace")} · sizes include all replicas`),
+    missingNote(state.cluster.missing),
+    h("section.card", null, table("Keyspaces", COLUMNS, all, (keyspace) => keyspace.name)),
+    commands(names, names.includes(chosen) ? chosen : names[0] ?? "default"),
+  ];
+}
+
+function name(keyspace) {
+  const href = `#/key?${new URLSearchParams({ keyspace: keyspace.name })}`;
+  return keyspace.readable ? h("a", { href }, keyspace.name) : keyspace.name;
+}
+
+function commands(names, keyspace) {
+  const onchange = ({ target }) => {
+    chosen = target.value;
+    update();
+  };
+  return card("Commands",
+    h("div.row.inline", null,
+      select("For", { value: keyspace, onchange }, names.map((it) => [it, it]))),
+    h("div.commands", null,
+      command("Count its keys", kvctl("count", [], keyspace)),
+      command("Export it", kvctl("export", [], keyspace)),
+      command("Change a setting", kvctl("keyspace alter --max-pair 64KiB", [keyspace])),
+      command("Delete all its keys", kvctl("keyspace truncate", [keyspace])),
+      command("Create another keyspace", kvctl("keyspace create NAME --mode lww"))));
+}

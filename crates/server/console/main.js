@@ -1,1 +1,68 @@
-export {};
+// The entry point: maps the address's fragment to a page, and draws it whenever the state changes.
+//
+// A page has a `path`, a `title` and a `view`. It may also have a `source` (an API path that is
+// polled into the state under that name), `hasCharts`, and `isAboutData` (it needs read rights
+// instead of the right `monitor`).
+
+import { h, patch } from "./dom.js";
+import { events } from "./events.js";
+import { frame } from "./frame.js";
+import { hotKeys } from "./hotkeys.js";
+import { key } from "./key.js";
+import { keyspaces } from "./keyspaces.js";
+import { loginForm } from "./login.js";
+import { onUpdate, state, update } from "./model.js";
+import { nodes } from "./nodes.js";
+import { overview } from "./overview.js";
+import { partitions } from "./partitions.js";
+import { refresh } from "./poll.js";
+import { empty, note } from "./widgets.js";
+
+const PAGES = [overview, nodes, partitions, keyspaces, hotKeys, events, key];
+
+function route() {
+  const [, path, query] = location.hash.match(/^#?\/?([^?]*)\??(.*)$/);
+  const page = PAGES.find((it) => it.path === path) ?? overview;
+  const hasMoved = state.page !== null && state.page !== page;
+  const login = state.login?.isRequired ? state.login : null;
+  update({ page, query: new URLSearchParams(query), login, pageFailure: null, lookup: null });
+  if (hasMoved) {
+    document.querySelector("main").focus({ preventScroll: true });
+    scrollTo(0, 0);
+  }
+  refresh();
+}
+
+function draw() {
+  const isUnhealthy = state.failure || state.cluster?.health.healthy === false;
+  document.title = `${isUnhealthy ? "(!) " : ""}${state.page.title} · Kvorum`;
+  patch(document.getElementById("app"), frame(PAGES, state.login ? loginForm() : content()));
+}
+
+function content() {
+  const { page, who, pageFailure } = state;
+  if (who && !who.monitor && !page.isAboutData) {
+    return empty(`The user ${who.user} may not monitor the cluster`,
+      "This page needs the right monitor. You can still ",
+      h("a", { href: "#/key" }, "look up keys"), " that you may read.");
+  }
+  const failed = pageFailure && note("bad", `Cannot refresh this page: ${pageFailure.message}`);
+  if (!who || (page.source && !state[page.source])) {
+    return failed ?? empty(state.failure ? "No data" : "Loading…");
+  }
+  try {
+    return h("div.page", { key: page.path, "data-page": page.path }, failed, page.view());
+  } catch (error) {
+    // The navigation and the other pages keep working.
+    reportError(error);
+    return empty("This page cannot be shown", `${error}. If the node was upgraded, reload.`);
+  }
+}
+
+onUpdate(draw);
+addEventListener("hashchange", route);
+addEventListener("resize", draw);
+document.addEventListener("visibilitychange", refresh);
+// The age of stale data keeps counting while a request hangs.
+setInterval(() => state.failure && !document.hidden && draw(), 1000);
+route();

@@ -1,1 +1,95 @@
-export {};
+// What the console knows, and what member states mean. Pages read `state`, and call `update`.
+
+const MEMBER_TONES = new Map([
+  ["up", "good"],
+  ["joining", "busy"],
+  ["leaving", "busy"],
+  ["suspect", "warn"],
+  ["unreachable", "bad"],
+  ["down", "bad"],
+  ["left", "idle"],
+]);
+
+/** Everything that belongs to one login. */
+const noData = () => ({
+  /** Replaced on login and logout, so that responses to earlier requests can be ignored. */
+  session: Symbol("session"),
+  who: null,
+  cluster: null,
+  history: null,
+  partitions: null,
+  hotkeys: null,
+  /** When `cluster` arrived, on the browser's clock. */
+  updatedAt: null,
+  /** Why the last poll failed, and why the current page's own request did. */
+  failure: null,
+  pageFailure: null,
+  /** `null`, or the state of the login form. */
+  login: null,
+  /** The key and the prefix listing that were asked for. */
+  lookup: null,
+  listing: null,
+});
+
+export const state = { ...noData(), page: null, query: new URLSearchParams(), rangeSeconds: 300 };
+
+let listener = () => {};
+
+export function onUpdate(callback) {
+  listener = callback;
+}
+
+/** Changes the state, and redraws. */
+export function update(changes) {
+  Object.assign(state, changes);
+  listener();
+}
+
+/** Forgets all data, as on logout. */
+export function reset(changes) {
+  update({ ...noData(), ...changes });
+}
+
+export function servingMember() {
+  return memberNamed(state.cluster?.node);
+}
+
+export function memberNamed(name) {
+  return state.cluster?.members.find((member) => member.name === name);
+}
+
+/** The tone of a state; `unknown` for those that a later version added. */
+export function toneOf(memberState) {
+  return MEMBER_TONES.get(memberState) ?? "unknown";
+}
+
+/** A member's conditions besides its state, as `[tone, text]`. */
+export function conditionsOf(member) {
+  const { recovering, answer } = member;
+  const isExpected = ["good", "busy"].includes(toneOf(member.state));
+  return [
+    member.store_failed && ["bad", "store failed"],
+    member.disk_low && ["bad", "disk almost full"],
+    member.clock_wrong && ["bad", "clock wrong"],
+    recovering && ["warn", `recovering ${recovering.done}/${recovering.total}`],
+    answer === "older" && ["idle", "older version"],
+    answer === "silent" && isExpected && ["warn", "no response"],
+  ].filter(Boolean);
+}
+
+export function byName(a, b) {
+  return a.name.localeCompare(b.name, "en", { numeric: true });
+}
+
+/** Reads and writes per second; `null` if neither is known. */
+export function throughput(figures) {
+  if (figures?.reads == null && figures?.writes == null) return null;
+  return (figures.reads ?? 0) + (figures.writes ?? 0);
+}
+
+/** The address of the key page for a key of the API. */
+export function keyLink(keyspace, { text, hex }) {
+  // An input field drops line breaks.
+  const key = text == null || /\p{C}/u.test(text) ? { key_hex: hex } : { key: text };
+  return `#/key?${new URLSearchParams({ keyspace, ...key })}`;
+}

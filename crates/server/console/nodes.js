@@ -1,1 +1,102 @@
-export {};
+// The members, by data centre and rack.
+
+import { h } from "./dom.js";
+import { UNKNOWN, bytes, count, duration, micros, percent, plural, rate } from "./format.js";
+import { byName, state, throughput, toneOf } from "./model.js";
+import { kvctl } from "./shell.js";
+import { command, conditionBadges, facts, heading, meter, stateBadge } from "./widgets.js";
+
+export const nodes = { path: "nodes", title: "Nodes", view };
+
+function view() {
+  const { members, node } = state.cluster;
+  const centres = groups(members, "dc");
+  return [
+    heading("Nodes",
+      `${plural(members.length, "node")} in ${plural(centres.length, "data centre")}, ` +
+      `as ${node} sees them`),
+    centres.map(centre),
+  ];
+}
+
+/** Groups members by a field, into `{ name, members }`. */
+function groups(members, field) {
+  const names = [...new Set(members.map((member) => member[field]))];
+  return names
+    .map((name) => ({ name, members: members.filter((it) => it[field] === name).sort(byName) }))
+    .sort(byName);
+}
+
+function centre({ name, members }) {
+  const up = members.filter((member) => member.state === "up").length;
+  return h("section.centre", { key: name },
+    h("div.section-head", null,
+      h("h2", null, h("span.muted", null, "Data centre "), name),
+      h("span.muted", null, `${up} of ${members.length} up`)),
+    h("div.racks", null, groups(members, "rack").map((rack) =>
+      h("section.rack", { key: rack.name, class: `holds-${Math.min(rack.members.length, 3)}` },
+        h("h3", null, h("span.muted", null, "Rack "), rack.name),
+        h("div", null, rack.members.map(nodeCard))))));
+}
+
+function nodeCard(member) {
+  const { stats, load } = member;
+  const share = (permille) => meter(permille == null ? null : permille / 1000);
+  const about = [
+    member.client,
+    member.version && `version ${member.version}`,
+    member.voter && "voter",
+    `weight ${member.weight}`,
+  ];
+  const isLost = toneOf(member.state) === "bad";
+  return h("article.card.node", {
+    key: member.id,
+    class: toneOf(member.state),
+    "data-node": member.name,
+  },
+    h("div.tile-head", null, h("h4", null, member.name), stateBadge(member)),
+    h("p.muted", null, about.filter(Boolean).join(" · ")),
+    conditionBadges(member),
+    facts([
+      ["Requests/s", rate(throughput(stats))],
+      ["Errors/s", rate(stats?.errors)],
+      ["p99", micros(stats?.p99_us)],
+      ["Partitions", count(member.partitions)],
+      ["Stored", bytes(member.bytes)],
+      ["Hints held", count(stats?.hints)],
+      ["CPU", percent(stats?.cpu)],
+      ["Memory", share(load?.memory_permille)],
+      ["Disk", share(load?.disk_permille)],
+      ["Connections", count(stats?.connections)],
+      isLost ? ["Last heard", ago(member.heartbeat_age_ms)]
+        : ["Uptime", duration(stats?.uptime_ms)],
+      ["Console", /^https?:\/\//.test(member.console)
+        ? h("a", { href: member.console, "aria-label": `Open the console of ${member.name}` },
+          "Open")
+        : UNKNOWN],
+    ]),
+    h("details", null,
+      h("summary", null, "Commands"),
+      h("div.commands", null, commands(member, isLost).map((it) => command(...it)))));
+}
+
+function ago(ms) {
+  return ms == null ? UNKNOWN : `${duration(ms)} ago`;
+}
+
+function commands({ name, partitions, weight, state: memberState }, isLost) {
+  if (isLost) {
+    return [
+      ["Move its replicas to the node NEW", kvctl("node replace", [name, "NEW"])],
+      ["Remove it, if it is permanently lost", kvctl("node remove --lost", [name])],
+    ];
+  }
+  if (partitions === 0 && memberState !== "joining") {
+    return [["Add it to the layout", kvctl("node add --wait", [name])]];
+  }
+  return [
+    ["Change its share of the data", kvctl(`node set --weight ${Number(weight) + 1}`, [name])],
+    ["Preview a decommission", kvctl("layout plan leave", [name])],
+    ["Decommission it", kvctl("node leave --wait", [name])],
+  ];
+}

@@ -1,1 +1,148 @@
-export {};
+// The overview: health and its reasons, live charts, the nodes at a glance, and recent events.
+
+import { chart } from "./chart.js";
+import { h } from "./dom.js";
+import { eventList } from "./events.js";
+import { UNKNOWN, bytes, compact, count, micros, percent, plural, rate } from "./format.js";
+import { byName, state, throughput, toneOf, update } from "./model.js";
+import { refresh } from "./poll.js";
+import { kvctl } from "./shell.js";
+import {
+  card, choice, command, conditionBadges, facts, icon, missingNote, stateBadge,
+} from "./widgets.js";
+
+const RANGES = [[60, "1 min"], [300, "5 min"], [900, "15 min"], [3600, "1 h"]];
+
+/** For each kind of problem: what to do, and the command that helps. */
+const REMEDIES = new Map(Object.entries({
+  node_down: (node) =>
+    ["Restart it. Only if it is permanently lost, remove it:", kvctl("node remove --lost", node)],
+  store_failed: () => ["Check its log and its disk, then look for corruption:", kvctl("verify")],
+  recovering: () => ["It resyncs from the other replicas. Follow it:", kvctl("status --watch")],
+  disk_full: () => ["Add disk space or nodes, or reclaim space:", kvctl("compact")],
+  clock_wrong: () => ["Correct its clock, then check:", kvctl("status")],
+  not_admitted: (node) => ["See what adding it would change:", kvctl("layout plan add", node)],
+  rebalance_stuck: () => ["See which moves are waiting:", kvctl("layout show")],
+  under_replicated: () => ["Follow the placement of replicas:", kvctl("layout show --watch")],
+  unused_node: () => ["Compare the layout with the replication factor:", kvctl("layout show")],
+}));
+
+export const overview = { path: "", title: "Overview", hasCharts: true, view };
+
+function view() {
+  const { cluster, history, rangeSeconds } = state;
+  const chooseRange = (seconds) => {
+    update({ rangeSeconds: seconds });
+    refresh();
+  };
+  const shown = history ?? { points: [], step_ms: 1000, endMs: cluster.now_ms };
+  return [
+    verdict(cluster),
+    h("div.section-head", null,
+      h("h2", null, "Client requests"),
+      choice("Time range", RANGES, rangeSeconds, chooseRange)),
+    missingNote(cluster.missing),
+    h("div.charts", null, charts(cluster.stats).map((it) => chart(it, shown, rangeSeconds * 1000))),
+    h("div.split", null,
+      card("Nodes", h("a", { href: "#/nodes" }, "All details"),
+        h("ul.strip", null, cluster.members.toSorted(byName).map(nodeTile))),
+      card("Recent events", h("a", { href: "#/events" }, "All events"),
+        eventList(cluster.events.slice(0, 6)))),
+  ];
+}
+
+function verdict(cluster) {
+  const { healthy, problems, moves, nodes_up: nodesUp } = cluster.health;
+  const members = cluster.members.filter((member) => member.state !== "left");
+  const word = healthy ? "Healthy" : "Unhealthy";
+  const known = healthy ? "good" : "bad";
+  const tone = state.failure ? "unknown" : known;
+  const summary = [
+    `${nodesUp} of ${plural(members.length, "node")} up`,
+    problems.length > 0 && plural(problems.length, "problem"),
+    moves > 0 && `rebalancing, ${plural(moves, "replica")} to move`,
+  ];
+  const hints = cluster.stats?.hints;
+  return h("section.card.verdict", { class: tone },
+    h("div.verdict-head", null,
+      icon(tone),
+      h("div", null,
+        h("h1", null, state.failure ? `Last known: ${word.toLowerCase()}` : word),
+        h("p.muted", null, summary.filter(Boolean).join(" · "))),
+      facts([
+        ["Replication", cluster.replication ?? UNKNOWN],
+        ["Partitions", count(cluster.partitions || null)],
+        ["Stored", bytes(members.reduce((sum, member) => sum + (member.bytes ?? 0), 0))],
+        ["Pending hints", count(hints)],
+      ])),
+    h("ul.problems", null,
+      problems.map(problem),
+      otherWarnings(cluster).map((it) =>
+        h("li", { key: it }, icon("warn"), h("p", null, it)))));
+}
+
+/** The warnings of `kvctl status` that do not repeat a problem. */
+function otherWarnings({ warnings, health }) {
+  return warnings.filter((it) => !health.problems.some(({ message }) => it.startsWith(message)));
+}
+
+function problem({ kind, node, message }) {
+  const remedy = REMEDIES.get(kind)?.([node ?? "NODE"]) ?? ["See the details:", kvctl("status")];
+  return h("li", { key: `${kind} ${node}` },
+    icon("bad"),
+    h("p", null, h("strong", null, message), h("span.muted", null, remedy[0])),
+    command(null, remedy[1]));
+}
+
+function charts(stats) {
+  const total = throughput(stats);
+  const share = stats?.errors > 0 && total > 0 && percent(Math.min(stats.errors / total, 1));
+  const perSecond = { format: (it) => (it == null ? UNKNOWN : `${rate(it)}/s`) };
+  return [
+    {
+      ...perSecond,
+      title: "Throughput",
+      current: rate(total),
+      unit: "requests/s",
+      series: [
+        { field: "reads", name: "reads", class: "first" },
+        { field: "writes", name: "writes", class: "second" },
+      ],
+      formatAxis: compact,
+      least: 4,
+    },
+    {
+      ...perSecond,
+      title: "Errors",
+      current: rate(stats?.errors),
+      unit: share ? `errors/s · ${share} of requests` : "errors/s",
+      series: [{ field: "errors", name: "errors", class: "errors" }],
+      formatAxis: compact,
+      least: 4,
+    },
+    {
+      title: "Latency",
+      current: micros(stats?.p99_us),
+      unit: "p99",
+      series: [
+        { field: "p99_us", name: "p99", class: "first" },
+        { field: "p50_us", name: "p50", class: "second" },
+      ],
+      format: micros,
+      formatAxis: micros,
+      least: 400,
+    },
+  ];
+}
+
+function nodeTile(member) {
+  return h("li.tile", { key: member.id, class: toneOf(member.state), "data-node": member.name },
+    h("div.tile-head", null, h("strong", null, member.name), stateBadge(member)),
+    h("p.muted", null, `${member.dc} / ${member.rack}`),
+    conditionBadges(member),
+    facts([
+      ["Requests/s", rate(throughput(member.stats))],
+      ["p99", micros(member.stats?.p99_us)],
+      ["Partitions", count(member.partitions)],
+    ]));
+}

@@ -1,1 +1,37 @@
-export {};
+// Builds `kvctl` command lines that are safe to paste into a shell, whatever names and keys hold.
+
+import { bytesOf, toHex } from "./format.js";
+import { servingMember, state } from "./model.js";
+
+const DEFAULT_ENDPOINT = "127.0.0.1:7400";
+
+/**
+ * A command for the serving node. `words` is fixed text; `operands` are strings, or keys of the
+ * API. Returns `null` if an operand has a NUL byte, which no program can receive as an argument.
+ */
+export function kvctl(words, operands = [], keyspace = "default") {
+  const values = operands.map((it) => (typeof it === "string" ? { text: it } : it));
+  if (values.some((value) => bytesOf(value).includes(0))) return null;
+  const endpoint = servingMember()?.client ?? DEFAULT_ENDPOINT;
+  return [
+    "kvctl",
+    endpoint !== DEFAULT_ENDPOINT && `-e ${quote({ text: endpoint })}`,
+    state.who?.tls && "--tls",
+    keyspace !== "default" && `-k ${quote({ text: keyspace })}`,
+    words,
+    values.some((value) => bytesOf(value)[0] === "-".charCodeAt(0)) && "--",
+    ...values.map(quote),
+  ].filter(Boolean).join(" ");
+}
+
+/** Quotes for a POSIX shell. Unprintable bytes need `$'...'`, which bash and zsh have. */
+export function quote(value) {
+  const { text } = value;
+  if (text != null && /^[\w@%+:,./-]+$/.test(text)) return text;
+  if (text != null && !/\p{C}/u.test(text)) return `'${text.replaceAll("'", "'\\''")}'`;
+  const escaped = Array.from(bytesOf(value), (byte) => {
+    const character = String.fromCharCode(byte);
+    return /[\w :./-]/.test(character) ? character : `\\x${toHex([byte])}`;
+  });
+  return `$'${escaped.join("")}'`;
+}

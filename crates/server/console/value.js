@@ -1,1 +1,85 @@
-export {};
+// A stored value: as text, as a hex dump or as a collection, with a download of the whole.
+
+import { getBlob } from "./api.js";
+import { h } from "./dom.js";
+import { bytes, bytesOf, count, dateTime, plural, printable, toHex } from "./format.js";
+import { update } from "./model.js";
+import { choice, note, table } from "./widgets.js";
+
+const FORMS = [["text", "Text"], ["hex", "Hex"]];
+
+/** Shows the sibling at `index` of a lookup. */
+export function valueView(lookup, entry, index) {
+  const { type, value, collection, expires_at_ms: expiresAt } = entry;
+  const form = value.text == null ? "hex" : lookup.forms[index] ?? "text";
+  const chooseForm = (chosen) => {
+    lookup.forms[index] = chosen;
+    update();
+  };
+  const about = [
+    collection && plural(collection.count, "element"),
+    bytes(value.bytes),
+    !collection && value.text == null && "binary",
+    expiresAt != null && `expires ${dateTime(expiresAt)}`,
+  ];
+  return h("div.value", null,
+    h("div.row", null,
+      h("span.tag", null, type),
+      h("span.muted.grow", null, about.filter(Boolean).join(" · ")),
+      !collection && value.text != null && choice("Show as", FORMS, form, chooseForm),
+      h("button.download", { onclick: () => download(lookup, index) }, "Download")),
+    collection ? elements(type, collection) : plain(value, form));
+}
+
+function plain(value, form) {
+  const data = bytesOf(value);
+  return [
+    h("pre", { class: form, tabindex: 0, role: "region", "aria-label": "Value" },
+      form === "hex" ? hexDump(data) : value.text),
+    value.cut && note("idle",
+      `Showing the first ${bytes(data.length)} of ${bytes(value.bytes)}.`),
+  ];
+}
+
+function hexDump(data) {
+  const width = innerWidth >= 760 ? 16 : 8;
+  const lines = [];
+  for (let offset = 0; offset < data.length; offset += width) {
+    const part = data.subarray(offset, offset + width);
+    const text = String.fromCharCode(...part).replace(/[^ -~]/g, ".");
+    const position = offset.toString(16).padStart(4, "0");
+    lines.push(`${position}  ${toHex(part, " ").padEnd(width * 3)} ${text}`);
+  }
+  return lines.join("\n");
+}
+
+function elements(type, { items, cut, count: total }) {
+  const short = (blob) => blob && h("span.key", null, printable(blob), blob.cut && "…");
+  const columns = [
+    type === "list" && { title: "Index", cell: (it) => items.indexOf(it) },
+    items.some((it) => it.name) && { title: "Field", cell: (it) => short(it.name) },
+    { title: "Value", cell: (it) => short(it.value) },
+    items.some((it) => it.score != null) &&
+      { title: "Score", class: "number", cell: (it) => it.score },
+  ];
+  return [
+    table("Elements", columns.filter(Boolean), items),
+    cut && note("idle", `Showing the first ${count(items.length)} of ${count(total)} elements.`),
+  ];
+}
+
+/** A plain link could not send the token, so the value is fetched first. */
+async function download(lookup, sibling) {
+  try {
+    const blob = await getBlob("value", { ...lookup.query, sibling });
+    const link = document.createElement("a");
+    link.href = URL.createObjectURL(new Blob([blob], { type: "application/octet-stream" }));
+    link.download = `${printable(lookup.data.key).replace(/[^\w-]+/g, "_").slice(0, 64)}.bin`;
+    link.click();
+    setTimeout(() => URL.revokeObjectURL(link.href), 60000);
+    lookup.downloadError = null;
+  } catch (error) {
+    lookup.downloadError = error;
+  }
+  update();
+}
