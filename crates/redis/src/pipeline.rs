@@ -223,6 +223,12 @@ impl<C> Pipeline<C> {
         self.order.len()
     }
 
+    /// The id of the batch that the next reply comes from.
+    #[must_use]
+    pub fn next_to_reply(&self) -> Option<u64> {
+        self.order.front().copied()
+    }
+
     /// Whether every reply has been taken.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -13,6 +13,8 @@ fn follow(directory: &Path, pages: &[&str]) -> Output {
     let mut follower = Command::new("bash");
     follower.arg(FOLLOWER).arg(binaries()).args(pages).current_dir(directory).env_clear();
     follower.env("PATH", std::env::var_os("PATH").unwrap()).env("HOME", directory);
+    // `.ci/run` unpacks the libraries of `redis-cli` outside the system's directories.
+    follower.envs(std::env::var_os("LD_LIBRARY_PATH").map(|path| ("LD_LIBRARY_PATH", path)));
     follower.output().unwrap()
 }
 

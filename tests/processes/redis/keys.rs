@@ -59,6 +59,8 @@ fn a_database_is_created_by_its_first_write_and_is_never_empty_for_lack_of_news(
     assert_eq!(clients[0].run("SELECT 5"), Value::ok());
     wait_for("the majority writes", || (clients[0].run("SET k v") == Value::ok()).then_some(()));
     clients[2].pipeline(&["SELECT 5", "GET k"])[1].assert_error("TRYAGAIN");
+    // A client would repeat the whole pipeline after `TRYAGAIN`.
+    clients[2].pipeline(&["GET k", "PING"])[0].assert_error("ERR not applied");
     network.heal();
     let read = wait_for("n3 catches up", || {
         Some(clients[2].run("GET k")).filter(|reply| !matches!(reply, Value::Error(_)))

@@ -121,6 +121,20 @@ mod acceptance {
     use super::*;
 
     #[test]
+    #[ignore = "builds a gigabyte of replies"]
+    fn small_requests_with_large_replies_stay_within_the_memory_limit() {
+        let cluster = start(1, &[]);
+        let mut client = Raw::connect(&cluster.node("n1").redis);
+        let sets = (0..64).map(|key| format!("s{key}"));
+        sets.clone().for_each(|key| drop(client.call(&["SADD", &key, "m"])));
+        let reads = sets.flat_map(|key| request(&["SRANDMEMBER", &key, "-100000"]).repeat(4));
+        client.send_bytes(&reads.collect::<Vec<u8>>());
+        (0..256).for_each(|_| assert_eq!(client.read().items().len(), 100_000));
+        let peak = cluster.node("n1").process.as_ref().unwrap().memory("VmHWM");
+        assert!(peak < 512 << 20, "{peak} bytes");
+    }
+
+    #[test]
     #[ignore = "waits until a stuck connection is given up"]
     fn a_pipeline_beyond_the_memory_limit_ends_with_an_error_instead_of_a_deadlock() {
         let cluster = start(1, &[]);

@@ -85,6 +85,8 @@ fn watch_guards_one_key_and_a_setting_refuses_several() {
     assert_eq!(exec(&mut client, &["INCR k"]), integers(&[5]));
 
     client.run("WATCH k j").assert_error("one key");
+    exec(&mut client, &["INCR k"]).assert_error("the WATCH before it has failed");
+    client.run("WATCH k j").assert_error("one key");
     client.pipeline(&["WATCH k", "WATCH j"])[1].assert_error("one key");
     exec(&mut client, &["INCR k"]).assert_error("EXECABORT");
     client.run("WATCH k");

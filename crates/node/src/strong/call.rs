@@ -44,6 +44,8 @@ pub enum Evaluation {
     Keep {
         /// The result for the caller.
         output: Bytes,
+        /// The work that it took, in steps of about 10 ns. A round ends after a million.
+        steps: u64,
     },
     /// The key changes.
     Change {
@@ -51,6 +53,8 @@ pub enum Evaluation {
         next: Option<Entry>,
         /// The result for the caller.
         output: Bytes,
+        /// The work that it took, in steps of about 10 ns. A round ends after a million.
+        steps: u64,
     },
 }
 
@@ -59,8 +63,8 @@ impl CallInput<'_> {
     pub(crate) fn allows(&self, evaluation: &Evaluation) -> bool {
         let size = |entry: Option<&Entry>| entry.map_or(0, |entry| entry.value.len());
         let (next, output) = match evaluation {
-            Evaluation::Keep { output } => (None, output),
-            Evaluation::Change { next, output } => (next.as_ref(), output),
+            Evaluation::Keep { output, .. } => (None, output),
+            Evaluation::Change { next, output, .. } => (next.as_ref(), output),
         };
         output.len() <= MAX_OUTPUT_BYTES
             && size(next) <= self.max_value_bytes.max(size(self.current))

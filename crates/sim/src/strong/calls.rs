@@ -13,5 +13,9 @@ pub(crate) fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
     let current = input.current.map_or(Some(0), number).expect("only counters are incremented");
     let output = Bytes::from((current + call.clone().get_i64()).to_string());
     let expires_at_ms = input.current.and_then(|entry| entry.expires_at_ms);
-    Evaluation::Change { next: Some(Entry::new(output.clone(), 0, expires_at_ms)), output }
+    Evaluation::Change {
+        next: Some(Entry::new(output.clone(), 0, expires_at_ms)),
+        output,
+        steps: 1,
+    }
 }

@@ -12,8 +12,10 @@ use crate::strong::update::{Decision, Entry, Environment, Status};
 use crate::strong::{CallInput, Evaluation, StrongMutant, Update};
 use crate::{Failure, FailureKind, Record, StoredKey};
 
-/// A batch takes no more commands once its calls have handled this many bytes.
+/// A batch takes no more commands once its calls have handled this many bytes, or taken this many
+/// steps.
 const FULL_BYTES: usize = 8 << 20;
+const FULL_STEPS: u64 = 1_000_000;
 
 /// The state of a key between two commands.
 #[derive(Debug)]
@@ -36,6 +38,7 @@ pub(super) struct Batch {
     calls: usize,
     /// The size of the values that calls have worked on, and of their outputs.
     call_bytes: usize,
+    call_steps: u64,
 }
 
 /// The result of a command, which holds once its batch is committed or verified.
@@ -79,6 +82,7 @@ impl Batch {
             receipts_before: history.receipts.first_attempts(),
             calls: 0,
             call_bytes: 0,
+            call_steps: 0,
             history,
             record: base.cloned(),
             must_write: false,
@@ -95,7 +99,7 @@ impl Batch {
 
     /// Whether further calls would hold up the shard, or take much memory.
     pub(super) fn is_full(&self) -> bool {
-        self.call_bytes >= FULL_BYTES
+        self.call_bytes >= FULL_BYTES || self.call_steps >= FULL_STEPS
     }
 
     pub(super) fn run(&mut self, common: &mut Common, job: &Job) -> Evaluated {
@@ -170,12 +174,14 @@ impl Batch {
         if !input.allows(&evaluation) {
             return Err(invalid(": the value or the result exceeds the size limit; split it"));
         }
-        let (Evaluation::Keep { output } | Evaluation::Change { output, .. }) = &evaluation;
+        let (Evaluation::Keep { output, steps } | Evaluation::Change { output, steps, .. }) =
+            &evaluation;
+        self.call_steps = self.call_steps.saturating_add(*steps);
         self.call_bytes += output.len() + input.current.map_or(0, |entry| entry.value.len());
         self.calls += 1;
         Ok(match evaluation {
-            Evaluation::Keep { output } => Decision::Return(output),
-            Evaluation::Change { next, output } => Decision::Change { next, output },
+            Evaluation::Keep { output, .. } => Decision::Return(output),
+            Evaluation::Change { next, output, .. } => Decision::Change { next, output },
         })
     }
 

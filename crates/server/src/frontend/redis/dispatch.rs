@@ -15,7 +15,7 @@ use kvorum_redis::resp::{Protocol, Request};
 use kvorum_redis::{Command, Error, Reply, Route};
 
 use super::server::{Client, Server};
-use super::store::{Args, Job, Outcome};
+use super::store::{Args, Job, Outcome, Room};
 use crate::net::remote::Remote;
 use auth::Login;
 use transaction::Transaction;
@@ -155,9 +155,14 @@ impl Dispatcher {
     }
 
     /// Advances the running batches, and adds those that have finished to `finished`.
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>, finished: &mut Vec<(u64, Outcome)>) {
+    pub(super) fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        room: Room,
+        finished: &mut Vec<(u64, Outcome)>,
+    ) {
         if let Some(login) = &mut self.login {
-            login.store.poll(cx, finished);
+            login.store.poll(cx, room, finished);
         }
     }
 

@@ -58,6 +58,14 @@ pub(crate) enum Outcome {
     Aborted(Reply),
 }
 
+/// The memory that a connection has left for replies.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Room {
+    pub(crate) bytes: usize,
+    /// The job that the next reply comes from. It needs no room, since all others wait for it.
+    pub(crate) next: Option<u64>,
+}
+
 /// What the connections of a node share.
 pub(crate) struct Shared {
     node: Arc<NodeHandle>,
@@ -114,7 +122,8 @@ impl Store {
         let link = Arc::clone(&self.link);
         self.jobs.push(match job {
             Job::Key { db, key, commands } => Box::pin(async move {
-                let replies = command::run_on_key(Db::new(&link, db), &key, commands).await;
+                let replies =
+                    command::run_on_key(Db::new(&link, db).in_job(id), &key, commands).await;
                 (id, Outcome::Replies(replies))
             }),
             Job::Command { db, args } => Box::pin(async move {
@@ -130,7 +139,13 @@ impl Store {
 
     /// Advances the jobs, and appends those that end to `done`. The task is woken when a job can
     /// advance, when the node starts to drain, and when [`Self::refusal`] changes.
-    pub(crate) fn poll(&mut self, cx: &mut Context<'_>, done: &mut Vec<(u64, Outcome)>) {
+    pub(crate) fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        room: Room,
+        done: &mut Vec<(u64, Outcome)>,
+    ) {
+        *self.link.room() = room;
         self.link.register(cx.waker());
         loop {
             while let Poll::Ready(Some(outcome)) = self.jobs.poll_next_unpin(cx) {

@@ -9,17 +9,21 @@ use crate::shard::Input;
 use crate::strong::{CallInput, Condition, Entry, Evaluation, Expiry, Update, Updated};
 use crate::{FailureKind, Operation, Response};
 
-/// Evaluates `add`, `peek`, `grow`, and `pad`, which adds and has a large output.
+/// Evaluates `add`, `slow`, `peek`, `grow`, and `pad`, which adds and has a large output.
 pub(super) fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
     let text = input.current.map_or("0", |entry| str::from_utf8(&entry.value).unwrap());
     let sum = bytes(&(text.parse::<i64>().unwrap() + 1).to_string());
-    let change =
-        |value, output| Evaluation::Change { next: Some(Entry::new(value, 0, None)), output };
+    let steps = if call == "slow" { 600_000 } else { 1 };
+    let change = |value, output| Evaluation::Change {
+        next: Some(Entry::new(value, 0, None)),
+        output,
+        steps,
+    };
     match &call[..] {
-        b"add" => change(sum.clone(), sum),
+        b"add" | b"slow" => change(sum.clone(), sum),
         b"pad" => change(sum, vec![0; 10_000].into()),
         b"grow" => change(vec![0; input.max_value_bytes + 1].into(), sum),
-        _ => Evaluation::Keep { output: bytes(text) },
+        _ => Evaluation::Keep { output: bytes(text), steps },
     }
 }
 
@@ -159,4 +163,16 @@ fn a_deposed_leader_does_not_repeat_a_version_after_a_truncation() {
     assert_eq!(cluster.stored(A, "k"), None);
     cluster.heal();
     assert!(Updated::from_response(cluster.finish(ticket)).unwrap().version > before);
+}
+
+#[test]
+fn slow_calls_are_spread_over_rounds() {
+    let proposals = |name| {
+        let mut cluster = Cluster::led();
+        let before = cluster.appends()[0];
+        let tickets: Vec<_> = (0..9).map(|id| cluster.ask(A, call(name, id))).collect();
+        assert_eq!(tickets.into_iter().map(|it| sum(cluster.finish(it))).max(), Some(9));
+        cluster.appends()[0] - before
+    };
+    assert_eq!(proposals("slow") - proposals("add"), 4);
 }

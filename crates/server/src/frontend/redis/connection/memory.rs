@@ -74,7 +74,12 @@ impl Usage {
     }
 
     pub(super) fn has_room(&self) -> bool {
-        self.total() < CONNECTION_BYTES && self.total() + self.others < THREAD_BYTES
+        self.room() > 0
+    }
+
+    /// The memory that the connection may still take.
+    pub(super) fn room(&self) -> usize {
+        CONNECTION_BYTES.min(THREAD_BYTES.saturating_sub(self.others)).saturating_sub(self.total())
     }
 
     /// Whether a lack of room would hold the connection back.

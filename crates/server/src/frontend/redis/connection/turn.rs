@@ -6,6 +6,7 @@ use kvorum_redis::{Error, Reply};
 
 use super::Connection;
 use crate::frontend::redis::dispatch::{Local, Step, weight};
+use crate::frontend::redis::store::Room;
 
 /// The number of requests and replies that one poll handles before other tasks get their turn.
 const STEPS_PER_POLL: usize = 256;
@@ -125,7 +126,8 @@ impl Connection {
     }
 
     fn collect(&mut self, cx: &mut Context<'_>, turn: &mut Turn) {
-        self.dispatcher.poll(cx, &mut self.finished);
+        let room = Room { bytes: self.usage().room(), next: self.pipeline.next_to_reply() };
+        self.dispatcher.poll(cx, room, &mut self.finished);
         for (id, outcome) in self.finished.drain(..) {
             turn.steps += 1;
             self.pipeline.finish(id, self.dispatcher.replies(outcome));
@@ -136,7 +138,21 @@ impl Connection {
         while self.pipeline.reply_bytes() > 0 && turn.allows(self.usage().may_reply()) {
             let Some(reply) = self.pipeline.pop_reply() else { return };
             turn.steps += 1;
-            self.send(&reply, turn);
+            self.send(&self.without_retry(reply), turn);
+        }
+    }
+
+    /// Replaces `TRYAGAIN` if later commands may run. A client such as go-redis would send the
+    /// whole pipeline again, and so apply those twice.
+    fn without_retry(&self, reply: Reply) -> Reply {
+        let has_later =
+            || !self.pipeline.is_empty() || self.local.is_some() || self.input.ahead_bytes() > 0;
+        match &reply {
+            Reply::Error(error) if Some(error) != self.rejection.as_ref() && has_later() => {
+                let why = error.as_str().strip_prefix("TRYAGAIN ");
+                why.map(|why| Error::new(format!("ERR not applied: {why}")).into()).unwrap_or(reply)
+            }
+            _ => reply,
         }
     }
 

@@ -26,8 +26,10 @@ pub(super) async fn run_on_key(db: Db<'_>, key: &Bytes, commands: Vec<Args>) -> 
 
 async fn run_each(db: Db<'_>, key: &Bytes, steps: Vec<Step>) -> Vec<Reply> {
     let mut replies = Vec::with_capacity(steps.len());
+    let mut memory = db.shared().memory.reserve("read the key less often in one pipeline");
     for step in steps {
-        replies.push(program::run_step(db, key, step).await.unwrap_or_else(Reply::from));
+        let reply = program::run_step(db, key, step).await.unwrap_or_else(Reply::from);
+        replies.push(transaction::keep(&mut memory, reply));
     }
     replies
 }

@@ -24,6 +24,8 @@ pub(super) struct Db<'a> {
     pub(super) link: &'a Link,
     pub(super) database: Database,
     waits_for_rate_limit: bool,
+    /// The job, if others of the connection may run beside it.
+    job: Option<u64>,
 }
 
 /// A key as it was read.
@@ -64,12 +66,24 @@ pub(super) fn check_key(key: &[u8]) -> Result<(), Fault> {
 
 impl<'a> Db<'a> {
     pub(super) fn new(link: &'a Link, number: u8) -> Self {
-        Self { link, database: Database::new(number), waits_for_rate_limit: false }
+        Self { link, database: Database::new(number), waits_for_rate_limit: false, job: None }
     }
 
     /// For a command of several requests, which a rate limit slows down instead of breaking it off.
     pub(super) fn patient(self) -> Self {
         Self { waits_for_rate_limit: true, ..self }
+    }
+
+    pub(super) fn in_job(self, id: u64) -> Self {
+        Self { job: Some(id), ..self }
+    }
+
+    /// Takes memory for a reply, unless the connection has none left.
+    pub(super) fn take_room(self, bytes: usize) -> bool {
+        let mut room = self.link.room();
+        let fits = room.bytes > 0 || self.job.is_none() || self.job == room.next;
+        room.bytes = room.bytes.saturating_sub(bytes);
+        fits
     }
 
     pub(super) fn with(self, database: Database) -> Self {

@@ -30,7 +30,7 @@ pub(super) enum Ending {
 
 /// The [`strong::Evaluator`] of every shard.
 pub(crate) fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
-    let keep = |outcome: Outcome| Evaluation::Keep { output: outcome.encode() };
+    let keep = |outcome: Outcome| Evaluation::Keep { output: outcome.encode(), steps: 0 };
     let Ok(program) = Program::decode(call) else {
         let why =
             "ERR the key's leader cannot decode the command; upgrade all nodes to one version";
@@ -44,14 +44,16 @@ pub(crate) fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
     context.max_value_bytes = input.max_value_bytes;
     context.default_ttl_ms = input.default_ttl_ms;
     let mut slot = Slot::new(entry, context);
-    let outcome = Tier::Shard.run(&program, input.key, &mut slot, input.version);
+    let mut budget = Tier::Shard.budget();
+    let outcome = Tier::Shard.spend(&mut budget, &program, input.key, &mut slot, input.version);
+    let steps = Tier::Shard.budget().remaining() - budget.remaining();
     match outcome.encode_within(MAX_OUTPUT_BYTES) {
         Some(output) if slot.is_changed() => {
             let encode = |it: Entry| strong::Entry::new(it.bytes, it.kind.tag(), it.expires_at_ms);
-            Evaluation::Change { next: slot.into_entry().map(encode), output }
+            Evaluation::Change { next: slot.into_entry().map(encode), output, steps }
         }
-        Some(output) => Evaluation::Keep { output },
-        None => keep(Outcome::TooSlow),
+        Some(output) => Evaluation::Keep { output, steps },
+        None => Evaluation::Keep { output: Outcome::TooSlow.encode(), steps },
     }
 }
 
@@ -82,7 +84,18 @@ impl Tier {
         slot: &mut Slot,
         version: u64,
     ) -> Outcome {
-        program.evaluate(slot, version, &mut self.budget(), |script, slot, budget| {
+        self.spend(&mut self.budget(), program, key, slot, version)
+    }
+
+    fn spend(
+        self,
+        budget: &mut Budget,
+        program: &Program,
+        key: &[u8],
+        slot: &mut Slot,
+        version: u64,
+    ) -> Outcome {
+        program.evaluate(slot, version, budget, |script, slot, budget| {
             Ok(match self.run_script(script, Some(key), slot, budget)? {
                 Ending::Reply(reply) => reply,
                 Ending::NeedsKey(second) => kvorum_script::second_key_error(key, &second).into(),
@@ -116,7 +129,10 @@ impl Tier {
                 let error = kvorum_script::second_key_error(key.unwrap_or_default(), &second);
                 Ending::Reply(error.into())
             }
-            (kvorum_script::Outcome::Exceeded(_), Self::Shard) => return Err(Exhausted),
+            (kvorum_script::Outcome::Exceeded(_), Self::Shard) => {
+                budget.spend(run.steps)?;
+                return Err(Exhausted);
+            }
             (kvorum_script::Outcome::Exceeded(limit), Self::Worker(_)) => {
                 Ending::Reply(limit.error(&limits).into())
             }

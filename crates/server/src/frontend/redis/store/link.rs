@@ -9,7 +9,7 @@ use futures_util::task::AtomicWaker;
 use slab::Slab;
 
 use super::transaction::Watch;
-use super::{Shared, lock};
+use super::{Room, Shared, lock};
 use crate::api::Principal;
 use crate::api::data::{ClientRequest, Reply, ReplySink, RequestKind, Session};
 
@@ -17,6 +17,7 @@ pub(super) struct Link {
     pub(super) shared: Arc<Shared>,
     principal: Mutex<Principal>,
     watch: Mutex<Option<Watch>>,
+    room: Mutex<Room>,
     exchange: Mutex<Exchange>,
     connection: AtomicWaker,
 }
@@ -58,6 +59,7 @@ impl Link {
             shared,
             principal: Mutex::new(principal.clone()),
             watch: Mutex::default(),
+            room: Mutex::default(),
             exchange: Mutex::default(),
             connection: AtomicWaker::new(),
         });
@@ -71,6 +73,10 @@ impl Link {
 
     pub(super) fn watch(&self) -> MutexGuard<'_, Option<Watch>> {
         lock(&self.watch)
+    }
+
+    pub(super) fn room(&self) -> MutexGuard<'_, Room> {
+        lock(&self.room)
     }
 
     pub(super) fn register(&self, connection: &Waker) {

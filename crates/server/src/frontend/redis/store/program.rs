@@ -2,6 +2,8 @@
 //! the key's leader. If it is too slow or too large for that, it is evaluated here after all, and
 //! its result is stored on condition that the key has not changed.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use kvorum_node::strong::{MAX_CALL_BYTES, Update};
 use kvorum_redis::{Error, Exhausted, Outcome, Program, Reply, Slot, Step};
@@ -9,15 +11,18 @@ use kvorum_redis::{Error, Exhausted, Outcome, Program, Reply, Slot, Step};
 use super::db::{Db, Found, check_key};
 use super::evaluator::Tier;
 use super::fault::{Fault, Retry};
+use super::memory::weight;
 use crate::api::Right;
+
+/// How often a read checks whether its connection has room for the reply.
+const ROOM_INTERVAL: Duration = Duration::from_millis(2);
 
 /// One reply for each step; `None` if the key does not have the program's version.
 pub(super) type Replies = Option<Vec<Reply>>;
 
 pub(super) async fn run(db: Db<'_>, key: &Bytes, program: &Program) -> Result<Replies, Fault> {
     if program.is_read_only() {
-        let found = db.read(key).await?;
-        return Ok(evaluate(db, key, program, found).await?.0);
+        return run_read_only(db, key, program).await;
     }
     if check_key(key).is_ok() {
         match call(db, key, program).await? {
@@ -57,6 +62,20 @@ pub(super) async fn write_back(
 pub(super) fn contended() -> Fault {
     let why = "other clients keep changing the key while this command runs; nothing was written";
     Fault::Unavailable(why.to_owned())
+}
+
+/// A reply can be far larger than its value, so none is kept that the connection has no room for.
+async fn run_read_only(db: Db<'_>, key: &Bytes, program: &Program) -> Result<Replies, Fault> {
+    let found = db.read(key).await?;
+    loop {
+        while !db.take_room(0) {
+            Box::pin(tokio::time::sleep(ROOM_INTERVAL)).await;
+        }
+        let (replies, _) = evaluate(db, key, program, found.clone()).await?;
+        if db.take_room(replies.iter().flatten().map(weight).sum()) {
+            return Ok(replies);
+        }
+    }
 }
 
 async fn call(db: Db<'_>, key: &Bytes, program: &Program) -> Result<Outcome, Fault> {

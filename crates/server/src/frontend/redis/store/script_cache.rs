@@ -15,8 +15,6 @@ const MAX_BYTES: usize = 16 << 20;
 /// The state of the keyspace of the scripts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Storage {
-    /// The storage id, if the keyspace exists.
-    id: Option<KeyspaceId>,
     /// The storage id that the last `SCRIPT FLUSH` has given it.
     flushed: Option<KeyspaceId>,
 }
@@ -26,7 +24,7 @@ impl Storage {
         let keyspace = view.catalog.by_name(Database::new(0).scripts().keyspace());
         let first_id = keyspace.map(|keyspace| keyspace.id);
         let id = first_id.and_then(|id| view.catalog.storage_id(id));
-        Self { id, flushed: id.filter(|_| id != first_id) }
+        Self { flushed: id.filter(|_| id != first_id) }
     }
 }
 
@@ -45,7 +43,6 @@ struct Cached {
     source: Bytes,
     /// The state when the script was cached.
     storage: Storage,
-    is_stored: bool,
 }
 
 impl ScriptCache {
@@ -56,14 +53,8 @@ impl ScriptCache {
         (cached.storage.flushed == storage.flushed).then(|| cached.source.clone())
     }
 
-    /// Whether the script is known to be in the keyspace too.
-    pub(super) fn is_stored(&self, digest: &str, storage: Storage) -> bool {
-        let is_stored = |it: &Cached| it.is_stored && it.storage == storage && storage.id.is_some();
-        lock(&self.0).by_digest.get(digest).is_some_and(is_stored)
-    }
-
-    pub(super) fn insert(&self, digest: &str, source: &[u8], storage: Storage, is_stored: bool) {
-        let cached = Cached { source: Bytes::copy_from_slice(source), storage, is_stored };
+    pub(super) fn insert(&self, digest: &str, source: &[u8], storage: Storage) {
+        let cached = Cached { source: Bytes::copy_from_slice(source), storage };
         let scripts = &mut *lock(&self.0);
         if scripts.by_digest.insert(digest.to_owned(), cached).is_none() {
             scripts.oldest_first.push_back(digest.to_owned());
@@ -86,14 +77,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flush_invalidates_scripts_and_the_creation_of_their_keyspace_does_not() {
+    fn a_flush_invalidates_scripts() {
         let (cache, missing) = (ScriptCache::default(), Storage::default());
-        let created = Storage { id: Some(KeyspaceId(3)), flushed: None };
-        let flushed = Storage { id: Some(KeyspaceId(9)), flushed: Some(KeyspaceId(9)) };
-        cache.insert("a", b"return 1", missing, false);
-        assert!(cache.get("a", created).is_some() && !cache.is_stored("a", created));
-        cache.insert("a", b"return 1", created, true);
-        assert!(cache.is_stored("a", created) && !cache.is_stored("a", missing));
+        let flushed = Storage { flushed: Some(KeyspaceId(9)) };
+        cache.insert("a", b"return 1", missing);
+        assert!(cache.get("a", missing).is_some());
         assert_eq!((cache.get("a", flushed), cache.count(flushed)), (None, 0));
     }
 
@@ -102,7 +90,7 @@ mod tests {
         for (size, fit) in [(1, MAX_SCRIPTS), (MAX_BYTES / 4, 4)] {
             let (cache, storage) = (ScriptCache::default(), Storage::default());
             for number in 0..=fit {
-                cache.insert(&number.to_string(), &vec![0; size], storage, false);
+                cache.insert(&number.to_string(), &vec![0; size], storage);
             }
             assert_eq!((cache.count(storage), cache.get("0", storage)), (fit, None));
         }

@@ -73,14 +73,12 @@ pub(super) async fn load(db: Db<'_>, source: &Bytes) -> Result<Reply, Fault> {
     // From before the write, so that a flush in between leaves the script invalid.
     let storage = data::with_view(Storage::of);
     let key = Bytes::from(digest.clone());
-    if !cache.is_stored(&digest, storage) {
-        let (value, expiry) = (source.clone(), Expiry::Ttl(Some(0)));
-        let update = Update::Set { condition: Condition::Always, value, expiry };
-        let stored = db.with(db.database.scripts()).update(&key, update, source.len()).await;
-        // Storing a script twice does no harm.
-        stored.map_err(Fault::in_preparation)?;
-        cache.insert(&digest, source, storage, true);
-    }
+    let (value, expiry) = (source.clone(), Expiry::Ttl(Some(0)));
+    let update = Update::Set { condition: Condition::Always, value, expiry };
+    let stored = db.with(db.database.scripts()).update(&key, update, source.len()).await;
+    // Storing a script twice does no harm.
+    stored.map_err(Fault::in_preparation)?;
+    cache.insert(&digest, source, storage);
     Ok(Reply::Bulk(key))
 }
 
@@ -126,7 +124,7 @@ async fn cache(db: Db<'_>, source: &Bytes) -> Result<String, Fault> {
             let source = source.clone();
             shared.workers.run(move || kvorum_script::check(&source)).await??;
         }
-        shared.scripts.insert(&digest, source, storage, false);
+        shared.scripts.insert(&digest, source, storage);
     }
     Ok(digest)
 }
@@ -142,7 +140,7 @@ async fn find(db: Db<'_>, digest: &[u8]) -> Result<Option<Bytes>, Fault> {
     let found = Box::pin(db.with(db.database.scripts()).read(&key)).await?;
     // Whoever may write to the keyspace directly must not be able to replace a script.
     let source = found.slot.into_entry().map(|it| it.bytes).filter(|it| sha1_hex(it) == digest);
-    source.iter().for_each(|source| cache.insert(&digest, source, storage, true));
+    source.iter().for_each(|source| cache.insert(&digest, source, storage));
     Ok(source)
 }
 

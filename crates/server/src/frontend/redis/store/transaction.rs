@@ -19,6 +19,7 @@ use stage::{Batch, Stage};
 
 const ONE_WATCHED_KEY: &str = "WATCH supports one key at a time, because transactions are atomic \
     for each key only; keep the values in one key, such as a hash";
+const FAILED_WATCH: &str = "the WATCH before it has failed; repeat the WATCH, or send UNWATCH";
 const OTHER_THAN_WATCHED: &str = "after WATCH, a transaction can touch only the watched key, \
     because transactions are atomic for each key only; keep the values in one key, such as a hash";
 const SEVERAL_KEYS: &str = "it touches more than one key, and this node accepts only transactions \
@@ -52,13 +53,16 @@ struct Run<'a> {
 pub(super) async fn watch(db: Db<'_>, keys: &[Bytes]) -> Result<Reply, Fault> {
     let (database, key) = (db.database, &keys[0]);
     let is_one_key = keys.iter().all(|other| other == key);
-    if let Some(watch) = &mut *db.link.watch() {
+    if let Some(watch) = db.link.watch().as_mut().filter(|it| it.flaw != Some(FAILED_WATCH)) {
         if is_one_key && (watch.database, &watch.key) == (database, key) {
             return Ok(Reply::OK);
         }
         watch.flaw = Some(ONE_WATCHED_KEY);
         return Err(Fault::refused(ONE_WATCHED_KEY));
     }
+    // A client may have sent its transaction without waiting for this reply.
+    let flaw = Some(FAILED_WATCH);
+    *db.link.watch() = Some(Watch { database, key: Bytes::new(), version: 0, flaw });
     if !is_one_key {
         return Err(Fault::refused(ONE_WATCHED_KEY));
     }
@@ -231,7 +235,7 @@ impl Run<'_> {
 }
 
 /// Counts a reply against the memory limit, or replaces it with an error.
-fn keep(memory: &mut Reservation<'_>, reply: Reply) -> Reply {
+pub(super) fn keep(memory: &mut Reservation<'_>, reply: Reply) -> Reply {
     let is_small = |bytes: usize| bytes <= 2 * size_of::<Reply>();
     let bytes = weight(&reply);
     match memory.grow(bytes) {

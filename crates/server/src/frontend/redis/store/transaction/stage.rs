@@ -21,8 +21,10 @@ pub(super) struct Batch {
     pub(super) database: Database,
     pub(super) key: Bytes,
     pub(super) program: Program,
-    /// The position of its last command.
-    last: usize,
+    /// The position of its last command that may delete, else of its first write, else of its last
+    /// read. So a lock is not released before a write that precedes the release.
+    place: usize,
+    has_write: bool,
     is_barrier: bool,
 }
 
@@ -60,15 +62,14 @@ impl Stage {
         self.batches[batch].program.version = Some(version);
     }
 
-    /// The batches that run concurrently, in order. A batch takes the place of its last command,
-    /// and the rule is that of pipelines: a barrier waits for earlier commands, and later ones for
-    /// it.
+    /// The batches that run concurrently, in order. The rule is that of pipelines: a barrier waits
+    /// for earlier commands, and later ones for it.
     pub(super) fn waves(&self) -> Vec<Vec<usize>> {
         let mut order: Vec<usize> = (0..self.batches.len()).collect();
-        order.sort_by_key(|index| self.batches[*index].last);
+        order.sort_by_key(|index| self.batches[*index].place);
         let is_together = |left: &usize, right: &usize| {
             let (left, right) = (&self.batches[*left], &self.batches[*right]);
-            left.last == right.last || !(left.is_barrier || right.is_barrier)
+            left.place == right.place || !(left.is_barrier || right.is_barrier)
         };
         order.chunk_by(is_together).map(<[usize]>::to_vec).collect()
     }
@@ -93,8 +94,15 @@ impl Stage {
     fn add_step(&mut self, database: Database, key: Bytes, step: Step, is_barrier: bool) -> usize {
         let index = self.batch_of(database, key);
         let batch = &mut self.batches[index];
+        let may_delete = match &step {
+            Step::Command(command, _) => matches!(command.name(), "del" | "unlink" | "getdel"),
+            _ => true,
+        };
+        if may_delete || !batch.has_write {
+            batch.place = self.sources.len();
+        }
+        batch.has_write |= !step.is_read_only();
         batch.program.steps.push(step);
-        batch.last = self.sources.len();
         batch.is_barrier |= is_barrier;
         index
     }
@@ -102,7 +110,14 @@ impl Stage {
     fn batch_of(&mut self, database: Database, key: Bytes) -> usize {
         *self.by_key.entry((database, key.clone())).or_insert_with(|| {
             let program = Program::default();
-            self.batches.push(Batch { database, key, program, last: 0, is_barrier: false });
+            self.batches.push(Batch {
+                database,
+                key,
+                program,
+                place: 0,
+                has_write: false,
+                is_barrier: false,
+            });
             self.batches.len() - 1
         })
     }
@@ -136,6 +151,9 @@ mod tests {
     #[test]
     fn a_lock_is_released_after_the_writes_before_it() {
         assert_eq!(waves(&["GET l", "SET a 1", "SET b 1", "DEL l", "SET c 1"]), ["ab", "l", "c"]);
+        for later in ["GET a", "EXPIRE a 9"] {
+            assert_eq!(waves(&["SET l 1 NX", "SET a 1", "DEL l", later]), ["a", "l"]);
+        }
     }
 
     #[test]
