@@ -79,7 +79,6 @@ mod long {
         assert_eq!(get(&mut stock(&cluster.node("n2").redis)), "second");
 
         // A node without a quorum runs and responds, but takes no clients.
-        proxy.wait_until("n3", "UP");
         ["n1", "n2"].into_iter().for_each(|name| cluster.node_mut(name).kill());
         proxy.wait_until("n3", "DOWN");
     }

@@ -7,14 +7,20 @@ use std::task::{Context, Poll, Waker};
 
 use futures_util::task::AtomicWaker;
 use slab::Slab;
+use tokio::sync::Semaphore;
 
 use super::transaction::Watch;
 use super::{Room, Shared, lock};
 use crate::api::Principal;
 use crate::api::data::{ClientRequest, Reply, ReplySink, RequestKind, Session};
 
+/// The programs of one connection that workers evaluate at a time.
+const WORKER_TASKS: usize = 2;
+
 pub(super) struct Link {
     pub(super) shared: Arc<Shared>,
+    /// Keeps one pipeline from filling the queue of the workers.
+    pub(super) worker_permits: Semaphore,
     principal: Mutex<Principal>,
     watch: Mutex<Option<Watch>>,
     room: Mutex<Room>,
@@ -57,6 +63,7 @@ impl Link {
     pub(super) fn open(principal: Principal, shared: Arc<Shared>) -> (Arc<Self>, Session) {
         let link = Arc::new(Self {
             shared,
+            worker_permits: Semaphore::new(WORKER_TASKS),
             principal: Mutex::new(principal.clone()),
             watch: Mutex::default(),
             room: Mutex::default(),

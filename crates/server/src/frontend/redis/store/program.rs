@@ -129,6 +129,7 @@ async fn evaluate(
 ) -> Result<(Replies, Slot), Fault> {
     let mut outcome = Tier::Shard.run(program, key, &mut slot, version);
     if matches!(outcome, Outcome::TooSlow) {
+        let _permit = Box::pin(db.link.worker_permits.acquire()).await;
         let (key, program) = (key.clone(), program.clone());
         let task = move || (Tier::worker().run(&program, &key, &mut slot, version), slot);
         (outcome, slot) = Box::pin(db.shared().workers.run(task)).await?;
