@@ -11,4 +11,5 @@ mod keyspaces;
 mod membership;
 mod placement;
 mod seeds;
+mod systemd;
 mod truncation;

@@ -1,4 +1,4 @@
-//! The machine and the process: clock, file descriptors, memory, randomness and signals.
+//! The machine and the process: clock, file descriptors, memory, randomness, signals and systemd.
 
 pub(crate) mod clock;
 pub mod descriptors;
@@ -6,3 +6,4 @@ pub mod memory_limit;
 pub(crate) mod random;
 pub(crate) mod reload;
 pub(crate) mod resident;
+pub(crate) mod systemd;

@@ -174,6 +174,8 @@ pub(crate) async fn check(config: Config) {
 async fn is_clock_synchronised() -> Option<bool> {
     let mut ask = tokio::process::Command::new("timedatectl");
     ask.args(["show", "--property=NTPSynchronized", "--value"])
+        // Only the node may notify systemd.
+        .env_remove("NOTIFY_SOCKET")
         .stdin(std::process::Stdio::null())
         .kill_on_drop(true);
     let output = tokio::time::timeout(CLOCK_QUERY_TIMEOUT, ask.output()).await.ok()?.ok()?;

@@ -32,6 +32,7 @@ use crate::runtime::disk_watch::DiskWatch;
 use crate::runtime::duplicate;
 use crate::runtime::load::{LoadMeter, Shards};
 use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::runtime::readiness;
 use crate::runtime::seed_names;
 use crate::runtime::shard_loop::Shared;
 use crate::runtime::tickets::Tickets;
@@ -334,6 +335,12 @@ impl Running {
             explicit.to_vec(),
         );
         self.tasks.push(tokio::spawn(check));
+    }
+
+    /// A function that returns the current text of `/readyz`.
+    pub(crate) fn readiness(&self) -> Box<dyn Fn() -> String + Send> {
+        let (snapshots, disk_space) = (self.snapshots.clone(), Arc::clone(&self.disk_space));
+        Box::new(move || readiness::describe(&snapshots.borrow(), &disk_space))
     }
 
     /// Waits until the run ends. Calls `ready` once, when the node starts serving.

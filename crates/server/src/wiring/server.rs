@@ -9,11 +9,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use kvorum_gossip::MAX_ADDRESS_BYTES;
 use kvorum_node::{NodeId, StoreError};
 
 use crate::config::{Config, DEFAULT_GC_GRACE, RedisSettings, SecuritySettings, Tuning, Validated};
 use crate::host::reload::Reloads;
+use crate::host::systemd::{Phase, Systemd};
 use crate::peer::cluster_key::ClusterKeyError;
 use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::{DataDir, DataDirError};
@@ -129,6 +131,8 @@ impl fmt::Display for Serving {
 
 /// Runs a node until `stop` completes. Calls `ready` once, when the node starts serving.
 ///
+/// If the variable `NOTIFY_SOCKET` is set, the node reports its state to systemd.
+///
 /// # Errors
 /// The node cannot start, or its store cannot be closed.
 pub fn run(
@@ -206,6 +210,8 @@ fn run_node(
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
     let runtime = runtime("kvorum-control")?;
+    let systemd = Systemd::connect()
+        .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
     runtime.block_on(async {
         if config.cluster_key_file.is_some() || *security != SecuritySettings::default() {
             // A SIGHUP that announces new files must not kill a node that is still starting.
@@ -238,7 +244,13 @@ fn run_node(
                     corrupt_tables,
                 )?;
                 running.check_bootstrap_settings(&config, explicit);
+                // The first poll installs the caller's signal handlers. systemd may send SIGHUP as
+                // soon as it hears that the node is ready.
+                (&mut stop).now_or_never();
+                systemd.enter(Phase::Listening(running.readiness()));
                 let ended = running.serve(&mut on_ready, &mut stop, &backoff).await;
+                let is_last = ended == Ended::Stopped;
+                systemd.enter(if is_last { Phase::Stopping } else { Phase::Opening });
                 running.stop(ended).await.map(|()| ended)
             };
             match run.await {
