@@ -5,6 +5,7 @@
 
 mod churn;
 mod cluster;
+mod packages;
 mod process;
 mod upgrade;
 
@@ -40,6 +41,8 @@ enum Part {
     Tests,
     /// Writes expiring keys for twenty minutes; disk use, memory and scan time must stay level.
     Churn,
+    /// Installs the Debian package and runs the image, in a private root directory; needs root.
+    Packages,
 }
 
 /// The inputs of a part.
@@ -80,6 +83,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
             Part::Upgrade => upgrade::run,
             Part::Tests => tests,
             Part::Churn => churn::run,
+            Part::Packages => packages::run,
         };
         println!("data and logs: {}", context.directory.display());
         crate::step(name.get_name(), || run(&context))?;

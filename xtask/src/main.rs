@@ -5,6 +5,7 @@ mod api;
 mod cargo;
 mod columns;
 mod layers;
+mod package;
 mod purity;
 mod release;
 
@@ -24,6 +25,7 @@ Examples:
   cargo xtask layers      check dependencies and folder sizes
   cargo xtask api         check the public API of the libraries
   cargo xtask columns     check line lengths
+  cargo xtask package     build the Debian package
   cargo xtask acceptance  run the checks that are too slow for CI"
 )]
 struct Args {
@@ -52,6 +54,8 @@ enum Task {
     },
     /// Run the checks that are too slow for CI, such as a rolling upgrade from a released commit.
     Acceptance(acceptance::Args),
+    /// Build a Debian package with kvnode, kvctl and the systemd unit, and print its path.
+    Package(package::Args),
     /// Check that every standalone crate can be packaged and built from its package.
     PublishCheck,
 }
@@ -90,6 +94,9 @@ fn main() -> Result<()> {
         Task::Api { record: Some(commit), .. } => api::record(&root, &commit),
         Task::Api { of, record: None } => api::check(&root, of.as_deref()),
         Task::Acceptance(args) => acceptance::run(&root, &args),
+        Task::Package(args) => {
+            package::build(&root, &args).map(|path| println!("{}", path.display()))
+        }
         Task::PublishCheck => publish_check(&root),
     }
 }

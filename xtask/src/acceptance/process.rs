@@ -32,6 +32,10 @@ impl Programs {
         Self::in_directory(&checkout.target.join("debug"))
     }
 
+    pub(super) fn directory(&self) -> &Path {
+        &self.0
+    }
+
     /// One of the programs, without the user's `KVORUM_*` settings.
     pub(super) fn command(&self, name: &str) -> Command {
         let mut command = Command::new(self.0.join(name));

@@ -1,0 +1,46 @@
+# The image of a Kvorum node. Build it in the root of the repository:
+#
+#   docker build -f deploy/docker/Dockerfile -t kvorum:0.1.0 .
+#
+# or, from programs that are already built, and without pulling any image:
+#
+#   deploy/docker/rootfs.sh target/release deploy/docker/rootfs
+#   docker build -f deploy/docker/Dockerfile -t kvorum:0.1.0 --build-arg PROGRAMS=prebuilt .
+
+# `source` or `prebuilt`: the stage that provides the files.
+ARG PROGRAMS=source
+ARG BUILDER=docker.io/library/rust:1.95-bookworm
+
+FROM ${BUILDER} AS source
+WORKDIR /src
+COPY . .
+RUN cargo build --release --locked --package kvnode --package kvctl \
+    && deploy/docker/rootfs.sh target/release /rootfs
+
+FROM scratch AS prebuilt
+COPY deploy/docker/rootfs/ /rootfs/
+
+FROM ${PROGRAMS} AS programs
+
+FROM scratch
+LABEL org.opencontainers.image.title="Kvorum" \
+    org.opencontainers.image.description="A leaderless replicated key-value store" \
+    org.opencontainers.image.licenses="MIT OR Apache-2.0"
+COPY --from=programs /rootfs/system/ /
+COPY --from=programs --chown=10001:10001 /rootfs/state/ /var/lib/
+COPY deploy/docker/single-node.toml /etc/kvorum/single-node.toml
+ENV PATH=/usr/bin \
+    KVORUM_DATA_DIR=/var/lib/kvorum/data \
+    KVORUM_LISTEN=0.0.0.0:7400 \
+    KVORUM_PEER_LISTEN=0.0.0.0:7401 \
+    KVORUM_HTTP_LISTEN=0.0.0.0:7402
+# Numeric, so that Kubernetes can verify runAsNonRoot.
+USER 10001:10001
+WORKDIR /var/lib/kvorum
+VOLUME /var/lib/kvorum
+# Clients, peers, HTTP, and Redis if KVORUM_REDIS_LISTEN=0.0.0.0:6379 is set.
+EXPOSE 7400 7401 7402 6379
+# Whether this node answers. `kvctl health` would fail on every node when one of them is down.
+HEALTHCHECK --interval=10s --timeout=6s --start-period=60s CMD ["/usr/bin/kvctl", "version"]
+ENTRYPOINT ["/usr/bin/kvnode"]
+CMD ["run", "--config", "/etc/kvorum/single-node.toml"]

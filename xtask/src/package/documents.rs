@@ -1,0 +1,68 @@
+//! The package's manual pages, changelogs and licence information.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::Result;
+
+use super::tree::Tree;
+use super::{PROGRAMS, text};
+use crate::cargo;
+
+const DOC: &str = "usr/share/doc/kvorum";
+
+/// Requires the programs in `tree`.
+pub(super) fn add(tree: &Tree, root: &Path, version: &str, maintainer: &str) -> Result<()> {
+    for name in PROGRAMS {
+        // The help shows the values of variables, which do not belong in a package.
+        let help = text(Command::new(tree.path("usr/bin").join(name)).env_clear().arg("--help"))?;
+        tree.write_compressed(&format!("usr/share/man/man1/{name}.1"), manual_page(name, &help))?;
+    }
+
+    let mit = fs::read_to_string(root.join("LICENSE-MIT"))?;
+    let terms = mit.lines().skip_while(|line| !line.starts_with("Permission"));
+    let terms: Vec<String> =
+        terms.map(|line| format!(" {}", if line.is_empty() { "." } else { line })).collect();
+    let copyright = fs::read_to_string(root.join("deploy/debian/copyright"))?;
+    tree.write(&format!("{DOC}/copyright"), copyright.replace("@MIT@", &terms.join("\n")))?;
+    tree.write_compressed(&format!("{DOC}/third-party"), third_party(root)?)?;
+
+    let mut date = Command::new("date");
+    date.args(["--utc", "--rfc-email"]);
+    date.args(std::env::var("SOURCE_DATE_EPOCH").map(|seconds| format!("--date=@{seconds}")));
+    let entry = format!(
+        "kvorum ({version}) unstable; urgency=medium\n\n  \
+         * See changelog.gz for the changes in Kvorum.\n\n -- {maintainer}  {}\n",
+        text(&mut date)?
+    );
+    tree.write_compressed(&format!("{DOC}/changelog.Debian"), entry)?;
+    tree.write_compressed(&format!("{DOC}/changelog"), fs::read(root.join("CHANGELOG.md"))?)
+}
+
+/// A page that shows `help`, whose first line is the program's summary.
+fn manual_page(name: &str, help: &str) -> String {
+    let help = help.replace('\\', "\\e").replace('-', "\\-");
+    let (summary, rest) = help.split_once('\n').unwrap_or((&help, ""));
+    // `\&` keeps a leading dot or apostrophe from starting a request.
+    let lines: String = rest.trim().lines().flat_map(|line| ["\\&", line, "\n"]).collect();
+    format!(
+        ".TH {} 1\n.SH NAME\n{name} \\- {summary}\n.SH DESCRIPTION\n.nf\n{lines}.fi\n\
+         .SH SEE ALSO\n.B {name} help\n.I COMMAND\n",
+        name.to_uppercase()
+    )
+}
+
+/// The crates from other authors that the programs depend on, each with its licence.
+fn third_party(root: &Path) -> Result<String> {
+    let mut command = cargo::command(root);
+    command.args(["tree", "--locked", "--edges=normal,no-proc-macro", "--prefix=none"]);
+    command.args(["--format={p}: {l}"]).args(PROGRAMS.map(|name| format!("--package={name}")));
+    let listing = text(&mut command)?;
+    // A crate of the workspace is followed by its path, and a repeated one by `(*)`.
+    let is_external = |line: &&str| !line.is_empty() && !line.contains(" (/");
+    let crates: BTreeSet<&str> =
+        listing.lines().filter(is_external).map(|line| line.trim_end_matches(" (*)")).collect();
+    Ok(crates.into_iter().flat_map(|line| [line, "\n"]).collect())
+}
