@@ -6,6 +6,19 @@ import { state, update } from "./model.js";
 import { kvctl } from "./shell.js";
 import { commandCard, empty, heading, icon, select } from "./widgets.js";
 
+const TONES = new Map(Object.entries({
+  up: "good",
+  restarted: "good",
+  rebalance_finished: "good",
+  recovery_finished: "good",
+  joined: "busy",
+  rebalance_started: "busy",
+  suspect: "warn",
+  recovery_started: "warn",
+  unreachable: "bad",
+  down: "bad",
+}));
+
 /** The node whose events are shown; "" for all. */
 let chosen = "";
 
@@ -16,7 +29,7 @@ export function eventList(shown) {
   return h("ol.events", null, shown.map((event) =>
     h("li", { key: `${event.at_ms} ${event.message}` },
       h("time.muted", { title: dateTime(event.at_ms) }, clock(event.at_ms)),
-      icon(toneOf(event)),
+      icon(TONES.get(event.kind) ?? "idle"),
       h("span", null, event.message),
       h("span.muted.age", null, `${duration(state.cluster.now_ms - event.at_ms)} ago`))));
 }
@@ -38,11 +51,4 @@ function view() {
       ["Collect the events and settings of all nodes", kvctl("debug-bundle")],
     ]),
   ];
-}
-
-/** Only a hint for the eye: the message has the facts, and unknown ones are neutral. */
-function toneOf({ message }) {
-  if (/ is (down|unreachable)\b/.test(message)) return "bad";
-  if (/ is suspect\b/.test(message)) return "warn";
-  return / is up\b/.test(message) ? "good" : "idle";
 }

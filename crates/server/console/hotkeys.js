@@ -28,8 +28,7 @@ function view() {
   const identity = (it) => `${it.keyspace} ${it.operation} ${it.key?.hex}`;
   return [
     heading("Hot keys",
-      "Estimated from a sample of the requests" +
-      (windowMs ? ` over ${duration(windowMs)}` : "")),
+      `Estimated from sampled requests${windowMs ? `, over ${duration(windowMs)}` : ""}`),
     missingNote(missing),
     keys.some((it) => it.key === null) &&
       note("idle", "Key names need a token that may read the keyspace, or --console data."),

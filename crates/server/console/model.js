@@ -31,7 +31,7 @@ const noData = () => ({
   listing: null,
 });
 
-export const state = { ...noData(), page: null, query: new URLSearchParams(), rangeSeconds: 300 };
+export const state = { ...noData(), page: null, query: new URLSearchParams(), rangeSeconds: 120 };
 
 let listener = () => {};
 

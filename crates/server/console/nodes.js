@@ -28,11 +28,11 @@ function groups(members, field) {
 }
 
 function centre({ name, members }) {
-  const up = members.filter((member) => member.state === "up").length;
+  const up = members.filter((it) => ["good", "busy"].includes(toneOf(it.state))).length;
   return h("section.centre", { key: name },
     h("div.section-head", null,
       h("h2", null, h("span.muted", null, "Data centre "), name),
-      h("span.muted", null, `${up} of ${members.length} up`)),
+      h("span.muted", null, `${up} of ${members.length} running`)),
     h("div.racks", null, groups(members, "rack").map((rack) =>
       h("section.rack", { key: rack.name, class: `holds-${Math.min(rack.members.length, 3)}` },
         h("h3", null, h("span.muted", null, "Rack "), rack.name),
@@ -70,7 +70,7 @@ function nodeCard(member) {
       ["Connections", count(stats?.connections)],
       isLost ? ["Last heard", ago(member.heartbeat_age_ms)]
         : ["Uptime", duration(stats?.uptime_ms)],
-      ["Console", /^https?:\/\//.test(member.console)
+      ["Console", !isLost && /^https?:\/\//.test(member.console)
         ? h("a", { href: member.console, "aria-label": `Open the console of ${member.name}` },
           "Open")
         : UNKNOWN],

@@ -4,19 +4,18 @@ import { chart } from "./chart.js";
 import { h } from "./dom.js";
 import { eventList } from "./events.js";
 import { UNKNOWN, bytes, compact, count, micros, percent, plural, rate } from "./format.js";
-import { byName, state, throughput, toneOf, update } from "./model.js";
+import { byName, memberNamed, state, throughput, toneOf, update } from "./model.js";
 import { refresh } from "./poll.js";
 import { kvctl } from "./shell.js";
 import {
   card, choice, command, conditionBadges, facts, icon, missingNote, stateBadge,
 } from "./widgets.js";
 
-const RANGES = [[60, "1 min"], [300, "5 min"], [900, "15 min"], [3600, "1 h"]];
+const RANGES = [[120, "2 min"], [600, "10 min"], [1800, "30 min"], [3600, "1 h"]];
 
 /** For each kind of problem: what to do, and the command that helps. */
 const REMEDIES = new Map(Object.entries({
-  node_down: (node) =>
-    ["Restart it. Only if it is permanently lost, remove it:", kvctl("node remove --lost", node)],
+  node_down: nodeDownRemedy,
   store_failed: () => ["Check its log and its disk, then look for corruption:", kvctl("verify")],
   recovering: () => ["It resyncs from the other replicas. Follow it:", kvctl("status --watch")],
   disk_full: () => ["Add disk space or nodes, or reclaim space:", kvctl("compact")],
@@ -92,6 +91,20 @@ function problem({ kind, node, message }) {
     icon("bad"),
     h("p", null, h("strong", null, message), h("span.muted", null, remedy[0])),
     command(null, remedy[1]));
+}
+
+/** Removal is offered only for a node that is known to be down, and while the voters can agree. */
+function nodeDownRemedy([name]) {
+  const voters = state.cluster.members.filter((member) => member.voter);
+  const lost = voters.filter((member) => toneOf(member.state) === "bad");
+  if (lost.length > 0 && 2 * lost.length >= voters.length) {
+    return ["Restart it. Too few voters are up to change the cluster:", kvctl("cluster show")];
+  }
+  if (memberNamed(name)?.state !== "down") {
+    return ["Check its process and its network, and follow its state:", kvctl("status --watch")];
+  }
+  const advice = "Restart it. Only if it is permanently lost, remove it:";
+  return [advice, kvctl("node remove --lost", [name])];
 }
 
 function charts(stats) {

@@ -115,7 +115,7 @@ export function command(purpose, line) {
 
 /** A card of `[purpose, line]`. */
 export function commandCard(commands) {
-  return card("Commands", h("span.muted", null, "The console changes nothing; kvctl does"),
+  return card("Commands", h("span.muted", null, "To run in a terminal"),
     h("div.commands", null, commands.filter(Boolean).map((it) => command(...it))));
 }
 
