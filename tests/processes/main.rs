@@ -6,6 +6,7 @@ mod bench;
 mod cli;
 mod clients;
 mod cluster;
+mod console;
 mod faults;
 mod harness;
 mod observability;

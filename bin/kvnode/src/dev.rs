@@ -41,10 +41,15 @@ async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
     });
     let is_secure = directory.secrets().is_some();
     let redis = redis_hint(&nodes, is_secure).unwrap_or_default();
+    let scheme = if is_secure { "https" } else { "http" };
+    let console = match settings::has_console(directory) {
+        true => format!("\nconsole: {scheme}://{}/", nodes[0].http_address()),
+        false => String::new(),
+    };
     let on_event = |event: Event<'_>| match event {
         Event::Ready => print(format!(
             "{event}\n{connect}try: {kvctl} put hello world; {kvctl} get hello; {kvctl} status    \
-             (Ctrl-C stops all nodes){redis}"
+             (Ctrl-C stops all nodes){redis}{console}"
         )),
         Event::StopTimedOut(_) | Event::KillFailed(_) => KVNODE.complain(&event.to_string()),
         _ => print(event),

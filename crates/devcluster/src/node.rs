@@ -50,6 +50,11 @@ impl Node {
         &self.peer
     }
 
+    /// The address of the console, the probes and the metrics.
+    pub fn http_address(&self) -> &str {
+        &self.http
+    }
+
     /// The address for Redis clients, if the node has one.
     pub fn redis_address(&self) -> Option<&str> {
         self.redis.as_deref()

@@ -15,6 +15,7 @@
 //! ```
 
 mod address;
+mod console;
 mod error;
 mod file;
 mod layers;
@@ -36,6 +37,7 @@ use kvorum_engine::{Durability, EngineKind, MIN_MEMORY};
 pub use kvorum_node::{DEFAULT_PAIR_BYTES, PAIR_BYTES_RANGE, Plan};
 pub use kvorum_wire::PEER_PROTOCOLS;
 
+pub use self::console::{ConsoleMode, ConsoleSettings};
 pub use self::error::SettingsError;
 pub use self::layers::Settings;
 pub use self::redis::RedisSettings;
@@ -55,7 +57,7 @@ pub struct Config {
     pub listen: SocketAddr,
     /// The listen address for other nodes.
     pub peer_listen: SocketAddr,
-    /// The listen address for `/livez`, `/readyz` and `/metrics`.
+    /// The listen address for the console, `/livez`, `/readyz` and `/metrics`.
     pub http_listen: SocketAddr,
     /// The address advertised to clients. Defaults to `listen`.
     pub advertise: Option<String>,

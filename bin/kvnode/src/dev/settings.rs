@@ -29,6 +29,7 @@ pub(super) fn write(args: &DevArgs, directory: &Directory) -> Result<Vec<Node>> 
     if is_secure {
         directory.create_secrets()?.settings().for_each(|(key, value)| defaults.set(key, value));
     }
+    defaults.set("console", "data");
     let seeds: Vec<&str> = nodes.iter().map(Node::peer_address).collect();
     defaults.set("seeds", seeds.join(","));
     // A cluster that has grown since its bootstrap would warn about the new count.
@@ -46,6 +47,12 @@ pub(super) fn write(args: &DevArgs, directory: &Directory) -> Result<Vec<Node>> 
 /// The settings file of an added node.
 pub(super) fn settings_for_added_node(directory: &Directory, node: &Node) -> Result<String> {
     Ok(file(Settings::from_file(&directory.settings_file(1), "`kvnode dev`")?, node))
+}
+
+/// Whether the nodes, whose settings have been written, serve the console.
+pub(super) fn has_console(directory: &Directory) -> bool {
+    let settings = Settings::from_file(&directory.settings_file(1), "`kvnode dev`");
+    settings.is_ok_and(|settings| settings.get("console") != Some("off"))
 }
 
 /// Lets a node start without its Redis port if that is taken, with a warning.

@@ -11,6 +11,7 @@ mod security;
 mod tests;
 mod truncate;
 mod verify;
+mod viewer;
 mod watch_status;
 
 use std::sync::Arc;
@@ -30,6 +31,7 @@ pub(crate) use databases::Databases;
 pub(crate) use layout::LayoutReport;
 pub(crate) use security::{IssuedToken, SecurityChanged, SecurityStatus, WhoAmI};
 pub(crate) use verify::VerifyProgress;
+pub(crate) use viewer::{KeyPage, Reader, Viewer};
 pub(crate) use watch_status::StatusUpdate;
 
 /// The longest wait for the next layout.

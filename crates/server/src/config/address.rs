@@ -75,7 +75,7 @@ pub(super) fn parse_seed(text: &str, port: u16) -> Result<String, Advice> {
 }
 
 /// Whether `host` can be a host name or an IP address.
-fn is_host(host: &str) -> bool {
+pub(super) fn is_host(host: &str) -> bool {
     if let Some(inner) = host.strip_prefix('[') {
         return inner.strip_suffix(']').is_some_and(|ip| ip.parse::<Ipv6Addr>().is_ok());
     }

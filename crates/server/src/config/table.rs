@@ -46,7 +46,7 @@ const BOOLEAN: &str = "true or false";
 const PEM_FILE: &str = "the path of a PEM file";
 const WORD: &str = "a word of at most 255 bytes, without spaces, commas or equals signs";
 
-pub(super) static SETTINGS: [Setting; 39] = [
+pub(super) static SETTINGS: [Setting; 41] = [
     Setting {
         key: "name",
         kind: Kind::Text,
@@ -86,9 +86,28 @@ pub(super) static SETTINGS: [Setting; 39] = [
         key: "http-listen",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
-        meaning: "Listen address for /livez, /readyz and /metrics; port 0 picks a free port",
+        meaning: "Listen address for the console, /livez, /readyz and /metrics; port 0 picks a \
+                  free port",
         allowed: ADDRESS,
         fallback: Fallback::Value("127.0.0.1:7402"),
+    },
+    Setting {
+        key: "console",
+        kind: Kind::Text,
+        placeholder: "MODE",
+        meaning: "What the web console shows without a token; status shows no keys or values, data \
+                  also those that the user anonymous may read",
+        allowed: "one of status, data, off",
+        fallback: Fallback::Value("status"),
+    },
+    Setting {
+        key: "http-hosts",
+        kind: Kind::List,
+        placeholder: "NAMES",
+        meaning: "Host names that the console answers to, besides IP addresses, localhost and the \
+                  node's own and advertised names",
+        allowed: "a list of host names, such as kvorum.example.com",
+        fallback: Fallback::Open("none"),
     },
     Setting {
         key: "redis-listen",

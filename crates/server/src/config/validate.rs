@@ -14,6 +14,7 @@ use kvorum_ring::{MAX_WEIGHT, Partitions, Replication};
 use tracing_subscriber::EnvFilter;
 
 use super::address::{self, Advice};
+use super::console::{self, ConsoleSettings};
 use super::error::{Result, invalid};
 use super::layers::{Settings, Value, parse_switch};
 use super::redis::{self, RedisSettings};
@@ -48,6 +49,8 @@ pub struct Validated {
     pub security: SecuritySettings,
     /// The settings of the Redis protocol.
     pub redis: RedisSettings,
+    /// The settings of the web console.
+    pub console: ConsoleSettings,
     /// The log filter, in the syntax of `tracing_subscriber::EnvFilter`.
     pub log_filter: String,
     /// Whether to log JSON instead of text.
@@ -68,6 +71,7 @@ impl Settings {
             log_filter,
             log_json,
             redis: redis::parse(self, &config)?,
+            console: console::parse(self)?,
             config,
             tuning: tuning(self)?,
             security: security::parse(self)?,
@@ -140,7 +144,11 @@ fn tuning(settings: &Settings) -> Result<Tuning> {
 }
 
 /// Parses the effective value.
-fn parse<T>(settings: &Settings, key: &str, parse: impl FnOnce(&str) -> Option<T>) -> Result<T> {
+pub(super) fn parse<T>(
+    settings: &Settings,
+    key: &str,
+    parse: impl FnOnce(&str) -> Option<T>,
+) -> Result<T> {
     let value = value(settings, key)?;
     parse(&value.text).ok_or_else(|| value.invalid_value())
 }
@@ -175,7 +183,7 @@ fn value<'a>(settings: &'a Settings, key: &str) -> Result<Value<'a>> {
     })
 }
 
-fn setting(key: &str) -> &'static Setting {
+pub(super) fn setting(key: &str) -> &'static Setting {
     Setting::find(key).expect("the key is in the settings table")
 }
 

@@ -39,6 +39,7 @@ use crate::api::data;
 use crate::net::accept::{Accepted, for_grpc};
 use crate::net::arrival::{Arrivals, StallWatch};
 use admin::AdminService;
+pub(super) use admin::why::why;
 use cluster_guard::ClusterGuard;
 use kv::KvService;
 use rules::Enforcer;

@@ -1,6 +1,8 @@
-//! The HTTP port: `/livez`, `/readyz` and `/metrics`. Probes and scrapes are small, so connections
-//! are limited in number, duration and size, which also keeps unwanted clients cheap.
+//! The HTTP port: `/livez`, `/readyz`, `/metrics` and the console. Their requests are small, so
+//! connections are limited in number, duration and size, which also keeps unwanted clients cheap.
 
+pub(crate) mod console;
+mod lease;
 mod listener;
 pub(crate) mod metrics;
 mod rules;
@@ -15,19 +17,21 @@ use kvorum_node::DISK_LOW;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
+use crate::frontend::http::console::Console;
+use crate::frontend::http::listener::Connection;
 use crate::frontend::http::metrics::{Format, Metrics, Sources};
 use crate::host::descriptors::Bound;
 use crate::net::handshake::Opener;
-use crate::net::remote::Remote;
 use crate::net::wrong_port::WrongPort;
 use crate::runtime::control_loop::Snapshot;
 use crate::storage::disk_space::DiskSpace;
 
-/// Serves probes and scrapes until it is dropped.
+/// Serves probes, scrapes and the console until it is dropped.
 pub(crate) async fn serve(
     (listener, opener): (TcpListener, Opener),
     descriptors: Bound,
     sources: Sources,
+    console: Console,
     stopped: watch::Receiver<bool>,
     wrong_port: WrongPort,
 ) {
@@ -35,8 +39,9 @@ pub(crate) async fn serve(
     let gate = Arc::clone(&sources.gate);
     let router = router(snapshot, stopped, disk_space, Arc::new(Metrics::new(sources)));
     let listener = listener::Bounded::new(listener, opener, descriptors);
-    let router = wrong_port.explain(rules::enforce(router, gate), "HTTP");
-    let _ = axum::serve(listener, router.into_make_service_with_connect_info::<Remote>()).await;
+    let router = rules::enforce(router, gate).merge(console.into_router());
+    let router = wrong_port.explain(router, "HTTP");
+    let _ = axum::serve(listener, router.into_make_service_with_connect_info::<Connection>()).await;
 }
 
 fn router(

@@ -12,7 +12,7 @@ use tokio::task::{AbortHandle, JoinHandle};
 use super::ports::Ports;
 use super::server::ServerError;
 use super::shard_thread::{ShardThread, runtime};
-use crate::frontend::http::{self, metrics::Sources};
+use crate::frontend::http::{self, console::Console, metrics::Sources};
 use crate::frontend::redis::server::MAX_CONNECTIONS;
 use crate::host::descriptors::{self, Bounds};
 use crate::net::accept::{Acceptor, Limits, Speaks, accept};
@@ -45,7 +45,7 @@ impl ListenerThread {
         acceptors: Acceptors,
         opened: Instant,
         shards: &[ShardThread],
-        sources: Sources,
+        (sources, console): (Sources, Console),
         stopped: watch::Receiver<bool>,
         wrong_port: WrongPort,
     ) -> Result<Self, ServerError> {
@@ -96,7 +96,7 @@ impl ListenerThread {
             )));
         }
         let accepting = tasks.iter().map(JoinHandle::abort_handle).collect();
-        tokio::spawn(http::serve(probes, descriptors.http, sources, stopped, wrong_port));
+        tokio::spawn(http::serve(probes, descriptors.http, sources, console, stopped, wrong_port));
         drop(entered);
 
         let (stop, stopping) = oneshot::channel();

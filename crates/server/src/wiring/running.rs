@@ -14,8 +14,11 @@ use tokio::task::JoinHandle;
 use crate::api::Gate;
 use crate::api::admin::NodeHandle;
 use crate::api::{AuditLog, Listeners, Observer, RedisUsage};
-use crate::config::{Config, RedisSettings, SecuritySettings, Tuning, default_hints};
+use crate::config::{
+    Config, ConsoleSettings, RedisSettings, SecuritySettings, Tuning, default_hints,
+};
 use crate::engine::EngineKind;
+use crate::frontend::http::console::Console;
 use crate::frontend::http::metrics::Sources;
 use crate::frontend::peer::PeerService;
 use crate::frontend::redis::server::Server;
@@ -92,7 +95,12 @@ pub(crate) struct Running {
 impl Running {
     /// Starts all components. The ports are already bound, so connections queue in the meantime.
     pub(crate) fn start(
-        (config, tuning, redis_settings): (&Config, &Tuning, RedisSettings),
+        (config, tuning, console, redis_settings): (
+            &Config,
+            &Tuning,
+            &ConsoleSettings,
+            RedisSettings,
+        ),
         (security, certificate): (&SecuritySettings, Option<ServerCertificate>),
         peer_security: PeerSecurity,
         gc_grace: Duration,
@@ -230,7 +238,7 @@ impl Running {
             traffic: Arc::clone(&traffic),
         };
         let services = Services {
-            node,
+            node: Arc::clone(&node),
             redis: redis_server,
             peers: Arc::new(peers),
             wrong_port: wrong_port.clone(),
@@ -296,12 +304,14 @@ impl Running {
             redis: client_tls::acceptor(Protocol::Other, certificate.as_ref(), &snapshots),
             peers: Arc::new(PeerAcceptor { credentials, traffic }),
         };
+        let runtimes = threads.iter().map(|thread| thread.handle.clone()).collect();
+        let console = Console::new(node, config, console, runtimes);
         let listener = ListenerThread::start(
             ports,
             acceptors,
             ports_opened,
             &threads,
-            sources,
+            (sources, console),
             stopped,
             wrong_port,
         )?;

@@ -13,7 +13,9 @@ use futures_util::FutureExt as _;
 use kvorum_gossip::MAX_ADDRESS_BYTES;
 use kvorum_node::{NodeId, StoreError};
 
-use crate::config::{Config, DEFAULT_GC_GRACE, RedisSettings, SecuritySettings, Tuning, Validated};
+use crate::config::{
+    Config, ConsoleSettings, DEFAULT_GC_GRACE, RedisSettings, SecuritySettings, Tuning, Validated,
+};
 use crate::host::reload::Reloads;
 use crate::host::systemd::{Phase, Systemd};
 use crate::peer::cluster_key::ClusterKeyError;
@@ -107,7 +109,7 @@ pub struct Ready {
     pub client: SocketAddr,
     /// The bound address for peers.
     pub peer: SocketAddr,
-    /// The bound address for `/livez`, `/readyz` and `/metrics`.
+    /// The bound address for the console, `/livez`, `/readyz` and `/metrics`.
     pub http: SocketAddr,
 }
 
@@ -168,7 +170,8 @@ pub fn run_checked(
     ready: impl FnOnce(&Ready),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
-    let ports = (&SecuritySettings::default(), RedisSettings::default());
+    let ports =
+        (&SecuritySettings::default(), RedisSettings::default(), &ConsoleSettings::default());
     run_node(config, tuning, DEFAULT_GC_GRACE, ports, explicit, |it| ready(&it.ready), stop)
 }
 
@@ -196,15 +199,15 @@ pub fn serve(
     ready: impl FnOnce(&Serving),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
-    let Validated { config, tuning, gc_grace, security, redis, .. } = settings;
-    run_node(config, &tuning, gc_grace, (&security, redis), explicit, ready, stop)
+    let Validated { config, tuning, gc_grace, security, redis, console, .. } = settings;
+    run_node(config, &tuning, gc_grace, (&security, redis, &console), explicit, ready, stop)
 }
 
 fn run_node(
     config: Config,
     tuning: &Tuning,
     gc_grace: Duration,
-    (security, mut redis): (&SecuritySettings, RedisSettings),
+    (security, mut redis, console): (&SecuritySettings, RedisSettings, &ConsoleSettings),
     explicit: &[BootstrapSetting],
     ready: impl FnOnce(&Serving),
     stop: impl Future<Output = ()>,
@@ -235,7 +238,7 @@ fn run_node(
                 let (data_dir, corrupt_tables) =
                     (Arc::clone(&data_dir), Arc::clone(&corrupt_tables));
                 let mut running = Running::start(
-                    (&config, tuning, redis),
+                    (&config, tuning, console, redis),
                     (security, certificate.clone()),
                     peer_security.clone(),
                     gc_grace,

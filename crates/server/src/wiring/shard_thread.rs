@@ -5,6 +5,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use kvorum_node::{Shard, ShardIndex};
+use tokio::runtime::Handle;
 use tokio::sync::{Barrier, mpsc};
 
 use super::server::ServerError;
@@ -54,6 +55,8 @@ pub(crate) struct Services {
 /// A running shard thread, and its queues for new connections.
 pub(crate) struct ShardThread {
     pub(crate) thread: JoinHandle<()>,
+    /// Runs tasks on the thread.
+    pub(crate) handle: Handle,
     pub(crate) clients: mpsc::Sender<Accepted>,
     pub(crate) peers: mpsc::Sender<Accepted>,
     pub(crate) redis: mpsc::Sender<Accepted>,
@@ -71,6 +74,7 @@ impl ShardThread {
         let (redis, redis_connections) = mpsc::channel(ACCEPT_QUEUE);
         let connections = [client_connections, peer_connections, redis_connections];
         let runtime = runtime("kvorum-shard")?;
+        let handle = runtime.handle().clone();
         let thread = std::thread::Builder::new()
             .name(format!("kvorum-shard-{}", index.0))
             .spawn(move || {
@@ -85,7 +89,7 @@ impl ShardThread {
                 shard_loop::uninstall();
             })
             .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
-        Ok(Self { thread, clients, peers, redis })
+        Ok(Self { thread, handle, clients, peers, redis })
     }
 }
 

@@ -7,7 +7,7 @@ mod maintenance;
 mod security;
 mod status;
 mod trace;
-mod why;
+pub(super) mod why;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

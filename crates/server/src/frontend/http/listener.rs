@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
@@ -14,8 +13,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Sleep, sleep_until};
 
+use super::lease::Lease;
 use crate::host::descriptors::Bound;
 use crate::net::handshake::{Opened, Opener};
 use crate::net::remote::{Closed, Remote};
@@ -24,10 +24,13 @@ use crate::net::socket::Socket;
 /// The maximum number of connections. A new one evicts the oldest, so that idle clients cannot lock
 /// out probes and scrapes.
 const MAX_CONNECTIONS: usize = 256;
-/// The maximum age of a connection, idle or not. Periodic clients reconnect.
-const MAX_CONNECTION_AGE: Duration = Duration::from_secs(10);
-/// The maximum number of bytes read from one connection.
-const MAX_READ_BYTES: usize = 64 << 10;
+
+/// What a handler knows of the connection of its request.
+#[derive(Clone)]
+pub(super) struct Connection {
+    pub(super) remote: Remote,
+    pub(super) lease: Lease,
+}
 
 pub(super) struct Bounded {
     listener: TcpListener,
@@ -56,16 +59,17 @@ impl Bounded {
         }
         let (connection, mut ended) = oneshot::channel();
         self.open.push_back(connection);
-        let (opener, mut end) = (Arc::clone(&self.opener), Box::pin(sleep(MAX_CONNECTION_AGE)));
+        let (opener, lease) = (Arc::clone(&self.opener), Lease::start());
+        let mut end = Box::pin(sleep_until(lease.end()));
         self.opening.spawn(async move {
             let Opened { socket: stream, remote, closed, .. } = tokio::select! {
                 opened = opener.open(stream) => opened?,
                 () = &mut end => return None,
                 _ = &mut ended => return None,
             };
-            let (left, has_expired) = (MAX_READ_BYTES, false);
+            let has_expired = false;
             Some((
-                LimitedConnection { stream, remote, closed, left, end, ended, has_expired },
+                LimitedConnection { stream, remote, closed, lease, end, ended, has_expired },
                 from,
             ))
         });
@@ -95,9 +99,9 @@ impl Listener for Bounded {
     }
 }
 
-impl Connected<IncomingStream<'_, Bounded>> for Remote {
+impl Connected<IncomingStream<'_, Bounded>> for Connection {
     fn connect_info(stream: IncomingStream<'_, Bounded>) -> Self {
-        stream.io().remote.clone()
+        Self { remote: stream.io().remote.clone(), lease: stream.io().lease.clone() }
     }
 }
 
@@ -106,8 +110,8 @@ pub(super) struct LimitedConnection {
     stream: Socket,
     remote: Remote,
     closed: Closed,
-    /// The remaining read quota in bytes.
-    left: usize,
+    lease: Lease,
+    /// Follows the end of the lease.
     end: Pin<Box<Sleep>>,
     /// Completes when the listener evicts this connection.
     ended: oneshot::Receiver<()>,
@@ -119,6 +123,9 @@ impl LimitedConnection {
     /// The connection has reached its maximum age, or was evicted or closed.
     fn poll_alive(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         self.closed.check(cx)?;
+        if self.end.deadline() < self.lease.end() {
+            self.end.as_mut().reset(self.lease.end());
+        }
         // A channel must not be polled again once it has completed.
         self.has_expired = self.has_expired
             || self.end.as_mut().poll(cx).is_ready()
@@ -134,12 +141,12 @@ impl AsyncRead for LimitedConnection {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         self.poll_alive(cx)?;
-        if self.left == 0 {
+        if !self.lease.may_read() {
             return Poll::Ready(Err(io::ErrorKind::QuotaExceeded.into()));
         }
         let before = buf.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(cx, buf);
-        self.left = self.left.saturating_sub(buf.filled().len() - before);
+        self.lease.count_read(buf.filled().len() - before);
         read
     }
 }
@@ -152,6 +159,20 @@ impl AsyncWrite for LimitedConnection {
     ) -> Poll<io::Result<usize>> {
         self.poll_alive(cx)?;
         Pin::new(&mut self.stream).poll_write(cx, buf)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_alive(cx)?;
+        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
+    }
+
+    /// Makes hyper hold a body until it is sent, instead of a copy for each connection.
+    fn is_write_vectored(&self) -> bool {
+        true
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

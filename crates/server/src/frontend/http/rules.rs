@@ -1,4 +1,4 @@
-//! What each HTTP route requires. A route without a rule is denied.
+//! What each HTTP route requires. A route without a rule is denied. The console has its own table.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 
 use crate::api::{Action, Gate, Refusal, RefusalKind, Right};
 use crate::frontend::credentials::{self, AUTHORIZATION};
-use crate::net::remote::Remote;
+use crate::frontend::http::listener::Connection;
 
 enum Rule {
     /// Served to everyone, with or without TLS. Credentials are ignored.
@@ -34,7 +34,7 @@ pub(super) fn enforce(router: Router, gate: Arc<Gate>) -> Router {
 
 async fn check(
     State(gate): State<Arc<Gate>>,
-    ConnectInfo(remote): ConnectInfo<Remote>,
+    ConnectInfo(Connection { remote, .. }): ConnectInfo<Connection>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -77,7 +77,9 @@ mod tests {
     use tower::ServiceExt as _;
 
     use super::*;
+    use crate::frontend::http::lease::Lease;
     use crate::host::clock::Clock;
+    use crate::net::remote::Remote;
     use crate::runtime::control_loop::Snapshot;
 
     #[tokio::test]
@@ -96,7 +98,8 @@ mod tests {
             ),
         );
         for (path, status) in [("/metrics", 200), ("/new", 403), ("/missing", 404)] {
-            let remote = ConnectInfo(Remote::detached(None, false, None));
+            let remote = Remote::detached(None, false, None);
+            let remote = ConnectInfo(Connection { remote, lease: Lease::start() });
             let request = Request::get(path).extension(remote).body(Body::empty()).unwrap();
             assert_eq!(router.clone().oneshot(request).await.unwrap().status(), status, "{path}");
         }

@@ -11,7 +11,7 @@ use super::maintenance::agreements_to_wire;
 use super::{place, timeout};
 use crate::api::admin::{Admin, AdminError, layout_of};
 
-pub(super) async fn why(
+pub(crate) async fn why(
     admin: &Admin,
     request: v1::WhyRequest,
 ) -> Result<v1::WhyResponse, AdminError> {

@@ -1,0 +1,173 @@
+//! `api/cluster` and `api/hotkeys`: health, members, keyspaces and statistics. None of it needs a
+//! quorum, and what a member did not report is `null`.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvorum_node::control::{ClusterStatus, Health, MemberStatus};
+use kvorum_node::{DEFAULT_PAIR_BYTES, Keyspace, KeyspaceMode, View};
+use kvorum_quorum::Level;
+use serde_json::{Value, json};
+
+use super::error::ApiError;
+use super::hosts::without_port;
+use super::query::Query;
+use super::render;
+use super::shared::Shared;
+use crate::api::admin::{Admin, NodeHandle, StatusReport, Viewer};
+
+/// The lengths of history that are offered, in seconds. A request is rounded up to one of them.
+const HISTORIES: [u64; 8] = [0, 60, 120, 300, 600, 900, 1800, 3600];
+const DEFAULT_HISTORY: u64 = 300;
+
+/// For each length of history, the part of `api/cluster` that is the same for all visitors.
+#[derive(Default)]
+pub(super) struct Overviews([Shared; HISTORIES.len()]);
+
+impl Overviews {
+    pub(super) async fn get(
+        &self,
+        node: &NodeHandle,
+        viewer: &Viewer,
+        query: Query<'_>,
+    ) -> Result<Bytes, ApiError> {
+        let wanted = query.parse("history")?.unwrap_or(DEFAULT_HISTORY);
+        let index = HISTORIES.partition_point(|it| *it < wanted).min(HISTORIES.len() - 1);
+        let history = Duration::from_secs(HISTORIES[index]);
+        let scheme = if node.certificate.is_some() { "https" } else { "http" };
+        let shared = self.0[index].get(overview(viewer.admin(), history, scheme)).await?;
+        let view = viewer.admin().view();
+        let keyspaces = viewer.admin().keyspaces(&view).map(|it| keyspace(viewer, &view, it));
+        // The visitor's own field takes the place of the shared object's opening brace.
+        let start = format!("{{\"keyspaces\":{},", keyspaces.collect::<Value>());
+        Ok([start.as_bytes(), &shared[1..]].concat().into())
+    }
+}
+
+pub(super) fn mode(view: &View, keyspace: &Keyspace) -> KeyspaceMode {
+    view.catalog.mode(keyspace.id).unwrap_or(keyspace.mode.into())
+}
+
+async fn overview(
+    admin: &Admin,
+    history: Duration,
+    scheme: &'static str,
+) -> Result<Bytes, ApiError> {
+    let _ = history;
+    let (report, health, cluster) =
+        tokio::try_join!(admin.status(), admin.health(), admin.cluster())?;
+    let node = admin.node_name();
+    render(move || {
+        let StatusReport { status, snapshot, unix_ms, .. } = report;
+        let http = |it: &MemberStatus| None.map(|http| console_url(scheme, http, &it.client));
+        let members = status.members.iter().map(|it| member(it, &cluster, None, http(it)));
+        json!({
+            "now_ms": unix_ms,
+            "node": node,
+            "version": env!("CARGO_PKG_VERSION"),
+            "cluster": status.cluster.map(|id| id.to_string()),
+            "ready": snapshot.ready,
+            "phase": status.phase.to_string(),
+            "epoch": status.epoch,
+            "partitions": status.partitions,
+            "replication": snapshot.view.layout.as_ref().map(|it| it.replication().to_string()),
+            "health": verdict(&health),
+            "warnings": status.warnings,
+            "members": members.collect::<Value>(),
+        })
+    })
+    .await
+}
+
+fn verdict(health: &Health) -> Value {
+    let problems = health.problems.iter();
+    let problems = problems
+        .map(|it| json!({ "kind": it.kind.name(), "node": it.node, "message": it.message }));
+    json!({
+        "healthy": health.problems.is_empty(),
+        "nodes_up": health.nodes_up,
+        "moves": health.moves,
+        "problems": problems.collect::<Value>(),
+    })
+}
+
+fn member(
+    member: &MemberStatus,
+    cluster: &ClusterStatus,
+    version: Option<&str>,
+    console: Option<String>,
+) -> Value {
+    let state = member.state.to_string();
+    // The figures come with heartbeats, and are 0 before the first.
+    let has_reported = member.heartbeat_age.is_some();
+    let is_live = !matches!(&*state, "unreachable" | "down" | "left");
+    let load = json!({
+        "disk_permille": member.load.disk_permille,
+        "memory_permille": member.load.memory_permille,
+        "queue_us": member.load.queue_us,
+    });
+    let recovery = json!({ "done": member.pulled, "total": member.to_pull });
+    json!({
+        "name": member.name,
+        "id": member.id.to_string(),
+        "state": state,
+        "dc": member.dc,
+        "rack": member.rack,
+        "weight": member.weight,
+        "voter": cluster.members.iter().any(|it| it.id == member.id && it.is_voter),
+        "version": version,
+        "client": member.client.to_string(),
+        "peer": member.peer.to_string(),
+        "console": console,
+        "partitions": member.partitions,
+        "bytes": has_reported.then_some(member.bytes),
+        "heartbeat_age_ms": member.heartbeat_age.and_then(|it| u64::try_from(it.as_millis()).ok()),
+        "recovering": member.in_doubt.then_some(recovery),
+        "disk_low": member.disk_low,
+        "store_failed": member.store_failed,
+        "clock_wrong": member.clock_wrong,
+        "load": (has_reported && is_live).then_some(load),
+    })
+}
+
+/// A member that listens on all interfaces is reached at the host that it advertises to clients.
+fn console_url(scheme: &str, http: &str, client: &str) -> String {
+    match http.parse::<SocketAddr>() {
+        Ok(bound) if bound.ip().is_unspecified() => {
+            format!("{scheme}://{}:{}/", without_port(client), bound.port())
+        }
+        _ => format!("{scheme}://{http}/"),
+    }
+}
+
+fn keyspace(viewer: &Viewer, view: &View, keyspace: &Keyspace) -> Value {
+    let settings = &keyspace.settings;
+    let level = |level: Option<Level>| level.unwrap_or_else(|| view.default_level()).to_string();
+    let cluster_limit = view.layout.as_ref().map_or(DEFAULT_PAIR_BYTES, |it| it.pair_bytes());
+    json!({
+        "name": &*keyspace.name,
+        "mode": mode(view, keyspace).to_string(),
+        "read": level(settings.read),
+        "write": level(settings.write),
+        "min_read": settings.min_read.max(1),
+        "min_write": settings.min_write.max(1),
+        "consistency": settings.consistency.to_string(),
+        "ttl_ms": settings.ttl_ms,
+        "max_pair_bytes": view.catalog.pair_bytes(keyspace.id).unwrap_or(cluster_limit),
+        "readable": viewer.may_read(&keyspace.name),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wildcard_address_is_replaced_by_the_advertised_host() {
+        let url = |http| console_url("http", http, "db1.example:7400");
+        assert_eq!(url("0.0.0.0:7402"), "http://db1.example:7402/");
+        assert_eq!(url("[::]:7402"), "http://db1.example:7402/");
+        assert_eq!(url("[::1]:7402"), "http://[::1]:7402/");
+    }
+}

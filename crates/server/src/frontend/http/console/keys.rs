@@ -1,0 +1,140 @@
+//! `api/keys`: one page of the keys with a prefix, bounded in size, time and partitions.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use kvorum_node::request::Scan;
+use kvorum_ring::PartitionId;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::error::ApiError;
+use super::query::Query;
+use super::shards::Shards;
+use super::{STORE_TIMEOUT, encode, value};
+use crate::api::admin::{AdminError, KeyPage, Reader, Viewer, layout_of};
+
+const MAX_KEYS: usize = 100;
+/// No further partitions are read after this time.
+const MAX_TIME: Duration = Duration::from_millis(400);
+const MAX_CONCURRENT_PARTITIONS: usize = 16;
+
+/// Where a page starts: in a partition, after a key or at its beginning.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Cursor {
+    partition: u16,
+    after: Option<Bytes>,
+}
+
+struct Listing {
+    keys: Vec<(Bytes, u8)>,
+    /// `None` after the last partition.
+    next: Option<Cursor>,
+    last_partition: u16,
+}
+
+pub(super) async fn page(
+    shards: &Shards,
+    viewer: &Viewer,
+    query: Query<'_>,
+) -> Result<Value, ApiError> {
+    let reader = viewer.reader(&query.keyspace()?)?;
+    let prefix = query.bytes("prefix")?.unwrap_or_default();
+    let start: Cursor = query.parse("cursor")?.unwrap_or_default();
+    let partitions = layout_of(&viewer.admin().view())?.partitions().count();
+    let last_partition = u16::try_from(partitions - 1).unwrap_or(u16::MAX);
+    if start.partition > last_partition {
+        return Err(ApiError::invalid("the cursor is not from this cluster; omit it"));
+    }
+    let (keyspace, is_first) = (reader.keyspace().to_owned(), start == Cursor::default());
+    let listing = Listing { keys: Vec::new(), next: Some(start), last_partition };
+    let Listing { keys, next, .. } = shards.run(listing.fill(reader, prefix)).await?.0?;
+    let keys = keys.iter();
+    let keys =
+        keys.map(|(key, tag)| json!({ "key": encode::key(key), "type": value::type_name(*tag) }));
+    Ok(json!({
+        "keyspace": keyspace,
+        "keys": keys.collect::<Value>(),
+        "partial": !is_first || next.is_some(),
+        "cursor": next.map(|cursor| cursor.to_string()),
+    }))
+}
+
+impl Listing {
+    /// Reads more and more partitions at a time. A failure after some progress only ends the page.
+    async fn fill(mut self, reader: Reader, prefix: Bytes) -> Result<Self, AdminError> {
+        let (start, end, mut width) = (self.next.clone(), Instant::now() + MAX_TIME, 1);
+        while let Some(Cursor { partition: first, mut after }) = self.next.clone() {
+            let wave = (first..=self.last_partition).take(width).map(|partition| {
+                let page = Scan {
+                    partition: PartitionId(partition),
+                    prefix: prefix.clone(),
+                    after: after.take(),
+                    limit_bytes: u32::MAX,
+                    limit_rows: u32::try_from(MAX_KEYS - self.keys.len()).ok(),
+                    keys_only: true,
+                    level: None,
+                };
+                reader.scan(page, STORE_TIMEOUT)
+            });
+            let pages = join_all(wave.collect::<Vec<_>>()).await;
+            for (page, partition) in pages.into_iter().zip(first..=u16::MAX) {
+                let is_whole = match page {
+                    Ok(page) => self.add(partition, page),
+                    Err(error) if self.next == start => return Err(error),
+                    Err(_) => return Ok(self),
+                };
+                if !is_whole || self.keys.len() == MAX_KEYS {
+                    break;
+                }
+            }
+            if self.keys.len() == MAX_KEYS || Instant::now() >= end {
+                break;
+            }
+            width = MAX_CONCURRENT_PARTITIONS.min(2 * width);
+        }
+        Ok(self)
+    }
+
+    /// Adds the keys that fit, and returns whether they reach the end of the partition. There must
+    /// be room for one.
+    fn add(&mut self, partition: u16, KeyPage { mut keys, mut next }: KeyPage) -> bool {
+        let room = MAX_KEYS - self.keys.len();
+        if keys.len() > room {
+            keys.truncate(room);
+            next = keys.last().map(|(key, _)| key.clone());
+        }
+        self.keys.append(&mut keys);
+        let is_whole = next.is_none();
+        self.next = match next {
+            Some(_) => Some(Cursor { partition, after: next }),
+            None if partition == self.last_partition => None,
+            None => Some(Cursor { partition: partition + 1, after: None }),
+        };
+        is_whole
+    }
+}
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.partition)?;
+        self.after.as_ref().map_or(Ok(()), |key| write!(f, ".{}", encode::to_hex(key)))
+    }
+}
+
+impl FromStr for Cursor {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let (partition, after) = match text.split_once('.') {
+            Some((partition, key)) => {
+                (partition, Some(encode::from_hex(key.as_bytes()).ok_or(())?))
+            }
+            None => (text, None),
+        };
+        Ok(Self { partition: partition.parse().map_err(drop)?, after })
+    }
+}

@@ -1,0 +1,112 @@
+//! A minimal HTTP client for the console.
+
+use std::io::BufRead;
+
+use kvorum_tls::{ClientTls, IdentityFiles, Protocol};
+use serde_json::Value;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::harness::{WAIT_TIMEOUT, block_on, wait_for};
+
+#[derive(Clone)]
+pub(super) struct Visitor {
+    address: String,
+    host: String,
+    headers: String,
+    tls: Option<ClientTls>,
+}
+
+pub(super) struct Answer {
+    pub(super) status: u16,
+    head: String,
+    pub(super) body: Vec<u8>,
+}
+
+impl Visitor {
+    pub(super) fn of(address: &str) -> Self {
+        Self { address: address.into(), host: address.into(), headers: String::new(), tls: None }
+    }
+
+    pub(super) fn with_host(&self, host: &str) -> Self {
+        Self { host: host.into(), ..self.clone() }
+    }
+
+    pub(super) fn with_header(&self, header: &str) -> Self {
+        Self { headers: format!("{}{header}\r\n", self.headers), ..self.clone() }
+    }
+
+    pub(super) fn with_token(&self, token: &str) -> Self {
+        self.with_header(&format!("Authorization: Bearer {}", token.trim()))
+    }
+
+    pub(super) fn with_tls(&self, ca: &str, identity: Option<&IdentityFiles>) -> Self {
+        Self { tls: Some(ClientTls::with_ca_file(ca.as_ref(), identity).unwrap()), ..self.clone() }
+    }
+
+    /// One request on a new connection.
+    pub(super) fn send(&self, method: &str, path: &str) -> Answer {
+        let Self { address, host, headers, tls } = self;
+        let request = format!(
+            "{method} {path} HTTP/1.1\r\nHost: {host}\r\n{headers}Connection: close\r\n\r\n"
+        );
+        let response = async {
+            let socket = TcpStream::connect(address).await.unwrap();
+            let Some(tls) = tls else { return exchange(socket, &request).await };
+            let stream = tls.connect("127.0.0.1", Protocol::Http1, socket).await.unwrap();
+            exchange(stream, &request).await
+        };
+        let response = block_on(async { tokio::time::timeout(WAIT_TIMEOUT, response).await });
+        Answer::read(&mut &response.unwrap()[..])
+    }
+
+    /// Retries while the node is unavailable: the console's timeouts are short for a busy machine.
+    pub(super) fn get(&self, path: &str) -> Answer {
+        wait_for(path, || Some(self.send("GET", path)).filter(|answer| answer.status != 503))
+    }
+
+    pub(super) fn json(&self, path: &str) -> Value {
+        let answer = self.get(path);
+        assert_eq!(answer.status, 200, "{path}: {}", answer.text());
+        serde_json::from_slice(&answer.body).unwrap()
+    }
+
+    /// Polls until the document satisfies `condition`.
+    pub(super) fn json_when(&self, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
+        wait_for(path, || Some(self.json(path)).filter(&condition))
+    }
+}
+
+async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &str) -> Vec<u8> {
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await.unwrap();
+    response
+}
+
+impl Answer {
+    pub(super) fn read(stream: &mut impl BufRead) -> Self {
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            assert!(stream.read_line(&mut head).unwrap() > 0, "the connection ended: {head}");
+        }
+        let mut answer = Self { status: head[9..12].parse().unwrap(), head, body: Vec::new() };
+        answer.body.resize(answer.header("content-length").map_or(0, |it| it.parse().unwrap()), 0);
+        stream.read_exact(&mut answer.body).unwrap();
+        answer
+    }
+
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
+        self.head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
+    }
+
+    pub(super) fn text(&self) -> String {
+        String::from_utf8_lossy(&self.body).into_owned()
+    }
+
+    #[track_caller]
+    pub(super) fn assert_refused(&self, status: u16, reason: &str) {
+        let text = self.text();
+        assert!(self.status == status && text.contains(reason), "{}: {text}", self.status);
+    }
+}
