@@ -1,0 +1,156 @@
+# Alerts on disks and the storage engine.
+
+rule_files: [../alerts.yml]
+evaluation_interval: 1m
+
+tests:
+  - name: a store fails
+    interval: 1m
+    input_series:
+      - series: kvorum_store_failed{job="kvorum", instance="n1"}
+        values: 1x9
+    alert_rule_test:
+      - {eval_time: 4m, alertname: KvorumStoreFailed, exp_alerts: []}
+      - eval_time: 5m
+        alertname: KvorumStoreFailed
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kvorum, instance: n1}
+            exp_annotations:
+              summary: "The store of n1 has failed."
+              runbook_url: docs/alerts.md#kvorumstorefailed
+
+  - name: a disk is full
+    interval: 1m
+    input_series:
+      - series: kvorum_disk_low{job="kvorum", instance="n1"}
+        values: 1x60
+      - series: kvorum_disk_free_bytes{job="kvorum", instance="n1"}
+        values: 1073741824x60
+      - series: kvorum_disk_reserved_bytes{job="kvorum", instance="n1"}
+        values: 2147483648x60
+      - series: kvorum_store_bytes{job="kvorum", instance="n1"}
+        values: 96636764160x60
+    alert_rule_test:
+      - {eval_time: 4m, alertname: KvorumDiskFull, exp_alerts: []}
+      - eval_time: 5m
+        alertname: KvorumDiskFull
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kvorum, instance: n1}
+            exp_annotations:
+              summary: "n1 rejects writes, because its disk is almost full."
+              runbook_url: docs/alerts.md#kvorumdiskfull
+      - {eval_time: 40m, alertname: KvorumDiskFilling, exp_alerts: []}
+
+  - name: a disk is close to its reserve
+    interval: 1m
+    input_series:
+      - series: kvorum_disk_free_bytes{job="kvorum", instance="n1"}
+        values: 3221225472x60
+      - series: kvorum_disk_reserved_bytes{job="kvorum", instance="n1"}
+        values: 2147483648x60
+      - series: kvorum_store_bytes{job="kvorum", instance="n1"}
+        values: 1073741824x60
+    alert_rule_test:
+      - {eval_time: 29m, alertname: KvorumDiskFilling, exp_alerts: []}
+      - eval_time: 30m
+        alertname: KvorumDiskFilling
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvorum, instance: n1}
+            exp_annotations:
+              summary: "The disk of n1 is filling up: 3GiB are free."
+              runbook_url: docs/alerts.md#kvorumdiskfilling
+
+  - name: two disks lose 1 GiB a minute, but one is still mostly empty
+    interval: 1m
+    input_series:
+      - series: kvorum_disk_free_bytes{job="kvorum", instance="n1"}
+        values: 107374182400-1073741824x60
+      - series: kvorum_disk_reserved_bytes{job="kvorum", instance="n1"}
+        values: 2147483648x60
+      - series: kvorum_store_bytes{job="kvorum", instance="n1"}
+        values: 214748364800x60
+      - series: kvorum_disk_free_bytes{job="kvorum", instance="n2"}
+        values: 966367641600-1073741824x60
+      - series: kvorum_disk_reserved_bytes{job="kvorum", instance="n2"}
+        values: 2147483648x60
+      - series: kvorum_store_bytes{job="kvorum", instance="n2"}
+        values: 53687091200x60
+    alert_rule_test:
+      - {eval_time: 30m, alertname: KvorumDiskFilling, exp_alerts: []}
+      - eval_time: 40m
+        alertname: KvorumDiskFilling
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvorum, instance: n1}
+            exp_annotations:
+              summary: "The disk of n1 is filling up: 60GiB are free."
+              runbook_url: docs/alerts.md#kvorumdiskfilling
+
+  - name: a running node finds corruption
+    interval: 1m
+    input_series:
+      - series: kvorum_damaged_tables_total{job="kvorum", instance="n1"}
+        values: 0 0 1x70
+    alert_rule_test:
+      - {eval_time: 1m, alertname: KvorumCorruption, exp_alerts: []}
+      - eval_time: 2m
+        alertname: KvorumCorruption
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvorum, instance: n1}
+            exp_annotations:
+              summary: "n1 has found corrupt files."
+              runbook_url: docs/alerts.md#kvorumcorruption
+      - {eval_time: 65m, alertname: KvorumCorruption, exp_alerts: []}
+
+  - name: a starting node finds corruption
+    interval: 1m
+    input_series:
+      - series: kvorum_damaged_tables_total{job="kvorum", instance="n1"}
+        values: _ 1x70
+      - series: process_start_time_seconds{job="kvorum", instance="n1"}
+        values: _ 30x70
+    alert_rule_test:
+      - {eval_time: 0m, alertname: KvorumCorruption, exp_alerts: []}
+      - eval_time: 1m
+        alertname: KvorumCorruption
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvorum, instance: n1}
+            exp_annotations:
+              summary: "n1 has found corrupt files."
+              runbook_url: docs/alerts.md#kvorumcorruption
+      - {eval_time: 65m, alertname: KvorumCorruption, exp_alerts: []}
+
+  - name: writes stall repeatedly on one node, and once on another
+    interval: 1m
+    input_series:
+      - series: kvorum_lsm_stops_total{job="kvorum", instance="n1"}
+        values: 0+1x20
+      - series: kvorum_lsm_stops_total{job="kvorum", instance="n2"}
+        values: 0 1x20
+    alert_rule_test:
+      - {eval_time: 10m, alertname: KvorumWriteStalls, exp_alerts: []}
+      - eval_time: 11m
+        alertname: KvorumWriteStalls
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvorum, instance: n1}
+            exp_annotations:
+              summary: "Writes on n1 stall, because its disk cannot keep up."
+              runbook_url: docs/alerts.md#kvorumwritestalls
+
+  - name: all nodes name the same member
+    interval: 1m
+    input_series:
+      - series: kvorum_gc_held_back{job="kvorum", instance="n1", node="n4"}
+        values: 1x60
+      - series: kvorum_gc_held_back{job="kvorum", instance="n2", node="n4"}
+        values: 1x60
+      - series: kvorum_gc_held_back{job="kvorum", instance="n3", node="n4"}
+        values: 1x60
+    alert_rule_test:
+      - {eval_time: 59m, alertname: KvorumGcHeldBack, exp_alerts: []}
+      - eval_time: 1h
+        alertname: KvorumGcHeldBack
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvorum, node: n4}
+            exp_annotations:
+              summary: "n4 holds back garbage collection in kvorum."
+              runbook_url: docs/alerts.md#kvorumgcheldback
