@@ -305,7 +305,7 @@ groups:
       - alert: KvorumNodeMisconfigured
         expr: |
           max by (cluster, namespace, job, kind) (
-            kvorum_health_problems{kind=~"not_admitted|unused_node|duplicate_name|duplicate_address"}
+            kvorum_health_problems{kind=~"not_admitted|unused_node|duplicate_(name|address)"}
           ) > 0
         for: 15m
         labels:
