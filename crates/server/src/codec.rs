@@ -6,4 +6,5 @@ pub(crate) mod cluster;
 pub(crate) mod control;
 pub(crate) mod data;
 pub(crate) mod error_text;
+pub(crate) mod monitor;
 pub(crate) mod security;

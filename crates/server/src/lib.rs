@@ -16,6 +16,7 @@ mod codec;
 pub mod config;
 mod host;
 mod net;
+mod report;
 
 pub use config::{Config, Tuning};
 pub use host::descriptors;

@@ -9,6 +9,7 @@ mod dial;
 pub(crate) mod lane;
 pub(crate) mod protocols;
 pub(crate) mod rejection;
+pub(crate) mod reports;
 pub(crate) mod seal;
 pub(crate) mod seeds;
 pub(crate) mod task;

@@ -8,6 +8,7 @@ pub(crate) mod disk_watch;
 pub(crate) mod duplicate;
 pub(crate) mod load;
 pub(crate) mod mailbox;
+pub(crate) mod monitor;
 pub(crate) mod readiness;
 pub(crate) mod seed_names;
 pub(crate) mod shard_loop;

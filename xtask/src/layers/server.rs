@@ -9,13 +9,13 @@ use super::imports::{self, Import};
 
 /// The top-level modules, from top to bottom. `lib.rs` is above all of them.
 const LAYERS: &[&str] = &[
-    "wiring", "frontend", "api", "runtime", "peer", "storage", "codec", "net", "config",
+    "wiring", "frontend", "api", "runtime", "peer", "storage", "codec", "report", "net", "config",
     // Only re-exports, from `host` and `kvorum-engine`.
     "memory", "host", "error",
 ];
 
 /// Layers that serve every client protocol, and so name neither gRPC nor protobuf.
-const PROTOCOL_NEUTRAL: [&str; 2] = ["api", "runtime"];
+const PROTOCOL_NEUTRAL: [&str; 3] = ["api", "runtime", "report"];
 
 /// The violations in the crate whose `lib.rs` is in `source`.
 pub(super) fn violations(source: &Path) -> Result<Vec<String>> {

@@ -6,6 +6,7 @@ mod compact;
 mod databases;
 mod inspect;
 mod layout;
+mod monitor;
 mod security;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,7 @@ use super::{Action, Gate, Principal, RedisUsage, Refusal, Right};
 use crate::host::clock::Clock;
 use crate::net::certificate::ServerCertificate;
 use crate::runtime::control_loop::{ControlEvent, RepairChange, RepairStatus, Snapshot};
+use crate::runtime::monitor::Monitor;
 use crate::storage::compaction::Compactor;
 
 pub(crate) use databases::Databases;
@@ -98,6 +100,7 @@ pub(crate) struct NodeHandle {
     /// The number of the latest membership event.
     pub(crate) last_event: watch::Receiver<u64>,
     pub(crate) compactor: Compactor,
+    pub(crate) monitor: Monitor,
     pub(crate) stopped: watch::Receiver<bool>,
     /// `None` without a Redis port.
     pub(crate) redis: Option<Arc<RedisUsage>>,

@@ -9,12 +9,27 @@ const HEAD: &str = "\
 # pass this file to `kvnode run --config` unchanged.
 ";
 
+/// The endings of the settings that hold a secret, or the path of one.
+const SECRET_SUFFIXES: [&str; 5] = ["-key", "-key-file", "token", "secret", "password"];
+
 impl Settings {
     /// One line of TOML for each value that was set.
     #[must_use]
     pub fn to_toml(&self) -> String {
         let given = SETTINGS.iter().filter_map(|setting| self.given(setting));
         given.map(|value| value.to_toml() + "\n").collect()
+    }
+
+    /// One line for each setting that has a value, with its origin, to be shown to others.
+    pub(super) fn to_redacted_toml(&self) -> String {
+        let line = |value: Value<'_>| {
+            let (key, origin) = (value.setting.key, origin(&value));
+            match SECRET_SUFFIXES.iter().any(|suffix| key.ends_with(suffix)) {
+                true => format!("{key} = \"<redacted>\"  # {origin}\n"),
+                false => format!("{}  # {origin}\n", value.to_toml()),
+            }
+        };
+        SETTINGS.iter().filter_map(|setting| self.value(setting)).map(line).collect()
     }
 
     /// Every setting as TOML, defaults included, with comments that give its meaning and origin.
@@ -52,7 +67,9 @@ mod tests {
     use super::*;
 
     fn debug(settings: &Settings) -> String {
-        format!("{:?}", settings.validate().unwrap())
+        // The redacted text has the origins, which differ.
+        let redacted = String::new();
+        format!("{:?}", crate::config::Validated { redacted, ..settings.validate().unwrap() })
     }
 
     fn fed_back(settings: &Settings) -> Settings {

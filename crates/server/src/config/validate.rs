@@ -55,6 +55,8 @@ pub struct Validated {
     pub log_filter: String,
     /// Whether to log JSON instead of text.
     pub log_json: bool,
+    /// All settings as TOML, without secrets, for diagnostics.
+    pub(crate) redacted: String,
 }
 
 impl Settings {
@@ -70,6 +72,7 @@ impl Settings {
         Ok(Validated {
             log_filter,
             log_json,
+            redacted: self.to_redacted_toml(),
             redis: redis::parse(self, &config)?,
             console: console::parse(self)?,
             config,

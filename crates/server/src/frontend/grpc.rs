@@ -31,6 +31,7 @@ use v1::cluster_server::ClusterServer;
 use v1::keyspaces_server::KeyspacesServer;
 use v1::kv_server::KvServer;
 use v1::maintenance_server::MaintenanceServer;
+use v1::monitor_server::MonitorServer;
 use v1::security_server::SecurityServer;
 use v1::strong_server::StrongServer;
 
@@ -112,6 +113,7 @@ pub(crate) async fn serve(
         .add_service(AdminServer::new(admin.clone()))
         .add_service(KeyspacesServer::new(admin.clone()))
         .add_service(ClusterServer::new(admin.clone()))
+        .add_service(MonitorServer::new(admin.clone()))
         .add_service(SecurityServer::new(admin.clone()))
         .add_service(MaintenanceServer::with_interceptor(admin, call_time::note))
         .add_service(health_service.max_decoding_message_size(MAX_LOOKUP))

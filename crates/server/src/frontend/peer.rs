@@ -2,6 +2,7 @@
 //! drives each stream by polling it. The stream delivers incoming frames and never sends any.
 
 mod guard;
+mod monitor;
 
 use std::ops::RangeInclusive;
 use std::pin::Pin;
@@ -18,6 +19,7 @@ use tokio_stream::StreamExt as _;
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
+use v1::peer_monitor_server::PeerMonitorServer;
 use v1::peer_server::PeerServer;
 
 use super::grpc::builder;
@@ -36,6 +38,7 @@ use crate::peer::seal::Seal;
 use crate::peer::task::Task;
 use crate::peer::traffic::{Traffic, claimed_sender};
 use crate::runtime::control_loop::Snapshot;
+use crate::runtime::monitor::Monitor;
 use crate::runtime::shard_loop;
 use guard::Guard;
 
@@ -54,14 +57,17 @@ pub(crate) async fn serve(
         };
         plain::serve_stream(socket, plain::LANE, MAX_MESSAGE, open)
     });
+    let monitor = PeerMonitorServer::from_arc(Arc::clone(&peer_service))
+        .max_decoding_message_size(monitor::MAX_REQUEST_BYTES);
     let peer_service = PeerServer::from_arc(peer_service)
         .max_decoding_message_size(MAX_MESSAGE)
         .max_encoding_message_size(MAX_MESSAGE);
-    let peer_routes = wrong_port.explain(Routes::new(peer_service).into_axum_router(), "peer");
+    let peer_routes = Routes::new(peer_service).add_service(monitor).into_axum_router();
+    let peer_routes = wrong_port.explain(peer_routes, "peer");
     let _ = builder().add_routes(peer_routes.into()).serve_with_incoming(peers).await;
 }
 
-/// The `Peer` service.
+/// The `Peer` and `PeerMonitor` services.
 pub(crate) struct PeerService {
     /// The peer protocol versions that this node supports.
     pub(crate) protocols: RangeInclusive<u32>,
@@ -70,6 +76,7 @@ pub(crate) struct PeerService {
     pub(crate) snapshot: watch::Receiver<Snapshot>,
     pub(crate) credentials: PeerCredentials,
     pub(crate) traffic: Arc<Traffic>,
+    pub(crate) monitor: Monitor,
 }
 
 impl PeerService {
@@ -188,13 +195,14 @@ async fn deliver_control(
 }
 
 impl PeerService {
-    /// Accepts a data connection over gRPC or raw TCP.
-    fn open_lane(
+    /// Checks that the caller is an authenticated member of this cluster. `what` names its call for
+    /// the log. The call must keep the watcher.
+    fn admit_member(
         &self,
         remote: Remote,
         metadata: &MetadataMap,
-        incoming: Arrivals<v1::Frames>,
-    ) -> Result<Response<ResponseStream<v1::Nothing>>, Status> {
+        what: &'static str,
+    ) -> Result<(PeerShard, Option<Task<()>>), Status> {
         let Caller { from, cluster } = caller(metadata, &self.protocols())?;
         let mac = metadata.get("kvorum-seal").and_then(|mac| mac.to_str().ok()).map(str::to_owned);
         let check_mac =
@@ -202,12 +210,7 @@ impl PeerService {
         let watcher = self.guard(remote).admit_lane(check_mac).map_err(|rejection| {
             let view = self.snapshot.borrow().view.clone();
             let address = view.members.get(&from.node).map_or("", |member| &*member.peer);
-            self.traffic.reject(
-                rejection,
-                "a data connection",
-                address,
-                cluster.map(|cluster| cluster.0),
-            );
+            self.traffic.reject(rejection, what, address, cluster.map(|cluster| cluster.0));
             Status::failed_precondition(rejection.to_string())
         })?;
         let view = Arc::clone(&self.snapshot.borrow().view);
@@ -226,6 +229,17 @@ impl PeerService {
         if !view.members.contains_key(&from.node) {
             return Err(Status::unavailable("this node has not heard of the caller yet"));
         }
+        Ok((from, watcher))
+    }
+
+    /// Accepts a data connection over gRPC or raw TCP.
+    fn open_lane(
+        &self,
+        remote: Remote,
+        metadata: &MetadataMap,
+        incoming: Arrivals<v1::Frames>,
+    ) -> Result<Response<ResponseStream<v1::Nothing>>, Status> {
+        let (from, watcher) = self.admit_member(remote, metadata, "a data connection")?;
         let mut transit = shard_loop::with(|shard_loop| {
             Transit::accepted(shard_loop.clock().elapsed(), incoming.is_delayed())
         });

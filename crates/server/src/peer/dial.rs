@@ -108,6 +108,15 @@ pub(super) async fn grpc(
     address: &str,
     trust: Trust,
 ) -> Result<(Link, PeerClient<Channel>), DialError> {
+    let (link, channel) = channel(address, trust).await?;
+    let client = PeerClient::new(channel)
+        .max_encoding_message_size(MAX_MESSAGE)
+        .max_decoding_message_size(MAX_MESSAGE);
+    Ok((link, client))
+}
+
+/// Connects to a peer port, for any of its gRPC services.
+pub(super) async fn channel(address: &str, trust: Trust) -> Result<(Link, Channel), DialError> {
     let unreachable = |error| DialError::Unreachable(describe(&error));
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(unreachable)?
@@ -131,10 +140,7 @@ pub(super) async fn grpc(
             endpoint.connect_with_connector(once).await
         }
     };
-    let client = PeerClient::new(channel.map_err(unreachable)?)
-        .max_encoding_message_size(MAX_MESSAGE)
-        .max_decoding_message_size(MAX_MESSAGE);
-    Ok((link, client))
+    Ok((link, channel.map_err(unreachable)?))
 }
 
 /// Formats an error with its causes, since a transport error alone gives no detail.

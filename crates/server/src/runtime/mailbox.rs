@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use kvorum_node::{ClientRef, Input, LogSeq, Request, Response, TraceStep};
 use tokio::sync::{Notify, oneshot};
 
+use crate::report::HotKeysReport;
 use crate::runtime::load::Probe;
 
 /// Disk threads block once this many bytes of read results are waiting in the mailbox.
@@ -32,6 +33,8 @@ pub(crate) enum Mail {
     DiskCritical(bool),
     /// A load probe.
     Probe(Probe),
+    /// A request for the keys that this thread has sampled.
+    HotKeys(oneshot::Sender<HotKeysReport>),
     /// Finish in-flight requests and accept no new ones.
     Drain,
 }

@@ -29,6 +29,7 @@ use crate::runtime::disk_pool::{DiskPool, Job, Work};
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::disk_space::DiskSpace;
 
+mod hot_keys;
 mod next_batch;
 mod peers;
 mod sessions;
@@ -73,6 +74,7 @@ pub(crate) struct ShardLoop {
     mail: BTreeMap<ShardIndex, Vec<Mail>>,
     pub(crate) sessions: Sessions,
     peers: Peers,
+    key_sampler: hot_keys::KeySampler,
     draining: bool,
     /// When the timer task wakes next. `rearm` notifies it of an earlier time.
     armed: Option<Duration>,
@@ -110,6 +112,7 @@ pub(crate) fn install(index: ShardIndex, mut shard: Shard, shared: Shared) {
         sessions: Sessions::new(index),
         peers,
         draining: false,
+        key_sampler: hot_keys::KeySampler::new(me.node.0 ^ u64::from(index.0)),
         armed: None,
         rearm: Arc::clone(&rearm),
     };
@@ -221,6 +224,7 @@ impl ShardLoop {
                 Mail::Probe(probe) => {
                     probe.answer(self.shard.served(), self.shard.phases());
                 }
+                Mail::HotKeys(reply) => drop(reply.send(self.key_sampler.report(now.elapsed))),
                 Mail::Drain => {
                     self.draining = true;
                     self.sessions.wake();

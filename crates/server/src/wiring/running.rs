@@ -19,7 +19,7 @@ use crate::config::{
 };
 use crate::engine::EngineKind;
 use crate::frontend::http::console::Console;
-use crate::frontend::http::metrics::Sources;
+use crate::frontend::http::metrics::{Format, Metrics, Sources};
 use crate::frontend::peer::PeerService;
 use crate::frontend::redis::server::Server;
 use crate::net::accept::Rejections;
@@ -35,6 +35,7 @@ use crate::runtime::disk_watch::DiskWatch;
 use crate::runtime::duplicate;
 use crate::runtime::load::{LoadMeter, Shards};
 use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::runtime::monitor::{self, Monitor};
 use crate::runtime::readiness;
 use crate::runtime::seed_names;
 use crate::runtime::shard_loop::Shared;
@@ -53,6 +54,7 @@ use crate::wiring::bootstrap_settings::{self, BootstrapSetting};
 use crate::wiring::client_tls;
 use crate::wiring::identity::random;
 use crate::wiring::listener_thread::{Acceptors, ListenerThread};
+use crate::wiring::monitor_thread::{MonitorThread, reachable_address};
 use crate::wiring::peer_tls::PeerSecurity;
 use crate::wiring::ports::Ports;
 use crate::wiring::process::Process;
@@ -88,6 +90,7 @@ pub(crate) struct Running {
     took_over: watch::Receiver<bool>,
     stopping: watch::Sender<bool>,
     listener: ListenerThread,
+    monitor: MonitorThread,
     tasks: Vec<JoinHandle<()>>,
     audit_log: Option<Arc<AuditLog>>,
 }
@@ -105,8 +108,8 @@ impl Running {
         peer_security: PeerSecurity,
         gc_grace: Duration,
         ports: Ports,
-        data_dir: Arc<DataDir>,
-        corrupt_tables: Arc<CorruptTables>,
+        (data_dir, corrupt_tables): (Arc<DataDir>, Arc<CorruptTables>),
+        redacted_settings: &str,
     ) -> Result<Self, ServerError> {
         let ports_opened = Instant::now();
         let saves = Run::start(&data_dir);
@@ -214,6 +217,7 @@ impl Running {
             certificate.is_some(),
             observer,
         );
+        let (monitor, queries) = Monitor::new();
         let node = Arc::new(NodeHandle {
             name: config.name.clone(),
             gate: Arc::clone(&gate),
@@ -222,7 +226,8 @@ impl Running {
             clock,
             warnings,
             certificate: certificate.clone(),
-            last_event: last_event_receiver,
+            last_event: last_event_receiver.clone(),
+            monitor: monitor.clone(),
             compactor: Compactor::new(Arc::downgrade(&store.engine)),
             stopped: stopped.clone(),
             redis: redis_usage.clone(),
@@ -236,6 +241,7 @@ impl Running {
             snapshot: snapshots.clone(),
             credentials: credentials.clone(),
             traffic: Arc::clone(&traffic),
+            monitor,
         };
         let services = Services {
             node: Arc::clone(&node),
@@ -297,6 +303,23 @@ impl Running {
             shards: shard_stats,
             gate,
         };
+        let metrics = Metrics::new(sources.clone());
+        let monitored = monitor::Sources {
+            name: config.name.clone(),
+            http: reachable_address(http, &process.client),
+            settings: redacted_settings.to_owned(),
+            metrics_text: Box::new(move || metrics.text(Format::Prometheus)),
+            memory_budget: config.memory,
+            clock,
+            disk_space: Arc::clone(&disk_space),
+            mailboxes: Arc::clone(&mailboxes),
+            control: requests,
+            snapshot: snapshots.clone(),
+            last_event: last_event_receiver,
+            credentials: credentials.clone(),
+            protocols: tuning.peer_protocols.clone(),
+        };
+        let monitor = MonitorThread::start(queries, monitored)?;
         let ready = Ready { name: config.name.clone(), id: me, client, peer, http };
         let acceptors = Acceptors {
             clients: client_tls::acceptor(Protocol::Grpc, certificate.as_ref(), &snapshots),
@@ -327,6 +350,7 @@ impl Running {
             took_over,
             stopping,
             listener,
+            monitor,
             tasks,
             audit_log,
         })
@@ -384,6 +408,7 @@ impl Running {
         tracing::info!("stopping: finishing in-flight requests");
         let _ = self.stopping.send(true);
         self.listener.stop_accepting();
+        self.monitor.stop().await;
         for mailbox in self.mailboxes.iter() {
             mailbox.post([Mail::Drain]);
         }

@@ -172,6 +172,7 @@ pub fn run_checked(
 ) -> Result<(), ServerError> {
     let ports =
         (&SecuritySettings::default(), RedisSettings::default(), &ConsoleSettings::default());
+    let config = (config, "# This node is embedded in a program, which has configured it.\n");
     run_node(config, tuning, DEFAULT_GC_GRACE, ports, explicit, |it| ready(&it.ready), stop)
 }
 
@@ -199,12 +200,13 @@ pub fn serve(
     ready: impl FnOnce(&Serving),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
-    let Validated { config, tuning, gc_grace, security, redis, console, .. } = settings;
-    run_node(config, &tuning, gc_grace, (&security, redis, &console), explicit, ready, stop)
+    let Validated { config, tuning, gc_grace, security, redis, console, redacted, .. } = settings;
+    let ports = (&security, redis, &console);
+    run_node((config, &redacted), &tuning, gc_grace, ports, explicit, ready, stop)
 }
 
 fn run_node(
-    config: Config,
+    (config, redacted_settings): (Config, &str),
     tuning: &Tuning,
     gc_grace: Duration,
     (security, mut redis, console): (&SecuritySettings, RedisSettings, &ConsoleSettings),
@@ -243,8 +245,8 @@ fn run_node(
                     peer_security.clone(),
                     gc_grace,
                     ports,
-                    data_dir,
-                    corrupt_tables,
+                    (data_dir, corrupt_tables),
+                    redacted_settings,
                 )?;
                 running.check_bootstrap_settings(&config, explicit);
                 // The first poll installs the caller's signal handlers. systemd may send SIGHUP as

@@ -58,6 +58,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         certificate: None,
         last_event,
         compactor: Compactor::new(std::sync::Weak::<crate::engine::MemoryEngine>::new()),
+        monitor: crate::runtime::monitor::Monitor::new().0,
         stopped,
         redis: None,
     };

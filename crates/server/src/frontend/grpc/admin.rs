@@ -4,6 +4,7 @@ mod cluster;
 mod keyspaces;
 mod layout;
 mod maintenance;
+mod monitor;
 mod security;
 mod status;
 mod trace;

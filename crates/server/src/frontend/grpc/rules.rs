@@ -62,10 +62,13 @@ fn rule(path: &str) -> Option<Rule> {
         "/kvorum.v1.Cluster/ShowCluster" => ("cluster.show", Monitor),
         "/kvorum.v1.Cluster/ShowLayout" => ("layout.show", Monitor),
         "/kvorum.v1.Cluster/ShowHealth" => ("health", Monitor),
+        "/kvorum.v1.Monitor/Stats" => ("stats", Monitor),
+        "/kvorum.v1.Monitor/HotKeys" => ("hotkeys", Monitor),
 
         "/kvorum.v1.Cluster/RecoverCluster" => ("cluster.recover", Admin),
         "/kvorum.v1.Maintenance/Verify" => ("verify", Admin),
         "/kvorum.v1.Maintenance/Compact" => ("compact", Admin),
+        "/kvorum.v1.Monitor/Diagnostics" => ("diagnostics", Admin),
 
         "/kvorum.v1.Security/WhoAmI" => ("whoami", Connect),
         "/kvorum.v1.Security/Status" => ("security.status", Monitor),

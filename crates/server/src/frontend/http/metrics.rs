@@ -47,6 +47,7 @@ pub(crate) struct Metrics {
 }
 
 /// The components that metrics are read from.
+#[derive(Clone)]
 pub(crate) struct Sources {
     pub(crate) node: [(&'static str, String); 4],
     pub(crate) engine: Arc<dyn Engine>,

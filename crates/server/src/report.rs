@@ -1,0 +1,14 @@
+//! Live statistics as plain data: what one node reports, what the cluster reports, and how the
+//! second is computed from the first. No I/O, and no protocol.
+
+mod cluster;
+mod hot_keys;
+mod node;
+mod stats;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use cluster::*;
+pub(crate) use hot_keys::hot_keys;
+pub(crate) use node::*;
+pub(crate) use stats::{merge_stats, step_for};

@@ -1,0 +1,229 @@
+//! Asks all members for their reports, within a deadline, and accounts for each one that has none.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use kvorum_gossip::State;
+use kvorum_node::control::{MemberState, MemberStatus};
+use kvorum_node::{Address, NodeId, ShardIndex};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
+
+use super::local::Local;
+use super::shared::Shared;
+use crate::peer::lane::Introduction;
+use crate::peer::reports::ReportClient;
+use crate::report::{
+    self, Answer, Content, Diagnostics, HotKeys, NoReport, NodeReport, Respondent, Stats, Topic,
+};
+
+/// How long members have to answer. The rest of the second is for merging and responding.
+const TIMEOUT: Duration = Duration::from_millis(900);
+/// The same for a member that is down according to gossip, and would slow down every call.
+const TIMEOUT_IF_DOWN: Duration = Duration::from_millis(300);
+/// The number of members that one query asks at a time.
+const CONCURRENCY: usize = 64;
+/// The diagnostics of one response, which clients limit to 4 MiB by default.
+const DIAGNOSTICS_BYTES: usize = 3 << 20;
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(super) struct Gatherer {
+    local: Arc<Local>,
+    client: Arc<ReportClient>,
+    /// The version and HTTP address in each member's last report.
+    last_known: Mutex<BTreeMap<NodeId, (String, String)>>,
+    /// By the step of the history.
+    stats: Mutex<BTreeMap<u32, Arc<Shared<Stats>>>>,
+    hot_keys: Shared<HotKeys>,
+    diagnostics: Shared<Diagnostics>,
+}
+
+impl Gatherer {
+    pub(super) fn new(local: Arc<Local>) -> Self {
+        Self {
+            client: Arc::new(ReportClient::new(local.sources.credentials.clone())),
+            local,
+            last_known: Mutex::default(),
+            stats: Mutex::default(),
+            hot_keys: Shared::default(),
+            diagnostics: Shared::default(),
+        }
+    }
+
+    pub(super) async fn stats(&self, step: u32) -> Option<Arc<Stats>> {
+        let shared = Arc::clone(
+            self.stats.lock().unwrap_or_else(PoisonError::into_inner).entry(step).or_default(),
+        );
+        let compute = async {
+            let at_ms = self.local.sources.clock.now().unix_ms;
+            let take = |content| match content {
+                Content::Stats(report) => Ok(*report),
+                _ => Err(wrong_topic()),
+            };
+            let members = self.gather(Topic::Stats { step }, None, take).await?;
+            let (answered_by, events) = (self.local.sources.name.clone(), self.local.events());
+            Some(Stats { answered_by, at_ms, events, ..report::merge_stats(members, step) })
+        };
+        shared.get(compute).await
+    }
+
+    pub(super) async fn hot_keys(&self) -> Option<Arc<HotKeys>> {
+        let compute = async {
+            let take = |content| match content {
+                Content::HotKeys(report) => Ok(report),
+                _ => Err(wrong_topic()),
+            };
+            let members = self.gather(Topic::HotKeys, None, take).await?;
+            let reports: Vec<_> = members.iter().filter_map(|(_, it)| it.as_ref()).collect();
+            let window = reports.iter().map(|report| report.duration).max().unwrap_or_default();
+            Some(HotKeys {
+                answered_by: self.local.sources.name.clone(),
+                window_seconds: u32::try_from(window.as_secs()).unwrap_or(u32::MAX),
+                keys: report::hot_keys(&reports, &self.local.view()),
+                members: members.into_iter().map(|(member, _)| member).collect(),
+            })
+        };
+        self.hot_keys.get(compute).await
+    }
+
+    pub(super) async fn diagnostics(&self, only: Option<String>) -> Option<Arc<Diagnostics>> {
+        let compute = async {
+            let mut used = 0;
+            let take = move |content| {
+                let Content::Diagnostics(it) = content else { return Err(wrong_topic()) };
+                if used > 0 && used + it.approximate_bytes() > DIAGNOSTICS_BYTES {
+                    return Err(NoReport::Omitted);
+                }
+                used += it.approximate_bytes();
+                Ok(it)
+            };
+            let members = self.gather(Topic::Diagnostics, only.as_deref(), take).await?;
+            Some(Diagnostics { answered_by: self.local.sources.name.clone(), members })
+        };
+        match only {
+            Some(_) => compute.await.map(Arc::new),
+            None => self.diagnostics.get(compute).await,
+        }
+    }
+
+    pub(super) async fn close_idle_connections(&self) {
+        loop {
+            tokio::time::sleep(IDLE_CHECK_INTERVAL).await;
+            self.client.close_idle();
+        }
+    }
+
+    /// Asks all members, or those named `only`. `take` sees each report as it arrives.
+    async fn gather<T>(
+        &self,
+        topic: Topic,
+        only: Option<&str>,
+        mut take: impl FnMut(Content) -> Result<T, NoReport>,
+    ) -> Option<Vec<(Respondent, Option<T>)>> {
+        let mut members = self.local.status().await?.members;
+        self.last_known().retain(|id, _| members.iter().any(|member| member.id == *id));
+        members.retain(|member| only.is_none_or(|name| name == member.name));
+
+        // Members that are down go last, so that they do not take the turns of the others.
+        let (down, up): (Vec<_>, Vec<_>) = members.iter().partition(|member| is_down(member));
+        let (turns, began) = (Arc::new(Semaphore::new(CONCURRENCY)), Instant::now());
+        let mut calls = JoinSet::new();
+        for member in up.into_iter().chain(down) {
+            let deadline = began + if is_down(member) { TIMEOUT_IF_DOWN } else { TIMEOUT };
+            let (id, turns) = (member.id, Arc::clone(&turns));
+            let call = self.call(id, Arc::clone(&member.peer), topic);
+            let call = async move {
+                let _turn = turns.acquire().await;
+                call.await
+            };
+            calls.spawn(async move { (id, timeout_at(deadline, call).await) });
+        }
+
+        let mut results = BTreeMap::new();
+        while let Some(ended) = calls.join_next().await {
+            let Ok((id, Ok(result))) = ended else { continue };
+            let result = result.and_then(|NodeReport { node, version, http, content }| {
+                if node != id {
+                    return Err(NoReport::Failed(format!("node {node} has taken its address")));
+                }
+                self.last_known().insert(id, (version, http));
+                take(content)
+            });
+            results.insert(id, result);
+        }
+        let late = || Err(NoReport::Failed("it did not answer in time".to_owned()));
+        let account = |member: MemberStatus| {
+            let result = results.remove(&member.id).unwrap_or_else(late);
+            (self.respondent(member, result.as_ref().err()), result.ok())
+        };
+        Some(members.into_iter().map(account).collect())
+    }
+
+    fn call(
+        &self,
+        id: NodeId,
+        address: Address,
+        topic: Topic,
+    ) -> impl Future<Output = Result<NodeReport, NoReport>> + use<> {
+        let (local, client) = (Arc::clone(&self.local), Arc::clone(&self.client));
+        async move {
+            let failed = |why: &str| NoReport::Failed(why.to_owned());
+            let view = local.view();
+            if id == view.me {
+                return local.report(topic).await.ok_or_else(|| failed("it is stopping"));
+            }
+            // This is how the status shows a member that has not been heard of since the start.
+            if &*address == "?" {
+                return Err(failed("its address is not known"));
+            }
+            let protocols = local.sources.protocols.clone();
+            let me = Introduction {
+                protocols,
+                cluster: view.cluster,
+                node: view.me,
+                shard: ShardIndex(0),
+            };
+            client.ask(&address, &me, topic).await
+        }
+    }
+
+    fn respondent(&self, member: MemberStatus, missing: Option<&NoReport>) -> Respondent {
+        let (answer, error) = match missing {
+            None => (Answer::Answered, None),
+            Some(NoReport::Failed(why)) => (Answer::Missing, Some(why.as_str())),
+            Some(NoReport::OlderVersion) => {
+                self.last_known().remove(&member.id);
+                (Answer::OlderVersion, Some("it runs an older version, which has no statistics"))
+            }
+            Some(NoReport::Omitted) => {
+                (Answer::Omitted, Some("the response is full; ask for this member by name"))
+            }
+        };
+        let (version, http) = self.last_known().get(&member.id).cloned().unzip();
+        Respondent {
+            name: member.name,
+            id: member.id.to_string(),
+            dc: member.dc,
+            rack: member.rack,
+            state: member.state.to_string(),
+            answer,
+            error: error.map(str::to_owned),
+            version,
+            http,
+        }
+    }
+
+    fn last_known(&self) -> std::sync::MutexGuard<'_, BTreeMap<NodeId, (String, String)>> {
+        self.last_known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn is_down(member: &MemberStatus) -> bool {
+    matches!(member.state, MemberState::Detected(State::Down | State::Left))
+}
+
+fn wrong_topic() -> NoReport {
+    NoReport::Failed("it answered a different question".to_owned())
+}

@@ -1,0 +1,244 @@
+//! This node's own statistics: reads its counters once a second, follows its events, and builds
+//! its reports.
+
+use std::ops::RangeInclusive;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use kvorum_gossip::State;
+use kvorum_node::control::{MemberStatus, Status};
+use kvorum_node::{Agreement, View};
+use kvorum_ring::PartitionId;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::MissedTickBehavior;
+
+use super::ask;
+use super::events::Events;
+use super::sampler::{Reading, Sampler};
+use crate::host::clock::Clock;
+use crate::host::resident::resident_bytes;
+use crate::peer::credentials::PeerCredentials;
+use crate::report::{
+    ClusterEvent, Content, HotKeysReport, NodeDiagnostics, NodeGauges, NodeReport, SeenMember,
+    StatsReport, Topic,
+};
+use crate::runtime::control_loop::{ControlEvent, RepairChange, Snapshot};
+use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::storage::disk_space::DiskSpace;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// Diagnostics include this much of the metrics text.
+const MAX_METRICS_BYTES: usize = 2 << 20;
+
+/// The parts of a running node that its statistics come from.
+pub(crate) struct Sources {
+    pub(crate) name: String,
+    /// The address at which clients reach the HTTP port.
+    pub(crate) http: String,
+    /// As TOML, without secrets.
+    pub(crate) settings: String,
+    pub(crate) metrics_text: Box<dyn Fn() -> String + Send + Sync>,
+    pub(crate) memory_budget: u64,
+    pub(crate) clock: Clock,
+    pub(crate) disk_space: Arc<DiskSpace>,
+    pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
+    pub(crate) control: mpsc::Sender<ControlEvent>,
+    pub(crate) snapshot: watch::Receiver<Snapshot>,
+    /// The number of the latest membership event.
+    pub(crate) last_event: watch::Receiver<u64>,
+    pub(crate) credentials: PeerCredentials,
+    pub(crate) protocols: RangeInclusive<u32>,
+}
+
+pub(super) struct Local {
+    pub(super) sources: Sources,
+    cores: u32,
+    sampler: Mutex<Sampler>,
+    events: Mutex<Events>,
+}
+
+impl Local {
+    pub(super) fn new(sources: Sources) -> Self {
+        let (name, mut events) = (&sources.name, Events::default());
+        let message = format!("{name} has started, with version {VERSION}");
+        let now = sources.clock.now();
+        let began_ms = now.unix_ms.saturating_sub(now.elapsed.as_millis() as u64);
+        events.add(began_ms, "started", Some(name), message);
+        Self {
+            cores: std::thread::available_parallelism().map_or(1, |cores| cores.get() as u32),
+            sampler: Mutex::new(Sampler::new(read(&sources))),
+            events: Mutex::new(events),
+            sources,
+        }
+    }
+
+    /// Runs until it is dropped.
+    pub(super) async fn run(&self) {
+        tokio::join!(self.keep_sampling(), self.follow_members(), self.follow_views());
+    }
+
+    /// `None` if the node is stopping.
+    pub(super) async fn report(&self, topic: Topic) -> Option<NodeReport> {
+        let content = match topic {
+            Topic::Stats { step } => {
+                let gauges = self.gauges().await?;
+                Content::Stats(Box::new(StatsReport { gauges, ..lock(&self.sampler).report(step) }))
+            }
+            Topic::HotKeys => Content::HotKeys(self.hot_keys().await?),
+            Topic::Diagnostics => Content::Diagnostics(self.diagnostics().await?),
+        };
+        let (version, http) = (VERSION.to_owned(), self.sources.http.clone());
+        Some(NodeReport { node: self.view().me, version, http, content })
+    }
+
+    pub(super) fn view(&self) -> Arc<View> {
+        Arc::clone(&self.sources.snapshot.borrow().view)
+    }
+
+    pub(super) fn events(&self) -> Vec<ClusterEvent> {
+        lock(&self.events).to_vec()
+    }
+
+    pub(super) async fn status(&self) -> Option<Status> {
+        ask(&self.sources.control, ControlEvent::Status).await
+    }
+
+    async fn keep_sampling(&self) {
+        let mut seconds = tokio::time::interval(Duration::from_secs(1));
+        seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        loop {
+            seconds.tick().await;
+            let reading = read(&self.sources);
+            lock(&self.sampler).push(reading);
+        }
+    }
+
+    async fn follow_members(&self) -> Option<()> {
+        let (mut last_event, mut after) = (self.sources.last_event.clone(), 0);
+        loop {
+            last_event.wait_for(|last| *last > after).await.ok()?;
+            match ask(&self.sources.control, |reply| ControlEvent::Events { after, reply }).await? {
+                Ok(events) => {
+                    after = events.last().map_or(after, |event| event.number);
+                    events.iter().for_each(|event| lock(&self.events).on_member(event));
+                }
+                Err(missed) => after += missed,
+            }
+        }
+    }
+
+    async fn follow_views(&self) {
+        let mut snapshot = self.sources.snapshot.clone();
+        let mut before = self.view();
+        while snapshot.changed().await.is_ok() {
+            let after = self.view();
+            lock(&self.events).on_view(self.sources.clock.now().unix_ms, &before, &after);
+            before = after;
+        }
+    }
+
+    async fn gauges(&self) -> Option<NodeGauges> {
+        let Sources { clock, disk_space, control, .. } = &self.sources;
+        let Snapshot { view, figures, in_step, .. } = self.sources.snapshot.borrow().clone();
+        let out_of_sync: Vec<u32> = out_of_sync(&in_step).collect();
+        let mut repairing = Vec::new();
+        if !out_of_sync.is_empty() {
+            let query = |reply| ControlEvent::Repair { change: RepairChange::default(), reply };
+            let is_up = |node| view.members.get(&node).is_some_and(|it| it.state == State::Up);
+            let is_repairing = |it: &&Agreement| it.since_ms.is_none() && is_up(it.node);
+            let agreements = ask(control, query).await?.agreements;
+            repairing
+                .extend(agreements.iter().filter(is_repairing).map(|it| u32::from(it.partition.0)));
+            repairing.dedup();
+            repairing.retain(|partition| out_of_sync.binary_search(partition).is_ok());
+        }
+        let (disk_used_bytes, disk_bytes) = disk_space.used().unzip();
+        Some(NodeGauges {
+            uptime_seconds: clock.elapsed().as_secs(),
+            connections: 0,
+            cores: self.cores,
+            memory_bytes: resident_bytes(),
+            memory_budget_bytes: self.sources.memory_budget,
+            store_bytes: self.store_bytes().await?,
+            disk_used_bytes,
+            disk_bytes,
+            hints: figures.hints,
+            hint_bytes: figures.hint_bytes,
+            repair_waiting: figures.repair.waiting,
+            streaming: streaming(&view).collect(),
+            out_of_sync,
+            repairing,
+        })
+    }
+
+    /// As the control thread has last measured it, which does not wait for the disk.
+    async fn store_bytes(&self) -> Option<u64> {
+        let (me, members) = (self.view().me, self.status().await?.members);
+        Some(members.iter().find(|member| member.id == me).map_or(0, |member| member.bytes))
+    }
+
+    /// Merges the shards' summaries, whose windows all follow the same clock.
+    async fn hot_keys(&self) -> Option<HotKeysReport> {
+        let ask = |mailbox: &Arc<Mailbox>| {
+            let (reply, response) = oneshot::channel();
+            mailbox.post([Mail::HotKeys(reply)]);
+            response
+        };
+        let mut responses = self.sources.mailboxes.iter().map(ask).collect::<Vec<_>>().into_iter();
+        let mut merged = responses.next()?.await.ok()?;
+        for response in responses {
+            let HotKeysReport { duration, reads, writes } = response.await.ok()?;
+            merged.duration = merged.duration.max(duration);
+            merged.reads.merge(&reads);
+            merged.writes.merge(&writes);
+        }
+        Some(merged)
+    }
+
+    async fn diagnostics(&self) -> Option<NodeDiagnostics> {
+        let Status { members, epoch, warnings, .. } = self.status().await?;
+        let seen = |member: MemberStatus| SeenMember {
+            name: member.name,
+            id: member.id.to_string(),
+            peer: member.peer.to_string(),
+            state: member.state.to_string(),
+            heartbeat_age_ms: member.heartbeat_age.map(|age| age.as_millis() as u64),
+        };
+        let mut metrics = (self.sources.metrics_text)();
+        metrics.truncate(metrics.floor_char_boundary(MAX_METRICS_BYTES));
+        Some(NodeDiagnostics {
+            settings: self.sources.settings.clone(),
+            metrics,
+            events: self.events(),
+            members: members.into_iter().map(seen).collect(),
+            epoch,
+            warnings,
+        })
+    }
+}
+
+fn read(sources: &Sources) -> Reading {
+    let Snapshot { view, figures, in_step, .. } = sources.snapshot.borrow().clone();
+    Reading {
+        at: sources.clock.elapsed(),
+        repair_keys: figures.repair.rows,
+        repair_bytes: figures.repair.bytes,
+        hints: figures.hints,
+        streaming: streaming(&view).count() as u64,
+        out_of_sync: out_of_sync(&in_step).count() as u64,
+        ..Reading::default()
+    }
+}
+
+fn streaming(view: &View) -> impl Iterator<Item = u32> {
+    let to_fill = view.layout.iter().flat_map(|layout| layout.to_fill(view.me));
+    to_fill.map(|(partition, _)| partition.0.into())
+}
+
+fn out_of_sync(in_step: &[(PartitionId, Option<u64>)]) -> impl Iterator<Item = u32> {
+    in_step.iter().filter(|(_, since)| since.is_none()).map(|(partition, _)| partition.0.into())
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,92 @@
+//! Samples the keys of one thread's requests. A request that is not sampled costs one random
+//! number. `report/hot_keys.rs` decides which keys are hot.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvorum_node::{KeyspaceId, Operation, Request};
+use kvorum_ring::Token;
+use kvorum_stats::Windows;
+
+use crate::report::{HotKeysReport, KeyId, KeyLabel, SAMPLE_ONE_IN, SUMMARY_KEYS};
+
+const WINDOW: Duration = Duration::from_secs(10);
+
+pub(crate) struct KeySampler {
+    /// The state of a linear congruential generator. Taking every 16th request instead would
+    /// always hit or always miss a key of a periodic workload.
+    random: u64,
+    reads: Windows<KeyId, KeyLabel>,
+    writes: Windows<KeyId, KeyLabel>,
+}
+
+/// A sampled request, which is counted once the size of its response is known.
+pub(super) struct Sampled {
+    keyspace: KeyspaceId,
+    key: Bytes,
+    is_write: bool,
+    bytes: usize,
+    at: Duration,
+}
+
+impl KeySampler {
+    pub(super) fn new(seed: u64) -> Self {
+        let windows = || Windows::new(SUMMARY_KEYS, WINDOW);
+        Self { random: seed, reads: windows(), writes: windows() }
+    }
+
+    /// Decides whether to sample a request that has been authorised.
+    #[inline]
+    pub(super) fn sample(&mut self, request: &Request, now: Duration) -> Option<Box<Sampled>> {
+        // Knuth's constants for MMIX. Only the high bits are good.
+        self.random =
+            self.random.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
+        if self.random > u64::MAX / SAMPLE_ONE_IN {
+            return None;
+        }
+        let (key, is_write, value) = match &request.operation {
+            Operation::Get { key, .. } => (key, false, 0),
+            Operation::Put { key, value, .. } => (key, true, value.len()),
+            Operation::Delete { key, .. } => (key, true, 0),
+            Operation::Why { .. } | Operation::Scan(_) => return None,
+        };
+        let (keyspace, bytes) = (request.keyspace, key.len() + value);
+        Some(Box::new(Sampled { keyspace, key: key.clone(), is_write, bytes, at: now }))
+    }
+
+    pub(super) fn count(&mut self, sampled: &Sampled, response_bytes: usize) {
+        let Sampled { keyspace, ref key, is_write, bytes, at } = *sampled;
+        let windows = if is_write { &mut self.writes } else { &mut self.reads };
+        let id = KeyId { token: Token::of(key).0, keyspace };
+        windows.at(at).record(id, (bytes + response_bytes) as u64, || KeyLabel::of(key));
+    }
+
+    pub(super) fn report(&mut self, now: Duration) -> HotKeysReport {
+        let ((reads, duration), (writes, _)) = (self.reads.recent(now), self.writes.recent(now));
+        HotKeysReport { duration, reads, writes }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_periodic_workload_is_sampled_evenly() {
+        let mut sampler = KeySampler::new(0);
+        for number in 0..64_000 {
+            let key = Bytes::from(vec![(number % 16) as u8]);
+            let operation = Operation::Get { key, level: None, consistency: None };
+            let request = Request { keyspace: KeyspaceId(0), timeout: WINDOW, operation };
+            if let Some(sampled) = sampler.sample(&request, Duration::ZERO) {
+                sampler.count(&sampled, 9);
+            }
+        }
+        let HotKeysReport { reads, writes, .. } = sampler.report(Duration::ZERO);
+        assert_eq!((reads.entries().len(), writes.total()), (16, 0));
+        for entry in reads.entries() {
+            assert!((190..310).contains(&entry.count), "{entry:?}");
+            assert_eq!(entry.weight, entry.count * 10);
+        }
+    }
+}
