@@ -1,7 +1,9 @@
 //! Observability: health, metrics, traces and the state of a key's replicas.
 
+mod bundle;
 pub(crate) mod health;
 mod metrics;
 mod prometheus;
+mod top;
 mod trace;
 mod why;

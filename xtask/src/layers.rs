@@ -90,6 +90,8 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-dump", &["kvorum-redis", "kvorum-textfile"]),
     ("kvorum-bulk", &["kvorum-client", "kvorum-dump", "kvorum-redis", "kvorum-tls"]),
     ("kvorum-autoscale", &["kvorum-client"]),
+    // Watching a cluster, and debug bundles.
+    ("kvorum-inspect", &["kvorum-client"]),
     // The programs.
     ("kvnode", &["kvorum-server", "kvorum-cli", "kvorum-devcluster"]),
     (
@@ -100,6 +102,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-cli",
             "kvorum-client",
             "kvorum-dump",
+            "kvorum-inspect",
             "kvorum-tls",
         ],
     ),

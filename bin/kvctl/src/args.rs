@@ -27,6 +27,7 @@ use crate::cluster::keyspace::KeyspaceCommand;
 use crate::cluster::layout::LayoutCommand;
 use crate::cluster::metadata::ClusterCommand;
 use crate::cluster::node::NodeCommand;
+use crate::monitor::args::{BundleArgs, HotkeysArgs, TopArgs};
 use crate::security::args::{SecurityCommand, TokenCommand, UserCommand};
 
 /// Read and write keys, import and export data, and operate a Kvorum cluster.
@@ -395,6 +396,12 @@ Exits with 1 if a node is down or rejects writes, replicas are missing,
 rebalancing is stuck, two nodes share a name, or the layout does not match the
 replication factor. Exits with 3 if no node responds.")]
     Health,
+    /// Show live request rates, latency and resource usage of all nodes
+    Top(TopArgs),
+    /// Show the keys that take a large share of the reads or writes
+    Hotkeys(HotkeysArgs),
+    /// Save the state of the cluster and of all nodes, for a bug report
+    DebugBundle(BundleArgs),
     /// Show the versions of kvctl and of the node it connects to
     #[command(after_help = "Examples:
   kvctl version
@@ -553,6 +560,9 @@ pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::
         && matches.value_source("keyspace") == Some(ValueSource::DefaultValue)
     {
         args.global.keyspace = format!("db{}", url.database());
+    }
+    if let Command::Hotkeys(hotkeys) = &mut args.command {
+        hotkeys.is_filtered = matches.value_source("keyspace") != Some(ValueSource::DefaultValue);
     }
     Ok(args)
 }

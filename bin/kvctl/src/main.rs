@@ -1,12 +1,13 @@
 //! `kvctl`, Kvorum's command-line client. This file dispatches the arguments to a command, and maps
-//! its result to an exit code. The commands are in `data`, `transfer`, `cluster`, `security` and
-//! `inspect`.
+//! its result to an exit code. The commands are in `data`, `transfer`, `cluster`, `security`,
+//! `inspect` and `monitor`.
 
 mod args;
 mod cert;
 mod cluster;
 mod data;
 mod inspect;
+mod monitor;
 mod output;
 mod security;
 mod target;
@@ -71,6 +72,9 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Status(args) if args.watch => inspect::watch::run(&target, args.interval).await,
         Command::Status(args) => inspect::status::run(&target, args.wide).await,
         Command::Health => inspect::health::run(&target).await,
+        Command::Top(top) => monitor::top::run(&target, top).await,
+        Command::Hotkeys(args) => monitor::hot_keys::run(&target, args).await,
+        Command::DebugBundle(args) => monitor::bundle::run(&target, args).await,
         Command::Version => inspect::version::run(&target).await,
         Command::Ring { key } => inspect::ring::run(&target, key).await,
         Command::Trace { key, value } => inspect::trace::run(&target, key, value).await,

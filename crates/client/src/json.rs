@@ -28,6 +28,7 @@ macro_rules! shape {
 mod admin;
 mod gc;
 mod keys;
+mod monitor;
 mod security;
 mod strong;
 

@@ -10,6 +10,7 @@ mod data;
 mod error;
 #[cfg(feature = "serde")]
 pub mod json;
+mod monitor;
 mod retry;
 mod routing;
 mod strong;
@@ -52,6 +53,13 @@ pub use data::scan::{Cursor, Page, Row, Scan, UnknownCursor};
 pub use data::typed::{TypedGot, TypedPage, TypedRow, ValueType};
 pub use error::{Attempt, Cause, Error, Outcome};
 pub use kvorum_quorum::Level;
+pub use monitor::diagnostics::{Diagnostics, MemberDiagnostics, NodeDiagnostics, SeenMember};
+pub use monitor::hot_keys::{HotKey, HotKeys};
+pub use monitor::stats::{
+    HistoryPoint, KeyspaceStats, Latency, MemberStats, NodeActivity, NodeGauges, RequestRate,
+    Stats, Traffic,
+};
+pub use monitor::{ClusterEvent, Respondent};
 pub use strong::atomic::{Compared, Expected, Incremented, UpdateOptions};
 pub use strong::lock::{Lock, LockLost, LockOptions};
 pub use strong::update::{Change, Updated};

@@ -32,7 +32,7 @@ pub(crate) use node::{Node, REDIS, base_port, free_port};
 pub(crate) use process::{Process, memory};
 pub(crate) use secrets::Secrets;
 pub(crate) use small_disk::SmallDisk;
-pub(crate) use terminal::on_terminal;
+pub(crate) use terminal::{Terminal, on_terminal};
 pub(crate) use threads::PausedThreads;
 
 /// The timeout for any expected event, generous enough for a slow machine.

@@ -22,7 +22,7 @@ pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     Err(Failure::new(Exit::Nothing, message))
 }
 
-fn summary(nodes: usize, partitions: u32, is_moving: bool) -> String {
+pub(crate) fn summary(nodes: usize, partitions: u32, is_moving: bool) -> String {
     let nodes = match nodes {
         1 => "the node is up".to_owned(),
         _ => format!("all {nodes} nodes are up"),

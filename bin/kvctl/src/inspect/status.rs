@@ -130,7 +130,7 @@ fn members(status: &Status, width: usize) -> Table {
     }
 }
 
-fn colour(state: &str) -> Colour {
+pub(crate) fn colour(state: &str) -> Colour {
     match state {
         "up" => Colour::Green,
         "unreachable" | "down" | "left" => Colour::Red,

@@ -1,5 +1,6 @@
 //! Text tables with aligned columns and optionally coloured cells.
 
+use console::measure_text_width;
 use kvorum_cli::one_line;
 
 /// Aligned columns.
@@ -28,6 +29,12 @@ pub(crate) enum Colour {
     Yellow = 33,
 }
 
+impl Colour {
+    pub(crate) fn paint(self, text: &str) -> String {
+        format!("\u{1b}[{}m{text}\u{1b}[0m", self as u8)
+    }
+}
+
 impl<T: ToString> From<T> for Cell {
     fn from(text: T) -> Cell {
         Cell { text: one_line(&text.to_string()), colour: None }
@@ -51,20 +58,40 @@ impl Table {
         self.rows.push(cells);
     }
 
-    pub(crate) fn render(&self, in_colour: bool) -> String {
+    /// Drops the `optional` columns, in that order, until the table is at most `width` wide.
+    pub(crate) fn fit(&mut self, width: usize, optional: &[&str]) {
+        for name in optional {
+            if self.widths().iter().map(|width| width + 2).sum::<usize>().saturating_sub(2) <= width
+            {
+                return;
+            }
+            let column = self.columns.iter().position(|(it, _)| it == name);
+            let column = column.expect("an optional column is one of the table's");
+            self.columns.remove(column);
+            for row in &mut self.rows {
+                row.remove(column);
+            }
+        }
+    }
+
+    fn widths(&self) -> Vec<usize> {
         let width = |column: usize| {
-            let cells = self.rows.iter().map(|row| row[column].text.chars().count());
+            let cells = self.rows.iter().map(|row| measure_text_width(&row[column].text));
             cells.chain([self.columns[column].0.len()]).max().unwrap_or(0)
         };
-        let widths: Vec<usize> = (0..self.columns.len()).map(width).collect();
+        (0..self.columns.len()).map(width).collect()
+    }
+
+    pub(crate) fn render(&self, in_colour: bool) -> String {
+        let widths = self.widths();
         let header: Vec<Cell> = self.columns.iter().map(|&(name, _)| Cell::from(name)).collect();
         let mut text = String::new();
         for row in [&header].into_iter().chain(&self.rows) {
             let mut line = String::new();
             for ((cell, &(_, align)), &width) in row.iter().zip(&self.columns).zip(&widths) {
-                let padding = " ".repeat(width - cell.text.chars().count());
+                let padding = " ".repeat(width - measure_text_width(&cell.text));
                 let shown = match cell.colour.filter(|_| in_colour) {
-                    Some(colour) => format!("\u{1b}[{}m{}\u{1b}[0m", colour as u8, cell.text),
+                    Some(colour) => colour.paint(&cell.text),
                     None => cell.text.clone(),
                 };
                 let (before, after) =

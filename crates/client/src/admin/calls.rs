@@ -31,6 +31,10 @@ use crate::transport::channel::Channel;
 use crate::transport::identity::{is_wrong_cluster, reported};
 use crate::transport::session::{CONNECT_TIMEOUT, Failure, wrong_port};
 
+/// The message of the [`Error::Protocol`] for a call that the endpoint does not have.
+pub(crate) const UNKNOWN_CALL: &str =
+    "the call is not supported: the endpoint is not a Kvorum node, or runs an older version";
+
 pub(crate) async fn status(routes: &Routes, timeout: Duration) -> Result<StatusResponse, Error> {
     let call = async |mut node: AdminClient<Channel>| node.status(StatusRequest {}).await;
     ask(routes, timeout, call).await
@@ -331,9 +335,7 @@ pub(crate) async fn channel(node: &Node, by: Instant) -> Result<Channel, Error> 
 
 /// Explains an `UNIMPLEMENTED` status.
 pub(crate) fn unknown_call(status: &Status) -> String {
-    let unknown =
-        "the call is not supported: the endpoint is not a Kvorum node, or runs an older version";
-    wrong_port(status).unwrap_or_else(|| unknown.into())
+    wrong_port(status).unwrap_or_else(|| UNKNOWN_CALL.into())
 }
 
 pub(crate) fn refused(endpoint: &str, status: Status) -> Error {

@@ -224,7 +224,7 @@ shape!(CompactedNode, |it| {
     bytes_after: it.bytes_after,
 });
 
-fn millis(duration: Duration) -> u64 {
+pub(super) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

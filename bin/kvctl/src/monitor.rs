@@ -1,0 +1,7 @@
+//! Commands that show the nodes' own statistics, or save them.
+
+pub(crate) mod args;
+pub(crate) mod bundle;
+mod figures;
+pub(crate) mod hot_keys;
+pub(crate) mod top;

@@ -1,0 +1,79 @@
+//! Short forms of rates, latencies and names, for tables that must fit a window.
+
+use std::time::Duration;
+
+use crate::output::size;
+
+/// Stands for missing data, which is never shown as 0.
+pub(super) const ABSENT: &str = "-";
+
+/// Formats a rate: `0`, `0.4`, `812`, `12.3k`. One that is not zero never shows as `0`.
+pub(super) fn rate(per_second: f64) -> String {
+    match per_second {
+        ..=0.0 => "0".to_owned(),
+        ..0.1 => "<0.1".to_owned(),
+        ..9.95 => format!("{per_second:.1}"),
+        ..9999.5 => format!("{per_second:.0}"),
+        ..999_950.0 => format!("{:.1}k", per_second / 1e3),
+        _ => format!("{:.2}M", per_second / 1e6),
+    }
+}
+
+pub(super) fn byte_rate(per_second: f64) -> String {
+    size(per_second.round() as u64)
+}
+
+/// Formats a latency: `0.42 ms`, `12.5 ms`, `1.3 s`.
+pub(super) fn latency(latency: Duration) -> String {
+    match latency.as_secs_f64() * 1e3 {
+        ms @ ..9.995 => format!("{ms:.2} ms"),
+        ms @ ..999.95 => format!("{ms:.1} ms"),
+        ms => format!("{:.1} s", ms / 1e3),
+    }
+}
+
+pub(super) fn percent(fraction: f64) -> String {
+    format!("{:.0}%", fraction * 100.0)
+}
+
+/// Escapes invalid UTF-8, control characters, and the characters that reorder or break a line.
+pub(super) fn escaped(bytes: impl AsRef<[u8]>) -> String {
+    let mut text = String::new();
+    for chunk in bytes.as_ref().utf8_chunks() {
+        for c in chunk.valid().chars() {
+            let affects_layout = matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}')
+                || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+            if c.is_control() || affects_layout {
+                text.extend(c.escape_default());
+            } else {
+                text.push(c);
+            }
+        }
+        text += &chunk.invalid().escape_ascii().to_string();
+    }
+    text
+}
+
+/// Cuts text to `width` terminal columns. Colours are kept.
+pub(super) fn cut(text: &str, width: usize) -> String {
+    console::truncate_str(text, width, if width > 3 { "..." } else { "" }).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn figures_are_short_and_small_rates_are_not_zero() {
+        let rates = [0.0, 0.01, 0.4, 9.96, 9999.4, 9999.6, 999_960.0].map(rate);
+        assert_eq!(rates, ["0", "<0.1", "0.4", "10", "9999", "10.0k", "1.00M"]);
+        let latencies = [420, 12_500, 999_990].map(|us| latency(Duration::from_micros(us)));
+        assert_eq!(latencies, ["0.42 ms", "12.5 ms", "1.0 s"]);
+    }
+
+    #[test]
+    fn names_stay_text() {
+        assert_eq!(escaped("größe\t\u{1b}[2J\u{9b}\u{202e}"), r"größe\t\u{1b}[2J\u{9b}\u{202e}");
+        assert_eq!(escaped(b"a\x9b\xff"), r"a\x9b\xff");
+    }
+}

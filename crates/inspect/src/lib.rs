@@ -1,0 +1,10 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod bundle;
+mod connector;
+mod watcher;
+
+pub use bundle::destination::{Destination, WriteError};
+pub use bundle::{Bundle, Missing};
+pub use watcher::{Snapshot, Watcher};
