@@ -85,9 +85,24 @@ impl Process {
     }
 
     /// Sends SIGTERM, requires exit code 0, and returns the standard output.
-    pub(super) fn stop(mut self) -> Result<String> {
+    pub(super) fn stop(self) -> Result<String> {
+        let pid = Pid::from_child(&self.child);
+        self.terminate(pid)
+    }
+
+    /// Like [`Self::stop`], for a wrapper that does not forward signals: its last descendant gets
+    /// the signal.
+    pub(super) fn stop_wrapped(self) -> Result<String> {
+        let mut pid = self.child.id().to_string();
+        while let Ok(child) = cargo::output(Command::new("pgrep").args(["-o", "-P", &pid])) {
+            pid = String::from_utf8(child)?.trim().to_owned();
+        }
+        self.terminate(Pid::from_raw(pid.parse()?).context("a process id is not 0")?)
+    }
+
+    fn terminate(mut self, pid: Pid) -> Result<String> {
         self.ensure_running()?;
-        kill_process(Pid::from_child(&self.child), Signal::TERM)?;
+        kill_process(pid, Signal::TERM)?;
         let name = self.files.display().to_string();
         let status = retry(&format!("{name} to stop"), || {
             self.child.try_wait()?.context("it is still running")

@@ -59,7 +59,7 @@ pub(super) fn check(context: &Context<'_>, sandbox: &Sandbox, image: &Image<'_>)
         ensure!(reply == "+PONG", "port {redis} answers PING with {reply:?}");
     }
     for node in nodes {
-        node.stop()?;
+        node.stop_wrapped()?;
     }
     println!("compose: three nodes form a cluster, and answer on every published port");
     Ok(())

@@ -29,7 +29,7 @@ pub(super) fn check(context: &Context<'_>, sandbox: &Sandbox, programs: &Program
         "Kvorum is installed on this machine, or has left its data; use another machine"
     );
     let (first, second) = (build(context, programs, 1)?, build(context, programs, 2)?);
-    println!("{}", sandbox.shell(r#"lintian --fail-on error,warning "$1" 2>&1"#, &[&first])?);
+    sandbox.shell(r#"lintian --fail-on error,warning "$1""#, &[&first])?;
     sh(RECORD_SYSTEMCTL)?;
 
     let (_, requests) = dpkg(sandbox, "--install", &first)?;

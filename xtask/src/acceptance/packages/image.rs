@@ -38,7 +38,7 @@ pub(super) fn check<'a>(
     let node = start()?;
     retry("the health check to pass", || run(health))?;
     retry("the node to store a key", || run(&["kvctl", "put", "greeting", "hello"]))?;
-    let ready = node.stop()?;
+    let ready = node.stop_wrapped()?;
     ensure!(ready.contains("client=0.0.0.0:7400"), "the node does not listen on 0.0.0.0: {ready}");
     let owners = r#"find "$1" -type f -printf '%U\n' | sort -u"#;
     let owners = sandbox.shell(owners, &[&container.volume])?;
@@ -47,7 +47,7 @@ pub(super) fn check<'a>(
     let node = start()?;
     let value = retry("the node to serve the key", || run(&["kvctl", "get", "greeting"]))?;
     ensure!(value == "hello", "after a restart the key has the value {value:?}");
-    node.stop()?;
+    node.stop_wrapped()?;
     println!("image: its default command keeps a key in the volume, as user 10001");
     Ok(image)
 }
