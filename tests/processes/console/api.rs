@@ -25,7 +25,7 @@ fn single(flags: &[&str]) -> (Cluster, Visitor) {
 }
 
 fn named<'a>(list: &'a Value, name: &str) -> &'a Value {
-    let is_named = |it: &&Value| it["name"] == name || it["member"]["name"] == name;
+    let is_named = |it: &&Value| it["name"] == name;
     list.as_array().unwrap().iter().find(is_named).unwrap_or_else(|| panic!("{name}: {list}"))
 }
 
@@ -199,18 +199,24 @@ fn a_node_without_a_quorum_names_the_others_and_has_no_figures_for_them() {
     assert_eq!(visitor.send("GET", "/api/keys").status, 503);
     let degraded = visitor.json_when("/api/cluster", |it| {
         let states = ["n2", "n3"].map(|name| &named(&it["members"], name)["state"]);
-        states.iter().all(|state| *state == "down" || *state == "unreachable")
+        let are_gone = states.iter().all(|state| *state == "down" || *state == "unreachable");
+        are_gone && it["missing"] == json!(["n2", "n3"])
     });
     assert_eq!(degraded["health"]["healthy"], false);
     for name in ["n2", "n3"] {
         assert!(degraded["health"]["problems"].to_string().contains(name), "{degraded}");
-        assert!(named(&degraded["members"], name)["load"].is_null());
-        let stats = named(&degraded["stats"]["members"], name);
-        assert!(stats["member"]["answer"] == "no_answer" && stats["gauges"].is_null(), "{stats}");
+        let member = named(&degraded["members"], name);
+        let figures = json!([member["answer"], member["stats"], member["load"]]);
+        assert_eq!(figures, json!(["silent", null, null]), "{member}");
     }
     assert_eq!(named(&degraded["members"], "n2")["console"], link);
-    assert!(named(&degraded["stats"]["members"], "n1")["gauges"].is_object());
-    STATUS.iter().for_each(|path| drop(visitor.json(path)));
+    assert!(named(&degraded["members"], "n1")["stats"]["hints"].is_number());
+    assert_eq!(visitor.json("/api/partitions")["count"], 16);
+    assert_eq!(visitor.json("/api/hotkeys")["missing"], json!(["n2", "n3"]));
+    let latest = visitor.json_when("/api/cluster?history=60", |it| {
+        it["history"]["points"].as_array().unwrap().last().is_some_and(|it| it["nodes"] == 1)
+    });
+    assert!(latest["events"].as_array().unwrap().iter().any(|it| it["node"] == "n3"), "{latest}");
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod partitions;
 mod query;
 mod shards;
 mod shared;
+mod statistics;
 mod value;
 
 use std::sync::Arc;
@@ -54,7 +55,7 @@ pub(crate) struct Console {
     hosts: Arc<Hosts>,
     shards: Shards,
     overviews: Overviews,
-    partitions: Shared,
+    partitions: Shared<Bytes>,
 }
 
 #[derive(Clone, Copy)]
@@ -62,6 +63,7 @@ enum Endpoint {
     WhoAmI,
     Cluster,
     Partitions,
+    HotKeys,
     Key,
     Trace,
     Value,
@@ -69,10 +71,11 @@ enum Endpoint {
 }
 
 /// Each path under `/api/`, and what it requires.
-const ENDPOINTS: [(&str, Endpoint, Action<'static>); 7] = [
+const ENDPOINTS: [(&str, Endpoint, Action<'static>); 8] = [
     ("whoami", Endpoint::WhoAmI, Viewer::IDENTIFY),
     ("cluster", Endpoint::Cluster, Viewer::MONITOR),
     ("partitions", Endpoint::Partitions, Viewer::MONITOR),
+    ("hotkeys", Endpoint::HotKeys, Viewer::MONITOR),
     ("key", Endpoint::Key, Viewer::BROWSE),
     ("trace", Endpoint::Trace, Viewer::BROWSE),
     ("value", Endpoint::Value, Viewer::BROWSE),
@@ -119,6 +122,7 @@ impl Console {
             Endpoint::WhoAmI => to_bytes(&self.who_am_i(&viewer, connection)),
             Endpoint::Cluster => self.overviews.get(&self.node, &viewer, query).await?,
             Endpoint::Partitions => self.partitions.get(partitions::build(viewer.admin())).await?,
+            Endpoint::HotKeys => to_bytes(&statistics::hot_keys(&viewer).await?),
             Endpoint::Key => key::describe(&self.shards, &viewer, query).await?,
             Endpoint::Trace => to_bytes(&key::trace(&self.shards, &viewer, query).await?),
             Endpoint::Keys => to_bytes(&keys::page(&self.shards, &viewer, query).await?),

@@ -1,7 +1,8 @@
-//! `api/cluster` and `api/hotkeys`: health, members, keyspaces and statistics. None of it needs a
+//! `api/cluster`: health, members, keyspaces and statistics. None of it needs a
 //! quorum, and what a member did not report is `null`.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,17 +14,26 @@ use serde_json::{Value, json};
 use super::error::ApiError;
 use super::hosts::without_port;
 use super::query::Query;
-use super::render;
 use super::shared::Shared;
+use super::{render, statistics};
 use crate::api::admin::{Admin, NodeHandle, StatusReport, Viewer};
+use crate::report::{KeyspaceStats, MemberStats};
 
 /// The lengths of history that are offered, in seconds. A request is rounded up to one of them.
 const HISTORIES: [u64; 8] = [0, 60, 120, 300, 600, 900, 1800, 3600];
 const DEFAULT_HISTORY: u64 = 300;
 
-/// For each length of history, the part of `api/cluster` that is the same for all visitors.
+/// The part of `api/cluster` that is the same for all visitors.
+#[derive(Clone)]
+struct Overview {
+    document: Bytes,
+    /// Sorted by name.
+    keyspaces: Arc<[KeyspaceStats]>,
+}
+
+/// One for each length of history.
 #[derive(Default)]
-pub(super) struct Overviews([Shared; HISTORIES.len()]);
+pub(super) struct Overviews([Shared<Overview>; HISTORIES.len()]);
 
 impl Overviews {
     pub(super) async fn get(
@@ -38,10 +48,13 @@ impl Overviews {
         let scheme = if node.certificate.is_some() { "https" } else { "http" };
         let shared = self.0[index].get(overview(viewer.admin(), history, scheme)).await?;
         let view = viewer.admin().view();
-        let keyspaces = viewer.admin().keyspaces(&view).map(|it| keyspace(viewer, &view, it));
+        let keyspaces = viewer.admin().keyspaces(&view).map(|it| {
+            let at = shared.keyspaces.binary_search_by(|known| (*known.name).cmp(&it.name));
+            keyspace(viewer, &view, it, at.ok().map(|at| &shared.keyspaces[at]))
+        });
         // The visitor's own field takes the place of the shared object's opening brace.
         let start = format!("{{\"keyspaces\":{},", keyspaces.collect::<Value>());
-        Ok([start.as_bytes(), &shared[1..]].concat().into())
+        Ok([start.as_bytes(), &shared.document[1..]].concat().into())
     }
 }
 
@@ -53,15 +66,19 @@ async fn overview(
     admin: &Admin,
     history: Duration,
     scheme: &'static str,
-) -> Result<Bytes, ApiError> {
-    let _ = history;
+) -> Result<Overview, ApiError> {
+    // The statistics can take a second, so the rest is read after them.
+    let mut stats = admin.stats(history).await?;
+    let keyspaces = std::mem::take(&mut stats.keyspaces).into();
     let (report, health, cluster) =
         tokio::try_join!(admin.status(), admin.health(), admin.cluster())?;
     let node = admin.node_name();
-    render(move || {
+    let document = render(move || {
         let StatusReport { status, snapshot, unix_ms, .. } = report;
-        let http = |it: &MemberStatus| None.map(|http| console_url(scheme, http, &it.client));
-        let members = status.members.iter().map(|it| member(it, &cluster, None, http(it)));
+        let members = status.members.iter().map(|it| {
+            let id = it.id.to_string();
+            member(it, &cluster, stats.members.iter().find(|it| it.member.id == id), scheme)
+        });
         json!({
             "now_ms": unix_ms,
             "node": node,
@@ -75,9 +92,13 @@ async fn overview(
             "health": verdict(&health),
             "warnings": status.warnings,
             "members": members.collect::<Value>(),
+            "stats": statistics::total(&stats),
+            "missing": statistics::missing(stats.members.iter().map(|it| &it.member)),
+            "history": statistics::history(&stats),
+            "events": statistics::events(&stats),
         })
-    })
-    .await
+    });
+    Ok(Overview { document: document.await?, keyspaces })
 }
 
 fn verdict(health: &Health) -> Value {
@@ -95,8 +116,8 @@ fn verdict(health: &Health) -> Value {
 fn member(
     member: &MemberStatus,
     cluster: &ClusterStatus,
-    version: Option<&str>,
-    console: Option<String>,
+    stats: Option<&MemberStats>,
+    scheme: &str,
 ) -> Value {
     let state = member.state.to_string();
     // The figures come with heartbeats, and are 0 before the first.
@@ -107,6 +128,7 @@ fn member(
         "memory_permille": member.load.memory_permille,
         "queue_us": member.load.queue_us,
     });
+    let http = stats.and_then(|it| it.member.http.as_deref());
     let recovery = json!({ "done": member.pulled, "total": member.to_pull });
     json!({
         "name": member.name,
@@ -116,10 +138,10 @@ fn member(
         "rack": member.rack,
         "weight": member.weight,
         "voter": cluster.members.iter().any(|it| it.id == member.id && it.is_voter),
-        "version": version,
+        "version": stats.and_then(|it| it.member.version.as_deref()),
         "client": member.client.to_string(),
         "peer": member.peer.to_string(),
-        "console": console,
+        "console": http.map(|http| console_url(scheme, http, &member.client)),
         "partitions": member.partitions,
         "bytes": has_reported.then_some(member.bytes),
         "heartbeat_age_ms": member.heartbeat_age.and_then(|it| u64::try_from(it.as_millis()).ok()),
@@ -128,6 +150,8 @@ fn member(
         "store_failed": member.store_failed,
         "clock_wrong": member.clock_wrong,
         "load": (has_reported && is_live).then_some(load),
+        "answer": statistics::answer(stats),
+        "stats": stats.and_then(statistics::of_member),
     })
 }
 
@@ -141,7 +165,12 @@ fn console_url(scheme: &str, http: &str, client: &str) -> String {
     }
 }
 
-fn keyspace(viewer: &Viewer, view: &View, keyspace: &Keyspace) -> Value {
+fn keyspace(
+    viewer: &Viewer,
+    view: &View,
+    keyspace: &Keyspace,
+    stats: Option<&KeyspaceStats>,
+) -> Value {
     let settings = &keyspace.settings;
     let level = |level: Option<Level>| level.unwrap_or_else(|| view.default_level()).to_string();
     let cluster_limit = view.layout.as_ref().map_or(DEFAULT_PAIR_BYTES, |it| it.pair_bytes());
@@ -156,6 +185,9 @@ fn keyspace(viewer: &Viewer, view: &View, keyspace: &Keyspace) -> Value {
         "ttl_ms": settings.ttl_ms,
         "max_pair_bytes": view.catalog.pair_bytes(keyspace.id).unwrap_or(cluster_limit),
         "readable": viewer.may_read(&keyspace.name),
+        "bytes": stats.and_then(|it| it.bytes),
+        "reads": stats.map(|it| it.reads),
+        "writes": stats.map(|it| it.writes),
     })
 }
 

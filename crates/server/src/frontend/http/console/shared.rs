@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -10,16 +9,21 @@ use super::error::ApiError;
 
 const LIFETIME: Duration = Duration::from_secs(1);
 
-/// The document, and when its build began.
-#[derive(Default)]
-pub(super) struct Shared(Mutex<Option<(Instant, Bytes)>>);
+/// The document, and when its build began, or ended if it was slow.
+pub(super) struct Shared<T>(Mutex<Option<(Instant, T)>>);
 
-impl Shared {
+impl<T> Default for Shared<T> {
+    fn default() -> Self {
+        Self(Mutex::new(None))
+    }
+}
+
+impl<T: Clone> Shared<T> {
     /// Awaits `build` only if the document is out of date. The caller must have been authorised.
     pub(super) async fn get(
         &self,
-        build: impl Future<Output = Result<Bytes, ApiError>>,
-    ) -> Result<Bytes, ApiError> {
+        build: impl Future<Output = Result<T, ApiError>>,
+    ) -> Result<T, ApiError> {
         let asked = Instant::now();
         let mut last = self.0.lock().await;
         // Those who waited for a slow build take its result, instead of each starting another.
@@ -46,12 +50,12 @@ mod tests {
             shared.get(async {
                 builds.set(builds.get() + 1);
                 tokio::time::sleep(LIFETIME * 5 / 4).await;
-                Ok(Bytes::from(builds.get().to_string()))
+                Ok(builds.get())
             })
         };
         let (first, second) = tokio::join!(visit(), visit());
-        assert_eq!([first.unwrap(), second.unwrap()], ["1", "1"]);
+        assert_eq!([first.unwrap(), second.unwrap()], [1, 1]);
         tokio::time::sleep(LIFETIME).await;
-        assert_eq!(visit().await.unwrap(), "2");
+        assert_eq!(visit().await.unwrap(), 2);
     }
 }
