@@ -1,0 +1,72 @@
+# docs/kubernetes.md explains these values, and values.schema.json checks them.
+
+# The number of nodes. Changing it restarts no pod. Before you lower it, decommission the pods with
+# the highest numbers: `kvctl node leave NAME --wait`.
+replicas: 3
+
+# Used when the cluster is created. Leave these as they are when you scale.
+bootstrap:
+  # The number of nodes to wait for; at most `replicas`. The first three of them are the seeds.
+  nodes: 3
+  replication: 3
+  # A power of two. It cannot be changed later.
+  partitions: 256
+
+# No registry holds this image. Build it from deploy/docker, and push it to your own.
+image:
+  repository: kvorum
+  # Defaults to the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets.
+  pullSecrets: []
+
+# The volume of each pod. Kubernetes does not let an upgrade change these.
+storage:
+  size: 10Gi
+  # Empty for the default StorageClass.
+  className: ""
+
+resources:
+  # The request. There is no limit, because throttling delays heartbeats.
+  cpu: 1
+  # The request and the limit, in Mi or Gi. The node's memory budget is two thirds of it.
+  memory: 1536Mi
+
+# Further settings of docs/configuration.md, such as `log-format: json`.
+settings:
+  # About half of `resources.cpu`. The node's own default counts all cores of the machine.
+  shards: 1
+
+# Names of existing Secrets.
+secrets:
+  # With the entry cluster.key. It secures the traffic between nodes.
+  clusterKey: ""
+  # With the entries tls.crt and tls.key, for the gRPC, Redis and HTTP ports.
+  tls: ""
+
+grpc:
+  serviceType: ClusterIP
+  serviceAnnotations: {}
+
+redis:
+  enabled: true
+  serviceType: ClusterIP
+  serviceAnnotations: {}
+
+console:
+  # Further host names under which browsers reach the console, such as that of an Ingress.
+  hosts: []
+
+# Adds the prometheus.io annotations to the pods.
+prometheusAnnotations: true
+podAnnotations: {}
+
+# With `required`, a pod stays pending rather than share a machine with another one.
+antiAffinity: preferred
+nodeSelector: {}
+tolerations: []
+
+clusterDomain: cluster.local
+# "[::]" if pods have IPv6 addresses.
+listenAddress: 0.0.0.0
