@@ -1,5 +1,7 @@
 //! `kvctl status`.
 
+mod scale_down;
+
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -104,6 +106,9 @@ pub(crate) fn text(status: &Status, width: usize, in_colour: bool) -> String {
         status.members.iter().map(|member| member.state.as_str()).collect();
     for (state, meaning) in states.iter().filter_map(|state| Some((state, meaning(state)?))) {
         text += &wrapped(&format!("{state}: {meaning}"), width);
+    }
+    if let Some(note) = scale_down::note(&status.members) {
+        text += &wrapped(&one_line(&note), width);
     }
     for warning in &status.warnings {
         text += &wrapped(&format!("warning: {}", one_line(warning)), width);
@@ -232,6 +237,28 @@ mod tests {
         for word in ["RACK", "WEIGHT", "HEARTBEAT", "PEER", "ID", ", version 0.1.0"] {
             assert!(wide.contains(word), "{word}: {wide}");
         }
+    }
+
+    #[test]
+    fn only_the_last_pods_of_a_stateful_set_suggest_a_scale_down() {
+        let to_decommission = |domain: &str, pods: &[(&str, u32)]| {
+            let pod = |(ordinal, &(state, partitions)): (usize, &(&str, u32))| Member {
+                name: format!("db-{ordinal}"),
+                peer: format!("db-{ordinal}.{domain}:7401"),
+                state: state.into(),
+                partitions,
+                ..status().members.remove(0)
+            };
+            let members = pods.iter().enumerate().map(pod).collect();
+            let text = text(&Status { members, ..status() }, usize::MAX, false);
+            Some(text.split_once("`kvctl node leave ")?.1.split_once(" --wait`")?.0.to_owned())
+        };
+        let (up, down, domain) = (("up", 8), ("down", 8), "db-peers.shop.svc.cluster.local");
+        assert_eq!(to_decommission(domain, &[up, down, up, down, down]).unwrap(), "db-3 db-4");
+        assert_eq!(to_decommission(domain, &[up, ("unreachable", 8)]).unwrap(), "db-1");
+        assert_eq!(to_decommission(domain, &[up, down, up]), None);
+        assert_eq!(to_decommission(domain, &[up, up, ("down", 0)]), None);
+        assert_eq!(to_decommission("a.example.com", &[up, up, down]), None);
     }
 
     #[test]
