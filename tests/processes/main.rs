@@ -7,6 +7,7 @@ mod cli;
 mod clients;
 mod cluster;
 mod console;
+mod deploy;
 mod faults;
 mod harness;
 mod observability;

@@ -1,0 +1,3 @@
+//! The files in `deploy/`, run as plain processes.
+
+mod kubernetes;

@@ -1,0 +1,162 @@
+//! The Helm chart's pods, as plain processes. No Kubernetes is involved.
+
+mod chart;
+mod pods;
+
+use serde_json::Value;
+
+use self::pods::{DOMAIN, Pods};
+use crate::harness::{Secrets, WAIT_TIMEOUT, wait_for};
+
+fn status(pods: &Pods, ordinal: usize) -> Value {
+    serde_json::from_str(&pods.kvctl(ordinal, "status -o json")).unwrap()
+}
+
+/// Waits until every pod sees all pods healthy and holding data. Returns the id of their cluster.
+fn settle(pods: &Pods) -> Value {
+    let cluster = status(pods, 0)["cluster"].take();
+    for ordinal in pods.ordinals() {
+        wait_for(&format!("pod {ordinal} sees a healthy cluster of all pods"), || {
+            let status = status(pods, ordinal);
+            assert_eq!(status["cluster"], cluster, "pod {ordinal} is in another cluster");
+            let members = status["members"].as_array().unwrap().iter();
+            let serving = members.filter(|it| it["state"] == "up" && it["partitions"] != 0);
+            let is_stable =
+                status["phase"] == "stable" && serving.count() == pods.ordinals().count();
+            (is_stable && pods.try_kvctl(ordinal, "health").status.success()).then_some(())
+        });
+    }
+    cluster
+}
+
+/// Waits until the pod's own store has the key `greeting`.
+fn wait_for_replica(pods: &Pods, ordinal: usize) {
+    wait_for(&format!("pod {ordinal} has the key"), || {
+        let why = pods.try_kvctl(ordinal, "why greeting -o json").stdout;
+        let why: Value = serde_json::from_slice(&why).ok()?;
+        let mut replicas = why["replicas"].as_array().unwrap().iter();
+        let own = replicas.find(|it| it["name"] == format!("kvorum-{ordinal}"))?;
+        (own["found"] == true).then_some(())
+    });
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn the_cluster_survives_new_addresses_and_a_lost_volume() {
+        let Some(mut pods) = Pods::new("console.hosts={db.example}") else { return };
+        pods.start(0);
+        wait_for("the first pod is live", || pods.passes(0, "livenessProbe").then_some(()));
+        assert!(!pods.passes(0, "readinessProbe"));
+        pods.scale(3);
+        let cluster = settle(&pods);
+        pods.kvctl(0, "put greeting hello -w all");
+        assert_eq!(pods.exchange(1, "redis", "PING\r\nQUIT\r\n").unwrap(), "+PONG\r\n+OK\r\n");
+        let console = |host: &str| pods.http_status(2, "http", host, "/api/whoami").unwrap();
+        for host in ["localhost:7402", &format!("kvorum-console.{DOMAIN}:7402"), "db.example"] {
+            assert_eq!(console(host), 200, "{host}");
+        }
+        assert_eq!(console("other.example"), 421);
+
+        pods.scale(0);
+        pods.scale(3);
+        assert_eq!(settle(&pods), cluster);
+        assert_eq!(pods.kvctl(2, "get greeting -r all").trim(), "hello");
+
+        pods.stop(0);
+        pods.delete_volume(0);
+        pods.scale(3);
+        wait_for_replica(&pods, 0);
+        assert_eq!(settle(&pods), cluster);
+        assert_eq!(status(&pods, 1)["members"].as_array().unwrap().len(), 3);
+    }
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn scaling_down_needs_a_decommission_and_status_says_so() {
+        let Some(mut pods) = Pods::new("replicas=4") else { return };
+        let words = |text: String| text.split_whitespace().collect::<Vec<_>>().join(" ");
+        pods.scale(4);
+        let cluster = settle(&pods);
+        pods.kvctl(0, "put greeting hello -w all");
+        let epoch = status(&pods, 0)["epoch"].take();
+
+        pods.scale(3);
+        wait_for("status advises a decommission", || {
+            let text = words(pods.kvctl(0, "status"));
+            text.contains("run `kvctl node leave kvorum-3 --wait` first").then_some(())
+        });
+        assert_eq!(status(&pods, 0)["epoch"], epoch, "stopping a pod changed the layout");
+
+        pods.scale(4);
+        settle(&pods);
+        pods.kvctl(0, "node leave kvorum-3 --wait");
+        pods.scale(3);
+        assert_eq!(settle(&pods), cluster);
+        assert!(!words(pods.kvctl(0, "status")).contains("node leave"));
+        assert_eq!(pods.kvctl(1, "get greeting -r all").trim(), "hello");
+    }
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn a_single_pod_grows_and_does_not_bootstrap_again_without_its_volume() {
+        let Some(mut pods) = Pods::new("replicas=1,bootstrap.nodes=1") else { return };
+        pods.scale(1);
+        pods.kvctl(0, "put greeting hello");
+        let cluster = status(&pods, 0)["cluster"].take();
+        pods.scale(3);
+        assert_eq!(settle(&pods), cluster);
+
+        // The others still have the only seed's old address in their DNS caches.
+        pods.stop(0);
+        pods.delete_volume(0);
+        let logged = pods.log(0).len();
+        pods.start(0);
+        wait_for("the seed waits for the others", || {
+            assert!(!pods.passes(0, "readinessProbe"), "it bootstrapped a second cluster");
+            pods.log(0)[logged..].contains("no cluster yet").then_some(())
+        });
+        pods.scale(3);
+        wait_for_replica(&pods, 0);
+        assert_eq!(settle(&pods), cluster);
+    }
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn two_pods_are_secured_by_their_secrets() {
+        let values = "replicas=2,bootstrap.nodes=2,bootstrap.replication=2,\
+                      secrets.clusterKey=kvorum-key,secrets.tls=kvorum-tls";
+        let Some(mut pods) = Pods::new(values) else { return };
+        let secrets = Secrets::new();
+        secrets.renew(&[&format!("*.kvorum-peers.{DOMAIN}")], 100 * WAIT_TIMEOUT);
+        for (secret, entries) in [
+            ("kvorum-key", &["cluster.key"][..]),
+            ("kvorum-tls", &["tls.crt", "tls.key", "ca.crt"]),
+        ] {
+            std::fs::create_dir(pods.secret(secret)).unwrap();
+            for entry in entries {
+                std::fs::copy(secrets.path(entry), pods.secret(secret).join(entry)).unwrap();
+            }
+        }
+        pods.scale(2);
+        settle(&pods);
+
+        let admin =
+            "--tls-ca /etc/kvorum/tls/ca.crt --cluster-key-file /etc/kvorum/key/cluster.key";
+        for command in ["user create root --admin", "security require --force"] {
+            wait_for(command, || {
+                pods.try_kvctl(0, &format!("{admin} {command}")).status.success().then_some(())
+            });
+        }
+        wait_for("anonymous clients are refused", || {
+            (!pods.try_kvctl(1, "status").status.success()).then_some(())
+        });
+        pods.kvctl(1, &format!("{admin} put greeting hello -w all"));
+        // The kubelet has neither a token nor TLS.
+        for probe in ["startupProbe", "livenessProbe", "readinessProbe"] {
+            assert!(pods.passes(1, probe), "{probe}");
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Renders the Helm chart, and checks the result without starting anything.
+
+use std::io::Write;
+use std::process::{Command, Output};
+
+use serde_json::{Value, json};
+
+use crate::harness::{assert_success, binary, finish, missing};
+
+/// Cargo runs the tests in their package's directory.
+const ROOT: &str = "..";
+const CHART: &str = "./deploy/helm/kvorum";
+
+/// Whether Helm and `kubernetes-validate`, which brings a YAML parser, are installed.
+pub(super) fn has_tools() -> bool {
+    let succeeds = |program: &str, arguments: &[&str]| {
+        Command::new(program).args(arguments).output().is_ok_and(|it| it.status.success())
+    };
+    let found = succeeds("helm", &["version"])
+        && succeeds("python3", &["-c", "import kubernetes_validate, yaml"]);
+    if !found {
+        missing("helm and the Python package kubernetes-validate");
+    }
+    found
+}
+
+/// The StatefulSet of the release `kvorum` with these `--set` values.
+pub(super) fn stateful_set(values: &str) -> Value {
+    of_kind(&render(&["--set", values]), "StatefulSet").remove(0)
+}
+
+fn helm(arguments: &[&str]) -> Output {
+    let mut command = Command::new("helm");
+    command.args(arguments).current_dir(ROOT);
+    finish(command)
+}
+
+fn render(flags: &[&str]) -> String {
+    let output = helm(&[&["template", "kvorum", CHART], flags].concat());
+    assert_success(&output, flags);
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Runs a program with a file that holds `yaml` as its last argument.
+fn with_file(program: &str, arguments: &[&str], yaml: &str) -> Output {
+    let mut file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+    file.write_all(yaml.as_bytes()).unwrap();
+    let mut command = Command::new(program);
+    command.args(arguments).arg(file.path());
+    finish(command)
+}
+
+fn objects(yaml: &str) -> Vec<Value> {
+    let script = "import json, sys, yaml; \
+                  json.dump(list(yaml.safe_load_all(open(sys.argv[1]))), sys.stdout)";
+    let output = with_file("python3", &["-c", script], yaml);
+    assert_success(&output, yaml);
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+fn of_kind(yaml: &str, kind: &str) -> Vec<Value> {
+    objects(yaml).into_iter().filter(|object| object["kind"] == kind).collect()
+}
+
+fn variable<'a>(container: &'a Value, name: &str) -> &'a Value {
+    &container["env"].as_array().unwrap().iter().find(|it| it["name"] == name).unwrap()["value"]
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn the_manifest_is_the_rendered_chart() {
+        if !has_tools() {
+            return;
+        }
+        let path = "deploy/kubernetes/kvorum.yaml";
+        let manifest = std::fs::read_to_string(format!("{ROOT}/{path}")).unwrap();
+        // Versions of Helm differ in blank lines, so compare the objects.
+        assert!(
+            objects(&manifest) == objects(&render(&[])),
+            "{path} is out of date: run `helm template kvorum {CHART} > {path}`"
+        );
+        let chart = std::fs::read_to_string(format!("{ROOT}/{CHART}/Chart.yaml")).unwrap();
+        let mut kvnode = binary("kvnode");
+        kvnode.arg("--version");
+        let version = String::from_utf8(finish(kvnode).stdout).unwrap();
+        assert_eq!(objects(&chart)[0]["appVersion"], version.split_whitespace().nth(1).unwrap());
+    }
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn the_chart_passes_helm_lint_and_the_kubernetes_schemas() {
+        if !has_tools() {
+            return;
+        }
+        let everything = "secrets.clusterKey=key,secrets.tls=tls,antiAffinity=required,\
+            redis.enabled=false,grpc.serviceType=LoadBalancer,grpc.serviceAnnotations.a=b,\
+            podAnnotations.a=b,nodeSelector.a=b,tolerations[0].operator=Exists,\
+            image.pullSecrets={pull},storage.className=fast,console.hosts={db.example},\
+            resources.cpu=500m,listenAddress=[::],settings.redis-ordered=true";
+        let mut rendered = String::new();
+        for values in ["replicas=3", everything] {
+            let lint = helm(&["lint", "--strict", CHART, "--set", values]);
+            assert_success(&lint, String::from_utf8_lossy(&lint.stdout));
+            rendered += &render(&["--set", values]);
+        }
+        let validate = |yaml: &str| with_file("kubernetes-validate", &["--strict"], yaml);
+        let output = validate(&rendered);
+        assert_success(&output, String::from_utf8_lossy(&output.stdout));
+        assert!(!validate(&rendered.replace("readinessProbe", "readynessProbe")).status.success());
+    }
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn the_objects_let_a_cluster_form_and_keep_it_available() {
+        if !has_tools() {
+            return;
+        }
+        let yaml = render(&["--set", "resources.memory=3Gi"]);
+        let set = &of_kind(&yaml, "StatefulSet")[0]["spec"];
+        let (labels, pod) = (&set["template"]["metadata"]["labels"], &set["template"]["spec"]);
+        let container = &pod["containers"][0];
+        assert_eq!(set["podManagementPolicy"], "Parallel");
+        assert_eq!(pod["enableServiceLinks"], false);
+        assert_eq!(pod["securityContext"]["runAsNonRoot"], true);
+        assert_eq!(container["lifecycle"], Value::Null, "stopping a pod must not decommission it");
+        for probe in ["startupProbe", "livenessProbe"] {
+            assert_eq!(container[probe]["httpGet"]["path"], "/livez");
+        }
+        assert_eq!(container["resources"]["limits"], json!({"memory": "3Gi"}));
+        assert_eq!(variable(container, "KVORUM_MEMORY"), "2048MiB");
+
+        let budget = &of_kind(&yaml, "PodDisruptionBudget")[0]["spec"];
+        assert_eq!(*budget, json!({"maxUnavailable": 1, "selector": {"matchLabels": labels}}));
+        let services = of_kind(&yaml, "Service");
+        assert_eq!(services.len(), 4);
+        for service in &services {
+            let (spec, port) = (&service["spec"], &service["spec"]["ports"][0]);
+            assert_eq!(spec["selector"], *labels);
+            let target = json!({"name": port["targetPort"], "containerPort": port["port"]});
+            assert!(container["ports"].as_array().unwrap().contains(&target), "{service}");
+            let is_headless = service["metadata"]["name"] == set["serviceName"];
+            assert_eq!(spec["clusterIP"] == "None", is_headless, "{service}");
+            assert_eq!(spec["publishNotReadyAddresses"] == true, is_headless, "{service}");
+        }
+
+        for replicas in [1, 2, 4, 12] {
+            let values = format!("resources.memory=3Gi,replicas={replicas}");
+            let mut scaled = of_kind(&render(&["--is-upgrade", "--set", &values]), "StatefulSet");
+            let scaled = &mut scaled[0]["spec"];
+            assert_eq!(std::mem::replace(&mut scaled["replicas"], json!(3)), replicas);
+            assert_eq!(scaled, set, "scaling would restart the pods");
+        }
+    }
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn mistakes_in_the_values_are_refused() {
+        if !has_tools() {
+            return;
+        }
+        for (release, values, named) in [
+            ("kvorum", "replicaCount=5", "replicaCount"),
+            ("kvorum", "replicas=three", "replicas"),
+            ("kvorum", "replicas=2", "set bootstrap.nodes=2"),
+            ("kvorum", "bootstrap.partitions=100", "partitions"),
+            ("kvorum", "image.repository=kvorum:1", "repository"),
+            ("kvorum", "storage.size=10GB", "size"),
+            ("kvorum", "resources.memory=512m", "memory"),
+            ("kvorum", "resources.memory=64Mi", "at least 128Mi"),
+            ("kvorum", "settings.seeds=a:1", "seeds"),
+            ("kvorum", "settings.durability=sometimes", "durability"),
+            ("kvorum", "console.hosts={https://db.example}", "hosts"),
+            ("db.1", "replicas=3", "choose a release name"),
+        ] {
+            let output = helm(&["template", release, CHART, "--set", values]);
+            let message = String::from_utf8_lossy(&output.stderr);
+            assert!(!output.status.success() && message.contains(named), "{values}: {message}");
+        }
+
+        let schema = std::fs::read(format!("{ROOT}/{CHART}/values.schema.json")).unwrap();
+        let schema: Value = serde_json::from_slice(&schema).unwrap();
+        let mut kvnode = binary("kvnode");
+        kvnode.args(["run", "--help"]);
+        let help = String::from_utf8(finish(kvnode).stdout).unwrap();
+        for key in schema["properties"]["settings"]["properties"].as_object().unwrap().keys() {
+            let flag = format!("--{key}");
+            assert!(help.split([' ', '\n', '[']).any(|it| it == flag), "kvnode has no {flag}");
+        }
+    }
+}
