@@ -157,6 +157,12 @@ pub trait Engine: Send + Sync {
     /// The approximate size of the store in bytes.
     fn size_bytes(&self) -> u64;
 
+    /// The approximate sizes of distinct keyspaces in bytes, in the same order, without a scan;
+    /// `None` if the engine cannot tell. May block.
+    fn keyspace_bytes(&self, _keyspaces: &[KeyspaceId]) -> Option<Vec<u64>> {
+        None
+    }
+
     /// The engine's metrics. Cheap and non-blocking.
     fn figures(&self) -> Vec<Figure> {
         Vec::new()

@@ -312,6 +312,16 @@ impl Engine for LsmEngine {
         metrics.table_bytes() + metrics.memtable_bytes
     }
 
+    fn keyspace_bytes(&self, keyspaces: &[KeyspaceId]) -> Option<Vec<u64>> {
+        let mut sorted = keyspaces.to_vec();
+        sorted.sort_unstable();
+        let range = |id: &KeyspaceId| (id.0.to_be_bytes(), id.0.saturating_add(1).to_be_bytes());
+        // An estimate is not worth failing the store for. Reads and compactions report corruption.
+        let sizes =
+            self.db.approximate_sizes(&sorted.iter().map(range).collect::<Vec<_>>()).ok()?;
+        keyspaces.iter().map(|id| Some(sizes[sorted.binary_search(id).ok()?])).collect()
+    }
+
     fn figures(&self) -> Vec<Figure> {
         figures::figures(&self.db.metrics(), self.hot.figures())
     }

@@ -34,6 +34,7 @@ mod pressure;
 mod read;
 mod reclaim;
 mod repair;
+mod sizes;
 mod tables;
 mod ticket;
 mod verify;
@@ -460,6 +461,17 @@ impl Db {
     #[must_use]
     pub fn metrics(&self) -> Metrics {
         self.engine().metrics()
+    }
+
+    /// Estimates the bytes that each range `start..end` takes in tables and memtables, including
+    /// old versions and deleted entries that are not compacted yet. The ranges must be disjoint and
+    /// ascending. Reads no data blocks, and is accurate to a block per table.
+    ///
+    /// # Errors
+    /// Fails if the index of a table is unreadable or corrupt.
+    pub fn approximate_sizes<K: AsRef<[u8]>>(&self, ranges: &[(K, K)]) -> Result<Vec<u64>> {
+        let ranges = ranges.iter().map(|(start, end)| (start.as_ref(), end.as_ref()));
+        self.engine().approximate_sizes(&ranges.collect::<Vec<_>>())
     }
 
     /// Returns [`Metrics::cache_bytes`] without the cost of collecting the other metrics.

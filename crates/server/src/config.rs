@@ -94,6 +94,9 @@ pub struct Config {
 /// The default minimum age of a tombstone before it is purged.
 pub const DEFAULT_GC_GRACE: Duration = Duration::from_secs(10 * 60);
 
+/// The default threshold of the slow-request log.
+pub(crate) const DEFAULT_SLOW_REQUEST: Duration = Duration::from_millis(500);
+
 /// The original name of [`Plan`].
 pub type FoundingConfig = Plan;
 

@@ -1,6 +1,7 @@
 //! The machine and the process: clock, file descriptors, memory, randomness, signals and systemd.
 
 pub(crate) mod clock;
+pub(crate) mod cpu;
 pub mod descriptors;
 pub mod memory_limit;
 pub(crate) mod random;

@@ -4,6 +4,7 @@ pub(crate) mod accept;
 pub(crate) mod arrival;
 pub(crate) mod certificate;
 pub(crate) mod handshake;
+pub(crate) mod meter;
 pub(crate) mod outbox;
 pub(crate) mod remote;
 pub(crate) mod socket;

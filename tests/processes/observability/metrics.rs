@@ -13,6 +13,9 @@ struct Family {
     samples: Vec<(String, f64)>,
 }
 
+/// The metrics of the process have the names that are usual in Prometheus.
+const PREFIXES: [&str; 2] = ["kvorum_", "process_"];
+
 /// The suffixes of a histogram's series.
 const HISTOGRAM: [&str; 3] = ["_bucket", "_sum", "_count"];
 
@@ -84,7 +87,9 @@ fn store_metrics_are_valid_openmetrics_and_track_activity() {
     let before = scrape(&cluster);
     for (name, family) in &before {
         assert!(
-            name.starts_with("kvorum_") && family.help.len() > 10 && !family.samples.is_empty(),
+            PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+                && family.help.len() > 10
+                && !family.samples.is_empty(),
             "{name}"
         );
     }
@@ -186,14 +191,17 @@ fn the_monitoring_page_lists_exactly_the_exported_metrics() {
     let words = section.split('`').skip(1).step_by(2).filter_map(|piece| piece.split('{').next());
     // The page lists the storage engine's metrics without their common prefix.
     let is_name = |word: &&str| word.contains('_') && !word.contains("...") && !word.ends_with('_');
+    let is_full = |name: &str| PREFIXES.iter().any(|prefix| name.starts_with(prefix));
     let full = |word: &str| {
-        if word.starts_with("kvorum_") { word.to_owned() } else { format!("kvorum_lsm_{word}") }
+        if is_full(word) { word.to_owned() } else { format!("kvorum_lsm_{word}") }
     };
     let named: BTreeSet<String> = words.filter(is_name).map(full).collect();
 
     let cluster = Cluster::start(1, &crate::harness::REDIS);
-    let text = cluster.node("n1").http("/metrics");
-    let lines = text.lines().filter(|line| line.starts_with("kvorum_"));
+    let text = wait_for("the keyspaces are measured", || {
+        Some(cluster.node("n1").http("/metrics")).filter(|it| it.contains("kvorum_keyspace_bytes"))
+    });
+    let lines = text.lines().filter(|line| is_full(line));
     let exported: BTreeSet<String> =
         lines.filter_map(|line| line.split(['{', ' ']).next()).map(family_of).collect();
     // A single node has no peers to compare its clock and data with, or to wait for. It has a

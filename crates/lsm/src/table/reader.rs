@@ -160,11 +160,15 @@ impl Table {
         self.0.pinned
     }
 
+    /// Returns the size of the data blocks, which come first in the file.
+    pub(crate) fn data_bytes(&self) -> u64 {
+        self.0.layout.data_end
+    }
+
     /// Returns the approximate file offset of a user key, to within one block.
     ///
     /// # Errors
     /// Fails on I/O errors and corruption, if the partition has to be read.
-    #[cfg_attr(not(test), expect(dead_code, reason = "for estimates of the size of a range"))]
     pub(crate) fn approximate_offset(&self, user_key: &[u8]) -> Result<u64> {
         let opened = &*self.0;
         let number = opened.layout.directory.separators.find(user_key, u64::MAX);

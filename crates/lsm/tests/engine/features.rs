@@ -451,3 +451,21 @@ fn a_range_that_is_held_keeps_its_tables() {
     let rest: Model = collect(range).unwrap();
     assert_eq!(rest.len(), 499);
 }
+
+#[test]
+fn range_sizes_are_estimated_in_memtables_and_in_tables() {
+    let (_, db) = db();
+    let sizes = || db.approximate_sizes(&[("a", "b"), ("b", "c"), ("c", "d")]).unwrap();
+    db.put("a1", "12345678").unwrap();
+    db.put("other", "12345678").unwrap();
+    assert_eq!(sizes(), [10, 0, 0]);
+
+    put_many(&db, "a", 500, "value");
+    put_many(&db, "c", 1500, "value");
+    db.flush().unwrap();
+    db.compact_range::<str>(..).unwrap();
+    let (sizes, all) = (sizes(), db.metrics().table_bytes() as f64);
+    for (size, share) in sizes.iter().zip([0.25, 0.0, 0.75]) {
+        assert!((*size as f64 / all - share).abs() < 0.05, "{sizes:?} of {all}");
+    }
+}

@@ -10,15 +10,19 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kvorum_node::strong::{Update, is_update};
-use kvorum_node::{Attempt, Failure, FailureKind, Keyspace, Now, Operation, Request, View};
+use kvorum_node::{
+    Attempt, Failure, FailureKind, Keyspace, KeyspaceId, Now, Operation, Request, View,
+};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
 use super::{Action, Principal, Refusal, Right};
+use crate::net::meter::Meter;
 use crate::runtime::shard_loop::{self, Destination, SessionId, ShardLoop};
 pub(crate) use crate::runtime::shard_loop::{
     CallReply, Reply, ReplySink, RequestKind, Ticket, Unread,
 };
+use crate::runtime::usage::{self, Client, Outcome, Port, Started};
 
 /// The timeout of a request that specifies none.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -100,6 +104,24 @@ impl ClientRequest {
     }
 }
 
+/// How a request appears in the request metrics.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Counted {
+    /// Under its kind and this keyspace; `None` if it names none that exists.
+    In(Option<KeyspaceId>),
+    /// It is an operator's inspection, or a part of a command that its front end counts.
+    No,
+}
+
+impl Counted {
+    pub(crate) fn in_keyspace(name: &str) -> Self {
+        shard_loop::with(|shard| {
+            shard.adopt_posted_view();
+            Self::In(shard.keyspace_id(name))
+        })
+    }
+}
+
 /// A stream of requests from one client. Dropping it discards the replies that are outstanding.
 pub(crate) struct Session {
     id: SessionId,
@@ -110,9 +132,9 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub(crate) fn open(principal: Principal, sink: impl ReplySink + 'static) -> Self {
-        let sink = Destination::Stream(Box::new(sink));
-        let id = shard_loop::with(|shard| shard.sessions.open(sink));
+    pub(crate) fn open(principal: Principal, port: Port, sink: impl ReplySink + 'static) -> Self {
+        let sink = Destination::Stream(Box::new(sink), port);
+        let id = shard_loop::with(|shard| shard.sessions.open(sink, client(&principal)));
         let refusal = Arc::new(OnceLock::new());
         let (refused, slot) = (principal.clone().until_refused(SESSION), Arc::clone(&refusal));
         let watcher = tokio::spawn(async move {
@@ -133,6 +155,26 @@ impl Session {
         shard_loop::with(|shard| Turn::run(shard, self.id, &mut self.principal, requests))
     }
 
+    /// Fails reserved requests that will not be submitted, because the client has gone.
+    pub(crate) fn abandon(&self, tickets: impl Iterator<Item = Ticket>) {
+        shard_loop::with(|shard| {
+            for ticket in tickets {
+                shard.fail(ticket, Failure::new(FailureKind::Rejected, "the session has ended"));
+            }
+        });
+    }
+
+    /// Notes commands that have run since `since`, as requests that were [`Counted::No`]. They are
+    /// counted by the next turn, by [`flush_counts`], or when the session ends.
+    pub(crate) fn count(
+        &self,
+        keyspace: &str,
+        since: Duration,
+        commands: impl Iterator<Item = (usage::Operation, Outcome)>,
+    ) {
+        shard_loop::with(|shard| shard.count(self.id, (keyspace, since), commands));
+    }
+
     /// Releases replies of this total [`Reply::weight`], which have been sent to the client.
     pub(crate) fn mark_sent(&self, weight: usize) {
         shard_loop::with(|shard| shard.sessions.mark_sent(self.id, weight));
@@ -147,7 +189,10 @@ impl Session {
 impl Drop for Session {
     fn drop(&mut self) {
         self.watcher.abort();
-        shard_loop::with(|shard| shard.sessions.close(self.id));
+        shard_loop::with(|shard| {
+            shard.sessions.close(self.id);
+            shard.flush_counts();
+        });
     }
 }
 
@@ -191,8 +236,24 @@ impl<'a> Turn<'a> {
     /// Admits a request whose reply will carry `id`, and that writes an entry of `bytes`. If the
     /// session is overloaded or the node is stopping, sends a rejection to the sink and returns
     /// `None`.
-    pub(crate) fn reserve(&mut self, id: u64, kind: RequestKind, bytes: usize) -> Option<Ticket> {
-        self.shard.reserve(self.session, id, kind, bytes, self.now.elapsed)
+    pub(crate) fn reserve(
+        &mut self,
+        id: u64,
+        kind: RequestKind,
+        bytes: usize,
+        counted: Counted,
+    ) -> Option<Ticket> {
+        let at = self.now.elapsed;
+        let counted = match counted {
+            Counted::In(keyspace) => Some(Started { operation: kind.into(), keyspace, at }),
+            Counted::No => None,
+        };
+        self.shard.reserve(self.session, id, kind, bytes, counted, at)
+    }
+
+    /// Like [`Counted::in_keyspace`], within a turn.
+    pub(crate) fn counted_in(&self, keyspace: &str) -> Counted {
+        Counted::In(self.shard.keyspace_id(keyspace))
     }
 
     /// The bytes to reserve for the reply to a compare-and-set, which can carry the current value
@@ -226,14 +287,15 @@ impl<'a> Turn<'a> {
 pub(crate) fn call(
     principal: &mut Principal,
     kind: RequestKind,
+    counted: Counted,
     decode: impl FnOnce(&Turn<'_>) -> Result<(ClientRequest, Duration), Failure>,
 ) -> oneshot::Receiver<CallReply> {
     let (sender, receiver) = oneshot::channel();
     shard_loop::with(|shard| {
         let address = principal.caller().origin.address;
-        let session = shard.sessions.open(Destination::Call(sender, address));
+        let session = shard.sessions.open(Destination::Call(sender, address), client(principal));
         Turn::run(shard, session, principal, |turn| {
-            let Some(ticket) = turn.reserve(0, kind, 0) else { return };
+            let Some(ticket) = turn.reserve(0, kind, 0, counted) else { return };
             match decode(turn) {
                 Ok((request, deadline)) => turn.submit(ticket, request, deadline),
                 Err(failure) => turn.fail(ticket, failure),
@@ -241,6 +303,29 @@ pub(crate) fn call(
         });
     });
     receiver
+}
+
+/// Counts requests that are turned away before they are reserved, each with the keyspace that it
+/// names, if that is known.
+pub(crate) fn count_unstarted<'a>(
+    requests: impl IntoIterator<Item = (usage::Operation, Option<&'a str>)>,
+    outcome: Outcome,
+) {
+    shard_loop::with(|shard| shard.count_unstarted(requests, outcome));
+}
+
+/// Publishes what [`Session::count`] has noted.
+pub(crate) fn flush_counts() {
+    shard_loop::with(ShardLoop::flush_counts);
+}
+
+/// The meter for this thread's connections to a port.
+pub(crate) fn meter(port: Port) -> Arc<Meter> {
+    shard_loop::with(|shard| shard.meter(port))
+}
+
+fn client(principal: &Principal) -> Client {
+    Client { address: principal.caller().origin.address, user: principal.user_name().cloned() }
 }
 
 /// The current time, on the clock used for deadlines.

@@ -46,7 +46,7 @@ const BOOLEAN: &str = "true or false";
 const PEM_FILE: &str = "the path of a PEM file";
 const WORD: &str = "a word of at most 255 bytes, without spaces, commas or equals signs";
 
-pub(super) static SETTINGS: [Setting; 41] = [
+pub(super) static SETTINGS: [Setting; 42] = [
     Setting {
         key: "name",
         kind: Kind::Text,
@@ -381,6 +381,14 @@ pub(super) static SETTINGS: [Setting; 41] = [
         fallback: Fallback::Machine("half the cores, at least 1", || {
             Some(default_shards().to_string())
         }),
+    },
+    Setting {
+        key: "slow-request",
+        kind: Kind::Text,
+        placeholder: "DURATION",
+        meaning: "Log the client requests that take at least this long, without keys or values",
+        allowed: "a duration such as 100ms, or off",
+        fallback: Fallback::Value("500ms"),
     },
     Setting {
         key: "log",

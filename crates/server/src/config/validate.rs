@@ -51,6 +51,8 @@ pub struct Validated {
     pub redis: RedisSettings,
     /// The settings of the web console.
     pub console: ConsoleSettings,
+    /// Client requests that take at least this long are logged; `None` logs none.
+    pub slow_request: Option<Duration>,
     /// The log filter, in the syntax of `tracing_subscriber::EnvFilter`.
     pub log_filter: String,
     /// Whether to log JSON instead of text.
@@ -78,6 +80,10 @@ impl Settings {
             config,
             tuning: tuning(self)?,
             security: security::parse(self)?,
+            slow_request: parse(self, "slow-request", |text| match text {
+                "off" => Some(None),
+                _ => humantime::parse_duration(text).ok().map(Some),
+            })?,
             gc_grace: parse(self, "gc-grace", |text| {
                 humantime::parse_duration(text).ok().filter(|grace| GC_GRACE_RANGE.contains(grace))
             })?,

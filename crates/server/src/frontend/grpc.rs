@@ -39,6 +39,7 @@ use crate::api::admin::NodeHandle;
 use crate::api::data;
 use crate::net::accept::{Accepted, for_grpc};
 use crate::net::arrival::{Arrivals, StallWatch};
+use crate::runtime::usage::Port;
 use admin::AdminService;
 pub(super) use admin::why::why;
 use cluster_guard::ClusterGuard;
@@ -85,7 +86,8 @@ pub(crate) async fn serve(
     // Each raw TCP session holds a receiver until its last response has been sent.
     let (plain_sessions, is_open) = watch::channel(());
     let plain_guards = (guard.clone(), enforcer.clone());
-    let clients = for_grpc(connections, stalls, move |socket, remote, backlog| {
+    let meter = data::meter(Port::Client);
+    let clients = for_grpc(connections, stalls, meter, move |socket, remote, backlog| {
         let (guard, enforcer) = plain_guards.clone();
         let is_open = is_open.clone();
         async move {

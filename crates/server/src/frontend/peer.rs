@@ -40,6 +40,7 @@ use crate::peer::traffic::{Traffic, claimed_sender};
 use crate::runtime::control_loop::Snapshot;
 use crate::runtime::monitor::Monitor;
 use crate::runtime::shard_loop;
+use crate::runtime::usage::Port;
 use guard::Guard;
 
 /// Serves the peer connections of one shard thread, until it is aborted.
@@ -50,7 +51,8 @@ pub(crate) async fn serve(
     wrong_port: WrongPort,
 ) {
     let lanes = Arc::clone(&peer_service);
-    let peers = for_grpc(connections, stalls, move |socket, remote, backlog| {
+    let meter = shard_loop::with(|shard| shard.meter(Port::Peer));
+    let peers = for_grpc(connections, stalls, meter, move |socket, remote, backlog| {
         let lanes = Arc::clone(&lanes);
         let open = move |metadata: &_, frames: plain::Incoming<_, _>| {
             lanes.open_lane(remote, metadata, Arrivals::plain(frames.limited(), backlog))

@@ -9,6 +9,7 @@
 //! | `server` | runs the commands about the node and its clients |
 
 mod connection;
+mod counting;
 mod dispatch;
 pub(crate) mod listener;
 pub(crate) mod server;

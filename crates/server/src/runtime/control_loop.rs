@@ -102,6 +102,7 @@ impl ControlLoop {
                 _ = store_size.tick() => {
                     self.measure_store();
                     self.publish_gc_status(&control);
+                    self.publish_problems(&control);
                     let load = self.load.measure(&self.mailboxes);
                     control.handle(self.clock.now(), ControlInput::Load(load), &mut effects);
                 }
@@ -343,6 +344,15 @@ impl ControlLoop {
         let status = control.gc_status();
         self.snapshot.send_if_modified(|snapshot| {
             snapshot.gc = status;
+            false
+        });
+    }
+
+    /// Refreshes the snapshot's problems, without waking its watchers.
+    fn publish_problems(&self, control: &Control) {
+        let problems = control.health().problems.iter().map(|problem| problem.kind).collect();
+        self.snapshot.send_if_modified(|snapshot| {
+            snapshot.problems = problems;
             false
         });
     }

@@ -27,8 +27,10 @@ use crate::peer::credentials::PeerCredentials;
 use crate::runtime::control_inbox::ReportSlots;
 use crate::runtime::disk_pool::{DiskPool, Job, Work};
 use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::runtime::usage::Usage;
 use crate::storage::disk_space::DiskSpace;
 
+mod counting;
 mod hot_keys;
 mod next_batch;
 mod peers;
@@ -61,6 +63,7 @@ pub(crate) struct Shared {
     pub(crate) reports: Arc<ReportSlots>,
     pub(crate) credentials: PeerCredentials,
     pub(crate) protocols: RangeInclusive<u32>,
+    pub(crate) usage: Arc<Usage>,
 }
 
 pub(crate) struct ShardLoop {
@@ -101,6 +104,7 @@ pub(crate) fn install(index: ShardIndex, mut shard: Shard, shared: Shared) {
     let clock = shared.clock;
     let me = PeerShard { node: shared.me, shard: index };
     let peers = Peers::new(me, clock, shared.credentials.clone(), shared.protocols.clone());
+    let sessions = Sessions::new(index, shared.usage.recorder(index.0.into()));
     let this = ShardLoop {
         index,
         shard,
@@ -109,7 +113,7 @@ pub(crate) fn install(index: ShardIndex, mut shard: Shard, shared: Shared) {
         effects: Vec::new(),
         next_batch: NextBatch::new(index, Arc::clone(&changed)),
         mail: BTreeMap::new(),
-        sessions: Sessions::new(index),
+        sessions,
         peers,
         draining: false,
         key_sampler: hot_keys::KeySampler::new(me.node.0 ^ u64::from(index.0)),
@@ -332,6 +336,7 @@ impl ShardLoop {
         if let Some(report) = self.shard.take_gc_report() {
             self.shared.reports.set_gc(self.index.0.into(), report);
         }
+        self.flush_counts();
         self.arm();
     }
 

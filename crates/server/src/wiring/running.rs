@@ -33,6 +33,7 @@ use crate::runtime::control_inbox::ControlInbox;
 use crate::runtime::control_loop::{ControlLoop, Snapshot};
 use crate::runtime::disk_watch::DiskWatch;
 use crate::runtime::duplicate;
+use crate::runtime::keyspace_sizes;
 use crate::runtime::load::{LoadMeter, Shards};
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::monitor::{self, Monitor};
@@ -41,6 +42,7 @@ use crate::runtime::seed_names;
 use crate::runtime::shard_loop::Shared;
 use crate::runtime::tickets::Tickets;
 use crate::runtime::transfer_rate::TransferLimit;
+use crate::runtime::usage::Usage;
 use crate::storage::compaction::Compactor;
 use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::{DataDir, Run};
@@ -106,7 +108,7 @@ impl Running {
         ),
         (security, certificate): (&SecuritySettings, Option<ServerCertificate>),
         peer_security: PeerSecurity,
-        gc_grace: Duration,
+        (gc_grace, slow_request): (Duration, Option<Duration>),
         ports: Ports,
         (data_dir, corrupt_tables): (Arc<DataDir>, Arc<CorruptTables>),
         redacted_settings: &str,
@@ -193,7 +195,9 @@ impl Running {
             save_failure_logged: None,
         };
 
+        let usage = Usage::new(config.shards, snapshots.clone(), slow_request);
         let shared = Shared {
+            usage: Arc::clone(&usage),
             me,
             clock,
             engine: Arc::clone(&store.engine),
@@ -256,6 +260,9 @@ impl Running {
 
         let mut tasks = vec![tokio::spawn(control_loop.run(control, first_effects))];
         tasks.push(tokio::spawn(announcer));
+        let engine = Arc::downgrade(&store.engine);
+        let sizes = keyspace_sizes::measure(engine, snapshots.clone(), Arc::clone(&usage));
+        tasks.push(tokio::spawn(sizes));
         tasks.push(tokio::spawn(duplicate::record(snapshots.clone(), saves.clone(), duplicate_of)));
         tasks.push(tokio::spawn(audit::warn_if_exposed(Arc::clone(&gate), snapshots.clone())));
         tasks.extend(audit_log.clone().map(audit::reopen_on_hangup).map(tokio::spawn));
@@ -301,6 +308,7 @@ impl Running {
             redis: redis_usage.zip(redis_rejections),
             certificate: certificate.clone(),
             shards: shard_stats,
+            usage: Arc::clone(&usage),
             gate,
         };
         let metrics = Metrics::new(sources.clone());

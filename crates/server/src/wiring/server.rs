@@ -14,8 +14,10 @@ use kvorum_gossip::MAX_ADDRESS_BYTES;
 use kvorum_node::{NodeId, StoreError};
 
 use crate::config::{
-    Config, ConsoleSettings, DEFAULT_GC_GRACE, RedisSettings, SecuritySettings, Tuning, Validated,
+    Config, ConsoleSettings, DEFAULT_GC_GRACE, DEFAULT_SLOW_REQUEST, RedisSettings,
+    SecuritySettings, Tuning, Validated,
 };
+use crate::host::cpu;
 use crate::host::reload::Reloads;
 use crate::host::systemd::{Phase, Systemd};
 use crate::peer::cluster_key::ClusterKeyError;
@@ -173,7 +175,8 @@ pub fn run_checked(
     let ports =
         (&SecuritySettings::default(), RedisSettings::default(), &ConsoleSettings::default());
     let config = (config, "# This node is embedded in a program, which has configured it.\n");
-    run_node(config, tuning, DEFAULT_GC_GRACE, ports, explicit, |it| ready(&it.ready), stop)
+    let durations = (DEFAULT_GC_GRACE, Some(DEFAULT_SLOW_REQUEST));
+    run_node(config, tuning, durations, ports, explicit, |it| ready(&it.ready), stop)
 }
 
 /// Like [`run_checked`], with all settings, including those that [`Config`] and [`Tuning`] do not
@@ -200,20 +203,32 @@ pub fn serve(
     ready: impl FnOnce(&Serving),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
-    let Validated { config, tuning, gc_grace, security, redis, console, redacted, .. } = settings;
+    let Validated {
+        config,
+        tuning,
+        gc_grace,
+        slow_request,
+        security,
+        redis,
+        console,
+        redacted,
+        ..
+    } = settings;
     let ports = (&security, redis, &console);
-    run_node((config, &redacted), &tuning, gc_grace, ports, explicit, ready, stop)
+    run_node((config, &redacted), &tuning, (gc_grace, slow_request), ports, explicit, ready, stop)
 }
 
 fn run_node(
     (config, redacted_settings): (Config, &str),
     tuning: &Tuning,
-    gc_grace: Duration,
+    (gc_grace, slow_request): (Duration, Option<Duration>),
     (security, mut redis, console): (&SecuritySettings, RedisSettings, &ConsoleSettings),
     explicit: &[BootstrapSetting],
     ready: impl FnOnce(&Serving),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
+    // The first call fixes the time.
+    cpu::start_time();
     let runtime = runtime("kvorum-control")?;
     let systemd = Systemd::connect()
         .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
@@ -243,7 +258,7 @@ fn run_node(
                     (&config, tuning, console, redis),
                     (security, certificate.clone()),
                     peer_security.clone(),
-                    gc_grace,
+                    (gc_grace, slow_request),
                     ports,
                     (data_dir, corrupt_tables),
                     redacted_settings,

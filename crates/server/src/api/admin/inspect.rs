@@ -29,7 +29,8 @@ impl Admin {
         let found = data::keyspace(&view, &keyspace)?;
         let mode = view.catalog.mode(found.id).unwrap_or(found.mode.into());
         let request = ClientRequest::new(keyspace, timeout, Operation::Why { key });
-        let reply = data::call(&mut self.principal.clone(), RequestKind::Get, |turn| {
+        let mut principal = self.principal.clone();
+        let reply = data::call(&mut principal, RequestKind::Get, data::Counted::No, |turn| {
             Ok((request, turn.now().saturating_add(timeout)))
         });
         let reply = reply.await.map_err(|_| AdminError::stopping())?.reply;

@@ -130,9 +130,10 @@ impl Reader {
         timeout: Duration,
     ) -> Result<Response, AdminError> {
         let request = ClientRequest::new(self.keyspace.clone(), timeout, operation);
-        let reply = data::call(&mut self.admin.principal.clone(), kind, |turn| {
-            Ok((request, turn.now().saturating_add(timeout)))
-        });
+        let reply =
+            data::call(&mut self.admin.principal.clone(), kind, data::Counted::No, |turn| {
+                Ok((request, turn.now().saturating_add(timeout)))
+            });
         let reply = reply.await.map_err(|_| AdminError::stopping())?.reply;
         match (reply.response, reply.refusal) {
             (Response::Failed(Failure { message, .. }), Some(kind)) => {

@@ -55,6 +55,7 @@ fn invalid_values_are_rejected_with_the_allowed_values() {
         ("hint-bytes", &["", "much"]),
         ("gc-grace", &["", "10", "0s", "9s", "366d"]),
         ("hint-age", &["", "3", "long"]),
+        ("slow-request", &["", "100", "never"]),
         ("shards", &["0", "257"]),
         ("log", &["inof", "info,loud", "kvorum_server=loud", ""]),
         ("log-format", &["xml"]),
@@ -152,4 +153,7 @@ fn a_log_filter_is_a_level_or_a_directive() {
         assert!(with("log", text).validate().is_ok(), "{text}");
     }
     assert!(with("log-format", "json").validate().unwrap().log_json);
+    assert_eq!(with("slow-request", "off").validate().unwrap().slow_request, None);
+    let default = Settings::default().validate().unwrap().slow_request;
+    assert_eq!(default, Some(crate::config::DEFAULT_SLOW_REQUEST));
 }

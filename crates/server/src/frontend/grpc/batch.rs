@@ -15,9 +15,11 @@ use v1::response::Result as Answer;
 
 use super::call::Call;
 use super::call_time::CallTime;
+use super::convert;
 use super::session::PART;
 use crate::api::Principal;
 use crate::api::data::{self, Unread};
+use crate::runtime::usage::Outcome;
 
 /// The maximum number of operations in one call.
 const MAX_BATCH: usize = 1000;
@@ -41,6 +43,22 @@ impl Turnstile {
     }
 }
 
+/// The operations of a batch that have not started. Those that never do are counted when the batch
+/// ends, which it also does if its client goes away.
+struct Waiting {
+    operations: VecDeque<Operation>,
+    outcome: Outcome,
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        let label = |it| (convert::kind_of(it).into(), Some(convert::keyspace_of(it)));
+        if !self.operations.is_empty() {
+            data::count_unstarted(self.operations.iter().map(label), self.outcome);
+        }
+    }
+}
+
 /// Executes a batch and returns one result per operation, in order. Also returns the guard that
 /// accounts for the results until the client has read them.
 pub(crate) async fn batch(
@@ -50,26 +68,28 @@ pub(crate) async fn batch(
     turnstile: &Turnstile,
 ) -> Result<(Vec<v1::Response>, Unread), Status> {
     let count = operations.len();
+    let mut waiting = Waiting { operations: operations.into(), outcome: Outcome::Rejected };
     if count > MAX_BATCH {
+        waiting.outcome = Outcome::Invalid;
         return Err(Status::invalid_argument(format!(
             "a batch has at most {MAX_BATCH} operations, not {count}"
         )));
     }
     let (mut collected, mut unread) = (Results::default(), Unread::default());
     let mut in_flight = VecDeque::new();
-    let mut waiting = operations.into_iter().peekable();
     // Number of operations that may still start in this turn.
     let mut part = if count <= SMALL_BATCH { SMALL_BATCH } else { 0 };
     loop {
         while let Some(bytes) =
-            waiting.peek().map(|next| collected.expected_bytes(next, &principal))
-            && let Some(operation) = waiting.next_if(|_| collected.try_reserve(bytes))
+            waiting.operations.front().map(|next| collected.expected_bytes(next, &principal))
+            && collected.try_reserve(bytes)
         {
             if part == 0 {
                 turnstile.pass().await;
                 part = PART;
             }
             part -= 1;
+            let Some(operation) = waiting.operations.pop_front() else { break };
             in_flight.push_back((bytes, Call::start(operation, time, &mut principal)));
         }
         let Some((bytes, call)) = in_flight.pop_front() else { break };
@@ -77,7 +97,8 @@ pub(crate) async fn batch(
         unread.add(weight);
         collected.add(bytes, response);
     }
-    waiting.for_each(|_| collected.results.push(full()));
+    waiting.outcome = Outcome::Overloaded;
+    collected.results.resize_with(count, full);
     let results = (0..).zip(collected.results);
     Ok((results.map(|(id, response)| v1::Response { id, ..response }).collect(), unread))
 }

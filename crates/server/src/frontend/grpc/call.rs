@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use super::call_time::CallTime;
 use super::convert;
 use crate::api::Principal;
-use crate::api::data::{self, CallReply, Unread};
+use crate::api::data::{self, CallReply, Counted, Unread};
 use crate::codec::client::error_to_wire;
 use crate::net::transit::Transit;
 
@@ -21,7 +21,8 @@ impl Call {
         time: CallTime,
         principal: &mut Principal,
     ) -> Self {
-        Self(data::call(principal, convert::kind_of(&operation), |turn| {
+        let counted = Counted::in_keyspace(convert::keyspace_of(&operation));
+        Self(data::call(principal, convert::kind_of(&operation), counted, |turn| {
             // A single request has no earlier ones from which its transit time could be estimated.
             let mut transit = Transit::accepted(turn.now(), true);
             let arrived = turn.time_of(time.timeout_starts(&operation)).min(turn.now());

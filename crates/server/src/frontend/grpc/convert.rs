@@ -37,6 +37,19 @@ pub(super) fn kind_of(operation: &v1::request::Operation) -> RequestKind {
     }
 }
 
+/// The keyspace as the client names it.
+pub(super) fn keyspace_of(operation: &v1::request::Operation) -> &str {
+    use v1::request::Operation as Wire;
+    match operation {
+        Wire::Get(get) => &get.keyspace,
+        Wire::Put(put) => &put.keyspace,
+        Wire::Delete(delete) => &delete.keyspace,
+        Wire::Scan(scan) => &scan.keyspace,
+        Wire::CompareAndSet(request) => &request.keyspace,
+        Wire::Increment(request) => &request.keyspace,
+    }
+}
+
 /// The memory that an operation reserves on a session: mainly the entry that it writes.
 pub(super) fn reserved_bytes(operation: &v1::request::Operation, turn: &Turn<'_>) -> usize {
     match operation {

@@ -19,10 +19,11 @@ use super::rules::principal;
 use super::session::SessionStream;
 use super::{status, unread};
 use crate::api::Principal;
-use crate::api::data::Unread;
+use crate::api::data::{self, Unread};
 use crate::net::accept::ConnectionInfo;
 use crate::net::arrival::Arrivals;
 use crate::net::outbox::ResponseStream;
+use crate::runtime::usage::{self, Outcome};
 
 /// The maximum number of streaming scans per shard thread. Each can buffer a few unread pages.
 const MAX_SCANS: usize = 32;
@@ -128,7 +129,10 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::ScanRequest>,
     ) -> Result<Response<Self::ScanStream>, Status> {
-        let permit = self.acquire_scan_permit()?;
+        let permit = self.acquire_scan_permit().inspect_err(|_| {
+            let scan = (usage::Operation::Scan, Some(&*request.get_ref().keyspace));
+            data::count_unstarted([scan], Outcome::Overloaded);
+        })?;
         let (pages, stream) = tokio::sync::mpsc::channel(1);
         // Follows the pages in the stream, so that an aborted scan does not look complete.
         let (aborted, end) = tokio::sync::mpsc::channel(1);

@@ -16,6 +16,7 @@ use crate::api::{Action, Gate, Principal, Right, data};
 use crate::frontend::credentials::{self, AUTHORIZATION};
 use crate::net::accept::ConnectionInfo;
 use crate::net::remote::Remote;
+use crate::runtime::usage::{Operation, Outcome};
 
 #[derive(Clone, Copy, Debug)]
 enum Rule {
@@ -89,10 +90,24 @@ fn rule(path: &str) -> Option<Rule> {
     Some(Rule::Requires(Action::new(name, right)))
 }
 
+/// The operation under which a refused call to a data method is counted.
+fn operation(path: &str) -> Option<Operation> {
+    Some(match path.strip_prefix("/kvorum.v1.")? {
+        "Kv/Get" | "Kv/BatchGet" => Operation::Get,
+        "Kv/Put" | "Kv/BatchPut" => Operation::Put,
+        "Kv/Delete" => Operation::Delete,
+        "Kv/Scan" => Operation::Scan,
+        "Strong/CompareAndSet" => Operation::Cas,
+        "Strong/Increment" => Operation::Increment,
+        _ => return None,
+    })
+}
+
 /// Attaches the method's rule to a call, because an interceptor does not see the path.
 pub(super) fn attach<B>(mut request: http::Request<B>) -> http::Request<B> {
     if let Some(rule) = rule(request.uri().path()) {
-        request.extensions_mut().insert(rule);
+        let operation = operation(request.uri().path());
+        request.extensions_mut().insert((rule, operation));
     }
     request
 }
@@ -116,11 +131,14 @@ impl Enforcer {
 
 impl Interceptor for Enforcer {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        match request.extensions().get().copied() {
-            Some(Rule::Public) => {}
-            Some(Rule::Requires(action)) => {
+        match request.extensions().get::<(Rule, Option<Operation>)>().copied() {
+            Some((Rule::Public, _)) => {}
+            Some((Rule::Requires(action), operation)) => {
                 let remote = &ConnectionInfo::of(&request).remote;
-                let principal = self.admit(remote, request.metadata(), action)?;
+                let principal =
+                    self.admit(remote, request.metadata(), action).inspect_err(|_| {
+                        data::count_unstarted(operation.map(|it| (it, None)), Outcome::Rejected);
+                    })?;
                 request.extensions_mut().insert(principal);
             }
             None => return Err(unknown_method()),

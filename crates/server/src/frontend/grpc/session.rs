@@ -18,10 +18,11 @@ use tonic::{Code, Response, Status};
 
 use super::convert;
 use crate::api::Principal;
-use crate::api::data::{self, Reply, ReplySink, RequestKind, Session, Ticket};
+use crate::api::data::{self, Counted, Reply, ReplySink, RequestKind, Session, Ticket};
 use crate::net::arrival::Arrivals;
 use crate::net::outbox::Outbox;
 use crate::net::transit::Transit;
+use crate::runtime::usage::Port;
 
 /// Number of requests from a session or batch that are started before yielding, so that ready
 /// responses do not wait for all of a large message.
@@ -104,7 +105,7 @@ impl SessionStream {
         // Bounded by the requests in flight rather than by bytes, so a reply is never dropped.
         let outbox = Outbox::new(usize::MAX);
         let mut response = Response::new(Self {
-            session: Session::open(principal, OutboxSink(Arc::clone(&outbox))),
+            session: Session::open(principal, Port::Client, OutboxSink(Arc::clone(&outbox))),
             transit: Transit::accepted(data::now(), incoming.is_delayed()),
             admitted: VecDeque::new(),
             incoming,
@@ -148,7 +149,9 @@ impl SessionStream {
             for v1::Request { id, operation } in requests {
                 let kind = operation.as_ref().map_or(RequestKind::Get, convert::kind_of);
                 let bytes = operation.as_ref().map_or(0, |it| convert::reserved_bytes(it, turn));
-                let Some(ticket) = turn.reserve(id, kind, bytes) else { continue };
+                let keyspace = operation.as_ref().map(convert::keyspace_of);
+                let counted = keyspace.map_or(Counted::In(None), |name| turn.counted_in(name));
+                let Some(ticket) = turn.reserve(id, kind, bytes, counted) else { continue };
                 let Some(operation) = operation else {
                     let why = "the request has no operation";
                     turn.fail(ticket, Failure::new(FailureKind::Invalid, why));
@@ -183,6 +186,12 @@ impl SessionStream {
 
     fn is_finished(&self) -> bool {
         (self.ended || data::is_draining()) && self.session.is_idle()
+    }
+}
+
+impl Drop for SessionStream {
+    fn drop(&mut self) {
+        self.session.abandon(self.admitted.drain(..).map(|admitted| admitted.ticket));
     }
 }
 

@@ -1,9 +1,12 @@
 //! Prometheus metrics. Values are collected on each scrape.
 
 mod audit;
+mod cluster;
 mod exposition;
 mod gc;
+mod process;
 mod redis;
+mod requests;
 mod tls;
 
 use std::collections::HashMap;
@@ -32,6 +35,7 @@ use crate::peer::credentials::PeerCredentials;
 use crate::peer::traffic::Traffic;
 use crate::runtime::control_loop::Snapshot;
 use crate::runtime::load::Shards;
+use crate::runtime::usage::Usage;
 use crate::storage::corruption::CorruptTables;
 use crate::storage::disk_space::DiskSpace;
 use crate::storage::store_failure::StoreFailure;
@@ -66,6 +70,7 @@ pub(crate) struct Sources {
     pub(crate) certificate: Option<ServerCertificate>,
     pub(crate) shards: Shards,
     pub(crate) gate: Arc<Gate>,
+    pub(crate) usage: Arc<Usage>,
 }
 
 impl Metrics {
@@ -193,6 +198,10 @@ impl Sources {
                 dropped_hints,
             ),
         ]);
+        // A copy, so that the control thread can publish while the partitions are counted.
+        let snapshot = self.snapshot.borrow().clone();
+        figures.extend(cluster::figures(&snapshot));
+        figures.extend(process::figures());
         figures.extend(self.repair(&control));
         figures.extend(self.membership(&control));
         figures.extend(self.connections());
@@ -386,7 +395,9 @@ impl Collector for Sources {
             MetricType::Info,
         )?;
         info.encode_info(&self.node)?;
-        for Figure { name, help, unit, kind, numbers } in self.figures() {
+        let (totals, has_redis) = (self.usage.totals(), self.redis.is_some());
+        let figures = self.figures().into_iter().chain(requests::figures(&totals, has_redis));
+        for Figure { name, help, unit, kind, numbers } in figures {
             let unit = unit.map(|unit| match unit {
                 FigureUnit::Bytes => Unit::Bytes,
                 FigureUnit::Seconds => Unit::Seconds,
@@ -403,6 +414,7 @@ impl Collector for Sources {
                 }
             }
         }
+        requests::encode_families(&totals, has_redis, &mut encoder)?;
         self.encode_phases(&mut encoder)
     }
 }

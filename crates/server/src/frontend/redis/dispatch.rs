@@ -14,9 +14,11 @@ use kvorum_redis::pipeline::{Access, Batch};
 use kvorum_redis::resp::{Protocol, Request};
 use kvorum_redis::{Command, Error, Reply, Route};
 
+use super::counting::{count_unstarted, operation, operation_of};
 use super::server::{Client, Server};
 use super::store::{Args, Job, Outcome, Room};
 use crate::net::remote::Remote;
+use crate::runtime::usage::Operation;
 use auth::Login;
 use transaction::Transaction;
 
@@ -86,7 +88,7 @@ impl Dispatcher {
     pub(super) fn classify(&mut self, request: Request, has_room: bool) -> Step {
         let args = match request {
             Request::Command(args) => args,
-            Request::TooLarge(error) => return self.reject(error),
+            Request::TooLarge(error) => return self.refuse(Some(Operation::Update), error),
             _ => return self.reject(Error::SYNTAX),
         };
         let command = match Command::resolve(&args) {
@@ -114,9 +116,10 @@ impl Dispatcher {
                 if command.unsupported().is_none() {
                     self.client.record_unsupported(Some(command));
                 }
-                return self.reject(error);
+                return self.refuse(operation(command), error);
             }
             Route::Reply(reply) if self.queueing.is_none() && !self.is_subscriber() => {
+                count_unstarted(operation(command), self.database, &reply);
                 return Step::reply(reply);
             }
             Route::Reply(_) => None,
@@ -151,7 +154,16 @@ impl Dispatcher {
             (None, Some(transaction)) => transaction.take_job(),
             (None, None) => Job::Command { db: self.database, args: commands.swap_remove(0) },
         };
-        self.login.as_mut().expect("a data command follows a login").store.start(id, job);
+        self.login.as_mut().expect("a data command follows a login").store.start(
+            id,
+            job,
+            self.database,
+        );
+    }
+
+    /// Counts a command that gets `error` instead of being run, because the connection is ending.
+    pub(super) fn count_rejected(&self, args: &[Bytes], error: &Error) {
+        count_unstarted(operation_of(args), self.database, &error.clone().into());
     }
 
     /// Advances the running batches, and adds those that have finished to `finished`.
@@ -185,10 +197,16 @@ impl Dispatcher {
     }
 
     fn reject_command(&mut self, command: Option<&Command>, error: Error) -> Step {
+        count_unstarted(command.and_then(operation), self.database, &error.clone().into());
         match command {
             Some(command) if command.name() == "exec" => self.abort_exec(&error),
             _ => self.reject(error),
         }
+    }
+
+    fn refuse(&mut self, operation: Option<Operation>, error: Error) -> Step {
+        count_unstarted(operation, self.database, &error.clone().into());
+        self.reject(error)
     }
 }
 

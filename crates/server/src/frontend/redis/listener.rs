@@ -6,8 +6,10 @@ use tokio::sync::{mpsc, watch};
 
 use super::connection;
 use super::server::Server;
+use crate::api::data;
 use crate::net::accept::Accepted;
 use crate::net::arrival::StallWatch;
+use crate::runtime::usage::Port;
 
 /// Serves the Redis connections of one shard thread. Returns when the node is stopping and all of
 /// them have ended.
@@ -19,6 +21,7 @@ pub(crate) async fn serve(
     // Each connection holds a receiver until it has ended.
     let (open_connections, is_open) = watch::channel(());
     let mut stopped = server.node.stopped.clone();
+    let meter = data::meter(Port::Redis);
     loop {
         let accepted = tokio::select! {
             _ = stopped.wait_for(|stopped| *stopped) => break,
@@ -26,7 +29,7 @@ pub(crate) async fn serve(
         };
         let Some(accepted) = accepted else { break };
         let (server, is_open) = (Arc::clone(&server), is_open.clone());
-        accepted.spawn(&stalls, |socket, remote, backlog| async move {
+        accepted.metered(&meter).spawn(&stalls, |socket, remote, backlog| async move {
             connection::serve(socket, remote, backlog, server).await;
             drop(is_open);
         });

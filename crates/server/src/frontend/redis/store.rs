@@ -10,6 +10,7 @@ mod keyspace;
 mod link;
 mod memory;
 mod program;
+mod running;
 mod scan;
 mod script_cache;
 mod scripts;
@@ -25,9 +26,10 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use kvorum_redis::Reply;
+use slab::Slab;
 
 use crate::api::admin::{Databases, NodeHandle};
-use crate::api::data::Session;
+use crate::api::data::{self, Session};
 pub(crate) use crate::api::database::DATABASES;
 use crate::api::{Principal, Refusal};
 use cursor::Cursors;
@@ -36,6 +38,7 @@ pub(crate) use evaluator::evaluate;
 pub(crate) use fault::refusal_error;
 use link::Link;
 use memory::Memory;
+use running::Running;
 use script_cache::ScriptCache;
 use workers::Workers;
 
@@ -108,31 +111,34 @@ impl Shared {
 pub(crate) struct Store {
     session: Session,
     link: Arc<Link>,
-    jobs: FuturesUnordered<BoxFuture<'static, (u64, Outcome)>>,
+    /// Each yields its index in `running`.
+    jobs: FuturesUnordered<BoxFuture<'static, (usize, Outcome)>>,
+    running: Slab<(u64, Running)>,
 }
 
 impl Store {
     pub(crate) fn open(principal: Principal, shared: Arc<Shared>) -> Self {
         let (link, session) = Link::open(principal, shared);
-        Self { session, link, jobs: FuturesUnordered::new() }
+        Self { session, link, jobs: FuturesUnordered::new(), running: Slab::new() }
     }
 
-    /// Queues a job, whose outcome will carry `id`.
-    pub(crate) fn start(&mut self, id: u64, job: Job) {
+    /// Queues a job, whose outcome will carry `id`. `selected` is the connection's database.
+    pub(crate) fn start(&mut self, id: u64, job: Job, selected: u8) {
+        let index = self.running.insert((id, Running::of(&job, selected)));
         let link = Arc::clone(&self.link);
         self.jobs.push(match job {
             Job::Key { db, key, commands } => Box::pin(async move {
                 let replies =
                     command::run_on_key(Db::new(&link, db).in_job(id), &key, commands).await;
-                (id, Outcome::Replies(replies))
+                (index, Outcome::Replies(replies))
             }),
             Job::Command { db, args } => Box::pin(async move {
                 let reply = command::run(Db::new(&link, db), args).await;
-                (id, Outcome::Replies(vec![reply.unwrap_or_else(Reply::from)]))
+                (index, Outcome::Replies(vec![reply.unwrap_or_else(Reply::from)]))
             }),
             Job::Exec { commands } => {
                 let watch = link.watch().take();
-                Box::pin(async move { (id, transaction::exec(&link, watch, commands).await) })
+                Box::pin(async move { (index, transaction::exec(&link, watch, commands).await) })
             }
         });
     }
@@ -148,11 +154,15 @@ impl Store {
         *self.link.room() = room;
         self.link.register(cx.waker());
         loop {
-            while let Poll::Ready(Some(outcome)) = self.jobs.poll_next_unpin(cx) {
-                done.push(outcome);
+            let mut unavailable = None;
+            while let Poll::Ready(Some((index, outcome))) = self.jobs.poll_next_unpin(cx) {
+                let (id, running) = self.running.remove(index);
+                let unavailable = *unavailable.get_or_insert_with(|| self.link.unavailable());
+                running.finish(&self.session, &outcome, unavailable);
+                done.push((id, outcome));
             }
             if !self.link.submit(&mut self.session) {
-                return;
+                return data::flush_counts();
             }
         }
     }
@@ -168,6 +178,12 @@ impl Store {
 
     pub(crate) fn is_watching(&self) -> bool {
         self.link.watch().is_some()
+    }
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        self.running.iter().for_each(|(_, (_, running))| running.abandon(&self.session));
     }
 }
 

@@ -14,6 +14,7 @@ use tonic::transport::server::Connected;
 use super::{Accepted, PREFACE};
 use crate::net::arrival::{Backlog, STALL, SharedBacklog, StallWatch};
 use crate::net::handshake::Opened;
+use crate::net::meter::Meter;
 use crate::net::remote::{Closed, Remote};
 use crate::net::socket::Socket;
 
@@ -45,9 +46,11 @@ impl ConnectionInfo {
 pub(crate) fn for_grpc<F: Future<Output = ()> + Send + 'static>(
     connections: mpsc::Receiver<Accepted>,
     stalls: Arc<StallWatch>,
+    meter: Arc<Meter>,
     serve_plain: impl Fn(Socket, Remote, Backlog) -> F,
 ) -> impl Stream<Item = io::Result<Connection>> {
     ReceiverStream::new(connections).filter_map(move |accepted| {
+        let accepted = accepted.metered(&meter);
         if accepted.preface == Some(PREFACE) {
             return Some(Ok(Connection::open(accepted, &stalls)));
         }
@@ -57,6 +60,12 @@ pub(crate) fn for_grpc<F: Future<Output = ()> + Send + 'static>(
 }
 
 impl Accepted {
+    /// Counts the connection and its traffic.
+    pub(crate) fn metered(mut self, meter: &Arc<Meter>) -> Self {
+        self.opened.socket = meter.attach(self.opened.socket);
+        self
+    }
+
     /// Serves the connection in a task of its own, which [`Remote::close`] ends.
     pub(crate) fn spawn<F: Future<Output = ()> + Send + 'static>(
         self,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kvorum_node::control::{
     ChangeError, ChangeOutcome, ClusterStatus, Figures, Health, LayoutRequest, MemberEvent,
-    Problem, Requester, SecurityRequest, Status,
+    Problem, ProblemKind, Requester, SecurityRequest, Status,
 };
 use kvorum_node::{
     Address, Agreement, Cluster, GcStatus, HintQueue, KeyspaceChange, Layout, NodeId,
@@ -111,6 +111,8 @@ pub(crate) struct Snapshot {
     pub(crate) duplicate_of: Option<NodeId>,
     /// Since when each partition has been in sync; see [`kvorum_node::Control::in_step`].
     pub(crate) in_step: Arc<[(PartitionId, Option<u64>)]>,
+    /// The kind of each of the cluster's problems. Refreshed every few seconds.
+    pub(crate) problems: Arc<[ProblemKind]>,
 }
 
 impl Snapshot {
@@ -129,6 +131,7 @@ impl Snapshot {
             figures,
             in_step,
             gc: None,
+            problems: Arc::default(),
             cluster: None,
             duplicate_of: None,
         }

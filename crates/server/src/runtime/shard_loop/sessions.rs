@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,8 +15,10 @@ use slab::Slab;
 use tokio::sync::oneshot;
 
 use super::ShardLoop;
+use super::counting::Counting;
 use super::unread::{Unread, UnreadBytes};
 use crate::runtime::mailbox::{Mail, Traced};
+use crate::runtime::usage::{Client, Port, Recorder, Started};
 
 #[cfg(test)]
 mod tests;
@@ -109,7 +112,7 @@ pub(crate) struct Ticket {
 
 /// The receiver of a session's replies.
 pub(crate) enum Destination {
-    Stream(Box<dyn ReplySink>),
+    Stream(Box<dyn ReplySink>, Port),
     /// A session of one request, with the address of its connection.
     Call(oneshot::Sender<CallReply>, Option<SocketAddr>),
     /// A session of one request, which lives on the thread that owns the key.
@@ -121,10 +124,12 @@ pub(crate) struct Sessions {
     open: BTreeMap<u64, Session>,
     opened: u64,
     pub(super) unread: UnreadBytes,
+    pub(super) counting: Counting,
 }
 
 struct Session {
     destination: Destination,
+    client: Rc<Client>,
     /// Indexed by [`ClientRef::request`].
     pending: Slab<Pending>,
     reserved_bytes: usize,
@@ -138,31 +143,57 @@ struct Pending {
     reserved_bytes: usize,
     refusal: Option<RefusalKind>,
     observer: Option<Arc<dyn ReplyObserver>>,
+    /// `None` if the request is not a client's own, or its front end counts it.
+    counted: Option<Started>,
+}
+
+impl Pending {
+    fn new(id: u64, kind: RequestKind, reserved_bytes: usize, counted: Option<Started>) -> Self {
+        Self { id, kind, reserved_bytes, refusal: None, observer: None, counted }
+    }
 }
 
 impl Sessions {
-    pub(super) fn new(thread: ShardIndex) -> Self {
-        Self { thread, open: BTreeMap::new(), opened: 0, unread: UnreadBytes::default() }
+    pub(super) fn new(thread: ShardIndex, recorder: Recorder) -> Self {
+        let (unread, counting) = (UnreadBytes::default(), Counting::new(recorder));
+        Self { thread, open: BTreeMap::new(), opened: 0, unread, counting }
     }
 
     /// The number of requests of this thread's clients that have had no reply yet.
     pub(crate) fn in_flight(&self) -> usize {
-        self.open.values().map(|session| session.pending.len()).sum()
+        self.counting.in_flight
     }
 
-    pub(crate) fn open(&mut self, destination: Destination) -> SessionId {
+    pub(crate) fn open(&mut self, destination: Destination, client: Client) -> SessionId {
         let id = u64::from(self.thread.0) << 48 | self.opened;
         self.opened += 1;
-        let session =
-            Session { destination, pending: Slab::new(), reserved_bytes: 0, unread_bytes: 0 };
+        if let Destination::Stream(_, port) = destination {
+            self.counting.recorder.session_opened(port);
+        }
+        let (client, pending) = (Rc::new(client), Slab::new());
+        let session = Session { destination, client, pending, reserved_bytes: 0, unread_bytes: 0 };
         self.open.insert(id, session);
         SessionId(id)
     }
 
+    /// All tickets of the session must have been submitted or failed.
     pub(crate) fn close(&mut self, id: SessionId) {
-        if let Some(session) = self.open.remove(&id.0) {
-            self.unread.release(session.unread_bytes);
+        let Some(session) = self.open.remove(&id.0) else { return };
+        self.unread.release(session.unread_bytes);
+        if let Destination::Stream(_, port) = session.destination {
+            self.counting.recorder.session_closed(port);
         }
+        self.counting.in_flight -= session.pending.len();
+        for (request, pending) in session.pending {
+            if let Some(counted) = pending.counted {
+                let from = ClientRef { session: id.0, request: request as u64 };
+                self.counting.adopt(from, counted, &session.client);
+            }
+        }
+    }
+
+    pub(super) fn client(&self, id: SessionId) -> Rc<Client> {
+        self.open.get(&id.0).map(|session| Rc::clone(&session.client)).unwrap_or_default()
     }
 
     pub(crate) fn mark_sent(&mut self, id: SessionId, weight: usize) {
@@ -178,14 +209,16 @@ impl Sessions {
 
     pub(super) fn wake(&self) {
         for session in self.open.values() {
-            if let Destination::Stream(sink) = &session.destination {
+            if let Destination::Stream(sink, _) = &session.destination {
                 sink.wake();
             }
         }
     }
 
     pub(crate) fn wake_one(&self, id: SessionId) {
-        if let Some(Session { destination: Destination::Stream(sink), .. }) = self.open.get(&id.0) {
+        if let Some(Session { destination: Destination::Stream(sink, _), .. }) =
+            self.open.get(&id.0)
+        {
             sink.wake();
         }
     }
@@ -211,21 +244,25 @@ impl Sessions {
             || session.reserved_bytes + pending.reserved_bytes <= SESSION_BYTES;
         session.reserved_bytes += pending.reserved_bytes;
         let request = session.pending.insert(pending) as u64;
+        self.counting.in_flight += 1;
         Some((ClientRef { session: id.0, request }, fits))
     }
 
     fn reply(&mut self, to: ClientRef, response: Response, partitions: u32, steps: Vec<TraceStep>) {
         let sessions = self.open.len();
-        let Some(session) = self.open.get_mut(&to.session) else { return };
+        let Some(session) = self.open.get_mut(&to.session) else {
+            return self.counting.on_orphan_reply(to, &response);
+        };
         let Some(pending) = session.pending.try_remove(to.request as usize) else { return };
         session.reserved_bytes -= pending.reserved_bytes;
-        let Pending { id, kind, refusal, observer, .. } = pending;
+        self.counting.in_flight -= 1;
+        let Pending { id, kind, refusal, observer, counted, .. } = pending;
         if let Some(observer) = observer {
             observer.on_reply(&response);
         }
         let mut reply =
             Reply { id, kind, weight: weight(&response), response, refusal, partitions };
-        if let Destination::Stream(sink) = &mut session.destination {
+        if let Destination::Stream(sink, _) = &mut session.destination {
             let has_data = matches!(reply.response, Response::Value { .. } | Response::Page { .. });
             let fits = || self.unread.session_fits(session.unread_bytes, sessions, reply.weight);
             if has_data && !kind.is_write() && !fits() {
@@ -233,24 +270,28 @@ impl Sessions {
             }
             session.unread_bytes += reply.weight;
             self.unread.add(reply.weight);
+            self.counting.on_reply(counted, &reply.response, refusal, &session.client);
             return sink.send(reply);
         }
-        match self.open.remove(&to.session).map(|session| session.destination) {
-            Some(Destination::Call(sender, caller)) => self.reply_to_call(sender, caller, reply),
-            Some(Destination::Trace(sender)) => {
+        let Some(session) = self.open.remove(&to.session) else { return };
+        match session.destination {
+            Destination::Call(sender, caller) => {
+                let unread = self.hold_for_call(caller, &mut reply);
+                self.counting.on_reply(counted, &reply.response, refusal, &session.client);
+                if let Err(mut abandoned) = sender.send(CallReply { reply, unread }) {
+                    self.unread.release_call(&mut abandoned.unread);
+                }
+            }
+            Destination::Trace(sender) => {
                 drop(sender.send(Traced { response: reply.response, steps }));
             }
-            Some(Destination::Stream(_)) | None => {}
+            Destination::Stream(..) => {}
         }
     }
 
-    fn reply_to_call(
-        &mut self,
-        sender: oneshot::Sender<CallReply>,
-        caller: Option<SocketAddr>,
-        mut reply: Reply,
-    ) {
-        let unread = match reply.response {
+    /// Accounts for the memory of the reply to a single call, or replaces it with a rejection.
+    fn hold_for_call(&mut self, caller: Option<SocketAddr>, reply: &mut Reply) -> Unread {
+        match reply.response {
             Response::Value { .. } if reply.kind.is_write() => {
                 self.unread.count_call(caller, reply.weight)
             }
@@ -261,9 +302,6 @@ impl Sessions {
                 })
             }
             _ => Unread::default(),
-        };
-        if let Err(mut abandoned) = sender.send(CallReply { reply, unread }) {
-            self.unread.release_call(&mut abandoned.unread);
         }
     }
 }
@@ -284,17 +322,12 @@ impl ShardLoop {
         id: u64,
         kind: RequestKind,
         bytes: usize,
+        counted: Option<Started>,
         now: Duration,
     ) -> Option<Ticket> {
         let page = if kind == RequestKind::Scan { SCAN_BYTES } else { 0 };
         let least = self.pair_bytes().min(DEFAULT_PAIR_BYTES as usize);
-        let pending = Pending {
-            id,
-            kind,
-            reserved_bytes: page + bytes.max(least),
-            refusal: None,
-            observer: None,
-        };
+        let pending = Pending::new(id, kind, page + bytes.max(least), counted);
         let (from, fits) = self.sessions.register(session, pending)?;
         let rejection = if self.draining {
             Failure::new(FailureKind::Rejected, STOPPING)
@@ -384,14 +417,8 @@ impl ShardLoop {
         deadline: Duration,
         sender: oneshot::Sender<Traced>,
     ) {
-        let session = self.sessions.open(Destination::Trace(sender));
-        let pending = Pending {
-            id: 0,
-            kind: RequestKind::Get,
-            reserved_bytes: 0,
-            refusal: None,
-            observer: None,
-        };
+        let session = self.sessions.open(Destination::Trace(sender), Client::default());
+        let pending = Pending::new(0, RequestKind::Get, 0, None);
         if let Some((from, _)) = self.sessions.register(session, pending) {
             self.shard.follow(from);
             self.start_here(from, request, deadline, self.clock().elapsed());

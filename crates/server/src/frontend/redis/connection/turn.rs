@@ -2,6 +2,7 @@
 
 use std::task::Context;
 
+use kvorum_redis::resp::Request;
 use kvorum_redis::{Error, Reply};
 
 use super::Connection;
@@ -66,7 +67,12 @@ impl Connection {
             let step = match self.input.next(self.dispatcher.limits()) {
                 Ok(None) => return,
                 Ok(Some(request)) => match &self.rejection {
-                    Some(error) => Step::Local(Local::Reply(error.clone().into())),
+                    Some(error) => {
+                        if let Request::Command(args) = &request {
+                            self.dispatcher.count_rejected(args, error);
+                        }
+                        Step::Local(Local::Reply(error.clone().into()))
+                    }
                     None => self.dispatcher.classify(request, usage.has_room()),
                 },
                 Err(error) => {
@@ -116,6 +122,7 @@ impl Connection {
             turn.steps += 1;
             if let Some(error) = &self.rejection {
                 self.dispatcher.cancel_exec();
+                batch.commands.iter().for_each(|args| self.dispatcher.count_rejected(args, error));
                 self.pipeline.finish(batch.id, vec![error.clone().into(); batch.commands.len()]);
             } else {
                 self.dispatcher.start(batch);

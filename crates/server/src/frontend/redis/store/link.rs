@@ -6,13 +6,15 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
 use futures_util::task::AtomicWaker;
+use kvorum_node::Response;
 use slab::Slab;
 use tokio::sync::Semaphore;
 
 use super::transaction::Watch;
 use super::{Room, Shared, lock};
 use crate::api::Principal;
-use crate::api::data::{ClientRequest, Reply, ReplySink, RequestKind, Session};
+use crate::api::data::{ClientRequest, Counted, Reply, ReplySink, RequestKind, Session};
+use crate::runtime::usage::{Outcome, Port};
 
 /// The programs of one connection that workers evaluate at a time.
 const WORKER_TASKS: usize = 2;
@@ -35,6 +37,8 @@ struct Exchange {
     awaited: Slab<Awaited>,
     /// The weight of the replies that the session still counts as unread.
     taken_bytes: usize,
+    /// The latest failure among the replies that have arrived since the last submission.
+    failure: Option<Outcome>,
 }
 
 struct Queued {
@@ -70,7 +74,7 @@ impl Link {
             exchange: Mutex::default(),
             connection: AtomicWaker::new(),
         });
-        let session = Session::open(principal, Sink(Arc::clone(&link)));
+        let session = Session::open(principal, Port::Redis, Sink(Arc::clone(&link)));
         (link, session)
     }
 
@@ -103,10 +107,21 @@ impl Link {
         Answer { link: self, id: Some(id) }
     }
 
+    /// Why a job that has just ended with `TRYAGAIN` was unavailable. A job gives up in the poll
+    /// in which it sees its last failure, so this is exact unless requests of several jobs fail at
+    /// once, for different reasons.
+    pub(super) fn unavailable(&self) -> Outcome {
+        match lock(&self.exchange).failure {
+            Some(outcome @ (Outcome::Overloaded | Outcome::TimedOut)) => outcome,
+            _ => Outcome::Rejected,
+        }
+    }
+
     /// Submits the queued requests, and returns whether there were any.
     pub(super) fn submit(&self, session: &mut Session) -> bool {
         let (mut queued, taken_bytes) = {
             let mut exchange = lock(&self.exchange);
+            exchange.failure = None;
             let queued =
                 (!exchange.queued.is_empty()).then(|| std::mem::take(&mut exchange.queued));
             (queued.unwrap_or_default(), std::mem::take(&mut exchange.taken_bytes))
@@ -119,7 +134,7 @@ impl Link {
         }
         session.turn(|turn| {
             for Queued { id, kind, bytes, request } in queued.drain(..) {
-                if let Some(ticket) = turn.reserve(id as u64, kind, bytes) {
+                if let Some(ticket) = turn.reserve(id as u64, kind, bytes, Counted::No) {
                     let deadline = turn.now() + request.timeout;
                     turn.submit(ticket, request, deadline);
                 }
@@ -135,6 +150,9 @@ impl ReplySink for Sink {
     fn send(&mut self, reply: Reply) {
         let (id, weight) = (reply.id as usize, reply.weight);
         let mut exchange = lock(&self.0.exchange);
+        if let Response::Failed(failure) = &reply.response {
+            exchange.failure = Some(failure.kind.into());
+        }
         match std::mem::replace(&mut exchange.awaited[id], Awaited::Arrived(reply)) {
             Awaited::Pending(waker) => {
                 drop(exchange);

@@ -34,10 +34,11 @@ impl Echo {
         let (address, accepted, _) = listening_with(guarded, limits).await;
         let (opened, remotes) = mpsc::channel(1);
         let opened_plain = opened.clone();
-        let connections = for_grpc(accepted, StallWatch::start(), move |socket, remote, _| {
-            opened_plain.try_send(remote).unwrap();
-            echo(socket)
-        });
+        let connections =
+            for_grpc(accepted, StallWatch::start(), Arc::default(), move |socket, remote, _| {
+                opened_plain.try_send(remote).unwrap();
+                echo(socket)
+            });
         tokio::spawn(async move {
             tokio::pin!(connections);
             while let Some(Ok(mut connection)) = connections.next().await {

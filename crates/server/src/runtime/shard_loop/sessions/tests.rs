@@ -4,6 +4,15 @@ use std::sync::mpsc;
 use kvorum_node::Replicas;
 
 use super::*;
+use crate::runtime::usage::Outcome;
+
+fn sessions() -> Sessions {
+    Sessions::new(ShardIndex(0), Recorder::detached())
+}
+
+fn started(kind: RequestKind) -> Started {
+    Started { operation: kind.into(), keyspace: None, at: Duration::ZERO }
+}
 
 impl ReplySink for mpsc::Sender<Reply> {
     fn send(&mut self, reply: Reply) {
@@ -15,7 +24,7 @@ impl ReplySink for mpsc::Sender<Reply> {
 
 /// Replies to a new request with a value of 1 MiB.
 fn respond(sessions: &mut Sessions, session: SessionId, kind: RequestKind) {
-    let pending = Pending { id: 0, kind, reserved_bytes: 0, refusal: None, observer: None };
+    let pending = Pending::new(0, kind, 0, Some(started(kind)));
     let (to, _) = sessions.register(session, pending).unwrap();
     let (context, replicas) = (vec![0; 1 << 20].into(), Replicas::default());
     let response = Response::Value { record: None, context, as_of_ms: 0, replicas };
@@ -24,8 +33,9 @@ fn respond(sessions: &mut Sessions, session: SessionId, kind: RequestKind) {
 
 #[test]
 fn a_session_that_reads_nothing_still_gets_the_outcomes_of_its_updates() {
-    let (mut sessions, (sink, replies)) = (Sessions::new(ShardIndex(0)), mpsc::channel());
-    let session = sessions.open(Destination::Stream(Box::new(sink)));
+    let (mut sessions, (sink, replies)) = (sessions(), mpsc::channel());
+    let session =
+        sessions.open(Destination::Stream(Box::new(sink), Port::Client), Client::default());
     let mut is_delivered = |kind| {
         respond(&mut sessions, session, kind);
         matches!(replies.recv().unwrap().response, Response::Value { .. })
@@ -35,11 +45,44 @@ fn a_session_that_reads_nothing_still_gets_the_outcomes_of_its_updates() {
 }
 
 #[test]
+fn a_read_that_is_discarded_as_unread_counts_as_overloaded() {
+    let (mut sessions, (sink, replies)) = (sessions(), mpsc::channel());
+    let session =
+        sessions.open(Destination::Stream(Box::new(sink), Port::Client), Client::default());
+    (0..64).for_each(|_| respond(&mut sessions, session, RequestKind::Get));
+    let seen = replies.try_iter().map(|reply| match reply.response {
+        Response::Failed(_) => Outcome::Overloaded,
+        _ => Outcome::Ok,
+    });
+    let counted = sessions.counting.recorder.outcomes();
+    assert_eq!(counted, seen.collect::<Vec<_>>());
+    assert!(counted.contains(&Outcome::Ok) && counted.contains(&Outcome::Overloaded));
+}
+
+#[test]
+fn a_request_whose_client_has_gone_is_counted_once_by_its_reply() {
+    let (mut sessions, (sink, _replies)) = (sessions(), mpsc::channel());
+    let session =
+        sessions.open(Destination::Stream(Box::new(sink), Port::Client), Client::default());
+    let requests = [Some(started(RequestKind::Put)), None].map(|counted| {
+        sessions.register(session, Pending::new(0, RequestKind::Put, 0, counted)).unwrap().0
+    });
+    assert_eq!(sessions.in_flight(), 2);
+    sessions.close(session);
+    assert_eq!((sessions.in_flight(), sessions.counting.recorder.outcomes()), (0, vec![]));
+    for to in requests.into_iter().chain(requests) {
+        let failure = Failure::new(FailureKind::Indeterminate, "no answer");
+        sessions.reply(to, Response::Failed(failure), 1, Vec::new());
+    }
+    assert_eq!(sessions.counting.recorder.outcomes(), [Outcome::Indeterminate]);
+}
+
+#[test]
 fn a_caller_that_reads_nothing_still_gets_the_outcomes_of_its_updates() {
-    let mut sessions = Sessions::new(ShardIndex(0));
+    let mut sessions = sessions();
     let mut call = |kind| {
         let (sender, mut receiver) = oneshot::channel();
-        let session = sessions.open(Destination::Call(sender, None));
+        let session = sessions.open(Destination::Call(sender, None), Client::default());
         let is_slow = sessions.is_slow_caller(session);
         respond(&mut sessions, session, kind);
         // Dropping would look for a shard loop, and this thread has none.

@@ -1,0 +1,50 @@
+//! Estimates the sizes of key ranges without reading their data.
+
+use super::engine::Engine;
+use crate::error::Result;
+use crate::memtable::Memtable;
+use crate::version::File;
+
+/// The number of a memtable's entries that are examined. The older ones are extrapolated.
+const MEMTABLE_SAMPLE: usize = 100_000;
+
+impl Engine {
+    /// `ranges` are half-open, disjoint and ascending.
+    pub(super) fn approximate_sizes(&self, ranges: &[(&[u8], &[u8])]) -> Result<Vec<u64>> {
+        let mut sizes = vec![0; ranges.len()];
+        let view = self.views.load();
+        add_memtable(&view.memtable, ranges, &mut sizes);
+        view.sealed.iter().for_each(|sealed| add_memtable(&sealed.memtable, ranges, &mut sizes));
+        for (_, file) in view.version.files() {
+            let first = ranges.partition_point(|(_, end)| *end <= file.meta.first());
+            let later = ranges.iter().zip(&mut sizes).skip(first);
+            for (range, size) in later.take_while(|((start, _), _)| *start <= file.meta.last()) {
+                *size += bytes_in_table(file, *range)?;
+            }
+        }
+        Ok(sizes)
+    }
+}
+
+fn add_memtable(memtable: &Memtable, ranges: &[(&[u8], &[u8])], sizes: &mut [u64]) {
+    let scale = (memtable.len() as f64 / MEMTABLE_SAMPLE as f64).max(1.0);
+    for (key, _, _, value) in memtable.newest_first().take(MEMTABLE_SAMPLE) {
+        let index = ranges.partition_point(|(_, end)| *end <= key);
+        if ranges.get(index).is_some_and(|(start, _)| *start <= key) {
+            sizes[index] += ((key.len() + value.len()) as f64 * scale) as u64;
+        }
+    }
+}
+
+/// The share of the file that corresponds to the range's share of the data blocks.
+fn bytes_in_table(file: &File, (start, end): (&[u8], &[u8])) -> Result<u64> {
+    let meta = &file.meta;
+    if start <= meta.first() && meta.last() < end {
+        return Ok(meta.size);
+    }
+    let table = file.table()?;
+    let all = table.data_bytes();
+    let from = if start <= meta.first() { 0 } else { table.approximate_offset(start)? };
+    let to = if meta.last() < end { all } else { table.approximate_offset(end)? };
+    Ok((to.saturating_sub(from) as f64 / all.max(1) as f64 * meta.size as f64) as u64)
+}

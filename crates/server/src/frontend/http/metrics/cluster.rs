@@ -1,0 +1,72 @@
+//! The metrics of the cluster's health and of rebalancing, as this node sees them.
+
+use std::collections::BTreeMap;
+
+use kvorum_node::control::ProblemKind;
+use kvorum_node::{Layout, Replica, View};
+
+use crate::engine::Figure;
+use crate::runtime::control_loop::Snapshot;
+
+/// These have a series even while there is no such problem.
+const PROBLEMS: [ProblemKind; 12] = [
+    ProblemKind::NodeDown,
+    ProblemKind::StoreFailed,
+    ProblemKind::Recovering,
+    ProblemKind::DiskFull,
+    ProblemKind::ClockWrong,
+    ProblemKind::DuplicateName,
+    ProblemKind::DuplicateAddress,
+    ProblemKind::NotReady,
+    ProblemKind::UnderReplicated,
+    ProblemKind::UnusedNode,
+    ProblemKind::NotAdmitted,
+    ProblemKind::RebalanceStuck,
+];
+
+pub(super) fn figures(Snapshot { view, ready, problems, .. }: &Snapshot) -> Vec<Figure> {
+    let mut by_kind = BTreeMap::from(PROBLEMS.map(|kind| (kind.name().to_owned(), 0)));
+    for kind in problems.iter() {
+        *by_kind.entry(kind.name().to_owned()).or_default() += 1;
+    }
+    let layout = view.layout.as_deref();
+    vec![
+        Figure::gauge("kvorum_ready", "Whether this node serves data", (*ready).into()),
+        Figure::gauge("kvorum_health_problems", "Number of problems that `kvctl health` lists", 0)
+            .with_label("kind", by_kind),
+        Figure::gauge(
+            "kvorum_layout_epoch",
+            "The epoch of the layout that this node uses; 0 without one",
+            layout.map_or(0, Layout::epoch),
+        ),
+        Figure::gauge(
+            "kvorum_partitions",
+            "Number of partitions of the cluster",
+            layout.map_or(0, |it| it.partitions().count().into()),
+        ),
+        Figure::gauge(
+            "kvorum_partitions_without_quorum",
+            "Number of partitions of which this node cannot reach a majority of the replicas",
+            without_quorum(view) as u64,
+        ),
+        Figure::gauge(
+            "kvorum_rebalance_moves",
+            "Number of replicas in the cluster that have yet to move",
+            layout.map_or(0, |it| it.moves().count() as u64),
+        ),
+    ]
+}
+
+fn without_quorum(view: &View) -> usize {
+    let partitions = view.layout.iter().flat_map(|layout| layout.partitions().iter());
+    partitions.filter(|partition| !has_quorum(view.replicas(*partition))).count()
+}
+
+/// During a move, a request needs a majority of the old replicas and one of the new.
+fn has_quorum(replicas: impl Iterator<Item = Replica> + Clone) -> bool {
+    let has_majority = |is_member: fn(&Replica) -> bool| {
+        let members = replicas.clone().filter(is_member);
+        2 * members.clone().filter(|it| it.up).count() > members.count()
+    };
+    has_majority(|it| !it.joins) && has_majority(|it| !it.leaves)
+}

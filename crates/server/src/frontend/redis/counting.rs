@@ -1,0 +1,92 @@
+//! How Redis commands appear in the request metrics. A command on data counts once, by its reply,
+//! however many requests and retries it takes. Commands on the connection or server do not count.
+
+use bytes::Bytes;
+use kvorum_redis::{Command, Reply};
+
+use crate::api::data;
+use crate::api::database::Database;
+use crate::runtime::usage::{Operation, Outcome};
+
+/// `None` for a command that is not counted.
+pub(super) fn operation(command: &Command) -> Option<Operation> {
+    Some(match command.base_name() {
+        "set" | "setex" | "psetex" | "setnx" | "mset" | "msetnx" => Operation::Put,
+        "del" | "unlink" => Operation::Delete,
+        "scan" | "keys" | "dbsize" | "randomkey" => Operation::Scan,
+        "incr" | "incrby" | "incrbyfloat" | "decr" | "decrby" => Operation::Increment,
+        "eval" | "evalsha" | "exec" | "script" => Operation::Update,
+        "eval_ro" | "evalsha_ro" | "watch" => Operation::Get,
+        _ if command.is_write() => Operation::Update,
+        _ if command.is_read() => Operation::Get,
+        _ => return None,
+    })
+}
+
+pub(super) fn operation_of(args: &[Bytes]) -> Option<Operation> {
+    operation(Command::find(args.first()?)?)
+}
+
+/// `unavailable` is the outcome of `TRYAGAIN`, which does not tell its cause.
+pub(super) fn outcome(reply: &Reply, unavailable: Outcome) -> Outcome {
+    let Reply::Error(error) = reply else { return Outcome::Ok };
+    let text = error.as_str();
+    let text = text.strip_prefix("EXECABORT Transaction discarded because of: ").unwrap_or(text);
+    match text.split_once(' ') {
+        Some(("TRYAGAIN", _)) => unavailable,
+        Some(("NOAUTH" | "NOPERM" | "OOM", _)) => Outcome::Rejected,
+        Some(("ERR", why)) if why.starts_with("indeterminate: ") => Outcome::Indeterminate,
+        _ => Outcome::Invalid,
+    }
+}
+
+/// Counts a command that gets its reply without being run.
+pub(super) fn count_unstarted(operation: Option<Operation>, database: u8, reply: &Reply) {
+    if let Some(operation) = operation {
+        let request = (operation, Some(Database::new(database).keyspace()));
+        data::count_unstarted([request], outcome(reply, Outcome::Rejected));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_redis::Error;
+
+    use super::*;
+
+    #[test]
+    fn only_commands_on_data_have_an_operation() {
+        for (name, expected) in [
+            ("GET", Some(Operation::Get)),
+            ("hgetall", Some(Operation::Get)),
+            ("set", Some(Operation::Put)),
+            ("unlink", Some(Operation::Delete)),
+            ("keys", Some(Operation::Scan)),
+            ("decrby", Some(Operation::Increment)),
+            ("lpush", Some(Operation::Update)),
+            ("evalsha", Some(Operation::Update)),
+            ("ping", None),
+            ("multi", None),
+            ("info", None),
+            ("no-such-command", None),
+        ] {
+            assert_eq!(operation_of(&[name.into()]), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn the_outcome_follows_the_error_code() {
+        for (error, expected) in [
+            ("WRONGTYPE Operation against a key", Outcome::Invalid),
+            ("ERR syntax error", Outcome::Invalid),
+            ("NOPERM permission denied", Outcome::Rejected),
+            ("EXECABORT Transaction discarded because of: NOPERM no", Outcome::Rejected),
+            ("OOM its disk is almost full", Outcome::Rejected),
+            ("TRYAGAIN later", Outcome::TimedOut),
+            ("ERR indeterminate: no answer", Outcome::Indeterminate),
+        ] {
+            assert_eq!(outcome(&Error::new(error).into(), Outcome::TimedOut), expected, "{error}");
+        }
+        assert_eq!(outcome(&Reply::NullArray, Outcome::TimedOut), Outcome::Ok);
+    }
+}

@@ -1,0 +1,144 @@
+//! What clients ask of this node: requests by keyspace, operation and outcome, their latency, and
+//! the traffic on the ports.
+//!
+//! Each shard thread has a [`Recorder`], which collects the requests that end in a turn of its loop
+//! and adds them to that thread's tally when the turn ends. Only [`Usage::totals`] ever contends
+//! for a tally. A reply is written after its turn, so totals include all that a client has seen.
+
+mod labels;
+mod ledger;
+mod recorder;
+mod slow_log;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use kvorum_stats::Histogram;
+use tokio::sync::watch;
+
+use crate::net::meter::Meter;
+use crate::runtime::control_loop::Snapshot;
+pub(crate) use labels::{Counts, Operation, Outcome, Port};
+use ledger::{Ledger, Tally};
+pub(crate) use recorder::{Client, Recorder, Started};
+use slow_log::SlowLog;
+
+/// The usage of a node since its run began.
+pub(crate) struct Usage {
+    snapshot: watch::Receiver<Snapshot>,
+    threads: Box<[Arc<ThreadUsage>]>,
+    ledger: Mutex<Ledger>,
+    slow_log: Arc<SlowLog>,
+    keyspace_bytes: Mutex<Option<BTreeMap<String, u64>>>,
+}
+
+/// What one shard thread writes. The alignment keeps threads off each other's cache lines.
+#[derive(Default)]
+#[repr(align(128))]
+struct ThreadUsage {
+    tally: Mutex<Tally>,
+    in_flight: AtomicU64,
+    /// Indexed by [`Port`].
+    sessions: [AtomicU64; Port::ALL.len()],
+    meters: [Arc<Meter>; Port::ALL.len()],
+}
+
+/// Cumulative counts, and the gauges that go with them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Totals {
+    /// By keyspace label. The label of a dropped keyspace disappears.
+    pub(crate) requests: BTreeMap<String, Counts>,
+    /// Indexed by [`Operation`].
+    pub(crate) latency: [Histogram; Operation::ALL.len()],
+    /// The requests that took at least the threshold of the slow-request log.
+    pub(crate) slow: u64,
+    pub(crate) in_flight: u64,
+    /// These three are sums over the ports for clients.
+    pub(crate) bytes_in: u64,
+    pub(crate) bytes_out: u64,
+    pub(crate) connections: u64,
+    /// Indexed by [`Port`].
+    pub(crate) ports: [PortTotals; Port::ALL.len()],
+    /// The estimated size of each keyspace on this node; `None` if the engine cannot tell.
+    pub(crate) keyspace_bytes: Option<BTreeMap<String, u64>>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PortTotals {
+    pub(crate) connections: u64,
+    pub(crate) sessions: u64,
+    pub(crate) received_bytes: u64,
+    pub(crate) sent_bytes: u64,
+}
+
+impl Totals {
+    /// The label under which an existing keyspace is counted.
+    pub(crate) fn label_of<'a>(&self, keyspace: &'a str) -> &'a str {
+        if self.requests.contains_key(keyspace) { keyspace } else { ledger::OTHER }
+    }
+}
+
+impl Usage {
+    /// Requests that take at least `slow_request` are logged.
+    pub(crate) fn new(
+        threads: usize,
+        snapshot: watch::Receiver<Snapshot>,
+        slow_request: Option<Duration>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            snapshot,
+            threads: (0..threads).map(|_| Arc::default()).collect(),
+            ledger: Mutex::default(),
+            slow_log: Arc::new(SlowLog::new(slow_request)),
+            keyspace_bytes: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn recorder(&self, thread: usize) -> Recorder {
+        Recorder::new(Arc::clone(&self.threads[thread]), Arc::clone(&self.slow_log))
+    }
+
+    pub(crate) fn set_keyspace_bytes(&self, sizes: Option<BTreeMap<String, u64>>) {
+        *lock(&self.keyspace_bytes) = sizes;
+    }
+
+    /// Does not wait for the shards, and may be called from any thread.
+    pub(crate) fn totals(&self) -> Totals {
+        let mut ledger = lock(&self.ledger);
+        // Read under the lock, so that the ledger never sees an older catalog after a newer one.
+        let catalog = Arc::clone(&self.snapshot.borrow().view.catalog);
+        ledger.follow(&catalog);
+        let mut totals = Totals::default();
+        for thread in &self.threads {
+            let tally = std::mem::take(&mut *lock(&thread.tally));
+            ledger.add(tally, &catalog);
+            totals.in_flight += thread.in_flight.load(Ordering::Relaxed);
+            for (index, port) in totals.ports.iter_mut().enumerate() {
+                let meter = &thread.meters[index];
+                port.sessions += thread.sessions[index].load(Ordering::Relaxed);
+                port.connections += meter.connections();
+                port.received_bytes += meter.received_bytes();
+                port.sent_bytes += meter.sent_bytes();
+            }
+        }
+        let clients = [Port::Client, Port::Redis].map(|port| totals.ports[port as usize]);
+        Totals {
+            bytes_in: clients.iter().map(|port| port.received_bytes).sum(),
+            bytes_out: clients.iter().map(|port| port.sent_bytes).sum(),
+            connections: clients.iter().map(|port| port.connections).sum(),
+            requests: ledger.requests.clone(),
+            latency: ledger.latency.clone(),
+            slow: ledger.slow,
+            keyspace_bytes: lock(&self.keyspace_bytes).clone(),
+            ..totals
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,69 @@
+//! Sums the tallies of the threads, and gives the keyspaces their labels. Labels come only from the
+//! catalog, so a client cannot create series by naming keyspaces that do not exist.
+
+use std::collections::BTreeMap;
+
+use kvorum_node::{Catalog, KeyspaceId};
+use kvorum_stats::Histogram;
+
+use super::{Counts, Operation};
+
+/// The number of keyspaces that get a label of their own.
+pub(super) const MAX_KEYSPACE_LABELS: usize = 100;
+/// The label of all further keyspaces, and of those that do not exist.
+pub(super) const OTHER: &str = "other";
+
+/// The requests of one thread since the totals were last read.
+#[derive(Default)]
+pub(super) struct Tally {
+    /// `None` stands for the keyspaces that do not exist.
+    pub(super) requests: BTreeMap<Option<KeyspaceId>, Counts>,
+    pub(super) latency: [Histogram; Operation::ALL.len()],
+    pub(super) slow: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Ledger {
+    pub(super) requests: BTreeMap<String, Counts>,
+    pub(super) latency: [Histogram; Operation::ALL.len()],
+    pub(super) slow: u64,
+    /// Keyspaces that a shard has learnt of just before the catalog was published to others.
+    early: BTreeMap<KeyspaceId, Counts>,
+}
+
+impl Ledger {
+    /// Frees the labels of dropped keyspaces, and gives free ones to the oldest that have none. A
+    /// keyspace keeps its label for as long as it exists, so no count ever decreases.
+    pub(super) fn follow(&mut self, catalog: &Catalog) {
+        self.requests.retain(|name, _| name == OTHER || catalog.by_name(name).is_some());
+        self.requests.entry(OTHER.to_owned()).or_default();
+        for keyspace in catalog.keyspaces() {
+            if self.requests.len() > MAX_KEYSPACE_LABELS {
+                break;
+            }
+            if !self.requests.contains_key(&*keyspace.name) {
+                self.requests.insert(keyspace.name.to_string(), Counts::default());
+            }
+        }
+        for (id, counts) in std::mem::take(&mut self.early) {
+            self.counts_of(Some(id), catalog).merge(&counts);
+        }
+    }
+
+    pub(super) fn add(&mut self, tally: Tally, catalog: &Catalog) {
+        for (id, counts) in &tally.requests {
+            self.counts_of(*id, catalog).merge(counts);
+        }
+        self.latency.iter_mut().zip(&tally.latency).for_each(|(all, more)| all.merge(more));
+        self.slow += tally.slow;
+    }
+
+    fn counts_of(&mut self, id: Option<KeyspaceId>, catalog: &Catalog) -> &mut Counts {
+        if let Some(id) = id.filter(|id| id.0 >= catalog.next_id()) {
+            return self.early.entry(id).or_default();
+        }
+        let name = id.and_then(|id| catalog.by_id(id)).map(|keyspace| &*keyspace.name);
+        let label = name.filter(|name| self.requests.contains_key(*name)).unwrap_or(OTHER);
+        self.requests.entry(label.to_owned()).or_default()
+    }
+}
