@@ -1,5 +1,6 @@
 //! The web console: its static files at `/`, and the read-only JSON under `/api/` that they poll.
-//! Who may see what is decided in `api`. The JSON serves these pages, and is not a stable interface.
+//! Who may see what is decided in `api`. The JSON serves these pages, and is not a stable
+//! interface.
 
 mod assets;
 mod cluster;
