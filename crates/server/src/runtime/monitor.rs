@@ -4,6 +4,7 @@
 mod events;
 mod gather;
 mod local;
+mod reading;
 mod sampler;
 mod shared;
 

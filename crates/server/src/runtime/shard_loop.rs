@@ -77,7 +77,6 @@ pub(crate) struct ShardLoop {
     mail: BTreeMap<ShardIndex, Vec<Mail>>,
     pub(crate) sessions: Sessions,
     peers: Peers,
-    key_sampler: hot_keys::KeySampler,
     draining: bool,
     /// When the timer task wakes next. `rearm` notifies it of an earlier time.
     armed: Option<Duration>,
@@ -116,7 +115,6 @@ pub(crate) fn install(index: ShardIndex, mut shard: Shard, shared: Shared) {
         sessions,
         peers,
         draining: false,
-        key_sampler: hot_keys::KeySampler::new(me.node.0 ^ u64::from(index.0)),
         armed: None,
         rearm: Arc::clone(&rearm),
     };
@@ -228,7 +226,7 @@ impl ShardLoop {
                 Mail::Probe(probe) => {
                     probe.answer(self.shard.served(), self.shard.phases());
                 }
-                Mail::HotKeys(reply) => drop(reply.send(self.key_sampler.report(now.elapsed))),
+                Mail::HotKeys(reply) => drop(reply.send(self.sessions.keys.report(now.elapsed))),
                 Mail::Drain => {
                     self.draining = true;
                     self.sessions.wake();

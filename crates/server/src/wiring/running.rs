@@ -318,6 +318,7 @@ impl Running {
             settings: redacted_settings.to_owned(),
             metrics_text: Box::new(move || metrics.text(Format::Prometheus)),
             memory_budget: config.memory,
+            usage: Arc::clone(&usage),
             clock,
             disk_space: Arc::clone(&disk_space),
             mailboxes: Arc::clone(&mailboxes),

@@ -8,13 +8,13 @@ use std::time::Duration;
 use kvorum_gossip::State;
 use kvorum_node::control::{MemberStatus, Status};
 use kvorum_node::{Agreement, View};
-use kvorum_ring::PartitionId;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 
 use super::ask;
 use super::events::Events;
-use super::sampler::{Reading, Sampler};
+use super::reading::{out_of_sync, read, streaming};
+use super::sampler::Sampler;
 use crate::host::clock::Clock;
 use crate::host::resident::resident_bytes;
 use crate::peer::credentials::PeerCredentials;
@@ -24,6 +24,7 @@ use crate::report::{
 };
 use crate::runtime::control_loop::{ControlEvent, RepairChange, Snapshot};
 use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::runtime::usage::Usage;
 use crate::storage::disk_space::DiskSpace;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -40,6 +41,7 @@ pub(crate) struct Sources {
     pub(crate) metrics_text: Box<dyn Fn() -> String + Send + Sync>,
     pub(crate) memory_budget: u64,
     pub(crate) clock: Clock,
+    pub(crate) usage: Arc<Usage>,
     pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
     pub(crate) control: mpsc::Sender<ControlEvent>,
@@ -155,7 +157,7 @@ impl Local {
         let (disk_used_bytes, disk_bytes) = disk_space.used().unzip();
         Some(NodeGauges {
             uptime_seconds: clock.elapsed().as_secs(),
-            connections: 0,
+            connections: self.sources.usage.totals().connections,
             cores: self.cores,
             memory_bytes: resident_bytes(),
             memory_budget_bytes: self.sources.memory_budget,
@@ -215,28 +217,6 @@ impl Local {
             warnings,
         })
     }
-}
-
-fn read(sources: &Sources) -> Reading {
-    let Snapshot { view, figures, in_step, .. } = sources.snapshot.borrow().clone();
-    Reading {
-        at: sources.clock.elapsed(),
-        repair_keys: figures.repair.rows,
-        repair_bytes: figures.repair.bytes,
-        hints: figures.hints,
-        streaming: streaming(&view).count() as u64,
-        out_of_sync: out_of_sync(&in_step).count() as u64,
-        ..Reading::default()
-    }
-}
-
-fn streaming(view: &View) -> impl Iterator<Item = u32> {
-    let to_fill = view.layout.iter().flat_map(|layout| layout.to_fill(view.me));
-    to_fill.map(|(partition, _)| partition.0.into())
-}
-
-fn out_of_sync(in_step: &[(PartitionId, Option<u64>)]) -> impl Iterator<Item = u32> {
-    in_step.iter().filter(|(_, since)| since.is_none()).map(|(partition, _)| partition.0.into())
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -19,7 +19,8 @@ pub(super) struct Reading {
     pub(super) write_latency: Histogram,
     pub(super) bytes_in: u64,
     pub(super) bytes_out: u64,
-    pub(super) keyspace_bytes: BTreeMap<String, u64>,
+    /// With their sizes, if known. They are reported even without requests.
+    pub(super) keyspaces: BTreeMap<String, Option<u64>>,
     pub(super) cpu: Option<Duration>,
     pub(super) repair_keys: u64,
     pub(super) repair_bytes: u64,
@@ -79,8 +80,8 @@ impl Sampler {
         let seconds = (last.at - first.at).as_secs_f64();
         let mut requests: BTreeMap<(&str, &str), f64> = BTreeMap::new();
         let mut keyspaces: BTreeMap<&str, KeyspaceStats> = BTreeMap::new();
-        for (name, bytes) in &last.keyspace_bytes {
-            keyspaces.entry(name).or_default().bytes = Some(*bytes);
+        for (name, bytes) in &last.keyspaces {
+            keyspaces.entry(name).or_default().bytes = *bytes;
         }
         for (series, count) in increases(first, last) {
             let rate = count as f64 / seconds;

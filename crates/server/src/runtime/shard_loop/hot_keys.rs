@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{KeyspaceId, Operation, Request};
+use kvorum_node::{KeyspaceId, Operation, Request, Response};
 use kvorum_ring::Token;
 use kvorum_stats::Windows;
 
@@ -12,7 +12,7 @@ use crate::report::{HotKeysReport, KeyId, KeyLabel, SAMPLE_ONE_IN, SUMMARY_KEYS}
 
 const WINDOW: Duration = Duration::from_secs(10);
 
-pub(crate) struct KeySampler {
+pub(super) struct KeySampler {
     /// The state of a linear congruential generator. Taking every 16th request instead would
     /// always hit or always miss a key of a periodic workload.
     random: u64,
@@ -54,7 +54,11 @@ impl KeySampler {
         Some(Box::new(Sampled { keyspace, key: key.clone(), is_write, bytes, at: now }))
     }
 
-    pub(super) fn count(&mut self, sampled: &Sampled, response_bytes: usize) {
+    pub(super) fn count(&mut self, sampled: &Sampled, response: &Response) {
+        let response_bytes = match response {
+            Response::Value { record: Some(record), .. } => record.as_bytes().len(),
+            _ => 0,
+        };
         let Sampled { keyspace, ref key, is_write, bytes, at } = *sampled;
         let windows = if is_write { &mut self.writes } else { &mut self.reads };
         let id = KeyId { token: Token::of(key).0, keyspace };
@@ -69,17 +73,20 @@ impl KeySampler {
 
 #[cfg(test)]
 mod tests {
+    use kvorum_node::{Failure, FailureKind};
+
     use super::*;
 
     #[test]
     fn a_periodic_workload_is_sampled_evenly() {
         let mut sampler = KeySampler::new(0);
+        let failed = Response::Failed(Failure::new(FailureKind::TimedOut, "too slow"));
         for number in 0..64_000 {
-            let key = Bytes::from(vec![(number % 16) as u8]);
+            let key = Bytes::from(vec![(number % 16) as u8; 10]);
             let operation = Operation::Get { key, level: None, consistency: None };
             let request = Request { keyspace: KeyspaceId(0), timeout: WINDOW, operation };
             if let Some(sampled) = sampler.sample(&request, Duration::ZERO) {
-                sampler.count(&sampled, 9);
+                sampler.count(&sampled, &failed);
             }
         }
         let HotKeysReport { reads, writes, .. } = sampler.report(Duration::ZERO);

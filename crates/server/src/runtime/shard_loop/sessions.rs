@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 
 use super::ShardLoop;
 use super::counting::Counting;
+use super::hot_keys::{KeySampler, Sampled};
 use super::unread::{Unread, UnreadBytes};
 use crate::runtime::mailbox::{Mail, Traced};
 use crate::runtime::usage::{Client, Port, Recorder, Started};
@@ -125,6 +126,7 @@ pub(crate) struct Sessions {
     opened: u64,
     pub(super) unread: UnreadBytes,
     pub(super) counting: Counting,
+    pub(super) keys: KeySampler,
 }
 
 struct Session {
@@ -145,18 +147,20 @@ struct Pending {
     observer: Option<Arc<dyn ReplyObserver>>,
     /// `None` if the request is not a client's own, or its front end counts it.
     counted: Option<Started>,
+    sampled: Option<Box<Sampled>>,
 }
 
 impl Pending {
     fn new(id: u64, kind: RequestKind, reserved_bytes: usize, counted: Option<Started>) -> Self {
-        Self { id, kind, reserved_bytes, refusal: None, observer: None, counted }
+        Self { id, kind, reserved_bytes, refusal: None, observer: None, counted, sampled: None }
     }
 }
 
 impl Sessions {
     pub(super) fn new(thread: ShardIndex, recorder: Recorder) -> Self {
         let (unread, counting) = (UnreadBytes::default(), Counting::new(recorder));
-        Self { thread, open: BTreeMap::new(), opened: 0, unread, counting }
+        let keys = KeySampler::new(thread.0.into());
+        Self { thread, open: BTreeMap::new(), opened: 0, unread, counting, keys }
     }
 
     /// The number of requests of this thread's clients that have had no reply yet.
@@ -256,7 +260,10 @@ impl Sessions {
         let Some(pending) = session.pending.try_remove(to.request as usize) else { return };
         session.reserved_bytes -= pending.reserved_bytes;
         self.counting.in_flight -= 1;
-        let Pending { id, kind, refusal, observer, counted, .. } = pending;
+        let Pending { id, kind, refusal, observer, counted, sampled, .. } = pending;
+        if let Some(sampled) = sampled {
+            self.keys.count(&sampled, &response);
+        }
         if let Some(observer) = observer {
             observer.on_reply(&response);
         }
@@ -353,6 +360,11 @@ impl ShardLoop {
         view: &View,
         now: Now,
     ) {
+        if let Some(sampled) = self.sessions.keys.sample(&request, now.elapsed)
+            && let Some(pending) = self.sessions.pending(&ticket)
+        {
+            pending.sampled = Some(sampled);
+        }
         let Ticket { from, reserved_at } = ticket;
         self.shard.phases().add(RequestPhase::Begin, now.elapsed.saturating_sub(reserved_at));
         let owner = self.owner(partition_of_request(&request, view));
