@@ -37,7 +37,7 @@ async function poll() {
   if (!who.monitor) return { who, cluster: null, failure: null, updatedAt: Date.now() };
 
   const [cluster, own] = await Promise.all([
-    get("cluster", { history: page.hasCharts ? rangeSeconds : 1 }),
+    get("cluster", { history: page.hasCharts ? rangeSeconds : 0 }),
     page.source && get(page.source).then(
       (data) => ({ [page.source]: data }),
       (pageFailure) => page === state.page && { pageFailure },
