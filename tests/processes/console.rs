@@ -1,3 +1,4 @@
 //! The web console.
 
 mod api;
+mod browser;

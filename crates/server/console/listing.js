@@ -2,7 +2,7 @@
 
 import { getJson } from "./api.js";
 import { h } from "./dom.js";
-import { bytes, plural, printable } from "./format.js";
+import { plural, printable } from "./format.js";
 import { keyLink, state, update } from "./model.js";
 import { kvctl, quote } from "./shell.js";
 import { badge, card, command, note } from "./widgets.js";
@@ -45,9 +45,9 @@ function results({ query, page, error, isLoading }) {
       h("span.grow", null, `${plural(page.keys.length, "key")} in ${query.keyspace}`),
       page.partial ? badge("warn", "partial") : badge("good", "complete")),
     page.partial && h("p.muted", null, "One page, in partition order. More keys may match."),
-    h("ul", null, page.keys.map(({ key, bytes: size }) => h("li", { key: key.hex },
+    h("ul", null, page.keys.map(({ key, type }) => h("li", { key: key.hex },
       h("a.key", { href: keyLink(query.keyspace, key) }, printable(key)),
-      h("span.muted", null, bytes(size))))),
+      h("span.muted", null, type)))),
     page.cursor && h("button", { onclick: next }, "Next page"),
     command("List all of them", kvctl(`scan --keys-only${prefix}`, [], query.keyspace)));
 }

@@ -47,6 +47,9 @@ function content() {
       h("a", { href: "#/key" }, "look up keys"), " that you may read.");
   }
   const failed = pageFailure && note("bad", `Cannot refresh this page: ${pageFailure.message}`);
+  if (state.failure?.kind === "tls_required") {
+    return empty("This cluster requires TLS", "Open the console at an https:// address.");
+  }
   if (!who || (page.source && !state[page.source])) {
     return failed ?? empty(state.failure ? "No data" : "Loading…");
   }

@@ -64,13 +64,13 @@ function filters(map, nodes) {
       [["", "All nodes"], ...names]));
 }
 
-function rebalancing({ moves, nodes, bytes_to_move: remaining }) {
+function rebalancing({ moves, move_count: total, nodes, bytes_to_move: remaining }) {
   const targets = [...new Set(moves.flatMap((move) => nodes[move.to] ?? []))];
   return card("Rebalancing",
     h("span.muted", null, moves.length === 0 ? "Every replica is in place"
       : targets.length > 0 && `To ${list(targets)}`),
     facts([
-      ["Replicas to move", count(moves.length)],
+      ["Replicas to move", count(total)],
       ["Moving now", count(moves.filter((move) => move.begun).length)],
       ["Data to move", bytes(remaining)],
     ]));
