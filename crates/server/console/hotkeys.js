@@ -39,7 +39,8 @@ function view() {
   ];
 }
 
-function name({ keyspace, key }) {
+function name({ keyspace, key, truncated }) {
   if (key === null) return h("span.muted", null, "hidden");
+  if (truncated) return h("span.key", null, `${printable(key)}…`);
   return h("a.key", { href: keyLink(keyspace, key) }, printable(key));
 }
