@@ -1,6 +1,13 @@
-//! `/metrics` as Prometheus' query engine and its OpenMetrics parser read it.
+//! `/metrics` as Prometheus' query engine and its OpenMetrics parser read it, and the alert rules
+//! and the dashboard in `deploy/`.
+
+mod dashboard;
+mod live;
+mod rules;
+mod server;
 
 use std::fmt::Write;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::harness::{Cluster, assert_success, finish, missing, wait_for};
@@ -21,10 +28,26 @@ fn succeeds(program: &str, arguments: &[&str]) -> bool {
     Command::new(program).args(arguments).output().is_ok_and(|output| output.status.success())
 }
 
+fn is_installed(program: &str) -> bool {
+    let is_installed = succeeds(program, &["--version"]);
+    if !is_installed {
+        missing(program);
+    }
+    is_installed
+}
+
+/// The location of a file, given from the root of the repository.
+fn project_path(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+}
+
+fn project_file(path: &str) -> String {
+    std::fs::read_to_string(project_path(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+}
+
 #[test]
 fn histogram_quantile_returns_a_number() {
-    if !succeeds("promtool", &["--version"]) {
-        missing("promtool");
+    if !is_installed("promtool") {
         return;
     }
     let mut test = "tests:\n- interval: 1m\n  input_series:\n".to_owned();

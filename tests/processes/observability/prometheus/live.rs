@@ -1,0 +1,116 @@
+//! The rules and the dashboard on a real Prometheus that scrapes a real cluster.
+
+use std::collections::BTreeSet;
+
+use super::rules::RULES;
+use super::server::Prometheus;
+use super::{dashboard, is_installed, project_file};
+use crate::harness::{Cluster, Process, REDIS, Secrets, assert_success, binary, finish};
+
+const PAGES: &str = r#"ALERTS{severity="critical", alertstate="firing"}"#;
+
+/// Starts a light load of reads and writes over one protocol. It lasts until it is dropped.
+fn load(target: &str, endpoint: &str) -> Process {
+    let kvbench = |action: &str| {
+        let mut command = binary("kvbench");
+        command.args([action, "--target", target, "-e", endpoint, "--records", "20"]);
+        command.args(["--value-size", "100", "--clients", "2"]);
+        command
+    };
+    assert_success(&finish(kvbench("load")), "kvbench load");
+    let mut run = kvbench("run");
+    run.args(["--rate", "20", "--duration", "1h"]).stderr(std::process::Stdio::null());
+    Process::start("kvbench", run)
+}
+
+/// Every exported metric that `text` names, with its label matchers.
+fn selectors(text: &str) -> BTreeSet<&str> {
+    let is_in_name = |it: char| it.is_ascii_alphanumeric() || it == '_' || it == ':';
+    let starts = ["kvorum_", "process_"].into_iter().flat_map(|prefix| text.match_indices(prefix));
+    let starts = starts.filter(|(start, _)| !text[..*start].ends_with(is_in_name));
+    let selector = |(start, _)| {
+        let rest: &str = &text[start..];
+        let name = rest.find(|it| !is_in_name(it)).unwrap_or(rest.len());
+        let end = if rest[name..].starts_with('{') { rest.find('}').unwrap() + 1 } else { name };
+        &rest[..end]
+    };
+    starts.map(selector).collect()
+}
+
+fn assert_every_panel_shows_numbers(prometheus: &Prometheus) {
+    for dashboard::Query { panel, expression, legend } in dashboard::queries() {
+        for series in prometheus.wait_for(&expression) {
+            let number: f64 = series["value"][1].as_str().unwrap().parse().unwrap();
+            assert!(number.is_finite(), "{panel} shows {series}");
+            for label in &legend {
+                assert!(series["metric"][label].is_string(), "{panel} lacks {label}: {series}");
+            }
+        }
+    }
+}
+
+/// An alert on a misspelt metric or label would pass its rule test, and never fire.
+fn assert_every_selector_has_matched(prometheus: &Prometheus) {
+    let queries = dashboard::queries().into_iter().map(|query| query.expression);
+    let text = queries.chain([project_file(RULES)]).collect::<Vec<_>>().join("\n");
+    let selectors = selectors(&text);
+    assert!(selectors.contains(r#"kvorum_health_problems{kind="node_down"}"#), "{selectors:?}");
+    for selector in selectors {
+        prometheus.wait_for(&format!("last_over_time({selector}[1h])"));
+    }
+}
+
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
+mod long {
+    use rustix::process::Signal;
+
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn the_dashboard_has_numbers_and_a_lost_quorum_pages_but_a_rolling_restart_does_not() {
+        if !is_installed("prometheus") {
+            return;
+        }
+        let secrets = Secrets::new();
+        let flags = [&secrets.node_flags()[..], &REDIS, &["--gc-grace", "10s"]].concat();
+        let mut cluster = Cluster::start(3, &flags);
+        let create = secrets.as_admin(&["user", "create", "prometheus", "--monitor"]);
+        let prometheus = Prometheus::start(&cluster, &secrets, &cluster.run("n1", &create));
+        // Redis connections go to the node that restarts last.
+        let redis = cluster.node("n3").redis.clone();
+        let _load = [load("kvorum", &cluster.node("n1").client), load("redis", &redis)];
+        let mut connection = redis::Client::open(format!("redis://{redis}")).unwrap();
+        redis::cmd("BLPOP").arg("queue").arg(1).exec(&mut connection).unwrap_err();
+
+        assert_every_panel_shows_numbers(&prometheus);
+
+        for name in ["n1", "n2", "n3"] {
+            let node = cluster.node_mut(name);
+            node.process().signal(Signal::TERM);
+            assert!(node.process().wait().success());
+            prometheus.wait_for(&format!(r#"up{{instance="{}"}} == 0"#, node.http));
+            prometheus.wait_for(r#"kvorum_health_problems{kind="node_down"} > 0"#);
+            node.restart();
+            cluster.wait_until_up(3);
+            prometheus.wait_for("sum(kvorum_ready) == 3 and sum(kvorum_health_problems) == 0");
+        }
+        // An alert that the restarts have left pending must resolve without firing.
+        prometheus.wait_for(r#"absent(ALERTS{severity="critical"})"#);
+        let pages = prometheus.query(&format!("last_over_time({PAGES}[1h])"));
+        assert!(pages.is_empty(), "a rolling restart pages: {pages:?}");
+        let restarts = prometheus.query("changes(process_start_time_seconds[1h]) == 1");
+        assert_eq!(restarts.len(), 3, "each restart counts once");
+
+        cluster.node_mut("n2").kill();
+        cluster.node_mut("n3").kill();
+        let lost = prometheus.wait_for(&PAGES.replace('{', r#"{alertname="KvorumQuorumLost", "#));
+        assert_eq!(lost.len(), 1, "{lost:?}");
+
+        // Some metrics exist only while a member is down.
+        assert_every_selector_has_matched(&prometheus);
+        prometheus.wait_for("sum(job:kvorum_failed_requests:rate2m) > 0");
+        let failures = prometheus.wait_for("count(job:kvorum_requests:rate2m)");
+        assert_eq!(failures[0]["value"][1], "1", "one series for the cluster");
+    }
+}
