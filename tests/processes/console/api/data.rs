@@ -79,7 +79,9 @@ fn values_are_cut_short_decoded_and_downloadable() {
 #[test]
 fn keys_are_scanned_only_on_request_and_one_page_at_a_time() {
     const KEYS: usize = 1700;
-    let (cluster, visitor) = single(&["--console", "data"]);
+    let directory = tempfile::tempdir().unwrap();
+    let log = directory.path().join("audit.jsonl");
+    let (cluster, visitor) = single(&["--console", "data", "--audit-log", log.to_str().unwrap()]);
     block_on(async {
         let client = client(&cluster, &["n1"]);
         let put = |number| {
@@ -88,9 +90,12 @@ fn keys_are_scanned_only_on_request_and_one_page_at_a_time() {
         };
         for_each(0..KEYS, 32, put).await;
     });
-    let scans = || cluster.node("n1").metric_with("kvorum_requests_total", "operation=\"scan\"");
+    cluster.run("n1", &["security", "audit", "default", "on"]);
+    let has_logged = |action| std::fs::read_to_string(&log).unwrap().contains(action);
     STATUS.iter().for_each(|path| drop(visitor.json(path)));
-    assert_eq!(scans().unwrap_or(0.0), 0.0);
+    look_up(&visitor, "key=k1");
+    wait_for("the lookup is audited", || has_logged("\"get\"").then_some(()));
+    assert!(!has_logged("\"scan\""));
 
     for (prefix, count) in [("", KEYS), ("k1", 811), ("x", 0)] {
         let (mut seen, mut cursor) = (BTreeSet::new(), String::new());
@@ -107,5 +112,5 @@ fn keys_are_scanned_only_on_request_and_one_page_at_a_time() {
         }
         assert_eq!(seen.len(), count, "{prefix}");
     }
-    wait_for("the scans are counted", || scans().filter(|count| *count > 0.0));
+    wait_for("the scans are audited", || has_logged("\"scan\"").then_some(()));
 }
