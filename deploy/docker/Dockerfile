@@ -20,7 +20,8 @@ RUN cargo build --release --locked --package kvnode --package kvctl \
 FROM scratch AS prebuilt
 COPY deploy/docker/rootfs/ /rootfs/
 
-FROM ${PROGRAMS} AS programs
+# buildah 1.28 ignores the default of an ARG when it decides which stages are unused.
+FROM ${PROGRAMS:-source} AS programs
 
 FROM scratch
 LABEL org.opencontainers.image.title="Kvorum" \
