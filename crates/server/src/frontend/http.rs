@@ -13,7 +13,6 @@ use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::routing::get;
-use kvorum_node::DISK_LOW;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -24,6 +23,7 @@ use crate::host::descriptors::Bound;
 use crate::net::handshake::Opener;
 use crate::net::wrong_port::WrongPort;
 use crate::runtime::control_loop::Snapshot;
+use crate::runtime::readiness;
 use crate::storage::disk_space::DiskSpace;
 
 /// Serves probes, scrapes and the console until it is dropped.
@@ -58,15 +58,12 @@ fn router(
         } else if snapshot.ready && needs_quorum && !snapshot.view.reaches_most_quorums() {
             let why = "not ready: this node reaches too few replicas for a quorum\n";
             (StatusCode::SERVICE_UNAVAILABLE, why.to_owned())
-        } else if snapshot.ready && disk_space.is_low() {
-            // Load balancers must keep routing here: reads are served, and rejected writes are
-            // retried elsewhere.
-            (StatusCode::OK, format!("ready for reads: {DISK_LOW}\n"))
-        } else if snapshot.ready {
-            (StatusCode::OK, "ready\n".to_owned())
         } else {
-            let why = snapshot.not_ready_because.as_deref().unwrap_or("this node is starting");
-            (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n"))
+            // A node with a full disk is ready, so that load balancers keep routing here: reads are
+            // served, and rejected writes are retried elsewhere.
+            let code =
+                if snapshot.ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+            (code, readiness::describe(&snapshot, &disk_space) + "\n")
         }
     };
     let metrics = move |headers: HeaderMap| async move {
