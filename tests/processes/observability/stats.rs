@@ -250,7 +250,7 @@ mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "applies load for half a minute"]
+    #[ignore = "applies load for up to a minute"]
     fn a_key_with_a_twentieth_of_the_requests_leads_and_even_load_has_no_hot_keys() {
         let cluster = Cluster::start(3, &MEMORY);
         let mut next = 0_u64;

@@ -147,7 +147,9 @@ impl Local {
         if !out_of_sync.is_empty() {
             let query = |reply| ControlEvent::Repair { change: RepairChange::default(), reply };
             let is_up = |node| view.members.get(&node).is_some_and(|it| it.state == State::Up);
-            let is_repairing = |it: &&Agreement| it.since_ms.is_none() && is_up(it.node);
+            // A partition that has not been compared yet may well be in sync.
+            let is_repairing =
+                |it: &&Agreement| it.since_ms.is_none() && it.seen_ms > 0 && is_up(it.node);
             let agreements = ask(control, query).await?.agreements;
             repairing
                 .extend(agreements.iter().filter(is_repairing).map(|it| u32::from(it.partition.0)));
