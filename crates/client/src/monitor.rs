@@ -89,7 +89,7 @@ impl Client {
             Ok((_, response)) => Ok(response),
             Err(Error::Protocol { endpoint, message }) if message == calls::UNKNOWN_CALL => {
                 let message = "the node runs an older version without statistics, or is not a \
-                               Kvorum node; upgrade it, or ask an upgraded one";
+                               Kvorum node; upgrade it";
                 Err(Error::Protocol { endpoint, message: message.into() })
             }
             Err(error) => Err(error),

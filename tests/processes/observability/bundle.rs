@@ -117,13 +117,16 @@ fn a_bundle_of_a_degraded_secure_cluster_names_its_gaps_and_has_no_secrets_or_da
     assert!(missing(&unpack(&file)).contains(&"diagnostics all".to_owned()));
 
     cluster.node_mut("n2").kill();
-    let output = bundle(&admin, &["--force", "-o", "json"]);
-    assert_success(&output, "a bundle without a quorum");
-    assert_eq!(serde_json::from_slice::<Value>(&output.stdout).unwrap()["nodes"], json!(["n1"]));
-    let files = unpack(&file);
     let parts = ["hints", "stats", "diagnostics"];
     let expected = parts.map(|what| [format!("{what} n2"), format!("{what} n3")]).concat();
-    assert_eq!(missing(&files), expected);
+    // n1 reuses the members' answers for a second.
+    let (output, files) = wait_for("a bundle lacks exactly the parts of n2 and n3", || {
+        let output = bundle(&admin, &["--force", "-o", "json"]);
+        assert_success(&output, "a bundle without a quorum");
+        let files = unpack(&file);
+        (missing(&files) == expected).then_some((output, files))
+    });
+    assert_eq!(serde_json::from_slice::<Value>(&output.stdout).unwrap()["nodes"], json!(["n1"]));
 
     cluster.node_mut("n1").kill();
     assert_eq!(bundle(&admin, &["--force"]).status.code(), Some(3));

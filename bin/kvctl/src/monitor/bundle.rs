@@ -37,7 +37,8 @@ fn unwritable(exit: Exit, file: &Path, error: &WriteError) -> Failure {
     let advice = match error {
         WriteError::Exists => "choose another name, or pass --force to replace it",
         WriteError::NotAFile => "name a file, such as debug.tar.gz",
-        _ => "check that the directory exists, is writable and has free space",
+        WriteError::NoDirectory => "create it first",
+        _ => "check the path, its permissions and the free space",
     };
     Failure::new(exit, format!("cannot write {}: {error}; {advice}", file.display()))
 }

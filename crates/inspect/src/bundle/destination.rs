@@ -25,6 +25,9 @@ pub enum WriteError {
     /// The path names a directory, a device or a symbolic link, which is never replaced.
     #[error("it is not a regular file")]
     NotAFile,
+    /// The file's directory does not exist.
+    #[error("its directory does not exist")]
+    NoDirectory,
     /// The file system refused.
     #[error("{}", .0.kind())]
     Io(#[from] io::Error),
@@ -55,8 +58,11 @@ impl Destination {
             Ok(_) | Err(_) => {}
         }
         // Not kept, so that an interrupted collection leaves no file behind.
-        self.temporary()?;
-        Ok(self)
+        match self.temporary() {
+            Ok(_) => Ok(self),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(WriteError::NoDirectory),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Fills a temporary file, and renames it. Returns its size.

@@ -87,5 +87,6 @@ fn only_regular_files_in_existing_directories_are_accepted() {
     for path in [directory.path(), &link] {
         assert!(matches!(Destination::replacing(path), Err(WriteError::NotAFile)), "{path:?}");
     }
-    assert!(matches!(Destination::new(directory.path().join("a/b")), Err(WriteError::Io(_))));
+    let nested = Destination::new(directory.path().join("a/b"));
+    assert!(matches!(nested, Err(WriteError::NoDirectory)));
 }
