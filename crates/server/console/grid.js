@@ -14,7 +14,7 @@ const KINDS = {
   planned: ["Waiting to receive", "m8 3.5l5 9.5h-10z"],
   departing: ["Moving away", "m2 2h12l-6 12z"],
   synced: ["In sync", "m4.5 8.5l2.5 2.5l4.5-6"],
-  unsynced: ["Not yet in sync", "m8 3l5 5l-5 5l-5-5z"],
+  unsynced: ["Differs, or not compared yet", "m8 4l4 4l-4 4l-4-4z"],
 };
 const SYNC_KINDS = { s: "synced", u: "unsynced" };
 

@@ -77,7 +77,7 @@ function verdict(cluster) {
     h("ul.problems", null,
       problems.map(problem),
       otherWarnings(cluster).map((it) =>
-        h("li", { key: it }, icon("warn"), h("p", null, it)))));
+        h("li", { key: it }, icon("warn"), h("p", null, withCode(it))))));
 }
 
 /** The warnings of `kvctl status` that do not repeat a problem. */
@@ -89,8 +89,13 @@ function problem({ kind, node, message }) {
   const remedy = REMEDIES.get(kind)?.([node ?? "NODE"]) ?? ["See the details:", kvctl("status")];
   return h("li", { key: `${kind} ${node}` },
     icon("bad"),
-    h("p", null, h("strong", null, message), h("span.muted", null, remedy[0])),
+    h("p", null, h("strong", null, withCode(message)), h("span.muted", null, remedy[0])),
     command(null, remedy[1]));
+}
+
+/** The node's messages put commands in backticks. */
+function withCode(message) {
+  return message.split("`").map((part, index) => (index % 2 ? h("code", null, part) : part));
 }
 
 /** Removal is offered only for a node that is known to be down, and while the voters can agree. */

@@ -67,7 +67,7 @@ function filters(map, nodes) {
 function rebalancing({ moves, move_count: total, nodes, bytes_to_move: remaining }) {
   const targets = [...new Set(moves.flatMap((move) => nodes[move.to] ?? []))];
   return card("Rebalancing",
-    h("span.muted", null, moves.length === 0 ? "Every replica is in place"
+    h("span.muted", null, moves.length === 0 ? "No moves are pending"
       : targets.length > 0 && `To ${list(targets)}`),
     facts([
       ["Replicas to move", count(total)],
@@ -81,7 +81,7 @@ function repair({ sync, repair: counters, node }) {
   const held = sync.replaceAll("-", "").length;
   return card("Repair", h("span.muted", null, `As ${node} sees its own partitions`),
     facts([
-      ["In sync", held > 0 ? meter(synced / held, `${count(synced)} of ${count(held)}`) : UNKNOWN],
+      ["Confirmed in sync", held > 0 ? meter(synced / held, `${count(synced)} of ${count(held)}`) : UNKNOWN],
       ["Comparisons due", count(counters?.waiting)],
       ["Keys fetched", count(counters?.keys)],
     ]));
@@ -95,7 +95,7 @@ function describe({ holders, nodes, moves, sync, node }, partition) {
       : `Moving from ${nodes[from]} to ${nodes[to]}`;
     return `${what} (${begun ? "in progress" : "waiting"}). `;
   };
-  const repaired = { s: `In sync on ${node}.`, u: `Not yet in sync on ${node}.` };
+  const repaired = { s: `In sync on ${node}.`, u: `Not known to be in sync on ${node}.` };
   return [
     h("strong", null, `Partition ${partition}`),
     ` is on ${list(holders[partition].map((holder) => nodes[holder]))}. `,

@@ -12,7 +12,7 @@ const DEFAULT_ENDPOINT = "127.0.0.1:7400";
 export function kvctl(words, operands = [], keyspace = "default") {
   const values = operands.map((it) => (typeof it === "string" ? { text: it } : it));
   if (values.some((value) => bytesOf(value).includes(0))) return null;
-  const endpoint = servingMember()?.client ?? DEFAULT_ENDPOINT;
+  const endpoint = target()?.client ?? DEFAULT_ENDPOINT;
   return [
     "kvctl",
     endpoint !== DEFAULT_ENDPOINT && `-e ${quote({ text: endpoint })}`,
@@ -22,6 +22,13 @@ export function kvctl(words, operands = [], keyspace = "default") {
     values.some((value) => bytesOf(value)[0] === "-".charCodeAt(0)) && "--",
     ...values.map(quote),
   ].filter(Boolean).join(" ");
+}
+
+/** The serving node, or another one if that has failed. */
+function target() {
+  const serving = servingMember();
+  const other = state.cluster?.members.find((it) => it !== serving && it.state === "up");
+  return (state.failure && other) || serving;
 }
 
 /** Quotes for a POSIX shell. Unprintable bytes need `$'...'`, which bash and zsh have. */

@@ -107,7 +107,7 @@ export function command(purpose, line) {
   return h("div.command", null,
     purpose && h("span.muted", null, purpose),
     h("div", null,
-      h("code", null, line),
+      h("code", null, line.split(/( +)/).map((it) => (it.trim() ? h("span", null, it) : it))),
       h("button.quiet", { type: "button", "aria-label": `Copy ${line}`, onclick: copy },
         h("svg.icon", { viewBox: "0 0 16 16", "aria-hidden": "true" },
           h("path", { d: "M5.5 5.5h8v8h-8zM10.5 3v-.5h-8v8h.5" })))));

@@ -71,7 +71,7 @@ mod long {
         }
         cluster.run("n1", &["layout", "rate", "16KiB"]);
         browser.open(&format!("{}#/partitions", url(&cluster, "n1")));
-        browser.wait_for_text("main", "Every replica is in place");
+        browser.wait_for_text("main", "No moves are pending");
 
         cluster.join(&[&flags[..], &["--rack", "far"]].concat());
         browser.text(".grid .arriving");
@@ -81,7 +81,7 @@ mod long {
 
         visit(&mut browser, "partitions");
         cluster.run("n1", &["layout", "rate", "1GiB"]);
-        browser.wait_for_text("main", "Every replica is in place");
+        browser.wait_for_text("main", "No moves are pending");
         assert_eq!(browser.count(".grid .held"), 2);
         browser.on("#node-filter", "value = 'n2'");
         browser.on("#node-filter", "dispatchEvent(new Event('change'))");
