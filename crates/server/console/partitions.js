@@ -81,7 +81,8 @@ function repair({ sync, repair: counters, node }) {
   const held = sync.replaceAll("-", "").length;
   return card("Repair", h("span.muted", null, `As ${node} sees its own partitions`),
     facts([
-      ["Confirmed in sync", held > 0 ? meter(synced / held, `${count(synced)} of ${count(held)}`) : UNKNOWN],
+      ["Confirmed in sync",
+        held > 0 ? meter(synced / held, `${count(synced)} of ${count(held)}`) : UNKNOWN],
       ["Comparisons due", count(counters?.waiting)],
       ["Keys fetched", count(counters?.keys)],
     ]));
