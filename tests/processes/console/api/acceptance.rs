@@ -50,23 +50,25 @@ fn connect(address: &str) -> TcpStream {
 fn ten_consoles_under_full_load_keep_polling_and_leave_no_node_suspect() {
     let cluster = Cluster::start(3, &["--partitions", "16"]);
     let node = cluster.node("n1");
-    let run = || {
+    let run = |report| {
         let mut run = binary("kvbench");
-        run.args(["run", "-e", &node.client, "-o", "json", "--load", "--records", "1000"]);
-        run.args(["--duration", "12s"]).output().unwrap()
+        run.args(["run", "-e", &node.client, "--load", "--records", "1000"]);
+        run.args(["--duration", "12s", "--report"]).arg(cluster.path(report)).output().unwrap()
     };
-    let (alone, stop) = (run(), AtomicBool::new(false));
+    let (alone, stop) = (run("alone.json"), AtomicBool::new(false));
+    assert_success(&alone, "kvbench run");
     let watched = thread::scope(|scope| {
         let http = node.http.as_str();
         let consoles: Vec<_> = (0..10).map(|_| scope.spawn(|| poll(http, &stop))).collect();
-        let watched = run();
+        let watched = run("watched.json");
         stop.store(true, Ordering::Relaxed);
         consoles.into_iter().for_each(|console| assert!(console.join().unwrap() > 1));
         watched
     });
-    let [alone, watched] = [alone, watched].map(|output| {
-        assert_success(&output, "kvbench run");
-        serde_json::from_slice::<Value>(&output.stdout).unwrap()["throughput"].as_f64().unwrap()
+    assert_success(&watched, "kvbench run");
+    let [alone, watched] = ["alone.json", "watched.json"].map(|report| {
+        let report = std::fs::read(cluster.path(report)).unwrap();
+        serde_json::from_slice::<Value>(&report).unwrap()["throughput"].as_f64().unwrap()
     });
     println!("throughput: {alone:.0} alone, {watched:.0} watched, ratio {:.3}", watched / alone);
     for node in &cluster.nodes {
