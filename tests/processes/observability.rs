@@ -4,6 +4,7 @@ mod bundle;
 pub(crate) mod health;
 mod metrics;
 mod prometheus;
+pub(crate) mod requests;
 mod stats;
 mod top;
 mod trace;

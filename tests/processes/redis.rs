@@ -10,6 +10,7 @@ mod haproxy;
 mod harness;
 mod import;
 mod keys;
+mod metrics;
 mod pipelines;
 mod scripts;
 mod security;

@@ -76,19 +76,20 @@ fn totals_sum_the_threads_and_count_each_request_once() {
 #[test]
 fn keyspaces_beyond_the_limit_share_a_label_until_one_becomes_free() {
     let mut node = Node::new();
-    let ids: Vec<_> = (0..=MAX_KEYSPACE_LABELS).map(|n| node.create(&format!("k{n}"))).collect();
+    // The default keyspace has the first label.
+    let ids: Vec<_> = (1..=MAX_KEYSPACE_LABELS).map(|n| node.create(&format!("k{n}"))).collect();
     node.publish();
     ids.iter().for_each(|id| node.get(0, Some(*id), Duration::ZERO));
     let last = format!("k{MAX_KEYSPACE_LABELS}");
     let totals = node.usage.totals();
     assert_eq!(totals.requests.len(), MAX_KEYSPACE_LABELS + 1);
-    assert_eq!((totals.label_of("k0"), totals.label_of(&last)), ("k0", OTHER));
+    assert_eq!((totals.label_of("k1"), totals.label_of(&last)), ("k1", OTHER));
     assert_eq!((node.requests(&last), node.requests(OTHER)), (None, Some(1)));
 
-    node.change(&CatalogChange::Drop { name: "k0".into() });
+    node.change(&CatalogChange::Drop { name: "k1".into() });
     node.publish();
     node.get(0, ids.last().copied(), Duration::ZERO);
-    assert_eq!(["k0", &last, OTHER].map(|it| node.requests(it)), [None, Some(1), Some(1)]);
+    assert_eq!(["k1", &last, OTHER].map(|it| node.requests(it)), [None, Some(1), Some(1)]);
 }
 
 #[test]
