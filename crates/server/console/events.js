@@ -48,7 +48,7 @@ function view() {
     h("section.card", null, eventList(all.filter((event) => !chosen || event.node === chosen))),
     commandCard([
       ["Follow membership changes", kvctl("status --watch")],
-      ["Collect the events and settings of all nodes", kvctl("debug-bundle")],
+      ["Collect the events and settings of all nodes", kvctl("debug-bundle", ["kvorum.tar.gz"])],
     ]),
   ];
 }

@@ -30,7 +30,7 @@ impl Events {
 
     pub(super) fn on_member(&mut self, MemberEvent { at_ms, name, change, .. }: &MemberEvent) {
         let (kind, what) = match *change {
-            MemberChange::Joined => ("joined", "is present"),
+            MemberChange::Joined => ("joined", "was discovered"),
             MemberChange::Restarted => ("restarted", "has restarted"),
             MemberChange::Forgotten => ("forgotten", "is no longer a member"),
             MemberChange::State { to, .. } => match to {
