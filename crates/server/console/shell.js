@@ -35,7 +35,9 @@ function target() {
 export function quote(value) {
   const { text } = value;
   if (text != null && /^[\w@%+:,./-]+$/.test(text)) return text;
-  if (text != null && !/\p{C}/u.test(text)) return `'${text.replaceAll("'", "'\\''")}'`;
+  // Backslashes go outside the quotes too, because fish takes them for escapes inside.
+  const outside = (character) => `'\\${character}'`;
+  if (text != null && !/\p{C}/u.test(text)) return `'${text.replace(/['\\]/g, outside)}'`;
   const escaped = Array.from(bytesOf(value), (byte) => {
     const character = String.fromCharCode(byte);
     return /[\w :./-]/.test(character) ? character : `\\x${toHex([byte])}`;

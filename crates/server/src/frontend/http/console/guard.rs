@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::header::{CONNECTION, HOST};
-use axum::http::{HeaderName, HeaderValue};
+use axum::http::{HeaderName, HeaderValue, StatusCode, Version};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
@@ -34,6 +34,11 @@ pub(super) async fn check(
     request: Request,
     next: Next,
 ) -> Response {
+    // The limit on connections bounds the responses in memory only if each has one at a time.
+    if request.version() >= Version::HTTP_2 {
+        let why = "the console is served over HTTP/1.1 only\n";
+        return (StatusCode::HTTP_VERSION_NOT_SUPPORTED, why).into_response();
+    }
     lease.extend(RESPONSE_TIME);
     // Only browsers need the check, and they always send the header.
     let checked = request.headers().get_all(HOST).into_iter().try_for_each(|it| hosts.check(it));

@@ -8,18 +8,29 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::error::{ApiError, ErrorKind};
 
-/// The maximum number of lookups, pages and downloads in progress. Each can hold a whole record.
+/// The maximum number of lookups and pages in progress. Each can hold a whole record.
 const MAX_REQUESTS: usize = 16;
+/// The downloads being sent. A client that does not read can hold one for minutes.
+const MAX_DOWNLOADS: usize = 8;
 
 pub(super) struct Shards {
     runtimes: Vec<Handle>,
     next: AtomicUsize,
     requests: Arc<Semaphore>,
+    downloads: Arc<Semaphore>,
 }
 
 impl Shards {
     pub(super) fn new(runtimes: Vec<Handle>) -> Self {
-        Self { runtimes, next: 0.into(), requests: Arc::new(Semaphore::new(MAX_REQUESTS)) }
+        let [requests, downloads] = [MAX_REQUESTS, MAX_DOWNLOADS].map(Semaphore::new).map(Arc::new);
+        Self { runtimes, next: 0.into(), requests, downloads }
+    }
+
+    /// Admits a download, which counts until the permit is dropped.
+    pub(super) fn admit_download(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+        let busy = "too many console downloads on this node; try again";
+        let permit = Arc::clone(&self.downloads).try_acquire_owned();
+        permit.map_err(|_| ApiError::new(ErrorKind::Overloaded, busy))
     }
 
     /// The request counts as in progress until the returned permit is dropped.

@@ -47,7 +47,8 @@ pub(super) async fn download(
 ) -> Result<Response, ApiError> {
     let (reader, key) = (viewer.reader(&query.keyspace()?)?, query.key()?);
     let sibling = query.parse("sibling")?.unwrap_or(0);
-    let (read, _permit) = shards.run(async move { reader.get(key, STORE_TIMEOUT).await }).await?;
+    let _permit = shards.admit_download()?;
+    let (read, _) = shards.run(async move { reader.get(key, STORE_TIMEOUT).await }).await?;
     let (record, as_of_ms) = read?;
     let version = record.and_then(|record| record.live_versions(as_of_ms).nth(sibling));
     let absent = || ApiError::new(ErrorKind::NotFound, "the key has no such value");
