@@ -40,8 +40,15 @@ fn low_disk_space_makes_a_node_read_only_until_space_is_freed() {
     let process = cluster.node_mut("n1").process().id();
     cluster.run("n1", &["put", "k", "v"]);
     for _ in 0..2 {
+        let critical_readings =
+            || cluster.node("n1").log().matches("rejects writes and deletes").count();
+        let before = critical_readings();
         disk.fill(10 << 10);
         wait_for_low(&cluster, true);
+        // A reading during the fill can find the disk low, but with room for deletes.
+        wait_for("the node finds no room for deletes", || {
+            (critical_readings() > before).then_some(())
+        });
         for write in [&["put", "k", "w"][..], &["del", "k"]] {
             let refused = cluster.kvctl("n1", write);
             let printed = String::from_utf8(refused.stderr).unwrap();
