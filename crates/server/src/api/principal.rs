@@ -78,7 +78,7 @@ impl Principal {
         Some(user)
     }
 
-    /// The name under which the client is recorded; `None` if its credentials belong to nobody.
+    /// The name under which the client is recorded; `None` if its credentials match no user.
     pub(crate) fn user_name(&self) -> Option<&Arc<str>> {
         self.caller().user.as_ref()
     }

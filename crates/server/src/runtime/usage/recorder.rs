@@ -45,7 +45,7 @@ impl Recorder {
         Self { thread, slow_log, ended: Vec::new() }
     }
 
-    /// A recorder whose counts nobody reads.
+    /// A recorder whose counts are never read.
     #[cfg(test)]
     pub(crate) fn detached() -> Self {
         Self::new(Arc::default(), Arc::new(SlowLog::new(None)))

@@ -51,7 +51,7 @@ struct Queued {
 enum Awaited {
     Pending(Option<Waker>),
     Arrived(Reply),
-    /// Nobody waits any more, but the id is in use until the reply arrives.
+    /// The future was dropped, but the id is in use until the reply arrives.
     Abandoned,
 }
 
