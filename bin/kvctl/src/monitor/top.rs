@@ -1,4 +1,4 @@
-//! `kvctl top`: polls, and redraws until it is told to stop. `top/frame.rs` lays the figures out,
+//! `kvctl top`: polls, and redraws until the user quits. `top/frame.rs` lays the figures out,
 //! and `top/screen.rs` owns the terminal.
 
 mod frame;

@@ -1,4 +1,4 @@
-//! The processor time and the start time of this process.
+//! The CPU time and the start time of this process.
 
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

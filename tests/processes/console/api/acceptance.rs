@@ -12,7 +12,7 @@ use super::visitor::Answer;
 use super::{STATUS, Visitor, single};
 use crate::harness::{Cluster, WAIT_TIMEOUT, assert_success, binary};
 
-/// Polls like a page, and reconnects only when it is told to. Returns the number of connections.
+/// Polls like a page, and reconnects only when the server asks. Returns the number of connections.
 fn poll(address: &str, stop: &AtomicBool) -> usize {
     let (mut connection, mut connections) = (None, 0);
     while !stop.load(Ordering::Relaxed) {

@@ -3,7 +3,7 @@
 //!
 //! Many clients write a whole pipeline before they read a reply. To stop reading from them would be
 //! a deadlock, so the node must hold either their requests or their replies. It cannot know which
-//! are smaller, and lets both grow in step, which takes at most twice the least that would do.
+//! are smaller, and lets both grow equally, which takes at most twice the least that would do.
 
 use std::cell::Cell;
 
