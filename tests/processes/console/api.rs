@@ -5,13 +5,16 @@ mod acceptance;
 mod data;
 mod visitor;
 
+use std::process::Command;
+
 use kvorum_tls::IdentityFiles;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use self::visitor::Visitor;
 use crate::harness::{
-    Cluster, Node, Process, Secrets, base_port, binary, block_on, client, for_each, wait_for,
+    Cluster, Node, Process, Secrets, base_port, binary, block_on, client, for_each, missing,
+    wait_for,
 };
 
 const SMALL: [&str; 6] = ["--partitions", "16", "--shards", "2", "--engine", "memory"];
@@ -27,6 +30,22 @@ fn single(flags: &[&str]) -> (Cluster, Visitor) {
 fn named<'a>(list: &'a Value, name: &str) -> &'a Value {
     let is_named = |it: &&Value| it["name"] == name;
     list.as_array().unwrap().iter().find(is_named).unwrap_or_else(|| panic!("{name}: {list}"))
+}
+
+#[test]
+fn the_console_refuses_http_2_and_probes_do_not() {
+    if Command::new("curl").arg("--version").output().is_err() {
+        missing("curl");
+        return;
+    }
+    let (cluster, _) = single(&[]);
+    let status = |path| {
+        let mut curl = Command::new("curl");
+        curl.args(["--http2-prior-knowledge", "--noproxy", "*", "-so", "/dev/null"]);
+        curl.args(["-w", "%{http_code}", &format!("http://{}{path}", cluster.node("n1").http)]);
+        String::from_utf8(curl.output().unwrap().stdout).unwrap()
+    };
+    assert_eq!(["/api/cluster", "/livez"].map(status), ["505", "200"]);
 }
 
 #[test]
