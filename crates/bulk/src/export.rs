@@ -1,6 +1,7 @@
 //! Scans a keyspace page by page into a dump, with checkpoints from which it can resume.
 
 mod sink;
+mod writer;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,6 +17,7 @@ use crate::keyspace::is_transient;
 use crate::{StopSignal, Totals, rate_limit};
 pub use sink::Destination;
 use sink::{Sink, write_stream};
+pub use writer::DumpWriter;
 
 /// Attempts for each page but the first: an export that cannot start fails immediately.
 const PAGE_ATTEMPTS: u32 = 5;

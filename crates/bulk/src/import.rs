@@ -4,7 +4,6 @@ mod input;
 mod pipeline;
 pub(crate) mod redis;
 mod store;
-mod window;
 mod writes;
 
 use std::time::Duration;

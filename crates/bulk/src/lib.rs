@@ -3,19 +3,23 @@
 
 mod export;
 mod import;
+mod in_flight;
 mod keys;
 mod keyspace;
 mod rate_limit;
 mod stop;
 mod totals;
+mod window;
 
-pub use export::{Destination, Export, ExportError, ExportSummary, to_record};
+pub use export::{Destination, DumpWriter, Export, ExportError, ExportSummary, to_record};
 pub use import::redis::{
     BadRedisUrl, RedisError, RedisImportError, RedisImportEvent, RedisImportSummary, RedisInfo,
     RedisSource, RedisUrl, SkipReason, import_redis,
 };
 pub use import::{ImportError, ImportEvent, ImportOptions, ImportSummary, Ttl, import};
+pub use in_flight::InFlight;
 pub use keys::{DeleteError, count_keys, delete_keys};
 pub use keyspace::{find_keyspace, find_or_create_database, is_database};
 pub use stop::{StopHandle, StopSignal};
 pub use totals::Totals;
+pub use window::WriteWindow;

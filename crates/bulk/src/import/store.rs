@@ -11,12 +11,7 @@ use kvorum_client::{Client, Error, GetOptions, Level, PutOptions, ValueType, Ver
 use kvorum_dump::{Expiry, Record, Value};
 
 use super::Ttl;
-use super::window::Window;
-use crate::rate_limit::waited_out;
-
-/// Initial and maximum delay before a retry.
-const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
-const MAX_BACKOFF: Duration = Duration::from_secs(1);
+use crate::WriteWindow;
 
 /// Settings for writing records.
 #[derive(Debug, Clone)]
@@ -29,7 +24,7 @@ pub(super) struct Store {
     pub(super) ttl: Ttl,
     pub(super) keyspace_ttl: Option<Duration>,
     /// Concurrency limit shared by all writes.
-    pub(super) window: Arc<Window>,
+    pub(super) window: Arc<WriteWindow>,
 }
 
 impl Store {
@@ -47,42 +42,16 @@ impl Store {
         Some(format!("the value is a {value_type}, but `{keyspace}` is not a strong keyspace"))
     }
 
-    /// Writes a record, retrying within the timeout with exponential backoff, so that a struggling
-    /// cluster gets fewer writes rather than more. The client's own retry budget is too small for
-    /// this many writes in flight. Time spent waiting for the window or for the user's rate limit
-    /// does not count.
+    /// Writes a record, retrying within the client's timeout.
     pub(super) async fn store(&self, record: &Record, now_ms: u64) -> Result<(), Error> {
-        let mut left = self.client.timeout();
-        let mut pause = INITIAL_BACKOFF;
-        loop {
-            let attempt = async {
-                let started = Instant::now();
-                let result = if self.is_causal {
-                    self.add(record, now_ms, left).await
-                } else {
-                    self.put(record, left).await
-                };
-                left = left.saturating_sub(started.elapsed()).saturating_sub(pause);
-                result
-            };
-            let result = self.window.pass(attempt).await;
-            if waited_out(&result).await {
-                left = self.client.timeout();
-                continue;
+        let attempt = |left| async move {
+            if self.is_causal {
+                self.add(record, now_ms, left).await
+            } else {
+                self.put(record, left).await
             }
-            match result {
-                Err(
-                    Error::Indeterminate { .. }
-                    | Error::Rejected { .. }
-                    | Error::Overloaded { .. }
-                    | Error::TimedOut { .. },
-                ) if left.as_millis() > 0 => {
-                    tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(MAX_BACKOFF);
-                }
-                result => return result,
-            }
-        }
+        };
+        self.window.write(self.client.timeout(), attempt).await
     }
 
     async fn put(&self, record: &Record, left: Duration) -> Result<(), Error> {

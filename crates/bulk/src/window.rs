@@ -1,14 +1,23 @@
 //! AIMD limit on concurrent attempts: halved when a node reports overload or a rate limit, and
-//! increased by one after each successful round.
+//! increased by one after each successful round. Failed attempts are retried with backoff.
 
 use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use kvorum_client::Error;
 use tokio::sync::Semaphore;
 
-/// Admits attempts in FIFO order.
+use crate::in_flight::MAX_IN_FLIGHT;
+use crate::rate_limit::waited_out;
+
+/// Initial and maximum delay before a retry.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+
+/// The concurrency limit that all writes of a bulk operation share. It admits attempts in FIFO
+/// order, and fewer of them while the cluster is overloaded.
 #[derive(Debug)]
-pub(super) struct Window {
+pub struct WriteWindow {
     free: Semaphore,
     state: Mutex<State>,
     max_width: usize,
@@ -25,17 +34,61 @@ struct State {
     halvings: u64,
 }
 
-impl Window {
-    pub(super) fn new(max_width: usize) -> Window {
+impl Default for WriteWindow {
+    fn default() -> WriteWindow {
+        WriteWindow::new(MAX_IN_FLIGHT)
+    }
+}
+
+impl WriteWindow {
+    fn new(max_width: usize) -> WriteWindow {
         let state = State { width: max_width, permits: max_width, successes: 0, halvings: 0 };
-        Window { free: Semaphore::new(max_width), state: Mutex::new(state), max_width }
+        WriteWindow { free: Semaphore::new(max_width), state: Mutex::new(state), max_width }
+    }
+
+    /// Runs an idempotent write, retrying within `timeout` with exponential backoff, so that a
+    /// struggling cluster gets fewer writes rather than more. The client's own retry budget is too
+    /// small for this many writes in flight. `attempt` gets the remaining time. Time spent waiting
+    /// for the window or for the user's rate limit does not count.
+    ///
+    /// # Errors
+    /// The first permanent failure, or the last one within the timeout.
+    pub async fn write<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        timeout: Duration,
+        mut attempt: impl FnMut(Duration) -> F,
+    ) -> Result<T, Error> {
+        let mut left = timeout;
+        let mut pause = INITIAL_BACKOFF;
+        loop {
+            let timed = async {
+                let started = Instant::now();
+                let result = attempt(left).await;
+                left = left.saturating_sub(started.elapsed()).saturating_sub(pause);
+                result
+            };
+            let result = self.pass(timed).await;
+            if waited_out(&result).await {
+                left = timeout;
+                continue;
+            }
+            match result {
+                Err(
+                    Error::Indeterminate { .. }
+                    | Error::Rejected { .. }
+                    | Error::Overloaded { .. }
+                    | Error::TimedOut { .. },
+                ) if left.as_millis() > 0 => {
+                    tokio::time::sleep(pause).await;
+                    pause = (pause * 2).min(MAX_BACKOFF);
+                }
+                result => return result,
+            }
+        }
     }
 
     /// Runs one attempt as soon as the window admits it.
-    pub(super) async fn pass<T>(
-        &self,
-        attempt: impl Future<Output = Result<T, Error>>,
-    ) -> Result<T, Error> {
+    async fn pass<T>(&self, attempt: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         self.free.acquire().await.expect("the semaphore is never closed").forget();
         let halvings = self.state.lock().unwrap_or_else(PoisonError::into_inner).halvings;
         let result = attempt.await;
@@ -81,7 +134,7 @@ mod tests {
 
     #[tokio::test]
     async fn overload_halves_the_window_once_per_round_and_success_grows_it() {
-        let window = Window::new(8);
+        let window = WriteWindow::new(8);
         let width = || window.state.lock().unwrap().width;
         // Both are in flight when the node rejects them.
         let refused = || {
