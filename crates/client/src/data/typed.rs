@@ -13,7 +13,7 @@ use crate::client::{RESPONSE_MATCHES, new_attempt};
 use crate::data::options::Ttl;
 use crate::data::result::STRONG_ACTOR;
 use crate::{
-    Client, Cursor, Error, GetOptions, Got, Page, PutOptions, Replicas, Row, Timestamp,
+    Client, Compared, Cursor, Error, GetOptions, Got, Page, PutOptions, Replicas, Row, Timestamp,
     UpdateOptions, Written,
 };
 
@@ -140,13 +140,52 @@ impl Client {
         if value_type.is_string() {
             return self.put_with(key, value, options).await;
         }
-        let key = key.into();
-        let typed = v1::TypedValue { value_type: value_type.tag().into(), value: value.into() };
+        let always = Condition::Always(true);
+        let stored = self.set_typed(key.into(), always, value_type, value.into(), options).await?;
+        Ok(Written {
+            actor: STRONG_ACTOR,
+            timestamp: Timestamp(stored.version),
+            expires_at_ms: stored.expires_at,
+            replicas: stored.replicas.map(Replicas::from).unwrap_or_default(),
+        })
+    }
+
+    /// Like [`Client::put_typed`], as a compare-and-set that requires the key to be absent. Of the
+    /// options, only the expiry and the timeout apply.
+    ///
+    /// # Errors
+    /// As [`Client::put_typed`] and [`Client::compare_and_set`].
+    pub async fn put_typed_if_absent(
+        &self,
+        key: impl Into<Bytes>,
+        value_type: ValueType,
+        value: impl Into<Bytes>,
+        options: &PutOptions,
+    ) -> Result<Compared, Error> {
+        let absent = Condition::IfAbsent(true);
+        let compared = self.set_typed(key.into(), absent, value_type, value.into(), options).await;
+        compared.map(Compared::from_wire)
+    }
+
+    async fn set_typed(
+        &self,
+        key: Bytes,
+        condition: Condition,
+        value_type: ValueType,
+        value: Bytes,
+        options: &PutOptions,
+    ) -> Result<v1::CompareAndSetResponse, Error> {
+        // Nodes that predate types can store a string.
+        let change = if value_type.is_string() {
+            Change::Set(value)
+        } else {
+            Change::SetTyped(v1::TypedValue { value_type: value_type.tag().into(), value })
+        };
         let request = v1::CompareAndSetRequest {
             keyspace: self.keyspace(),
             key: key.clone(),
-            condition: Some(Condition::Always(true)),
-            change: Some(Change::SetTyped(typed)),
+            condition: Some(condition),
+            change: Some(change),
             ttl_ms: options.ttl.map(Ttl::millis),
             expires_at: options.ttl.and_then(Ttl::expires_at),
             timeout_ms: 0,
@@ -155,12 +194,7 @@ impl Client {
         };
         let update = UpdateOptions::new().timeout(options.timeout);
         match self.send_update(&key, Operation::CompareAndSet(request), &update).await {
-            Ok(Answer::CompareAndSet(stored)) => Ok(Written {
-                actor: STRONG_ACTOR,
-                timestamp: Timestamp(stored.version),
-                expires_at_ms: stored.expires_at,
-                replicas: stored.replicas.map(Replicas::from).unwrap_or_default(),
-            }),
+            Ok(Answer::CompareAndSet(stored)) => Ok(stored),
             Ok(_) => unreachable!("{RESPONSE_MATCHES}"),
             Err(Error::Invalid { endpoint, message }) if message.contains(UNKNOWN_CONDITION) => {
                 let message =

@@ -74,6 +74,19 @@ pub struct Incremented {
     pub replicas: Replicas,
 }
 
+impl Compared {
+    pub(crate) fn from_wire(compared: v1::CompareAndSetResponse) -> Compared {
+        Compared {
+            is_applied: compared.applied(),
+            version: compared.version,
+            current: compared.current,
+            current_type: ValueType::from_wire(compared.current_type),
+            expires_at_ms: compared.expires_at,
+            replicas: compared.replicas.map(Replicas::from).unwrap_or_default(),
+        }
+    }
+}
+
 impl UpdateOptions {
     /// Uses the keyspace's TTL and the client's timeout.
     #[must_use]
@@ -246,14 +259,7 @@ impl Client {
             asked_ms: None,
         };
         match self.send_update(&key, Operation::CompareAndSet(request), options).await? {
-            Answer::CompareAndSet(compared) => Ok(Compared {
-                is_applied: compared.applied(),
-                version: compared.version,
-                current: compared.current,
-                current_type: ValueType::from_wire(compared.current_type),
-                expires_at_ms: compared.expires_at,
-                replicas: compared.replicas.map(Replicas::from).unwrap_or_default(),
-            }),
+            Answer::CompareAndSet(compared) => Ok(Compared::from_wire(compared)),
             _ => unreachable!("{RESPONSE_MATCHES}"),
         }
     }
