@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use prost::Message;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let files = ["kv", "admin", "security", "monitor", "peer"];
+    let files = ["kv", "admin", "security", "monitor", "backup", "peer"];
     let files = files.map(|it| format!("proto/kvorum/v1/{it}.proto"));
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;

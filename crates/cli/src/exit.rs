@@ -107,6 +107,7 @@ impl Failure {
             | Error::Unauthenticated { message, .. }
             | Error::PermissionDenied { message, .. }
             | Error::RateLimited { message, .. }
+            | Error::Unsupported { message, .. }
             | Error::TimedOut { message, .. } => format!("cannot {what}: {message}"),
             _ => format!("cannot {what}: {error}"),
         };
@@ -141,9 +142,10 @@ pub fn verdict(error: &Error) -> (Exit, &'static str) {
     match error {
         Error::Config(_) => (Exit::Usage, "see --help"),
         Error::NotFound { .. } => (Exit::Nothing, ""),
-        Error::Invalid { .. } | Error::Unauthenticated { .. } | Error::PermissionDenied { .. } => {
-            (Exit::Refused, "")
-        }
+        Error::Invalid { .. }
+        | Error::Unauthenticated { .. }
+        | Error::PermissionDenied { .. }
+        | Error::Unsupported { .. } => (Exit::Refused, ""),
         // Strong keyspaces have no causal contexts.
         Error::Precondition { message, .. } if message.contains(" strong") => (Exit::Refused, ""),
         Error::Precondition { .. } => (Exit::Refused, "see kvctl get --show-context"),

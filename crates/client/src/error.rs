@@ -150,6 +150,17 @@ pub enum Error {
         source: Cause,
     },
 
+    /// The node, or another member of its cluster, runs a version without the feature. Nothing
+    /// changed.
+    #[error("{endpoint} does not support the call: {message}")]
+    #[non_exhaustive]
+    Unsupported {
+        /// The node that reported the error.
+        endpoint: String,
+        /// What has to be upgraded.
+        message: String,
+    },
+
     /// A node sent a response to a read that this version of the client cannot interpret.
     #[error("unexpected response from {endpoint}: {message}")]
     Protocol {
@@ -197,6 +208,7 @@ impl Error {
             | Error::Contended { .. }
             | Error::TimedOut { .. }
             | Error::Connect { .. }
+            | Error::Unsupported { .. }
             | Error::Protocol { .. } => Outcome::NotApplied,
         }
     }
@@ -206,6 +218,13 @@ impl Error {
     #[must_use]
     pub fn is_denied(&self) -> bool {
         matches!(self, Error::Unauthenticated { .. } | Error::PermissionDenied { .. })
+    }
+
+    /// Whether this is [`Error::Unsupported`]: the call will fail again until the nodes are
+    /// upgraded.
+    #[must_use]
+    pub fn is_unsupported(&self) -> bool {
+        matches!(self, Error::Unsupported { .. })
     }
 
     /// Whether this is [`Error::Connect`], and every attempt [failed because of

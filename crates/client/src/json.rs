@@ -26,6 +26,7 @@ macro_rules! shape {
 }
 
 mod admin;
+mod backup;
 mod gc;
 mod keys;
 mod monitor;

@@ -16,6 +16,7 @@ mod routing;
 mod strong;
 mod transport;
 
+pub use admin::backup::{BackupRecord, ImportUsersOptions, ImportedUsers, LastBackup};
 pub use admin::cluster_state::{ClusterMember, ClusterState};
 pub use admin::compact::{CompactedNode, Compaction};
 pub use admin::gc::{GcStatus, GcWait, StatusWithGc, WhyWithGc};

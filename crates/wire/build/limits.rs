@@ -60,10 +60,11 @@ const CHECKED_BY_HANDLER: &[&str] = &[
     "TraceRequest.keyspace",
     "TraceRequest.key",
     "TraceRequest.value",
+    "ImportUsersRequest.users",
 ];
 
-/// Sent inside a bytes field, so it is not the input type of any method.
-const SEALED: &str = "ControlFrame";
+/// Sent inside bytes fields, so they are not the input type of any method.
+const SEALED: [&str; 2] = ["ControlFrame", "SecurityState"];
 
 /// Messages by name, with the name of their file.
 type Messages<'a> = BTreeMap<&'a str, (&'a str, &'a DescriptorProto)>;
@@ -76,7 +77,7 @@ pub(crate) fn generate(descriptors: &FileDescriptorSet) -> String {
         .flat_map(|file| file.message_type.iter().map(|it| (it.name(), (file.name(), it))))
         .collect();
     let methods = files.iter().flat_map(|file| &file.service).flat_map(|service| &service.method);
-    let requests: Vec<_> = methods.map(|it| short(it.input_type())).chain([SEALED]).collect();
+    let requests: Vec<_> = methods.map(|it| short(it.input_type())).chain(SEALED).collect();
     let mut code = format!("const COUNTERS: usize = {};\n", ELEMENTS.len());
     for name in messages.keys() {
         let fields = if requests.contains(name) { fields(&messages, name) } else { String::new() };
@@ -131,9 +132,10 @@ const OPAQUE: &str = "Message(&[])";
 fn longest(file: &str, field: &str, kind: Type) -> Option<usize> {
     match file {
         _ if CHECKED_BY_HANDLER.contains(&field) => None,
-        "kvorum/v1/admin.proto" | "kvorum/v1/security.proto" | "kvorum/v1/monitor.proto" => {
-            Some(ADMIN_BYTES)
-        }
+        "kvorum/v1/admin.proto"
+        | "kvorum/v1/security.proto"
+        | "kvorum/v1/monitor.proto"
+        | "kvorum/v1/backup.proto" => Some(ADMIN_BYTES),
         "kvorum/v1/peer.proto" if kind == Type::String => Some(PEER_TEXT_BYTES),
         _ => None,
     }

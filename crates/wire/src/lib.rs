@@ -28,6 +28,9 @@ pub const OUTCOME_HEADER: &str = "kvorum-outcome";
 /// The error metadata with the milliseconds to wait after a rate limit has refused a request.
 pub const RETRY_AFTER_HEADER: &str = "kvorum-retry-after-ms";
 
+/// The error metadata with the peer protocol version that a refused change waits for.
+pub const NEEDS_PROTOCOL_HEADER: &str = "kvorum-needs-protocol";
+
 /// The maximum size of a client message, in bytes.
 pub const MAX_REQUEST_BYTES: usize = 4 << 20;
 
@@ -53,7 +56,7 @@ pub fn wrong_cluster(actual: &str, expected: &str) -> String {
 }
 
 /// The supported peer protocol versions. A cluster uses the newest one that all members support.
-pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=12;
+pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=13;
 
 #[cfg(test)]
 mod tests {
@@ -64,7 +67,7 @@ mod tests {
     fn every_file_sets_go_and_java_packages() {
         let files: Vec<FileDescriptorProto> =
             FileDescriptorSet::decode(super::DESCRIPTORS).unwrap().file;
-        assert_eq!(files.len(), 5);
+        assert_eq!(files.len(), 6);
         for file in files {
             let options = file.options.unwrap();
             assert_eq!(options.go_package(), "kvorum/v1;kvorumv1", "{:?}", file.name);

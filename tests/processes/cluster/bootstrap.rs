@@ -222,7 +222,7 @@ mod long {
     use super::*;
 
     /// The peer protocol range of a future release.
-    const NEXT: &str = "7-13";
+    const NEXT: &str = "7-14";
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]

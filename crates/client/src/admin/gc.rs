@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use kvorum_wire::v1;
 
-use crate::{RedisStatus, Status, ValueType, Why, WhyBallot};
+use crate::{LastBackup, RedisStatus, Status, ValueType, Why, WhyBallot};
 
-/// A [`Status`] with the state of garbage collection and of the Redis port.
+/// A [`Status`] with the state of garbage collection, of the Redis port and of backups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StatusWithGc {
@@ -17,6 +17,8 @@ pub struct StatusWithGc {
     pub gc: Option<GcStatus>,
     /// `None` if the responding node has no Redis port.
     pub redis: Option<RedisStatus>,
+    /// `None` if no backup has been recorded.
+    pub last_backup: Option<LastBackup>,
 }
 
 /// A [`Why`] with the reasons why the key's tombstone or expired value is still stored.
@@ -70,7 +72,8 @@ impl From<v1::StatusResponse> for StatusWithGc {
             held_back_by: waits(gc.held_back_by),
         });
         let redis = response.redis.take().map(RedisStatus::from);
-        Self { status: response.into(), gc, redis }
+        let last_backup = response.last_backup.take().map(LastBackup::from_wire);
+        Self { status: response.into(), gc, redis, last_backup }
     }
 }
 

@@ -79,6 +79,8 @@ pub struct KeyspaceDescription {
     /// The size limit of a key and its value together: the keyspace's own, or else the cluster's.
     /// `None` if the responding node is too old to report it.
     pub max_pair_bytes: Option<u32>,
+    /// New versions are higher than this; 0 unless [`Client::raise_version_floor`] has set it.
+    pub version_floor: u64,
 }
 
 /// The settings of a keyspace to create. Unset ones get the cluster's defaults.
@@ -364,14 +366,15 @@ async fn require_protocol_9(node: &mut AdminClient<Channel>, feature: &str) -> R
 impl From<v1::Keyspace> for KeyspaceDescription {
     fn from(keyspace: v1::Keyspace) -> KeyspaceDescription {
         let max_pair_bytes = Some(keyspace.effective_max_pair_bytes).filter(|bytes| *bytes > 0);
-        KeyspaceDescription { keyspace: keyspace.into(), max_pair_bytes }
+        let version_floor = keyspace.version_floor;
+        KeyspaceDescription { keyspace: keyspace.into(), max_pair_bytes, version_floor }
     }
 }
 
 impl From<Keyspace> for KeyspaceDescription {
     /// A description whose size limit is unknown.
     fn from(keyspace: Keyspace) -> KeyspaceDescription {
-        KeyspaceDescription { keyspace, max_pair_bytes: None }
+        KeyspaceDescription { keyspace, max_pair_bytes: None, version_floor: 0 }
     }
 }
 

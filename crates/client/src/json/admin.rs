@@ -153,19 +153,21 @@ shape!(Keyspace, |it| {
 
 shape!(KeyspaceDescriptions, |it| { keyspaces: it.keyspaces, version: it.version });
 
-shape!(KeyspaceDescription, |it| {
-    name: it.keyspace.name,
-    id: it.keyspace.id,
-    mode: it.keyspace.mode,
-    replication: it.keyspace.replication,
-    read: it.keyspace.read.map(|level| level.to_string()),
-    write: it.keyspace.write.map(|level| level.to_string()),
-    min_read: it.keyspace.min_read,
-    min_write: it.keyspace.min_write,
-    ttl_ms: it.keyspace.ttl.map(millis),
-    consistency: it.keyspace.consistency.to_string(),
-    max_pair_bytes: it.max_pair_bytes,
-});
+impl serde::Serialize for KeyspaceDescription {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(serde::Serialize)]
+        struct Shape<'a> {
+            #[serde(flatten)]
+            keyspace: &'a Keyspace,
+            max_pair_bytes: Option<u32>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            version_floor: Option<String>,
+        }
+        let Self { keyspace, max_pair_bytes, version_floor } = self;
+        let version_floor = (*version_floor > 0).then(|| version_floor.to_string());
+        Shape { keyspace, max_pair_bytes: *max_pair_bytes, version_floor }.serialize(serializer)
+    }
+}
 
 shape!(Hints, |it| { hints: it.queues, silent: names(&it.unanswered) });
 

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 
 use serde::{Serialize, Serializer};
 
-use crate::{GcStatus, GcWait, RedisStatus, Status, StatusWithGc, ValueType, WhyBallot, WhyWithGc};
+use crate::{
+    GcStatus, GcWait, LastBackup, RedisStatus, Status, StatusWithGc, ValueType, WhyBallot,
+    WhyWithGc,
+};
 
 /// As [`why`](super::why), with the field `purge_waits_for`, and for a stored key of a `strong`
 /// keyspace `ballots`, and `types` if it is a collection.
@@ -37,8 +40,10 @@ impl Serialize for StatusWithGc {
             status: &'a Status,
             gc: Option<&'a GcStatus>,
             redis: Option<&'a RedisStatus>,
+            last_backup: Option<&'a LastBackup>,
         }
-        Shape { status: &self.status, gc: self.gc.as_ref(), redis: self.redis.as_ref() }
+        let (gc, redis) = (self.gc.as_ref(), self.redis.as_ref());
+        Shape { status: &self.status, gc, redis, last_backup: self.last_backup.as_ref() }
             .serialize(serializer)
     }
 }

@@ -157,6 +157,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         keyspaces: catalog.keyspaces().iter().map(to_wire).collect(),
         storage_counter: catalog.storage_counter(),
         security: security_to_wire(catalog.security()),
+        last_backup: None,
     }
 }
 

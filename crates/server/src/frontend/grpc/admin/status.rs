@@ -59,6 +59,7 @@ pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse
         in_step: in_step.iter().map(in_step_for).collect(),
         gc: gc.map(|gc| gc_to_wire(&gc, unix_ms)),
         redis: redis.as_deref().map(redis_to_wire),
+        last_backup: None,
     }
 }
 
