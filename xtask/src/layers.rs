@@ -86,9 +86,13 @@ const TABLE: &[(&str, &[&str])] = &[
         "kvorum-loadgen",
         &["kvorum-client", "kvorum-devcluster", "kvorum-history", "kvorum-textfile"],
     ),
-    // Dump files, bulk operations on a cluster, and the autoscaling policy.
+    // Dump files, bulk operations on a cluster, backups, and the autoscaling policy.
     ("kvorum-dump", &["kvorum-redis", "kvorum-textfile"]),
     ("kvorum-bulk", &["kvorum-client", "kvorum-dump", "kvorum-redis", "kvorum-tls"]),
+    (
+        "kvorum-backup",
+        &["kvorum-bulk", "kvorum-client", "kvorum-dump", "kvorum-ring", "kvorum-tls"],
+    ),
     ("kvorum-autoscale", &["kvorum-client"]),
     // Watching a cluster, and debug bundles.
     ("kvorum-inspect", &["kvorum-client"]),
@@ -98,6 +102,7 @@ const TABLE: &[(&str, &[&str])] = &[
         "kvctl",
         &[
             "kvorum-autoscale",
+            "kvorum-backup",
             "kvorum-bulk",
             "kvorum-cli",
             "kvorum-client",

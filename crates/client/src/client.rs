@@ -35,6 +35,7 @@ pub(crate) const RESPONSE_MATCHES: &str =
 #[derive(Debug, Clone)]
 pub struct Client {
     core: Arc<Core>,
+    keyspace: Arc<BoundKeyspace>,
     /// Not part of `core`, because the refresh task itself holds `core` at times.
     _refreshing: Option<Arc<Refreshing>>,
 }
@@ -45,7 +46,19 @@ pub(crate) struct Core {
     pub(crate) config: Config,
     pub(crate) routes: Routes,
     pub(crate) budget: Budget,
-    pub(crate) mode: KnownMode,
+}
+
+/// The keyspace that a client reads and writes.
+#[derive(Debug)]
+struct BoundKeyspace {
+    name: String,
+    mode: KnownMode,
+}
+
+impl BoundKeyspace {
+    fn new(name: String) -> Arc<BoundKeyspace> {
+        Arc::new(BoundKeyspace { name, mode: KnownMode::default() })
+    }
 }
 
 impl Core {
@@ -53,7 +66,7 @@ impl Core {
         config.check()?;
         let routes = Routes::new(&config)?;
         let budget = Budget::full(config.retry_reserve);
-        Ok(Core { config, routes, budget, mode: KnownMode::default() })
+        Ok(Core { config, routes, budget })
     }
 }
 
@@ -101,7 +114,15 @@ impl Client {
             let task = tokio::spawn(refresh_loop(Arc::downgrade(&core)));
             Arc::new(Refreshing(task.abort_handle()))
         });
-        Client { core, _refreshing: refreshing }
+        let keyspace = BoundKeyspace::new(core.config.keyspace.clone());
+        Client { core, keyspace, _refreshing: refreshing }
+    }
+
+    /// Returns a client of another keyspace, which shares this one's connections and settings.
+    /// Sends nothing, so a missing keyspace fails the first request.
+    #[must_use]
+    pub fn in_keyspace(&self, name: impl Into<String>) -> Client {
+        Client { keyspace: BoundKeyspace::new(name.into()), ..self.clone() }
     }
 
     /// The id of the cluster that this client is pinned to: [`Config::cluster`], or else the id
@@ -145,7 +166,7 @@ impl Client {
             consistency: consistency::to_wire(options.consistency),
             asked_ms: None,
         };
-        match perform(&self.core, Target::Key(&key), Operation::Get(get), timeout).await? {
+        match perform(self, Target::Key(&key), Operation::Get(get), timeout).await? {
             Answer::Get(get) => Ok(get),
             _ => unreachable!("{RESPONSE_MATCHES}"),
         }
@@ -190,9 +211,7 @@ impl Client {
             asked_ms: None,
             copy: options.copy.map(|(number, at)| v1::Copied { number, at }),
         };
-        match perform(&self.core, self.core.mode.write_target(&key), Operation::Put(put), timeout)
-            .await?
-        {
+        match perform(self, self.mode().write_target(&key), Operation::Put(put), timeout).await? {
             Answer::Put(put) => Ok(put.into()),
             _ => unreachable!("{RESPONSE_MATCHES}"),
         }
@@ -249,13 +268,8 @@ impl Client {
             attempt: self.attempt()?,
             asked_ms: None,
         };
-        match perform(
-            &self.core,
-            self.core.mode.write_target(key),
-            Operation::Delete(delete),
-            timeout,
-        )
-        .await?
+        match perform(self, self.mode().write_target(key), Operation::Delete(delete), timeout)
+            .await?
         {
             Answer::Delete(delete) => Ok(delete.into()),
             _ => unreachable!("{RESPONSE_MATCHES}"),
@@ -333,7 +347,7 @@ impl Client {
         scan: v1::ScanRequest,
         timeout: Duration,
     ) -> Result<v1::ScanResponse, Error> {
-        match perform(&self.core, target, Operation::Scan(scan), timeout).await? {
+        match perform(self, target, Operation::Scan(scan), timeout).await? {
             Answer::Scan(page) => Ok(page),
             _ => unreachable!("{RESPONSE_MATCHES}"),
         }
@@ -342,7 +356,7 @@ impl Client {
     /// The name of the keyspace that this client reads and writes.
     #[must_use]
     pub fn keyspace_name(&self) -> &str {
-        &self.core().config.keyspace
+        &self.keyspace.name
     }
 
     /// The timeout of calls that do not set their own.
@@ -356,7 +370,11 @@ impl Client {
     }
 
     pub(crate) fn keyspace(&self) -> String {
-        self.core.config.keyspace.clone()
+        self.keyspace.name.clone()
+    }
+
+    pub(crate) fn mode(&self) -> &KnownMode {
+        &self.keyspace.mode
     }
 
     pub(crate) fn timeout_of(&self, own: Option<Duration>) -> Result<Duration, Error> {

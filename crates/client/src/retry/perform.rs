@@ -18,7 +18,7 @@ use kvorum_wire::v1::response::Result as Answer;
 use kvorum_wire::{MAX_REQUEST_BYTES, v1};
 use tokio::time::{Instant, sleep};
 
-use crate::client::Core;
+use crate::client::{Client, Core};
 use crate::convert::{millis, timeout_ms};
 use crate::retry::backoff::Backoff;
 use crate::retry::failures::{Failures, plain, unreachable};
@@ -47,15 +47,16 @@ const MAX_UNRESOLVED: u8 = 3;
 
 /// Performs one operation, with retries, within `timeout`. The response type matches the operation.
 pub(crate) async fn perform(
-    core: &Core,
+    client: &Client,
     target: Target<'_>,
     operation: Operation,
     timeout: Duration,
 ) -> Result<Answer, Error> {
+    let core = client.core();
     let started = Instant::now();
     let deadline = started + timeout;
     let idempotency = Idempotency::of(&operation);
-    let is_strong = matches!(target, Target::Leader(_)) || core.mode.is_strong();
+    let is_strong = matches!(target, Target::Leader(_)) || client.mode().is_strong();
     let mut delays = Delays::until(deadline);
     let mut failures = Failures::default();
     let mut candidates = core.routes.candidates(target);
@@ -94,7 +95,7 @@ pub(crate) async fn perform(
             attempt(&node, session, request, patience, idempotency, &mut opening).await;
         let Failed { error, again } = match answer {
             Ok(answer) => {
-                core.mode.learn(&answer);
+                client.mode().learn(&answer);
                 return Ok(answer);
             }
             Err(failed) => failed,

@@ -271,7 +271,7 @@ impl Client {
         options: &UpdateOptions,
     ) -> Result<Answer, Error> {
         let timeout = self.timeout_of(options.timeout)?;
-        match perform(self.core(), Target::Leader(key), operation, timeout).await {
+        match perform(self, Target::Leader(key), operation, timeout).await {
             Err(Error::Invalid { endpoint, message }) if message.ends_with(UNKNOWN_OPERATION) => {
                 let message = "the node is too old for strong keyspaces; upgrade all nodes".into();
                 Err(Error::Invalid { endpoint, message })
