@@ -1,0 +1,103 @@
+//! Opens connections: TCP, a tunnel if `HTTPS_PROXY` asks for one, and TLS.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use http::Uri;
+use hyper_util::client::legacy::connect::proxy::Tunnel;
+use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
+use hyper_util::client::proxy::matcher::Matcher;
+use hyper_util::rt::TokioIo;
+use kvorum_tls::{ClientTls, Protocol};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tower::{Service, ServiceExt};
+
+use super::failure::{Failure, root_cause};
+use super::settings::{Settings, host, is_loopback};
+use crate::storage::StorageError;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const KEEPALIVE: Duration = Duration::from_secs(15);
+
+pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+impl Connection for Box<dyn Stream> {
+    fn connected(&self) -> Connected {
+        Connected::new()
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct Connector {
+    tcp: HttpConnector,
+    /// An error if the system has no root certificates, which plain HTTP does not need.
+    tls: Result<ClientTls, String>,
+    proxies: Arc<Matcher>,
+}
+
+impl Connector {
+    pub(super) fn new(settings: &Settings) -> Result<Self, StorageError> {
+        let tls = match &settings.ca_file {
+            Some(file) => Ok(ClientTls::with_ca_file(file, None).map_err(|error| {
+                StorageError::usage(format!("cannot use the CA for S3: {error}"))
+            })?),
+            None => ClientTls::with_system_roots(None).map_err(|_| {
+                "this system has no root certificates; install ca-certificates, or give --s3-ca"
+                    .to_owned()
+            }),
+        };
+        if let Err(reason) = &tls
+            && settings.endpoint.starts_with("https:")
+        {
+            return Err(StorageError::usage(reason));
+        }
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
+        tcp.set_keepalive(Some(KEEPALIVE));
+        // Ends an upload to a dead peer long before the timeout that a slow link needs.
+        #[cfg(target_os = "linux")]
+        tcp.set_tcp_user_timeout(Some(4 * KEEPALIVE));
+        Ok(Self { tcp, tls, proxies: Arc::clone(&settings.proxies) })
+    }
+
+    async fn connect(self, uri: Uri) -> Result<TokioIo<Box<dyn Stream>>, Failure> {
+        let stream = match self.proxies.intercept(&uri).filter(|_| !is_loopback(&uri)) {
+            Some(proxy) => {
+                let mut tunnel = Tunnel::new(proxy.uri().clone(), self.tcp);
+                if let Some(credentials) = proxy.basic_auth() {
+                    tunnel = tunnel.with_auth(credentials.clone());
+                }
+                let stream = tunnel.oneshot(uri.clone()).await;
+                stream.map_err(|error| format!("{}, through HTTPS_PROXY", root_cause(&error)))
+            }
+            None => self.tcp.oneshot(uri.clone()).await.map_err(|error| root_cause(&error)),
+        };
+        let stream = stream.map_err(Failure::Connect)?.into_inner();
+        if uri.scheme_str() != Some("https") {
+            return Ok(TokioIo::new(Box::new(stream)));
+        }
+        let tls = self.tls.map_err(Failure::Connect)?;
+        let stream = tls.connect(host(&uri), Protocol::Http1, stream).await;
+        Ok(TokioIo::new(Box::new(stream.map_err(Failure::Tls)?)))
+    }
+}
+
+impl Service<Uri> for Connector {
+    type Response = TokioIo<Box<dyn Stream>>;
+    type Error = Failure;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Failure>> + Send>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Failure>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        Box::pin(self.clone().connect(uri))
+    }
+}

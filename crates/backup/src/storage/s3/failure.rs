@@ -1,0 +1,206 @@
+//! Why one request failed: whether to repeat it, and what to tell the operator. Of an error
+//! response only the code is kept, because the rest may repeat the request's credentials.
+
+use std::error::Error;
+
+use http::StatusCode;
+use kvorum_tls::{HandshakeError, HandshakeErrorKind as Tls};
+
+use super::settings::{Settings, Source};
+use crate::storage::StorageErrorKind as Kind;
+
+#[derive(Clone, Debug, thiserror::Error)]
+pub(super) enum Failure {
+    #[error("{status}{}", if code.is_empty() { String::new() } else { format!(" ({code})") })]
+    Status {
+        status: StatusCode,
+        /// The S3 error code, such as `NoSuchKey`. Empty if the response has none.
+        code: String,
+        /// The bucket's region, if the response names it.
+        region: Option<String>,
+    },
+    #[error("{0}")]
+    Connect(String),
+    #[error("{0}")]
+    Tls(HandshakeError),
+    #[error("no response in time")]
+    Timeout,
+    #[error("{0}")]
+    Broken(String),
+    /// A successful response that is not what S3 would send.
+    #[error("{0}")]
+    Malformed(String),
+    /// Fetching instance credentials failed.
+    #[error("{0}")]
+    Credentials(Box<Failure>),
+}
+
+impl Failure {
+    pub(super) fn from_response(head: &http::response::Parts, body: &[u8]) -> Self {
+        let body = String::from_utf8_lossy(body);
+        let element = |name: &str| {
+            let (_, rest) = body.split_once(&format!("<{name}>"))?;
+            word(rest.split_once('<')?.0)
+        };
+        let header = head.headers.get("x-amz-bucket-region");
+        let region = header.and_then(|value| word(value.to_str().ok()?));
+        Self::Status {
+            status: head.status,
+            code: element("Code").unwrap_or_default(),
+            region: region.or_else(|| element("Region")),
+        }
+    }
+
+    pub(super) fn from_transport(error: &(dyn Error + 'static)) -> Self {
+        Self::find(error).unwrap_or_else(|| Self::Broken(root_cause(error)))
+    }
+
+    pub(super) fn is_transient(&self) -> bool {
+        match self {
+            Self::Status { status, code, .. } => {
+                matches!(status.as_u16(), 408 | 429 | 500 | 502..=504 | 520..)
+                    || matches!(&**code, "RequestTimeout" | "OperationAborted" | "IncompleteBody")
+            }
+            Self::Connect(_) | Self::Timeout | Self::Broken(_) => true,
+            // A server that is shutting down closes the connection as one without TLS does.
+            Self::Tls(error) => matches!(error.kind(), Tls::Io | Tls::NotTls),
+            Self::Malformed(_) => false,
+            Self::Credentials(cause) => cause.is_transient(),
+        }
+    }
+
+    pub(super) fn is_past_the_end(&self) -> bool {
+        matches!(self, Self::Status { status: StatusCode::RANGE_NOT_SATISFIABLE, .. })
+    }
+
+    /// Whether a ranged read may have failed only because it asked for a range.
+    pub(super) fn may_be_due_to_range(&self) -> bool {
+        match self {
+            Self::Status { status, .. } => matches!(status.as_u16(), 400 | 405 | 500 | 501),
+            other => matches!(other, Self::Broken(_) | Self::Malformed(_)),
+        }
+    }
+
+    /// The kind of error, and the reason with its remedy.
+    pub(super) fn explain(
+        &self,
+        action: &str,
+        bucket: &str,
+        settings: &Settings,
+    ) -> (Kind, String) {
+        let endpoint = &settings.endpoint;
+        let unavailable = |reason| (Kind::Unavailable, reason);
+        match self {
+            Self::Status { status, code, region } => {
+                let region = region.as_ref().filter(|region| **region != settings.region);
+                match region {
+                    Some(region) if matches!(status.as_u16(), 301 | 307 | 400) => (
+                        Kind::Usage,
+                        format!("the bucket is in the region {region}; give --s3-region {region}"),
+                    ),
+                    _ => self.explain_status(status.as_u16(), code, action, bucket, settings),
+                }
+            }
+            Self::Connect(_) | Self::Timeout => unavailable(format!(
+                "cannot reach {endpoint}: {self}; check the endpoint and the network"
+            )),
+            Self::Broken(_) => unavailable(format!(
+                "the connection to {endpoint} broke: {self}; check the endpoint and the network"
+            )),
+            Self::Tls(error) => unavailable(match error.kind() {
+                Tls::UnknownIssuer => format!(
+                    "the certificate of {endpoint} is not from a trusted CA; give its CA with \
+                     --s3-ca or AWS_CA_BUNDLE"
+                ),
+                Tls::NotTls => format!(
+                    "{endpoint} did not answer with TLS; check the port, or write the endpoint \
+                     with http://"
+                ),
+                _ => format!("cannot connect to {endpoint}: {error}"),
+            }),
+            Self::Malformed(_) => (
+                Kind::Other,
+                format!("the response of {endpoint} is not valid S3: {self}; check the endpoint"),
+            ),
+            Self::Credentials(_) => (
+                if self.is_transient() { Kind::Unavailable } else { Kind::Denied },
+                format!(
+                    "cannot get instance credentials: {self}; check that this machine or pod has \
+                     a role, or use keys without --credentials instance"
+                ),
+            ),
+        }
+    }
+
+    fn explain_status(
+        &self,
+        status: u16,
+        code: &str,
+        action: &str,
+        bucket: &str,
+        settings: &Settings,
+    ) -> (Kind, String) {
+        let endpoint = &settings.endpoint;
+        let credentials = match &settings.credentials {
+            Source::Keys(keys) => format!("the credentials in {}", keys.origin),
+            Source::Instance(_) => "the instance credentials".to_owned(),
+        };
+        let permission = match action {
+            "list" => "s3:ListBucket",
+            "write" => "s3:PutObject",
+            "delete" => "s3:DeleteObject",
+            _ => "s3:GetObject",
+        };
+        let (kind, remedy) = match (status, code) {
+            (_, "NoSuchBucket" | "InvalidBucketName") => {
+                let reason = format!("the bucket {bucket} does not exist at {endpoint}");
+                return (Kind::Usage, format!("{reason}; check its name, or create it"));
+            }
+            (404, _) if matches!(action, "read" | "delete") => {
+                return (Kind::NotFound, "it does not exist".to_owned());
+            }
+            (_, "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "InvalidToken") => {
+                (Kind::Denied, format!("check {credentials}"))
+            }
+            (_, "ExpiredToken") => (Kind::Denied, format!("renew {credentials}")),
+            (_, "RequestTimeTooSkewed") => (Kind::Denied, "correct this machine's clock".into()),
+            (_, "InvalidObjectState") => (Kind::Other, "restore it from the archive tier".into()),
+            (_, "AuthorizationHeaderMalformed") => (Kind::Usage, "check --s3-region".into()),
+            (507, _) | (_, "QuotaExceeded") => (Kind::Other, "free some space there".into()),
+            (401 | 403, _) => {
+                (Kind::Denied, format!("check {credentials}, and that they allow {permission}"))
+            }
+            _ if self.is_transient() => (Kind::Unavailable, "try again later".into()),
+            (300..=399 | 404, _) | (400..=499, "") => {
+                (Kind::Usage, "check the endpoint, the bucket and the region".into())
+            }
+            _ => (Kind::Other, "see the server's log".into()),
+        };
+        (kind, format!("{endpoint} answered {self}; {remedy}"))
+    }
+
+    fn find(error: &(dyn Error + 'static)) -> Option<Self> {
+        causes(error).find_map(|cause| cause.downcast_ref().cloned())
+    }
+}
+
+impl From<object_store::Error> for Failure {
+    fn from(error: object_store::Error) -> Self {
+        Self::find(&error).unwrap_or_else(|| Self::Malformed(root_cause(&error)))
+    }
+}
+
+/// The innermost message, cut to fit a line. The outer ones may hold URLs with tokens.
+pub(super) fn root_cause(error: &(dyn Error + 'static)) -> String {
+    causes(error).last().unwrap_or(error).to_string().chars().take(160).collect()
+}
+
+fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |&error| error.source())
+}
+
+/// `text`, if it is safe to print as a code or a region.
+fn word(text: &str) -> Option<String> {
+    let is_word = text.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '.'));
+    (is_word && (1..=64).contains(&text.len())).then(|| text.to_owned())
+}

@@ -1,0 +1,125 @@
+use super::*;
+use crate::storage::StorageErrorKind as Kind;
+
+const KEYS: &str = "AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=hidden";
+
+/// `variables` is a list of `NAME=value`.
+fn resolve(options: &StorageOptions, variables: &str) -> Result<Settings, StorageError> {
+    Settings::resolve(options, &|name| {
+        let mut pairs = variables.split(' ').filter_map(|pair| pair.split_once('='));
+        pairs.find(|(key, _)| *key == name).map(|(_, value)| value.to_owned())
+    })
+}
+
+fn auto(variables: &str) -> Result<Settings, StorageError> {
+    resolve(&StorageOptions::default(), variables)
+}
+
+fn home() -> (tempfile::TempDir, String) {
+    let home = tempfile::tempdir().unwrap();
+    let folder = home.path().join(".aws");
+    std::fs::create_dir(&folder).unwrap();
+    let credentials = "\u{feff}[default]\r\naws_access_key_id = file ; old\r\n# region = no\r\n\
+                       AWS_SECRET_ACCESS_KEY=a#b=\r\n[half]\naws_access_key_id=half\n";
+    let config = "[default]\naws_access_key_id=unused\naws_secret_access_key=unused\n\
+                  [profile work] # note\ns3 =\n  endpoint_url = http://work\n  region = nested\n\
+                  region = eu-west-1\nca_bundle = work.pem\naws_access_key_id = config\n\
+                  aws_secret_access_key = s\naws_session_token = t\n\
+                  [profile sso]\nsso_session = company\n";
+    std::fs::write(folder.join("credentials"), credentials).unwrap();
+    std::fs::write(folder.join("config"), config).unwrap();
+    let variable = format!("HOME={}", home.path().display());
+    (home, variable)
+}
+
+#[test]
+fn keys_come_from_the_environment_then_from_the_profile() {
+    let (_folder, home) = home();
+    for (variables, expected) in [
+        (format!("{home} AWS_PROFILE=work {KEYS}"), "id hidden None"),
+        (format!("{home} AWS_ACCESS_KEY_ID="), "file a#b= None"),
+        (format!("{home} AWS_PROFILE=work"), "config s Some(\"t\")"),
+        (format!("{home} AWS_SHARED_CREDENTIALS_FILE=/dev/null"), "unused unused None"),
+    ] {
+        let Source::Keys(keys) = auto(&variables).unwrap().credentials else { panic!("no keys") };
+        assert_eq!(format!("{} {} {:?}", keys.id, keys.secret, keys.token), expected);
+    }
+}
+
+#[test]
+fn options_override_variables_which_override_the_profile() {
+    let (_folder, home) = home();
+    let show = |settings: Result<Settings, _>| {
+        let Settings { endpoint, region, ca_file, .. } = settings.unwrap();
+        format!("{endpoint} {region} {}", ca_file.unwrap_or_default().display())
+    };
+    assert_eq!(show(auto(KEYS)), "https://s3.us-east-1.amazonaws.com us-east-1 ");
+    let profile = format!("{home} AWS_PROFILE=work");
+    assert_eq!(show(auto(&profile)), "http://work eu-west-1 work.pem");
+    let general =
+        format!("{profile} AWS_ENDPOINT_URL=http://a/ AWS_DEFAULT_REGION=a AWS_CA_BUNDLE=a");
+    assert_eq!(show(auto(&general)), "http://a a a");
+    let specific = format!("{general} AWS_ENDPOINT_URL_S3=https://b:9000 AWS_REGION=b");
+    assert_eq!(show(auto(&specific)), "https://b:9000 b a");
+    let options = StorageOptions {
+        endpoint: Some("http://[::1]:1".into()),
+        region: Some("c".into()),
+        ca_file: Some("c".into()),
+        ..StorageOptions::default()
+    };
+    assert_eq!(show(resolve(&options, &specific)), "http://[::1]:1 c c");
+}
+
+#[test]
+fn instance_credentials_are_chosen_only_on_request() {
+    let instance =
+        StorageOptions { credentials: Credentials::Instance, ..StorageOptions::default() };
+    for (variables, provider) in [
+        ("", None),
+        ("AWS_EC2_METADATA_SERVICE_ENDPOINT=http://mock", Some(Config::MetadataEndpoint)),
+        ("AWS_WEB_IDENTITY_TOKEN_FILE=t AWS_ROLE_ARN=r", Some(Config::WebIdentityTokenFile)),
+        (
+            "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=/c",
+            Some(Config::ContainerCredentialsRelativeUri),
+        ),
+        (
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://mock AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=t",
+            Some(Config::ContainerCredentialsFullUri),
+        ),
+    ] {
+        let error = auto(variables).err().expect(variables);
+        assert_eq!(error.kind(), Kind::Denied);
+        assert!(error.to_string().contains("--credentials instance"), "{error}");
+        let settings = resolve(&instance, &format!("{variables} {KEYS}")).unwrap();
+        let Source::Instance(config) = settings.credentials else { panic!("keys were used") };
+        assert_eq!(config.first().map(|(key, _)| *key), provider);
+    }
+    for incomplete in [
+        "AWS_WEB_IDENTITY_TOKEN_FILE=t",
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://mock",
+        "AWS_EC2_METADATA_DISABLED=true",
+    ] {
+        assert!(resolve(&instance, incomplete).is_err(), "{incomplete}");
+    }
+}
+
+#[test]
+fn wrong_settings_are_named_without_secrets() {
+    let (_folder, home) = home();
+    for (variables, kind, hint) in [
+        ("AWS_SECRET_ACCESS_KEY=hidden".to_owned(), Kind::Denied, "no AWS_ACCESS_KEY_ID"),
+        (format!("{home} AWS_PROFILE=half"), Kind::Denied, "no AWS_SECRET_ACCESS_KEY"),
+        (format!("{home} AWS_PROFILE=sso"), Kind::Denied, "sso_session"),
+        (format!("{home} AWS_PROFILE=typo"), Kind::Usage, "\"typo\" does not exist"),
+        (format!("{KEYS} AWS_SESSION_TOKEN=hidden\nline"), Kind::Denied, "invalid characters"),
+        (format!("{KEYS} AWS_REGION=a/b"), Kind::Usage, "--s3-region"),
+        (format!("{KEYS} AWS_ENDPOINT_URL=host:9000"), Kind::Usage, "https://HOST"),
+        (format!("{KEYS} AWS_ENDPOINT_URL=http://id:hidden@host"), Kind::Usage, "https://HOST"),
+        (format!("{KEYS} AWS_MAX_ATTEMPTS=0"), Kind::Usage, "AWS_MAX_ATTEMPTS"),
+    ] {
+        let error = auto(&variables).err().expect(&variables);
+        assert_eq!(error.kind(), kind, "{error}");
+        assert!(error.to_string().contains(hint), "{error}");
+        assert!(!format!("{error:?}").contains("hidden"), "{error}");
+    }
+}

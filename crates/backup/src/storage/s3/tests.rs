@@ -1,0 +1,169 @@
+//! Against a scripted server on loopback. `tests/processes` uses real ones.
+
+use std::sync::atomic::AtomicU32;
+
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
+
+use super::*;
+use crate::storage::{Credentials, Storage, StorageErrorKind as Kind};
+
+struct Mock {
+    url: String,
+    /// The heads of the requests, in lower case.
+    requests: Arc<Mutex<Vec<String>>>,
+}
+
+impl Mock {
+    /// Sends what `respond` returns for a request without a body, and closes the connection.
+    async fn start(respond: impl Fn(&str) -> String + Send + 'static) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let requests = Arc::<Mutex<Vec<String>>>::default();
+        let seen = Arc::clone(&requests);
+        tokio::spawn(async move {
+            loop {
+                let mut stream = BufReader::new(listener.accept().await.unwrap().0);
+                let mut head = String::new();
+                while stream.read_line(&mut head).await.unwrap() > 2 {}
+                head.make_ascii_lowercase();
+                let response = respond(&head);
+                seen.lock().unwrap().push(head);
+                let _ = stream.write_all(response.as_bytes()).await;
+            }
+        });
+        Self { url, requests }
+    }
+
+    fn count(&self, part: &str) -> usize {
+        self.requests.lock().unwrap().iter().filter(|head| head.contains(part)).count()
+    }
+
+    /// Both the bucket and the metadata service are this mock.
+    fn storage(&self, credentials: Credentials, max_attempts: u32) -> Storage {
+        let variable = |name: &str| match name {
+            "AWS_ENDPOINT_URL" | "AWS_EC2_METADATA_SERVICE_ENDPOINT" => Some(self.url.clone()),
+            "AWS_ACCESS_KEY_ID" => Some("id".to_owned()),
+            "AWS_SECRET_ACCESS_KEY" | "AWS_SESSION_TOKEN" => Some("hidden".to_owned()),
+            "AWS_MAX_ATTEMPTS" => Some(max_attempts.to_string()),
+            _ => None,
+        };
+        let options = StorageOptions { credentials, ..StorageOptions::default() };
+        // Checked before any request, so that a bug in the settings cannot send one elsewhere.
+        let settings = Settings::resolve(&options, &variable).unwrap();
+        assert_eq!(settings.endpoint, self.url);
+        if let Source::Instance(config) = settings.credentials {
+            let key = object_store::aws::AmazonS3ConfigKey::MetadataEndpoint;
+            assert_eq!(config, [(key, self.url.clone())]);
+        }
+        Storage::open_in(&"s3://b/p".parse().unwrap(), &options, &variable).unwrap()
+    }
+}
+
+/// `status` may be followed by header lines.
+fn response(status: &str, body: &str) -> String {
+    let length = body.len();
+    format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}")
+}
+
+fn error(status: &str, code: &str) -> String {
+    response(status, &format!("<Error>\n<Code>{code}</Code>\n<Token>hidden</Token></Error>"))
+}
+
+#[tokio::test]
+async fn a_refusal_is_one_line_and_is_not_retried() {
+    let moved = "301 Moved\r\nx-amz-bucket-region: eu-west-1";
+    for (answer, kind, hint) in [
+        (error("403 No", "SignatureDoesNotMatch"), Kind::Denied, "credentials in the environment"),
+        (error("403 No", "AccessDenied"), Kind::Denied, "s3:GetObject"),
+        (error("400 No", "ExpiredToken"), Kind::Denied, "renew"),
+        (error("404 No", "NoSuchBucket"), Kind::Usage, "the bucket b does not exist"),
+        (error("404 No", "NoSuchKey"), Kind::NotFound, "s3://b/p/f/x: it does not exist"),
+        (error(moved, "PermanentRedirect"), Kind::Usage, "--s3-region eu-west-1"),
+        (response("400 No", "<html>\n</html>"), Kind::Usage, "check the endpoint"),
+    ] {
+        let mock = Mock::start(move |_| answer.clone()).await;
+        let storage = mock.storage(Credentials::Auto, 100);
+        let error = storage.get("f/x").await.unwrap_err();
+        assert_eq!((error.kind(), mock.count("get /b/p/f/x ")), (kind, 1), "{error}");
+        assert!(error.to_string().contains(hint), "{error}");
+        let shown = format!("{error:?} {storage:?}");
+        assert!(!shown.contains("hidden") && !shown.contains('<'), "{shown}");
+    }
+}
+
+#[tokio::test]
+async fn a_503_and_a_broken_connection_are_retried() {
+    let count = AtomicU32::new(0);
+    let mock = Mock::start(move |_| match count.fetch_add(1, Relaxed) {
+        0 | 4 => response("200 OK", "data"),
+        2 => String::new(),
+        3 => response("200 OK", "data").replace("data", "da"),
+        _ => error("503 No", "SlowDown"),
+    })
+    .await;
+    let storage = mock.storage(Credentials::Auto, 4);
+    for _ in 0..2 {
+        assert_eq!(storage.get("x").await.unwrap(), "data");
+    }
+    let error = storage.get("x").await.unwrap_err();
+    assert_eq!((error.kind(), mock.count("get ")), (Kind::Unavailable, 9), "{error}");
+}
+
+#[tokio::test]
+async fn a_server_without_ranges_sends_each_object_once() {
+    let wrong_range = response("206 Part\r\nContent-Range: bytes 0-1/10", "01");
+    let failures = [error("500 No", "InternalError"), error("501 No", "NotImplemented")];
+    for ranged in [response("200 OK", "0123456789"), wrong_range].into_iter().chain(failures) {
+        let whole = response("200 OK", "0123456789");
+        let respond =
+            move |head: &str| if head.contains("\nrange:") { &ranged } else { &whole }.clone();
+        let mock = Mock::start(respond).await;
+        let storage = mock.storage(Credentials::Auto, 1);
+        for (range, part) in [(2..5, "234"), (8..20, "89"), (20..30, "")] {
+            assert_eq!(storage.get_range("x", range).await.unwrap(), part);
+        }
+        let (a, b) = tokio::join!(storage.get_range("y", 0..1), storage.get_range("y", 1..2));
+        assert_eq!([a.unwrap(), b.unwrap()], ["0", "1"]);
+        assert_eq!(["\nrange:", "/x ", "/y "].map(|part| mock.count(part)), [2, 3, 1]);
+        storage.delete("y").await.unwrap();
+        storage.get_range("y", 0..1).await.unwrap();
+        assert_eq!(mock.count("get /b/p/y "), 2, "a deleted object stays in the cache");
+    }
+}
+
+#[tokio::test]
+async fn one_failed_range_does_not_end_ranged_reads() {
+    let count = AtomicU32::new(0);
+    let mock = Mock::start(move |head| match count.fetch_add(1, Relaxed) {
+        0 => error("500 No", "InternalError"),
+        _ if head.contains("bytes=2-4") => {
+            response("206 Part\r\nContent-Range: bytes 2-4/9", "234")
+        }
+        _ if head.contains("bytes=") => error("416 No", "InvalidRange"),
+        _ => response("200 OK", "012345678"),
+    })
+    .await;
+    let storage = mock.storage(Credentials::Auto, 1);
+    assert_eq!(storage.get_range("x", 2..5).await.unwrap(), "234");
+    assert_eq!(storage.get_range("y", 2..5).await.unwrap(), "234");
+    assert_eq!(storage.get_range("y", 9..12).await.unwrap(), "");
+    assert_eq!(mock.count("get ") - mock.count("\nrange:"), 1);
+}
+
+#[tokio::test]
+async fn the_metadata_service_is_asked_only_for_instance_credentials() {
+    let keys = r#"{"AccessKeyId": "role-id", "SecretAccessKey": "s", "Token": "t",
+                   "Expiration": "2999-01-01T00:00:00Z"}"#;
+    let respond =
+        move |head: &str| response("200 OK", if head.contains("/role ") { keys } else { "role" });
+    let mock = Mock::start(respond).await;
+    mock.storage(Credentials::Auto, 1).get("x").await.unwrap();
+    assert_eq!(["/latest/", "credential=id/"].map(|part| mock.count(part)), [0, 1]);
+    mock.storage(Credentials::Instance, 1).get("x").await.unwrap();
+    assert_eq!(["/latest/", "credential=role-id/"].map(|part| mock.count(part)), [3, 1]);
+
+    let without_role = Mock::start(|_| response("404 No", "")).await;
+    let error = without_role.storage(Credentials::Instance, 1).get("x").await.unwrap_err();
+    assert_eq!(error.kind(), Kind::Denied, "{error}");
+}

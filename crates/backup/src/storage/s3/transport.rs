@@ -1,0 +1,99 @@
+//! The HTTP client under `object_store`, built from the crates that gRPC already needs. It reads
+//! whole responses, and turns every error into a [`Failure`]. It follows no redirects.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use http::header::CONTENT_LENGTH;
+use http_body_util::BodyExt;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody,
+    HttpResponse, HttpService,
+};
+use tokio::time::timeout;
+
+use super::connect::Connector;
+use super::failure::{Failure, root_cause};
+
+/// How long a server may be silent.
+const SILENCE: Duration = Duration::from_secs(30);
+/// The same until a request has succeeded, so that a wrong endpoint is reported soon.
+const FIRST_SILENCE: Duration = Duration::from_secs(10);
+/// The slowest upload that does not time out. A pack may take 35 minutes.
+const MIN_UPLOAD_BYTES_PER_SECOND: u64 = 8 << 10;
+/// Shorter than the 20 seconds after which AWS closes an idle connection.
+const IDLE_CONNECTION: Duration = Duration::from_secs(15);
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
+const MAX_ERROR_BYTES: usize = 16 << 10;
+
+#[derive(Clone)]
+pub(super) struct Transport {
+    client: Client<Connector, HttpRequestBody>,
+    has_worked: Arc<AtomicBool>,
+}
+
+impl Transport {
+    pub(super) fn new(connector: Connector, has_worked: Arc<AtomicBool>) -> Self {
+        let client = Client::builder(TokioExecutor::new())
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(IDLE_CONNECTION)
+            .build(connector);
+        Self { client, has_worked }
+    }
+
+    async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, Failure> {
+        let silence = if self.has_worked.load(Relaxed) { SILENCE } else { FIRST_SILENCE };
+        let upload = request.body().content_length() as u64 / MIN_UPLOAD_BYTES_PER_SECOND;
+        let is_head = request.method() == http::Method::HEAD;
+        let response = timeout(silence + Duration::from_secs(upload), self.client.request(request))
+            .await
+            .map_err(|_| Failure::Timeout)?
+            .map_err(|error| Failure::from_transport(&error))?;
+        let (mut head, mut body) = response.into_parts();
+        let limit = if head.status.is_success() { MAX_RESPONSE_BYTES } else { MAX_ERROR_BYTES };
+        let length = head.headers.get(CONTENT_LENGTH).filter(|_| !is_head);
+        let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
+        let mut data = Vec::with_capacity(length.unwrap_or(0).min(limit));
+        while data.len() <= limit
+            && let Some(frame) =
+                timeout(silence, body.frame()).await.map_err(|_| Failure::Timeout)?
+        {
+            let frame = frame.map_err(|error| Failure::Broken(root_cause(&error)))?;
+            data.extend_from_slice(&frame.into_data().unwrap_or_default());
+        }
+        if !head.status.is_success() {
+            return Err(Failure::from_response(&head, &data));
+        }
+        if data.len() > limit {
+            return Err(Failure::Malformed(format!("it exceeds {} MiB", limit >> 20)));
+        }
+        // `object_store` requires the length, which a proxy that streams leaves out.
+        head.headers.entry(CONTENT_LENGTH).or_insert(data.len().into());
+        Ok(HttpResponse::from_parts(head, data.into()))
+    }
+}
+
+#[async_trait::async_trait]
+impl HttpService for Transport {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let response = self.exchange(request).await;
+        response.map_err(|failure| HttpError::new(HttpErrorKind::Unknown, failure))
+    }
+}
+
+impl HttpConnector for Transport {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
+    }
+}
+
+impl fmt::Debug for Transport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Transport").finish_non_exhaustive()
+    }
+}
