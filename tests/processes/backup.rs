@@ -1,0 +1,3 @@
+//! Backup and restore with the real `kvctl`, against a directory and against an S3 server.
+
+mod harness;
