@@ -1,3 +1,5 @@
 //! Backup and restore with the real `kvctl`, against a directory and against an S3 server.
 
+mod acceptance;
 mod harness;
+mod model;

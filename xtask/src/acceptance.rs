@@ -3,6 +3,7 @@
 //! To add a part, write a module with a function `run(&Context)`, and give it a variant in `Part`.
 //! `cluster` and `process` start real programs for it.
 
+mod backup;
 mod churn;
 mod cluster;
 mod packages;
@@ -28,7 +29,7 @@ pub(crate) struct Args {
     /// Take the released kvnode, kvctl and kvbench from this directory instead of building them.
     #[arg(long, value_name = "DIR", conflicts_with = "from")]
     old_programs: Option<PathBuf>,
-    /// Test the programs in this directory instead of a debug build of the working tree.
+    /// Test the programs in this directory instead of a build of the working tree.
     #[arg(long, value_name = "DIR")]
     new_programs: Option<PathBuf>,
 }
@@ -37,8 +38,10 @@ pub(crate) struct Args {
 enum Part {
     /// Upgrades a cluster of the released commit node by node, under `kvbench verify`.
     Upgrade,
-    /// Runs the tests in modules named `acceptance`, always on a debug build of the working tree.
+    /// Runs the other tests in modules named `acceptance`, always on a debug build.
     Tests,
+    /// Backs up and restores a million pairs, and a gigabyte, with optimised programs.
+    Backup,
     /// Writes expiring keys for twenty minutes; disk use, memory and scan time must stay level.
     Churn,
     /// Installs the Debian package and runs the image, in a private root directory; needs root.
@@ -82,6 +85,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
         let run = match part {
             Part::Upgrade => upgrade::run,
             Part::Tests => tests,
+            Part::Backup => backup::run,
             Part::Churn => churn::run,
             Part::Packages => packages::run,
         };
@@ -92,5 +96,5 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
 }
 
 fn tests(context: &Context<'_>) -> Result<()> {
-    crate::ignored_tests(context.root, "acceptance::")
+    crate::ignored_tests(context.root, &["acceptance::", "--skip", backup::MODULE])
 }

@@ -128,16 +128,16 @@ fn ci(root: &Path) -> Result<()> {
     // After the docs, whose checked dependencies it reuses.
     step("api", || api::check(root, None))?;
     step("tests", || cargo(root, &["test", "--workspace", "--locked"], &[]))?;
-    step("long tests", || ignored_tests(root, "long::"))
+    step("long tests", || ignored_tests(root, &["long::"]))
 }
 
 /// Runs the tests of modules that `cargo test` skips. They are CPU-bound, so at most one runs per
 /// CPU.
-fn ignored_tests(root: &Path, module: &str) -> Result<()> {
+fn ignored_tests(root: &Path, filter: &[&str]) -> Result<()> {
     let cpus = std::thread::available_parallelism().map_or(1, usize::from).to_string();
     cargo(
         root,
-        &["test", "--workspace", "--locked", "--tests", "--", "--ignored", module],
+        &[&["test", "--workspace", "--locked", "--tests", "--", "--ignored"], filter].concat(),
         &[("RUST_TEST_THREADS", &cpus)],
     )
 }

@@ -41,10 +41,13 @@ pub(crate) use threads::PausedThreads;
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Builds the binaries once, and returns their directory. `cargo test` alone does not build the
-/// binaries of other packages.
+/// binaries of other packages. `TESTS_PROGRAMS` names a directory to take them from instead.
 pub(crate) fn binaries() -> &'static Path {
     static BINARIES: OnceLock<PathBuf> = OnceLock::new();
     BINARIES.get_or_init(|| {
+        if let Some(directory) = std::env::var_os("TESTS_PROGRAMS") {
+            return directory.into();
+        }
         // target/PROFILE/deps/this-test
         let this = std::env::current_exe().unwrap();
         let directory = this.parent().and_then(Path::parent).unwrap().to_owned();

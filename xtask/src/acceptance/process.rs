@@ -27,9 +27,18 @@ impl Programs {
     }
 
     pub(super) fn build(checkout: &Checkout) -> Result<Self> {
+        Self::build_with(checkout, "--profile=dev", "debug")
+    }
+
+    pub(super) fn build_release(checkout: &Checkout) -> Result<Self> {
+        Self::build_with(checkout, "--profile=release", "release")
+    }
+
+    fn build_with(checkout: &Checkout, profile: &str, directory: &str) -> Result<Self> {
         let programs = NAMES.map(|name| format!("--bin={name}"));
-        cargo::run(checkout.cargo().args(["build", "--locked", "--workspace"]).args(programs))?;
-        Self::in_directory(&checkout.target.join("debug"))
+        let build = ["build", "--locked", "--workspace", profile];
+        cargo::run(checkout.cargo().args(build).args(programs))?;
+        Self::in_directory(&checkout.target.join(directory))
     }
 
     pub(super) fn directory(&self) -> &Path {

@@ -1,0 +1,57 @@
+//! The random choices of a history, from one seed.
+
+use crate::backup::harness::noise;
+
+/// The prefixes of the keys. One is a prefix of another.
+const PREFIXES: [&str; 3] = ["a", "a:", "b:"];
+const KEYS_PER_PREFIX: usize = 60;
+
+/// SplitMix64 (Steele, Lea and Flood, 2014).
+pub(super) struct Random(u64);
+
+impl Random {
+    pub(super) fn new(seed: u64) -> Self {
+        Self(seed)
+    }
+
+    pub(super) fn number(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
+    }
+
+    pub(super) fn below(&mut self, bound: usize) -> usize {
+        (self.number() % bound as u64) as usize
+    }
+
+    pub(super) fn one_in(&mut self, times: usize) -> bool {
+        self.below(times) == 0
+    }
+
+    pub(super) fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.below(choices.len())]
+    }
+
+    pub(super) fn prefix(&mut self) -> &'static str {
+        self.pick(&PREFIXES)
+    }
+
+    /// A key. A few are chosen often, and some are not UTF-8.
+    pub(super) fn key(&mut self) -> Vec<u8> {
+        let bound = self.pick(&[3, KEYS_PER_PREFIX, KEYS_PER_PREFIX]);
+        let number = self.below(bound);
+        let suffix: &[u8] = if number % 10 == 2 { b"\0\xff" } else { b"" };
+        [self.prefix().as_bytes(), number.to_string().as_bytes(), suffix].concat()
+    }
+
+    /// A value. Some are empty, and some recur, so that a write may change nothing but the dot.
+    pub(super) fn value(&mut self) -> Vec<u8> {
+        match self.below(12) {
+            0 => Vec::new(),
+            1 | 2 => b"again".to_vec(),
+            3 => noise(self.number(), 2000),
+            _ => noise(self.number(), 1 + self.below(60)),
+        }
+    }
+}
