@@ -18,7 +18,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredential};
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt, RetryConfig, StaticCredentialProvider};
+use object_store::{
+    ObjectStore, ObjectStoreExt, PutPayload, RetryConfig, StaticCredentialProvider,
+};
 use tokio::time::Instant;
 
 use self::cache::Cache;
@@ -32,6 +34,8 @@ use super::{Object, StorageError, StorageErrorKind, StorageOptions, copy_range};
 
 /// Three packs.
 const CACHE_BYTES: usize = 48 << 20;
+/// An upload is handed to the transport in chunks, so that it can see progress.
+const CHUNK_BYTES: usize = 64 << 10;
 
 pub(super) struct Bucket {
     store: AmazonS3,
@@ -99,7 +103,9 @@ impl Bucket {
 
     pub(super) async fn put(&self, name: &str, data: Bytes) -> Result<(), StorageError> {
         let key = &self.key(name)?;
-        let put = || async { Ok(self.store.put(key, data.clone().into()).await?) };
+        let chunks = data.chunks(CHUNK_BYTES).map(|chunk| data.slice_ref(chunk));
+        let payload: PutPayload = chunks.collect();
+        let put = || async { Ok(self.store.put(key, payload.clone()).await?) };
         let outcome = self.request("write", name, put).await;
         self.cache().remove(name);
         outcome.map(drop)

@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tower::{Service, ServiceExt};
 
 use super::failure::{Failure, root_cause};
-use super::settings::{Settings, host, is_loopback};
+use super::settings::Settings;
 use crate::storage::StorageError;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -67,7 +67,7 @@ impl Connector {
     }
 
     async fn connect(self, uri: Uri) -> Result<TokioIo<Box<dyn Stream>>, Failure> {
-        let stream = match self.proxies.intercept(&uri).filter(|_| !is_loopback(&uri)) {
+        let stream = match self.proxies.intercept(&uri) {
             Some(proxy) => {
                 let mut tunnel = Tunnel::new(proxy.uri().clone(), self.tcp);
                 if let Some(credentials) = proxy.basic_auth() {
@@ -83,7 +83,8 @@ impl Connector {
             return Ok(TokioIo::new(Box::new(stream)));
         }
         let tls = self.tls.map_err(Failure::Connect)?;
-        let stream = tls.connect(host(&uri), Protocol::Http1, stream).await;
+        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+        let stream = tls.connect(host, Protocol::Http1, stream).await;
         Ok(TokioIo::new(Box::new(stream.map_err(Failure::Tls)?)))
     }
 }

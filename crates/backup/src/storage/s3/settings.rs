@@ -4,7 +4,6 @@
 #[cfg(test)]
 mod tests;
 
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -95,15 +94,6 @@ impl Settings {
         let endpoint = url("the S3 endpoint", &endpoint)?;
         Ok(Self { endpoint, region, ca_file, credentials, max_attempts, proxies })
     }
-}
-
-/// The host of `uri`, without the brackets of an IPv6 address.
-pub(super) fn host(uri: &Uri) -> &str {
-    uri.host().unwrap_or_default().trim_matches(['[', ']'])
-}
-
-pub(super) fn is_loopback(uri: &Uri) -> bool {
-    host(uri) == "localhost" || host(uri).parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 /// The selected profile in the credentials file, then in the configuration file.
