@@ -93,6 +93,13 @@ async fn a_refusal_is_one_line_and_is_not_retried() {
 }
 
 #[tokio::test]
+async fn a_web_page_is_not_an_empty_bucket() {
+    let mock = Mock::start(|_| response("200 OK", "<html><body>Sign in</body></html>")).await;
+    let error = mock.storage(Credentials::Auto, 1).list("f").await.unwrap_err();
+    assert!(error.to_string().contains("check the endpoint"), "{error}");
+}
+
+#[tokio::test]
 async fn a_503_and_a_broken_connection_are_retried() {
     let count = AtomicU32::new(0);
     let mock = Mock::start(move |_| match count.fetch_add(1, Relaxed) {

@@ -52,6 +52,7 @@ impl Transport {
         let silence = if self.has_worked.load(Relaxed) { SILENCE } else { FIRST_SILENCE };
         let size = request.body().content_length() as u64;
         let is_head = request.method() == http::Method::HEAD;
+        let is_list = request.uri().query().is_some_and(|query| query.contains("list-type=2"));
         let start = Instant::now();
         let last_chunk_ms = Arc::new(AtomicU64::new(0));
         let progress = Arc::clone(&last_chunk_ms);
@@ -90,6 +91,10 @@ impl Transport {
         }
         if data.len() > limit {
             return Err(Failure::Malformed(format!("it exceeds {} MiB", limit >> 20)));
+        }
+        // `object_store` would take a web page for an empty listing.
+        if is_list && !String::from_utf8_lossy(&data).contains("ListBucketResult") {
+            return Err(Failure::Malformed("it is not a listing".to_owned()));
         }
         // `object_store` requires the length, which a proxy that streams leaves out.
         head.headers.entry(CONTENT_LENGTH).or_insert(data.len().into());
