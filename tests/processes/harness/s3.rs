@@ -2,6 +2,7 @@
 //! its bucket for each test. Tests inspect objects through the filer, which needs no signatures.
 
 mod proxy;
+mod rclone;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -10,6 +11,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 pub(crate) use self::proxy::S3Proxy;
+pub(crate) use self::rclone::Rclone;
 use super::{WAIT_TIMEOUT, free_port, missing, wait_for};
 
 const BUCKET: &str = "backups";
@@ -166,7 +168,7 @@ impl Server {
 }
 
 /// Gives `command` the test keys and `endpoint`, which is on loopback, and no other AWS settings.
-pub(crate) fn configure(command: &mut Command, endpoint: &str) {
+fn configure(command: &mut Command, endpoint: &str) {
     isolate(command);
     command
         .env("AWS_ENDPOINT_URL", endpoint)

@@ -1,5 +1,5 @@
 //! An HTTP proxy in front of the S3 server, which records requests, injects failures and can
-//! terminate TLS.
+//! terminate TLS. It also serves as an `HTTPS_PROXY` for loopback addresses.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -137,6 +137,11 @@ async fn relay(
     };
     if is_refused {
         client.write_all(UNAVAILABLE).await?;
+    } else if request.method == "CONNECT" {
+        let port = request.path.strip_prefix("127.0.0.1:").unwrap().parse().unwrap();
+        let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
+        client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
+        tokio::io::copy_bidirectional(&mut client, &mut server).await?;
     } else {
         let mut server = TcpStream::connect(("127.0.0.1", upstream)).await?;
         let head = head.replace("\r\n\r\n", "\r\nConnection: close\r\n\r\n");
