@@ -18,7 +18,7 @@ use kvorum_wire::v1::response::Result as Answer;
 use kvorum_wire::{MAX_REQUEST_BYTES, v1};
 use tokio::time::{Instant, sleep};
 
-use crate::client::{Client, Core};
+use crate::client::Client;
 use crate::convert::{millis, timeout_ms};
 use crate::retry::backoff::Backoff;
 use crate::retry::failures::{Failures, plain, unreachable};

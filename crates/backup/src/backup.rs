@@ -1,0 +1,215 @@
+//! Reading one complete backup: its description, and the keys of its partitions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use kvorum_client::{Consistency, Level, ValueType};
+
+use crate::format::manifest::{Keyspace, Manifest, Totals};
+use crate::run::merged::Merged;
+use crate::{BackupId, Error, Repository, ValueInfo};
+
+/// A complete backup, from [`Repository::open`]. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Backup {
+    repository: Repository,
+    manifest: Arc<Manifest>,
+    info: Arc<BackupInfo>,
+    users: Option<Bytes>,
+}
+
+/// The description of a complete backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BackupInfo {
+    /// Its id.
+    pub id: BackupId,
+    /// The id of the cluster that it is of.
+    pub cluster: String,
+    /// When it started, in milliseconds since the Unix epoch.
+    pub started_ms: u64,
+    /// When it ended.
+    pub ended_ms: u64,
+    /// The cluster's number of partitions.
+    pub partitions: u32,
+    /// The number of keys in all keyspaces.
+    pub keys: u64,
+    /// The size of all keys and values, uncompressed.
+    pub bytes: u64,
+    /// The size of the packs that it added to the location. It shares others with earlier backups.
+    pub written_bytes: u64,
+    /// The keyspaces, in order of creation.
+    pub keyspaces: Vec<KeyspaceInfo>,
+    /// Whether it includes the users.
+    pub has_users: bool,
+}
+
+/// A keyspace in a backup. The settings are those of [`kvorum_client::Keyspace`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeyspaceInfo {
+    /// Its name.
+    pub name: String,
+    /// Its id in the cluster that was backed up.
+    pub id: u32,
+    /// `lww`, `causal` or `strong`.
+    pub mode: String,
+    /// The replication factor per data centre.
+    pub replication: String,
+    /// The default read consistency level.
+    pub read: Option<Level>,
+    /// The default write consistency level.
+    pub write: Option<Level>,
+    /// The minimum R.
+    pub min_read: u32,
+    /// The minimum W.
+    pub min_write: u32,
+    /// The default TTL.
+    pub ttl: Option<Duration>,
+    /// The default quorum type.
+    pub consistency: Consistency,
+    /// The size limit of a key and its value; `None` if the cluster was too old to report it.
+    pub max_pair_bytes: Option<u32>,
+    /// In a strong keyspace, the highest version that the backup saw; otherwise 0.
+    pub highest_version: u64,
+    /// The number of keys.
+    pub keys: u64,
+    /// The size of the keys and values, uncompressed.
+    pub bytes: u64,
+    /// The size of the largest key with one of its values.
+    pub largest_pair: u32,
+}
+
+/// The keys of one partition of a keyspace, in ascending order. Holds a few MiB at most.
+#[derive(Debug)]
+pub struct Entries(Merged);
+
+/// A key in a backup. [`Entries::values`] loads the bytes of its values.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Entry {
+    /// The key.
+    pub key: Bytes,
+    /// The type of its values.
+    pub value_type: ValueType,
+    /// At least one value, newest first. Several are siblings. They may have expired since.
+    pub values: Vec<ValueInfo>,
+}
+
+impl Backup {
+    pub(crate) fn new(repository: &Repository, manifest: Manifest) -> Result<Backup, Error> {
+        let users = manifest.users.as_ref().map(|users| STANDARD.decode(users)).transpose();
+        let users = users.map_err(|_| repository.corrupt(&manifest.id.manifest()))?;
+        Ok(Backup {
+            repository: repository.clone(),
+            info: Arc::new(BackupInfo::of(&manifest)),
+            manifest: Arc::new(manifest),
+            users: users.map(Bytes::from),
+        })
+    }
+
+    /// The backup's description.
+    #[must_use]
+    pub fn info(&self) -> &BackupInfo {
+        &self.info
+    }
+
+    /// The users, as the cluster exported them.
+    #[must_use]
+    pub fn users(&self) -> Option<&[u8]> {
+        self.users.as_deref()
+    }
+
+    /// The keys of a partition of the cluster that was backed up; none if the keyspace is unknown.
+    #[must_use]
+    pub fn entries(&self, keyspace: &str, partition: u32) -> Entries {
+        let keyspace = self.manifest.keyspaces.iter().find(|it| it.name == keyspace);
+        let partition = keyspace.and_then(|keyspace| keyspace.partitions.get(&partition));
+        Entries(Merged::new(&self.repository, partition.map_or(&[], |it| &it.runs)))
+    }
+
+    /// Checks that the packs of the keyspaces for which `is_wanted` holds exist, without reading
+    /// them.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`] if one is missing or too short, or if the storage fails.
+    pub async fn check_packs(&self, is_wanted: impl Fn(&str) -> bool) -> Result<(), Error> {
+        let keyspaces = self.manifest.keyspaces.iter().filter(|it| is_wanted(&it.name));
+        let needed = Keyspace::packs(keyspaces);
+        self.repository.check_packs(&needed).await
+    }
+
+    pub(crate) fn manifest(&self) -> &Manifest {
+        &self.manifest
+    }
+}
+
+impl Entries {
+    /// Returns the next key, or `None` after the last. Not cancel safe.
+    ///
+    /// # Errors
+    /// If the storage fails, or a pack is missing or corrupt. Do not use the reader afterwards.
+    pub async fn next(&mut self) -> Result<Option<Entry>, Error> {
+        self.0.advance_to_live().await?;
+        Ok(self.0.entry().map(|entry| Entry {
+            key: entry.key.clone(),
+            value_type: ValueType::from_tag(u8::try_from(entry.value_type).unwrap_or(u8::MAX)),
+            values: entry.values.clone(),
+        }))
+    }
+
+    /// Loads the values of the key that [`Self::next`] returned last, in the order of
+    /// [`Entry::values`]. They are slices of a block of about 1 MiB, which they keep in memory.
+    ///
+    /// # Errors
+    /// As [`Self::next`].
+    pub async fn values(&mut self) -> Result<Vec<Bytes>, Error> {
+        self.0.values().await
+    }
+}
+
+impl BackupInfo {
+    pub(crate) fn of(manifest: &Manifest) -> BackupInfo {
+        let keyspaces: Vec<_> = manifest.keyspaces.iter().map(KeyspaceInfo::of).collect();
+        BackupInfo {
+            id: manifest.id,
+            cluster: manifest.cluster.clone(),
+            started_ms: manifest.started_ms,
+            ended_ms: manifest.ended_ms,
+            partitions: manifest.partitions,
+            keys: keyspaces.iter().map(|it| it.keys).fold(0, u64::saturating_add),
+            bytes: keyspaces.iter().map(|it| it.bytes).fold(0, u64::saturating_add),
+            written_bytes: manifest.written_bytes,
+            keyspaces,
+            has_users: manifest.users.is_some(),
+        }
+    }
+}
+
+impl KeyspaceInfo {
+    fn of(keyspace: &Keyspace) -> KeyspaceInfo {
+        let mut totals = Totals::default();
+        keyspace.partitions.values().for_each(|partition| totals.add(partition.live));
+        let level = |text: &Option<String>| text.as_ref().and_then(|text| text.parse().ok());
+        KeyspaceInfo {
+            name: keyspace.name.clone(),
+            id: keyspace.id,
+            mode: keyspace.mode.clone(),
+            replication: keyspace.replication.clone(),
+            read: level(&keyspace.read),
+            write: level(&keyspace.write),
+            min_read: keyspace.min_read,
+            min_write: keyspace.min_write,
+            ttl: keyspace.ttl_ms.map(Duration::from_millis),
+            consistency: if keyspace.is_strict { Consistency::Strict } else { Consistency::Sloppy },
+            max_pair_bytes: keyspace.max_pair_bytes,
+            highest_version: keyspace.highest_version,
+            keys: totals.keys,
+            bytes: totals.bytes,
+            largest_pair: totals.largest_pair,
+        }
+    }
+}

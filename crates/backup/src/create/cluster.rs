@@ -1,0 +1,100 @@
+//! The administrative requests of a backup: what the cluster holds, and recording the result.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use kvorum_client::{BackupRecord, Client, Consistency, KeyspaceDescription};
+
+use super::Warning;
+use crate::format::manifest::Keyspace;
+use crate::retry::retrying;
+use crate::{BackupInfo, Error, unix_ms};
+
+/// A cluster at the start of a backup.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Described {
+    pub(super) started_ms: u64,
+    pub(super) cluster: String,
+    pub(super) partitions: u32,
+    /// Without partitions.
+    pub(super) keyspaces: Vec<Keyspace>,
+    pub(super) users: Option<String>,
+    pub(super) warnings: Vec<Warning>,
+}
+
+pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
+    let started_ms = unix_ms();
+    // Not repeated, so that a wrong endpoint is reported at once.
+    let outline = client.outline().await.map_err(|it| Error::cluster("identify the cluster", it))?;
+    if outline.cluster.is_empty() || outline.partitions == 0 {
+        return Err(Error::NoCluster);
+    }
+    check_rights(client).await?;
+    let keyspaces = keyspaces(client).await?.into_iter().map(settings).collect();
+    let mut warnings = Vec::new();
+    let users = match retrying(|| client.export_users()).await {
+        Ok(users) => Some(STANDARD.encode(users)),
+        Err(error) if error.is_denied() => {
+            warnings.push(Warning::UsersOmitted("that needs an admin's token".into()));
+            None
+        }
+        Err(error) if error.is_unsupported() => {
+            warnings.push(Warning::UsersOmitted("upgrade all nodes first".into()));
+            None
+        }
+        Err(error) => return Err(Error::cluster("export the users", error)),
+    };
+    match client.hints().await.map(|hints| hints.queues.iter().map(|it| it.owed).sum()) {
+        Ok(0) => {}
+        Ok(owed) => warnings.push(Warning::OwedWrites(owed)),
+        Err(error) => warnings.push(Warning::OwedWritesUnknown(error.to_string())),
+    }
+    let (cluster, partitions) = (outline.cluster, outline.partitions);
+    Ok(Described { started_ms, cluster, partitions, keyspaces, users, warnings })
+}
+
+pub(super) async fn keyspaces(client: &Client) -> Result<Vec<KeyspaceDescription>, Error> {
+    let listed = retrying(|| client.describe_keyspaces()).await;
+    Ok(listed.map_err(|error| Error::cluster("list the keyspaces", error))?.keyspaces)
+}
+
+/// Stores the time of the backup in the cluster, for its status and metrics.
+pub(super) async fn record(client: &Client, backup: &BackupInfo) -> Option<Warning> {
+    let record = BackupRecord::new(backup.id.to_string(), backup.started_ms, backup.ended_ms);
+    let error = retrying(|| client.record_backup(&record)).await.err()?;
+    Some(Warning::NotRecorded(error.to_string()))
+}
+
+/// A user sees only the keyspaces that it has a right on, so a backup would silently omit others.
+async fn check_rights(client: &Client) -> Result<(), Error> {
+    let identity = match retrying(|| client.who_am_i()).await {
+        Ok(identity) => identity,
+        // A node that predates users does not know the call.
+        Err(kvorum_client::Error::Protocol { .. }) => return Ok(()),
+        Err(error) => return Err(Error::cluster("check the user's rights", error)),
+    };
+    let rights = &identity.rights;
+    if rights.admin || rights.read.iter().chain(&rights.write).any(|pattern| pattern == "*") {
+        Ok(())
+    } else {
+        Err(Error::NotAllKeyspaces { user: identity.user })
+    }
+}
+
+fn settings(description: KeyspaceDescription) -> Keyspace {
+    let keyspace = description.keyspace;
+    Keyspace {
+        name: keyspace.name,
+        id: keyspace.id,
+        mode: keyspace.mode,
+        replication: keyspace.replication,
+        read: keyspace.read.map(|level| level.to_string()),
+        write: keyspace.write.map(|level| level.to_string()),
+        min_read: keyspace.min_read,
+        min_write: keyspace.min_write,
+        ttl_ms: keyspace.ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX)),
+        is_strict: keyspace.consistency == Consistency::Strict,
+        max_pair_bytes: description.max_pair_bytes,
+        highest_version: description.version_floor,
+        partitions: Default::default(),
+    }
+}

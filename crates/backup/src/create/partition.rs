@@ -1,0 +1,218 @@
+//! Backs up one partition: walks a scan and the base's index side by side, and writes a run with
+//! the keys that are new, different or gone. No clock takes part in that decision.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+use super::compaction;
+use super::source::{Row, Source};
+use crate::format::index::{IndexEntry, digest};
+use crate::format::manifest::{Partition, Run, Totals};
+use crate::pace::Pacer;
+use crate::run::merged::Merged;
+use crate::run::packs::PackWriter;
+use crate::run::writer::RunWriter;
+use crate::{Error, Repository};
+
+/// What a key costs the nodes to read, beyond its bytes.
+const KEY_OVERHEAD_BYTES: u64 = 64;
+/// Limit on the differences that wait to be written.
+const MAX_PENDING: usize = 512;
+const CONCURRENT_GETS: usize = 16;
+/// Above one changed key in this many, scanning with values is cheaper than getting them.
+const DENSE_CHANGES: usize = 16;
+
+/// What the partitions of one backup share.
+pub(super) struct Context<'a, S> {
+    pub(super) repository: &'a Repository,
+    pub(super) source: &'a S,
+    pub(super) packs: &'a PackWriter,
+    pub(super) pacer: Pacer,
+    /// Whether many keys of the latest page had changed.
+    pub(super) is_dense: AtomicBool,
+    pub(super) scanned_keys: AtomicU64,
+    pub(super) scanned_bytes: AtomicU64,
+}
+
+/// A partition that has been backed up.
+#[derive(Debug, Default)]
+pub(super) struct Finished {
+    pub(super) partition: Partition,
+    pub(super) changed: u64,
+    pub(super) deleted: u64,
+    pub(super) highest_timestamp: u64,
+}
+
+/// A difference from the base.
+enum Pending {
+    /// The key has no versions if it was deleted.
+    Read(Row),
+    /// The key has changed, but its values have not been read yet.
+    Unread(Bytes),
+}
+
+struct Walk<'a, S> {
+    context: &'a Context<'a, S>,
+    keyspace: u32,
+    base: Merged,
+    pending: Vec<Pending>,
+    increment: RunWriter<'a>,
+    finished: Finished,
+}
+
+/// # Errors
+/// [`Error::Corrupt`] if the base cannot be read, and those of the source and the storage.
+pub(super) async fn back_up<S: Source>(
+    context: &Context<'_, S>,
+    keyspace: u32,
+    number: u32,
+    base: &Partition,
+) -> Result<Finished, Error> {
+    let mut walk = Walk {
+        context,
+        keyspace,
+        base: Merged::new(context.repository, &base.runs),
+        pending: Vec::new(),
+        increment: RunWriter::new(context.packs),
+        finished: Finished::default(),
+    };
+    walk.base.advance_to_live().await?;
+    let mut after = None;
+    loop {
+        let before = walk.finished.partition.live;
+        after = walk.page(number, after).await?;
+        context.charge(before, walk.finished.partition.live).await;
+        if after.is_none() {
+            break;
+        }
+    }
+    let mut finished = walk.finished;
+    let increment = walk.increment.finish().await?;
+    let live_keys = finished.partition.live.keys;
+    finished.partition.runs = match increment {
+        None => base.runs.clone(),
+        Some(_) if live_keys == 0 => Vec::new(),
+        Some(increment) if live_keys == finished.changed => vec![increment],
+        Some(increment) => [compacted(context, base).await?, vec![increment]].concat(),
+    };
+    Ok(finished)
+}
+
+impl<S: Source> Walk<'_, S> {
+    /// Compares and stores one page. Returns where the next one starts.
+    async fn page(&mut self, partition: u32, after: Option<Bytes>) -> Result<Option<Bytes>, Error> {
+        let Context { source, is_dense, .. } = self.context;
+        let with_values = self.base.entry().is_none() || is_dense.load(Relaxed);
+        let page = source.page(self.keyspace, partition, after, with_values).await?;
+        let (rows, changed_before) = (page.rows.len(), self.finished.changed);
+        for row in page.rows {
+            self.delete_before(Some(&row.key)).await?;
+            self.finished.note_versions(&row);
+            let known = self.base.entry().filter(|entry| entry.key == row.key);
+            let is_known = known.is_some();
+            match known.filter(|entry| entry.digest == digest(&row.versions)) {
+                Some(unchanged) => self.finished.partition.live.count(unchanged),
+                None if with_values => self.add(Pending::Read(row)).await?,
+                None => self.add(Pending::Unread(row.key)).await?,
+            }
+            if is_known {
+                self.base.advance_to_live().await?;
+            }
+        }
+        if page.next.is_none() {
+            self.delete_before(None).await?;
+        }
+        self.write_pending().await?;
+        if rows > 0 {
+            let changed = (self.finished.changed - changed_before) as usize;
+            is_dense.store(changed * DENSE_CHANGES > rows, Relaxed);
+        }
+        Ok(page.next)
+    }
+
+    /// Records the base's keys before `end`, or all that remain, as deleted.
+    async fn delete_before(&mut self, end: Option<&Bytes>) -> Result<(), Error> {
+        while let Some(entry) = self.base.entry().filter(|it| end.is_none_or(|end| it.key < end)) {
+            // A copy, so that the key does not keep its block in memory.
+            let key = Bytes::copy_from_slice(&entry.key);
+            let deleted = Row { key, value_type: Default::default(), versions: Vec::new() };
+            self.add(Pending::Read(deleted)).await?;
+            self.base.advance_to_live().await?;
+        }
+        Ok(())
+    }
+
+    async fn add(&mut self, pending: Pending) -> Result<(), Error> {
+        self.pending.push(pending);
+        if self.pending.len() >= MAX_PENDING {
+            Box::pin(self.write_pending()).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads the values that are missing, and appends the differences to the run.
+    async fn write_pending(&mut self) -> Result<(), Error> {
+        let (source, keyspace) = (self.context.source, self.keyspace);
+        let unread = self.pending.iter().filter_map(|pending| match pending {
+            Pending::Unread(key) => Some(key.clone()),
+            Pending::Read(_) => None,
+        });
+        let unread: Vec<_> = unread.collect();
+        // All gets finish before an upload can delay them past their timeouts. Their size is about
+        // that of a page, because nodes limit a keys-only page by the values too.
+        let gets = stream::iter(unread).map(|key| source.get(keyspace, key));
+        let mut read = gets.buffered(CONCURRENT_GETS).try_collect::<Vec<_>>().await?.into_iter();
+        for pending in self.pending.drain(..) {
+            let row = match pending {
+                Pending::Read(row) => row,
+                Pending::Unread(_) => read.next().expect("every unread key was read"),
+            };
+            self.finished.note_versions(&row);
+            let entry = IndexEntry::of(row.key, row.value_type, &row.versions);
+            if entry.is_deletion() {
+                self.finished.deleted += 1;
+            } else {
+                self.finished.changed += 1;
+                self.finished.partition.live.count(&entry);
+            }
+            let values: Vec<_> = row.versions.into_iter().map(|version| version.value).collect();
+            self.increment.push(&entry, &values).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Finished {
+    fn note_versions(&mut self, row: &Row) {
+        let timestamps = row.versions.iter().map(|version| version.timestamp.0);
+        self.highest_timestamp = timestamps.fold(self.highest_timestamp, u64::max);
+    }
+}
+
+impl<S> Context<'_, S> {
+    /// Accounts for a page, and waits as long as the rate limit requires.
+    async fn charge(&self, before: Totals, after: Totals) {
+        let (keys, bytes) = (after.keys - before.keys, after.bytes - before.bytes);
+        self.scanned_keys.fetch_add(keys, Relaxed);
+        self.scanned_bytes.fetch_add(bytes, Relaxed);
+        self.pacer.charge(bytes + keys * KEY_OVERHEAD_BYTES).await;
+    }
+}
+
+/// Returns the base's runs, with some merged if there are too many or they are mostly dead.
+async fn compacted<S>(context: &Context<'_, S>, base: &Partition) -> Result<Vec<Run>, Error> {
+    let Some(from) = compaction::merge_from(base) else { return Ok(base.runs.clone()) };
+    let mut merged = Merged::new(context.repository, &base.runs[from..]);
+    let mut writer = RunWriter::new(context.packs);
+    merged.advance().await?;
+    while let Some(entry) = merged.entry().cloned() {
+        // A deletion is needed only while an older run may have its key.
+        if from > 0 || !entry.is_deletion() {
+            writer.push(&entry, &merged.values().await?).await?;
+        }
+        merged.advance().await?;
+    }
+    Ok(base.runs[..from].iter().cloned().chain(writer.finish().await?).collect())
+}

@@ -1,0 +1,166 @@
+//! Reads keys from the cluster, at a quorum of their replicas.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU8;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use kvorum_client::{
+    Client, Consistency, Cursor, GetOptions, Level, ScanOptions, TypedRow, ValueType, Version,
+};
+
+use super::cluster;
+use crate::Error;
+use crate::format::manifest::Keyspace;
+use crate::retry::{is_transient, retrying};
+
+/// Limits of the search for all partitions without a quorum.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const CONCURRENT_PROBES: usize = 32;
+
+/// The data to back up. Tests replace the cluster with a model.
+pub(super) trait Source {
+    /// Reads the keys that follow `after`.
+    async fn page(
+        &self,
+        keyspace: u32,
+        partition: u32,
+        after: Option<Bytes>,
+        with_values: bool,
+    ) -> Result<Page, Error>;
+
+    /// Reads one key with its values. It has no versions if it does not exist.
+    async fn get(&self, keyspace: u32, key: Bytes) -> Result<Row, Error>;
+
+    /// The ids of the keyspaces that exist now.
+    async fn keyspace_ids(&self) -> Result<Vec<u32>, Error>;
+
+    /// Adds to the failure of a read which partitions are unavailable.
+    async fn diagnose(&self, keyspace: u32, partitions: u32, error: Error) -> Error;
+}
+
+#[derive(Debug)]
+pub(super) struct Page {
+    /// In ascending order of their keys.
+    pub(super) rows: Vec<Row>,
+    /// Where the next page of the partition starts; `None` at its end.
+    pub(super) next: Option<Bytes>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Row {
+    pub(super) key: Bytes,
+    pub(super) value_type: ValueType,
+    pub(super) versions: Vec<Version>,
+}
+
+#[derive(Debug)]
+pub(super) struct Cluster {
+    client: Client,
+    /// By keyspace id. A strong keyspace has no level.
+    keyspaces: BTreeMap<u32, (Client, Option<Level>)>,
+}
+
+impl Cluster {
+    pub(super) fn new(client: &Client, keyspaces: &[Keyspace], level: Option<Level>) -> Cluster {
+        let reader = |it: &Keyspace| {
+            let level = level.unwrap_or_else(|| default_level(&it.replication, it.min_read));
+            (it.id, (client.in_keyspace(&it.name), (it.mode != "strong").then_some(level)))
+        };
+        Cluster { client: client.clone(), keyspaces: keyspaces.iter().map(reader).collect() }
+    }
+}
+
+impl Source for Cluster {
+    async fn page(
+        &self,
+        keyspace: u32,
+        partition: u32,
+        after: Option<Bytes>,
+        with_values: bool,
+    ) -> Result<Page, Error> {
+        let (client, level) = &self.keyspaces[&keyspace];
+        let options = ScanOptions::new().level(*level).from(Cursor { partition, after });
+        let options = if with_values { options } else { options.keys_only() };
+        let page = retrying(|| async { client.scan(options.clone()).next_typed_page().await });
+        let page = page.await.map_err(|error| {
+            let name = client.keyspace_name();
+            Error::cluster(format!("scan partition {partition} of keyspace `{name}`"), error)
+        })?;
+        let page = page.expect("a new scan without a limit has a first page");
+        let row = |TypedRow { row, value_type, .. }| Row {
+            key: row.key,
+            value_type,
+            versions: row.versions,
+        };
+        Ok(Page {
+            rows: page.rows.into_iter().map(row).filter(|it| !it.versions.is_empty()).collect(),
+            next: page.next.filter(|next| next.partition == partition).and_then(|next| next.after),
+        })
+    }
+
+    async fn get(&self, keyspace: u32, key: Bytes) -> Result<Row, Error> {
+        let (client, level) = &self.keyspaces[&keyspace];
+        // A strict read would also need a write quorum, which may be all replicas.
+        let options = GetOptions::new().level(*level).consistency(level.map(|_| Consistency::Sloppy));
+        let read = retrying(|| async {
+            let read = client.get_typed(key.clone(), &options).await?;
+            if read.got.replicas.sloppy {
+                // A fallback node has only hints, so its response proves nothing.
+                let message = "too few replicas of the key are up".into();
+                return Err(kvorum_client::Error::Rejected { endpoint: "a node".into(), message });
+            }
+            Ok(read)
+        });
+        let read = read.await.map_err(|error| {
+            Error::cluster(format!("read a key of keyspace `{}`", client.keyspace_name()), error)
+        })?;
+        Ok(Row { key, value_type: read.value_type, versions: read.got.versions })
+    }
+
+    async fn keyspace_ids(&self) -> Result<Vec<u32>, Error> {
+        Ok(cluster::keyspaces(&self.client).await?.iter().map(|it| it.keyspace.id).collect())
+    }
+
+    async fn diagnose(&self, keyspace: u32, partitions: u32, error: Error) -> Error {
+        let (client, level) = &self.keyspaces[&keyspace];
+        let Error::Cluster { action, source } = error else { return error };
+        if !is_transient(&source) {
+            return Error::Cluster { action, source };
+        }
+        let probe = |partition| async move {
+            let options = ScanOptions::new().level(*level).keys_only().timeout(PROBE_TIMEOUT);
+            // No key has this prefix, as a rule, so the replicas have nothing to read.
+            let options = options.prefix(&[0xff; 16][..]).from(Cursor { partition, after: None });
+            let page = client.scan(options).next_page().await;
+            page.is_err_and(|error| is_transient(&error)).then_some(partition)
+        };
+        let probes = stream::iter(0..partitions).map(probe).buffered(CONCURRENT_PROBES);
+        let partitions: Vec<_> = probes.filter_map(std::future::ready).collect().await;
+        if partitions.is_empty() {
+            return Error::Cluster { action, source };
+        }
+        Error::NoQuorum { keyspace: client.keyspace_name().to_owned(), partitions, source }
+    }
+}
+
+/// A quorum, unless the keyspace demands more. `replication` is `3` or `dc1=3,dc2=2`.
+fn default_level(replication: &str, min_read: u32) -> Level {
+    let factors = replication.split(',').filter_map(|it| it.rsplit('=').next()?.parse::<u32>().ok());
+    let majority = factors.sum::<u32>() / 2 + 1;
+    let minimum = u8::try_from(min_read).ok().and_then(NonZeroU8::new);
+    minimum.filter(|_| min_read > majority).map_or(Level::Quorum, Level::Number)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_use_a_quorum_unless_the_minimum_is_higher() {
+        assert_eq!(default_level("3", 2), Level::Quorum);
+        assert_eq!(default_level("3", 3), Level::Number(NonZeroU8::new(3).unwrap()));
+        assert_eq!(default_level("dc1=3,dc2=2", 3), Level::Quorum);
+    }
+}

@@ -1,0 +1,143 @@
+//! A cluster as a map, with random changes.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvorum_client::{Timestamp, ValueType, Version};
+
+use crate::create::cluster::Described;
+use crate::create::source::{Page, Row, Source};
+use crate::format::manifest::Keyspace;
+use crate::{Error, unix_ms};
+
+const PARTITIONS: u32 = 4;
+const PAGE_ROWS: usize = 5;
+const NAMES: [&str; 2] = ["first", "second"];
+
+/// The type, and the values with their expiry, by keyspace and key.
+pub(super) type Content = BTreeMap<(String, Bytes), (ValueType, Vec<(Bytes, Option<u64>)>)>;
+
+/// The generator `splitmix64`.
+pub(super) struct Random(pub(super) u64);
+
+#[derive(Clone)]
+pub(super) struct Model {
+    /// The id and the keys of each of [`NAMES`].
+    keyspaces: RefCell<[(u32, BTreeMap<Bytes, Row>); 2]>,
+    /// The time that a page takes.
+    latency: Duration,
+}
+
+impl Random {
+    pub(super) fn below(&mut self, limit: u64) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        (mixed ^ (mixed >> 31)) % limit
+    }
+}
+
+impl Model {
+    pub(super) fn new() -> Model {
+        let keyspaces = RefCell::new([1, 2].map(|id| (id, BTreeMap::new())));
+        Model { keyspaces, latency: Duration::from_millis(300) }
+    }
+
+    pub(super) fn without_latency(&self) -> Model {
+        Model { latency: Duration::ZERO, ..self.clone() }
+    }
+
+    /// Writes, deletes and expires keys. Timestamps are random, so they are of no help to a backup.
+    pub(super) fn change(&self, random: &mut Random, count: u32) {
+        for _ in 0..count {
+            let (_, rows) = &mut self.keyspaces.borrow_mut()[random.below(2) as usize];
+            let key = Bytes::from(random.below(150).to_string());
+            let mut versions = rows.remove(&key).map(|row| row.versions).unwrap_or_default();
+            let length = [0, 5, 30, 200][random.below(4) as usize];
+            let version = Version {
+                value: (0..length).map(|_| random.below(256) as u8).collect(),
+                actor: random.below(3),
+                timestamp: Timestamp(random.below(u64::MAX)),
+                expires_at_ms: (random.below(3) == 0).then(|| random.below(1 << 50)),
+            };
+            match random.below(8) {
+                0 => versions.clear(),
+                1 => drop(versions.pop()),
+                2 => versions.insert(0, version),
+                _ => versions = vec![version],
+            }
+            if let Some(newest) = versions.first() {
+                let value_type = ValueType::from_tag((newest.timestamp.0 % 5) as u8);
+                rows.insert(key.clone(), Row { key, value_type, versions });
+            }
+        }
+    }
+
+    pub(super) fn recreate_keyspace(&self) {
+        let (id, rows) = &mut self.keyspaces.borrow_mut()[1];
+        *id += 1;
+        rows.clear();
+    }
+
+    pub(super) fn content(&self) -> Content {
+        let mut content = Content::new();
+        for (name, (_, rows)) in NAMES.iter().zip(&*self.keyspaces.borrow()) {
+            for row in rows.values() {
+                let values = row.versions.iter().map(|it| (it.value.clone(), it.expires_at_ms));
+                let key = ((*name).to_owned(), row.key.clone());
+                content.insert(key, (row.value_type, values.collect()));
+            }
+        }
+        content
+    }
+
+    pub(super) fn describe(&self) -> Described {
+        let ids = self.keyspaces.borrow().each_ref().map(|(id, _)| *id);
+        let keyspace = |(name, id): (&str, u32)| Keyspace { name: name.into(), id, ..Keyspace::default() };
+        Described {
+            started_ms: unix_ms(),
+            cluster: "model".into(),
+            partitions: PARTITIONS,
+            keyspaces: NAMES.into_iter().zip(ids).map(keyspace).collect(),
+            ..Described::default()
+        }
+    }
+}
+
+/// Like requests to a cluster, these find a keyspace by its name, even if it has a new id.
+impl Source for Model {
+    async fn page(
+        &self,
+        keyspace: u32,
+        partition: u32,
+        after: Option<Bytes>,
+        with_values: bool,
+    ) -> Result<Page, Error> {
+        tokio::time::sleep(self.latency).await;
+        let (_, rows) = &self.keyspaces.borrow()[usize::from(keyspace > 1)];
+        let is_wanted = |row: &&Row| {
+            u32::from(row.key[row.key.len() - 1]) % PARTITIONS == partition
+                && Some(&row.key) > after.as_ref()
+        };
+        let mut rows: Vec<_> = rows.values().filter(is_wanted).take(PAGE_ROWS).cloned().collect();
+        if !with_values {
+            rows.iter_mut().flat_map(|row| &mut row.versions).for_each(|it| it.value.clear());
+        }
+        Ok(Page { next: rows.get(PAGE_ROWS - 1).map(|row| row.key.clone()), rows })
+    }
+
+    async fn get(&self, keyspace: u32, key: Bytes) -> Result<Row, Error> {
+        let row = self.keyspaces.borrow()[usize::from(keyspace > 1)].1.get(&key).cloned();
+        Ok(row.unwrap_or(Row { key, value_type: ValueType::STRING, versions: Vec::new() }))
+    }
+
+    async fn keyspace_ids(&self) -> Result<Vec<u32>, Error> {
+        Ok(self.keyspaces.borrow().iter().map(|(id, _)| *id).collect())
+    }
+
+    async fn diagnose(&self, _: u32, _: u32, error: Error) -> Error {
+        error
+    }
+}

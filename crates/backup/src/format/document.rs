@@ -1,0 +1,92 @@
+//! Manifests as stored: a plain header with the format and the key's id, then sealed, compressed
+//! JSON. The header has its own checksum, so that corruption does not pass for a wrong key.
+
+use std::io::{self, BufReader, BufWriter};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::seal::{KeyId, Seal};
+use super::{COMPRESSION_LEVEL, FORMAT};
+
+const MAGIC: &[u8; 4] = b"KVBK";
+const HEADER_BYTES: usize = 18;
+
+/// Why a document cannot be read.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Unreadable {
+    Corrupt,
+    NewerFormat(u16),
+    KeyNeeded,
+    WrongKey,
+    NotEncrypted,
+}
+
+pub(crate) fn encode(seal: &Seal, name: &str, content: &impl Serialize) -> io::Result<Vec<u8>> {
+    let mut json = BufWriter::new(zstd::Encoder::new(Vec::new(), COMPRESSION_LEVEL)?);
+    serde_json::to_writer(&mut json, content)?;
+    let compressed = json.into_inner().map_err(io::IntoInnerError::into_error)?.finish()?;
+    Ok([header(FORMAT, seal.key_id()), seal.close(name, compressed)?].concat())
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(
+    seal: &Seal,
+    name: &str,
+    stored: &[u8],
+) -> Result<T, Unreadable> {
+    let (head, sealed) = stored.split_at_checked(HEADER_BYTES).ok_or(Unreadable::Corrupt)?;
+    let format = u16::from_be_bytes([head[4], head[5]]);
+    let mut key = KeyId::default();
+    key.copy_from_slice(&head[6..14]);
+    if head != header(format, key) {
+        return Err(Unreadable::Corrupt);
+    }
+    if format > FORMAT {
+        return Err(Unreadable::NewerFormat(format));
+    }
+    match &seal.0 {
+        _ if key == seal.key_id() => {}
+        None => return Err(Unreadable::KeyNeeded),
+        Some(_) if key == KeyId::default() => return Err(Unreadable::NotEncrypted),
+        Some(_) => return Err(Unreadable::WrongKey),
+    }
+    let compressed = seal.open(name, sealed).ok_or(Unreadable::Corrupt)?;
+    let json = zstd::Decoder::with_buffer(&compressed[..]).map_err(|_| Unreadable::Corrupt)?;
+    serde_json::from_reader(BufReader::new(json)).map_err(|_| Unreadable::Corrupt)
+}
+
+fn header(format: u16, key: KeyId) -> Vec<u8> {
+    let mut header = [&MAGIC[..], &format.to_be_bytes(), &key].concat();
+    let checksum = blake3::hash(&header);
+    header.extend(&checksum.as_bytes()[..4]);
+    header
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Key;
+
+    fn keyed(byte: u8) -> Seal {
+        Seal(Some(Key::from_secret(&[byte; 32]).unwrap()))
+    }
+
+    #[test]
+    fn key_mistakes_and_newer_formats_are_told_apart_from_corruption() {
+        let read = |seal: &Seal, stored: &[u8]| decode::<u32>(seal, "name", stored);
+        let plain = encode(&Seal(None), "name", &7).unwrap();
+        let encrypted = encode(&keyed(1), "name", &7).unwrap();
+        assert_eq!(read(&Seal(None), &plain), Ok(7));
+        assert_eq!(read(&keyed(1), &encrypted), Ok(7));
+        assert_eq!(read(&keyed(1), &plain), Err(Unreadable::NotEncrypted));
+        assert_eq!(read(&keyed(2), &encrypted), Err(Unreadable::WrongKey));
+        assert_eq!(read(&Seal(None), &encrypted), Err(Unreadable::KeyNeeded));
+        assert_eq!(read(&keyed(1), &header(2, [0; 8])), Err(Unreadable::NewerFormat(2)));
+        for at in 0..encrypted.len() {
+            let mut flipped = encrypted.clone();
+            flipped[at] ^= 4;
+            assert_eq!(read(&keyed(1), &flipped), Err(Unreadable::Corrupt));
+            assert_eq!(read(&keyed(1), &encrypted[..at]), Err(Unreadable::Corrupt));
+        }
+    }
+}

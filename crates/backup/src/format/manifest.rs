@@ -1,0 +1,117 @@
+//! The content of a manifest. It names every block that its backup needs, so that backups do not
+//! depend on each other.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::index::IndexEntry;
+use super::pack::Block;
+use crate::id::{BackupId, PackId};
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Manifest {
+    pub(crate) id: BackupId,
+    pub(crate) cluster: String,
+    pub(crate) started_ms: u64,
+    pub(crate) ended_ms: u64,
+    pub(crate) partitions: u32,
+    /// The size of the packs that this backup wrote.
+    pub(crate) written_bytes: u64,
+    /// The cluster's export of its users, in base64.
+    pub(crate) users: Option<String>,
+    pub(crate) keyspaces: Vec<Keyspace>,
+}
+
+/// The state of a running backup: its base, with the partitions that it has finished.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Checkpoint {
+    pub(crate) manifest: Manifest,
+    /// All packs of the base. Another backup may have taken an earlier checkpoint as its own base,
+    /// so they stay in use even when this backup no longer needs them.
+    pub(crate) base_packs: Vec<PackId>,
+    /// Whether it uses nothing from complete backups.
+    pub(crate) is_full: bool,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Keyspace {
+    pub(crate) name: String,
+    /// Tells a keyspace from an earlier one with the same name.
+    pub(crate) id: u32,
+    pub(crate) mode: String,
+    pub(crate) replication: String,
+    pub(crate) read: Option<String>,
+    pub(crate) write: Option<String>,
+    pub(crate) min_read: u32,
+    pub(crate) min_write: u32,
+    pub(crate) ttl_ms: Option<u64>,
+    pub(crate) is_strict: bool,
+    pub(crate) max_pair_bytes: Option<u32>,
+    /// In a strong keyspace, the highest version that is known to have been issued.
+    pub(crate) highest_version: u64,
+    /// The partitions that have keys.
+    pub(crate) partitions: BTreeMap<u32, Partition>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Partition {
+    pub(crate) live: Totals,
+    /// Oldest first. A key's entry in a later run replaces those in earlier ones.
+    pub(crate) runs: Vec<Run>,
+}
+
+/// Keys in ascending order.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Run {
+    /// The size of the keys and values, including the keys of deletions.
+    pub(crate) bytes: u64,
+    pub(crate) index: Vec<Block>,
+    /// The values, concatenated in the order of the index. Those of one key are in one block.
+    pub(crate) values: Vec<Block>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Totals {
+    pub(crate) keys: u64,
+    pub(crate) bytes: u64,
+    pub(crate) largest_pair: u32,
+}
+
+impl Manifest {
+    /// The packs that the backup needs, with the size that each must at least have.
+    pub(crate) fn packs(&self) -> BTreeMap<PackId, u64> {
+        Keyspace::packs(self.keyspaces.iter())
+    }
+}
+
+impl Keyspace {
+    /// As [`Manifest::packs`], for some keyspaces.
+    pub(crate) fn packs<'a>(keyspaces: impl Iterator<Item = &'a Self>) -> BTreeMap<PackId, u64> {
+        let mut packs = BTreeMap::new();
+        let partitions = keyspaces.flat_map(|keyspace| keyspace.partitions.values());
+        for block in partitions.flat_map(Partition::blocks) {
+            let size: &mut u64 = packs.entry(block.pack).or_default();
+            *size = block.range().end.max(*size);
+        }
+        packs
+    }
+}
+
+impl Partition {
+    pub(crate) fn blocks(&self) -> impl Iterator<Item = &Block> {
+        self.runs.iter().flat_map(|run| run.index.iter().chain(&run.values))
+    }
+}
+
+impl Totals {
+    pub(crate) fn count(&mut self, entry: &IndexEntry) {
+        self.add(Totals { keys: 1, bytes: entry.bytes(), largest_pair: entry.largest_pair() });
+    }
+
+    pub(crate) fn add(&mut self, other: Totals) {
+        self.keys = self.keys.saturating_add(other.keys);
+        self.bytes = self.bytes.saturating_add(other.bytes);
+        self.largest_pair = self.largest_pair.max(other.largest_pair);
+    }
+}

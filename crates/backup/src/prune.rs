@@ -1,0 +1,198 @@
+//! Removes old and abandoned backups, and the packs that no other backup needs, without locks.
+//!
+//! A prune first removes manifests and markers, and then looks at what remains. A backup first
+//! records the packs of its base, and then checks that the base still exists. So either the backup
+//! notices the removal, or the prune sees that the packs are in use.
+
+mod retention;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+use crate::format::manifest::Checkpoint;
+use crate::id::PackId;
+use crate::repository::inventory::{Inventory, MAX_ATTEMPTS};
+use crate::{BackupId, Error, Repository, Selector, unix_ms};
+
+const CONCURRENT_DELETES: usize = 16;
+/// A temporary file that is younger may belong to a write in progress.
+const MIN_TEMPORARY_AGE: Duration = Duration::from_secs(60);
+
+/// Options of [`Repository::prune`]. A backup stays if any rule keeps it. Without a rule, all stay.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct PruneOptions {
+    /// Keeps this many of the newest backups.
+    pub keep_last: Option<usize>,
+    /// Keeps the backups that ended less than this long ago.
+    pub keep_within: Option<Duration>,
+    /// Keeps the newest backup of each of this many days (UTC) that have one.
+    pub keep_daily: Option<usize>,
+    /// Backups to remove regardless of the rules: complete, corrupt or unfinished ones.
+    pub remove: Vec<BackupId>,
+    /// Removes unfinished backups that have recorded no progress for this long; a day by default. A
+    /// running backup records it every minute, and fails if it is removed.
+    pub abandon_after: Duration,
+    /// Only reports what would be removed.
+    pub dry_run: bool,
+}
+
+/// The result of [`Repository::prune`]. Each list is oldest first.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Pruned {
+    /// The complete backups that were removed.
+    pub removed: Vec<BackupId>,
+    /// The unfinished backups that were removed.
+    pub abandoned: Vec<BackupId>,
+    /// The complete backups that remain.
+    pub kept: Vec<BackupId>,
+    /// The unfinished backups that remain, because they may still be running.
+    pub unfinished: Vec<BackupId>,
+    /// The remaining backups whose manifest or checkpoint is corrupt. While there is one, no pack
+    /// is removed, because a repaired copy may need it. [`PruneOptions::remove`] removes them.
+    pub unreadable: Vec<BackupId>,
+    /// The number of packs that were removed.
+    pub packs: u64,
+    /// Their size.
+    pub bytes: u64,
+}
+
+/// What the remaining backups need.
+#[derive(Debug, Default)]
+struct InUse {
+    packs: BTreeSet<PackId>,
+    /// The backups that may still be writing packs.
+    running: BTreeSet<BackupId>,
+    unreadable: BTreeSet<BackupId>,
+}
+
+impl Default for PruneOptions {
+    fn default() -> Self {
+        PruneOptions {
+            keep_last: None,
+            keep_within: None,
+            keep_daily: None,
+            remove: Vec::new(),
+            abandon_after: Duration::from_secs(24 * 3600),
+            dry_run: false,
+        }
+    }
+}
+
+impl Repository {
+    /// Removes backups, but never the newest, and frees their space. Needs no cluster. It is safe
+    /// to interrupt, and to run beside backups and other prunes.
+    ///
+    /// # Errors
+    /// Before anything is removed: [`Error::Newest`], [`Error::NoBackup`] for an unknown id, and
+    /// those of [`Repository::list`]. Later, if the storage fails.
+    pub async fn prune(&self, options: &PruneOptions) -> Result<Pruned, Error> {
+        // Listed first, so that the backup which wrote one of them is in every later inventory.
+        let packs = self.packs_in("packs").await?;
+        let notes = self.packs_in("damaged").await?;
+        let (mut pruned, stale) = self.select(options).await?;
+        if !options.dry_run {
+            self.delete(stale.iter().map(|id| id.marker())).await?;
+            self.delete(stale.iter().map(|id| id.progress())).await?;
+            self.delete(pruned.removed.iter().map(|id| id.manifest())).await?;
+        }
+        let in_use = self.in_use(&pruned.removed, &stale).await?;
+        pruned.unreadable = in_use.unreadable.iter().copied().collect();
+        let is_unused = |pack: &PackId| {
+            in_use.unreadable.is_empty()
+                && !in_use.packs.contains(pack)
+                && !in_use.running.contains(&pack.backup)
+        };
+        let unused: Vec<_> = packs.into_iter().filter(|(pack, _)| is_unused(pack)).collect();
+        pruned.packs = unused.len() as u64;
+        pruned.bytes = unused.iter().map(|(_, size)| size).sum();
+        if !options.dry_run {
+            self.delete(unused.iter().map(|(pack, _)| pack.object())).await?;
+            self.delete(notes.into_keys().filter(is_unused).map(PackId::damage_note)).await?;
+            self.storage().clear_temporary(options.abandon_after.max(MIN_TEMPORARY_AGE)).await?;
+        }
+        Ok(pruned)
+    }
+
+    /// Decides which backups to remove. Also returns those whose marker and checkpoint go.
+    async fn select(&self, options: &PruneOptions) -> Result<(Pruned, Vec<BackupId>), Error> {
+        let inventory = self.stable_inventory().await?;
+        let is_named = |id: &BackupId| options.remove.contains(id);
+        let is_known = |id| inventory.manifests.contains(id) || inventory.last_active_ms.contains_key(id);
+        if let Some(&id) = options.remove.iter().find(|id| !is_known(id)) {
+            return Err(self.no_backup(&Selector::Id(id)));
+        }
+        let now_ms = unix_ms();
+        let is_stale = |id: &BackupId, last_active_ms: u64| {
+            is_named(id)
+                || u128::from(now_ms.saturating_sub(last_active_ms))
+                    >= options.abandon_after.as_millis()
+        };
+        let active = inventory.last_active_ms.iter();
+        let stale: Vec<_> = active.filter(|(id, ms)| is_stale(id, **ms)).map(|it| *it.0).collect();
+        let mut candidates = self.candidates(&inventory).await?;
+        let committing = inventory.manifests.last().filter(|id| inventory.markers.contains(id));
+        let mut newest = candidates.last().map(|(id, _)| id).into_iter().chain(committing);
+        if let Some(&id) = newest.find(|id| is_named(id)) {
+            return Err(Error::Newest(id));
+        }
+        candidates.retain(|(id, _)| !is_named(id));
+        let expired = retention::expired(&candidates, options, now_ms);
+        let complete = inventory.manifests.iter();
+        let (removed, kept) = complete.partition(|id| is_named(id) || expired.contains(id));
+        let unfinished = inventory.unfinished().into_iter().map(|it| it.id);
+        let (abandoned, unfinished) = unfinished.partition(|id| stale.contains(id));
+        Ok((Pruned { removed, abandoned, kept, unfinished, ..Pruned::default() }, stale))
+    }
+
+    /// The backups that count for retention, with their end times. One that still has its marker
+    /// does not: it withdraws its manifest if it finds that a prune has cancelled it.
+    async fn candidates(&self, inventory: &Inventory) -> Result<Vec<(BackupId, u64)>, Error> {
+        let mut candidates = Vec::new();
+        for &id in inventory.manifests.difference(&inventory.markers) {
+            match self.manifest(id).await {
+                Ok(manifest) => candidates.push((id, manifest.ended_ms)),
+                Err(error) if error.is_not_found() || matches!(error, Error::Corrupt { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(candidates)
+    }
+
+    /// Finds what the backups need, apart from those that are, or would be, removed.
+    async fn in_use(&self, removed: &[BackupId], stale: &[BackupId]) -> Result<InUse, Error> {
+        'attempts: for _ in 0..MAX_ATTEMPTS {
+            let mut inventory = self.stable_inventory().await?;
+            inventory.manifests.retain(|id| !removed.contains(id));
+            inventory.markers.retain(|id| !stale.contains(id));
+            let mut in_use = InUse::default();
+            let complete = inventory.manifests.iter().map(|id| (*id, true));
+            let running = inventory.checkpoints.intersection(&inventory.markers);
+            let backups: Vec<_> = complete.chain(running.map(|id| (*id, false))).collect();
+            for (id, is_complete) in backups {
+                let packs = if is_complete {
+                    self.manifest(id).await.map(|it| it.packs().into_keys().collect())
+                } else {
+                    self.read_document(&id.progress()).await.map(|it: Checkpoint| it.base_packs)
+                };
+                match packs {
+                    Ok(packs) => in_use.packs.extend(packs),
+                    Err(Error::Corrupt { .. }) => drop(in_use.unreadable.insert(id)),
+                    Err(error) if error.is_not_found() => continue 'attempts,
+                    Err(error) => return Err(error),
+                }
+            }
+            return Ok(InUse { running: inventory.markers, ..in_use });
+        }
+        Err(self.busy())
+    }
+
+    async fn delete(&self, names: impl Iterator<Item = String>) -> Result<(), Error> {
+        let delete = |name: String| async move { self.storage().delete(&name).await };
+        let deletes = stream::iter(names).map(delete).buffer_unordered(CONCURRENT_DELETES);
+        Ok(deletes.try_collect().await?)
+    }
+}

@@ -1,0 +1,184 @@
+//! The backups in one location: reading and writing their objects, listing them, and selecting one.
+
+pub(crate) mod inventory;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, UNIX_EPOCH};
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::format::document::{self, Unreadable};
+use crate::format::manifest::Manifest;
+use crate::format::pack::Block;
+use crate::format::seal::Seal;
+use crate::id::PackId;
+use crate::{Backup, BackupId, BackupInfo, Error, Key, Storage};
+
+/// The backups of one cluster in one location. Any number of processes may use them at once.
+#[derive(Debug, Clone)]
+pub struct Repository {
+    storage: Storage,
+    seal: Seal,
+}
+
+/// Selects a complete backup.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Selector {
+    /// The one that started last.
+    #[default]
+    Latest,
+    /// The newest that had ended by this time, in milliseconds since the Unix epoch.
+    At(u64),
+    /// The one with this id.
+    Id(BackupId),
+}
+
+/// The result of [`Repository::list`]. Each list is oldest first.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Listing {
+    /// The complete backups.
+    pub backups: Vec<BackupInfo>,
+    /// The backups that are running, or that failed.
+    pub unfinished: Vec<Unfinished>,
+    /// The backups whose manifest is corrupt.
+    pub unreadable: Vec<BackupId>,
+}
+
+/// A backup that is running, or that failed. It cannot be restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Unfinished {
+    /// Its id.
+    pub id: BackupId,
+    /// When it last recorded its progress, in milliseconds since the Unix epoch.
+    pub last_active_ms: u64,
+}
+
+impl Repository {
+    /// The backups in `storage`, which are encrypted if there is a `key`. Reads nothing yet.
+    #[must_use]
+    pub fn new(storage: Storage, key: Option<Key>) -> Repository {
+        Repository { storage, seal: Seal(key) }
+    }
+
+    /// Where the backups are.
+    #[must_use]
+    pub fn storage(&self) -> &Storage {
+        &self.storage
+    }
+
+    /// Lists the backups. Reads their manifests, but no packs.
+    ///
+    /// # Errors
+    /// If the storage fails, the key is wrong, or a backup has a newer format.
+    pub async fn list(&self) -> Result<Listing, Error> {
+        let inventory = self.inventory().await?;
+        let mut listing = Listing { unfinished: inventory.unfinished(), ..Listing::default() };
+        for &id in &inventory.manifests {
+            match self.manifest(id).await {
+                Ok(manifest) => listing.backups.push(BackupInfo::of(&manifest)),
+                Err(Error::Corrupt { .. }) => listing.unreadable.push(id),
+                Err(error) if error.is_not_found() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(listing)
+    }
+
+    /// Opens a complete backup for reading. It never falls back from a corrupt one to an older one.
+    ///
+    /// # Errors
+    /// [`Error::NoBackup`] if none matches, [`Error::Corrupt`], and those of [`Self::list`].
+    pub async fn open(&self, selector: &Selector) -> Result<Backup, Error> {
+        for &id in self.inventory().await?.manifests.iter().rev() {
+            if matches!(selector, Selector::Id(wanted) if *wanted != id) {
+                continue;
+            }
+            match (self.manifest(id).await, *selector) {
+                (Ok(manifest), Selector::At(ms)) if manifest.ended_ms > ms => {}
+                (Ok(manifest), _) => return Backup::new(self, manifest),
+                (Err(Error::Corrupt { .. }), Selector::At(ms)) if id.unix_ms() > ms => {}
+                (Err(error), _) if error.is_not_found() => {}
+                (Err(error), _) => return Err(error),
+            }
+        }
+        Err(self.no_backup(selector))
+    }
+
+    pub(crate) fn seal(&self) -> &Seal {
+        &self.seal
+    }
+
+    pub(crate) async fn manifest(&self, id: BackupId) -> Result<Manifest, Error> {
+        self.read_document(&id.manifest()).await
+    }
+
+    pub(crate) async fn read_document<T: DeserializeOwned>(&self, name: &str) -> Result<T, Error> {
+        let stored = self.storage.get(name).await?;
+        let location = self.storage.to_string();
+        document::decode(&self.seal, name, &stored).map_err(|why| match why {
+            Unreadable::Corrupt => self.corrupt(name),
+            Unreadable::NewerFormat(format) => Error::NewerFormat { object: self.path(name), format },
+            Unreadable::KeyNeeded => Error::KeyNeeded { location },
+            Unreadable::WrongKey => Error::WrongKey { location },
+            Unreadable::NotEncrypted => Error::NotEncrypted { location },
+        })
+    }
+
+    pub(crate) fn encode(&self, name: &str, content: &impl Serialize) -> Result<Bytes, Error> {
+        Ok(document::encode(&self.seal, name, content).map_err(Error::Encoding)?.into())
+    }
+
+    pub(crate) async fn read_block(&self, block: Block) -> Result<Bytes, Error> {
+        let name = block.pack.object();
+        match self.storage.get_range(&name, block.range()).await {
+            Ok(stored) => block.decode(&self.seal, &stored).ok_or_else(|| self.corrupt(&name)),
+            Err(error) if error.is_not_found() => Err(self.missing(&name)),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// The packs that the objects of a folder are named after, with the sizes of those objects.
+    pub(crate) async fn packs_in(&self, folder: &str) -> Result<BTreeMap<PackId, u64>, Error> {
+        let objects = self.storage.list(folder).await?;
+        Ok(objects.iter().filter_map(|it| Some((it.name.parse().ok()?, it.size))).collect())
+    }
+
+    /// Checks that all packs of a backup exist, and are long enough.
+    pub(crate) async fn check_packs(&self, needed: &BTreeMap<PackId, u64>) -> Result<(), Error> {
+        let stored = self.packs_in("packs").await?;
+        needed.iter().try_for_each(|(pack, needed_size)| match stored.get(pack) {
+            None => Err(self.missing(&pack.object())),
+            Some(size) if size < needed_size => Err(self.corrupt(&pack.object())),
+            Some(_) => Ok(()),
+        })
+    }
+
+    pub(crate) fn corrupt(&self, name: &str) -> Error {
+        Error::Corrupt { object: self.path(name), is_missing: false }
+    }
+
+    pub(crate) fn no_backup(&self, selector: &Selector) -> Error {
+        let wanted = match *selector {
+            Selector::Latest => String::new(),
+            Selector::At(ms) => {
+                let time = UNIX_EPOCH + Duration::from_millis(ms.min(crate::id::MAX_MS));
+                format!(" that had ended by {}", humantime::format_rfc3339_seconds(time))
+            }
+            Selector::Id(id) => format!(" {id}"),
+        };
+        Error::NoBackup { location: self.storage.to_string(), wanted }
+    }
+
+    fn missing(&self, name: &str) -> Error {
+        Error::Corrupt { object: self.path(name), is_missing: true }
+    }
+
+    fn path(&self, name: &str) -> String {
+        format!("{}/{name}", self.storage.to_string().trim_end_matches('/'))
+    }
+}
