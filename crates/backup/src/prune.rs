@@ -121,7 +121,8 @@ impl Repository {
     async fn select(&self, options: &PruneOptions) -> Result<(Pruned, Vec<BackupId>), Error> {
         let inventory = self.stable_inventory().await?;
         let is_named = |id: &BackupId| options.remove.contains(id);
-        let is_known = |id| inventory.manifests.contains(id) || inventory.last_active_ms.contains_key(id);
+        let is_known =
+            |id| inventory.manifests.contains(id) || inventory.last_active_ms.contains_key(id);
         if let Some(&id) = options.remove.iter().find(|id| !is_known(id)) {
             return Err(self.no_backup(&Selector::Id(id)));
         }

@@ -122,7 +122,9 @@ impl Repository {
         let location = self.storage.to_string();
         document::decode(&self.seal, name, &stored).map_err(|why| match why {
             Unreadable::Corrupt => self.corrupt(name),
-            Unreadable::NewerFormat(format) => Error::NewerFormat { object: self.path(name), format },
+            Unreadable::NewerFormat(format) => {
+                Error::NewerFormat { object: self.path(name), format }
+            }
             Unreadable::KeyNeeded => Error::KeyNeeded { location },
             Unreadable::WrongKey => Error::WrongKey { location },
             Unreadable::NotEncrypted => Error::NotEncrypted { location },

@@ -86,7 +86,8 @@ impl Repository {
             verified.bytes += stored.as_ref().map_or(0, |it| it.len() as u64);
             done += size;
             progress(Progress::new(done, total, 0, verified.bytes));
-            let is_intact = |it: &Bytes| it.len() as u64 >= size && pack::is_intact(self.seal(), id, it);
+            let is_intact =
+                |it: &Bytes| it.len() as u64 >= size && pack::is_intact(self.seal(), id, it);
             if !stored.as_ref().is_some_and(is_intact) {
                 let is_missing = stored.is_none();
                 let will_be_redone = is_missing

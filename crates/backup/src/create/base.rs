@@ -53,7 +53,8 @@ pub(super) async fn start(
         storage.put(&id.marker(), Bytes::new()).await?;
         storage.put(&id.progress(), repository.encode(&id.progress(), &checkpoint)?).await?;
         // A prune that has missed the checkpoint has removed the base before; see `prune`.
-        let base_object = base.resumed.map(BackupId::marker).or(base.parent.map(BackupId::manifest));
+        let base_object =
+            base.resumed.map(BackupId::marker).or(base.parent.map(BackupId::manifest));
         if let Some(name) = base_object
             && !storage.exists(&name).await?
         {
@@ -86,7 +87,11 @@ async fn find(
             return Ok(());
         }
         let location = repository.storage().to_string();
-        Err(Error::OtherCluster { location, theirs: manifest.cluster.clone(), ours: cluster.into() })
+        Err(Error::OtherCluster {
+            location,
+            theirs: manifest.cluster.clone(),
+            ours: cluster.into(),
+        })
     };
     let mut base = Base::default();
     let mut newest = None;

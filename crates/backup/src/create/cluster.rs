@@ -24,7 +24,8 @@ pub(super) struct Described {
 pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
     let started_ms = unix_ms();
     // Not repeated, so that a wrong endpoint is reported at once.
-    let outline = client.outline().await.map_err(|it| Error::cluster("identify the cluster", it))?;
+    let outline =
+        client.outline().await.map_err(|it| Error::cluster("identify the cluster", it))?;
     if outline.cluster.is_empty() || outline.partitions == 0 {
         return Err(Error::NoCluster);
     }

@@ -94,7 +94,11 @@ pub(super) async fn run<S: Source>(
 }
 
 impl<S: Source> Job<'_, S> {
-    async fn scan_with_checkpoints(&self, cluster: &Described, parallel: usize) -> Result<(), Error> {
+    async fn scan_with_checkpoints(
+        &self,
+        cluster: &Described,
+        parallel: usize,
+    ) -> Result<(), Error> {
         let is_scanned = Notify::new();
         let scan = async {
             self.scan(cluster, parallel).await?;
@@ -186,7 +190,8 @@ impl<S: Source> Job<'_, S> {
             let _ = self.checkpoint().await;
         }
         let is_useless = self.context.packs.uploaded_bytes() == 0;
-        if matches!(error, Error::Cancelled(_)) || is_useless && !matches!(error, Error::Storage(_)) {
+        if matches!(error, Error::Cancelled(_)) || is_useless && !matches!(error, Error::Storage(_))
+        {
             base::remove(self.context.repository, self.id).await;
         }
     }
@@ -201,14 +206,22 @@ impl<S: Source> Job<'_, S> {
         let (encoded, needed, info, dropped) = {
             let mut state = lock(&self.state);
             state.save_stored(packs);
-            assert!(state.unsaved.is_empty(), "all packs are stored once every upload has succeeded");
+            assert!(
+                state.unsaved.is_empty(),
+                "all packs are stored once every upload has succeeded"
+            );
             let State { checkpoint: Checkpoint { manifest, .. }, dropped, .. } = &mut *state;
             let is_gone = |id| dropped.contains(&id) || !existing.contains(&id);
             let dropped = manifest.keyspaces.extract_if(.., |keyspace| is_gone(keyspace.id));
             let dropped = dropped.map(|keyspace| keyspace.name).collect();
             manifest.ended_ms = unix_ms().max(manifest.started_ms);
             manifest.written_bytes = packs.uploaded_bytes();
-            (repository.encode(&name, manifest)?, manifest.packs(), BackupInfo::of(manifest), dropped)
+            (
+                repository.encode(&name, manifest)?,
+                manifest.packs(),
+                BackupInfo::of(manifest),
+                dropped,
+            )
         };
         self.check_marker().await?;
         repository.check_packs(&needed).await?;
@@ -256,7 +269,8 @@ impl State {
 
     /// Moves the partitions whose packs are all stored into the checkpoint.
     fn save_stored(&mut self, packs: &PackWriter) -> &Checkpoint {
-        let is_stored = |partition: &Partition| partition.blocks().all(|it| packs.is_stored(it.pack));
+        let is_stored =
+            |partition: &Partition| partition.blocks().all(|it| packs.is_stored(it.pack));
         for (id, number, partition) in self.unsaved.extract_if(.., |(.., it)| is_stored(it)) {
             let mut keyspaces = self.checkpoint.manifest.keyspaces.iter_mut();
             if let Some(keyspace) = keyspaces.find(|keyspace| keyspace.id == id) {

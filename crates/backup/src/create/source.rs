@@ -103,7 +103,8 @@ impl Source for Cluster {
     async fn get(&self, keyspace: u32, key: Bytes) -> Result<Row, Error> {
         let (client, level) = &self.keyspaces[&keyspace];
         // A strict read would also need a write quorum, which may be all replicas.
-        let options = GetOptions::new().level(*level).consistency(level.map(|_| Consistency::Sloppy));
+        let options =
+            GetOptions::new().level(*level).consistency(level.map(|_| Consistency::Sloppy));
         let read = retrying(|| async {
             let read = client.get_typed(key.clone(), &options).await?;
             if read.got.replicas.sloppy {
@@ -147,7 +148,8 @@ impl Source for Cluster {
 
 /// A quorum, unless the keyspace demands more. `replication` is `3` or `dc1=3,dc2=2`.
 fn default_level(replication: &str, min_read: u32) -> Level {
-    let factors = replication.split(',').filter_map(|it| it.rsplit('=').next()?.parse::<u32>().ok());
+    let factors =
+        replication.split(',').filter_map(|it| it.rsplit('=').next()?.parse::<u32>().ok());
     let majority = factors.sum::<u32>() / 2 + 1;
     let minimum = u8::try_from(min_read).ok().and_then(NonZeroU8::new);
     minimum.filter(|_| min_read > majority).map_or(Level::Quorum, Level::Number)

@@ -26,7 +26,7 @@ async fn content(repository: &Repository, id: BackupId) -> Content {
             let mut entries = backup.entries(&keyspace.name, partition);
             while let Some(entry) = entries.next().await.unwrap() {
                 let values = entries.values().await.unwrap();
-                bytes += entry.key.len() + values.iter().map(|it| it.len()).sum::<usize>();
+                bytes += entry.key.len() + values.iter().map(bytes::Bytes::len).sum::<usize>();
                 let values = values.into_iter().zip(entry.values.iter().map(|it| it.expires_at_ms));
                 let key = (keyspace.name.clone(), entry.key);
                 assert!(content.insert(key, (entry.value_type, values.collect())).is_none());

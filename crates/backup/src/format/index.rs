@@ -34,8 +34,10 @@ pub struct ValueInfo {
 impl IndexEntry {
     /// The entry of a key that was read with its values. Without versions, it is a deletion.
     pub(crate) fn of(key: Bytes, value_type: ValueType, versions: &[Version]) -> IndexEntry {
-        let info =
-            |it: &Version| ValueInfo { len: it.value.len() as u32, expires_at_ms: it.expires_at_ms };
+        let info = |it: &Version| ValueInfo {
+            len: it.value.len() as u32,
+            expires_at_ms: it.expires_at_ms,
+        };
         IndexEntry {
             key,
             digest: if versions.is_empty() { 0 } else { digest(versions) },

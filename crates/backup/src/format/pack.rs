@@ -41,7 +41,8 @@ pub(crate) struct Pack {
 impl Compressed {
     pub(crate) fn new(content: &[u8]) -> io::Result<Compressed> {
         let length = u32::try_from(content.len()).ok().filter(|it| *it <= MAX_CONTENT_BYTES);
-        let content_bytes = length.ok_or_else(|| io::Error::other("a key's values are too large"))?;
+        let content_bytes =
+            length.ok_or_else(|| io::Error::other("a key's values are too large"))?;
         Ok(Compressed { bytes: zstd::bulk::compress(content, COMPRESSION_LEVEL)?, content_bytes })
     }
 }

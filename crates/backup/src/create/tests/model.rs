@@ -95,7 +95,8 @@ impl Model {
 
     pub(super) fn describe(&self) -> Described {
         let ids = self.keyspaces.borrow().each_ref().map(|(id, _)| *id);
-        let keyspace = |(name, id): (&str, u32)| Keyspace { name: name.into(), id, ..Keyspace::default() };
+        let keyspace =
+            |(name, id): (&str, u32)| Keyspace { name: name.into(), id, ..Keyspace::default() };
         Described {
             started_ms: unix_ms(),
             cluster: "model".into(),
