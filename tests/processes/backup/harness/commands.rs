@@ -48,18 +48,29 @@ impl Place {
         Running::start(self.command(cluster, words, flags))
     }
 
-    /// Starts a backup, and stops its process with SIGSTOP once it has begun. `--rate` must keep it
-    /// from ending before that.
-    pub(crate) fn start_paused(&self, cluster: &Cluster, flags: &[&str]) -> Running {
-        let before = self.objects("backups");
-        let mut backup = self.spawn(Some(cluster), "backup create", flags);
-        wait_for("the backup has started", || {
-            backup.assert_running();
-            let mut names = self.objects("backups").into_keys();
-            names.find(|name| name.ends_with(".started") && !before.contains_key(name))
+    /// Starts a backup to each place, and stops each with SIGSTOP once it has stored `packs` packs.
+    /// `--rate` must keep them from ending before that.
+    pub(crate) fn start_and_pause(
+        places: &[Self],
+        cluster: &Cluster,
+        flags: &[&str],
+        packs: usize,
+    ) -> Vec<Running> {
+        let start = |place: &Self| {
+            let target = place.objects("packs").len() + packs;
+            (place.spawn(Some(cluster), "backup create", flags), Some(target))
+        };
+        let mut backups: Vec<_> = places.iter().map(start).collect();
+        wait_for("the backups have stored some packs", || {
+            for (place, (backup, target)) in places.iter().zip(&mut backups) {
+                backup.assert_running();
+                if target.take_if(|target| place.objects("packs").len() >= *target).is_some() {
+                    backup.signal(Signal::STOP);
+                }
+            }
+            backups.iter().all(|(_, target)| target.is_none()).then_some(())
         });
-        backup.signal(Signal::STOP);
-        backup
+        backups.into_iter().map(|(backup, _)| backup).collect()
     }
 
     pub(crate) fn create(&self, cluster: &Cluster, flags: &[&str]) -> Value {

@@ -148,6 +148,7 @@ impl fmt::Display for Place {
 }
 
 /// The relative paths and sizes of all files below a directory, which a backup may be changing.
+/// Temporary files are left out.
 fn files(directory: &Path) -> Vec<(String, u64)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
@@ -157,8 +158,8 @@ fn files(directory: &Path) -> Vec<(String, u64)> {
                 let below = files(&entry.path()).into_iter();
                 found.extend(below.map(|(file, size)| (format!("{name}/{file}"), size)));
             }
-            Ok(metadata) => found.push((name, metadata.len())),
-            Err(_) => {}
+            Ok(metadata) if !name.starts_with('.') => found.push((name, metadata.len())),
+            _ => {}
         }
     }
     found
