@@ -89,7 +89,7 @@ async fn every_remaining_backup_equals_the_model_after_random_changes_crashes_an
 #[tokio::test(start_paused = true)]
 async fn a_rerun_reuses_the_partitions_of_a_killed_backup_but_sees_their_later_changes() {
     let (repository, model, mut random) = filled(0);
-    let killed = tokio::time::timeout(Duration::from_millis(1500), create(&repository, &model));
+    let killed = tokio::time::timeout(Duration::from_millis(2200), create(&repository, &model));
     assert!(killed.await.is_err());
     let listing = repository.list().await.unwrap();
     assert_eq!((listing.backups.len(), listing.unfinished.len()), (0, 1));
