@@ -1,0 +1,91 @@
+//! Why a restore is refused or ends early.
+
+use kvorum_client::Bytes;
+
+/// Why a restore failed. A restore that failed while writing goes on when it is repeated.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RestoreError {
+    /// The options contradict each other, or a name is invalid.
+    #[error("{0}")]
+    Options(String),
+    /// The backup has no such keyspace.
+    #[error("the backup has no keyspace `{name}`; it has {}", available.join(", "))]
+    UnknownKeyspace {
+        /// The requested keyspace.
+        name: String,
+        /// The keyspaces in the backup.
+        available: Vec<String>,
+    },
+    /// Users were requested, but the backup has none.
+    #[error(
+        "the backup has no users; omit --users. Only a backup made by an administrator has them"
+    )]
+    NoUsers,
+    /// The target holds data that the backup does not have. Nothing was written.
+    #[error(
+        "keyspace `{keyspace}` is not empty, and its key `{}` differs from the backup; nothing \
+         was written. Pass --missing to add only absent keys, --replace to overwrite and delete, \
+         or --into to use another keyspace",
+        key.escape_ascii()
+    )]
+    NotEmpty {
+        /// The target keyspace.
+        keyspace: String,
+        /// One such key.
+        key: Bytes,
+    },
+    /// The size limit of an existing keyspace is too low. Nothing was written.
+    #[error(
+        "keyspace `{keyspace}` allows pairs of {limit} bytes, and the backup needs {needed}; \
+         nothing was written. Run `kvctl keyspace alter {keyspace} --max-pair {}KiB` first",
+        needed.div_ceil(1024)
+    )]
+    PairTooLarge {
+        /// The target keyspace.
+        keyspace: String,
+        /// The lowest limit that admits all keys, in bytes.
+        needed: u32,
+        /// The keyspace's limit, in bytes.
+        limit: u32,
+    },
+    /// The mode of an existing keyspace cannot hold a key. Nothing was written.
+    #[error(
+        "keyspace `{keyspace}` has mode {mode}, and cannot hold the key `{}`, which {reason}; \
+         drop the keyspace, or restore into a new one with --into",
+        key.escape_ascii()
+    )]
+    Mode {
+        /// The target keyspace.
+        keyspace: String,
+        /// Its mode.
+        mode: String,
+        /// One such key.
+        key: Bytes,
+        /// What is special about the key, such as `has 2 siblings`.
+        reason: String,
+    },
+    /// The backup cannot be read.
+    #[error(transparent)]
+    Backup(#[from] crate::Error),
+    /// A request to the cluster failed, retries included.
+    #[error("cannot {action}")]
+    Cluster {
+        /// The purpose of the request.
+        action: String,
+        /// Its last failure.
+        source: Box<kvorum_client::Error>,
+    },
+    /// The target has not finished bootstrapping.
+    #[error("the cluster has no layout yet; wait until `kvctl health` passes")]
+    NoLayout,
+    /// A stop was requested.
+    #[error("stopped before the restore was complete; run the same command again to continue")]
+    Stopped,
+}
+
+impl RestoreError {
+    pub(super) fn cluster(action: impl Into<String>, source: kvorum_client::Error) -> RestoreError {
+        RestoreError::Cluster { action: action.into(), source: Box::new(source) }
+    }
+}

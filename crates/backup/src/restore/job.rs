@@ -1,0 +1,100 @@
+//! The restore of one keyspace: its source, its target, and how to read that target.
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use kvorum_client::{Bytes, Client, Cursor, Level, ScanOptions, TypedRow};
+use kvorum_ring::Partitions;
+
+use super::{RestoreError, RestoreMode};
+use crate::retry::retrying;
+use crate::{Backup, Entry};
+
+/// The number of partitions that are checked for keys at a time.
+const CONCURRENT_PROBES: usize = 32;
+
+#[derive(Debug, Clone)]
+pub(super) struct Job {
+    pub(super) backup: Backup,
+    /// The keyspace in the backup.
+    pub(super) source: String,
+    pub(super) source_partitions: Partitions,
+    /// A client of the target keyspace.
+    pub(super) client: Client,
+    pub(super) target_partitions: Partitions,
+    /// The mode of the target keyspace.
+    pub(super) keyspace_mode: String,
+    pub(super) prefix: Bytes,
+    pub(super) mode: RestoreMode,
+    pub(super) read: Level,
+    pub(super) write: Level,
+}
+
+impl Job {
+    pub(super) fn target(&self) -> &str {
+        self.client.keyspace_name()
+    }
+
+    pub(super) fn is_causal(&self) -> bool {
+        self.keyspace_mode == "causal"
+    }
+
+    pub(super) fn is_strong(&self) -> bool {
+        self.keyspace_mode == "strong"
+    }
+
+    /// Fails unless the target's mode can hold the entry, of whose values `live` have not expired.
+    pub(super) fn check_mode(&self, entry: &Entry, live: usize) -> Result<(), RestoreError> {
+        let reason = match live {
+            2.. if !self.is_causal() => format!("has {live} siblings"),
+            1.. if !self.is_strong() && !entry.value_type.is_string() => {
+                format!("is a {}", entry.value_type)
+            }
+            _ => return Ok(()),
+        };
+        let keyspace = self.target().to_owned();
+        let mode = self.keyspace_mode.clone();
+        Err(RestoreError::Mode { keyspace, mode, key: entry.key.clone(), reason })
+    }
+
+    /// A scan of the restored range. Scans never use fallback nodes.
+    pub(super) fn scan(&self) -> ScanOptions {
+        ScanOptions::new().prefix(self.prefix.clone()).level(self.read)
+    }
+
+    /// Reads a page of the target, and returns it with the next page of the same partition.
+    pub(super) async fn page(
+        &self,
+        cursor: Cursor,
+        options: ScanOptions,
+    ) -> Result<(Vec<TypedRow>, Option<Cursor>), RestoreError> {
+        let partition = cursor.partition;
+        let options = options.from(cursor);
+        let read = || async { self.client.scan(options.clone()).next_typed_page().await };
+        let page = retrying(read).await.map_err(|error| {
+            let action = format!("scan partition {partition} of keyspace `{}`", self.target());
+            RestoreError::cluster(action, error)
+        })?;
+        let Some(mut page) = page else { return Ok((Vec::new(), None)) };
+        page.rows.retain(|it| !it.row.versions.is_empty());
+        Ok((page.rows, page.next.filter(|next| next.partition == partition)))
+    }
+
+    /// Whether the target has no key in the restored range.
+    pub(super) async fn is_target_empty(&self) -> Result<bool, RestoreError> {
+        let probes = stream::iter(0..self.target_partitions.count())
+            .map(|partition| self.is_partition_empty(partition))
+            .buffer_unordered(CONCURRENT_PROBES);
+        probes.try_all(std::future::ready).await
+    }
+
+    async fn is_partition_empty(&self, partition: u32) -> Result<bool, RestoreError> {
+        let mut next = Some(Cursor { partition, after: None });
+        while let Some(cursor) = next {
+            let (rows, next_page) = self.page(cursor, self.scan().keys_only().limit(1)).await?;
+            if !rows.is_empty() {
+                return Ok(false);
+            }
+            next = next_page;
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,297 @@
+//! Plans a restore: selects the keyspaces, counts their changes, and makes every check that can
+//! refuse it. Nothing here changes the cluster.
+
+use std::sync::Arc;
+
+use kvorum_client::{Client, KeyspaceDescription, Outline};
+use kvorum_ring::Partitions;
+
+use super::job::Job;
+use super::settings::{Settings, at_least_quorum};
+use super::slices::Slices;
+use super::walk::{Change, Pass, Walk};
+use super::write::MAX_SIBLINGS;
+use super::{
+    KeyspaceAction, KeyspaceRestore, Restore, RestoreCounts, RestoreError, RestoreMode,
+    RestoreOptions, Step, users,
+};
+use crate::retry::retrying;
+use crate::{Backup, KeyspaceInfo, Progress};
+
+/// The siblings of a key may total this much under any size limit, and otherwise twice the limit.
+const SIBLING_BYTES: usize = 128 << 10;
+const MAX_PAIR_BYTES: usize = 1 << 20;
+/// The limit of a cluster that sets none.
+const DEFAULT_PAIR_BYTES: u32 = 10 << 10;
+
+impl Restore {
+    /// Compares the backup with the cluster, and changes nothing. `progress` counts the backup's
+    /// keys. For an empty target this reads only the backup's index.
+    ///
+    /// # Errors
+    /// If the restore is refused for any of its keyspaces, or the backup or the cluster cannot be
+    /// read.
+    pub async fn plan(
+        backup: &Backup,
+        client: &Client,
+        options: &RestoreOptions,
+        progress: impl FnMut(Progress),
+    ) -> Result<Restore, RestoreError> {
+        let sources = select(backup, options)?;
+        backup.check_packs(|name| sources.iter().any(|source| source.name == name)).await?;
+        let users = match options.users {
+            true => Some(users::import(backup, client, options.mode, Pass::Plan).await?),
+            false => None,
+        };
+        let failed = |error| RestoreError::cluster("read the cluster's keyspaces", error);
+        let mut planner = Planner {
+            backup,
+            client,
+            options,
+            outline: retrying(|| client.outline()).await.map_err(failed)?,
+            existing: retrying(|| client.describe_keyspaces()).await.map_err(failed)?.keyspaces,
+            total_keys: sources.iter().map(|source| source.keys).sum(),
+            finished_keys: 0,
+            seen: Progress::default(),
+            progress,
+            warnings: Vec::new(),
+        };
+        let (mut steps, mut keyspaces) = (Vec::new(), Vec::new());
+        for source in sources {
+            let (step, report) = planner.plan(source).await?;
+            steps.push(step);
+            keyspaces.push(report);
+        }
+        Ok(Restore {
+            backup: backup.clone(),
+            client: client.clone(),
+            options: options.clone(),
+            steps,
+            keyspaces,
+            users,
+            warnings: planner.warnings,
+        })
+    }
+}
+
+struct Planner<'a, F> {
+    backup: &'a Backup,
+    client: &'a Client,
+    options: &'a RestoreOptions,
+    outline: Outline,
+    existing: Vec<KeyspaceDescription>,
+    /// The keys in all selected keyspaces, and in those that are planned.
+    total_keys: u64,
+    finished_keys: u64,
+    seen: Progress,
+    progress: F,
+    warnings: Vec<String>,
+}
+
+/// The result of comparing one keyspace.
+#[derive(Default)]
+struct Survey {
+    counts: RestoreCounts,
+    /// The lowest size limit that admits all writes.
+    pair_bytes: u32,
+    /// The number of keys with more siblings than can be written.
+    crowded_keys: u64,
+}
+
+impl<F: FnMut(Progress)> Planner<'_, F> {
+    async fn plan(&mut self, source: &KeyspaceInfo) -> Result<(Step, KeyspaceRestore), RestoreError> {
+        let name = self.options.into.as_ref().unwrap_or(&source.name);
+        let existing = self.existing.iter().find(|it| it.keyspace.name == *name);
+        let current = existing.map(Settings::of_target);
+        let mode = existing.map_or(&source.mode, |it| &it.keyspace.mode).clone();
+        let job = self.job(source, name, &mode, &current.unwrap_or_default())?;
+        let is_empty = current.is_none() || job.is_target_empty().await?;
+        let survey = self.survey(source, &job, is_empty).await?;
+        if let Some(limit) = current.and_then(|it| it.max_pair_bytes)
+            && survey.pair_bytes > limit
+        {
+            let (keyspace, needed) = (name.clone(), survey.pair_bytes);
+            return Err(RestoreError::PairTooLarge { keyspace, needed, limit });
+        }
+        self.warn_of_losses(source, &job, &survey);
+
+        let mut saved = Settings::of_backup(source);
+        if let Some(current) = current.filter(|_| job.is_strong()) {
+            // The other settings of a strong keyspace are fixed.
+            saved = Settings { ttl: saved.ttl, max_pair_bytes: saved.max_pair_bytes, ..current };
+        }
+        let wanted = self.adapt(saved, current.as_ref(), survey.pair_bytes);
+        let may_alter = job.prefix.is_empty() && (is_empty || job.mode == RestoreMode::Replace);
+        let (action, settings) = match current {
+            None => (KeyspaceAction::Create, wanted),
+            Some(current) if may_alter && current != wanted => (KeyspaceAction::Alter, wanted),
+            Some(current) => (KeyspaceAction::Keep, current),
+        };
+        if settings == wanted {
+            self.warn_of_adaptations(name, &wanted, &saved);
+        }
+        let report = KeyspaceRestore {
+            source: source.name.clone(),
+            target: name.clone(),
+            settings: current.map(|current| current.differences(&wanted)).unwrap_or_default(),
+            mode,
+            action,
+            counts: survey.counts,
+        };
+        let job = self.job(source, name, &report.mode, &settings)?;
+        let highest_version = source.highest_version;
+        Ok((Step { job, current, settings, is_empty, highest_version }, report))
+    }
+
+    fn job(
+        &self,
+        source: &KeyspaceInfo,
+        target: &str,
+        keyspace_mode: &str,
+        settings: &Settings,
+    ) -> Result<Arc<Job>, RestoreError> {
+        let Outline { partitions, replicas, .. } = &self.outline;
+        Ok(Arc::new(Job {
+            backup: self.backup.clone(),
+            source: source.name.clone(),
+            source_partitions: Partitions::new(self.backup.info().partitions)
+                .expect("the partitions of a manifest are checked when it is read"),
+            client: self.client.in_keyspace(target),
+            target_partitions: Partitions::new(*partitions).map_err(|_| RestoreError::NoLayout)?,
+            keyspace_mode: keyspace_mode.to_owned(),
+            prefix: self.options.prefix.clone(),
+            mode: self.options.mode,
+            read: at_least_quorum(settings.read, replicas),
+            write: at_least_quorum(settings.write, replicas),
+        }))
+    }
+
+    async fn survey(
+        &mut self,
+        source: &KeyspaceInfo,
+        job: &Arc<Job>,
+        is_empty: bool,
+    ) -> Result<Survey, RestoreError> {
+        let divide = if is_empty { Slices::source_only } else { Slices::joined };
+        let slices = divide(job.source_partitions, job.target_partitions);
+        let mut walk = Walk::start(job, slices, Pass::Plan);
+        let mut survey = Survey::default();
+        let (mut entries, mut finished_slices) = (0, 0);
+        while let Some(batch) = walk.next().await? {
+            if let Some(key) = batch.conflict {
+                return Err(RestoreError::NotEmpty { keyspace: job.target().to_owned(), key });
+            }
+            survey.counts += batch.counts;
+            for change in &batch.changes {
+                survey.add(change);
+                self.seen.bytes += change.size as u64;
+            }
+            entries += batch.entries;
+            finished_slices += u32::from(batch.is_end_of_slice);
+            // Keys outside the prefix are covered by their slices.
+            let share = f64::from(finished_slices) / f64::from(slices.count());
+            let covered = (share * source.keys as f64).max(entries as f64);
+            self.seen.keys += batch.entries;
+            self.seen.done = (self.finished_keys as f64 + covered) / self.total_keys.max(1) as f64;
+            (self.progress)(self.seen);
+        }
+        self.finished_keys += source.keys;
+        Ok(survey)
+    }
+
+    /// The settings that come closest to the backup's in this cluster.
+    fn adapt(&self, saved: Settings, current: Option<&Settings>, pair_bytes: u32) -> Settings {
+        let has_limits = self.existing.iter().any(|it| it.max_pair_bytes.is_some());
+        let limit = match (saved.max_pair_bytes, current) {
+            _ if !has_limits => None,
+            (Some(limit), _) if limit >= pair_bytes => Some(limit),
+            // An existing keyspace has passed the check of its limit.
+            (_, Some(current)) => current.max_pair_bytes,
+            // The cluster's limit is unknown, but at least 1 KiB.
+            (None, None) if pair_bytes <= 1024 => None,
+            (None, None) => Some(pair_bytes.max(DEFAULT_PAIR_BYTES).next_multiple_of(1024)),
+            (Some(_), None) => Some(pair_bytes.next_multiple_of(1024)),
+        };
+        Settings { max_pair_bytes: limit, ..saved.fitted(&self.outline.replicas) }
+    }
+
+    fn warn_of_adaptations(&mut self, name: &str, wanted: &Settings, saved: &Settings) {
+        let replicas: u32 = self.outline.replicas.iter().sum();
+        for difference in wanted.differences(saved) {
+            let reason = match difference.name {
+                "max-pair" if saved.max_pair_bytes.is_none() => continue,
+                "max-pair" if wanted.max_pair_bytes.is_none() => {
+                    "the cluster is too old for size limits".to_owned()
+                }
+                "max-pair" => "the backup holds larger pairs".to_owned(),
+                _ if replicas == 1 => "the cluster keeps only one replica".to_owned(),
+                _ => format!("the cluster's {replicas} replicas cannot meet that"),
+            };
+            let (setting, new, old) = (difference.name, difference.current, difference.backup);
+            self.warnings
+                .push(format!("keyspace `{name}` gets {setting} {new}, not {old}: {reason}"));
+        }
+    }
+
+    fn warn_of_losses(&mut self, source: &KeyspaceInfo, job: &Job, survey: &Survey) {
+        let (name, mode) = (job.target(), &job.keyspace_mode);
+        if *mode != source.mode {
+            self.warnings.push(format!(
+                "keyspace `{name}` keeps its mode {mode}; in the backup it is {}",
+                source.mode
+            ));
+        }
+        if survey.crowded_keys > 0 {
+            self.warnings.push(format!(
+                "keyspace `{name}`: only the newest {MAX_SIBLINGS} siblings of a key can be \
+                 written (keys with more: {}); `kvctl backup export` shows all",
+                survey.crowded_keys
+            ));
+        }
+    }
+}
+
+impl Survey {
+    fn add(&mut self, change: &Change) {
+        self.counts += change.counts();
+        let siblings = change.wanted.values.len();
+        self.crowded_keys += u64::from(siblings > MAX_SIBLINGS);
+        let value_bytes = change.size - change.key.len();
+        let needed = match siblings {
+            0 => 0,
+            2.. if value_bytes > SIBLING_BYTES => change.pair_size.max(value_bytes.div_ceil(2)),
+            _ => change.pair_size,
+        };
+        self.pair_bytes = self.pair_bytes.max(needed.min(MAX_PAIR_BYTES) as u32);
+    }
+}
+
+/// The keyspaces to restore.
+fn select<'a>(
+    backup: &'a Backup,
+    options: &RestoreOptions,
+) -> Result<Vec<&'a KeyspaceInfo>, RestoreError> {
+    let all = &backup.info().keyspaces;
+    match (&options.keyspace, &options.into) {
+        (None, None) => Ok(all.iter().collect()),
+        (None, Some(_)) => Err(RestoreError::Options("--into needs one keyspace; pass -k".into())),
+        (Some(_), Some(into)) if !is_valid_name(into) => Err(RestoreError::Options(format!(
+            "`{into}` is not a keyspace name: use 1 to 64 letters, digits, `-`, `_` or `.`, \
+             starting with a letter or digit"
+        ))),
+        (Some(name), _) => match all.iter().find(|it| it.name == *name) {
+            Some(source) => Ok(vec![source]),
+            None => Err(RestoreError::UnknownKeyspace {
+                name: name.clone(),
+                available: all.iter().map(|it| it.name.clone()).collect(),
+            }),
+        },
+    }
+}
+
+/// An empty name would select `default`, and a dry run would accept any other.
+fn is_valid_name(name: &str) -> bool {
+    name.len() <= 64
+        && name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it))
+}

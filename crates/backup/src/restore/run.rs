@@ -1,0 +1,225 @@
+//! Runs a planned restore: first the keyspaces and their settings, then the keys, then the users.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use kvorum_bulk::{InFlight, StopSignal, WriteWindow};
+
+use super::slices::Slices;
+use super::walk::{Pass, Walk};
+use super::write::Writer;
+use super::{Restore, RestoreCounts, RestoreError, RestoreMode, Restored, Step, users};
+use crate::pace::Pacer;
+use crate::retry::retrying;
+use crate::{Progress, unix_ms};
+
+/// How far the version floor is ahead of every known clock: twice the drift that nodes tolerate.
+const FLOOR_MARGIN_MS: u64 = 60_000;
+/// For the progress, a write costs as much as this many comparisons.
+const WRITE_COST: u64 = 10;
+
+impl Restore {
+    /// Changes the cluster. Keys are compared again just before they are written, so the counts
+    /// differ from the plan's if the target has changed. `progress` counts the keys that are done,
+    /// and the bytes written.
+    ///
+    /// After a request to stop, this waits for the writes in flight, until a second request.
+    ///
+    /// # Errors
+    /// If the backup cannot be read, a request fails despite retries, or a stop is requested.
+    /// Planning and running the same restore again continues it.
+    pub async fn run(
+        self,
+        mut stop: StopSignal,
+        progress: impl FnMut(Progress),
+    ) -> Result<Restored, RestoreError> {
+        let mut runner = Runner {
+            restore: &self,
+            in_flight: InFlight::default(),
+            planned: work(&self.counts()),
+            total: RestoreCounts::default(),
+            keyspace: RestoreCounts::default(),
+            progress,
+        };
+        let result = tokio::select! {
+            result = runner.run() => result,
+            () = stop.requested() => Err(RestoreError::Stopped),
+        };
+        if matches!(result, Err(RestoreError::Stopped | RestoreError::Backup(_))) {
+            // This leaves no key with only some of its siblings.
+            tokio::select! {
+                _ = runner.finish_writes() => {}
+                () = stop.requested() => {}
+            }
+        }
+        result
+    }
+}
+
+struct Runner<'a, F> {
+    restore: &'a Restore,
+    in_flight: InFlight<Result<RestoreCounts, RestoreError>>,
+    /// The work of the whole restore.
+    planned: u64,
+    total: RestoreCounts,
+    /// The counts of the current keyspace.
+    keyspace: RestoreCounts,
+    progress: F,
+}
+
+impl<F: FnMut(Progress)> Runner<'_, F> {
+    async fn run(&mut self) -> Result<Restored, RestoreError> {
+        let Restore { backup, client, options, steps, .. } = self.restore;
+        let mut warnings = Vec::new();
+        for step in steps {
+            step.define_keyspace().await?;
+            warnings.extend(step.raise_version_floor(backup.info().ended_ms).await?);
+        }
+        let pacer = Pacer::new(options.rate);
+        let window = Arc::default();
+        let mut keyspaces = self.restore.keyspaces.clone();
+        for (step, report) in steps.iter().zip(&mut keyspaces) {
+            report.counts = self.restore_keys(step, &window, &pacer).await?;
+            if options.mode != RestoreMode::Missing && report.counts.kept > 0 {
+                warnings.push(format!(
+                    "keyspace `{}` differs from the backup, because other clients wrote to it \
+                     during the restore (keys left as they were: {})",
+                    report.target, report.counts.kept
+                ));
+            }
+        }
+        let users = match options.users {
+            true => Some(users::import(backup, client, options.mode, Pass::Run).await?),
+            false => None,
+        };
+        self.planned = 0;
+        self.count(RestoreCounts::default());
+        Ok(Restored { keyspaces, users, warnings })
+    }
+
+    async fn restore_keys(
+        &mut self,
+        step: &Step,
+        window: &Arc<WriteWindow>,
+        pacer: &Pacer,
+    ) -> Result<RestoreCounts, RestoreError> {
+        let is_new = step.current.is_none();
+        let writer = Arc::new(Writer::new(Arc::clone(&step.job), Arc::clone(window), is_new));
+        let mut walk = Walk::start(&step.job, step.slices().await?, Pass::Run);
+        while let Some(batch) = walk.next().await? {
+            self.count(batch.counts);
+            for change in batch.changes {
+                pacer.charge(change.size as u64).await;
+                self.make_room(change.size).await?;
+                let writer = Arc::clone(&writer);
+                self.in_flight.start(change.size, async move { writer.apply(change).await });
+            }
+        }
+        self.finish_writes().await?;
+        Ok(std::mem::take(&mut self.keyspace))
+    }
+
+    /// Counts the finished writes, and waits for more until one of `size` bytes may start.
+    async fn make_room(&mut self, size: usize) -> Result<(), RestoreError> {
+        loop {
+            let done = match self.in_flight.has_capacity(size) {
+                true => self.in_flight.next().now_or_never().flatten(),
+                false => self.in_flight.next().await,
+            };
+            let Some(counts) = done else { return Ok(()) };
+            self.count(counts?);
+        }
+    }
+
+    async fn finish_writes(&mut self) -> Result<(), RestoreError> {
+        while let Some(counts) = self.in_flight.next().await {
+            self.count(counts?);
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, counts: RestoreCounts) {
+        self.keyspace += counts;
+        self.total += counts;
+        let total = &self.total;
+        (self.progress)(Progress::new(work(total), self.planned, keys(total), total.bytes));
+    }
+}
+
+impl Step {
+    /// Creates or alters the keyspace. Both are idempotent.
+    async fn define_keyspace(&self) -> Result<(), RestoreError> {
+        let (client, name) = (&self.job.client, self.job.target());
+        let (verb, result) = match &self.current {
+            Some(current) if *current == self.settings => return Ok(()),
+            Some(current) => {
+                let alteration = self.settings.alteration(current);
+                ("alter", retrying(|| client.alter_keyspace(name, &alteration)).await)
+            }
+            None => {
+                let new = self.settings.creation(name, &self.job.keyspace_mode);
+                ("create", retrying(|| client.create_keyspace(&new)).await)
+            }
+        };
+        result.map(drop).map_err(|it| RestoreError::cluster(format!("{verb} keyspace `{name}`"), it))
+    }
+
+    /// Makes new versions of a strong keyspace exceed all that the source issued, also after the
+    /// backup, because they are fencing tokens. Returns a warning if the cluster cannot.
+    async fn raise_version_floor(&self, ended_ms: u64) -> Result<Option<String>, RestoreError> {
+        if !self.job.is_strong() {
+            return Ok(None);
+        }
+        let (client, name) = (&self.job.client, self.job.target());
+        let floor = version_floor(self.highest_version, ended_ms, unix_ms());
+        match retrying(|| client.raise_version_floor(name, floor)).await {
+            Ok(_) => Ok(None),
+            Err(error) if error.is_unsupported() => Ok(Some(format!(
+                "the cluster is too old to raise the versions of keyspace `{name}`, so its fencing \
+                 tokens may be lower than earlier ones; upgrade all nodes and repeat the restore"
+            ))),
+            Err(error) => {
+                Err(RestoreError::cluster(format!("raise the versions of keyspace `{name}`"), error))
+            }
+        }
+    }
+
+    /// Scanning each partition right before it is written spares what other clients have written
+    /// meanwhile. With different partitions that can take several passes, which an empty target is
+    /// not worth, unless other clients are expected.
+    async fn slices(&self) -> Result<Slices, RestoreError> {
+        let job = &self.job;
+        let skips_target = self.is_empty
+            && job.mode != RestoreMode::Missing
+            && job.source_partitions != job.target_partitions
+            && job.is_target_empty().await?;
+        let divide = if skips_target { Slices::source_only } else { Slices::joined };
+        Ok(divide(job.source_partitions, job.target_partitions))
+    }
+}
+
+/// The upper 48 bits of a version are a time in milliseconds.
+fn version_floor(highest_version: u64, ended_ms: u64, now_ms: u64) -> u64 {
+    let latest_ms = (highest_version >> 16).max(ended_ms).max(now_ms);
+    latest_ms.saturating_add(FLOOR_MARGIN_MS).saturating_mul(1 << 16)
+}
+
+fn keys(counts: &RestoreCounts) -> u64 {
+    counts.written + counts.deleted + counts.unchanged + counts.kept + counts.expired
+}
+
+fn work(counts: &RestoreCounts) -> u64 {
+    keys(counts) + WRITE_COST * (counts.written + counts.deleted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_floor_is_a_minute_after_the_latest_of_the_three_times() {
+        for (version_ms, ended_ms, now_ms) in [(9, 2, 3), (1, 9, 3), (1, 2, 9)] {
+            assert_eq!(version_floor(version_ms << 16 | 7, ended_ms, now_ms), 60_009 << 16);
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! A keyspace's settings: fitting them to the target's replicas, and comparing them.
+
+use std::time::Duration;
+
+use kvorum_client::{Consistency, KeyspaceAlteration, KeyspaceDescription, Level, NewKeyspace};
+
+use super::SettingDifference;
+use crate::KeyspaceInfo;
+
+#[cfg(test)]
+mod tests;
+
+/// The settings that can be altered.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Settings {
+    pub(super) read: Option<Level>,
+    pub(super) write: Option<Level>,
+    pub(super) min_read: u32,
+    pub(super) min_write: u32,
+    pub(super) ttl: Option<Duration>,
+    pub(super) consistency: Consistency,
+    /// `None` if the cluster is too old to report it.
+    pub(super) max_pair_bytes: Option<u32>,
+}
+
+impl Settings {
+    pub(super) fn of_backup(source: &KeyspaceInfo) -> Settings {
+        let &KeyspaceInfo {
+            read, write, min_read, min_write, ttl, consistency, max_pair_bytes, ..
+        } = source;
+        Settings { read, write, min_read, min_write, ttl, consistency, max_pair_bytes }
+    }
+
+    pub(super) fn of_target(target: &KeyspaceDescription) -> Settings {
+        let kvorum_client::Keyspace { read, write, min_read, min_write, ttl, consistency, .. } =
+            target.keyspace;
+        let max_pair_bytes = target.max_pair_bytes;
+        Settings { read, write, min_read, min_write, ttl, consistency, max_pair_bytes }
+    }
+
+    /// Lowers the levels and minimums to what a partition with these replicas in its data centres
+    /// can meet.
+    pub(super) fn fitted(self, replicas: &[u32]) -> Settings {
+        let fit = |level: Option<Level>, minimum: u32| {
+            let is_possible = responses(level, replicas) <= replicas.iter().sum();
+            let level = if is_possible { level } else { Some(Level::All) };
+            (level, minimum.min(responses(level, replicas)))
+        };
+        let (read, min_read) = fit(self.read, self.min_read);
+        let (write, min_write) = fit(self.write, self.min_write);
+        Settings { read, write, min_read, min_write, ..self }
+    }
+
+    pub(super) fn differences(&self, backup: &Settings) -> Vec<SettingDifference> {
+        let pairs = self.texts().into_iter().zip(backup.texts());
+        pairs
+            .filter(|(current, backup)| current != backup)
+            .map(|((name, current), (_, backup))| SettingDifference { name, current, backup })
+            .collect()
+    }
+
+    fn texts(&self) -> [(&'static str, String); 7] {
+        let level = |level: Option<Level>| level.map_or("default".into(), |it| it.to_string());
+        let ttl = |ttl| humantime::format_duration(ttl).to_string();
+        [
+            ("read", level(self.read)),
+            ("write", level(self.write)),
+            ("min-r", self.min_read.to_string()),
+            ("min-w", self.min_write.to_string()),
+            ("ttl", self.ttl.map_or("none".into(), ttl)),
+            ("consistency", self.consistency.to_string()),
+            ("max-pair", self.max_pair_bytes.map_or("default".into(), size)),
+        ]
+    }
+
+    pub(super) fn creation(&self, name: &str, mode: &str) -> NewKeyspace {
+        NewKeyspace::new(name)
+            .mode(mode)
+            .read(self.read)
+            .write(self.write)
+            .min_read(self.min_read)
+            .min_write(self.min_write)
+            .ttl(self.ttl)
+            .consistency(self.consistency)
+            .max_pair_bytes(self.max_pair_bytes)
+    }
+
+    /// The changes that turn `current` into these settings.
+    pub(super) fn alteration(&self, current: &Settings) -> KeyspaceAlteration {
+        let mut change = KeyspaceAlteration::new();
+        if (self.read, self.min_read) != (current.read, current.min_read) {
+            change = change.read(self.read).min_read(self.min_read);
+        }
+        if (self.write, self.min_write) != (current.write, current.min_write) {
+            change = change.write(self.write).min_write(self.min_write);
+        }
+        if self.ttl != current.ttl {
+            change = change.ttl(self.ttl);
+        }
+        if self.consistency != current.consistency {
+            change = change.consistency(self.consistency);
+        }
+        if self.max_pair_bytes != current.max_pair_bytes {
+            change = change.max_pair_bytes(self.max_pair_bytes);
+        }
+        change
+    }
+}
+
+/// The level of a restore's requests: a quorum, or the keyspace's level if that is higher. Its
+/// applications may rely on the higher one, and its minimum may demand it.
+pub(super) fn at_least_quorum(level: Option<Level>, replicas: &[u32]) -> Level {
+    let quorum = responses(Some(Level::Quorum), replicas);
+    let is_higher = |level: &Level| responses(Some(*level), replicas) > quorum;
+    level.filter(is_higher).unwrap_or(Level::Quorum)
+}
+
+/// A size as `--max-pair` accepts it.
+pub(super) fn size(bytes: u32) -> String {
+    match bytes {
+        _ if bytes.is_multiple_of(1 << 20) => format!("{}MiB", bytes >> 20),
+        _ if bytes.is_multiple_of(1 << 10) => format!("{}KiB", bytes >> 10),
+        _ => format!("{bytes}B"),
+    }
+}
+
+/// The fewest responses that satisfy a level.
+fn responses(level: Option<Level>, replicas: &[u32]) -> u32 {
+    let majority = |count: &u32| count / 2 + 1;
+    let total: u32 = replicas.iter().sum();
+    match level {
+        Some(Level::One) => 1,
+        Some(Level::Two) => 2,
+        Some(Level::Three) => 3,
+        Some(Level::Number(number)) => number.get().into(),
+        Some(Level::Quorum) => majority(&total),
+        Some(Level::All) => total,
+        Some(Level::EachQuorum) => replicas.iter().map(majority).sum(),
+        // With one data centre, the default is the same as a quorum.
+        Some(Level::LocalQuorum) | None => replicas.iter().map(majority).min().unwrap_or(1),
+    }
+}

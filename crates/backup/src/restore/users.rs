@@ -1,0 +1,24 @@
+//! Restores the users of a backup.
+
+use kvorum_client::{Bytes, Client, ImportUsersOptions, ImportedUsers};
+
+use super::walk::Pass;
+use super::{RestoreError, RestoreMode};
+use crate::Backup;
+use crate::retry::retrying;
+
+/// Adds the backup's users, and replaces existing ones only in [`RestoreMode::Replace`]. Planning
+/// makes a dry run, which also checks the caller's rights.
+pub(super) async fn import(
+    backup: &Backup,
+    client: &Client,
+    mode: RestoreMode,
+    pass: Pass,
+) -> Result<ImportedUsers, RestoreError> {
+    let users = Bytes::copy_from_slice(backup.users().ok_or(RestoreError::NoUsers)?);
+    let options =
+        ImportUsersOptions::new().replace(mode == RestoreMode::Replace).dry_run(pass == Pass::Plan);
+    retrying(|| client.import_users(users.clone(), options))
+        .await
+        .map_err(|error| RestoreError::cluster("restore the users", error))
+}

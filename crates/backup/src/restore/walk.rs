@@ -1,0 +1,197 @@
+//! Compares a keyspace with the backup, several slices at a time, and streams the differences.
+//! Planning and running share this, so both count alike.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use kvorum_client::Bytes;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::decide::{Decision, Value, Wanted, decide, drop_expired, is_live};
+use super::job::Job;
+use super::join::{Join, Pair};
+use super::slices::Slices;
+use super::{RestoreCounts, RestoreError};
+use crate::unix_ms;
+
+/// A batch is sent once it reaches one of these. With few changes in each, the writes in flight
+/// come from many partitions.
+const BATCH_CHANGES: usize = 32;
+const BATCH_BYTES: usize = 64 << 10;
+const BATCH_ENTRIES: u64 = 1024;
+const QUEUED_BATCHES: usize = 4;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pass {
+    /// Loads a value only to compare it. Changes have no bytes.
+    Plan,
+    Run,
+}
+
+/// A running comparison. Dropping it ends its tasks.
+pub(super) struct Walk {
+    batches: mpsc::Receiver<Result<Batch, RestoreError>>,
+    tasks: JoinSet<()>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Batch {
+    pub(super) changes: Vec<Change>,
+    /// The keys that need no write.
+    pub(super) counts: RestoreCounts,
+    /// The number of the backup's keys that were read.
+    pub(super) entries: u64,
+    /// A key that the mode does not allow in the target. It is counted as kept.
+    pub(super) conflict: Option<Bytes>,
+    pub(super) is_end_of_slice: bool,
+}
+
+/// A key to write or delete.
+#[derive(Debug)]
+pub(super) struct Change {
+    pub(super) key: Bytes,
+    pub(super) decision: Decision,
+    pub(super) wanted: Wanted,
+    /// The size of the key and all values.
+    pub(super) size: usize,
+    /// The size of the key and its largest value.
+    pub(super) pair_size: usize,
+}
+
+/// One task of a walk.
+struct Worker {
+    job: Arc<Job>,
+    pass: Pass,
+    slices: Slices,
+    next_slice: Arc<AtomicU32>,
+    batches: mpsc::Sender<Result<Batch, RestoreError>>,
+}
+
+impl Walk {
+    pub(super) fn start(job: &Arc<Job>, slices: Slices, pass: Pass) -> Walk {
+        let (sender, batches) = mpsc::channel(QUEUED_BATCHES);
+        let next_slice = Arc::new(AtomicU32::new(0));
+        let worker = |_| Worker {
+            job: Arc::clone(job),
+            pass,
+            slices,
+            next_slice: Arc::clone(&next_slice),
+            batches: sender.clone(),
+        };
+        Walk { batches, tasks: (0..slices.concurrency()).map(worker).map(Worker::run).collect() }
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<Batch>, RestoreError> {
+        if let Some(batch) = self.batches.recv().await {
+            return batch.map(Some);
+        }
+        // A task that panicked has not finished its slice.
+        while let Some(joined) = self.tasks.join_next().await {
+            joined.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
+        }
+        Ok(None)
+    }
+}
+
+impl Worker {
+    async fn run(self) {
+        loop {
+            let index = self.next_slice.fetch_add(1, Ordering::Relaxed);
+            if index >= self.slices.count() {
+                return;
+            }
+            if let Err(error) = self.compare_slice(index).await {
+                return self.send(Err(error)).await;
+            }
+        }
+    }
+
+    async fn send(&self, batch: Result<Batch, RestoreError>) {
+        // The receiver is gone only if the walk was dropped, which cancels this task.
+        let _ = self.batches.send(batch).await;
+    }
+
+    async fn compare_slice(&self, index: u32) -> Result<(), RestoreError> {
+        let mut join = Join::new(&self.job, self.slices.get(index));
+        let mut batch = Batch::default();
+        while let Some(pair) = join.next().await? {
+            self.compare(&mut join, pair, &mut batch).await?;
+            if batch.is_full() {
+                self.send(Ok(std::mem::take(&mut batch))).await;
+            }
+        }
+        self.send(Ok(Batch { is_end_of_slice: true, ..batch })).await;
+        Ok(())
+    }
+
+    async fn compare(
+        &self,
+        join: &mut Join<'_>,
+        Pair { key, entry, mut held }: Pair,
+        batch: &mut Batch,
+    ) -> Result<(), RestoreError> {
+        let now_ms = unix_ms();
+        let mut wanted = Wanted::default();
+        let (mut size, mut pair_size) = (key.len(), key.len());
+        if let Some(entry) = entry {
+            let live = || entry.values.iter().filter(|it| is_live(it.expires_at_ms, now_ms));
+            let lengths = || live().map(|value| value.len as usize);
+            size += lengths().sum::<usize>();
+            pair_size += lengths().max().unwrap_or(0);
+            let live = live().count();
+            self.job.check_mode(&entry, live)?;
+            batch.entries += 1;
+            batch.counts.expired += u64::from(live == 0);
+            let needs_values = !held.versions.is_empty() || (self.pass == Pass::Run && live > 0);
+            let mut loaded = if needs_values { join.values().await? } else { Vec::new() }.into_iter();
+            let values = entry.values.iter().map(|info| Value {
+                bytes: loaded.next().unwrap_or_default(),
+                expires_at_ms: info.expires_at_ms,
+            });
+            wanted = Wanted { value_type: entry.value_type, values: values.collect() };
+        }
+        drop_expired(&mut wanted, &mut held, now_ms);
+        match decide(self.job.mode, &wanted, &held) {
+            Decision::Skip => {}
+            Decision::Unchanged => batch.counts.unchanged += 1,
+            Decision::Keep => batch.counts.kept += 1,
+            Decision::Conflict => {
+                batch.counts.kept += 1;
+                batch.conflict.get_or_insert(key);
+            }
+            decision => {
+                // Slices of a block or a page would keep all of it in memory.
+                for value in &mut wanted.values {
+                    value.bytes = match self.pass {
+                        Pass::Plan => Bytes::new(),
+                        Pass::Run => Bytes::copy_from_slice(&value.bytes),
+                    };
+                }
+                let key = Bytes::copy_from_slice(&key);
+                batch.changes.push(Change { key, decision, wanted, size, pair_size });
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Batch {
+    fn is_full(&self) -> bool {
+        self.changes.len() >= BATCH_CHANGES
+            || self.changes.iter().map(|change| change.size).sum::<usize>() >= BATCH_BYTES
+            || self.entries.max(self.counts.kept) >= BATCH_ENTRIES
+    }
+}
+
+impl Change {
+    /// The counts of this change, once it is applied.
+    pub(super) fn counts(&self) -> RestoreCounts {
+        let none = RestoreCounts::default();
+        if self.decision == Decision::Delete {
+            return RestoreCounts { deleted: 1, ..none };
+        }
+        let overwritten = u64::from(self.decision == Decision::Overwrite);
+        RestoreCounts { written: 1, overwritten, bytes: self.size as u64, ..none }
+    }
+}
