@@ -1,0 +1,247 @@
+//! Restores: into other clusters and keyspaces, in each mode, and what they refuse.
+
+mod interrupted;
+mod modes;
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use kvorum_client::{Bytes, Client, KeyspaceDescription, Level, PutOptions};
+use serde_json::Value;
+
+use super::harness::{Place, assert_same, client_of, content, fill, key, stderr};
+use crate::harness::{Cluster, assert_success, block_on, finish, kvctl, wait_for};
+
+/// Keys of every Redis type, as `kvctl import` reads them.
+const COLLECTIONS: &str = r#"
+{"key":"hash","type":"hash","value":{"name":"Ada"},"expires_at":4102444800000}
+{"key":"list","type":"list","value":["b","a","b"]}
+{"key":"set","type":"set","value":["x","y"]}
+{"key":"zset","type":"zset","value":{"ada":"1.5"}}
+{"key":"string","value":""}
+"#;
+
+fn now_ms() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
+}
+
+/// Runs `kvctl` with the words of `line`.
+fn run(cluster: &Cluster, line: &str) -> String {
+    cluster.run("n1", &line.split(' ').collect::<Vec<_>>())
+}
+
+fn import(cluster: &Cluster, keyspace: &str, jsonl: &[u8]) {
+    let arguments = ["import", "-", "--format", "jsonl", "-k", keyspace];
+    assert_success(&kvctl(&cluster.node("n1").client, &arguments, jsonl), arguments);
+}
+
+fn with_client<T>(cluster: &Cluster, keyspace: &str, act: impl AsyncFnOnce(&Client) -> T) -> T {
+    block_on(async { act(&client_of(cluster, keyspace)).await })
+}
+
+/// Writes the values blindly, so that they are siblings in a causal keyspace.
+fn put_all(cluster: &Cluster, keyspace: &str, key: &str, values: &[&str], options: &PutOptions) {
+    with_client(cluster, keyspace, async |client| {
+        for value in values {
+            client.put_with(key.to_owned(), (*value).to_owned(), options).await.unwrap();
+        }
+    });
+}
+
+/// A key's values, newest first.
+fn values(cluster: &Cluster, keyspace: &str, key: &str) -> Vec<Bytes> {
+    let got = with_client(cluster, keyspace, async |it| it.get(key.to_owned()).await.unwrap());
+    got.versions.into_iter().map(|version| version.value).collect()
+}
+
+fn describe(cluster: &Cluster, name: &str) -> Option<KeyspaceDescription> {
+    let all = with_client(cluster, name, async |it| it.describe_keyspaces().await.unwrap());
+    all.keyspaces.into_iter().find(|it| it.keyspace.name == name)
+}
+
+/// The numbers of written, unchanged, deleted and expired keys.
+fn counts(result: &Value) -> [u64; 4] {
+    ["written", "unchanged", "deleted", "expired"].map(|name| result[name].as_u64().unwrap())
+}
+
+/// Asserts that a restore is refused, with a message that has all of `parts`.
+#[track_caller]
+fn assert_refused(place: &Place, cluster: &Cluster, flags: &[&str], parts: &[&str]) {
+    let output = place.run(Some(cluster), "restore", flags);
+    let message = stderr(&output);
+    assert_eq!(output.status.code(), Some(4), "{flags:?}: {message}");
+    assert!(parts.iter().all(|part| message.contains(part)), "{parts:?} in {message}");
+}
+
+#[test]
+fn five_nodes_are_restored_into_one_with_other_partitions_and_another_engine() {
+    const KEYSPACES: [&str; 4] = ["default", "carts", "db0", "unused"];
+    let source = Cluster::start(5, &["--partitions", "16"]);
+    run(&source, "keyspace alter default --ttl 2h");
+    run(&source, "keyspace create carts --mode causal -r one -w three --min-w 2 --strict");
+    run(&source, "keyspace create db0 --mode strong --ttl 1h --max-pair 64KiB");
+    run(&source, "keyspace create unused --max-pair 2KiB");
+    for keyspace in &KEYSPACES[..3] {
+        fill(&source, keyspace, 0..150, 50, 0);
+        put_all(&source, keyspace, "permanent", &["value"], &PutOptions::new().forever());
+    }
+    put_all(&source, "carts", "cart", &["milk", "bread", "milk", "eggs"], &PutOptions::new());
+    let expiring = PutOptions::new().expires_at_ms(now_ms() + 3_600_000);
+    put_all(&source, "carts", "cart", &["milk"], &expiring);
+    fill(&source, "db0", [150], 40_000, 0);
+    import(&source, "db0", COLLECTIONS.as_bytes());
+    let saved = KEYSPACES.map(|keyspace| content(&source, keyspace));
+    let total = saved.iter().map(|content| content.len() as u64).sum();
+
+    // Either way, a partition of one side covers more of the other's than are merged at a time.
+    for (place, partitions) in Place::both().iter().zip(["1", "1024"]) {
+        place.create(&source, &[]);
+        let target = Cluster::start(1, &["--partitions", partitions, "--engine", "memory"]);
+        let assert_restored = || {
+            for (keyspace, saved) in KEYSPACES.iter().zip(&saved) {
+                assert_same(&content(&target, keyspace), saved, format!("{keyspace}, {place}"));
+            }
+        };
+        let restored = place.restore(&target, &[]);
+        assert_eq!(counts(&restored), [total, 0, 0, 0]);
+        assert_restored();
+        assert_eq!(values(&target, "carts", "cart"), values(&source, "carts", "cart"), "the order");
+        for name in KEYSPACES {
+            let [mut expected, found] = [&source, &target].map(|it| describe(it, name).unwrap());
+            expected.keyspace.id = found.keyspace.id;
+            if name == "carts" {
+                expected.keyspace.write = Some(Level::All);
+                expected.keyspace.min_write = 1;
+            }
+            assert_eq!(found.keyspace, expected.keyspace);
+            assert_eq!(found.max_pair_bytes, expected.max_pair_bytes);
+        }
+        let warnings = restored["warnings"].to_string();
+        assert!(warnings.contains("`carts` gets write all, not three"), "{warnings}");
+
+        // Tokens that the source issues after the backup stay below the target's.
+        let [old, new] = [&source, &target].map(|cluster| {
+            with_client(cluster, "db0", async |client| {
+                let version = client.put("lock", "owner").await.unwrap().version();
+                client.delete("lock").await.unwrap();
+                version
+            })
+        });
+        assert!(new > old + (10_000 << 16), "{new} after {old}");
+
+        for keyspace in &KEYSPACES[..3] {
+            fill(&target, keyspace, (0..20).chain(200..230), 50, 1);
+            run(&target, &format!("del permanent -k {keyspace}"));
+        }
+        run(&target, "put list string -k db0");
+        let rewound = place.restore(&target, &["--replace", "--yes"]);
+        assert_eq!(counts(&rewound), [64, total - 64, 90, 0]);
+        assert_restored();
+
+        // An export of the backup needs no cluster, and imports to the same content.
+        for keyspace in &KEYSPACES[..3] {
+            let mut export = place.kvctl(None);
+            export.args(["backup", "export", place.location(), "-k", keyspace]);
+            run(&target, &format!("keyspace truncate {keyspace} --yes"));
+            import(&target, keyspace, &finish(export).stdout);
+        }
+        assert_restored();
+        let some = place.export(&["--prefix", "key-00001"]).into_keys();
+        assert!(some.eq((10..20).map(|number| key(number).into_bytes())));
+    }
+}
+
+#[test]
+fn a_target_that_cannot_hold_the_data_is_refused_before_any_write() {
+    let source = Cluster::start(1, &["--partitions", "4"]);
+    run(&source, "keyspace create carts --mode causal");
+    run(&source, "keyspace create db0 --mode strong");
+    run(&source, "keyspace create pages --max-pair 64KiB");
+    fill(&source, "default", 0..10, 10, 0);
+    put_all(&source, "carts", "cart", &["milk", "eggs"], &PutOptions::new());
+    import(&source, "db0", COLLECTIONS.as_bytes());
+    fill(&source, "pages", [0], 20_000, 0);
+    run(&source, "keyspace alter pages --max-pair 4KiB");
+    for place in &Place::both() {
+        place.create(&source, &[]);
+        let target = Cluster::start(1, &["--partitions", "4"]);
+        run(&target, "keyspace create pages");
+        let command = "kvctl keyspace alter pages --max-pair 20KiB";
+        assert_refused(place, &target, &[], &["20010", command]);
+        assert_refused(place, &target, &["-k", "carts", "--into", "pages"], &["2 siblings"]);
+        let flags = ["-k", "db0", "--prefix", "l", "--into", "pages", "--replace", "--yes"];
+        assert_refused(place, &target, &flags, &["`list`", "is a list", "lww"]);
+        assert!(content(&target, "default").is_empty() && content(&target, "pages").is_empty());
+        assert_eq!(describe(&target, "carts"), None);
+
+        // A new keyspace gets the limit that its pairs need.
+        let restored = place.restore(&target, &["-k", "pages", "--into", "copy"]);
+        assert!(restored["warnings"].to_string().contains("max-pair 20KiB, not 4KiB"));
+        assert_same(&content(&target, "copy"), &content(&source, "pages"), place);
+
+        run(&target, command.strip_prefix("kvctl ").unwrap());
+        assert_eq!(counts(&place.restore(&target, &[])), [17, 0, 0, 0]);
+    }
+}
+
+#[test]
+fn expired_values_are_skipped_and_counted() {
+    let cluster = Cluster::start(1, &["--partitions", "4"]);
+    run(&cluster, "keyspace create carts --mode causal");
+    let places = Place::both();
+    // On a loaded machine, the backups may need a longer TTL to catch the values.
+    let mut ttl_ms = 1000;
+    let expires_at_ms = loop {
+        run(&cluster, "keyspace truncate carts --yes");
+        let expires_at_ms = now_ms() + ttl_ms;
+        let expiring = PutOptions::new().expires_at_ms(expires_at_ms);
+        put_all(&cluster, "carts", "gone", &["milk", "eggs"], &expiring);
+        put_all(&cluster, "carts", "mixed", &["milk"], &expiring);
+        put_all(&cluster, "carts", "mixed", &["salt"], &PutOptions::new());
+        for place in &places {
+            place.create(&cluster, &[]);
+        }
+        if now_ms() < expires_at_ms {
+            break expires_at_ms;
+        }
+        ttl_ms *= 2;
+    };
+    wait_for("the values have expired", || (now_ms() > expires_at_ms).then_some(()));
+    for place in &places {
+        let restored = place.restore(&cluster, &["-k", "carts", "--into", place.kind()]);
+        assert_eq!(counts(&restored), [1, 0, 0, 1]);
+        assert_same(&content(&cluster, place.kind()), &content(&cluster, "carts"), place);
+        assert_same(&place.export(&["-k", "carts"]), &content(&cluster, "carts"), place);
+
+        // A key that has expired in the backup is not among its keys any more.
+        put_all(&cluster, place.kind(), "gone", &["new"], &PutOptions::new());
+        let flags = ["-k", "carts", "--into", place.kind(), "--replace", "--yes"];
+        assert_eq!(counts(&place.restore(&cluster, &flags)), [0, 1, 1, 1]);
+    }
+}
+
+#[test]
+fn users_are_restored_only_on_request() {
+    let source = Cluster::start(1, &["--partitions", "4"]);
+    fill(&source, "default", 0..5, 10, 0);
+    let root = run(&source, "user create root --admin").trim().to_owned();
+    let shop = run(&source, "user create shop --write default").trim().to_owned();
+    for place in &Place::both() {
+        place.create(&source, &[]);
+        let target = Cluster::start(1, &["--partitions", "4"]);
+        let own = run(&target, "user create root --admin").trim().to_owned();
+        let accepted = || {
+            [&own, &root, &shop].map(|token| {
+                let mut command = place.kvctl(Some(&target));
+                command.env("KVORUM_TOKEN", token).arg("whoami");
+                finish(command).status.success()
+            })
+        };
+        place.restore(&target, &[]);
+        place.restore(&target, &["--users", "--replace", "--dry-run"]);
+        assert_eq!(accepted(), [true, false, false]);
+        place.restore(&target, &["--users"]);
+        assert_eq!(accepted(), [true, false, true]);
+        place.restore(&target, &["--users", "--replace", "--yes"]);
+        assert_eq!(accepted(), [false, true, true]);
+    }
+}
