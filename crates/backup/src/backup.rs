@@ -102,7 +102,9 @@ pub struct Entry {
 impl Backup {
     pub(crate) fn new(repository: &Repository, manifest: Manifest) -> Result<Backup, Error> {
         let users = manifest.users.as_ref().map(|users| STANDARD.decode(users)).transpose();
-        let users = users.map_err(|_| repository.corrupt(&manifest.id.manifest()))?;
+        let corrupt = || repository.corrupt(&manifest.id.manifest());
+        let users = users.map_err(|_| corrupt())?;
+        kvorum_ring::Partitions::new(manifest.partitions).map_err(|_| corrupt())?;
         Ok(Backup {
             repository: repository.clone(),
             info: Arc::new(BackupInfo::of(&manifest)),

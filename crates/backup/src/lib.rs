@@ -4,12 +4,14 @@
 mod backup;
 mod create;
 mod error;
+mod export;
 mod format;
 mod id;
 mod pace;
 mod progress;
 mod prune;
 mod repository;
+mod restore;
 mod retry;
 mod run;
 mod storage;
@@ -21,6 +23,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 pub use backup::{Backup, BackupInfo, Entries, Entry, KeyspaceInfo};
 pub use create::{CreateOptions, Created, DEFAULT_RATE, MAX_PARALLEL, Warning};
 pub use error::Error;
+pub use export::{ExportError, Exported};
 pub use format::FORMAT;
 pub use format::index::ValueInfo;
 pub use format::seal::Key;
@@ -28,6 +31,10 @@ pub use id::{BackupId, BadBackupId};
 pub use progress::Progress;
 pub use prune::{PruneOptions, Pruned};
 pub use repository::{Listing, Repository, Selector, Unfinished};
+pub use restore::{
+    KeyspaceAction, KeyspaceRestore, Restore, RestoreCounts, RestoreError, RestoreMode,
+    RestoreOptions, Restored, SettingDifference,
+};
 pub use storage::{
     Credentials, Location, Object, Storage, StorageError, StorageErrorKind, StorageOptions,
 };

@@ -77,8 +77,8 @@ pub(super) fn decide(mode: RestoreMode, wanted: &Wanted, held: &Held) -> Decisio
         (false, false, _) => {}
     }
     let absent = absent_siblings(wanted, &held.versions).len();
-    let is_subset = wanted.value_type == held.value_type
-        && held.versions.len() + absent == wanted.values.len();
+    let is_subset =
+        wanted.value_type == held.value_type && held.versions.len() + absent == wanted.values.len();
     // An application that resolves siblings may well choose one of them, which is no partial copy.
     let is_partial_copy = || held.versions.iter().all(|version| is_copy(version, wanted));
     match mode {

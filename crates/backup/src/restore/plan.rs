@@ -99,7 +99,10 @@ struct Survey {
 }
 
 impl<F: FnMut(Progress)> Planner<'_, F> {
-    async fn plan(&mut self, source: &KeyspaceInfo) -> Result<(Step, KeyspaceRestore), RestoreError> {
+    async fn plan(
+        &mut self,
+        source: &KeyspaceInfo,
+    ) -> Result<(Step, KeyspaceRestore), RestoreError> {
         let name = self.options.into.as_ref().unwrap_or(&source.name);
         let existing = self.existing.iter().find(|it| it.keyspace.name == *name);
         let current = existing.map(Settings::of_target);

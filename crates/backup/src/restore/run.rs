@@ -161,7 +161,9 @@ impl Step {
                 ("create", retrying(|| client.create_keyspace(&new)).await)
             }
         };
-        result.map(drop).map_err(|it| RestoreError::cluster(format!("{verb} keyspace `{name}`"), it))
+        result
+            .map(drop)
+            .map_err(|it| RestoreError::cluster(format!("{verb} keyspace `{name}`"), it))
     }
 
     /// Makes new versions of a strong keyspace exceed all that the source issued, also after the
@@ -178,9 +180,10 @@ impl Step {
                 "the cluster is too old to raise the versions of keyspace `{name}`, so its fencing \
                  tokens may be lower than earlier ones; upgrade all nodes and repeat the restore"
             ))),
-            Err(error) => {
-                Err(RestoreError::cluster(format!("raise the versions of keyspace `{name}`"), error))
-            }
+            Err(error) => Err(RestoreError::cluster(
+                format!("raise the versions of keyspace `{name}`"),
+                error,
+            )),
         }
     }
 

@@ -26,7 +26,14 @@ pub(super) struct Settings {
 impl Settings {
     pub(super) fn of_backup(source: &KeyspaceInfo) -> Settings {
         let &KeyspaceInfo {
-            read, write, min_read, min_write, ttl, consistency, max_pair_bytes, ..
+            read,
+            write,
+            min_read,
+            min_write,
+            ttl,
+            consistency,
+            max_pair_bytes,
+            ..
         } = source;
         Settings { read, write, min_read, min_write, ttl, consistency, max_pair_bytes }
     }

@@ -144,7 +144,8 @@ impl Worker {
             batch.entries += 1;
             batch.counts.expired += u64::from(live == 0);
             let needs_values = !held.versions.is_empty() || (self.pass == Pass::Run && live > 0);
-            let mut loaded = if needs_values { join.values().await? } else { Vec::new() }.into_iter();
+            let mut loaded =
+                if needs_values { join.values().await? } else { Vec::new() }.into_iter();
             let values = entry.values.iter().map(|info| Value {
                 bytes: loaded.next().unwrap_or_default(),
                 expires_at_ms: info.expires_at_ms,

@@ -72,7 +72,8 @@ impl Writer {
             client.put_typed(key, value_type, value.bytes.clone(), &options).await?;
             return Ok(Outcome::Applied);
         }
-        let put = client.put_typed_if_absent(key, value_type, value.bytes.clone(), &options).await?;
+        let put =
+            client.put_typed_if_absent(key, value_type, value.bytes.clone(), &options).await?;
         let is_earlier_attempt = put.current.as_ref() == Some(&value.bytes)
             && (put.current_type, put.expires_at_ms) == (value_type, value.expires_at_ms);
         Ok(if put.is_applied || is_earlier_attempt { Outcome::Applied } else { Outcome::Kept })
