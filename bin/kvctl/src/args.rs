@@ -9,6 +9,7 @@ mod suggestions;
 use std::ffi::OsString;
 use std::time::Duration;
 
+use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
@@ -21,6 +22,7 @@ pub(crate) use options::{
 };
 pub(crate) use strong::{CasArgs, IncrArgs, LockArgs};
 
+use crate::backup::args::{BackupCommand, RestoreArgs};
 use crate::cert::CertCommand;
 use crate::cluster::autoscale::AutoscaleArgs;
 use crate::cluster::keyspace::KeyspaceCommand;
@@ -257,6 +259,21 @@ concurrent writes may or may not be included. tsv omits expiry times and
 siblings; jsonl includes both, and import restores them. Redis hashes, lists,
 sets and sorted sets need jsonl: an export as tsv stops at the first one.")]
     Export(ExportArgs),
+    /// Create, list, verify, prune and export backups, in a directory or an S3 bucket
+    #[command(after_help = "Examples:
+  kvctl backup create s3://bucket/prod
+  kvctl backup list s3://bucket/prod
+  kvctl backup prune s3://bucket/prod --keep-within 2d --keep-daily 14
+  kvctl restore s3://bucket/prod
+
+Backups are incremental, compressed and checksummed, and --key-file encrypts
+them. Only `create` needs a cluster.")]
+    Backup {
+        #[command(subcommand)]
+        command: BackupCommand,
+    },
+    /// Restore a backup, or a part of it, into a cluster of any size
+    Restore(RestoreArgs),
     /// Create, list, alter, truncate and drop keyspaces
     #[command(after_help = "Examples:
   kvctl keyspace create sessions --ttl 30m
@@ -530,6 +547,7 @@ impl Command {
     pub(crate) fn retry(&self) -> Retry {
         match self {
             Command::Import(_) | Command::Export(_) | Command::Count(_) => Retry::UntilTimeout,
+            Command::Restore(_) => Retry::UntilTimeout,
             Command::Del(del) if del.prefix.is_some() => Retry::UntilTimeout,
             _ => Retry::OnceAround,
         }
@@ -564,6 +582,14 @@ pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::
     if let Command::Hotkeys(hotkeys) = &mut args.command {
         hotkeys.is_filtered = matches.value_source("keyspace") != Some(ValueSource::DefaultValue);
     }
+    let is_typed = matches.value_source("keyspace") == Some(ValueSource::CommandLine);
+    let keyspace = is_typed.then(|| args.global.keyspace.clone());
+    let checked = match &mut args.command {
+        Command::Backup { command } if is_typed => command.check_keyspace(),
+        Command::Restore(restore) => restore.narrow_to(keyspace),
+        _ => Ok(()),
+    };
+    checked.map_err(|message| clap::Error::raw(ErrorKind::ArgumentConflict, message))?;
     Ok(args)
 }
 

@@ -1,8 +1,9 @@
 //! `kvctl`, Kvorum's command-line client. This file dispatches the arguments to a command, and maps
-//! its result to an exit code. The commands are in `data`, `transfer`, `cluster`, `security`,
-//! `inspect` and `monitor`.
+//! its result to an exit code. The commands are in `data`, `transfer`, `backup`, `cluster`,
+//! `security`, `inspect` and `monitor`.
 
 mod args;
+mod backup;
 mod cert;
 mod cluster;
 mod data;
@@ -47,6 +48,9 @@ fn run(args: Args) -> Result<ExitCode, Failure> {
 }
 
 async fn command(args: Args) -> Result<ExitCode, Failure> {
+    if let Command::Backup { command } = args.command {
+        return backup::run(args.global, command).await.map(|()| ExitCode::SUCCESS);
+    }
     let target =
         Target::new(args.global, args.command.retry(), args.command.retry_indeterminate()).await?;
     let done = match args.command {
@@ -60,6 +64,7 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Count(count) => data::count::run(&target, count).await,
         Command::Import(import) => transfer::import::run(&target, import).await,
         Command::Export(export) => transfer::export::run(&target, export).await,
+        Command::Restore(restore) => backup::restore::run(&target, restore).await,
         Command::Cluster { command } => cluster::metadata::run(&target, command).await,
         Command::Node { command, wait } => cluster::node::run(&target, command, wait).await,
         Command::Autoscale(args) => cluster::autoscale::run(&target, args).await,
@@ -83,7 +88,9 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Repair(repair) => cluster::repair::run(&target, repair).await,
         Command::Compact { nodes } => cluster::compact::run(&target, &nodes).await,
         Command::Verify => inspect::verify::run(&target).await,
-        Command::Cert { .. } | Command::Completions { .. } => unreachable!("they need no cluster"),
+        Command::Backup { .. } | Command::Cert { .. } | Command::Completions { .. } => {
+            unreachable!("they are dispatched without a client")
+        }
     };
     done.map(|()| ExitCode::SUCCESS)
 }

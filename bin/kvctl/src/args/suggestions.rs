@@ -33,7 +33,10 @@ const COMMANDS: &[(&[&str], &str)] = &[
     (&["scrub", "hashkv"], "kvctl verify"),
     (&["defrag", "garbagecollect", "cleanup", "vacuum"], "kvctl compact"),
     (&["statushandoff", "listpendinghints"], "kvctl hints"),
-    (&["save", "bgsave", "dump", "snapshot"], "kvctl export FILE"),
+    (&["save", "bgsave", "snapshot"], "kvctl backup create LOCATION"),
+    (&["listsnapshots", "snapshots", "backups"], "kvctl backup list LOCATION"),
+    (&["clearsnapshot"], "kvctl backup prune LOCATION --keep 1"),
+    (&["dump"], "kvctl export FILE"),
     (&["load", "sstableloader"], "kvctl import FILE"),
     (&["acl", "users", "roles"], "kvctl user list"),
     (&["auth", "login"], "kvctl whoami --token-file FILE"),
@@ -89,6 +92,9 @@ fn command_for(word: &str, definition: &clap::Command, error: &clap::Error) -> O
     let group = usage.split_whitespace().find_map(|word| definition.find_subcommand(word));
     let known = look_up(COMMANDS, word).map(str::to_owned);
     match group {
+        Some(group) if group.get_name() == "backup" && word == "restore" => {
+            Some("kvctl restore LOCATION".to_owned())
+        }
         // `kvctl keyspace ls` must not suggest `scan`.
         Some(group) => known.filter(|it| it.split(' ').nth(1) == Some(group.get_name())),
         None => known.or_else(|| definition.find_subcommand(word).map(|_| format!("kvctl {word}"))),
@@ -121,6 +127,8 @@ mod tests {
             ("kvctl get k --consistency quorum", "-r LEVEL"),
             ("kvctl put k v --consistency=all", "-w LEVEL"),
             ("kvctl --endpoints a:1 status", "-e HOST:PORT"),
+            ("kvctl BGSAVE", "`kvctl backup create LOCATION`"),
+            ("kvctl backup restore here", "`kvctl restore LOCATION`"),
             ("kvctl statsu", "'status'"),
         ] {
             let message = parse(line).unwrap_err();

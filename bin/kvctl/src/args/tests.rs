@@ -85,6 +85,19 @@ fn invalid_command_lines_are_rejected() {
         "kvctl user limit a --requests 0",
         "kvctl user limit a --bytes fast",
         "kvctl token create a --ttl 0s",
+        "kvctl backup create here -k default",
+        "kvctl -k a backup create here",
+        "kvctl backup -k a prune here",
+        "kvctl backup create here --rate 5",
+        "kvctl backup create here --parallel 0",
+        "kvctl backup prune here --keep 0",
+        "kvctl backup verify here --backup latest",
+        "kvctl restore here --into b",
+        "kvctl restore here --prefix p",
+        "kvctl restore here -k a --prefix=",
+        "kvctl restore here --missing --replace",
+        "kvctl restore here --at 2h",
+        "kvctl restore here --at now --backup 20260301T020000Z-1a2b3c4d",
     ] {
         assert!(parse(line).is_err(), "{line}");
     }
@@ -110,6 +123,32 @@ fn strict_and_sloppy_override_the_keyspace_default() {
         assert!(parse(&format!("kvctl {command} --strict --sloppy")).is_err(), "{command}");
     }
     assert!(parse("kvctl scan --sloppy").is_err());
+}
+
+#[test]
+fn the_help_of_backups_states_the_library_defaults() {
+    let mut definition = definition();
+    let backup = definition.find_subcommand_mut("backup").unwrap();
+    let mut help = |name| backup.find_subcommand_mut(name).unwrap().render_help().to_string();
+    let help = (help("create") + &help("prune")).split_whitespace().collect::<Vec<_>>().join(" ");
+    let create = kvorum_backup::CreateOptions::default();
+    let hours = kvorum_backup::PruneOptions::default().abandon_after.as_secs() / 3600;
+    let rate = format!("{}MiB", create.rate.unwrap() >> 20);
+    for default in [rate, create.parallel.to_string(), format!("{hours}h")] {
+        assert!(help.contains(&format!("[default: {default}]")), "{default}");
+    }
+}
+
+#[test]
+fn only_a_typed_keyspace_narrows_a_restore() {
+    for (line, only) in [
+        ("kvctl restore here", None),
+        ("kvctl restore here -k default", Some("default")),
+        ("kvctl -k a restore here --into b --prefix p", Some("a")),
+    ] {
+        let Command::Restore(restore) = parse(line).unwrap().command else { panic!("{line}") };
+        assert_eq!(restore.only.as_deref(), only, "{line}");
+    }
 }
 
 #[test]

@@ -17,6 +17,19 @@ const OTHERS: [&str; 8] = [
     "KVORUM_NODE",
     "KVORUM_FENCING_TOKEN",
 ];
+/// What follows `KVORUM_BACKUP_` in the variables of `kvctl backup`.
+const BACKUP: [&str; 10] = [
+    "LOCATION",
+    "KEY_FILE",
+    "S3_ENDPOINT",
+    "S3_REGION",
+    "S3_CA",
+    "CREDENTIALS",
+    "RATE",
+    "KEEP",
+    "KEEP_WITHIN",
+    "KEEP_DAILY",
+];
 /// The Jaro-Winkler similarity from which a known variable is suggested.
 const SIMILAR: f64 = 0.8;
 
@@ -32,6 +45,7 @@ pub fn unknown_variable_warnings(
         let normalized = name.to_uppercase().replace('-', "_");
         let rest = normalized.strip_prefix(PREFIX)?;
         if known.iter().any(|known| *known == name)
+            || name.strip_prefix("KVORUM_BACKUP_").is_some_and(|it| BACKUP.contains(&it))
             || rest.starts_with("TEST_")
             || is_injected(rest, &value.to_string_lossy())
         {
@@ -120,7 +134,14 @@ mod tests {
                 assert_eq!(warning(&format!("{service}_{suffix}"), "/web/kvorum"), None);
             }
         }
-        for name in ["KVORUM_SEEDS", "KVORUM_ENDPOINT", "KVORUM_NODE", "PATH", "KVORUMS"] {
+        for name in [
+            "KVORUM_SEEDS",
+            "KVORUM_ENDPOINT",
+            "KVORUM_NODE",
+            "KVORUM_BACKUP_KEEP",
+            "PATH",
+            "KVORUMS",
+        ] {
             assert_eq!(warning(name, "x"), None);
         }
     }

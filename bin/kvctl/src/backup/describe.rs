@@ -1,0 +1,52 @@
+//! A backup in text and in JSON. Its contents are untrusted, so text goes through `one_line`.
+
+use std::time::Instant;
+
+use kvorum_backup::BackupInfo;
+use kvorum_cli::one_line;
+use serde_json::{Value, json};
+
+use super::time::utc;
+use crate::output::{age, unix_ms};
+
+pub(super) fn as_json(info: &BackupInfo) -> Value {
+    let keyspaces = info
+        .keyspaces
+        .iter()
+        .map(|it| json!({ "name": it.name, "mode": it.mode, "keys": it.keys, "bytes": it.bytes }));
+    json!({
+        "id": info.id,
+        "cluster": info.cluster,
+        "started_at": info.started_ms,
+        "ended_at": info.ended_ms,
+        "partitions": info.partitions,
+        "keys": info.keys,
+        "bytes": info.bytes,
+        "written_bytes": info.written_bytes,
+        "has_users": info.has_users,
+        "keyspaces": keyspaces.collect::<Vec<_>>(),
+    })
+}
+
+/// Says which backup was picked, and how the time `at` was understood.
+pub(super) fn picked(info: &BackupInfo, at: Option<u64>) -> String {
+    let because = at.map(|at| format!(", the newest at {} UTC", utc(at))).unwrap_or_default();
+    one_line(&format!(
+        "using backup {} of cluster {}, which ended at {} UTC ({} ago){because}",
+        info.id,
+        info.cluster,
+        utc(info.ended_ms),
+        age(unix_ms().saturating_sub(info.ended_ms)),
+    ))
+}
+
+/// Formats a count with a noun whose plural ends in s: `1 backup`, `2 backups`.
+pub(super) fn counted(count: impl TryInto<u64>, noun: &str) -> String {
+    let count = count.try_into().unwrap_or(u64::MAX);
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// The time since `started`, to the millisecond.
+pub(super) fn seconds(started: Instant) -> f64 {
+    started.elapsed().as_millis() as f64 / 1000.0
+}

@@ -1,0 +1,95 @@
+//! `kvctl backup export`.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::time::Instant;
+
+use kvorum_backup::ExportError;
+use kvorum_bulk::Destination;
+use kvorum_cli::{Exit, Failure};
+use kvorum_dump::OutputFormat;
+use serde_json::json;
+
+use super::args::ExportArgs;
+use super::progress::Meter;
+use super::{describe, failure, unless_stopped};
+use crate::KVCTL;
+use crate::output::terminal::Screen;
+use crate::output::{number_of_keys, size};
+use crate::transfer::interrupt;
+use crate::transfer::progress::print_summary;
+
+pub(super) async fn run(args: ExportArgs, keyspace: &str, json: bool) -> Result<(), Failure> {
+    let file = args.file.filter(|file| file != Path::new("-"));
+    let name = file.as_ref().map_or("standard output".into(), |file| file.display().to_string());
+    let is_file = file.is_some();
+    let destination = match file {
+        Some(path) => {
+            check_file(&path)?;
+            Destination::File { path, resume: false }
+        }
+        None => Destination::Stream(Box::new(Screen)),
+    };
+    let mut stop = interrupt::on_signals();
+    let opening = async {
+        let repository = args.location.open_existing().await?;
+        repository.open(&args.choice.selector_or_latest()).await.map_err(failure::of)
+    };
+    let backup = unless_stopped(&mut stop, "nothing was exported", opening).await?;
+    if !(json && is_file) {
+        KVCTL.complain(&describe::picked(backup.info(), args.choice.at));
+    }
+
+    let prefix = args.prefix.map(OsString::into_encoded_bytes).unwrap_or_default();
+    let started = Instant::now();
+    // A bar would garble the data on the same terminal.
+    let mut meter = is_file.then(|| Meter::new("exporting"));
+    let show = |progress| meter.iter_mut().for_each(|meter| meter.show(progress));
+    let done = backup.export(keyspace, &prefix, destination, stop, show).await;
+    drop(meter);
+    let done = done.map_err(|error| explain(&name, error))?;
+
+    let seconds = describe::seconds(started);
+    let keys = number_of_keys(done.keys);
+    let mut text = format!("exported {keys} ({}) in {seconds:.1} s", size(done.bytes));
+    if done.expired > 0 {
+        text += &format!("; skipped {} that expired", done.expired);
+    }
+    let summary = json!({
+        "backup": describe::as_json(backup.info()),
+        "keyspace": keyspace,
+        "exported": done.keys,
+        "bytes": done.bytes,
+        "expired": done.expired,
+        "seconds": seconds,
+        "file": name,
+    });
+    print_summary(&text, json.then_some(&summary), is_file)
+}
+
+/// Rejects a directory, and a name whose extension promises another format.
+fn check_file(path: &Path) -> Result<(), Failure> {
+    let why = if path.is_dir() {
+        "it is a directory; specify a file"
+    } else if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("tsv"))
+        || OutputFormat::choose(None, Some(path)).is_err()
+    {
+        "the output is uncompressed jsonl; name the file .jsonl, or convert standard output"
+    } else {
+        return Ok(());
+    };
+    Err(Failure::new(Exit::Usage, format!("cannot write {}: {why}", path.display())))
+}
+
+fn explain(name: &str, error: ExportError) -> Failure {
+    match error {
+        ExportError::Backup(error) => failure::of(error),
+        ExportError::Write(error) => Failure::writing(name, &error),
+        ExportError::Stopped => {
+            Failure::other(format!("stopped; the export to {name} is incomplete, start it again"))
+        }
+        ExportError::UnknownKeyspace { .. } => Failure::new(Exit::Nothing, error.to_string()),
+        ExportError::Unrepresentable { .. } => Failure::new(Exit::Refused, error.to_string()),
+        other => Failure::other(other.to_string()),
+    }
+}

@@ -1,0 +1,129 @@
+//! `kvctl restore`: plans, asks if data would be lost, and runs the plan.
+
+mod report;
+
+use std::time::Instant;
+
+use kvorum_backup::{Restore, RestoreError, RestoreMode, RestoreOptions};
+use kvorum_cli::{Exit, Failure};
+
+use self::report::Report;
+use super::args::{Rate, RestoreArgs};
+use super::progress::Meter;
+use super::{describe, failure, unless_stopped, warn};
+use crate::KVCTL;
+use crate::args::bytes;
+use crate::output::{amended, ask, number_of_keys, print, print_json};
+use crate::target::Target;
+use crate::transfer::interrupt;
+
+const UNCHANGED: &str = "nothing was restored";
+
+pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failure> {
+    let must_ask = args.replace && !args.yes && !args.dry_run;
+    if must_ask && !ask::is_possible() {
+        let message = "--replace overwrites and deletes keys, and there is no terminal to confirm \
+                       that; see the counts with --dry-run, then pass --yes";
+        return Err(Failure::new(Exit::Usage, message));
+    }
+    let started = Instant::now();
+    let mut stop = interrupt::on_signals();
+    let opening = async {
+        let repository = args.location.open_existing().await?;
+        repository.open(&args.choice.selector_or_latest()).await.map_err(failure::of)
+    };
+    let backup = unless_stopped(&mut stop, UNCHANGED, opening).await?;
+    let picked = describe::picked(backup.info(), args.choice.at);
+    if !target.wants_json() {
+        // A closed pipe counts as success, so it must not end the command here.
+        let _ = print(format!("{picked}\n"));
+    } else if must_ask {
+        KVCTL.complain(&picked);
+    }
+
+    let options = options(&args);
+    let planning = async {
+        let mut meter = Meter::new("comparing");
+        let plan = Restore::plan(&backup, &target.client, &options, |it| meter.show(it));
+        plan.await.map_err(explain)
+    };
+    let plan = unless_stopped(&mut stop, UNCHANGED, planning).await?;
+    warn(plan.warnings());
+    let mut report = Report::of_plan(&plan);
+    // Even a harmless plan is confirmed, because the run also rewinds what is written meanwhile.
+    if must_ask {
+        unless_stopped(&mut stop, UNCHANGED, confirm(target, &report)).await?;
+    }
+
+    if !args.dry_run {
+        let mut meter = Meter::new("restoring");
+        let restored = plan.run(stop, |it| meter.show(it)).await;
+        drop(meter);
+        let restored = restored.map_err(explain_midway)?;
+        warn(&restored.warnings);
+        report.complete(restored);
+    }
+    let seconds = describe::seconds(started);
+    if target.wants_json() {
+        print_json(&report.as_json(backup.info(), seconds))
+    } else {
+        print(report.details() + &report.summary(seconds))
+    }
+}
+
+fn options(args: &RestoreArgs) -> RestoreOptions {
+    let mut options = RestoreOptions::default();
+    options.keyspace.clone_from(&args.only);
+    options.into.clone_from(&args.into);
+    options.prefix = args.prefix.clone().map(bytes).unwrap_or_default();
+    options.mode = match (args.missing, args.replace) {
+        (true, _) => RestoreMode::Missing,
+        (false, true) => RestoreMode::Replace,
+        (false, false) => RestoreMode::Empty,
+    };
+    options.users = args.users;
+    options.rate = args.rate.and_then(|Rate(limit)| limit);
+    options
+}
+
+/// Shows the plan on standard error, and asks whether to carry it out.
+async fn confirm(target: &Target, report: &Report) -> Result<(), Failure> {
+    let outline = target.client.outline().await;
+    let cluster = outline.map_err(|error| Failure::of("read the cluster's id", &error))?.cluster;
+    eprint!("{}", report.details());
+    let counts = report.counts();
+    let question = format!(
+        "overwrite {} and delete {} in cluster {cluster}, with all changes above?",
+        number_of_keys(counts.overwritten),
+        counts.deleted,
+    );
+    if ask::confirmed(question).await? {
+        Ok(())
+    } else {
+        Err(Failure::new(Exit::Refused, UNCHANGED))
+    }
+}
+
+fn explain(error: RestoreError) -> Failure {
+    let exit = match error {
+        RestoreError::Backup(error) => return failure::of(error),
+        RestoreError::Cluster { action, source } => return Failure::of(&action, &source),
+        RestoreError::NoLayout => Exit::Unavailable,
+        RestoreError::Options(_) => Exit::Usage,
+        RestoreError::UnknownKeyspace { .. } | RestoreError::NoUsers => Exit::Nothing,
+        RestoreError::NotEmpty { .. }
+        | RestoreError::PairTooLarge { .. }
+        | RestoreError::Mode { .. } => Exit::Refused,
+        _ => Exit::Other,
+    };
+    Failure::new(exit, error.to_string())
+}
+
+/// Explains a failure after the first write may have been made.
+fn explain_midway(error: RestoreError) -> Failure {
+    if matches!(error, RestoreError::Stopped) {
+        return explain(error);
+    }
+    let state = "the restore is incomplete, and resumes when it is repeated";
+    amended(explain(error), |message| format!("{message}; {state}"))
+}

@@ -1,0 +1,142 @@
+//! What a restore would do, or has done, in text and in JSON.
+
+use kvorum_backup::{
+    BackupInfo, KeyspaceAction, KeyspaceRestore, Restore, RestoreCounts, Restored,
+};
+use kvorum_cli::one_line;
+use kvorum_client::ImportedUsers;
+use serde_json::{Value, json};
+
+use crate::backup::describe;
+use crate::output::{Align, Table, number_of_keys, quoted, size};
+
+#[derive(Debug)]
+pub(super) struct Report {
+    keyspaces: Vec<KeyspaceRestore>,
+    users: Option<ImportedUsers>,
+    warnings: Vec<String>,
+    is_done: bool,
+}
+
+impl Report {
+    pub(super) fn of_plan(plan: &Restore) -> Report {
+        Report {
+            keyspaces: plan.keyspaces().to_vec(),
+            users: plan.users().cloned(),
+            warnings: plan.warnings().to_vec(),
+            is_done: false,
+        }
+    }
+
+    /// Replaces the plan with what was done.
+    pub(super) fn complete(&mut self, restored: Restored) {
+        self.keyspaces = restored.keyspaces;
+        self.users = restored.users;
+        self.warnings.extend(restored.warnings);
+        self.is_done = true;
+    }
+
+    pub(super) fn counts(&self) -> RestoreCounts {
+        let mut sum = RestoreCounts::default();
+        self.keyspaces.iter().for_each(|keyspace| sum += keyspace.counts);
+        sum
+    }
+
+    /// A table of the keyspaces, followed by their changed settings and the users.
+    pub(super) fn details(&self) -> String {
+        let columns = ["ADDED", "OVERWRITTEN", "DELETED", "UNCHANGED", "EXPIRED"];
+        let columns =
+            [("KEYSPACE", Align::Left)].into_iter().chain(columns.map(|it| (it, Align::Right)));
+        let mut table = Table::new(Vec::from_iter(columns));
+        let mut notes = String::new();
+        for keyspace in &self.keyspaces {
+            let counts = keyspace.counts;
+            table.row([
+                label(keyspace).into(),
+                counts.written.saturating_sub(counts.overwritten).into(),
+                counts.overwritten.into(),
+                counts.deleted.into(),
+                (counts.unchanged + counts.kept).into(),
+                counts.expired.into(),
+            ]);
+            for setting in &keyspace.settings {
+                let (current, backup) = (&setting.current, &setting.backup);
+                let change = match keyspace.action {
+                    KeyspaceAction::Alter => format!("changes from {current} to {backup}"),
+                    _ => format!("stays {current}; the backup has {backup}"),
+                };
+                let name = quoted(keyspace.target.as_bytes());
+                notes += &one_line(&format!("{name}: --{} {change}", setting.name));
+                notes.push('\n');
+            }
+        }
+        if let Some(users) = &self.users {
+            notes += &format!("users: {}\n", one_line(&user_changes(users)));
+        }
+        table.render(false) + &notes
+    }
+
+    pub(super) fn summary(&self, seconds: f64) -> String {
+        let counts = self.counts();
+        let written = format!("{} ({})", number_of_keys(counts.written), size(counts.bytes));
+        let deleted = |verb| match counts.deleted {
+            0 => String::new(),
+            deleted => format!(" and {verb} {deleted}"),
+        };
+        if self.is_done {
+            format!("restored {written}{} in {seconds:.1} s\n", deleted("deleted"))
+        } else {
+            format!("dry run: would restore {written}{}; nothing was changed\n", deleted("delete"))
+        }
+    }
+
+    pub(super) fn as_json(&self, backup: &BackupInfo, seconds: f64) -> Value {
+        let keyspace = |keyspace: &KeyspaceRestore| {
+            let settings = keyspace.settings.iter();
+            let settings = settings
+                .map(|it| json!({ "name": it.name, "current": it.current, "backup": it.backup }));
+            let mut json = counts_as_json(keyspace.counts);
+            json["name"] = json!(keyspace.source);
+            json["into"] = json!(keyspace.target);
+            json["created"] = json!(keyspace.action == KeyspaceAction::Create);
+            json["altered"] = json!(keyspace.action == KeyspaceAction::Alter);
+            json["settings"] = settings.collect();
+            json
+        };
+        let mut json = counts_as_json(self.counts());
+        json["backup"] = describe::as_json(backup);
+        json["dry_run"] = json!(!self.is_done);
+        json["keyspaces"] = self.keyspaces.iter().map(keyspace).collect();
+        json["users"] = json!(self.users.is_some());
+        json["user_changes"] = json!(self.users);
+        json["seconds"] = json!(seconds);
+        json["warnings"] = json!(self.warnings);
+        json
+    }
+}
+
+fn label(keyspace: &KeyspaceRestore) -> String {
+    let KeyspaceRestore { source, target, action, .. } = keyspace;
+    let name = if source == target { source.clone() } else { format!("{source} -> {target}") };
+    if *action == KeyspaceAction::Create { format!("{name} (new)") } else { name }
+}
+
+fn user_changes(users: &ImportedUsers) -> String {
+    let groups = [("added", &users.added), ("replaced", &users.replaced), ("kept", &users.kept)];
+    let groups = groups.into_iter().filter(|(_, names)| !names.is_empty());
+    let parts: Vec<_> =
+        groups.map(|(verb, names)| format!("{verb} {}", names.join(", "))).collect();
+    if parts.is_empty() { "no change".to_owned() } else { parts.join("; ") }
+}
+
+fn counts_as_json(counts: RestoreCounts) -> Value {
+    json!({
+        "written": counts.written,
+        "overwritten": counts.overwritten,
+        "unchanged": counts.unchanged + counts.kept,
+        "kept": counts.kept,
+        "deleted": counts.deleted,
+        "expired": counts.expired,
+        "bytes": counts.bytes,
+    })
+}

@@ -1,0 +1,115 @@
+//! The times of `--at` and of the output, in milliseconds since the Unix epoch. A time without an
+//! offset is UTC, as everywhere in `kvctl`.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use kvorum_cli::duration;
+
+use crate::output::unix_ms;
+
+/// The last millisecond of the year 9999, which is the latest time that can be formatted.
+const LATEST_MS: u64 = 253_402_300_799_999;
+
+pub(super) fn parse(text: &str) -> Result<u64, &'static str> {
+    parse_at(text, unix_ms()).ok_or(
+        "expected a time such as '2h ago', 2026-03-01, '2026-03-01 14:30' (UTC) or \
+         2026-03-01T14:30:00+01:00",
+    )
+}
+
+/// Formats a time: `2026-03-01 14:30:00`.
+pub(super) fn utc(ms: u64) -> String {
+    let time = UNIX_EPOCH + Duration::from_millis(ms.min(LATEST_MS));
+    humantime::format_rfc3339_seconds(time).to_string().replace('T', " ").replace('Z', "")
+}
+
+fn parse_at(text: &str, now_ms: u64) -> Option<u64> {
+    let text = text.trim();
+    if text == "now" {
+        return Some(now_ms);
+    }
+    if let Some(age) = text.strip_suffix("ago") {
+        let age = duration::parse(age.trim_end()).ok()?;
+        return now_ms.checked_sub(age.as_millis().try_into().ok()?);
+    }
+    let text = text.to_ascii_uppercase();
+    let text = text.strip_suffix("UTC").or_else(|| text.strip_suffix('Z')).unwrap_or(&text);
+    let text = text.trim_end();
+    let (date, time) = text.split_once(['T', ' ']).unwrap_or((text, "00:00"));
+    let (time, offset) = time.split_at(time.find(['+', '-']).unwrap_or(time.len()));
+    let time = time.trim_end();
+    let seconds = if time.len() == "00:00".len() { ":00" } else { "" };
+    let local = humantime::parse_rfc3339(&format!("{date}T{time}{seconds}Z")).ok()?;
+    let local_ms = u64::try_from(local.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()?;
+    local_ms.checked_add_signed(-offset_ms(offset)?)
+}
+
+/// Parses `+01:00`, `-0530`, `+01` or nothing.
+fn offset_ms(text: &str) -> Option<i64> {
+    let Some((sign, rest)) = text.split_at_checked(1) else { return Some(0) };
+    let (hours, minutes) = rest.split_at_checked(2)?;
+    let minutes = minutes.strip_prefix(':').unwrap_or(minutes);
+    let number = |text: &str, limit: i64| {
+        let is_number = text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_digit());
+        text.parse().ok().filter(|number| is_number && *number < limit)
+    };
+    let minutes = if rest.len() == 2 { 0 } else { number(minutes, 60)? };
+    let ms = (number(hours, 24)? * 60 + minutes) * 60_000;
+    Some(if sign == "-" { -ms } else { ms })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 2026-03-01 14:30:00 UTC.
+    const NOW: u64 = 1_772_375_400_000;
+    const MINUTE: u64 = 60_000;
+
+    #[test]
+    fn times_are_relative_or_utc_unless_they_have_an_offset() {
+        for (text, expected) in [
+            ("now", NOW),
+            ("2h ago", NOW - 120 * MINUTE),
+            ("1 day ago", NOW - 1440 * MINUTE),
+            ("2026-03-01", NOW - 870 * MINUTE),
+            ("2026-03-01 14:30", NOW),
+            ("2026-03-01T14:30", NOW),
+            ("2026-03-01 14:30:00 UTC", NOW),
+            ("2026-03-01t14:30:00.250z", NOW + 250),
+            ("2026-03-01T15:30:00+01:00", NOW),
+            ("2026-03-01 09:00 -0530", NOW),
+            ("2026-03-01 16:30+02", NOW),
+        ] {
+            assert_eq!(parse_at(text, NOW), Some(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn ambiguous_and_impossible_times_are_rejected() {
+        for text in [
+            "",
+            "2h",
+            "ago",
+            "100 years ago",
+            "14:30",
+            "01/03/2026",
+            "2026-02-30",
+            "2026-03-01 25:00",
+            "2026-03-01 14:30 CET",
+            "2026-03-01 14:30+1",
+            "2026-03-01 14:30+01:",
+            "2026-03-01 14:30+24:00",
+            "2026-03-01 14:30+-1:00",
+            "2026-03-01 14:30+ü1",
+        ] {
+            assert_eq!(parse_at(text, NOW), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn any_time_can_be_printed() {
+        assert_eq!(utc(NOW + 999), "2026-03-01 14:30:00");
+        assert_eq!(utc(u64::MAX), "9999-12-31 23:59:59");
+    }
+}
