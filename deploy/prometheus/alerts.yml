@@ -252,6 +252,16 @@ groups:
           summary: "{{ $labels.node }} holds back garbage collection in {{ $labels.job }}."
           runbook_url: docs/alerts.md#kvorumgcheldback
 
+      # The metric exists once a backup has succeeded.
+      - alert: KvorumBackupOverdue
+        expr: min by (cluster, namespace, job) (kvorum_backup_age_seconds) > 26 * 3600
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has had no successful backup for more than 26 hours."
+          runbook_url: docs/alerts.md#kvorumbackupoverdue
+
   - name: kvorum-replication
     rules:
       - alert: KvorumRecoverySlow

@@ -1,5 +1,6 @@
 //! Backup and restore with the real `kvctl`, against a directory and against an S3 server.
 
 mod acceptance;
+mod cluster;
 mod harness;
 mod model;

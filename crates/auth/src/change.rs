@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use crate::error::quotable;
 use crate::{
-    ANONYMOUS, MAX_TOKENS_PER_USER, Pattern, Policy, RateLimits, Rights, Security, SecurityError,
-    TokenId, TokenRecord, User,
+    ANONYMOUS, Import, MAX_TOKENS_PER_USER, Pattern, Policy, RateLimits, Rights, Security,
+    SecurityError, TokenId, TokenRecord, User,
 };
 
 /// A change that is applied as a whole. It contains no secret.
@@ -86,6 +86,9 @@ pub enum Change {
         /// Whether [`ANONYMOUS`] also gets all rights back.
         restores_anonymous: bool,
     },
+    /// Adds or replaces users, and adds audited keyspaces. Refused if it would not have the planned
+    /// effect.
+    Import(Import),
 }
 
 impl Change {
@@ -104,6 +107,7 @@ impl Change {
             Self::RequirePeerTls => "security.require_peer_tls",
             Self::Require => "security.require",
             Self::Relax { .. } => "security.relax",
+            Self::Import(_) => "user.import",
         }
     }
 
@@ -126,6 +130,7 @@ impl Change {
             Self::Audit { keyspaces, is_on: false } => format!("{keyspaces}: off"),
             Self::RequirePeerTls | Self::Relax { restores_anonymous: false } => "tls".to_owned(),
             Self::Require | Self::Relax { .. } => "tls and tokens".to_owned(),
+            Self::Import(import) => import.subject(),
         }
     }
 }
@@ -158,10 +163,12 @@ impl Security {
         let has_admin = |state: &Self| {
             state.anonymous().rights().is_admin() || state.has_admin_token(given.now_ms)
         };
-        if !given.has_cluster_key && has_admin(self) && !has_admin(&next) {
-            return Err(SecurityError::LastAdmin);
+        match change {
+            _ if has_admin(&next) || !has_admin(self) => Ok(next),
+            Change::Import(_) => Err(SecurityError::ReplacesLastAdmin),
+            _ if given.has_cluster_key => Ok(next),
+            _ => Err(SecurityError::LastAdmin),
         }
-        Ok(next)
     }
 }
 
@@ -221,6 +228,11 @@ impl Draft {
                 if *restores_anonymous {
                     self.user(ANONYMOUS)?.rights = Rights::all();
                 }
+            }
+            Change::Import(import) => {
+                let users = import.users(before)?.into_iter();
+                self.users.extend(users.map(|user| (Arc::clone(user.name()), user)));
+                self.policy = self.policy.clone().with_audited(import.audited().iter().cloned());
             }
         }
         Ok(())

@@ -146,6 +146,15 @@ pub enum SecurityError {
          with; first create another admin with `kvctl user create NAME --admin`"
     )]
     LastAdmin,
+    /// An import would replace the only admins.
+    #[error(
+        "replacing the users would leave no admin with a valid token; first create an admin with \
+         another name, with `kvctl user create NAME --admin`"
+    )]
+    ReplacesLastAdmin,
+    /// The users have changed since an import was planned.
+    #[error("the users have changed during the import; nothing changed: try again")]
+    Outdated,
     /// Security cannot be required before there is an admin.
     #[error(
         "there is no admin with a valid token, so nobody could manage the cluster; create one with \

@@ -3,6 +3,7 @@
 
 mod change;
 mod error;
+mod import;
 mod limits;
 mod pattern;
 mod policy;
@@ -14,6 +15,7 @@ mod user;
 
 pub use change::{Change, Circumstances};
 pub use error::{AuthError, SecurityError};
+pub use import::Import;
 pub use limits::RateLimits;
 pub use pattern::Pattern;
 pub use policy::Policy;

@@ -1,6 +1,7 @@
 //! The cluster state: everything that the nodes have agreed on, as one immutable, versioned value.
 //! A change produces a new version, which `control/consensus/proposer.rs` gets decided.
 
+pub(crate) mod backup;
 pub(crate) mod catalog;
 pub(crate) mod fitness;
 pub(crate) mod layout;
@@ -215,7 +216,13 @@ impl Cluster {
         {
             keyspace.settings.check(layout)?;
         }
-        let next = Self { catalog: Arc::new(catalog), ..self.clone() }.next();
+        let mut next = Self { catalog: Arc::new(catalog), ..self.clone() }.next();
+        if matches!(change, KeyspaceChange::RaiseVersionFloor { .. }) {
+            // This ends all terms, so a replica that has the floor accepts nothing from a leader
+            // that lacks it.
+            let now = RowVersion(next.version.number);
+            next.layout = next.layout.map(|layout| Arc::new(layout.renewed(now)));
+        }
         Ok((next.with_change_id(id), keyspace))
     }
 

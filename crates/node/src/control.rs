@@ -16,6 +16,7 @@
 //! | `status` | nothing: it computes status, health and metrics from the others |
 
 mod agreed;
+mod backup;
 mod consensus;
 mod context;
 mod horizon;

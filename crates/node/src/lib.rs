@@ -29,6 +29,7 @@ struct ReadmeExamples;
 
 use std::sync::Arc;
 
+pub use cluster::backup::{BACKUP_PROTOCOL, BackupRecord, BadBackupRecord};
 pub use cluster::catalog::{
     Alteration, Catalog, CatalogChange, CatalogError, DEFAULT_KEYSPACE, DEFAULT_KEYSPACE_NAME,
     KEYSPACE_NAME_BYTES, Keyspace, KeyspaceChange, KeyspaceMode, MAX_KEYSPACES, Mode, Secret,

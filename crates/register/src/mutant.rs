@@ -54,6 +54,10 @@ pub enum Mutant {
     GetOldSetOnly,
     /// A new leader takes a pending replica's record into account.
     NewcomerAsBase,
+    /// A leader ignores the version floor.
+    NoVersionFloor,
+    /// An earlier leader's update is acknowledged although its version is below the version floor.
+    AcknowledgeBelowFloor,
 }
 
 impl Mutant {
@@ -82,6 +86,8 @@ impl Mutant {
         Self::OldSetOnly,
         Self::GetOldSetOnly,
         Self::NewcomerAsBase,
+        Self::NoVersionFloor,
+        Self::AcknowledgeBelowFloor,
     ];
 
     /// The group as a replica with this mutant sees it.

@@ -3,7 +3,9 @@
 import { chart } from "./chart.js";
 import { h } from "./dom.js";
 import { eventList } from "./events.js";
-import { UNKNOWN, bytes, compact, count, micros, percent, plural, rate } from "./format.js";
+import {
+  UNKNOWN, bytes, compact, count, duration, micros, percent, plural, rate,
+} from "./format.js";
 import { byName, memberNamed, state, throughput, toneOf, update } from "./model.js";
 import { refresh } from "./poll.js";
 import { kvctl } from "./shell.js";
@@ -62,6 +64,7 @@ function verdict(cluster) {
     moves > 0 && `rebalancing, ${plural(moves, "replica")} to move`,
   ];
   const hints = cluster.stats?.hints;
+  const backup = cluster.last_backup;
   return h("section.card.verdict", { class: tone },
     h("div.verdict-head", null,
       icon(tone),
@@ -73,6 +76,7 @@ function verdict(cluster) {
         ["Partitions", count(cluster.partitions || null)],
         ["Stored", bytes(members.reduce((sum, member) => sum + (member.bytes ?? 0), 0))],
         ["Pending hints", count(hints)],
+        ["Last backup", backup ? `${duration(backup.age_ms)} ago` : "none"],
       ])),
     h("ul.problems", null,
       problems.map(problem),

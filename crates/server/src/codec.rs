@@ -1,5 +1,6 @@
 //! Conversions between the types of `kvorum-node` and protobuf messages.
 
+pub(crate) mod backup;
 pub(crate) mod catalog;
 pub(crate) mod client;
 pub(crate) mod cluster;

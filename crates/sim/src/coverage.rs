@@ -60,6 +60,8 @@ pub struct Coverage {
     pub keys_scanned: u64,
     /// Truncations of a strong keyspace that were decided.
     pub truncations: u64,
+    /// Raises of a strong keyspace's version floor that were reported as complete.
+    pub version_floors: u64,
 }
 
 /// The state that one process needs to recognise those situations.

@@ -236,7 +236,7 @@ impl Process {
         &self.published
     }
 
-    fn now(&self, env: &Environment) -> Now {
+    pub(crate) fn now(&self, env: &Environment) -> Now {
         Now { elapsed: env.now - self.started, unix_ms: env.unix_ms(self.host) }
     }
 

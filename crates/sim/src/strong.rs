@@ -64,6 +64,17 @@ pub enum StrongScenario {
     /// The seed chooses among all scenarios, including the general ones and those of garbage
     /// collection.
     Any,
+    /// Operators raise the version floor by an hour every second or two. Even seeds have the
+    /// faults of `elections`.
+    VersionFloors,
+}
+
+impl StrongConfig {
+    /// Whether an operator raises the keyspace's version floor.
+    pub(crate) fn raises_floors(self) -> bool {
+        self.scenario == Some(StrongScenario::VersionFloors)
+            || self.script == Some(StrongScript::StaleVersionFloor)
+    }
 }
 
 impl Simulation {
@@ -150,7 +161,8 @@ impl StrongScenario {
                 SimConfig { centres: 1, ticks: 15_000, ..drawn.with_replication(1, 5) }
             }
             Self::Calls => Self::with_calls(drawn.seed).configure(drawn),
-            Self::Truncations | Self::Any => drawn,
+            Self::VersionFloors if drawn.seed.is_multiple_of(2) => Self::Elections.configure(drawn),
+            Self::Truncations | Self::VersionFloors | Self::Any => drawn,
         }
     }
 

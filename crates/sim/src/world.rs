@@ -11,6 +11,7 @@ mod script;
 mod settle;
 mod strong;
 mod trouble;
+mod version_floor;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,8 +20,8 @@ use std::sync::Arc;
 use kvorum_node::control::Founding;
 use kvorum_node::strong::{CALL_PROTOCOL, STRONG_PROTOCOL};
 use kvorum_node::{
-    CatalogChange, ClusterId, ControlInput, DEFAULT_KEYSPACE, DirectoryId, GC_PROTOCOL, KeyspaceId,
-    Limits, NodeId, Plan, Secret,
+    BACKUP_PROTOCOL, CatalogChange, ClusterId, ControlInput, DEFAULT_KEYSPACE, DirectoryId,
+    GC_PROTOCOL, KeyspaceId, Limits, NodeId, Plan, Secret,
 };
 use kvorum_ring::Partitions;
 
@@ -39,8 +40,8 @@ use crate::process::{Misconfiguration, Process, Settings};
 use crate::random::{Purpose, Random};
 use crate::report::Report;
 use crate::simulation::{Outcome, Simulation};
-use crate::strong::StrongScenario;
 use crate::strong::clients::StrongClients;
+use crate::strong::{StrongConfig, StrongScenario};
 use crate::verdict::watch::moment;
 use crate::verdict::{Violation, check_repetition, check_run};
 use gc::GcFaults;
@@ -134,6 +135,7 @@ impl World {
                 joins: config.has_mistakes(),
                 // The other runs cover clusters that have not finished a rolling upgrade.
                 protocol: match gc {
+                    _ if strong.is_some_and(StrongConfig::raises_floors) => BACKUP_PROTOCOL,
                     _ if has_calls => CALL_PROTOCOL,
                     _ if strong.is_some() => STRONG_PROTOCOL,
                     Some(_) => GC_PROTOCOL,
@@ -430,6 +432,8 @@ impl World {
             Event::GcBegins(trouble) => self.begin_gc_fault(trouble),
             Event::GcEnds(id) => self.end_gc_fault(id),
             Event::Released(event) => self.handle(*event),
+            Event::RaiseFloor => self.submit_floor_raise(),
+            Event::RaisingFloor { host, ticket } => self.poll_floor_raise(host, ticket),
             Event::Truncate => self.submit_truncation(),
             Event::Truncating { host, ticket } => self.poll_truncation(host, ticket),
             Event::Audit => self.audit_floors(),

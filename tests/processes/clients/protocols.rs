@@ -130,6 +130,7 @@ fn reflection_supports_v1_and_v1alpha() {
     let services = [
         "grpc.health.v1.Health",
         "kvorum.v1.Admin",
+        "kvorum.v1.Backup",
         "kvorum.v1.Kv",
         "kvorum.v1.Maintenance",
         "kvorum.v1.Security",

@@ -247,12 +247,12 @@ mod long {
         };
         restart_as(&mut cluster, "n1", Some(NEXT));
         restart_as(&mut cluster, "n2", Some(NEXT));
-        assert_eq!(protocol(&cluster), 12, "n3 does not support the next protocol");
+        assert_eq!(protocol(&cluster), 13, "n3 does not support the next protocol");
         restart_as(&mut cluster, "n2", None);
         for name in ["n2", "n3"] {
             restart_as(&mut cluster, name, Some(NEXT));
         }
-        wait_for("the next protocol is in use", || (protocol(&cluster) == 13).then_some(()));
+        wait_for("the next protocol is in use", || (protocol(&cluster) == 14).then_some(()));
         assert_eq!(cluster.run("n2", &["count"]).trim(), written.to_string());
         // An older version logs why its peers reject it.
         let node = cluster.node_mut("n1");

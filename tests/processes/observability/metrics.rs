@@ -205,8 +205,10 @@ fn the_monitoring_page_lists_exactly_the_exported_metrics() {
     let exported: BTreeSet<String> =
         lines.filter_map(|line| line.split(['{', ' ']).next()).map(family_of).collect();
     // A single node has no peers to compare its clock and data with, or to wait for. It has a
-    // horizon only after its second step, and no certificate. No Redis command has been sent.
+    // horizon only after its second step, and no certificate. No Redis command has been sent, and
+    // no backup made.
     let alone = [
+        "kvorum_backup_age_seconds",
         "kvorum_certificate_expiry_timestamp_seconds",
         "kvorum_clock_offset_ms",
         "kvorum_partition_in_step_seconds",

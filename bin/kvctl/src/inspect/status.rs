@@ -28,6 +28,11 @@ pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
         for holdup in status.gc.iter().flat_map(|gc| &gc.held_back_by) {
             text += &wrapped(&format!("note: {}", one_line(&holdup.message)), width);
         }
+        if let Some(backup) = &status.last_backup {
+            let age_ms = u64::try_from(backup.age.as_millis()).unwrap_or(u64::MAX);
+            let line = format!("last backup: {} ago ({})", age(age_ms), backup.id);
+            text += &wrapped(&one_line(&line), width);
+        }
         for line in status.redis.iter().flat_map(|it| redis(&status.status.answered_by, it)) {
             text += &wrapped(&one_line(&line), width);
         }

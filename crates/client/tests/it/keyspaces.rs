@@ -106,3 +106,13 @@ async fn a_rejection_maps_to_its_error() {
     assert!(matches!(drop().await, Err(Error::Protocol { .. })));
     assert!(second.log().changes.is_empty());
 }
+
+#[tokio::test]
+async fn a_node_without_the_backup_service_is_recognised_as_older() {
+    let fake = Fake::healthy().await;
+    let client = client([&fake.address]);
+    let change = client.raise_version_floor("locks", 1).await.unwrap_err();
+    for error in [change, client.export_users().await.unwrap_err()] {
+        assert!(error.is_unsupported() && error.outcome() == Outcome::NotApplied, "{error}");
+    }
+}

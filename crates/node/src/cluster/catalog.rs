@@ -7,6 +7,7 @@ mod storage_ids;
 mod strong;
 #[cfg(test)]
 mod tests;
+mod version_floors;
 
 use core::fmt;
 use core::str::FromStr;
@@ -16,11 +17,12 @@ use std::sync::Arc;
 use kvorum_auth::Security;
 use kvorum_quorum::Level;
 
-use crate::{Consistency, KeyspaceId};
+use crate::{BackupRecord, Consistency, KeyspaceId};
 
 pub use change::KeyspaceChange;
 use storage_ids::StorageIds;
 pub use strong::KeyspaceMode;
+pub(crate) use version_floors::check_version_floor;
 
 /// The keyspace that exists from the start.
 pub const DEFAULT_KEYSPACE: KeyspaceId = KeyspaceId(1);
@@ -105,7 +107,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// The keyspaces, the users and the secret, at one version.
+/// The keyspaces, the users, the last backup and the secret, at one version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Catalog {
     version: u64,
@@ -120,7 +122,10 @@ pub struct Catalog {
     /// The size limits of the keyspaces that have their own.
     pair_bytes: BTreeMap<KeyspaceId, u32>,
     strong: BTreeSet<KeyspaceId>,
+    /// Of the strong keyspaces that have one.
+    version_floors: BTreeMap<KeyspaceId, u64>,
     security: Arc<Security>,
+    last_backup: Option<BackupRecord>,
 }
 
 /// A keyspace change requested by an operator.
@@ -263,6 +268,21 @@ pub enum CatalogError {
         /// The name.
         name: String,
     },
+    /// Only a strong keyspace can have a version floor.
+    #[error("keyspace `{name}` is not strong, so it has no versions and needs no version floor")]
+    NoVersions {
+        /// The name.
+        name: String,
+    },
+    /// The requested version floor is too far ahead of the clock.
+    #[error(
+        "the version floor {version} is more than a year ahead of the cluster's time; check the \
+         clocks of the nodes and of the client"
+    )]
+    DistantFloor {
+        /// The requested floor.
+        version: u64,
+    },
     /// Stored or received parts are inconsistent.
     #[error("invalid keyspace catalog: {what}")]
     Unfit {
@@ -288,7 +308,9 @@ impl Default for Catalog {
             storage: StorageIds::default(),
             pair_bytes: BTreeMap::new(),
             strong: BTreeSet::new(),
+            version_floors: BTreeMap::new(),
             security: Arc::default(),
+            last_backup: None,
         }
     }
 }
@@ -376,6 +398,18 @@ impl Catalog {
     #[must_use]
     pub fn with_security(self, security: Arc<Security>) -> Self {
         Self { security, ..self }
+    }
+
+    /// The last successful backup, if one has been recorded.
+    #[must_use]
+    pub fn last_backup(&self) -> Option<&BackupRecord> {
+        self.last_backup.as_ref()
+    }
+
+    /// Adds the received or stored last backup to a catalog from [`Self::from_parts`].
+    #[must_use]
+    pub fn with_last_backup(self, last_backup: Option<BackupRecord>) -> Self {
+        Self { last_backup, ..self }
     }
 
     /// The next id to assign. An unused lower id belongs to a dropped keyspace.
@@ -468,6 +502,7 @@ impl Catalog {
                 next.storage.retire(keyspace.id);
                 next.pair_bytes.remove(&keyspace.id);
                 next.strong.remove(&keyspace.id);
+                next.version_floors.remove(&keyspace.id);
                 next.by_name = name_order(&next.keyspaces);
                 Ok((next, keyspace))
             }

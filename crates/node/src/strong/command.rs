@@ -54,7 +54,7 @@ pub(crate) struct Anchor {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Outcome {
     pub(crate) status: Status,
-    /// The version that an applied update wrote.
+    /// The version that an applied update wrote. For [`Command::Resolve`], the version floor.
     pub(crate) version: Timestamp,
     pub(crate) expires_at_ms: Option<u64>,
     pub(crate) output: Bytes,

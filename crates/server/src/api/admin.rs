@@ -1,6 +1,7 @@
 //! Operator actions, one function each. None of them is on the path of a data request.
 
 mod access;
+mod backup;
 mod changes;
 mod compact;
 mod databases;
@@ -29,6 +30,7 @@ use crate::runtime::control_loop::{ControlEvent, RepairChange, RepairStatus, Sna
 use crate::runtime::monitor::Monitor;
 use crate::storage::compaction::Compactor;
 
+pub(crate) use backup::Imported;
 pub(crate) use databases::Databases;
 pub(crate) use layout::LayoutReport;
 pub(crate) use security::{IssuedToken, SecurityChanged, SecurityStatus, WhoAmI};

@@ -8,6 +8,7 @@ use kvorum_node::{
 use kvorum_quorum::Level;
 use kvorum_wire::v1;
 
+use crate::codec::backup::{backup_from_wire, backup_to_wire};
 use crate::codec::client::{
     consistency_from_wire, consistency_to_wire, level_from_wire, level_to_wire,
 };
@@ -47,13 +48,17 @@ pub(crate) enum BadCatalog {
     /// The users or the security policy are inconsistent.
     #[error(transparent)]
     Security(#[from] kvorum_auth::SecurityError),
+    /// The record of the last backup is invalid.
+    #[error(transparent)]
+    Backup(#[from] kvorum_node::BadBackupRecord),
 }
 
 /// Encodes a keyspace without its replication factor, which belongs to the layout.
 pub(crate) fn keyspace_to_wire(catalog: &Catalog, keyspace: &Keyspace) -> v1::Keyspace {
     let Keyspace { id, name, mode, settings } = keyspace;
     let mode = if catalog.is_strong(*id) { KeyspaceMode::Strong } else { (*mode).into() };
-    v1::Keyspace { id: id.0, mode: mode.to_string(), ..settings_to_wire(name, settings) }
+    let (mode, version_floor) = (mode.to_string(), catalog.version_floor(*id));
+    v1::Keyspace { id: id.0, mode, version_floor, ..settings_to_wire(name, settings) }
 }
 
 fn keyspace_from_wire(keyspace: &v1::Keyspace) -> Result<Keyspace, BadCatalog> {
@@ -157,7 +162,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         keyspaces: catalog.keyspaces().iter().map(to_wire).collect(),
         storage_counter: catalog.storage_counter(),
         security: security_to_wire(catalog.security()),
-        last_backup: None,
+        last_backup: catalog.last_backup().map(backup_to_wire),
     }
 }
 
@@ -177,7 +182,10 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     let strong = all().filter(|(_, it)| it.mode == STRONG).map(|(id, _)| id);
     let keyspaces = all().map(|(_, it)| keyspace_from_wire(it)).collect::<Result<_, _>>()?;
     let decoded = Catalog::from_parts(catalog.version, secret, catalog.next_id, keyspaces)?;
-    let decoded = decoded.with_strong(strong)?;
+    let floors = all().map(|(id, it)| (id, it.version_floor));
+    let decoded = decoded.with_strong(strong)?.with_version_floors(floors)?;
+    let last_backup = catalog.last_backup.as_ref().map(backup_from_wire).transpose()?;
+    let decoded = decoded.with_last_backup(last_backup);
     let decoded = decoded.with_security(security_from_wire(catalog.security)?.into());
     Ok(decoded.with_storage_ids(catalog.storage_counter, storage_ids)?.with_pair_bytes(limits)?)
 }
@@ -216,6 +224,9 @@ mod tests {
         let (catalog, _) =
             catalog.apply(&KeyspaceChange::Truncate { names: vec!["carts".into()] }).unwrap();
         let (catalog, _) = catalog.apply(&creation_from_wire(strong()).unwrap()).unwrap();
+        let raise = KeyspaceChange::RaiseVersionFloor { name: "bank".into(), version: 7 << 16 };
+        let backup = kvorum_node::BackupRecord::new("b-1", 5, 6).ok();
+        let catalog = catalog.apply(&raise).unwrap().0.with_last_backup(backup);
         let catalog = catalog.with_pair_bytes([(KeyspaceId(1), 4096)]).unwrap();
         catalog.changed(&CatalogChange::Drop { name: "plain".into() }).unwrap().0
     }
@@ -243,6 +254,8 @@ mod tests {
             |wire: &mut v1::Catalog| wire.keyspaces[1].storage_id = Some(1),
             |wire: &mut v1::Catalog| wire.keyspaces[0].storage_id = wire.keyspaces[1].storage_id,
             |wire: &mut v1::Catalog| wire.keyspaces[0].max_pair_bytes = Some(1023),
+            |wire: &mut v1::Catalog| wire.keyspaces[0].version_floor = 1,
+            |wire: &mut v1::Catalog| wire.keyspaces[2].version_floor = u64::MAX,
             |wire: &mut v1::Catalog| wire.keyspaces[1].name = "default".to_owned(),
             |wire: &mut v1::Catalog| wire.keyspaces[1].name = "a/b".to_owned(),
             |wire: &mut v1::Catalog| wire.keyspaces[1].mode = "unknown".to_owned(),

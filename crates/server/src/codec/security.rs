@@ -10,13 +10,17 @@ use kvorum_wire::v1::grant_state::Access as WireAccess;
 
 /// `None` for an open cluster, whose state is then encoded as it was before there were users.
 pub(crate) fn security_to_wire(security: &Security) -> Option<v1::SecurityState> {
+    (!security.is_open()).then(|| security_state(security))
+}
+
+pub(super) fn security_state(security: &Security) -> v1::SecurityState {
     let policy = security.policy();
-    (!security.is_open()).then(|| v1::SecurityState {
+    v1::SecurityState {
         users: security.users().map(|user| user_to_wire(user)).collect(),
         clients_need_tls: policy.clients_need_tls(),
         peers_need_tls: policy.peers_need_tls(),
         audited_keyspaces: policy.audited().iter().map(ToString::to_string).collect(),
-    })
+    }
 }
 
 pub(crate) fn security_from_wire(
@@ -124,6 +128,8 @@ mod tests {
         assert!(bytes.len() < 1 << 20, "{} bytes", bytes.len());
         let decoded = security_from_wire(Some(v1::SecurityState::decode(&bytes[..]).unwrap()));
         assert!(decoded == Ok(largest()));
+        let exported = crate::codec::backup::encode_users(&largest());
+        assert!(crate::codec::backup::decode_users(&exported).is_ok());
     }
 
     #[test]

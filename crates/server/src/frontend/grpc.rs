@@ -27,6 +27,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Server;
 use tower::util::{MapRequestLayer, MapResponseLayer};
 use v1::admin_server::AdminServer;
+use v1::backup_server::BackupServer;
 use v1::cluster_server::ClusterServer;
 use v1::keyspaces_server::KeyspacesServer;
 use v1::kv_server::KvServer;
@@ -117,6 +118,7 @@ pub(crate) async fn serve(
         .add_service(ClusterServer::new(admin.clone()))
         .add_service(MonitorServer::new(admin.clone()))
         .add_service(SecurityServer::new(admin.clone()))
+        .add_service(BackupServer::new(admin.clone()))
         .add_service(MaintenanceServer::with_interceptor(admin, call_time::note))
         .add_service(health_service.max_decoding_message_size(MAX_LOOKUP))
         .add_service(reflection().build_v1().expect(COMPILED).max_decoding_message_size(MAX_LOOKUP))

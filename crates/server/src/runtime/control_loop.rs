@@ -127,6 +127,7 @@ impl ControlLoop {
             ControlEvent::ChangeCatalog { reply, .. }
             | ControlEvent::ChangeNodes { reply, .. }
             | ControlEvent::ChangeSecurity { reply, .. }
+            | ControlEvent::RecordBackup { reply, .. }
                 if reply.is_closed() => {}
             ControlEvent::ChangeCatalog { change, requester, timeout, reply } => {
                 let ticket = self.changes.start(reply);
@@ -141,6 +142,11 @@ impl ControlLoop {
             ControlEvent::ChangeSecurity { request, requester, timeout, reply } => {
                 let ticket = self.changes.start(reply);
                 control.change_security(self.clock.now(), ticket, request, timeout, effects);
+                requester.into_iter().for_each(|it| control.attribute_change(ticket, it));
+            }
+            ControlEvent::RecordBackup { backup, requester, timeout, reply } => {
+                let ticket = self.changes.start(reply);
+                control.record_backup(self.clock.now(), ticket, backup, timeout, effects);
                 requester.into_iter().for_each(|it| control.attribute_change(ticket, it));
             }
             ControlEvent::InsecureClients(addresses) => control.offer_client_tls(&addresses),

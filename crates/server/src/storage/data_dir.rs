@@ -26,7 +26,7 @@ use std::sync::Mutex;
 
 use kvorum_node::control::SavedState;
 use kvorum_node::strong::STRONG_PROTOCOL;
-use kvorum_node::{DirectoryId, GC_PROTOCOL, NodeId, SECURITY_PROTOCOL};
+use kvorum_node::{BACKUP_PROTOCOL, DirectoryId, GC_PROTOCOL, NodeId, SECURITY_PROTOCOL};
 use kvorum_vclock::Timestamp;
 use kvorum_wire::v1;
 use prost::Message;
@@ -58,9 +58,12 @@ const VOLUME_ENTRIES: [&str; 9] = [
     "quota.group",
 ];
 
+/// Format 6 marks a directory whose cluster uses peer protocol 13. Earlier builds would ignore its
+/// version floors, and issue lower versions.
+const FORMAT: u32 = 6;
 /// Format 5 marks a directory whose cluster uses peer protocol 11. Earlier builds would take its
 /// strong records for corruption.
-const FORMAT: u32 = 5;
+const STRONG_FORMAT: u32 = 5;
 /// Format 4 marks a directory whose cluster uses peer protocol 10. Earlier builds would ignore its
 /// users, and serve everybody.
 const SECURITY_FORMAT: u32 = 4;
@@ -366,7 +369,8 @@ impl DataDir {
         let accepted = state.votes.as_ref().and_then(|votes| votes.acceptor().accepted());
         let states = state.cluster.iter().chain(accepted.map(|(_, cluster)| cluster));
         match states.map(|cluster| cluster.protocol).max().unwrap_or(0) {
-            STRONG_PROTOCOL.. => self.raise_format(FORMAT).map_err(io::Error::other)?,
+            BACKUP_PROTOCOL.. => self.raise_format(FORMAT).map_err(io::Error::other)?,
+            STRONG_PROTOCOL.. => self.raise_format(STRONG_FORMAT).map_err(io::Error::other)?,
             SECURITY_PROTOCOL => self.raise_format(SECURITY_FORMAT).map_err(io::Error::other)?,
             GC_PROTOCOL => self.raise_format(GC_FORMAT).map_err(io::Error::other)?,
             _ => {}

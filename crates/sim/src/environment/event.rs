@@ -68,6 +68,10 @@ pub(crate) enum Event {
     Truncate,
     /// The node that was asked checks whether the truncation with this ticket is complete.
     Truncating { host: HostIndex, ticket: u64 },
+    /// An operator raises the version floor of the strong keyspace.
+    RaiseFloor,
+    /// The node that was asked checks whether the raise with this ticket is complete.
+    RaisingFloor { host: HostIndex, ticket: u64 },
 }
 
 /// A message's send time, and its timeout from then.
@@ -129,13 +133,15 @@ impl Event {
             Self::Broken { at: host, .. }
             | Self::Request { host, .. }
             | Self::Truncating { host, .. }
+            | Self::RaisingFloor { host, .. }
             | Self::Local { host, .. } => Some(*host),
             Self::Response { .. }
             | Self::Disconnected { .. }
             | Self::GiveUp { .. }
             | Self::Think { .. } => None,
             Self::Operator | Self::Decided { .. } | Self::Begins(_) | Self::Ends(_) => None,
-            Self::GcBegins(_) | Self::GcEnds(_) | Self::Audit | Self::Truncate => None,
+            Self::GcBegins(_) | Self::GcEnds(_) | Self::Audit => None,
+            Self::Truncate | Self::RaiseFloor => None,
             Self::Released(event) => event.host(),
         }
     }

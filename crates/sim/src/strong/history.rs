@@ -29,6 +29,8 @@ pub(crate) struct Entry {
 #[derive(Debug)]
 pub(crate) struct History {
     keys: Vec<Vec<Entry>>,
+    /// The version floors, each with the time at which it was reported as raised.
+    floors: Vec<(Duration, u64)>,
     violations: Vec<StrongViolation>,
 }
 
@@ -62,7 +64,7 @@ impl Entry {
 
 impl History {
     pub(crate) fn new(keys: usize) -> Self {
-        Self { keys: vec![Vec::new(); keys], violations: Vec::new() }
+        Self { keys: vec![Vec::new(); keys], floors: Vec::new(), violations: Vec::new() }
     }
 
     /// Adds an operation that took effect, or may have.
@@ -74,6 +76,10 @@ impl History {
         self.keys.iter_mut().for_each(|entries| entries.push(entry));
     }
 
+    pub(crate) fn add_version_floor(&mut self, since: Duration, version: u64) {
+        self.floors.push((since, version));
+    }
+
     pub(crate) fn report(&mut self, kind: StrongViolationKind, key: KeyIndex, account: String) {
         self.violations.push(StrongViolation { kind, key, account });
     }
@@ -82,6 +88,11 @@ impl History {
     /// that is slow.
     pub(crate) fn check(mut self) -> Vec<StrongViolation> {
         let mut keys: Vec<_> = core::mem::take(&mut self.keys).into_iter().enumerate().collect();
+        for (key, entries) in &keys {
+            if let Some(account) = entries.iter().find_map(|it| self.below_floor(it)) {
+                self.report(StrongViolationKind::BelowVersionFloor, *key, account);
+            }
+        }
         keys.sort_by_key(|(_, entries)| entries.len());
         for (key, entries) in keys {
             let calls: Vec<_> = entries.iter().map(Entry::call).collect();
@@ -94,6 +105,16 @@ impl History {
             break;
         }
         self.violations
+    }
+
+    /// Describes an update that was acknowledged at or below a floor from before it began.
+    fn below_floor(&self, entry: &Entry) -> Option<String> {
+        let Some((_, Output::Changed { version, .. })) = entry.returned else { return None };
+        let (since, floor) = self
+            .floors
+            .iter()
+            .find(|(since, floor)| *since < entry.invoked && version <= *floor)?;
+        Some(format!("the floor is {floor} since {since:?}{}", entry.line("below")))
     }
 }
 

@@ -16,8 +16,8 @@ use crate::simulation::Simulation;
 use step::Action::{Add, Delete, Get, Put, PutWithId, Touch};
 use step::Node::{A, B, C, D};
 use step::Step::{
-    Allow, BackUp, Begin, Call, Drop, Hold, Leave, LoseDisk, Replace, Restart, Restore, StickState,
-    Wait,
+    Allow, BackUp, Begin, Call, Drop, Hold, Leave, LoseDisk, RaiseVersionFloor, Replace, Restart,
+    Restore, StickState, Wait,
 };
 use step::Traffic::{
     Accepts, Checkpoints, Cleanups, Control, Floors, Progress, Pulls, Requests, Results,
@@ -70,6 +70,8 @@ pub enum StrongScript {
     EndOfMove,
     /// A replica serves a get without knowing that it has been replaced.
     StaleReplicaSet,
+    /// A leader proposes a write before it hears that the version floor has been raised.
+    StaleVersionFloor,
 }
 
 impl Simulation {
@@ -196,6 +198,10 @@ impl StrongScript {
                 depose(A), Drop(Pulls, &[A], ALL), Call(B, Add(1)),
                 Allow(Requests), Call(C, Get),
             ]].concat(),
+            Self::StaleVersionFloor => vec![
+                Hold(Control, ALL, &[A]), RaiseVersionFloor(B), Wait(2),
+                Begin(A, Add(1)), Wait(1), Allow(Control), Wait(5), Call(B, Add(2)),
+            ],
         }
     }
 }

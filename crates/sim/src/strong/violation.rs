@@ -25,6 +25,8 @@ pub enum StrongViolationKind {
     Undecided,
     /// A value had the wrong expiry, or was returned after every clock had passed it.
     WrongExpiry,
+    /// An update began after the version floor was raised, and was acknowledged below it.
+    BelowVersionFloor,
 }
 
 impl StrongViolationKind {
@@ -35,6 +37,7 @@ impl StrongViolationKind {
             Self::NotLinearizable => "linearizability",
             Self::Undecided => "undecided",
             Self::WrongExpiry => "expiry",
+            Self::BelowVersionFloor => "version-floor",
         }
     }
 }

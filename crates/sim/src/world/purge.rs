@@ -14,6 +14,7 @@ use crate::gc::marks::{marks_key, stored_ballot_floor};
 use crate::gc::violation::{GcViolation, GcViolationKind};
 use crate::gc::watch::{Role, has_seen};
 use crate::process::Process;
+use crate::strong::StrongConfig;
 
 /// The interval between comparisons of the replicas.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(4);
@@ -101,17 +102,19 @@ impl World {
     }
 
     /// Waits until no replica stores a tombstone or a value with a TTL. Records with recent retry
-    /// ids are exempt; some seeds wait for those too.
+    /// ids are exempt; some seeds wait for those too. So are versions above a raised version floor.
     pub(super) fn await_purge(&mut self) {
         let one_in = if self.strong.is_some() { 16 } else { 4 };
         if self.config.retries.is_some() && self.config.seed.is_multiple_of(one_in) {
             self.run_to(self.env.now + RETRY_IDS_KEPT);
         }
         let (since_ms, until) = (exact_unix_ms(self.env.now), self.env.now + PURGE_TIMEOUT);
+        let raises_floors = self.env.strong.is_some_and(StrongConfig::raises_floors);
         loop {
             let (exempt, left): (Vec<_>, Vec<_>) = self
                 .garbage()
                 .into_iter()
+                .filter(|(.., it)| !raises_floors || it.time().millis() <= exact_unix_ms(until))
                 .partition(|(.., record)| record.retry_ids_until_ms() > Some(since_ms));
             if left.is_empty() || self.env.now >= until {
                 self.env.coverage.garbage_kept_for_retries += exempt.len() as u64;

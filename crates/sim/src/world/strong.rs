@@ -12,6 +12,7 @@ use kvorum_node::{KeyspaceChange, Limits};
 use kvorum_ring::PartitionId;
 
 use super::heal::{QUIET, RETRY_TIMEOUT};
+use super::version_floor::Raises;
 use super::{Host, READY_TIMEOUT, World};
 use crate::environment::event::{Event, HostIndex};
 use crate::faults::Fault;
@@ -22,7 +23,7 @@ use crate::strong::history::Entry;
 use crate::strong::violation::StrongViolation;
 use crate::verdict::Violation;
 
-const KEYSPACE: &str = "strong";
+pub(super) const KEYSPACE: &str = "strong";
 /// The timeout of a truncation.
 const TRUNCATE_TIMEOUT: Duration = Duration::from_secs(3);
 /// A node may not notice the restore of a younger backup, which the guarantee excludes.
@@ -35,7 +36,8 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(90);
 /// The state of a run on a strong keyspace.
 pub(super) struct StrongRun {
     pub(super) clients: StrongClients,
-    random: Random,
+    pub(super) random: Random,
+    pub(super) raises: Raises,
     /// When each truncation was submitted, and when it was reported complete, by ticket.
     truncations: BTreeMap<u64, (Duration, Option<Duration>)>,
 }
@@ -43,7 +45,7 @@ pub(super) struct StrongRun {
 impl StrongRun {
     pub(super) fn new(clients: StrongClients, seed: u64) -> Self {
         let random = Random::stream(seed, Purpose::StrongOperator);
-        Self { clients, random, truncations: BTreeMap::new() }
+        Self { clients, random, raises: Raises::default(), truncations: BTreeMap::new() }
     }
 }
 
@@ -88,7 +90,9 @@ impl World {
     pub(super) fn prepare_strong_faults(&mut self) {
         self.schedule
             .retain(|it| !matches!(it.fault, Fault::RestoredDisk(_)) || it.lasts >= DETECTABLE_AGE);
-        if self.is_in(StrongScenario::Elections) {
+        if self.is_in(StrongScenario::Elections)
+            || self.is_in(StrongScenario::VersionFloors) && self.config.seed.is_multiple_of(2)
+        {
             let brief = self.schedule.iter_mut();
             for trouble in brief.filter(|it| !matches!(it.fault, Fault::RestoredDisk(_))) {
                 trouble.lasts = trouble.lasts.min(BRIEF_FAULT);
@@ -96,6 +100,9 @@ impl World {
         }
         if self.is_in(StrongScenario::Truncations) || self.config.seed.is_multiple_of(5) {
             self.schedule_truncation();
+        }
+        if self.is_in(StrongScenario::VersionFloors) {
+            self.schedule_floor_raise();
         }
     }
 

@@ -109,6 +109,16 @@ fn truncations_are_linearizable_and_versions_rise_across_them() {
     assert!(runs.map(|outcome| outcome.coverage.truncations).sum::<u64>() > 0);
 }
 
+#[test]
+fn versions_stay_above_a_raised_version_floor() {
+    let runs = (1..5).map(with(StrongScenario::VersionFloors)).map(run_clean);
+    assert!(runs.map(|outcome| outcome.coverage.version_floors).sum::<u64>() > 0);
+    let mut sabotaged = (1..5).map(with(StrongScenario::VersionFloors)).map(|simulation| {
+        simulation.with_strong_sabotage(kvorum_node::strong::StrongMutant::NoVersionFloor).run(None)
+    });
+    assert!(sabotaged.any(|outcome| outcome.violation_kinds().any(|kind| kind == "version-floor")));
+}
+
 /// In these runs, replicas serve the old keys after the truncation is agreed. It is complete only
 /// once a quorum of every partition has applied it.
 #[test]

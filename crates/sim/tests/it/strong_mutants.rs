@@ -1,4 +1,4 @@
-//! Each rule of strong keyspaces is needed, and the linearizability checker notices its absence.
+//! Each rule of strong keyspaces is needed, and a checker notices its absence.
 
 use kvorum_node::strong::StrongMutant::{self, *};
 use kvorum_sim::{SimConfig, Simulation, StrongScript};
@@ -6,7 +6,7 @@ use kvorum_sim::{SimConfig, Simulation, StrongScript};
 /// Seeds vary the latencies and the order of repair, so a few miss a situation.
 const SEEDS: u64 = 8;
 
-/// Asserts that each mutant breaks linearizability in a run that is clean without it.
+/// Asserts that each mutant breaks linearizability, or the version floor, in a run that is clean without it.
 fn check(script: StrongScript, mutants: &[StrongMutant]) {
     let mut unnoticed = mutants.to_vec();
     for seed in 0..SEEDS {
@@ -15,7 +15,9 @@ fn check(script: StrongScript, mutants: &[StrongMutant]) {
         assert!(outcome.is_clean(), "{}", outcome.complaint());
         unnoticed.retain(|mutant| {
             let outcome = simulation.clone().with_strong_sabotage(*mutant).run(None);
-            outcome.violation_kinds().all(|kind| kind != "linearizability")
+            outcome
+                .violation_kinds()
+                .all(|kind| kind != "linearizability" && kind != "version-floor")
         });
         if unnoticed.is_empty() {
             return;
@@ -59,4 +61,6 @@ scripts! {
     a_leftover_does_not_undo_a_checkpoint: LeftoverRival finds NewcomerAsBase;
     a_move_needs_joint_quorums: EndOfMove finds OldSetOnly, GetOldSetOnly;
     a_replaced_replica_serves_no_stale_get: StaleReplicaSet finds AnyRow;
+    a_raised_version_floor_binds_a_leader_that_has_not_heard:
+        StaleVersionFloor finds NoVersionFloor, AcknowledgeBelowFloor;
 }

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use super::rules::RULES;
 use super::server::Prometheus;
 use super::{dashboard, is_installed, project_file};
-use crate::harness::{Cluster, Process, REDIS, Secrets, assert_success, binary, finish};
+use crate::harness::{
+    Cluster, Process, REDIS, Secrets, assert_success, binary, block_on, client, finish,
+};
 
 const PAGES: &str = r#"ALERTS{severity="critical", alertstate="firing"}"#;
 
@@ -77,6 +79,8 @@ mod long {
         let mut cluster = Cluster::start(3, &flags);
         let create = secrets.as_admin(&["user", "create", "prometheus", "--monitor"]);
         let prometheus = Prometheus::start(&cluster, &secrets, &cluster.run("n1", &create));
+        let backup = kvorum_client::BackupRecord::new("old", 1, 2);
+        block_on(async { client(&cluster, &["n1"]).record_backup(&backup).await }).unwrap();
         // Redis connections go to the node that restarts last.
         let redis = cluster.node("n3").redis.clone();
         let _load = [load("kvorum", &cluster.node("n1").client), load("redis", &redis)];

@@ -1,11 +1,11 @@
 //! Keyspace changes, including those that [`CatalogChange`] cannot express: size limits,
-//! strong keyspaces and truncation.
+//! strong keyspaces, truncation and version floors.
 
 use std::sync::Arc;
 
 use super::{Catalog, CatalogChange, CatalogError, Keyspace};
 use crate::strong::STRONG_PROTOCOL;
-use crate::{GC_PROTOCOL, KeyspaceId, PAIR_BYTES_RANGE};
+use crate::{BACKUP_PROTOCOL, GC_PROTOCOL, KeyspaceId, PAIR_BYTES_RANGE};
 
 /// A change of the catalog that is decided as a whole.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +33,14 @@ pub enum KeyspaceChange {
         /// The names of one or more keyspaces.
         names: Vec<Arc<str>>,
     },
+    /// Makes the later versions of a strong keyspace higher than `version`. A no-op unless that is
+    /// above its floor.
+    RaiseVersionFloor {
+        /// The keyspace's name.
+        name: Arc<str>,
+        /// The new floor.
+        version: u64,
+    },
 }
 
 impl From<CatalogChange> for KeyspaceChange {
@@ -50,6 +58,7 @@ impl KeyspaceChange {
             }
             Self::CreateStrong { .. } => Some(("a strong keyspace", STRONG_PROTOCOL)),
             Self::Truncate { .. } => Some(("truncation", GC_PROTOCOL)),
+            Self::RaiseVersionFloor { .. } => Some(("a version floor", BACKUP_PROTOCOL)),
         }
     }
 }
@@ -67,6 +76,9 @@ impl Catalog {
                 self.create_strong(name, *ttl_ms, *pair_bytes)
             }
             KeyspaceChange::Truncate { names } => self.truncate(names),
+            KeyspaceChange::RaiseVersionFloor { name, version } => {
+                self.raise_version_floor(name, *version)
+            }
         }
     }
 

@@ -10,12 +10,16 @@ use super::proposer::Proposer;
 use super::quorum::why_undecidable;
 use super::requester::Requester;
 use super::security_requests::{SecurityRequest, with_security_request};
+use crate::cluster::catalog::check_version_floor;
 use crate::control::context::Context;
 use crate::control::topology::Topology;
 use crate::control::{
     ChangeError, ChangeErrorKind, ChangeOutcome, Changed, ControlEffect, LayoutRequest,
 };
-use crate::{ChangeId, Cluster, ClusterVersion, Keyspace, KeyspaceChange, NodeId};
+use crate::{
+    BACKUP_PROTOCOL, BackupRecord, ChangeId, Cluster, ClusterVersion, Keyspace, KeyspaceChange,
+    NodeId,
+};
 
 /// Maximum number of pending changes on this node.
 const MAX_PENDING: usize = 64;
@@ -26,6 +30,7 @@ pub(in crate::control) enum ChangeKind {
     Keyspace(KeyspaceChange),
     Layout(LayoutRequest),
     Security(SecurityRequest),
+    Backup(BackupRecord),
 }
 
 #[derive(Debug)]
@@ -167,27 +172,44 @@ fn changed(
 ) -> Result<(Cluster, Option<Keyspace>), ChangeError> {
     match kind {
         ChangeKind::Keyspace(change) => {
+            if let KeyspaceChange::RaiseVersionFloor { version, .. } = change {
+                check_version_floor(*version, now_ms)?;
+            }
             let (mut next, keyspace) = current.apply(id, change)?;
-            if let Some((feature, needed)) = change.new_feature()
-                && current.protocol < needed
-            {
-                // Older nodes would ignore the new fields, so the same decision must exclude them.
-                next.protocol = topo.common_protocol(current);
-                if next.protocol < needed {
-                    let message = format!(
-                        "{feature} needs peer protocol {needed}: upgrade all nodes first; \
-                         `kvctl status` names the old ones"
-                    );
-                    return Err(ChangeError { kind: ChangeErrorKind::Refused, message });
-                }
+            if let Some((feature, needed)) = change.new_feature() {
+                next.protocol = protocol_for(topo, current, feature, needed)?;
             }
             Ok((next, Some(keyspace)))
+        }
+        ChangeKind::Backup(backup) => {
+            let protocol = protocol_for(topo, current, "recording a backup", BACKUP_PROTOCOL)?;
+            Ok((Cluster { protocol, ..current.with_backup(id, backup, now_ms) }, None))
         }
         ChangeKind::Layout(request) => Ok((with_request(topo, current, id, request)?, None)),
         ChangeKind::Security(request) => {
             Ok((with_security_request(topo, current, id, request, now_ms)?, None))
         }
     }
+}
+
+/// The peer protocol of a state that uses a feature. Older nodes would ignore its fields, so the
+/// same decision must exclude them.
+fn protocol_for(
+    topo: Topology<'_>,
+    current: &Cluster,
+    feature: &str,
+    needed: u32,
+) -> Result<u32, ChangeError> {
+    let protocol =
+        if current.protocol < needed { topo.common_protocol(current) } else { current.protocol };
+    if protocol >= needed {
+        return Ok(protocol);
+    }
+    let message = format!(
+        "{feature} needs peer protocol {needed}: upgrade all nodes first; `kvctl status` names the \
+         old ones"
+    );
+    Err(ChangeError { kind: ChangeErrorKind::Refused, message })
 }
 
 fn unresponsive_voters(topo: Topology<'_>, proposer: &Proposer) -> Vec<String> {

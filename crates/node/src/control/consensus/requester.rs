@@ -33,6 +33,12 @@ impl Requester {
         Self { access: Access::Write, ..self }
     }
 
+    /// The same for a change that needs the right `read` instead of `manage`.
+    #[must_use]
+    pub fn with_read_access(self) -> Self {
+        Self { access: Access::Read, ..self }
+    }
+
     /// Fails unless the user still has the right in `security`.
     pub(super) fn check(&self, security: &Security, now_ms: u64) -> Result<(), ChangeError> {
         let user = match self.token {

@@ -120,7 +120,10 @@ impl From<SecurityError> for ChangeError {
             E::Permanent | E::TooMany { .. } | E::StillGranted { .. } | E::StillAudited { .. } => {
                 ChangeErrorKind::Refused
             }
-            E::LastAdmin | E::NoAdmin | E::OpenPeers => ChangeErrorKind::Refused,
+            E::LastAdmin | E::ReplacesLastAdmin | E::NoAdmin | E::OpenPeers => {
+                ChangeErrorKind::Refused
+            }
+            E::Outdated => ChangeErrorKind::Rejected,
             _ => ChangeErrorKind::Invalid,
         };
         Self { kind, message: error.to_string() }

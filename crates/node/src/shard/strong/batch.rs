@@ -67,7 +67,8 @@ impl Batch {
                 history.receipts.lost = history.receipts.evicted;
                 takes_over = history.receipts.lost > Timestamp::MIN;
             }
-            history.receipts.expire(next_version);
+            // A version floor, even another keyspace's, can make the versions jump ahead.
+            history.receipts.expire(next_version.min(Timestamp::from_parts(common.unix_ms(), 0)));
         } else if let Some(register) = common.register(key.partition()) {
             history.lineage = Lineage::first(register.floor());
         }
@@ -113,7 +114,11 @@ impl Batch {
                 self.must_write = true;
                 let fate = self.history.lineage.fate(self.term, *proposal);
                 unchanged(match (*storage_id == self.key.keyspace()).then_some(fate) {
-                    Some(Fate::Applied) => Ok(Outcome::unchanged(Status::Applied, None)),
+                    Some(Fate::Applied) => {
+                        // The deposed leader may not have heard of the floor.
+                        let version = self.highest_unacknowledged(common);
+                        Ok(Outcome { version, ..Outcome::unchanged(Status::Applied, None) })
+                    }
                     Some(Fate::Lost) => Ok(Outcome::unchanged(Status::ConditionUnmet, None)),
                     _ => Err(indeterminate("the key's history does not reach back far enough")),
                 })
@@ -132,6 +137,12 @@ impl Batch {
                         Ok(decision) => self.update(decision, job),
                         Err(failure) => unchanged(Err(failure)),
                     },
+                    Seen::Before(receipt)
+                        if receipt.status == Status::Applied
+                            && receipt.version <= self.highest_unacknowledged(common) =>
+                    {
+                        unchanged(Err(below_floor()))
+                    }
                     Seen::Before(receipt) => unchanged(Ok(self.replay(update, receipt))),
                     Seen::Unknown(why) => unchanged(Err(indeterminate(why))),
                 }
@@ -148,6 +159,15 @@ impl Batch {
         self.history.receipts.drop_large_outputs();
         common.remember_receipts(&self.key, self.term, evicted);
         Record::strong(ballot, &self.history, self.version, self.entry.as_ref())
+    }
+
+    /// The version floor. A leader that had not heard of it may have proposed a lower version
+    /// since, which no client must get as a fencing token.
+    fn highest_unacknowledged(&self, common: &Common) -> Timestamp {
+        match common.strong.omits(StrongMutant::AcknowledgeBelowFloor) {
+            true => Timestamp::MIN,
+            false => Timestamp::from_bits(common.view.catalog.version_floor(self.key.keyspace())),
+        }
     }
 
     fn decide(&mut self, common: &Common, update: &Update) -> Result<Decision, Failure> {
@@ -244,6 +264,11 @@ impl Batch {
         let build = || Record::strong(Ballot::ZERO, &History::default(), self.version, Some(entry));
         Some(self.record.get_or_insert_with(build).clone())
     }
+}
+
+/// The failure of an update whose version is not above the keyspace's floor.
+pub(super) fn below_floor() -> Failure {
+    indeterminate("the keyspace's version floor was raised during the update")
 }
 
 fn indeterminate(why: &str) -> Failure {

@@ -215,7 +215,11 @@ impl Round {
             let me = Places::EMPTY.with(self.term.place);
             return self.start_poll(common, Stage::Preparing(None), me);
         }
-        let above = Timestamp::from_bits(register.version());
+        let floor = match common.strong.omits(StrongMutant::NoVersionFloor) {
+            true => 0,
+            false => common.view.catalog.version_floor(self.key.keyspace()),
+        };
+        let above = Timestamp::from_bits(register.version().max(floor));
         let version = match common.mint(partition, Timestamp::MIN, Mode::Lww) {
             Ok(minted) => minted.time.max(above.next()),
             Err(why) => return self.decline(common, &format!("cannot use its clock: {why}")),

@@ -7,6 +7,7 @@
 use core::time::Duration;
 
 use super::Call;
+use super::batch::below_floor;
 use super::leaders::Destination;
 use super::probe::PROBE_AFTER;
 use super::round::{Job, JobResult, Unresolved};
@@ -178,6 +179,11 @@ impl Route {
         match (self.unresolved.take(), result) {
             (None, Ok(outcome)) => self.call.finish(common, Ok(outcome)),
             (None, Err(failure)) => self.fail(common, failure),
+            (Some(unresolved), Ok(Outcome { status: Status::Applied, version: floor, .. }))
+                if unresolved.outcome.version <= floor =>
+            {
+                self.call.finish(common, Err(below_floor()));
+            }
             (Some(unresolved), Ok(Outcome { status: Status::Applied, replicas, .. })) => {
                 self.call.finish(common, Ok(Outcome { replicas, ..unresolved.outcome }));
             }

@@ -10,3 +10,4 @@ mod operations;
 mod retries;
 mod scans;
 mod scenarios;
+mod version_floors;

@@ -53,6 +53,9 @@ impl Admin {
                 ("keyspace.create", vec![Arc::clone(name)])
             }
             KeyspaceChange::Truncate { names } => ("keyspace.truncate", names.clone()),
+            KeyspaceChange::RaiseVersionFloor { name, .. } => {
+                ("keyspace.raise_floor", vec![Arc::clone(name)])
+            }
             _ => return Err(AdminError::Internal("the keyspace change has no rule".to_owned())),
         };
         let action = Action::new(name, Right::Manage);

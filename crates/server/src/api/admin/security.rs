@@ -161,13 +161,13 @@ impl Admin {
 
 impl NodeHandle {
     /// The users and the policy. A node without a layout may not have heard of them yet.
-    fn security(&self) -> Result<Arc<Security>, AdminError> {
+    pub(super) fn security(&self) -> Result<Arc<Security>, AdminError> {
         let view = self.view();
         layout_of(&view)?;
         Ok(Arc::clone(view.catalog.security()))
     }
 
-    fn has_cluster_key(&self) -> bool {
+    pub(super) fn has_cluster_key(&self) -> bool {
         self.gate.peer_credentials.has_cluster_key()
     }
 }

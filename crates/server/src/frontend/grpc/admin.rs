@@ -1,5 +1,6 @@
 //! The `Admin`, `Cluster` and `Maintenance` services: protobuf wrappers around [`Admin`].
 
+mod backup;
 mod cluster;
 mod keyspaces;
 mod layout;

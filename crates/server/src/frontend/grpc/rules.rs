@@ -85,6 +85,12 @@ fn rule(path: &str) -> Option<Rule> {
         "/kvorum.v1.Security/SetAudit" => ("security.audit", Admin),
         "/kvorum.v1.Security/Require" => ("security.require", Admin),
         "/kvorum.v1.Security/Relax" => ("security.relax", Admin),
+
+        "/kvorum.v1.Backup/RecordBackup" => ("backup.record", Connect),
+        "/kvorum.v1.Backup/RaiseVersionFloor" => ("keyspace.raise_floor", Connect),
+        "/kvorum.v1.Backup/ShowLastBackup" => ("backup.show", Monitor),
+        "/kvorum.v1.Backup/ExportUsers" => ("user.export", Admin),
+        "/kvorum.v1.Backup/ImportUsers" => ("user.import", Admin),
         _ => return None,
     };
     Some(Rule::Requires(Action::new(name, right)))

@@ -201,6 +201,7 @@ impl Sources {
         // A copy, so that the control thread can publish while the partitions are counted.
         let snapshot = self.snapshot.borrow().clone();
         figures.extend(cluster::figures(&snapshot));
+        figures.extend(cluster::backup_age(&snapshot.view, self.clock.now().unix_ms));
         figures.extend(process::figures());
         figures.extend(self.repair(&control));
         figures.extend(self.membership(&control));

@@ -9,7 +9,7 @@ use kvorum_node::control::{
     Problem, ProblemKind, Requester, SecurityRequest, Status,
 };
 use kvorum_node::{
-    Address, Agreement, Cluster, GcStatus, HintQueue, KeyspaceChange, Layout, NodeId,
+    Address, Agreement, BackupRecord, Cluster, GcStatus, HintQueue, KeyspaceChange, Layout, NodeId,
     RepairProgress, Secret, View,
 };
 use kvorum_ring::PartitionId;
@@ -58,6 +58,13 @@ pub(crate) enum ControlEvent {
     /// Changes users or the security policy.
     ChangeSecurity {
         request: SecurityRequest,
+        requester: Option<Requester>,
+        timeout: Duration,
+        reply: oneshot::Sender<ChangeOutcome>,
+    },
+    /// Records a successful backup.
+    RecordBackup {
+        backup: BackupRecord,
         requester: Option<Requester>,
         timeout: Duration,
         reply: oneshot::Sender<ChangeOutcome>,

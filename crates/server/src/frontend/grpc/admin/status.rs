@@ -6,6 +6,7 @@ use kvorum_ring::PartitionId;
 use kvorum_wire::v1;
 use v1::watch_status_response::Update;
 
+use super::backup::with_age;
 use crate::api::RedisUsage;
 use crate::api::admin::{Admin, StatusReport, StatusUpdate};
 use crate::runtime::control_loop::Snapshot;
@@ -59,7 +60,7 @@ pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse
         in_step: in_step.iter().map(in_step_for).collect(),
         gc: gc.map(|gc| gc_to_wire(&gc, unix_ms)),
         redis: redis.as_deref().map(redis_to_wire),
-        last_backup: None,
+        last_backup: view.catalog.last_backup().map(|it| with_age(it, unix_ms)),
     }
 }
 

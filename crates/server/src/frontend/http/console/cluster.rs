@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_node::control::{ClusterStatus, Health, MemberStatus};
-use kvorum_node::{DEFAULT_PAIR_BYTES, Keyspace, KeyspaceMode, View};
+use kvorum_node::{BackupRecord, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceMode, View};
 use kvorum_quorum::Level;
 use serde_json::{Value, json};
 
@@ -89,6 +89,7 @@ async fn overview(
             "epoch": status.epoch,
             "partitions": status.partitions,
             "replication": snapshot.view.layout.as_ref().map(|it| it.replication().to_string()),
+            "last_backup": snapshot.view.catalog.last_backup().map(|it| last_backup(it, unix_ms)),
             "health": verdict(&health),
             "warnings": status.warnings,
             "members": members.collect::<Value>(),
@@ -99,6 +100,15 @@ async fn overview(
         })
     });
     Ok(Overview { document: document.await?, keyspaces })
+}
+
+fn last_backup(backup: &BackupRecord, now_ms: u64) -> Value {
+    json!({
+        "id": backup.id(),
+        "started_ms": backup.started_ms(),
+        "ended_ms": backup.ended_ms(),
+        "age_ms": backup.age_ms(now_ms),
+    })
 }
 
 fn verdict(health: &Health) -> Value {

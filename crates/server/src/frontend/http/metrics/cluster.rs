@@ -1,11 +1,11 @@
-//! The metrics of the cluster's health and of rebalancing, as this node sees them.
+//! The metrics of the cluster's health, of rebalancing and of backups, as this node sees them.
 
 use std::collections::BTreeMap;
 
 use kvorum_node::control::ProblemKind;
 use kvorum_node::{Layout, Replica, View};
 
-use crate::engine::Figure;
+use crate::engine::{Figure, Unit};
 use crate::runtime::control_loop::Snapshot;
 
 /// These have a series even while there is no such problem.
@@ -55,6 +55,13 @@ pub(super) fn figures(Snapshot { view, ready, problems, .. }: &Snapshot) -> Vec<
             layout.map_or(0, |it| it.moves().count() as u64),
         ),
     ]
+}
+
+/// `None` until a backup has been recorded.
+pub(super) fn backup_age(view: &View, now_ms: u64) -> Option<Figure> {
+    let age = view.catalog.last_backup()?.age_ms(now_ms) / 1000;
+    let help = "Time since the end of the cluster's last successful backup";
+    Some(Figure::gauge("kvorum_backup_age", help, age).with_unit(Unit::Seconds))
 }
 
 fn without_quorum(view: &View) -> usize {

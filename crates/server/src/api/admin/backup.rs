@@ -1,0 +1,125 @@
+//! What backups need besides keys: the record of the last one, users, and version floors.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvorum_auth::{Change, Circumstances, Import, Security};
+use kvorum_node::control::{ChangeErrorKind, Requester};
+use kvorum_node::{BackupRecord, BadBackupRecord, KeyspaceChange};
+use tokio::time::{Instant, timeout_at};
+
+use super::changes::MAX_TIMEOUT;
+use super::{Action, Admin, AdminError, Right, layout_of};
+use crate::runtime::control_loop::ControlEvent;
+
+/// Only a right on this pattern matches it as a name.
+const ALL_KEYSPACES: &str = "*";
+
+/// The outcome of an import of users.
+#[derive(Debug)]
+pub(crate) struct Imported {
+    pub(crate) import: Import,
+    /// The names of the members that have not confirmed the change.
+    pub(crate) unconfirmed: Vec<String>,
+}
+
+impl Admin {
+    /// Records a successful backup, whose times are from a clock that now reads `client_ms`. A
+    /// missing right is reported before an invalid record.
+    pub(crate) async fn record_backup(
+        &self,
+        backup: Result<BackupRecord, BadBackupRecord>,
+        client_ms: u64,
+        timeout: Duration,
+    ) -> Result<(), AdminError> {
+        let action = Action::new("backup.record", Right::Read).on_keyspace(ALL_KEYSPACES);
+        let requester = self.requester(&[action]).map(Requester::with_read_access);
+        let action = backup.as_ref().map_or(action, |backup| action.on(backup.id()));
+        self.administer(action, async |node| {
+            if let Some(fault) = node.view().fitness().clock {
+                let message = fault.account(&node.name);
+                return Err(AdminError::change(ChangeErrorKind::Rejected, message));
+            }
+            let backup = backup.clone()?.on_own_clock(client_ms, node.clock.now().unix_ms)?;
+            let event =
+                |timeout, reply| ControlEvent::RecordBackup { backup, requester, timeout, reply };
+            node.propose(event, timeout).await.map(drop)
+        })
+        .await
+    }
+
+    pub(crate) fn last_backup(&self) -> Result<Option<BackupRecord>, AdminError> {
+        let view = self.authorize(Action::new("backup.show", Right::Monitor))?.view();
+        // A node without a layout may not have heard of it yet.
+        layout_of(&view)?;
+        Ok(view.catalog.last_backup().cloned())
+    }
+
+    pub(crate) fn export_users(&self) -> Result<Arc<Security>, AdminError> {
+        self.authorize(Action::new("user.export", Right::Admin))?.security()
+    }
+
+    /// What [`Self::import_users`] would do. Fails where that would.
+    pub(crate) fn plan_import(
+        &self,
+        exported: Security,
+        replaces: bool,
+    ) -> Result<Imported, AdminError> {
+        let (import, current) = self.import_into_own_state(exported, replaces)?;
+        let given = Circumstances::new(self.unix_ms(), self.node.has_cluster_key());
+        current.apply(&Change::Import(import.clone()), given)?;
+        Ok(Imported { import, unconfirmed: Vec::new() })
+    }
+
+    pub(crate) async fn import_users(
+        &self,
+        exported: Security,
+        replaces: bool,
+        timeout: Duration,
+    ) -> Result<Imported, AdminError> {
+        let (import, _) = self.import_into_own_state(exported, replaces)?;
+        let changed = self.change_security(Change::Import(import.clone()), timeout).await?;
+        Ok(Imported { import, unconfirmed: changed.unconfirmed })
+    }
+
+    fn import_into_own_state(
+        &self,
+        exported: Security,
+        replaces: bool,
+    ) -> Result<(Import, Arc<Security>), AdminError> {
+        let current = self.authorize(Action::new("user.import", Right::Admin))?.security()?;
+        let caller = self.principal.user_name().cloned();
+        Ok((Import::plan(exported.into(), &current, replaces, caller), current))
+    }
+
+    /// Raises a version floor, and waits until no quorum is left that would accept a proposal from
+    /// a leader without it. Returns the floor.
+    pub(crate) async fn raise_version_floor(
+        &self,
+        name: Arc<str>,
+        version: u64,
+        timeout: Duration,
+    ) -> Result<u64, AdminError> {
+        let deadline = Instant::now() + timeout.min(MAX_TIMEOUT);
+        let change = KeyspaceChange::RaiseVersionFloor { name, version };
+        let changed = self.change_catalog(change, timeout).await?;
+        let mut snapshot = self.node.snapshot.clone();
+        let complete = snapshot.wait_for(|it| it.view.quorums_have_catalog(changed.version));
+        if matches!(timeout_at(deadline, complete).await, Ok(Ok(_))) {
+            let floor = changed.keyspace.map(|it| self.view().catalog.version_floor(it.id));
+            return Ok(floor.unwrap_or(0).max(version));
+        }
+        let message = format!(
+            "the version floor is agreed, but lower versions may still be issued, because too few \
+             replicas have confirmed it. Try again once these nodes are reachable: {}",
+            self.node.unconfirmed(changed.version).join(", ")
+        );
+        Err(AdminError::change(ChangeErrorKind::Indeterminate, message))
+    }
+}
+
+impl From<BadBackupRecord> for AdminError {
+    fn from(bad: BadBackupRecord) -> Self {
+        Self::invalid(bad.to_string())
+    }
+}
