@@ -1,7 +1,6 @@
 //! Operator calls and their results, one file per subject. `calls`, `change` and `members` send the
 //! requests: to any node, to the first that accepts a change, or to every member.
 
-pub(crate) mod backup;
 pub(crate) mod calls;
 pub(crate) mod change;
 pub(crate) mod cluster_state;

@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod admin;
+mod backup;
 mod client;
 mod config;
 mod convert;
@@ -16,7 +17,6 @@ mod routing;
 mod strong;
 mod transport;
 
-pub use admin::backup::{BackupRecord, ImportUsersOptions, ImportedUsers, LastBackup};
 pub use admin::cluster_state::{ClusterMember, ClusterState};
 pub use admin::compact::{CompactedNode, Compaction};
 pub use admin::gc::{GcStatus, GcWait, StatusWithGc, WhyWithGc};
@@ -44,6 +44,7 @@ pub use admin::tracker::MemberTracker;
 pub use admin::verify::{Verification, VerifiedNode};
 pub use admin::watch::{MemberEvent, StatusWatch, Watched};
 pub use admin::why::{Why, WhyBallot, WhyEntry, WhyHint, WhyReplica, WhyVersion};
+pub use backup::{BackupRecord, ImportUsersOptions, ImportedUsers, LastBackup};
 pub use client::Client;
 pub use config::{Config, Retry, Route};
 pub use credentials::{AuthToken, Credentials};
