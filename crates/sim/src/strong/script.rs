@@ -17,7 +17,7 @@ use step::Action::{Add, Delete, Get, Put, PutWithId, Touch};
 use step::Node::{A, B, C, D};
 use step::Step::{
     Allow, BackUp, Begin, Call, Drop, Hold, Leave, LoseDisk, RaiseVersionFloor, Replace, Restart,
-    Restore, StickState, Wait,
+    Restore, StickState, UnstickState, Wait,
 };
 use step::Traffic::{
     Accepts, Checkpoints, Cleanups, Control, Floors, Progress, Pulls, Requests, Results,
@@ -199,8 +199,8 @@ impl StrongScript {
                 Allow(Requests), Call(C, Get),
             ]].concat(),
             Self::StaleVersionFloor => vec![
-                Hold(Control, ALL, &[A]), RaiseVersionFloor(B), Wait(2),
-                Begin(A, Add(1)), Wait(1), Allow(Control), Wait(5), Call(B, Add(2)),
+                StickState(A), RaiseVersionFloor(B), Wait(2),
+                Begin(A, Add(1)), Wait(1), UnstickState(A), Wait(5), Call(B, Add(2)),
             ],
         }
     }

@@ -83,6 +83,7 @@ impl World {
             Step::BackUp(node) => self.begin(trouble(Fault::RestoredDisk(host(node)))),
             Step::Restore(node) => self.end(trouble(Fault::RestoredDisk(host(node)))),
             Step::StickState(node) => self.begin(trouble(Fault::StuckState(host(node)))),
+            Step::UnstickState(node) => self.end(trouble(Fault::StuckState(host(node)))),
             Step::RaiseVersionFloor(node) => self.raise_floor(host(node)),
             Step::Leave(node) => {
                 let change = NodeChange::Leave { names: vec![name(node)], is_forced: false };

@@ -48,6 +48,8 @@ pub(crate) enum Step {
     Restore(Node),
     /// The node can no longer save the cluster state, so it keeps its replica sets.
     StickState(Node),
+    /// It can again.
+    UnstickState(Node),
     /// An operator raises the keyspace's version floor through a node.
     RaiseVersionFloor(Node),
     /// An operator decommissions a node.
