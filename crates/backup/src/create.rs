@@ -6,15 +6,19 @@
 //! | `source` | scans and gets |
 //! | `base` | the earlier state to compare with |
 //! | `job` | all partitions, checkpoints, and the commit |
+//! | `state` | what is finished, and what is stored |
 //! | `partition` | the difference of one partition |
 //! | `compaction` | which runs to merge |
+//! | `repack` | emptying packs that are mostly unused |
 
 mod base;
 mod cluster;
 mod compaction;
 mod job;
 mod partition;
+mod repack;
 mod source;
+mod state;
 #[cfg(test)]
 mod tests;
 
@@ -77,6 +81,8 @@ pub enum Warning {
     UsersOmitted(String),
     /// This keyspace was dropped during the backup, and is not included.
     KeyspaceDropped(String),
+    /// This keyspace was created during the backup, and is not included.
+    KeyspaceCreated(String),
     /// This many partitions were stored again in full, because a pack was missing or corrupt.
     Redone(u64),
     /// The manifest of this earlier backup is corrupt.
@@ -109,8 +115,8 @@ impl Repository {
             described = cluster::describe(client) => described?,
             () = stop.requested() => return Err(Error::Stopped),
         };
-        let source = source::Cluster::new(client, &described.keyspaces, options.level);
-        let mut created = job::run(self, &source, described, options, stop, progress).await?;
+        let source = source::Cluster::new(client, &described, options.level);
+        let mut created = job::run(self, &source, &described, options, stop, progress).await?;
         created.warnings.extend(cluster::record(client, &created.info).await);
         Ok(created)
     }
@@ -130,6 +136,9 @@ impl fmt::Display for Warning {
             Warning::UsersOmitted(why) => write!(f, "the backup does not include the users: {why}"),
             Warning::KeyspaceDropped(name) => {
                 write!(f, "keyspace `{name}` was dropped during the backup, and is not included")
+            }
+            Warning::KeyspaceCreated(name) => {
+                write!(f, "keyspace `{name}` was created during the backup, and is not included")
             }
             Warning::Redone(count) => write!(
                 f,

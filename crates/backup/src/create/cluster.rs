@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kvorum_client::{BackupRecord, Client, Consistency, KeyspaceDescription};
+use kvorum_client::{BackupRecord, Client, Consistency, KeyspaceDescription, KeyspaceDescriptions};
 
 use super::Warning;
 use crate::format::manifest::Keyspace;
@@ -17,6 +17,8 @@ pub(super) struct Described {
     pub(super) partitions: u32,
     /// Without partitions.
     pub(super) keyspaces: Vec<Keyspace>,
+    /// The version of the cluster state that `keyspaces` are from.
+    pub(super) version: u64,
     pub(super) users: Option<String>,
     pub(super) warnings: Vec<Warning>,
 }
@@ -30,7 +32,8 @@ pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
         return Err(Error::NoCluster);
     }
     check_rights(client).await?;
-    let keyspaces = keyspaces(client).await?.into_iter().map(settings).collect();
+    let KeyspaceDescriptions { keyspaces, version, .. } = keyspaces(client).await?;
+    let keyspaces = keyspaces.into_iter().map(settings).collect();
     let mut warnings = Vec::new();
     let users = match retrying(|| client.export_users()).await {
         Ok(users) => Some(STANDARD.encode(users)),
@@ -50,12 +53,12 @@ pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
         Err(error) => warnings.push(Warning::OwedWritesUnknown(error.to_string())),
     }
     let (cluster, partitions) = (outline.cluster, outline.partitions);
-    Ok(Described { started_ms, cluster, partitions, keyspaces, users, warnings })
+    Ok(Described { started_ms, cluster, partitions, keyspaces, version, users, warnings })
 }
 
-pub(super) async fn keyspaces(client: &Client) -> Result<Vec<KeyspaceDescription>, Error> {
+pub(super) async fn keyspaces(client: &Client) -> Result<KeyspaceDescriptions, Error> {
     let listed = retrying(|| client.describe_keyspaces()).await;
-    Ok(listed.map_err(|error| Error::cluster("list the keyspaces", error))?.keyspaces)
+    listed.map_err(|error| Error::cluster("list the keyspaces", error))
 }
 
 /// Stores the time of the backup in the cluster, for its status and metrics.

@@ -1,6 +1,5 @@
 //! Runs one backup: its partitions side by side, checkpoints meanwhile, and then the commit.
 
-use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -12,10 +11,11 @@ use tokio::time::{Instant, sleep};
 
 use super::base::{self, Started};
 use super::cluster::Described;
-use super::partition::{self, Context, Finished};
+use super::partition::{self, Context};
 use super::source::Source;
-use super::{CreateOptions, Created, MAX_PARALLEL, Warning};
-use crate::format::manifest::{Checkpoint, Partition};
+use super::state::State;
+use super::{CreateOptions, Created, MAX_PARALLEL, Warning, repack};
+use crate::format::manifest::Partition;
 use crate::pace::Pacer;
 use crate::retry::is_transient;
 use crate::run::packs::PackWriter;
@@ -29,34 +29,22 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 struct Job<'a, S> {
     id: BackupId,
+    cluster: &'a Described,
+    parallel: usize,
     context: Context<'a, S>,
     state: Mutex<State>,
-}
-
-struct State {
-    /// Refers only to packs that are stored.
-    checkpoint: Checkpoint,
-    /// Finished partitions that may need a pack which is not stored yet, with their keyspace id and
-    /// number.
-    unsaved: Vec<(u32, u32, Partition)>,
-    /// The keyspaces that were dropped meanwhile.
-    dropped: BTreeSet<u32>,
-    finished: u64,
-    changed: u64,
-    deleted: u64,
-    redone: u64,
 }
 
 pub(super) async fn run<S: Source>(
     repository: &Repository,
     source: &S,
-    cluster: Described,
+    cluster: &Described,
     options: &CreateOptions,
     mut stop: StopSignal,
     progress: impl FnMut(Progress),
 ) -> Result<Created, Error> {
     let Started { checkpoint, parent, resumed, redone, mut warnings } = tokio::select! {
-        started = base::start(repository, &cluster, options.full) => started?,
+        started = base::start(repository, cluster, options.full) => started?,
         () = stop.requested() => return Err(Error::Stopped),
     };
     let id = checkpoint.manifest.id;
@@ -70,73 +58,81 @@ pub(super) async fn run<S: Source>(
         scanned_keys: 0.into(),
         scanned_bytes: 0.into(),
     };
-    let (unsaved, dropped) = Default::default();
-    let state = State { checkpoint, unsaved, dropped, finished: 0, changed: 0, deleted: 0, redone };
-    let job = Job { id, context, state: Mutex::new(state) };
-    let scanned = tokio::select! {
-        scanned = job.scan_with_checkpoints(&cluster, options.parallel) => scanned,
-        never = job.report(&cluster, progress) => never,
+    let parallel = options.parallel.clamp(1, MAX_PARALLEL);
+    let job =
+        Job { id, cluster, parallel, context, state: Mutex::new(State::new(checkpoint, redone)) };
+    let work = async {
+        job.with_checkpoints(job.scan()).await?;
+        warnings.extend(job.remove_dropped().await?);
+        job.with_checkpoints(job.repack()).await
+    };
+    let worked = tokio::select! {
+        worked = work => worked,
+        never = job.report(progress) => never,
         () = stop.requested() => Err(Error::Stopped),
     };
-    if let Err(error) = scanned {
+    if let Err(error) = worked {
         tokio::select! {
             () = job.suspend(&error) => {}
             () = stop.requested() => {}
         }
         return Err(error);
     }
-    let (info, dropped) = job.commit().await?;
-    let state = lock(&job.state);
-    warnings.extend(cluster.warnings);
-    warnings.extend(dropped.into_iter().map(Warning::KeyspaceDropped));
-    warnings.extend((state.redone > 0).then_some(Warning::Redone(state.redone)));
-    Ok(Created { info, parent, resumed, changed: state.changed, deleted: state.deleted, warnings })
+    let info = job.commit().await?;
+    let State { changed_keys: changed, deleted_keys: deleted, redone, .. } = *lock(&job.state);
+    warnings.extend(cluster.warnings.iter().cloned());
+    warnings.extend((redone > 0).then_some(Warning::Redone(redone)));
+    Ok(Created { info, parent, resumed, changed, deleted, warnings })
 }
 
 impl<S: Source> Job<'_, S> {
-    async fn scan_with_checkpoints(
+    /// Runs `work`, and saves all partitions that it finishes.
+    async fn with_checkpoints(
         &self,
-        cluster: &Described,
-        parallel: usize,
+        work: impl Future<Output = Result<(), Error>>,
     ) -> Result<(), Error> {
-        let is_scanned = Notify::new();
-        let scan = async {
-            self.scan(cluster, parallel).await?;
-            is_scanned.notify_one();
-            Ok(())
+        let is_done = Notify::new();
+        let work = async {
+            work.await?;
+            is_done.notify_one();
+            Ok::<(), Error>(())
         };
         // This ends only between checkpoints, because cancelling an upload would lose its pack.
         let checkpoints = async {
             let started = Instant::now();
             loop {
-                let interval = started.elapsed() / 2;
+                let interval =
+                    (started.elapsed() / 2).clamp(MIN_CHECKPOINT_INTERVAL, MAX_CHECKPOINT_INTERVAL);
                 tokio::select! {
-                    () = is_scanned.notified() => return Ok(()),
-                    () = sleep(interval.clamp(MIN_CHECKPOINT_INTERVAL, MAX_CHECKPOINT_INTERVAL)) => {}
+                    () = is_done.notified() => return Ok(()),
+                    () = sleep(interval) => self.checkpoint().await?,
                 }
-                self.checkpoint().await?;
             }
         };
-        tokio::try_join!(scan, checkpoints).map(drop)
+        tokio::try_join!(work, checkpoints)?;
+        self.context.packs.flush().await?;
+        let mut state = lock(&self.state);
+        state.save_stored(self.context.packs);
+        assert!(state.unsaved.is_empty(), "all packs are stored once every upload has succeeded");
+        Ok(())
     }
 
     /// Takes all keyspaces of a partition together, so that progress is even whatever their sizes.
-    async fn scan(&self, cluster: &Described, parallel: usize) -> Result<(), Error> {
-        let ids: Vec<u32> = cluster.keyspaces.iter().map(|keyspace| keyspace.id).collect();
-        let count = u64::from(cluster.partitions) * ids.len() as u64;
-        let back_up = |at: u64| {
-            let keyspace = ids[(at % ids.len() as u64) as usize];
-            let number = (at / ids.len() as u64) as u32;
-            async move { self.partition(keyspace, number).await.map_err(|error| (keyspace, error)) }
+    async fn scan(&self) -> Result<(), Error> {
+        let Described { keyspaces, partitions, .. } = self.cluster;
+        let count = keyspaces.len() as u64;
+        let back_up = |at: u64| async move {
+            let (keyspace, number) = (keyspaces[(at % count) as usize].id, (at / count) as u32);
+            let Some(base) = lock(&self.state).saved(keyspace, number) else { return Ok(()) };
+            self.partition(keyspace, number, base).await.map_err(|error| (keyspace, error))
         };
-        let all = stream::iter(0..count).map(back_up);
-        let scanned = all.buffer_unordered(parallel.clamp(1, MAX_PARALLEL)).try_collect().await;
+        let all = stream::iter(0..u64::from(*partitions) * count).map(back_up);
+        let scanned = all.buffer_unordered(self.parallel).try_collect().await;
         let Err((keyspace, error)) = scanned else { return scanned.map_err(|(_, error)| error) };
-        Err(self.context.source.diagnose(keyspace, cluster.partitions, error).await)
+        Err(self.context.source.diagnose(keyspace, *partitions, error).await)
     }
 
-    async fn partition(&self, keyspace: u32, number: u32) -> Result<(), Error> {
-        let Some(base) = lock(&self.state).base(keyspace, number) else { return Ok(()) };
+    async fn partition(&self, keyspace: u32, number: u32, base: Partition) -> Result<(), Error> {
         let mut result = partition::back_up(&self.context, keyspace, number, &base).await;
         if let Err(Error::Corrupt { .. }) = result {
             lock(&self.state).redone += 1;
@@ -144,7 +140,8 @@ impl<S: Source> Job<'_, S> {
             result = partition::back_up(&self.context, keyspace, number, &nothing).await;
         }
         if matches!(&result, Err(Error::Cluster { source, .. }) if !is_transient(source))
-            && self.context.source.keyspace_ids().await.is_ok_and(|ids| !ids.contains(&keyspace))
+            && let Ok(Some(existing)) = self.context.source.changed_keyspaces().await
+            && !existing.contains_key(&keyspace)
         {
             lock(&self.state).dropped.insert(keyspace);
             return Ok(());
@@ -153,18 +150,53 @@ impl<S: Source> Job<'_, S> {
         Ok(())
     }
 
-    async fn report(
-        &self,
-        cluster: &Described,
-        mut progress: impl FnMut(Progress),
-    ) -> Result<(), Error> {
+    /// Leaves out the keyspaces that were dropped meanwhile. Requests name keyspaces, so they may
+    /// have read a new one with the same name.
+    async fn remove_dropped(&self) -> Result<Vec<Warning>, Error> {
+        let existing = self.context.source.changed_keyspaces().await?;
+        let State { checkpoint, dropped, .. } = &mut *lock(&self.state);
+        let is_gone =
+            |id| dropped.contains(&id) || existing.as_ref().is_some_and(|it| !it.contains_key(&id));
+        let gone = checkpoint.manifest.keyspaces.extract_if(.., |keyspace| is_gone(keyspace.id));
+        let mut warnings: Vec<_> = gone.map(|it| Warning::KeyspaceDropped(it.name)).collect();
+        let is_new = |id: &u32| self.cluster.keyspaces.iter().all(|it| it.id != *id);
+        let new = existing.into_iter().flatten().filter(|(id, _)| is_new(id));
+        warnings.extend(new.map(|(_, name)| Warning::KeyspaceCreated(name)));
+        Ok(warnings)
+    }
+
+    /// Empties sparse packs, unless nothing has changed: such a backup writes only its manifest.
+    async fn repack(&self) -> Result<(), Error> {
+        let Context { repository, packs, .. } = self.context;
+        if packs.uploaded_bytes() == 0 {
+            return Ok(());
+        }
+        let sizes = repository.packs_in("packs").await?;
+        let sparse = &repack::sparse_packs(&lock(&self.state).checkpoint.manifest, &sizes);
+        let move_blocks = |(keyspace, number)| async move {
+            let Some(saved) = lock(&self.state).saved(keyspace, number) else { return Ok(()) };
+            match repack::moved(repository, packs, saved, sparse).await {
+                Ok(moved) => lock(&self.state).unsaved.push((keyspace, number, moved)),
+                Err(Error::Corrupt { .. }) => {
+                    lock(&self.state).redone += 1;
+                    let nothing = Partition::default();
+                    let redone =
+                        partition::back_up(&self.context, keyspace, number, &nothing).await?;
+                    lock(&self.state).finish(keyspace, number, redone);
+                }
+                Err(error) => return Err(error),
+            }
+            Ok(())
+        };
+        let users = lock(&self.state).users_of(sparse);
+        stream::iter(users).map(move_blocks).buffer_unordered(self.parallel).try_collect().await
+    }
+
+    async fn report(&self, mut progress: impl FnMut(Progress)) -> Result<(), Error> {
         let Context { scanned_keys, scanned_bytes, .. } = &self.context;
+        let total = u64::from(self.cluster.partitions) * self.cluster.keyspaces.len() as u64;
         loop {
-            let (finished, dropped) = {
-                let state = lock(&self.state);
-                (state.finished, state.dropped.len())
-            };
-            let total = u64::from(cluster.partitions) * (cluster.keyspaces.len() - dropped) as u64;
+            let finished = lock(&self.state).finished;
             let (keys, bytes) = (scanned_keys.load(Relaxed), scanned_bytes.load(Relaxed));
             progress(Progress::new(finished, total, keys, bytes));
             sleep(PROGRESS_INTERVAL).await;
@@ -185,43 +217,29 @@ impl<S: Source> Job<'_, S> {
 
     /// After a failure, keeps what a rerun can use, or removes the backup if there is nothing.
     async fn suspend(&self, error: &Error) {
-        if !matches!(error, Error::Storage(_) | Error::Cancelled(_)) {
-            // The first failure is the one to report.
-            let _ = self.checkpoint().await;
-        }
-        let is_useless = self.context.packs.uploaded_bytes() == 0;
-        if matches!(error, Error::Cancelled(_)) || is_useless && !matches!(error, Error::Storage(_))
-        {
-            base::remove(self.context.repository, self.id).await;
+        match error {
+            // Further requests would only delay the report.
+            Error::Storage(_) => {}
+            Error::Cancelled(_) => base::remove(self.context.repository, self.id).await,
+            _ => {
+                // The first failure is the one to report.
+                let _ = self.checkpoint().await;
+                if self.context.packs.uploaded_bytes() == 0 {
+                    base::remove(self.context.repository, self.id).await;
+                }
+            }
         }
     }
 
-    /// Writes the manifest. Also returns the names of the keyspaces that were dropped meanwhile.
-    async fn commit(&self) -> Result<(BackupInfo, Vec<String>), Error> {
-        let Context { repository, packs, source, .. } = self.context;
-        packs.flush().await?;
-        // Requests name keyspaces, so they may have read a new one with the name of a dropped one.
-        let existing = source.keyspace_ids().await?;
+    /// Writes the manifest.
+    async fn commit(&self) -> Result<BackupInfo, Error> {
+        let Context { repository, packs, .. } = self.context;
         let name = self.id.manifest();
-        let (encoded, needed, info, dropped) = {
-            let mut state = lock(&self.state);
-            state.save_stored(packs);
-            assert!(
-                state.unsaved.is_empty(),
-                "all packs are stored once every upload has succeeded"
-            );
-            let State { checkpoint: Checkpoint { manifest, .. }, dropped, .. } = &mut *state;
-            let is_gone = |id| dropped.contains(&id) || !existing.contains(&id);
-            let dropped = manifest.keyspaces.extract_if(.., |keyspace| is_gone(keyspace.id));
-            let dropped = dropped.map(|keyspace| keyspace.name).collect();
+        let (encoded, needed, info) = {
+            let manifest = &mut lock(&self.state).checkpoint.manifest;
             manifest.ended_ms = unix_ms().max(manifest.started_ms);
             manifest.written_bytes = packs.uploaded_bytes();
-            (
-                repository.encode(&name, manifest)?,
-                manifest.packs(),
-                BackupInfo::of(manifest),
-                dropped,
-            )
+            (repository.encode(&name, manifest)?, manifest.packs(), BackupInfo::of(manifest))
         };
         self.check_marker().await?;
         repository.check_packs(&needed).await?;
@@ -234,49 +252,11 @@ impl<S: Source> Job<'_, S> {
             return Err(error);
         }
         base::remove(repository, self.id).await;
-        Ok((info, dropped))
+        Ok(info)
     }
 
     async fn check_marker(&self) -> Result<(), Error> {
         let exists = self.context.repository.storage().exists(&self.id.marker()).await?;
         if exists { Ok(()) } else { Err(Error::Cancelled(self.id)) }
-    }
-}
-
-impl State {
-    /// A partition's runs in the base; `None` if its keyspace was dropped.
-    fn base(&self, keyspace: u32, number: u32) -> Option<Partition> {
-        let mut keyspaces = self.checkpoint.manifest.keyspaces.iter();
-        let keyspace = keyspaces.find(|it| it.id == keyspace && !self.dropped.contains(&it.id))?;
-        Some(keyspace.partitions.get(&number).cloned().unwrap_or_default())
-    }
-
-    fn finish(&mut self, keyspace: u32, number: u32, finished: Finished) {
-        self.finished += 1;
-        self.changed += finished.changed;
-        self.deleted += finished.deleted;
-        let mut keyspaces = self.checkpoint.manifest.keyspaces.iter_mut();
-        let Some(it) = keyspaces.find(|it| it.id == keyspace) else { return };
-        if it.mode == "strong" {
-            it.highest_version = it.highest_version.max(finished.highest_timestamp);
-        }
-        if finished.partition.runs.is_empty() {
-            it.partitions.remove(&number);
-        } else if it.partitions.get(&number) != Some(&finished.partition) {
-            self.unsaved.push((keyspace, number, finished.partition));
-        }
-    }
-
-    /// Moves the partitions whose packs are all stored into the checkpoint.
-    fn save_stored(&mut self, packs: &PackWriter) -> &Checkpoint {
-        let is_stored =
-            |partition: &Partition| partition.blocks().all(|it| packs.is_stored(it.pack));
-        for (id, number, partition) in self.unsaved.extract_if(.., |(.., it)| is_stored(it)) {
-            let mut keyspaces = self.checkpoint.manifest.keyspaces.iter_mut();
-            if let Some(keyspace) = keyspaces.find(|keyspace| keyspace.id == id) {
-                keyspace.partitions.insert(number, partition);
-            }
-        }
-        &self.checkpoint
     }
 }

@@ -10,7 +10,7 @@ use kvorum_client::{
     Client, Consistency, Cursor, GetOptions, Level, ScanOptions, TypedRow, ValueType, Version,
 };
 
-use super::cluster;
+use super::cluster::{self, Described};
 use crate::Error;
 use crate::format::manifest::Keyspace;
 use crate::retry::{is_transient, retrying};
@@ -33,8 +33,8 @@ pub(super) trait Source {
     /// Reads one key with its values. It has no versions if it does not exist.
     async fn get(&self, keyspace: u32, key: Bytes) -> Result<Row, Error>;
 
-    /// The ids of the keyspaces that exist now.
-    async fn keyspace_ids(&self) -> Result<Vec<u32>, Error>;
+    /// The names of the keyspaces by id, if the cluster state is newer than at the start.
+    async fn changed_keyspaces(&self) -> Result<Option<BTreeMap<u32, String>>, Error>;
 
     /// Adds to the failure of a read which partitions are unavailable.
     async fn diagnose(&self, keyspace: u32, partitions: u32, error: Error) -> Error;
@@ -58,17 +58,20 @@ pub(super) struct Row {
 #[derive(Debug)]
 pub(super) struct Cluster {
     client: Client,
+    /// The version of the cluster state at the start.
+    version: u64,
     /// By keyspace id. A strong keyspace has no level.
     keyspaces: BTreeMap<u32, (Client, Option<Level>)>,
 }
 
 impl Cluster {
-    pub(super) fn new(client: &Client, keyspaces: &[Keyspace], level: Option<Level>) -> Cluster {
+    pub(super) fn new(client: &Client, described: &Described, level: Option<Level>) -> Cluster {
         let reader = |it: &Keyspace| {
             let level = level.unwrap_or_else(|| default_level(&it.replication, it.min_read));
             (it.id, (client.in_keyspace(&it.name), (it.mode != "strong").then_some(level)))
         };
-        Cluster { client: client.clone(), keyspaces: keyspaces.iter().map(reader).collect() }
+        let keyspaces = described.keyspaces.iter().map(reader).collect();
+        Cluster { client: client.clone(), version: described.version, keyspaces }
     }
 }
 
@@ -120,8 +123,11 @@ impl Source for Cluster {
         Ok(Row { key, value_type: read.value_type, versions: read.got.versions })
     }
 
-    async fn keyspace_ids(&self) -> Result<Vec<u32>, Error> {
-        Ok(cluster::keyspaces(&self.client).await?.iter().map(|it| it.keyspace.id).collect())
+    async fn changed_keyspaces(&self) -> Result<Option<BTreeMap<u32, String>>, Error> {
+        let listed = cluster::keyspaces(&self.client).await?;
+        let names = listed.keyspaces.into_iter().map(|it| (it.keyspace.id, it.keyspace.name));
+        // A node that lags would make a new keyspace look dropped.
+        Ok((listed.version > self.version).then(|| names.collect()))
     }
 
     async fn diagnose(&self, keyspace: u32, partitions: u32, error: Error) -> Error {

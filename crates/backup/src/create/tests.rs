@@ -14,7 +14,7 @@ use model::{Content, Model, Random};
 
 async fn create(repository: &Repository, model: &Model) -> Result<Created, Error> {
     let options = CreateOptions { rate: None, ..CreateOptions::default() };
-    job::run(repository, model, model.describe(), &options, StopSignal::channel().1, |_| {}).await
+    job::run(repository, model, &model.describe(), &options, StopSignal::channel().1, |_| {}).await
 }
 
 async fn content(repository: &Repository, id: BackupId) -> Content {
@@ -112,7 +112,7 @@ async fn a_prune_spares_the_base_of_a_running_backup_after_its_manifest_is_gone(
         let quick = model.without_latency();
         let options = CreateOptions { full: true, rate: None, ..CreateOptions::default() };
         let stop = StopSignal::channel().1;
-        job::run(&repository, &quick, quick.describe(), &options, stop, |_| {}).await.unwrap();
+        job::run(&repository, &quick, &quick.describe(), &options, stop, |_| {}).await.unwrap();
         let options = PruneOptions { keep_last: Some(1), ..PruneOptions::default() };
         repository.prune(&options).await.unwrap()
     };
@@ -192,6 +192,23 @@ async fn a_keyspace_that_is_recreated_during_a_backup_is_left_out() {
         model.recreate_keyspace();
     };
     let created = tokio::join!(create(&repository, &model), recreate).0.unwrap();
-    assert_eq!(created.warnings, [Warning::KeyspaceDropped("second".into())]);
+    assert_eq!(
+        created.warnings,
+        [Warning::KeyspaceDropped, Warning::KeyspaceCreated].map(|it| it("second".into()))
+    );
     assert!(content(&repository, created.info.id).await == model.content());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_few_unchanged_keys_do_not_keep_old_packs() {
+    let (repository, model, _) = filled(0);
+    model.shrink_keyspace();
+    let first = create(&repository, &model).await.unwrap().info.id;
+    assert_eq!(create(&repository, &model).await.unwrap().info.written_bytes, 0);
+    model.rewrite_keyspace();
+    let last = create(&repository, &model).await.unwrap().info.id;
+    repository.prune(&keep_last(1)).await.unwrap();
+    let packs = repository.packs_in("packs").await.unwrap();
+    assert_eq!(packs.keys().find(|pack| pack.backup == first), None);
+    assert!(content(&repository, last).await == model.content());
 }

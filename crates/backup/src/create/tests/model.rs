@@ -75,6 +75,22 @@ impl Model {
         }
     }
 
+    /// Writes all keys of the second keyspace again.
+    pub(super) fn rewrite_keyspace(&self) {
+        let (_, rows) = &mut self.keyspaces.borrow_mut()[1];
+        rows.values_mut().for_each(|row| row.versions[0].actor += 1);
+    }
+
+    /// Leaves the first keyspace with one small key in each partition.
+    pub(super) fn shrink_keyspace(&self) {
+        let (_, rows) = &mut self.keyspaces.borrow_mut()[0];
+        let small =
+            rows.values().find(|it| it.versions.len() == 1 && it.versions[0].value.len() == 5);
+        let small = small.unwrap().clone();
+        let keys = ["0", "1", "2", "3"].map(Bytes::from);
+        *rows = keys.map(|key| (key.clone(), Row { key, ..small.clone() })).into();
+    }
+
     pub(super) fn recreate_keyspace(&self) {
         let (id, rows) = &mut self.keyspaces.borrow_mut()[1];
         *id += 1;
@@ -134,8 +150,8 @@ impl Source for Model {
         Ok(row.unwrap_or(Row { key, value_type: ValueType::STRING, versions: Vec::new() }))
     }
 
-    async fn keyspace_ids(&self) -> Result<Vec<u32>, Error> {
-        Ok(self.keyspaces.borrow().iter().map(|(id, _)| *id).collect())
+    async fn changed_keyspaces(&self) -> Result<Option<BTreeMap<u32, String>>, Error> {
+        Ok(Some(self.describe().keyspaces.into_iter().map(|it| (it.id, it.name)).collect()))
     }
 
     async fn diagnose(&self, _: u32, _: u32, error: Error) -> Error {
