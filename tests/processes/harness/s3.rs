@@ -4,8 +4,8 @@
 mod proxy;
 mod rclone;
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{Shutdown, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -59,9 +59,8 @@ impl Bucket {
 
     /// The names and sizes of the objects in and below `folder`, which may be `""`.
     pub(crate) fn list(&self, folder: &str) -> Vec<(String, u64)> {
-        let wanted: Vec<_> =
-            [&*self.prefix].into_iter().chain(folder.split_terminator('/')).collect();
-        self.server.objects(&format!("/buckets/{BUCKET}"), &wanted)
+        self.server
+            .objects(format!("/buckets/{BUCKET}/{}/{folder}", self.prefix).trim_end_matches('/'))
     }
 
     pub(crate) fn read(&self, name: &str) -> Vec<u8> {
@@ -91,25 +90,23 @@ struct Server {
 }
 
 impl Server {
-    /// The objects below `path`, then `steps`. It descends step by step, because the filer takes
-    /// ten seconds to report a missing folder.
-    fn objects(&self, path: &str, steps: &[&str]) -> Vec<(String, u64)> {
-        let (_, body) = http(self.filer, "GET", &format!("{path}/?limit=100000"), b"").unwrap();
-        // The body is empty if SeaweedFS has just removed an empty folder.
-        let listing: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+    fn objects(&self, path: &str) -> Vec<(String, u64)> {
+        let (status, body) =
+            http(self.filer, "GET", &format!("{path}/?limit=100000"), b"").unwrap();
+        if status == 404 {
+            return Vec::new();
+        }
+        let listing: serde_json::Value = serde_json::from_slice(&body).unwrap();
         let mut objects = Vec::new();
         for entry in listing["Entries"].as_array().into_iter().flatten() {
             let path = entry["FullPath"].as_str().unwrap();
             let (_, name) = path.rsplit_once('/').unwrap();
             let is_folder = entry["Mode"].as_u64().unwrap() & (1 << 31) != 0;
-            match steps.split_first() {
-                Some((step, rest)) if *step == name => return self.objects(path, rest),
-                Some(_) => {}
-                None if is_folder => {
-                    let below = self.objects(path, &[]).into_iter();
-                    objects.extend(below.map(|(inner, size)| (format!("{name}/{inner}"), size)));
-                }
-                None => objects.push((name.to_owned(), entry["FileSize"].as_u64().unwrap())),
+            if is_folder {
+                let below = self.objects(path).into_iter();
+                objects.extend(below.map(|(inner, size)| (format!("{name}/{inner}"), size)));
+            } else {
+                objects.push((name.to_owned(), entry["FileSize"].as_u64().unwrap()));
             }
         }
         objects
@@ -149,11 +146,14 @@ impl Server {
         command.env("SOCKETS", sockets.join(" "));
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         let mut supervisor = command.spawn().unwrap();
-        // The first write creates the bucket and its volumes.
+        // The first write creates the bucket. The second waits until the master has warmed up,
+        // which takes 15 seconds and has no flag.
+        let is_written = |name| {
+            let response = http(filer, "PUT", &format!("/buckets/{BUCKET}/{name}"), &[0; 4096]);
+            response.is_some_and(|(status, _)| status == 201)
+        };
         let is_ready = || {
-            let write = || http(filer, "PUT", &format!("/buckets/{BUCKET}/ready"), &[0; 4096]);
-            http(s3, "GET", "/status", b"").is_some()
-                && write().is_some_and(|(code, _)| code == 201)
+            http(s3, "GET", "/status", b"").is_some() && is_written("first") && is_written("second")
         };
         let has_started = wait_for("SeaweedFS accepts writes", || {
             if directory.join("exited").exists() { Some(false) } else { is_ready().then_some(true) }
@@ -198,9 +198,16 @@ fn http(port: u16, method: &str, path: &str, body: &[u8]) -> Option<(u16, Vec<u8
         body.len()
     );
     stream.write_all(&[head.as_bytes(), body].concat()).ok()?;
+    let mut reader = BufReader::new(&stream);
+    let lines = reader.by_ref().lines().map_while(Result::ok);
+    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+    let status = head.first()?.split(' ').nth(1)?.parse().ok()?;
+    let length = head.iter().find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
+    if length.is_none() {
+        // SeaweedFS may wait for the client to close first.
+        let _ = stream.shutdown(Shutdown::Write);
+    }
     let mut response = Vec::new();
-    stream.read_to_end(&mut response).ok()?;
-    let end = response.windows(4).position(|bytes| bytes == b"\r\n\r\n")?;
-    let status = str::from_utf8(response.get(9..12)?).ok()?.parse().ok()?;
-    Some((status, response.split_off(end + 4)))
+    reader.take(length.unwrap_or(u64::MAX)).read_to_end(&mut response).ok()?;
+    Some((status, response))
 }

@@ -146,7 +146,8 @@ async fn relay(
         let mut server = TcpStream::connect(("127.0.0.1", upstream)).await?;
         let head = head.replace("\r\n\r\n", "\r\nConnection: close\r\n\r\n");
         server.write_all(&[head.as_bytes(), &body].concat()).await?;
-        tokio::io::copy(&mut server, &mut client).await?;
+        // In both directions, because SeaweedFS may wait for the client to close first.
+        tokio::io::copy_bidirectional(&mut client, &mut server).await?;
     }
     client.shutdown().await
 }

@@ -30,7 +30,7 @@ impl Rclone {
         let mut command = Command::new("rclone");
         isolate(&mut command);
         command
-            .args(["serve", "s3", "--config=/dev/null", "--quiet"])
+            .args(["serve", "s3", "--config=/dev/null", "--log-file=/dev/null"])
             .arg(format!("--addr=127.0.0.1:{port}"))
             .arg(format!("--auth-key={},{}", Bucket::ACCESS_KEY, Bucket::SECRET_KEY))
             .arg(directory.path())
