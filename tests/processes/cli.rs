@@ -1,6 +1,7 @@
 //! `kvctl` and `kvnode` on the command line: commands, messages, exit codes, import and export.
 
 mod autoscale;
+mod backup;
 mod conventions;
 mod dev;
 mod files;

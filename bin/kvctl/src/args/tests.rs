@@ -149,6 +149,14 @@ fn only_a_typed_keyspace_narrows_a_restore() {
         let Command::Restore(restore) = parse(line).unwrap().command else { panic!("{line}") };
         assert_eq!(restore.only.as_deref(), only, "{line}");
     }
+    for (line, keyspace) in [
+        ("kvctl backup export here", "default"),
+        ("kvctl -k a backup export here", "a"),
+        ("kvctl backup -k a export here", "a"),
+        ("kvctl backup export here -k a", "a"),
+    ] {
+        assert_eq!(parse(line).unwrap().global.keyspace, keyspace, "{line}");
+    }
 }
 
 #[test]

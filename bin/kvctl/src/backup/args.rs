@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Subcommand, ValueEnum};
+use clap::{Arg, Subcommand, ValueEnum};
 use kvorum_backup::{BackupId, MAX_PARALLEL};
 use kvorum_cli::duration;
 use kvorum_client::Level;
@@ -14,6 +14,7 @@ use super::time;
 const HEADING: &str = "Location options";
 
 #[derive(Debug, Subcommand)]
+#[command(arg = keyspace_flag("").global(true).hide(true))]
 pub(crate) enum BackupCommand {
     /// Back up all keyspaces and users; only changes since the last backup are stored
     Create(CreateArgs),
@@ -103,8 +104,8 @@ pub(crate) struct Rate(pub(crate) Option<u64>);
 A backup has each key as it was at some moment while the backup ran. It is not a
 snapshot across keys. Every backup can be restored or pruned on its own. After a
 failure or Ctrl-C, run the command again: it reuses what was stored. A location
-holds the backups of one cluster. It needs the right to read all keyspaces, and
-includes the users only for an admin.
+holds the backups of one cluster. You need the right to read all keyspaces, and
+the users are included only if you are an admin.
 
 Exits with 3 if a partition has no quorum or the bucket is unreachable, and with
 4 if the location belongs to another cluster or a key or credential is wrong.")]
@@ -186,6 +187,7 @@ pub(crate) struct PruneArgs {
 
 #[derive(Debug, clap::Args)]
 // With the variable, a single argument could be either the location or the file.
+#[command(arg = keyspace_flag("Keyspace to export [default: default]"))]
 #[command(mut_arg("location", |arg| arg.env(None).index(1)))]
 #[command(after_help = "Examples:
   kvctl backup export /mnt/backups carts.jsonl -k carts
@@ -207,6 +209,7 @@ pub(crate) struct ExportArgs {
 }
 
 #[derive(Debug, clap::Args)]
+#[command(arg = keyspace_flag("Restore only this keyspace [default: all]"))]
 #[command(after_help = "Examples:
   kvctl restore s3://bucket/prod               all keyspaces, into a new cluster
   kvctl restore /mnt/backups -k carts          a keyspace that was dropped
@@ -282,6 +285,11 @@ impl RestoreArgs {
             _ => Ok(()),
         }
     }
+}
+
+/// Takes the place of the global `-k` in a command, to give it another help text.
+fn keyspace_flag(help: &'static str) -> Arg {
+    Arg::new("keyspace").short('k').long("keyspace").value_name("NAME").help(help)
 }
 
 fn parse_rate(text: &str) -> Result<Rate, String> {

@@ -30,7 +30,8 @@ pub(super) fn as_json(info: &BackupInfo) -> Value {
 
 /// Says which backup was picked, and how the time `at` was understood.
 pub(super) fn picked(info: &BackupInfo, at: Option<u64>) -> String {
-    let because = at.map(|at| format!(", the newest at {} UTC", utc(at))).unwrap_or_default();
+    let because =
+        at.map(|at| format!("; it is the newest as of {} UTC", utc(at))).unwrap_or_default();
     one_line(&format!(
         "using backup {} of cluster {}, which ended at {} UTC ({} ago){because}",
         info.id,

@@ -15,7 +15,7 @@ use super::progress::Meter;
 use super::{describe, failure, unless_stopped};
 use crate::KVCTL;
 use crate::output::terminal::Screen;
-use crate::output::{number_of_keys, size};
+use crate::output::{number_of_keys, quoted, size};
 use crate::transfer::interrupt;
 use crate::transfer::progress::print_summary;
 
@@ -49,6 +49,10 @@ pub(super) async fn run(args: ExportArgs, keyspace: &str, json: bool) -> Result<
     drop(meter);
     let done = done.map_err(|error| explain(&name, error))?;
 
+    if done.keys == 0 && backup.info().keys > 0 {
+        let name = quoted(keyspace.as_bytes());
+        KVCTL.complain(&format!("note: no key of keyspace {name} matched; -k selects another"));
+    }
     let seconds = describe::seconds(started);
     let keys = number_of_keys(done.keys);
     let mut text = format!("exported {keys} ({}) in {seconds:.1} s", size(done.bytes));

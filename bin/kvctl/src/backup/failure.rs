@@ -9,7 +9,7 @@ pub(super) fn of(error: Error) -> Failure {
         Error::Cluster { action, source } => return Failure::of(action, source),
         Error::NoBackup { .. } => Exit::Nothing,
         Error::KeyFile { .. } => Exit::Usage,
-        Error::NoQuorum { .. } | Error::Busy { .. } => Exit::Unavailable,
+        Error::NoQuorum { .. } | Error::NoCluster | Error::Busy { .. } => Exit::Unavailable,
         Error::NotAllKeyspaces { .. }
         | Error::KeyNeeded { .. }
         | Error::WrongKey { .. }

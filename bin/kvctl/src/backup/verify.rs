@@ -52,13 +52,16 @@ fn as_text(verified: &Verified) -> String {
 }
 
 fn advice(verified: &Verified) -> String {
-    let damaged = verified.backups.len() - verified.intact().count();
-    let intact = verified.intact().last().map(|id| format!("; the newest intact one is {id}"));
+    let damaged = counted(verified.backups.len() - verified.intact().count(), "backup");
     let is_noted = verified.problems.iter().all(|problem| problem.will_be_redone);
-    format!(
-        "{} cannot be fully restored{}; run `kvctl backup create{}` to get a new, intact one",
-        counted(damaged, "backup"),
-        intact.unwrap_or_default(),
-        if is_noted { "" } else { " --full" },
-    )
+    let create = if is_noted { "`kvctl backup create`" } else { "`kvctl backup create --full`" };
+    let advice = match verified.intact().last() {
+        Some(id) if verified.backups.last() == Some(&id) => {
+            "the latest is intact, so remove damaged ones with `kvctl backup prune --backup ID`"
+                .into()
+        }
+        Some(id) => format!("the newest intact one is {id}; run {create} now"),
+        None => format!("run {create} now"),
+    };
+    format!("{damaged} cannot be fully restored; {advice}")
 }

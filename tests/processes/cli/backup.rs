@@ -1,0 +1,129 @@
+//! The command line of backups: choosing one, confirmation, progress, signals and exit codes. The
+//! module `backup` tests what is stored and restored.
+
+use std::net::TcpListener;
+use std::process::Command;
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::harness::{Cluster, Terminal, binary, finish, on_terminal, wait_for};
+
+struct Shell {
+    cluster: Cluster,
+}
+
+impl Shell {
+    fn new() -> Shell {
+        Shell { cluster: Cluster::start(1, &["--partitions", "16", "--replication", "1"]) }
+    }
+
+    /// `kvctl` in the cluster's directory. A `~` stands for a space within a word.
+    fn command(&self, line: &str) -> Command {
+        let mut command = binary("kvctl");
+        command.args(line.split(' ').map(|word| word.replace('~', " ")));
+        command.env("KVORUM_ENDPOINT", &self.cluster.node("n1").client);
+        command.current_dir(self.cluster.path(""));
+        command
+    }
+
+    fn ok(&self, line: &str) -> String {
+        ends_with(self.command(line), 0)
+    }
+
+    fn json(&self, line: &str) -> Value {
+        serde_json::from_slice(&finish(self.command(&format!("{line} -o json"))).stdout).unwrap()
+    }
+}
+
+/// Asserts the exit code, and returns both outputs.
+#[track_caller]
+fn ends_with(command: Command, code: i32) -> String {
+    let name = format!("{command:?}");
+    let output = finish(command);
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{name}: {said}");
+    said
+}
+
+#[test]
+fn a_backup_is_chosen_by_time_and_replace_needs_confirmation() {
+    let shell = Shell::new();
+    for line in ["keyspace create carts", "put -k carts a old", "put b old"] {
+        shell.ok(line);
+    }
+    let first = shell.json("backup create here");
+    let (id, cluster) = (first["id"].as_str().unwrap(), first["cluster"].as_str().unwrap());
+    for line in ["put -k carts a new", "put -k carts c new", "put b new"] {
+        shell.ok(line);
+    }
+    assert!(shell.ok("backup create here").contains(&format!("since {id}: 3 new or changed")));
+
+    let ended_ms = first["ended_at"].as_u64().unwrap();
+    let mut date = Command::new("date");
+    date.env("TZ", "UTC-2").arg(format!("--date=@{}.{:03}", ended_ms / 1000, ended_ms % 1000));
+    date.arg("+%FT%T.%3N%:z");
+    let rewind = format!("restore here --replace --at {}", ends_with(date, 0).trim());
+    let said = shell.ok(&format!("{rewind} --dry-run"));
+    assert!(said.contains(&format!("using backup {id} of cluster {cluster}")), "{said}");
+    assert!(ends_with(shell.command(&rewind), 2).contains("--yes"));
+
+    let (shown, status) = on_terminal(shell.command(&rewind), "n\n");
+    assert!(shown.contains("overwrite 2 keys and delete 1"), "{shown}");
+    assert_eq!(status.code(), Some(4));
+    let mut asking = Terminal::start(shell.command(&rewind), 100, 24);
+    wait_for("it asks", || asking.shown().contains("[y/N]").then_some(()));
+    asking.signal(Signal::INT);
+    assert_eq!(asking.wait().code(), Some(5));
+    assert_eq!(shell.ok("get -k carts a c"), "a\tnew\nc\tnew\n");
+
+    let mut command = shell.command(&rewind);
+    command.env("KVORUM_KEYSPACE", "carts");
+    let (shown, status) = on_terminal(command, "y\n");
+    assert!(status.success(), "{shown}");
+    assert_eq!((shell.ok("scan -k carts"), shell.ok("get b")), ("a\told\n".into(), "old\n".into()));
+
+    for (line, code) in [
+        ("restore here", 4),
+        ("restore here -k nothing", 1),
+        ("restore here --at 1h~ago", 1),
+        ("backup verify here --backup 20200101T000000Z-00000000", 1),
+        ("backup export here -k nothing", 1),
+        ("backup export here out.tsv", 2),
+        ("backup create here -k carts", 2),
+        ("backup list nowhere", 2),
+    ] {
+        ends_with(shell.command(line), code);
+    }
+
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    listener.set_nonblocking(true).unwrap();
+    // A cluster id in the endpoint would be checked at once.
+    let flags = format!("-e abcd@{} --token-file missing", listener.local_addr().unwrap());
+    for action in ["list here", "verify here", "export here out.jsonl", "prune here --keep 1"] {
+        assert!(shell.json(&format!("backup {action} {flags}")).is_object(), "{action}");
+    }
+    assert!(listener.accept().is_err(), "a command contacted the endpoint");
+}
+
+#[test]
+fn a_backup_shows_its_progress_and_a_signal_stops_it() {
+    let shell = Shell::new();
+    let lines = (0..2000).map(|number| format!("key{number}\t{}\n", "v".repeat(500)));
+    std::fs::write(shell.cluster.path("pairs.tsv"), String::from_iter(lines)).unwrap();
+    shell.ok("import pairs.tsv");
+    let mut slow =
+        Terminal::start(shell.command("backup create here --rate 16KiB --parallel 1"), 120, 24);
+    wait_for("it shows the time remaining", || {
+        slow.shown().split_once("backing up")?.1.contains(" left").then_some(())
+    });
+    wait_for("it stores a pack", || {
+        let mut packs = std::fs::read_dir(shell.cluster.path("here/packs")).ok()?.flatten();
+        packs.any(|pack| !pack.file_name().to_string_lossy().starts_with('.')).then_some(())
+    });
+    slow.signal(Signal::TERM);
+    assert_eq!(slow.wait().code(), Some(5));
+    wait_for("it says how to go on", || slow.shown().contains("resume").then_some(()));
+    assert!(shell.ok("backup list here").contains("is unfinished"));
+    assert_eq!(shell.json("backup create here --rate unlimited")["keys"], 2000);
+}
