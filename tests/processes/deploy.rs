@@ -1,3 +1,4 @@
 //! The files in `deploy/`, run as plain processes.
 
 mod kubernetes;
+mod systemd;

@@ -14,6 +14,7 @@ use crate::cargo;
 use crate::release::Checkout;
 
 const PROGRAMS: [&str; 2] = ["kvnode", "kvctl"];
+const UNITS: [&str; 3] = ["kvnode.service", "kvorum-backup.service", "kvorum-backup.timer"];
 const CONFIG: &str = "etc/kvorum/kvnode.toml";
 /// The project has no mailbox, and the domain `invalid` is reserved.
 pub(crate) const MAINTAINER: &str = "The Kvorum authors <packages@kvorum.invalid>";
@@ -60,7 +61,12 @@ pub(crate) fn build(root: &Path, args: &Args) -> Result<PathBuf> {
     let work = tempfile::tempdir_in(output.canonicalize()?)?;
     let tree = Tree::new(work.path().join("debian/kvorum"));
     add_programs(&tree, &programs)?;
-    tree.copy(&root.join("deploy/systemd/kvnode.service"), "lib/systemd/system/kvnode.service")?;
+    let systemd = root.join("deploy/systemd");
+    for unit in UNITS {
+        tree.copy(&systemd.join(unit), &format!("lib/systemd/system/{unit}"))?;
+    }
+    // Not in /etc, where it would be readable by everyone when credentials are added.
+    tree.copy(&systemd.join("backup.env"), "usr/share/kvorum/backup.env")?;
     let debian = root.join("deploy/debian");
     tree.copy(&debian.join("kvnode.toml"), CONFIG)?;
     tree.copy(&debian.join("lintian-overrides"), "usr/share/lintian/overrides/kvorum")?;

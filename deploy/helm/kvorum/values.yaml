@@ -58,6 +58,34 @@ console:
   # Further host names under which browsers reach the console, such as that of an Ingress.
   hosts: []
 
+# A CronJob that runs `kvctl backup create` and then `prune`. See docs/backup.md.
+backup:
+  enabled: false
+  schedule: "0 */6 * * *"
+  # s3://BUCKET/PATH, or /backups with `claim`. Empty if the Secret has KVORUM_BACKUP_LOCATION.
+  location: ""
+  # Keeps every backup of this period, and the last one of each of so many days.
+  keepWithin: 2d
+  keepDaily: 14
+  # A Secret whose entries become environment variables: AWS_ACCESS_KEY_ID and
+  # AWS_SECRET_ACCESS_KEY for a bucket, and KVORUM_TOKEN for a secured cluster.
+  credentialsSecret: ""
+  # A Secret with the entry backup.key, which encrypts the backups.
+  keySecret: ""
+  # A Secret with the entry ca.crt, for an S3 server with a private CA.
+  s3CaSecret: ""
+  # The entry of `secrets.tls` that holds the nodes' CA. Empty if a public CA signed for them.
+  tlsCaEntry: ca.crt
+  # An existing PersistentVolumeClaim, which is mounted at /backups.
+  claim: ""
+  # Further variables, such as AWS_REGION, KVORUM_BACKUP_S3_ENDPOINT or KVORUM_BACKUP_RATE.
+  env: {}
+  serviceAccount: ""
+  resources:
+    cpu: 500m
+    # The request and the limit.
+    memory: 512Mi
+
 # Adds the prometheus.io annotations to the pods.
 prometheusAnnotations: true
 podAnnotations: {}

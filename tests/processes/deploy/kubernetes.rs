@@ -6,7 +6,7 @@ mod pods;
 use serde_json::Value;
 
 use self::pods::{DOMAIN, Pods};
-use crate::harness::{Secrets, WAIT_TIMEOUT, wait_for};
+use crate::harness::{Bucket, Secrets, WAIT_TIMEOUT, assert_success, binary, finish, wait_for};
 
 fn status(pods: &Pods, ordinal: usize) -> Value {
     serde_json::from_str(&pods.kvctl(ordinal, "status -o json")).unwrap()
@@ -125,12 +125,13 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn two_pods_are_secured_by_their_secrets() {
+    fn two_pods_and_their_backups_are_secured_by_their_secrets() {
         let values = "replicas=2,bootstrap.nodes=2,bootstrap.replication=2,\
                       secrets.clusterKey=kvorum-key,secrets.tls=kvorum-tls";
         let Some(mut pods) = Pods::new(values) else { return };
         let secrets = Secrets::new();
-        secrets.renew(&[&format!("*.kvorum-peers.{DOMAIN}")], 100 * WAIT_TIMEOUT);
+        let hosts = [format!("*.kvorum-peers.{DOMAIN}"), format!("kvorum.{DOMAIN}")];
+        secrets.renew(&[&hosts[0], &hosts[1]], 100 * WAIT_TIMEOUT);
         for (secret, entries) in [
             ("kvorum-key", &["cluster.key"][..]),
             ("kvorum-tls", &["tls.crt", "tls.key", "ca.crt"]),
@@ -158,5 +159,46 @@ mod long {
         for probe in ["startupProbe", "livenessProbe", "readinessProbe"] {
             assert!(pods.passes(1, probe), "{probe}");
         }
+
+        let job = chart::cron_job(&format!(
+            "{values},backup.location=/backups,backup.claim=disk,backup.keySecret=backup-key,\
+             backup.credentialsSecret=backup,backup.keepWithin=1ms,backup.keepDaily=0"
+        ));
+        pods.set_secret("backup-key", "backup.key", "ab".repeat(32));
+        pods.set_secret("backup", "KVORUM_TOKEN", "");
+        assert!(pods.run_job(&job).is_err(), "the job needs no token");
+        let token = pods.kvctl(0, &format!("{admin} user create backup --admin"));
+        pods.set_secret("backup", "KVORUM_TOKEN", token);
+        wait_for("the job succeeds", || pods.run_job(&job).inspect_err(|it| println!("{it}")).ok());
+        pods.run_job(&job).unwrap();
+        let read = |action: &str| {
+            let mut command = binary("kvctl");
+            command.args(["-o", "json", "backup", action]).arg(pods.claim("disk"));
+            command.arg("--key-file").arg(pods.secret("backup-key").join("backup.key"));
+            serde_json::from_slice::<Value>(&finish(command).stdout).unwrap()
+        };
+        assert_eq!(read("list")["backups"].as_array().unwrap().len(), 1, "it did not prune");
+        assert_eq!(read("export")["value"], "hello");
+    }
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn the_plain_cron_job_backs_up_to_the_bucket_in_its_secret() {
+        let values = "replicas=1,bootstrap.nodes=1,bootstrap.replication=1";
+        let (Some(mut pods), Some(bucket)) = (Pods::new(values), Bucket::new()) else { return };
+        pods.scale(1);
+        pods.kvctl(0, "put greeting hello");
+        let mut export = binary("kvctl");
+        bucket.configure(export.args(["backup", "export", &bucket.location()]));
+        for (name, value) in export.get_envs() {
+            if let Some(value) = value {
+                pods.set_secret("kvorum-backup", name.to_str().unwrap(), value.as_encoded_bytes());
+            }
+        }
+        pods.set_secret("kvorum-backup", "KVORUM_BACKUP_LOCATION", bucket.location());
+        pods.run_job(&chart::plain_cron_job()).unwrap();
+        let output = finish(export);
+        assert_success(&output, "export");
+        assert!(String::from_utf8_lossy(&output.stdout).contains("hello"));
     }
 }

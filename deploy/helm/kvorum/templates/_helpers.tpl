@@ -70,3 +70,73 @@ spec:
       port: {{ .port }}
       targetPort: {{ .portName }}
 {{- end -}}
+
+{{/* A container that runs `kvctl backup ACTION`. Takes root, action and files. */}}
+{{- define "kvorum.backupContainer" -}}
+{{- $values := .root.Values -}}
+{{- $backup := $values.backup -}}
+- name: {{ .action }}
+  image: {{ printf "%s:%s" $values.image.repository ($values.image.tag | default .root.Chart.AppVersion) | quote }}
+  imagePullPolicy: {{ $values.image.pullPolicy }}
+  command: [/usr/bin/kvctl]
+  args:
+    - backup
+    - {{ .action }}
+    {{- if eq .action "prune" }}
+    - --keep-within={{ $backup.keepWithin }}
+    {{- with $backup.keepDaily }}
+    - --keep-daily={{ int . }}
+    {{- end }}
+    {{- else }}
+    - --endpoint={{ include "kvorum.name" .root }}.$(POD_NAMESPACE).svc.{{ $values.clusterDomain }}:7400
+    {{- if and $values.secrets.tls (not .files.tls) }}
+    - --tls
+    {{- end }}
+    {{- end }}
+  {{- with $backup.credentialsSecret }}
+  envFrom:
+    - secretRef:
+        name: {{ quote . }}
+  {{- end }}
+  env:
+    - name: POD_NAMESPACE
+      valueFrom:
+        fieldRef:
+          fieldPath: metadata.namespace
+    {{- with $backup.location }}
+    - name: KVORUM_BACKUP_LOCATION
+      value: {{ quote . }}
+    {{- end }}
+    {{- $variables := dict "tls" "KVORUM_TLS_CA" "backup-key" "KVORUM_BACKUP_KEY_FILE" "s3-ca" "KVORUM_BACKUP_S3_CA" }}
+    {{- range $volume, $file := .files }}
+    - name: {{ get $variables $volume }}
+      value: /etc/kvorum/{{ $volume }}/{{ last $file }}
+    {{- end }}
+    {{- range $name, $value := $backup.env }}
+    - name: {{ $name }}
+      value: {{ quote $value }}
+    {{- end }}
+  resources:
+    requests:
+      cpu: {{ quote $backup.resources.cpu }}
+      memory: {{ $backup.resources.memory }}
+    limits:
+      memory: {{ $backup.resources.memory }}
+  securityContext:
+    allowPrivilegeEscalation: false
+    readOnlyRootFilesystem: true
+    capabilities:
+      drop: [ALL]
+  {{- if or .files $backup.claim }}
+  volumeMounts:
+    {{- range $volume, $file := .files }}
+    - name: {{ $volume }}
+      mountPath: /etc/kvorum/{{ $volume }}
+      readOnly: true
+    {{- end }}
+    {{- if $backup.claim }}
+    - name: backups
+      mountPath: /backups
+    {{- end }}
+  {{- end }}
+{{- end -}}

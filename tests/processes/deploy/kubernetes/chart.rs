@@ -10,6 +10,7 @@ use crate::harness::{assert_success, binary, finish, missing};
 /// Cargo runs the tests in their package's directory.
 const ROOT: &str = "..";
 const CHART: &str = "./deploy/helm/kvorum";
+const BACKUP_MANIFEST: &str = "deploy/kubernetes/backup.yaml";
 
 /// Whether Helm and `kubernetes-validate`, which brings a YAML parser, are installed.
 pub(super) fn has_tools() -> bool {
@@ -27,6 +28,16 @@ pub(super) fn has_tools() -> bool {
 /// The StatefulSet of the release `kvorum` with these `--set` values.
 pub(super) fn stateful_set(values: &str) -> Value {
     of_kind(&render(&["--set", values]), "StatefulSet").remove(0)
+}
+
+/// The CronJob of the release `kvorum` with these `--set` values.
+pub(super) fn cron_job(values: &str) -> Value {
+    of_kind(&render(&["--set", &format!("backup.enabled=true,{values}")]), "CronJob").remove(0)
+}
+
+/// The CronJob of the plain manifest.
+pub(super) fn plain_cron_job() -> Value {
+    objects(&std::fs::read_to_string(format!("{ROOT}/{BACKUP_MANIFEST}")).unwrap()).remove(0)
 }
 
 fn helm(arguments: &[&str]) -> Output {
@@ -82,6 +93,13 @@ mod long {
             objects(&manifest) == objects(&render(&[])),
             "{path} is out of date: run `helm template kvorum {CHART} > {path}`"
         );
+        assert!(of_kind(&manifest, "CronJob").is_empty(), "backups must be off by default");
+        let values = "backup.credentialsSecret=kvorum-backup";
+        assert!(
+            plain_cron_job() == cron_job(values),
+            "{BACKUP_MANIFEST} is out of date: run `helm template kvorum {CHART} --show-only \
+             templates/backup.yaml --set backup.enabled=true,{values} > {BACKUP_MANIFEST}`"
+        );
         let chart = std::fs::read_to_string(format!("{ROOT}/{CHART}/Chart.yaml")).unwrap();
         let mut kvnode = binary("kvnode");
         kvnode.arg("--version");
@@ -99,7 +117,10 @@ mod long {
             redis.enabled=false,grpc.serviceType=LoadBalancer,grpc.serviceAnnotations.a=b,\
             podAnnotations.a=b,nodeSelector.a=b,tolerations[0].operator=Exists,\
             image.pullSecrets={pull},storage.className=fast,console.hosts={db.example},\
-            resources.cpu=500m,listenAddress=[::],settings.redis-ordered=true";
+            resources.cpu=500m,listenAddress=[::],settings.redis-ordered=true,\
+            backup.enabled=true,backup.location=/backups,backup.claim=backups,\
+            backup.credentialsSecret=a,backup.keySecret=b,backup.s3CaSecret=c,\
+            backup.serviceAccount=d,backup.env.AWS_REGION=e";
         let mut rendered = String::new();
         for values in ["replicas=3", everything] {
             let lint = helm(&["lint", "--strict", CHART, "--set", values]);
@@ -146,6 +167,12 @@ mod long {
             assert_eq!(spec["publishNotReadyAddresses"] == true, is_headless, "{service}");
         }
 
+        let job = &plain_cron_job()["spec"];
+        assert_eq!(job["concurrencyPolicy"], "Forbid");
+        let job_labels = &job["jobTemplate"]["spec"]["template"]["metadata"]["labels"];
+        let is_selected = labels.as_object().unwrap().iter().all(|(k, v)| job_labels[k] == *v);
+        assert!(!is_selected, "the Services would send requests to the backup's pod");
+
         for replicas in [1, 2, 4, 12] {
             let values = format!("resources.memory=3Gi,replicas={replicas}");
             let mut scaled = of_kind(&render(&["--is-upgrade", "--set", &values]), "StatefulSet");
@@ -173,6 +200,10 @@ mod long {
             ("kvorum", "settings.seeds=a:1", "seeds"),
             ("kvorum", "settings.durability=sometimes", "durability"),
             ("kvorum", "console.hosts={https://db.example}", "hosts"),
+            ("kvorum", "backup.enabled=true", "need a location"),
+            ("kvorum", "backup.enabled=true,backup.location=/backups", "backup.claim"),
+            ("kvorum", "backup.location=/tmp", "location"),
+            ("kvorum", "backup.schedule=daily", "schedule"),
             ("db.1", "replicas=3", "choose a release name"),
         ] {
             let output = helm(&["template", release, CHART, "--set", values]);

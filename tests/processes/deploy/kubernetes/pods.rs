@@ -3,6 +3,8 @@
 //! network and one file system, so `0.0.0.0` becomes the pod's address, and a mount path becomes a
 //! temporary directory. Everything else is as rendered.
 
+mod job;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -196,11 +198,12 @@ impl Pods {
         self.secret(text(&volume.unwrap()["secret"]["secretName"]))
     }
 
-    /// Gives one pod the current records of the headless Service.
+    /// Gives one pod the current records of the headless Service, and of the one for gRPC.
     fn publish_to(&self, ordinal: usize) {
         let (mut hosts, service) = (String::new(), self.headless());
         for (ordinal, Pod { ip, .. }) in &self.running {
             writeln!(hosts, "{ip} {}.{service}\n{ip} {service}", name(*ordinal)).unwrap();
+            writeln!(hosts, "{ip} kvorum.{DOMAIN}").unwrap();
         }
         fs::write(self.hosts(ordinal), hosts).unwrap();
     }

@@ -1,4 +1,4 @@
-//! Installs, upgrades, removes and purges the Debian package, and checks its systemd unit.
+//! Installs, upgrades, removes and purges the Debian package, and checks its systemd units.
 
 use std::path::{Path, PathBuf};
 
@@ -10,6 +10,9 @@ use crate::acceptance::process::{Process, Programs, retry};
 use crate::package;
 
 const UNIT: &str = "/lib/systemd/system/kvnode.service";
+const BACKUP_UNIT: &str = "/lib/systemd/system/kvorum-backup.service";
+const BACKUP_TIMER: &str = "/lib/systemd/system/kvorum-backup.timer";
+const BACKUP_ENABLED: &str = "/etc/systemd/system/timers.target.wants/kvorum-backup.timer";
 const CONFIG: &str = "/etc/kvorum/kvnode.toml";
 const ENABLED: &str = "/etc/systemd/system/multi-user.target.wants/kvnode.service";
 
@@ -35,11 +38,13 @@ pub(super) fn check(context: &Context<'_>, sandbox: &Sandbox, programs: &Program
     let (_, requests) = dpkg(sandbox, "--install", &first)?;
     ensure!(requests.is_empty(), "the installation asked systemd to {requests:?}");
     sh(&format!("test ! -L {ENABLED}")).context("the installation enabled the node")?;
-    check_unit(sandbox)?;
+    sh(&format!("test ! -L {BACKUP_ENABLED}")).context("the installation enabled backups")?;
+    check_units(sandbox)?;
     sh(&format!("echo 'name = \"edited\"' >>{CONFIG}; systemctl.real --root=/ enable kvnode"))?;
     let node = start_unit(context, sandbox)?;
     retry("the node to store a key", || sh("kvctl put greeting hello"))?;
     println!("installed: the node is neither started nor enabled; its command stores a key");
+    check_backup(sandbox)?;
 
     let ensure_kept = || {
         let value = retry("the node to serve the key", || sh("kvctl get greeting"))?;
@@ -70,6 +75,8 @@ pub(super) fn check(context: &Context<'_>, sandbox: &Sandbox, programs: &Program
     ensure!(!data.is_empty() && sh(list_data)? == data, "the purge changed the data");
     ensure!(said.contains("/var/lib/kvorum is kept"), "the purge is silent about the data: {said}");
     sh(&format!("test ! -e /etc/kvorum; test ! -L {ENABLED}")).context("the purge left files")?;
+    sh(&format!("test ! -L {BACKUP_ENABLED}")).context("the purge left the timer enabled")?;
+    sh("ls /var/lib/kvorum-backup/backups/*.manifest").context("the purge removed a backup")?;
     println!("purged: the settings are gone; the data is kept");
     Ok(())
 }
@@ -94,13 +101,33 @@ fn dpkg(sandbox: &Sandbox, action: &str, package: &Path) -> Result<(String, Vec<
     Ok((said, words.map(str::to_owned).collect()))
 }
 
-fn check_unit(sandbox: &Sandbox) -> Result<()> {
+fn check_units(sandbox: &Sandbox) -> Result<()> {
     // It exits with 0 after a warning, such as one about a misspelt key.
-    let warnings = sandbox.shell(&format!("systemd-analyze verify --man=no {UNIT} 2>&1"), &[])?;
+    let verify =
+        format!("systemd-analyze verify --man=no {UNIT} {BACKUP_UNIT} {BACKUP_TIMER} 2>&1");
+    let warnings = sandbox.shell(&verify, &[])?;
     ensure!(warnings.is_empty(), "systemd-analyze verify: {warnings}");
-    // The threshold is an exposure of 2.0, on a scale up to 10.
-    let security = format!("systemd-analyze security --offline=true --threshold=20 {UNIT}");
-    println!("{}", sandbox.shell(&security, &[])?.lines().last().unwrap_or_default());
+    for unit in [UNIT, BACKUP_UNIT] {
+        // The threshold is an exposure of 2.0, on a scale up to 10.
+        let security = format!("systemd-analyze security --offline=true --threshold=20 {unit}");
+        println!("{}", sandbox.shell(&security, &[])?.lines().last().unwrap_or_default());
+    }
+    Ok(())
+}
+
+/// Enables the timer, and runs the commands of its unit with the packaged settings, as its user.
+fn check_backup(sandbox: &Sandbox) -> Result<()> {
+    let script = format!(
+        "systemctl.real --root=/ enable kvorum-backup.timer; test -L {BACKUP_ENABLED}
+        install -d -o kvorum -g kvorum -m 0750 /var/lib/kvorum-backup
+        set -a; . /usr/share/kvorum/backup.env
+        sed -n 's/^ExecStart=//p' {BACKUP_UNIT} |
+            setpriv --reuid kvorum --regid kvorum --init-groups --no-new-privs sh -e
+        kvctl backup export /var/lib/kvorum-backup"
+    );
+    let output = sandbox.shell(&script, &[])?;
+    ensure!(output.contains(r#""key":"greeting""#), "the backup lacks the key: {output}");
+    println!("backed up: the timer can be enabled; its commands save the key");
     Ok(())
 }
 

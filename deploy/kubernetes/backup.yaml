@@ -1,0 +1,95 @@
+---
+# Source: kvorum/templates/backup.yaml
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: kvorum-backup
+  labels:
+    app.kubernetes.io/name: kvorum
+    app.kubernetes.io/instance: "kvorum"
+spec:
+  schedule: "0 */6 * * *"
+  concurrencyPolicy: Forbid
+  startingDeadlineSeconds: 3600
+  jobTemplate:
+    spec:
+      # A retry resumes the backup.
+      backoffLimit: 3
+      template:
+        metadata:
+          # Not the nodes' labels, which the Services and the disruption budget select.
+          labels:
+            app.kubernetes.io/name: kvorum-backup
+            app.kubernetes.io/instance: "kvorum"
+        spec:
+          restartPolicy: Never
+          enableServiceLinks: false
+          automountServiceAccountToken: false
+          terminationGracePeriodSeconds: 60
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 10001
+            runAsGroup: 10001
+            fsGroup: 10001
+            fsGroupChangePolicy: OnRootMismatch
+            seccompProfile:
+              type: RuntimeDefault
+          # The image has no shell. As an init container, `create` must succeed before `prune` runs.
+          initContainers:
+            - name: create
+              image: "kvorum:0.1.0"
+              imagePullPolicy: IfNotPresent
+              command: [/usr/bin/kvctl]
+              args:
+                - backup
+                - create
+                - --endpoint=kvorum.$(POD_NAMESPACE).svc.cluster.local:7400
+              envFrom:
+                - secretRef:
+                    name: "kvorum-backup"
+              env:
+                - name: POD_NAMESPACE
+                  valueFrom:
+                    fieldRef:
+                      fieldPath: metadata.namespace
+              resources:
+                requests:
+                  cpu: "500m"
+                  memory: 512Mi
+                limits:
+                  memory: 512Mi
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities:
+                  drop: [ALL]
+          containers:
+            - name: prune
+              image: "kvorum:0.1.0"
+              imagePullPolicy: IfNotPresent
+              command: [/usr/bin/kvctl]
+              args:
+                - backup
+                - prune
+                - --keep-within=2d
+                - --keep-daily=14
+              envFrom:
+                - secretRef:
+                    name: "kvorum-backup"
+              env:
+                - name: POD_NAMESPACE
+                  valueFrom:
+                    fieldRef:
+                      fieldPath: metadata.namespace
+              resources:
+                requests:
+                  cpu: "500m"
+                  memory: 512Mi
+                limits:
+                  memory: 512Mi
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities:
+                  drop: [ALL]
+
