@@ -119,7 +119,11 @@ pub(crate) struct CreateArgs {
     )]
     pub(crate) rate: Option<Rate>,
     /// Number of partitions to scan at the same time [default: 4]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=MAX_PARALLEL as i64))]
+    #[arg(
+        long,
+        value_name = "N",
+        value_parser = clap::value_parser!(u8).range(1..=MAX_PARALLEL as i64)
+    )]
     pub(crate) parallel: Option<u8>,
     /// Read consistency level for each partition [default: quorum]
     #[arg(short, long = "read-level", value_name = "LEVEL")]
