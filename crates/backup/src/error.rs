@@ -119,8 +119,8 @@ pub enum Error {
         /// The id of the cluster to back up.
         ours: String,
     },
-    /// The newest backup was named for removal.
-    #[error("{0} is the newest backup, which is never pruned; create another one first")]
+    /// The newest intact backup was named for removal.
+    #[error("{0} is the newest usable backup, which is never pruned; create another one first")]
     Newest(BackupId),
     /// A prune took the running backup for abandoned, and removed it.
     #[error("a prune removed the unfinished backup {0}; run the backup again")]

@@ -15,6 +15,7 @@ use crate::format::manifest::Checkpoint;
 use crate::id::PackId;
 use crate::repository::inventory::{Inventory, MAX_ATTEMPTS};
 use crate::{BackupId, Error, Repository, Selector, unix_ms};
+use retention::Candidate;
 
 const CONCURRENT_DELETES: usize = 16;
 /// A temporary file that is younger may belong to a write in progress.
@@ -49,6 +50,9 @@ pub struct Pruned {
     pub abandoned: Vec<BackupId>,
     /// The complete backups that remain.
     pub kept: Vec<BackupId>,
+    /// Those of them that need a pack which is missing, or known to be corrupt. They do not count
+    /// towards the rules.
+    pub damaged: Vec<BackupId>,
     /// The unfinished backups that remain, because they may still be running.
     pub unfinished: Vec<BackupId>,
     /// The remaining backups whose manifest or checkpoint is corrupt. While there is one, no pack
@@ -83,7 +87,7 @@ impl Default for PruneOptions {
 }
 
 impl Repository {
-    /// Removes backups, but never the newest, and frees their space. Needs no cluster. It is safe
+    /// Removes backups, but never the newest intact one, and frees their space. Needs no cluster. It is safe
     /// to interrupt, and to run beside backups and other prunes.
     ///
     /// # Errors
@@ -136,26 +140,34 @@ impl Repository {
         let stale: Vec<_> = active.filter(|(id, ms)| is_stale(id, **ms)).map(|it| *it.0).collect();
         let mut candidates = self.candidates(&inventory).await?;
         let committing = inventory.manifests.last().filter(|id| inventory.markers.contains(id));
-        let mut newest = candidates.last().map(|(id, _)| id).into_iter().chain(committing);
+        let newest = candidates.iter().rfind(|it| it.is_intact).or(candidates.last());
+        let mut newest = newest.map(|it| &it.id).into_iter().chain(committing);
         if let Some(&id) = newest.find(|id| is_named(id)) {
             return Err(Error::Newest(id));
         }
-        candidates.retain(|(id, _)| !is_named(id));
+        candidates.retain(|it| !is_named(&it.id));
         let expired = retention::expired(&candidates, options, now_ms);
+        let damaged = candidates.iter().filter(|it| !it.is_intact).map(|it| it.id);
+        let damaged = damaged.filter(|id| !expired.contains(id)).collect();
         let complete = inventory.manifests.iter();
         let (removed, kept) = complete.partition(|id| is_named(id) || expired.contains(id));
         let unfinished = inventory.unfinished().into_iter().map(|it| it.id);
         let (abandoned, unfinished) = unfinished.partition(|id| stale.contains(id));
-        Ok((Pruned { removed, abandoned, kept, unfinished, ..Pruned::default() }, stale))
+        Ok((Pruned { removed, abandoned, kept, damaged, unfinished, ..Pruned::default() }, stale))
     }
 
-    /// The backups that count for retention, with their end times. One that still has its marker
-    /// does not: it withdraws its manifest if it finds that a prune has cancelled it.
-    async fn candidates(&self, inventory: &Inventory) -> Result<Vec<(BackupId, u64)>, Error> {
+    /// The complete backups that retention applies to. One that still has its marker is left out:
+    /// it withdraws its manifest if it finds that a prune has cancelled it.
+    async fn candidates(&self, inventory: &Inventory) -> Result<Vec<Candidate>, Error> {
+        let sizes = self.usable_packs().await?;
+        let is_usable = |(pack, size)| sizes.get(&pack).is_some_and(|stored| *stored >= size);
         let mut candidates = Vec::new();
         for &id in inventory.manifests.difference(&inventory.markers) {
             match self.manifest(id).await {
-                Ok(manifest) => candidates.push((id, manifest.ended_ms)),
+                Ok(manifest) => {
+                    let is_intact = manifest.packs().into_iter().all(is_usable);
+                    candidates.push(Candidate { id, ended_ms: manifest.ended_ms, is_intact });
+                }
                 Err(error) if error.is_not_found() || matches!(error, Error::Corrupt { .. }) => {}
                 Err(error) => return Err(error),
             }

@@ -150,6 +150,15 @@ impl Repository {
         Ok(objects.iter().filter_map(|it| Some((it.name.parse().ok()?, it.size))).collect())
     }
 
+    /// The sizes of the packs that `verify` has not found corrupt.
+    pub(crate) async fn usable_packs(&self) -> Result<BTreeMap<PackId, u64>, Error> {
+        let mut sizes = self.packs_in("packs").await?;
+        for pack in self.packs_in("damaged").await?.keys() {
+            sizes.remove(pack);
+        }
+        Ok(sizes)
+    }
+
     /// Checks that all packs of a backup exist, and are long enough.
     pub(crate) async fn check_packs(&self, needed: &BTreeMap<PackId, u64>) -> Result<(), Error> {
         let stored = self.packs_in("packs").await?;

@@ -27,7 +27,8 @@ pub(super) async fn run(args: PruneArgs, json: bool) -> Result<(), Failure> {
     let state = "the remaining backups are intact; run the command again to resume";
     let pruned = unless_stopped(&mut interrupt::on_signals(), state, pruning).await?;
 
-    let warnings: Vec<_> = pruned.unreadable.iter().map(unreadable).collect();
+    let damaged = pruned.damaged.iter().map(damaged);
+    let warnings: Vec<_> = damaged.chain(pruned.unreadable.iter().map(unreadable)).collect();
     warn(&warnings);
     if json {
         return print_json(&json!({
@@ -45,6 +46,10 @@ pub(super) async fn run(args: PruneArgs, json: bool) -> Result<(), Failure> {
         KVCTL.complain("note: without --keep, --keep-within or --keep-daily, all backups stay");
     }
     print(as_text(&pruned, args.dry_run))
+}
+
+fn damaged(id: &BackupId) -> String {
+    format!("backup {id} is damaged, so it does not count as kept; see `kvctl backup verify`")
 }
 
 fn unreadable(id: &BackupId) -> String {

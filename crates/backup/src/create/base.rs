@@ -149,10 +149,7 @@ fn first_manifest(id: BackupId, cluster: &Described, base: Option<Manifest>) -> 
 /// Drops the partitions that need a pack which is missing, too short, or known to be corrupt.
 /// Returns their number.
 async fn drop_damaged(repository: &Repository, manifest: &mut Manifest) -> Result<u64, Error> {
-    let mut sizes = repository.packs_in("packs").await?;
-    for pack in repository.packs_in("damaged").await?.keys() {
-        sizes.remove(pack);
-    }
+    let sizes = repository.usable_packs().await?;
     let is_usable = |partition: &Partition| {
         partition.blocks().all(|it| sizes.get(&it.pack).is_some_and(|size| it.range().end <= *size))
     };

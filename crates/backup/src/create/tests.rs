@@ -212,3 +212,20 @@ async fn a_few_unchanged_keys_do_not_keep_old_packs() {
     assert_eq!(packs.keys().find(|pack| pack.backup == first), None);
     assert!(content(&repository, last).await == model.content());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_backup_does_not_displace_an_intact_one() {
+    let (repository, model, mut random) = filled(0);
+    let first = create(&repository, &model).await.unwrap().info.id;
+    model.change(&mut random, 50);
+    let second = create(&repository, &model).await.unwrap().info.id;
+    repository.storage().delete(&format!("packs/{second}-1")).await.unwrap();
+    let daily = PruneOptions { keep_daily: Some(1), ..PruneOptions::default() };
+    for options in [keep_last(1), daily] {
+        let pruned = repository.prune(&options).await.unwrap();
+        assert_eq!((pruned.kept, pruned.damaged), (vec![first, second], vec![second]));
+    }
+    let remove = |id| PruneOptions { remove: vec![id], ..PruneOptions::default() };
+    assert!(matches!(repository.prune(&remove(first)).await, Err(Error::Newest(_))));
+    assert_eq!(repository.prune(&remove(second)).await.unwrap().kept, [first]);
+}

@@ -7,26 +7,37 @@ use crate::BackupId;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// Returns the backups that no rule keeps. `backups` are oldest first, each with its end time.
-pub(super) fn expired(
-    backups: &[(BackupId, u64)],
-    options: &PruneOptions,
-    now_ms: u64,
-) -> Vec<BackupId> {
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Candidate {
+    pub(super) id: BackupId,
+    pub(super) ended_ms: u64,
+    /// Whether none of its packs is known to be missing or corrupt.
+    pub(super) is_intact: bool,
+}
+
+/// Returns the backups that no rule keeps. `backups` are oldest first. A damaged one is kept like
+/// any other, but does not take the place of an intact one.
+pub(super) fn expired(backups: &[Candidate], options: &PruneOptions, now_ms: u64) -> Vec<BackupId> {
     let PruneOptions { keep_last, keep_within, keep_daily, .. } = *options;
     if keep_last.is_none() && keep_within.is_none() && keep_daily.is_none() {
         return Vec::new();
     }
     let mut days = BTreeSet::new();
     let mut expired = Vec::new();
-    for (newer, &(id, ended_ms)) in backups.iter().rev().enumerate() {
+    let mut newer = 0;
+    for &Candidate { id, ended_ms, is_intact } in backups.iter().rev() {
         let age_ms = u128::from(now_ms.saturating_sub(ended_ms));
-        let is_daily = days.insert(ended_ms / DAY_MS) && days.len() <= keep_daily.unwrap_or(0);
+        let day = ended_ms / DAY_MS;
+        let is_daily = !days.contains(&day) && days.len() < keep_daily.unwrap_or(0);
         let is_kept = newer < keep_last.unwrap_or(0).max(1)
             || is_daily
             || keep_within.is_some_and(|within| age_ms < within.as_millis());
         if !is_kept {
             expired.push(id);
+        }
+        if is_intact {
+            newer += 1;
+            days.insert(day);
         }
     }
     expired.reverse();
@@ -43,7 +54,11 @@ mod tests {
     fn a_backup_stays_if_any_rule_keeps_it_and_the_newest_always() {
         const HOUR_MS: u64 = 3_600_000;
         let hours = [1, 2, 25, 26, 97, 98];
-        let backups = hours.map(|hour| (BackupId::new(hour, None, 0), hour * HOUR_MS));
+        let backups = hours.map(|hour| Candidate {
+            id: BackupId::new(hour, None, 0),
+            ended_ms: hour * HOUR_MS,
+            is_intact: true,
+        });
         let removed = |keep_last, within_hours: Option<u64>, keep_daily| -> Vec<u64> {
             let keep_within = within_hours.map(|hours| Duration::from_millis(hours * HOUR_MS));
             let options = PruneOptions { keep_last, keep_within, keep_daily, ..Default::default() };
