@@ -4,3 +4,4 @@ mod acceptance;
 mod cluster;
 mod harness;
 mod model;
+mod storage;
