@@ -2,6 +2,10 @@
 
 mod acceptance;
 mod cluster;
+mod create;
+mod faults;
 mod harness;
 mod model;
+mod prune;
+mod replicas;
 mod storage;
