@@ -111,7 +111,7 @@ fn no_key_returns_after_its_keyspace_was_dropped_or_truncated() {
     }
 }
 
-/// Stores an expiring value, siblings, binary data and a collection. Returns each keyspace's content.
+/// Stores an expiring value, siblings, binary data and a collection, and returns the content.
 fn store_every_kind(cluster: &Cluster) -> [(&'static str, Content); 3] {
     let import = |keyspace, line: Value| {
         let arguments = ["-k", keyspace, "import", "--format", "jsonl", "-"];

@@ -1,8 +1,11 @@
 //! Backups that are interrupted, and backups that are damaged afterwards.
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::harness::{Content, Place, Running, assert_same, content, fill, id_of, key, on_both, stderr};
+use super::harness::{
+    Content, Place, Running, assert_same, content, fill, id_of, json_of, key, on_both, stderr,
+};
 use crate::harness::{Cluster, SmallDisk};
 
 const PARTITIONS: [&str; 2] = ["--partitions", "16"];
@@ -77,6 +80,32 @@ fn a_backup_does_not_build_on_a_missing_pack_or_a_corrupt_manifest() {
         place.prune(&["--backup", &corrupt]);
         assert_eq!(place.verify(&[])["ok"], true);
     });
+}
+
+#[test]
+fn a_keyspace_that_is_dropped_during_a_backup_is_left_out_with_a_warning() {
+    let cluster = Cluster::start(1, &PARTITIONS);
+    for keyspace in ["dropped", "recreated"] {
+        cluster.run("n1", &["keyspace", "create", keyspace]);
+    }
+    for keyspace in ["default", "dropped", "recreated"] {
+        fill(&cluster, keyspace, 0..100, 1_000, 0);
+    }
+    let places = Place::both();
+    let backups = Place::start_and_pause(&places, &cluster, &["--rate", "64KiB"], 1);
+    for keyspace in ["dropped", "recreated"] {
+        cluster.run("n1", &["keyspace", "drop", keyspace, "--yes"]);
+    }
+    cluster.run("n1", &["keyspace", "create", "recreated"]);
+    fill(&cluster, "recreated", 100..120, 20, 1);
+    backups.iter().for_each(|backup| backup.signal(Signal::CONT));
+    for (place, mut backup) in places.iter().zip(backups) {
+        let created = json_of(&backup.finish());
+        assert_eq!(created["keyspaces"].as_array().unwrap().len(), 1, "{created}");
+        let warnings = created["warnings"].to_string();
+        assert!(warnings.contains("`dropped`") && warnings.contains("`recreated`"), "{warnings}");
+        assert_same(&place.export(&[]), &content(&cluster, "default"), place);
+    }
 }
 
 /// Asserts that the only backup is unfinished, and that a rerun keeps the packs that it has stored.

@@ -58,6 +58,25 @@ fn unfinished_backups_are_listed_apart_and_pruned() {
     }
 }
 
+#[test]
+fn a_small_unchanged_keyspace_does_not_keep_the_old_packs_of_a_large_one() {
+    let cluster = start();
+    cluster.run("n1", &["keyspace", "create", "settings"]);
+    fill(&cluster, "settings", 0..20, 20, 0);
+    let places = Place::both();
+    for round in 1..=3 {
+        fill(&cluster, "default", 0..KEYS, VALUE_BYTES, round);
+        for place in &places {
+            place.create(&cluster, &[]);
+            place.prune(&["--keep", "1"]);
+            let data = (KEYS * VALUE_BYTES) as u64;
+            assert!(place.bytes() < data * 3 / 2, "round {round}: {:?}", place.objects(""));
+        }
+    }
+    let expected = content(&cluster, "settings");
+    places.iter().for_each(|it| assert_same(&it.export(&["-k", "settings"]), &expected, it));
+}
+
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
