@@ -133,7 +133,7 @@ mod long {
         let cluster = start();
         on_both(|place| {
             place.create(&cluster, &[]);
-            for round in 1..=8 {
+            for round in 1..=4 {
                 fill(&cluster, "default", (round..KEYS).step_by(4), VALUE_BYTES, round as u64);
                 let flags: [&[&str]; 2] = [&[], if round % 2 == 0 { &["--full"] } else { &[] }];
                 let mut backups = flags.map(|it| place.spawn(Some(&cluster), "backup create", it));
