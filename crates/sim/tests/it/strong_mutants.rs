@@ -6,7 +6,8 @@ use kvorum_sim::{SimConfig, Simulation, StrongScript};
 /// Seeds vary the latencies and the order of repair, so a few miss a situation.
 const SEEDS: u64 = 8;
 
-/// Asserts that each mutant breaks linearizability, or the version floor, in a run that is clean without it.
+/// Asserts that each mutant breaks linearizability, or the version floor, in a run that is clean
+/// without it.
 fn check(script: StrongScript, mutants: &[StrongMutant]) {
     let mut unnoticed = mutants.to_vec();
     for seed in 0..SEEDS {
