@@ -148,9 +148,9 @@ mod tests {
 
     #[test]
     fn other_schemes_and_typos_are_not_taken_for_directories() {
-        let texts = "|s3:/x|s3:x|s3//x|s3;//x| s3://b|s3://|s3:///x|s3://../x|s3://b//x|s3://b/../x|\
-                     s3://b/x?region=r|s3://host:9000/b|s3://id:secret@b/x|gs://b|gs:/b|\
-                     https://host/b|file://x|file:/x|host:/x|me@host:x|~/x";
+        let texts = "|s3:/x|s3:x|s3//x|s3;//x| s3://b|s3://|s3:///x|s3://../x|s3://b//x|\
+                     s3://b/../x|s3://b/x?region=r|s3://host:9000/b|s3://id:secret@b/x|gs://b|\
+                     gs:/b|https://host/b|file://x|file:/x|host:/x|me@host:x|~/x";
         for text in texts.split('|') {
             let error = text.parse::<Location>().expect_err(text);
             assert_eq!(error.kind(), StorageErrorKind::Usage);

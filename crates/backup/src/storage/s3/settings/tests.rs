@@ -83,7 +83,8 @@ fn instance_credentials_are_chosen_only_on_request() {
             Some(Config::ContainerCredentialsRelativeUri),
         ),
         (
-            "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://mock AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=t",
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI=http://mock \
+             AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=t",
             Some(Config::ContainerCredentialsFullUri),
         ),
     ] {
