@@ -21,6 +21,8 @@ use serde_json::Value;
 use super::harness::client_of;
 use crate::harness::{Cluster, block_on};
 
+/// The limit on the peak resident size of `kvctl`.
+const BUDGET_BYTES: u64 = 256 << 20;
 /// The timeout of one command, long enough for a slow disk.
 const JOB_TIMEOUT: Duration = Duration::from_secs(1800);
 
@@ -40,20 +42,13 @@ fn scan(cluster: &Cluster, keyspace: &str, mut visit: impl FnMut(&Row)) {
     });
 }
 
-/// A command that may take many minutes. Dropping it kills the process.
+/// A `kvctl` that may take many minutes. Dropping it kills the process.
 struct Job {
     name: String,
     child: Child,
     stdout: File,
     stderr: File,
     started: Instant,
-}
-
-/// A [`Job`] that has succeeded.
-struct Finished {
-    stdout: String,
-    /// The peak resident size, as of the last look before the process exited.
-    peak_bytes: u64,
 }
 
 impl Job {
@@ -68,8 +63,9 @@ impl Job {
         self.child.try_wait().unwrap().is_none()
     }
 
-    /// Waits for the command, asserts that it succeeds, and prints its time and memory.
-    fn finish(mut self) -> Finished {
+    /// Waits for the command, and returns its JSON output. Asserts that it succeeds within
+    /// [`BUDGET_BYTES`], as of the last look before it exited.
+    fn finish(mut self) -> Value {
         let mut peak_bytes = 0;
         while self.is_running() {
             assert!(self.started.elapsed() < JOB_TIMEOUT, "{} does not end", self.name);
@@ -80,7 +76,8 @@ impl Job {
         assert!(status.success(), "{}: {status}: {}", self.name, text_of(&mut self.stderr));
         let seconds = self.started.elapsed().as_secs_f64();
         println!("{}: {seconds:.1} s, peak RSS {} MiB", self.name, peak_bytes >> 20);
-        Finished { stdout: text_of(&mut self.stdout), peak_bytes }
+        assert!((1..BUDGET_BYTES).contains(&peak_bytes), "{} used {peak_bytes} bytes", self.name);
+        serde_json::from_str(&text_of(&mut self.stdout)).unwrap()
     }
 
     /// `None` once the process has exited.
@@ -96,12 +93,6 @@ impl Drop for Job {
         // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
-    }
-}
-
-impl Finished {
-    fn json(&self) -> Value {
-        serde_json::from_str(&self.stdout).unwrap()
     }
 }
 

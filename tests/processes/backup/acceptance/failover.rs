@@ -36,12 +36,12 @@ fn five_nodes_under_load_lose_one_and_are_restored_into_a_single_node() {
     load.wait_for_writes(200);
     source.node_mut("n1").kill();
     assert!(job.is_running(), "the backup ended before n1 was killed");
-    let first = (id_of(&job.finish().json()), started..Instant::now());
+    let first = (id_of(&job.finish()), started..Instant::now());
 
     load.wait_for_writes(2000);
     let started = Instant::now();
     let command = place.command(Some(&source), "backup create", &["--rate", "unlimited"]);
-    let created = Job::start("incremental backup without n1", command).finish().json();
+    let created = Job::start("incremental backup without n1", command).finish();
     assert_eq!(created["parent"], first.0);
     let second = (id_of(&created), started..Instant::now());
     // Writes that neither backup may hold.
@@ -66,7 +66,7 @@ fn import(cluster: &Cluster, place: &Place, pairs: usize) {
     }
     file.flush().unwrap();
     let mut command = place.kvctl(Some(cluster));
-    command.args(["--timeout", "30s", "import"]).arg(path);
+    command.args(["--timeout", "30s", "-o", "json", "import"]).arg(path);
     Job::start("import", command).finish();
 }
 
@@ -86,7 +86,7 @@ fn assert_restored(target: &Cluster, pairs: usize, history: &History, backup: &R
         let allowed = allowed((number < pairs).then_some(0), writes, backup);
         assert!(
             allowed.contains(&version),
-            "{} has version {version:?}, but had {allowed:?} during {backup:?}: {writes:#?}",
+            "{} has version {version:?}, but had {allowed:?} during {backup:?}: {writes:?}",
             load::key(number)
         );
         contended += usize::from(allowed.len() > 1);

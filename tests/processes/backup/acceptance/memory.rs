@@ -3,14 +3,13 @@
 use serde_json::Value;
 
 use super::{Job, scale, scan};
-use crate::backup::harness::{Place, id_of};
-use crate::harness::{Cluster, binary};
+use crate::backup::harness::{Place, client_of, id_of, key};
+use crate::harness::{Cluster, block_on, for_each};
 
-const BUDGET_BYTES: u64 = 256 << 20;
 /// Each keyspace holds half of the data: a name, and the size of its values.
-const KEYSPACES: [(&str, usize); 2] = [("small", 2000), ("large", 1_000_000)];
-/// With two partitions, each part of a keyspace is as large as the budget.
-const NODE_FLAGS: [&str; 4] = ["--partitions", "2", "--memory", "1GiB"];
+const KEYSPACES: [(&str, usize); 2] = [("small", 4000), ("large", 1_000_000)];
+/// With the base, these make the most runs that a partition can have. A reader has them all open.
+const INCREMENTS: usize = 7;
 
 /// The number of keys and a hash of the pairs, for each keyspace.
 type Digests = [(usize, blake3::Hash); 2];
@@ -18,17 +17,28 @@ type Digests = [(usize, blake3::Hash); 2];
 #[test]
 #[ignore = "cargo xtask acceptance runs it"]
 fn a_store_far_larger_than_memory_is_backed_up_and_restored_within_the_budget() {
+    // Each partition of a keyspace is as large as the budget.
+    back_up_and_restore("2", &Place::both());
+}
+
+#[test]
+#[ignore = "cargo xtask acceptance runs it"]
+fn many_partitions_with_many_runs_stay_within_the_budget() {
+    back_up_and_restore("16", &[Place::directory()]);
+}
+
+fn back_up_and_restore(partitions: &str, places: &[Place]) {
     let bytes = scale("BACKUP_MIB", 1024) << 20;
-    let places = Place::both();
-    let source = Cluster::start(1, &NODE_FLAGS);
+    let start = || Cluster::start(1, &["--partitions", partitions, "--memory", "1GiB"]);
+    let source = start();
     for (keyspace, _) in KEYSPACES {
         source.run("n1", &["keyspace", "create", keyspace, "--max-pair", "1MiB"]);
     }
     let create = |place: &Place, name| {
-        within_budget(place, Some(&source), name, "backup create", &["--rate", "unlimited"])
+        run(place, Some(&source), name, "backup create", &["--rate", "unlimited"])
     };
 
-    load(&source, bytes, "1");
+    write(&source, bytes, 0);
     let before = digests(&source);
     let full: Vec<_> = places.iter().map(|place| create(place, "full backup")).collect();
     for created in &full {
@@ -36,49 +46,50 @@ fn a_store_far_larger_than_memory_is_backed_up_and_restored_within_the_budget() 
         assert!(written > bytes as u64 * 9 / 10, "the values should be incompressible: {created}");
     }
 
-    load(&source, bytes / 3, "2");
+    for increment in 1..=INCREMENTS {
+        write(&source, bytes, increment);
+        for place in places {
+            assert!(create(place, "incremental backup")["parent"].is_string());
+        }
+    }
     let after = digests(&source);
     assert_ne!(after, before);
-    for (place, full) in places.iter().zip(&full) {
-        assert_eq!(create(place, "incremental backup")["parent"], id_of(full));
-    }
     drop(source);
 
     for (place, full) in places.iter().zip(&full) {
-        assert_eq!(within_budget(place, None, "verify", "backup verify", &[])["ok"], true);
-        let target = Cluster::start(1, &NODE_FLAGS);
-        within_budget(place, Some(&target), "restore", "restore", &[]);
+        assert_eq!(run(place, None, "verify", "backup verify", &[])["ok"], true);
+        let target = start();
+        run(place, Some(&target), "restore", "restore", &[]);
         assert_eq!(digests(&target), after);
         let flags = ["--backup", &id_of(full), "--replace", "--yes"];
-        within_budget(place, Some(&target), "restore --replace", "restore", &flags);
+        run(place, Some(&target), "restore --replace", "restore", &flags);
         assert_eq!(digests(&target), before);
     }
 }
 
-fn within_budget(
-    place: &Place,
-    cluster: Option<&Cluster>,
-    name: &str,
-    words: &str,
-    flags: &[&str],
-) -> Value {
+fn run(place: &Place, cluster: Option<&Cluster>, name: &str, words: &str, flags: &[&str]) -> Value {
     let name = format!("{name} ({})", place.kind());
-    let finished = Job::start(&name, place.command(cluster, words, flags)).finish();
-    let peak = finished.peak_bytes;
-    assert!((1..BUDGET_BYTES).contains(&peak), "{name} had a peak RSS of {peak} bytes");
-    finished.json()
+    Job::start(&name, place.command(cluster, words, flags)).finish()
 }
 
-/// Writes random values to the first keys of both keyspaces.
-fn load(cluster: &Cluster, bytes: usize, seed: &str) {
+/// Writes incompressible values: to all keys in round 0, and later to another twentieth each time.
+fn write(cluster: &Cluster, bytes: usize, round: usize) {
+    let step = if round == 0 { 1 } else { 20 };
     for (keyspace, value_bytes) in KEYSPACES {
-        let records = (bytes / 2).div_ceil(value_bytes);
-        let clients = if value_bytes > 100_000 { "4" } else { "64" };
-        let mut command = binary("kvbench");
-        command.args(["load", "-e", &cluster.nodes[0].client, "-k", keyspace, "--seed", seed]);
-        command.args(["--records", &records.to_string(), "--value-size", &value_bytes.to_string()]);
-        command.args(["--clients", clients, "--timeout", "60s"]);
-        Job::start(&format!("load {keyspace}"), command).finish();
+        let numbers = Vec::from_iter((round..(bytes / 2).div_ceil(value_bytes)).step_by(step));
+        block_on(async {
+            let client = client_of(cluster, keyspace);
+            let put = |index: usize| {
+                let (client, key) = (client.clone(), key(numbers[index]));
+                let mut value = vec![0; value_bytes];
+                let seed = format!("{keyspace} {key} {round}");
+                blake3::Hasher::new().update(seed.as_bytes()).finalize_xof().fill(&mut value);
+                async move {
+                    client.put(key, value).await.unwrap();
+                }
+            };
+            for_each(0..numbers.len(), (4_000_000 / value_bytes).min(64), put).await;
+        });
     }
 }
 
