@@ -77,9 +77,15 @@ class Bench:
         run(self.command("kvbench", "run", "--workload", "a", *arguments))
         return json.loads(report.read_text())
 
-    def load(self):
-        sizes = ["--records", self.args.keys, "--value-size", self.args.value_size]
-        run(self.command("kvbench", "load", *sizes, "--timeout", "30s"))
+    def write(self, numbers):
+        """Gives these keys of kvbench random values. Its own values would compress."""
+        path = self.directory / "pairs.jsonl"
+        with path.open("w") as file:
+            for number in numbers:
+                value = base64.b64encode(self.random.randbytes(self.args.value_size)).decode()
+                pair = {"key": f"user{number:012}", "value": value, "encoding": "base64"}
+                print(json.dumps(pair), file=file)
+        self.kvctl("import", path)
 
     def settle(self):
         """Waits up to three seconds for compactions to finish."""
@@ -103,7 +109,7 @@ def main():
     with contextlib.ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=args.dir)))
         bench = Bench(args, directory, *start_cluster(stack, args, directory))
-        bench.load()
+        bench.write(range(args.keys))
         measure_full_backups(bench)
         for part, measure in zip(PARTS, [measure_increments, measure_latency, measure_restore]):
             if part in args.parts:
@@ -180,16 +186,11 @@ def measure_full_backups(bench):
 
 
 def measure_increments(bench):
-    args, location, changes = bench.args, bench.directory / "backups", bench.directory / "new.jsonl"
+    args, location = bench.args, bench.directory / "backups"
     full, shares, seconds = size_bytes(location), [], []
     changed = max(1, round(args.keys * CHANGED_SHARE))
     for _ in range(INCREMENTS):
-        with changes.open("w") as file:
-            for number in bench.random.sample(range(args.keys), changed):
-                value = base64.b64encode(bench.random.randbytes(args.value_size)).decode()
-                pair = {"key": f"user{number:012}", "value": value, "encoding": "base64"}
-                print(json.dumps(pair), file=file)
-        bench.kvctl("import", changes)
+        bench.write(bench.random.sample(range(args.keys), changed))
         before = size_bytes(location)
         created = bench.kvctl("backup", "create", location, "--rate", "unlimited")
         if (created.output["keys"], created.output["changed"]) != (args.keys, changed):
