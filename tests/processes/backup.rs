@@ -7,5 +7,6 @@ mod faults;
 mod harness;
 mod model;
 mod prune;
+mod released;
 mod replicas;
 mod storage;

@@ -5,5 +5,7 @@ mod content;
 mod place;
 
 pub(crate) use commands::{Running, id_of, json_of, stderr};
-pub(crate) use content::{Content, Stored, assert_same, client_of, content, fill, key, noise};
+pub(crate) use content::{
+    Content, Stored, assert_same, client_of, content, fill, key, noise, parse_export,
+};
 pub(crate) use place::{Place, on_both};

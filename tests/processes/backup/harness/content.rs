@@ -49,7 +49,7 @@ pub(crate) fn content(cluster: &Cluster, keyspace: &str) -> Content {
     })
 }
 
-pub(super) fn parse_export(jsonl: Vec<u8>) -> Content {
+pub(crate) fn parse_export(jsonl: Vec<u8>) -> Content {
     let mut options = ReadOptions::default();
     options.format = Some(Format::Jsonl);
     let mut content = Content::new();
