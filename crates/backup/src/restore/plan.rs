@@ -7,22 +7,18 @@ use kvorum_client::{Client, KeyspaceDescription, Outline};
 use kvorum_ring::Partitions;
 
 use super::job::Job;
-use super::settings::{Settings, at_least_quorum};
+use super::select::select;
+use super::settings::{Settings, at_least_quorum, size_limit};
 use super::slices::Slices;
-use super::walk::{Change, Pass, Walk};
+use super::survey::Survey;
+use super::walk::{Pass, Walk};
 use super::write::MAX_SIBLINGS;
 use super::{
-    KeyspaceAction, KeyspaceRestore, Restore, RestoreCounts, RestoreError, RestoreMode,
-    RestoreOptions, Step, users,
+    KeyspaceAction, KeyspaceRestore, Restore, RestoreError, RestoreMode, RestoreOptions, Step,
+    users,
 };
 use crate::retry::retrying;
 use crate::{Backup, KeyspaceInfo, Progress};
-
-/// The siblings of a key may total this much under any size limit, and otherwise twice the limit.
-const SIBLING_BYTES: usize = 128 << 10;
-const MAX_PAIR_BYTES: usize = 1 << 20;
-/// The limit of a cluster that sets none.
-const DEFAULT_PAIR_BYTES: u32 = 10 << 10;
 
 impl Restore {
     /// Compares the backup with the cluster, and changes nothing. `progress` counts the backup's
@@ -88,16 +84,6 @@ struct Planner<'a, F> {
     warnings: Vec<String>,
 }
 
-/// The result of comparing one keyspace.
-#[derive(Default)]
-struct Survey {
-    counts: RestoreCounts,
-    /// The lowest size limit that admits all writes.
-    pair_bytes: u32,
-    /// The number of keys with more siblings than can be written.
-    crowded_keys: u64,
-}
-
 impl<F: FnMut(Progress)> Planner<'_, F> {
     async fn plan(
         &mut self,
@@ -123,7 +109,10 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             // The other settings of a strong keyspace are fixed.
             saved = Settings { ttl: saved.ttl, max_pair_bytes: saved.max_pair_bytes, ..current };
         }
-        let wanted = self.adapt(saved, current.as_ref(), survey.pair_bytes);
+        let has_limits = self.existing.iter().any(|it| it.max_pair_bytes.is_some());
+        let limit = size_limit(saved.max_pair_bytes, current.as_ref(), survey.pair_bytes);
+        let max_pair_bytes = limit.filter(|_| has_limits);
+        let wanted = Settings { max_pair_bytes, ..saved.fitted(&self.outline.replicas) };
         let may_alter = job.prefix.is_empty() && (is_empty || job.mode == RestoreMode::Replace);
         let (action, settings) = match current {
             None => (KeyspaceAction::Create, wanted),
@@ -202,22 +191,6 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         Ok(survey)
     }
 
-    /// The settings that come closest to the backup's in this cluster.
-    fn adapt(&self, saved: Settings, current: Option<&Settings>, pair_bytes: u32) -> Settings {
-        let has_limits = self.existing.iter().any(|it| it.max_pair_bytes.is_some());
-        let limit = match (saved.max_pair_bytes, current) {
-            _ if !has_limits => None,
-            (Some(limit), _) if limit >= pair_bytes => Some(limit),
-            // An existing keyspace has passed the check of its limit.
-            (_, Some(current)) => current.max_pair_bytes,
-            // The cluster's limit is unknown, but at least 1 KiB.
-            (None, None) if pair_bytes <= 1024 => None,
-            (None, None) => Some(pair_bytes.max(DEFAULT_PAIR_BYTES).next_multiple_of(1024)),
-            (Some(_), None) => Some(pair_bytes.next_multiple_of(1024)),
-        };
-        Settings { max_pair_bytes: limit, ..saved.fitted(&self.outline.replicas) }
-    }
-
     fn warn_of_adaptations(&mut self, name: &str, wanted: &Settings, saved: &Settings) {
         let replicas: u32 = self.outline.replicas.iter().sum();
         for difference in wanted.differences(saved) {
@@ -252,49 +225,4 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             ));
         }
     }
-}
-
-impl Survey {
-    fn add(&mut self, change: &Change) {
-        self.counts += change.counts();
-        let siblings = change.wanted.values.len();
-        self.crowded_keys += u64::from(siblings > MAX_SIBLINGS);
-        let value_bytes = change.size - change.key.len();
-        let needed = match siblings {
-            0 => 0,
-            2.. if value_bytes > SIBLING_BYTES => change.pair_size.max(value_bytes.div_ceil(2)),
-            _ => change.pair_size,
-        };
-        self.pair_bytes = self.pair_bytes.max(needed.min(MAX_PAIR_BYTES) as u32);
-    }
-}
-
-/// The keyspaces to restore.
-fn select<'a>(
-    backup: &'a Backup,
-    options: &RestoreOptions,
-) -> Result<Vec<&'a KeyspaceInfo>, RestoreError> {
-    let all = &backup.info().keyspaces;
-    match (&options.keyspace, &options.into) {
-        (None, None) => Ok(all.iter().collect()),
-        (None, Some(_)) => Err(RestoreError::Options("--into needs one keyspace; pass -k".into())),
-        (Some(_), Some(into)) if !is_valid_name(into) => Err(RestoreError::Options(format!(
-            "`{into}` is not a keyspace name: use 1 to 64 letters, digits, `-`, `_` or `.`, \
-             starting with a letter or digit"
-        ))),
-        (Some(name), _) => match all.iter().find(|it| it.name == *name) {
-            Some(source) => Ok(vec![source]),
-            None => Err(RestoreError::UnknownKeyspace {
-                name: name.clone(),
-                available: all.iter().map(|it| it.name.clone()).collect(),
-            }),
-        },
-    }
-}
-
-/// An empty name would select `default`, and a dry run would accept any other.
-fn is_valid_name(name: &str) -> bool {
-    name.len() <= 64
-        && name.starts_with(|first: char| first.is_ascii_alphanumeric())
-        && name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it))
 }

@@ -10,6 +10,9 @@ use crate::KeyspaceInfo;
 #[cfg(test)]
 mod tests;
 
+/// The size limit of a cluster that sets none.
+const DEFAULT_PAIR_BYTES: u32 = 10 << 10;
+
 /// The settings that can be altered.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Settings {
@@ -122,8 +125,23 @@ pub(super) fn at_least_quorum(level: Option<Level>, replicas: &[u32]) -> Level {
     level.filter(is_higher).unwrap_or(Level::Quorum)
 }
 
+/// The size limit to give a keyspace: the backup's, unless that is unknown or below the `needed`
+/// one. An existing keyspace then keeps its own, which has been checked.
+pub(super) fn size_limit(
+    saved: Option<u32>,
+    current: Option<&Settings>,
+    needed: u32,
+) -> Option<u32> {
+    match (saved, current) {
+        (Some(limit), _) if limit >= needed => Some(limit),
+        (_, Some(current)) => current.max_pair_bytes,
+        (Some(_), None) => Some(needed.next_multiple_of(1024)),
+        (None, None) => Some(needed.max(DEFAULT_PAIR_BYTES).next_multiple_of(1024)),
+    }
+}
+
 /// A size as `--max-pair` accepts it.
-pub(super) fn size(bytes: u32) -> String {
+fn size(bytes: u32) -> String {
     match bytes {
         _ if bytes.is_multiple_of(1 << 20) => format!("{}MiB", bytes >> 20),
         _ if bytes.is_multiple_of(1 << 10) => format!("{}KiB", bytes >> 10),

@@ -48,3 +48,13 @@ fn differences_name_the_setting_and_both_values() {
     assert_eq!(found, [("ttl", "none", "30m"), ("max-pair", "10KiB", "1MiB")]);
     assert!(current.alteration(&current).is_empty() && !backup.alteration(&current).is_empty());
 }
+
+#[test]
+fn the_size_limit_is_the_backups_unless_the_pairs_need_more() {
+    let existing = Settings { max_pair_bytes: Some(50_000), ..Settings::default() };
+    assert_eq!(size_limit(Some(4096), Some(&existing), 4096), Some(4096));
+    assert_eq!(size_limit(Some(4096), Some(&existing), 4097), Some(50_000));
+    assert_eq!(size_limit(Some(4096), None, 4097), Some(5120));
+    assert_eq!(size_limit(None, None, 4097), Some(DEFAULT_PAIR_BYTES));
+    assert_eq!(size_limit(None, Some(&existing), 10), Some(50_000));
+}
