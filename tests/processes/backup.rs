@@ -9,4 +9,5 @@ mod model;
 mod prune;
 mod released;
 mod replicas;
+mod restore;
 mod storage;

@@ -80,7 +80,9 @@ fn a_repeated_restore_goes_on_and_writes_no_sibling_twice() {
         let before = content(&cluster, place.kind());
         let replace = flags(place, &["--replace", "--yes", "--rate", "32KiB"]);
         let restore = place.spawn(Some(&cluster), "restore", &replace);
-        wait_for("the restore goes on", || (content(&cluster, place.kind()) != before).then_some(()));
+        wait_for("the restore goes on", || {
+            (content(&cluster, place.kind()) != before).then_some(())
+        });
         restore.signal(Signal::STOP);
         restores.push(restore);
     }
@@ -107,12 +109,19 @@ fn siblings_are_restored_whatever_earlier_restores_left() {
         put_all(&cluster, name, "partial", &["milk"], &PutOptions::new().copy(1, now_ms()));
         put_all(&cluster, name, "resolved", &["milk"], &PutOptions::new());
         // A machine whose clock is ahead restored a sibling, which was then deleted.
-        put_all(&cluster, name, "deleted", &["eggs"], &PutOptions::new().copy(0, now_ms() + 20_000));
+        put_all(
+            &cluster,
+            name,
+            "deleted",
+            &["eggs"],
+            &PutOptions::new().copy(0, now_ms() + 20_000),
+        );
         run(&cluster, &format!("del deleted -k {name}"));
 
         let added = place.restore(&cluster, &["-k", "carts", "--into", name, "--missing"]);
         assert_eq!((counts(&added), &added["kept"]), ([2, 1, 0, 0], &1.into()));
-        let siblings = ["partial", "resolved", "deleted"].map(|key| values(&cluster, name, key).len());
+        let siblings =
+            ["partial", "resolved", "deleted"].map(|key| values(&cluster, name, key).len());
         assert_eq!(siblings, [3, 1, 3]);
 
         put_all(&cluster, name, "deleted", &["salt"], &PutOptions::new());

@@ -1,14 +1,14 @@
 //! What a restore does with the keys and keyspaces that a cluster already has.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use kvorum_client::PutOptions;
+use kvorum_client::{Client, PutOptions};
 
-use super::{assert_refused, counts, describe, put_all, run, values, with_client};
-use crate::backup::harness::{Place, assert_same, content, fill, json_of, key, on_both};
-use crate::harness::{Cluster, wait_for};
+use super::{assert_refused, counts, describe, put_all, run, values};
+use crate::backup::harness::{Place, assert_same, content, fill, key, on_both};
+use crate::harness::{Cluster, block_on, config};
 
 #[test]
 fn existing_data_is_overwritten_only_on_request() {
@@ -108,30 +108,30 @@ fn a_prefix_is_rewound_while_other_keys_are_written() {
         expected.retain(|key, _| !key.starts_with(b"key-0001"));
         expected.extend(saved.into_iter().filter(|(key, _)| key.starts_with(b"key-0001")));
 
-        let (is_done, written) = (AtomicBool::new(false), AtomicU64::new(0));
-        let flags = |last| ["-k", name, "--prefix", "key-0001", "--replace", last];
-        let outputs = thread::scope(|scope| {
-            scope.spawn(|| {
-                with_client(&cluster, name, async |client| {
-                    while !is_done.load(Ordering::Relaxed) {
-                        let number = written.fetch_add(1, Ordering::Relaxed);
-                        client.put(format!("load-{number}"), "value").await.unwrap();
-                    }
-                });
-            });
-            wait_for("the load runs", || (written.load(Ordering::Relaxed) > 1).then_some(()));
-            let restore = |last| place.run(Some(&cluster), "restore", &flags(last));
-            let outputs = ["--dry-run", "--yes"].map(restore);
-            is_done.store(true, Ordering::Relaxed);
-            outputs
+        let config = config(&cluster, &["n1", "n2", "n3"]).keyspace(name);
+        let (sender, written) = mpsc::channel();
+        let load = thread::spawn(move || {
+            block_on(async {
+                let client = Client::lazy(config).unwrap();
+                let mut count = 0;
+                while sender.send(count).is_ok() {
+                    client.put(format!("load-{count}"), "value").await.unwrap();
+                    count += 1;
+                }
+                count
+            })
         });
-        let [planned, done] = outputs.each_ref().map(json_of);
+        assert!(written.iter().any(|count| count > 0));
+        let flags = |last| ["-k", name, "--prefix", "key-0001", "--replace", last];
+        let [planned, done] = ["--dry-run", "--yes"].map(|it| place.restore(&cluster, &flags(it)));
+        drop(written);
+        let written = load.join().unwrap();
         assert_eq!(counts(&planned), [16, 84, 1, 0]);
         assert_eq!(done["keyspaces"], planned["keyspaces"]);
         let mut found = content(&cluster, name);
         let load = found.split_off(&b"load-"[..]);
         assert_same(&found, &expected, place);
-        assert_eq!(load.len() as u64, written.into_inner());
+        assert_eq!(load.len(), written);
         assert_eq!(values(&cluster, name, &key(100))[..2], ["milk", "milk"]);
         assert!(describe(&cluster, name).unwrap().keyspace.ttl.is_some(), "settings stay");
     });
