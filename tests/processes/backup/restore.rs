@@ -101,6 +101,7 @@ fn five_nodes_are_restored_into_one_with_other_partitions_and_another_engine() {
                 assert_same(&content(&target, keyspace), saved, format!("{keyspace}, {place}"));
             }
         };
+        let started_ms = now_ms();
         let restored = place.restore(&target, &[]);
         assert_eq!(counts(&restored), [total, 0, 0, 0]);
         assert_restored();
@@ -118,15 +119,9 @@ fn five_nodes_are_restored_into_one_with_other_partitions_and_another_engine() {
         let warnings = restored["warnings"].to_string();
         assert!(warnings.contains("`carts` gets write all, not three"), "{warnings}");
 
-        // Tokens that the source issues after the backup stay below the target's.
-        let [old, new] = [&source, &target].map(|cluster| {
-            with_client(cluster, "db0", async |client| {
-                let version = client.put("lock", "owner").await.unwrap().version();
-                client.delete("lock").await.unwrap();
-                version
-            })
-        });
-        assert!(new > old + (10_000 << 16), "{new} after {old}");
+        // Fencing tokens are ahead of those that the source can have issued until the restore.
+        let token = with_client(&target, "db0", async |it| it.put("lock", "me").await.unwrap());
+        assert!(token.timestamp.millis() >= started_ms + 60_000, "{token:?} at {started_ms}");
 
         for keyspace in &KEYSPACES[..3] {
             fill(&target, keyspace, (0..20).chain(200..230), 50, 1);
@@ -134,7 +129,7 @@ fn five_nodes_are_restored_into_one_with_other_partitions_and_another_engine() {
         }
         run(&target, "put list string -k db0");
         let rewound = place.restore(&target, &["--replace", "--yes"]);
-        assert_eq!(counts(&rewound), [64, total - 64, 90, 0]);
+        assert_eq!(counts(&rewound), [64, total - 64, 91, 0]);
         assert_restored();
 
         // An export of the backup needs no cluster, and imports to the same content.
