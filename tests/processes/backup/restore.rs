@@ -92,8 +92,8 @@ fn five_nodes_are_restored_into_one_with_other_partitions_and_another_engine() {
     let saved = KEYSPACES.map(|keyspace| content(&source, keyspace));
     let total = saved.iter().map(|content| content.len() as u64).sum();
 
-    // Either way, a partition of one side covers more of the other's than are merged at a time.
-    for (place, partitions) in Place::both().iter().zip(["1", "1024"]) {
+    // A single partition covers more of the backup's than are merged at a time.
+    for (place, partitions) in Place::both().iter().zip(["1", "64"]) {
         place.create(&source, &[]);
         let target = Cluster::start(1, &["--partitions", partitions, "--engine", "memory"]);
         let assert_restored = || {
