@@ -1,4 +1,4 @@
-//! Divides the ring into slices, in each of which the backup's keys can be joined with the target's.
+//! Divides the ring into slices, in which the backup's keys can be joined with the target's.
 //!
 //! Keys are sorted only within a partition, and the two sides may have different numbers of
 //! partitions. Both numbers are powers of two, so a partition of the coarser side covers whole
