@@ -354,7 +354,9 @@ async fn require_protocol_9(node: &mut AdminClient<Channel>, feature: &str) -> R
         rejected.metadata_mut().insert("kvorum-outcome", MetadataValue::from_static("rejected"));
         rejected
     })?;
-    if list.get_ref().keyspaces.iter().any(|keyspace| keyspace.effective_max_pair_bytes > 0) {
+    // Only a node that knows users, and thus size limits, hides all keyspaces from a caller.
+    let keyspaces = &list.get_ref().keyspaces;
+    if keyspaces.is_empty() || keyspaces.iter().any(|it| it.effective_max_pair_bytes > 0) {
         return Ok(());
     }
     Err(Status::failed_precondition(format!(
