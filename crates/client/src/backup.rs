@@ -150,7 +150,8 @@ impl Client {
 
     /// Makes all later versions in a `strong` keyspace higher than `version`, which is the number
     /// in a [`Timestamp`](crate::Timestamp). Returns the keyspace's floor, which never falls. Needs
-    /// the right `manage` on the keyspace.
+    /// the right `manage` on the keyspace, and `admin` if `version` is more than 10 minutes ahead
+    /// of the node's clock.
     ///
     /// # Errors
     /// As [`Client::record_backup`]; [`Error::Invalid`] if the keyspace is not `strong`, or

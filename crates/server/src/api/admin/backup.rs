@@ -6,14 +6,18 @@ use std::time::Duration;
 use kvorum_auth::{Change, Circumstances, Import, Security};
 use kvorum_node::control::{ChangeErrorKind, Requester};
 use kvorum_node::{BackupRecord, BadBackupRecord, KeyspaceChange};
+use kvorum_vclock::Timestamp;
 use tokio::time::{Instant, timeout_at};
 
 use super::changes::MAX_TIMEOUT;
 use super::{Action, Admin, AdminError, Right, layout_of};
+use crate::api::RefusalKind;
 use crate::runtime::control_loop::ControlEvent;
 
 /// Only a right on this pattern matches it as a name.
 const ALL_KEYSPACES: &str = "*";
+/// How far ahead of the clock a version floor may be without the right `admin`.
+const MAX_FLOOR_LEAD_MINUTES: u64 = 10;
 
 /// The outcome of an import of users.
 #[derive(Debug)]
@@ -100,6 +104,7 @@ impl Admin {
         version: u64,
         timeout: Duration,
     ) -> Result<u64, AdminError> {
+        self.authorize_distant_floor(&name, version)?;
         let deadline = Instant::now() + timeout.min(MAX_TIMEOUT);
         let change = KeyspaceChange::RaiseVersionFloor { name, version };
         let changed = self.change_catalog(change, timeout).await?;
@@ -115,6 +120,29 @@ impl Admin {
             self.node.unconfirmed(changed.version).join(", ")
         );
         Err(AdminError::change(ChangeErrorKind::Indeterminate, message))
+    }
+
+    /// A floor cannot be lowered, and delays the purge in all strong keyspaces until the clock has
+    /// passed it. So a right on one keyspace does not suffice for a distant one.
+    fn authorize_distant_floor(&self, name: &str, version: u64) -> Result<(), AdminError> {
+        let lead_ms = Timestamp::from_bits(version).millis().saturating_sub(self.unix_ms());
+        let minutes = lead_ms.div_ceil(60_000);
+        if minutes <= MAX_FLOOR_LEAD_MINUTES {
+            return Ok(());
+        }
+        let action = |right| Action::new("keyspace.raise_floor", right).on_keyspace(name);
+        self.authorize(action(Right::Manage))?;
+        match self.authorize(action(Right::Admin)) {
+            Err(AdminError::Refused(mut it)) if it.kind == RefusalKind::PermissionDenied => {
+                it.message = format!(
+                    "permission denied: the version floor is {minutes} minutes ahead of this \
+                     node's clock, and more than {MAX_FLOOR_LEAD_MINUTES} need the right `admin`; \
+                     check the clocks of this node, the client and the cluster that was backed up"
+                );
+                Err(it.into())
+            }
+            result => result.map(drop),
+        }
     }
 }
 
