@@ -6,8 +6,9 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kvorum_client::{Consistency, Level, ValueType};
+use kvorum_client::{Consistency, Level, ValueType, Version};
 
+use crate::format::index::digest;
 use crate::format::manifest::{Keyspace, Manifest, Totals};
 use crate::run::merged::Merged;
 use crate::{BackupId, Error, Repository, ValueInfo};
@@ -97,6 +98,14 @@ pub struct Entry {
     pub value_type: ValueType,
     /// At least one value, newest first. Several are siblings. They may have expired since.
     pub values: Vec<ValueInfo>,
+    digest: u64,
+}
+
+impl Entry {
+    /// Whether these are the very versions that were backed up. Restored copies have other dots.
+    pub(crate) fn is_original(&self, versions: &[Version]) -> bool {
+        !versions.is_empty() && digest(versions) == self.digest
+    }
 }
 
 impl Backup {
@@ -133,15 +142,22 @@ impl Backup {
         Entries(Merged::new(&self.repository, partition.map_or(&[], |it| &it.runs)))
     }
 
-    /// Checks that the packs of the keyspaces for which `is_wanted` holds exist, without reading
-    /// them.
+    /// Checks that the packs of the keyspaces for which `is_wanted` holds exist. Reads only
+    /// those that [`Repository::verify`] has noted as corrupt, which may have been repaired since.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] if one is missing or too short, or if the storage fails.
+    /// [`Error::Corrupt`] if one is missing, too short or still corrupt, or if the storage fails.
     pub async fn check_packs(&self, is_wanted: impl Fn(&str) -> bool) -> Result<(), Error> {
         let keyspaces = self.manifest.keyspaces.iter().filter(|it| is_wanted(&it.name));
         let needed = Keyspace::packs(keyspaces);
-        self.repository.check_packs(&needed).await
+        self.repository.check_packs(&needed).await?;
+        self.repository.check_noted_packs(&needed).await
+    }
+
+    /// The most runs that a partition of the keyspace has. [`Entries`] holds blocks of each.
+    pub(crate) fn most_runs(&self, keyspace: &str) -> usize {
+        let keyspaces = self.manifest.keyspaces.iter().filter(|it| it.name == keyspace);
+        keyspaces.flat_map(|it| it.partitions.values()).map(|it| it.runs.len()).max().unwrap_or(0)
     }
 
     pub(crate) fn manifest(&self) -> &Manifest {
@@ -160,6 +176,7 @@ impl Entries {
             key: entry.key.clone(),
             value_type: ValueType::from_tag(u8::try_from(entry.value_type).unwrap_or(u8::MAX)),
             values: entry.values.clone(),
+            digest: entry.digest,
         }))
     }
 

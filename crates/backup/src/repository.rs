@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use crate::format::document::{self, Unreadable};
 use crate::format::manifest::Manifest;
-use crate::format::pack::Block;
+use crate::format::pack::{self, Block};
 use crate::format::seal::Seal;
 use crate::id::PackId;
 use crate::{Backup, BackupId, BackupInfo, Error, Key, Storage};
@@ -167,6 +167,19 @@ impl Repository {
             Some(size) if size < needed_size => Err(self.corrupt(&pack.object())),
             Some(_) => Ok(()),
         })
+    }
+
+    /// Downloads and checks those of the packs that `verify` has noted as corrupt.
+    pub(crate) async fn check_noted_packs(
+        &self,
+        needed: &BTreeMap<PackId, u64>,
+    ) -> Result<(), Error> {
+        for id in self.packs_in("damaged").await?.into_keys().filter(|id| needed.contains_key(id)) {
+            if !pack::is_intact(&self.seal, id, &self.storage.get(&id.object()).await?) {
+                return Err(self.corrupt(&id.object()));
+            }
+        }
+        Ok(())
     }
 
     pub(crate) fn corrupt(&self, name: &str) -> Error {

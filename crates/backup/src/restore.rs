@@ -5,9 +5,11 @@
 
 mod decide;
 mod error;
+mod floor;
 mod job;
 mod join;
 mod plan;
+mod rights;
 mod run;
 mod select;
 mod settings;
@@ -24,6 +26,7 @@ use kvorum_client::{Bytes, Client, ImportedUsers};
 
 use crate::Backup;
 pub use error::RestoreError;
+use floor::Floor;
 use job::Job;
 use settings::Settings;
 
@@ -52,10 +55,11 @@ pub struct RestoreOptions {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RestoreMode {
-    /// Refuses a target that has anything but keys, values and siblings of the backup.
+    /// Refuses a target that has anything but restored copies of the backup's keys and siblings.
+    /// The originals that were backed up are not such copies.
     #[default]
     Empty,
-    /// Adds the keys that do not exist, and leaves the others alone.
+    /// Adds the keys that do not exist, and leaves the others and the settings alone.
     Missing,
     /// Overwrites the keys that differ, and deletes those that the backup does not have.
     Replace,
@@ -96,7 +100,8 @@ struct Step {
     settings: Settings,
     /// Whether the target had no key in the restored range.
     is_empty: bool,
-    highest_version: u64,
+    /// The version floor to give it, if it needs one.
+    floor: Option<Floor>,
 }
 
 /// What a restore will do, or has done, to one keyspace.

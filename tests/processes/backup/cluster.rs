@@ -128,6 +128,11 @@ fn users_move_to_another_cluster_and_every_call_checks_its_right() {
         reader.record_backup(&record).await.unwrap();
         assert_eq!(monitor.last_backup().await.unwrap().unwrap().id, "b");
         assert_eq!(manager.raise_version_floor("locks", 7).await.unwrap(), 7);
+        let ahead = |minutes: u64| (now_ms() + minutes * 60_000) << 16;
+        manager.raise_version_floor("locks", ahead(9)).await.unwrap();
+        let distant = manager.raise_version_floor("locks", ahead(15)).await.unwrap_err();
+        assert!(distant.is_denied(), "{distant}");
+        assert!(distant.to_string().contains("check the clocks"), "{distant}");
         let users = client(&source, &["n1"]).export_users().await.unwrap();
         let options = ImportUsersOptions::new();
         for denied in [
@@ -222,6 +227,20 @@ fn fencing_tokens_rise_across_a_restore_into_a_cluster_whose_clock_is_behind() {
     assert!(next_token(&target, "saved") > highest);
     restart(&mut target, "n1");
     assert!(next_token(&target, "later") > highest);
+
+    // Only another keyspace needs a floor, which covers that of every keyspace in the backup.
+    let floor = |name| json(&source, &["keyspace", "show", name])["version_floor"].take();
+    source.run("n1", &["keyspace", "create", "ahead", "--mode", "strong"]);
+    let ahead = (now_ms() + HOUR_MS) << 16;
+    block_on(async { client(&source, &["n1"]).raise_version_floor("ahead", ahead).await }).unwrap();
+    place.create(&source, &[]);
+    let rewound = place.restore(&source, &["-k", "locks", "--replace", "--yes"]);
+    assert_eq!((floor("locks"), &rewound["warnings"]), (Value::Null, &Value::Array(Vec::new())));
+    let planned = place.restore(&source, &["-k", "locks", "--into", "copy", "--dry-run"]);
+    assert!(planned["warnings"].to_string().contains("check the clocks"), "{planned}");
+    source.run("n1", &["keyspace", "create", "copy", "--mode", "strong"]);
+    place.restore(&source, &["-k", "locks", "--into", "copy"]);
+    assert!(floor("copy").as_str().unwrap().parse::<u64>().unwrap() > ahead);
 
     // This machine's clock is an hour ahead of the target's.
     let last = block_on(async {

@@ -1,12 +1,13 @@
 //! Restores: into other clusters and keyspaces, in each mode, and what they refuse.
 
+mod checks;
 mod interrupted;
 mod modes;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use kvorum_client::{Bytes, Client, KeyspaceDescription, Level, PutOptions};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::harness::{Place, assert_same, client_of, content, fill, key, stderr};
 use crate::harness::{Cluster, assert_success, block_on, finish, kvctl, wait_for};
@@ -175,6 +176,8 @@ fn a_target_that_cannot_hold_the_data_is_refused_before_any_write() {
 
         run(&target, command.strip_prefix("kvctl ").unwrap());
         assert_eq!(counts(&place.restore(&target, &[])), [17, 0, 0, 0]);
+        checks::assert_corruption_is_refused(place, &target);
+        checks::assert_rights_are_checked(place, &target);
     }
 }
 
@@ -234,9 +237,22 @@ fn users_are_restored_only_on_request() {
         place.restore(&target, &[]);
         place.restore(&target, &["--users", "--replace", "--dry-run"]);
         assert_eq!(accepted(), [true, false, false]);
-        place.restore(&target, &["--users"]);
+        let added = place.restore(&target, &["--users"]);
+        assert_eq!(added["warnings"], json!([]), "nothing was revoked in another cluster");
         assert_eq!(accepted(), [true, false, true]);
         place.restore(&target, &["--users", "--replace", "--yes"]);
         assert_eq!(accepted(), [false, true, true]);
     }
+
+    // In the cluster that was backed up, restoring the users undoes revocations.
+    let place = Place::directory();
+    run(&source, "user create clerk --write default");
+    place.create(&source, &[]);
+    run(&source, "user drop shop");
+    run(&source, "user revoke clerk --write default");
+    let warnings =
+        |mode| place.restore(&source, &["--users", "--dry-run", mode])["warnings"].to_string();
+    let (added, replaced) = (warnings("--missing"), warnings("--replace"));
+    assert!(added.contains("with their tokens: shop") && !added.contains("clerk"), "{added}");
+    assert!(replaced.contains("valid again for: clerk") && replaced.contains("shop"), "{replaced}");
 }

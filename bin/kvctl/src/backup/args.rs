@@ -224,7 +224,8 @@ pub(crate) struct ExportArgs {
 Restores the latest backup unless another is chosen, and all of its keyspaces
 unless -k is given. Missing keyspaces are created with their settings. Without
 --missing or --replace, the target may hold nothing but what an interrupted run
-of the same restore wrote. After a failure or Ctrl-C, repeat the command.
+of the same restore wrote. Pause scheduled backups first. After a failure or
+Ctrl-C, repeat the command with --backup ID, so that it uses the same backup.
 
 Exits with 1 if there is no such backup or keyspace, with 3 if the cluster or
 the bucket is unavailable, and with 4 if the restore is rejected.")]
@@ -237,7 +238,7 @@ pub(crate) struct RestoreArgs {
     pub(crate) prefix: Option<OsString>,
     #[command(flatten)]
     pub(crate) choice: ChoiceArgs,
-    /// Add the keys that are missing, and leave all others as they are
+    /// Add the keys that are missing, and leave all others and the settings as they are
     #[arg(long, conflicts_with = "replace")]
     pub(crate) missing: bool,
     /// Rewind: overwrite keys that differ, and delete keys that the backup does not have

@@ -4,7 +4,10 @@ mod report;
 
 use std::time::Instant;
 
-use kvorum_backup::{Restore, RestoreError, RestoreMode, RestoreOptions};
+use kvorum_backup::{
+    BackupId, BackupInfo, Error, Repository, Restore, RestoreError, RestoreMode, RestoreOptions,
+    Selector,
+};
 use kvorum_cli::{Exit, Failure};
 
 use self::report::Report;
@@ -30,9 +33,10 @@ pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failur
     let mut stop = interrupt::on_signals();
     let opening = async {
         let repository = args.location.open_existing().await?;
-        repository.open(&args.choice.selector_or_latest()).await.map_err(failure::of)
+        let backup = repository.open(&args.choice.selector_or_latest()).await;
+        Ok((backup.map_err(failure::of)?, repository))
     };
-    let backup = unless_stopped(&mut stop, UNCHANGED, opening).await?;
+    let (backup, repository) = unless_stopped(&mut stop, UNCHANGED, opening).await?;
     let picked = describe::picked(backup.info(), args.choice.at);
     if !target.wants_json() {
         // A closed pipe counts as success, so it must not end the command here.
@@ -50,6 +54,14 @@ pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failur
     let plan = unless_stopped(&mut stop, UNCHANGED, planning).await?;
     warn(plan.warnings());
     let mut report = Report::of_plan(&plan);
+    let counts = plan.counts();
+    if args.choice.backup.is_none() && counts.written + counts.deleted == 0 {
+        let noting = async {
+            note_earlier_backups(&repository, backup.info()).await;
+            Ok(())
+        };
+        unless_stopped(&mut stop, UNCHANGED, noting).await?;
+    }
     // Even a harmless plan is confirmed, because the run also rewinds what is written meanwhile.
     if must_ask {
         unless_stopped(&mut stop, UNCHANGED, confirm(target, &report)).await?;
@@ -59,7 +71,7 @@ pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failur
         let mut meter = Meter::new("restoring");
         let restored = plan.run(stop, |it| meter.show(it)).await;
         drop(meter);
-        let restored = restored.map_err(explain_midway)?;
+        let restored = restored.map_err(|error| explain_midway(error, backup.info().id, &args))?;
         warn(&restored.warnings);
         report.complete(restored);
     }
@@ -84,6 +96,20 @@ fn options(args: &RestoreArgs) -> RestoreOptions {
     options.users = args.users;
     options.rate = args.rate.and_then(|Rate(limit)| limit);
     options
+}
+
+/// For a backup that has nothing to restore, perhaps because it was made after the accident.
+async fn note_earlier_backups(repository: &Repository, backup: &BackupInfo) {
+    let before = Selector::At(backup.ended_ms.saturating_sub(1));
+    // A restore does not fail because of another backup.
+    let Ok(earlier) = repository.open(&before).await else { return };
+    KVCTL.complain(&format!(
+        "note: no key needs restoring from backup {}, but earlier backups exist. If it was made \
+         after the loss or during a restore, choose another, such as --backup {}; see \
+         `kvctl backup list`",
+        backup.id,
+        earlier.info().id
+    ));
 }
 
 /// Shows the plan on standard error, and asks whether to carry it out.
@@ -112,6 +138,7 @@ fn explain(error: RestoreError) -> Failure {
         RestoreError::Options(_) => Exit::Usage,
         RestoreError::UnknownKeyspace { .. } | RestoreError::NoUsers => Exit::Nothing,
         RestoreError::NotEmpty { .. }
+        | RestoreError::Denied { .. }
         | RestoreError::PairTooLarge { .. }
         | RestoreError::Mode { .. } => Exit::Refused,
         _ => Exit::Other,
@@ -119,11 +146,17 @@ fn explain(error: RestoreError) -> Failure {
     Failure::new(exit, error.to_string())
 }
 
-/// Explains a failure after the first write may have been made.
-fn explain_midway(error: RestoreError) -> Failure {
-    if matches!(error, RestoreError::Stopped) {
-        return explain(error);
-    }
-    let state = "the restore is incomplete, and resumes when it is repeated";
-    amended(explain(error), |message| format!("{message}; {state}"))
+/// Explains a failure after the first write may have been made. The advice names the backup,
+/// because the same command may later pick a backup of the half-restored keyspace.
+fn explain_midway(error: RestoreError, backup: BackupId, args: &RestoreArgs) -> Failure {
+    let instead = if args.choice.at.is_some() { " instead of --at" } else { "" };
+    let advice = match error {
+        RestoreError::Backup(Error::Corrupt { .. }) => String::new(),
+        _ => format!(". To continue it, run the command again with --backup {backup}{instead}"),
+    };
+    let failure = match error {
+        RestoreError::Stopped => Failure::other("stopped"),
+        _ => explain(error),
+    };
+    amended(failure, |message| format!("{message}; the restore is incomplete{advice}"))
 }

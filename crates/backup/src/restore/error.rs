@@ -2,7 +2,8 @@
 
 use kvorum_client::Bytes;
 
-/// Why a restore failed. A restore that failed while writing goes on when it is repeated.
+/// Why a restore failed. One that failed while writing goes on when it is repeated with the same
+/// backup.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestoreError {
@@ -22,11 +23,12 @@ pub enum RestoreError {
         "the backup has no users; omit --users. Only a backup made by an administrator has them"
     )]
     NoUsers,
-    /// The target holds data that the backup does not have. Nothing was written.
+    /// The target holds data that was not restored from this backup. Nothing was written.
     #[error(
-        "keyspace `{keyspace}` is not empty, and its key `{}` differs from the backup; nothing \
-         was written. Pass --missing to add only absent keys, --replace to overwrite and delete, \
-         or --into to use another keyspace",
+        "keyspace `{keyspace}` is not empty: its key `{}` is not a restored copy from this backup; \
+         nothing was written. Pass --missing to add only absent keys, --replace to overwrite and \
+         delete, or --into to use another keyspace. To continue an interrupted restore, name its \
+         backup with --backup",
         key.escape_ascii()
     )]
     NotEmpty {
@@ -65,6 +67,21 @@ pub enum RestoreError {
         /// What is special about the key, such as `has 2 siblings`.
         reason: String,
     },
+    /// The user lacks a right that the restore needs. Nothing was written.
+    #[error(
+        "user `{user}` may not {action} keyspace `{keyspace}`; nothing was written. Run \
+         `kvctl user grant {user} --{right} {keyspace}`, or use an admin's token"
+    )]
+    Denied {
+        /// The user's name.
+        user: String,
+        /// `write` or `manage`.
+        right: &'static str,
+        /// What the right is needed for, such as `create`.
+        action: &'static str,
+        /// The target keyspace.
+        keyspace: String,
+    },
     /// The backup cannot be read.
     #[error(transparent)]
     Backup(#[from] crate::Error),
@@ -80,7 +97,7 @@ pub enum RestoreError {
     #[error("the cluster has no layout yet; wait until `kvctl health` passes")]
     NoLayout,
     /// A stop was requested.
-    #[error("stopped before the restore was complete; run the same command again to continue")]
+    #[error("stopped before the restore was complete; restore the same backup again to continue")]
     Stopped,
 }
 

@@ -4,6 +4,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use kvorum_client::{Bytes, Client, Cursor, Level, ScanOptions, TypedRow};
 use kvorum_ring::Partitions;
 
+use super::slices::Slices;
 use super::{RestoreError, RestoreMode};
 use crate::retry::retrying;
 use crate::{Backup, Entry};
@@ -39,6 +40,12 @@ impl Job {
 
     pub(super) fn is_strong(&self) -> bool {
         self.keyspace_mode == "strong"
+    }
+
+    /// Divides the work. Without `reads_target`, the target must be known to be empty.
+    pub(super) fn slices(&self, reads_target: bool) -> Slices {
+        let divide = if reads_target { Slices::joined } else { Slices::source_only };
+        divide(self.source_partitions, self.target_partitions, self.backup.most_runs(&self.source))
     }
 
     /// Fails unless the target's mode can hold the entry, of whose values `live` have not expired.

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use kvorum_client::{Client, KeyspaceDescription, Outline};
 use kvorum_ring::Partitions;
 
+use super::floor::Floor;
 use super::job::Job;
+use super::rights::Caller;
 use super::select::select;
 use super::settings::{Settings, at_least_quorum, size_limit};
-use super::slices::Slices;
 use super::survey::Survey;
 use super::walk::{Pass, Walk};
 use super::write::MAX_SIBLINGS;
@@ -18,7 +19,7 @@ use super::{
     users,
 };
 use crate::retry::retrying;
-use crate::{Backup, KeyspaceInfo, Progress};
+use crate::{Backup, KeyspaceInfo, Progress, unix_ms};
 
 impl Restore {
     /// Compares the backup with the cluster, and changes nothing. `progress` counts the backup's
@@ -44,6 +45,7 @@ impl Restore {
             backup,
             client,
             options,
+            caller: Caller::identify(client).await?,
             outline: retrying(|| client.outline()).await.map_err(failed)?,
             existing: retrying(|| client.describe_keyspaces()).await.map_err(failed)?.keyspaces,
             total_keys: sources.iter().map(|source| source.keys).sum(),
@@ -57,6 +59,11 @@ impl Restore {
             let (step, report) = planner.plan(source).await?;
             steps.push(step);
             keyspaces.push(report);
+        }
+        let floor = steps.iter().find_map(|step| step.floor);
+        planner.warnings.extend(floor.and_then(|floor| floor.warning(unix_ms())));
+        if let Some(users) = users.as_ref().filter(|_| planner.is_source_cluster()) {
+            planner.warnings.extend(users::revivals(users));
         }
         Ok(Restore {
             backup: backup.clone(),
@@ -74,6 +81,7 @@ struct Planner<'a, F> {
     backup: &'a Backup,
     client: &'a Client,
     options: &'a RestoreOptions,
+    caller: Caller,
     outline: Outline,
     existing: Vec<KeyspaceDescription>,
     /// The keys in all selected keyspaces, and in those that are planned.
@@ -90,10 +98,15 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         source: &KeyspaceInfo,
     ) -> Result<(Step, KeyspaceRestore), RestoreError> {
         let name = self.options.into.as_ref().unwrap_or(&source.name);
+        self.caller.check_write(name)?;
         let existing = self.existing.iter().find(|it| it.keyspace.name == *name);
         let current = existing.map(Settings::of_target);
         let mode = existing.map_or(&source.mode, |it| &it.keyspace.mode).clone();
         let job = self.job(source, name, &mode, &current.unwrap_or_default())?;
+        // The versions of the very keyspace that was backed up rise anyway.
+        let is_source =
+            self.is_source_cluster() && existing.is_some_and(|it| it.keyspace.id == source.id);
+        let floor = (job.is_strong() && !is_source).then(|| Floor::of(self.backup.info()));
         let is_empty = current.is_none() || job.is_target_empty().await?;
         let survey = self.survey(source, &job, is_empty).await?;
         if let Some(limit) = current.and_then(|it| it.max_pair_bytes)
@@ -109,16 +122,29 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             // The other settings of a strong keyspace are fixed.
             saved = Settings { ttl: saved.ttl, max_pair_bytes: saved.max_pair_bytes, ..current };
         }
-        let has_limits = self.existing.iter().any(|it| it.max_pair_bytes.is_some());
+        // A user may see no keyspace yet, which says nothing about the cluster's age.
+        let has_limits =
+            self.existing.is_empty() || self.existing.iter().any(|it| it.max_pair_bytes.is_some());
         let limit = size_limit(saved.max_pair_bytes, current.as_ref(), survey.pair_bytes);
         let max_pair_bytes = limit.filter(|_| has_limits);
         let wanted = Settings { max_pair_bytes, ..saved.fitted(&self.outline.replicas) };
-        let may_alter = job.prefix.is_empty() && (is_empty || job.mode == RestoreMode::Replace);
+        let may_alter = job.prefix.is_empty()
+            && match job.mode {
+                RestoreMode::Empty => is_empty,
+                RestoreMode::Missing => false,
+                RestoreMode::Replace => true,
+            };
         let (action, settings) = match current {
             None => (KeyspaceAction::Create, wanted),
             Some(current) if may_alter && current != wanted => (KeyspaceAction::Alter, wanted),
             Some(current) => (KeyspaceAction::Keep, current),
         };
+        match (action, floor) {
+            (KeyspaceAction::Create, _) => self.caller.check_manage("create", name)?,
+            (KeyspaceAction::Alter, _) => self.caller.check_manage("alter", name)?,
+            (_, Some(_)) => self.caller.check_manage("raise the versions of", name)?,
+            (KeyspaceAction::Keep, None) => {}
+        }
         if settings == wanted {
             self.warn_of_adaptations(name, &wanted, &saved);
         }
@@ -131,8 +157,11 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             counts: survey.counts,
         };
         let job = self.job(source, name, &report.mode, &settings)?;
-        let highest_version = source.highest_version;
-        Ok((Step { job, current, settings, is_empty, highest_version }, report))
+        Ok((Step { job, current, settings, is_empty, floor }, report))
+    }
+
+    fn is_source_cluster(&self) -> bool {
+        self.outline.cluster == self.backup.info().cluster
     }
 
     fn job(
@@ -164,8 +193,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         job: &Arc<Job>,
         is_empty: bool,
     ) -> Result<Survey, RestoreError> {
-        let divide = if is_empty { Slices::source_only } else { Slices::joined };
-        let slices = divide(job.source_partitions, job.target_partitions);
+        let slices = job.slices(!is_empty);
         let mut walk = Walk::start(job, slices, Pass::Plan);
         let mut survey = Survey::default();
         let (mut entries, mut finished_slices) = (0, 0);

@@ -13,8 +13,6 @@ use crate::pace::Pacer;
 use crate::retry::retrying;
 use crate::{Progress, unix_ms};
 
-/// How far the version floor is ahead of every known clock: twice the drift that nodes tolerate.
-const FLOOR_MARGIN_MS: u64 = 60_000;
 /// For the progress, a write costs as much as this many comparisons.
 const WRITE_COST: u64 = 10;
 
@@ -27,7 +25,8 @@ impl Restore {
     ///
     /// # Errors
     /// If the backup cannot be read, a request fails despite retries, or a stop is requested.
-    /// Planning and running the same restore again continues it.
+    /// Planning and running a restore of the same backup continues it. Select that by its id,
+    /// because a later one may be a backup of the half-restored keyspace.
     pub async fn run(
         self,
         mut stop: StopSignal,
@@ -73,7 +72,7 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
         let mut warnings = Vec::new();
         for step in steps {
             step.define_keyspace().await?;
-            warnings.extend(step.raise_version_floor(backup.info().ended_ms).await?);
+            warnings.extend(step.raise_version_floor().await?);
         }
         let pacer = Pacer::new(options.rate);
         let window = Arc::default();
@@ -168,12 +167,10 @@ impl Step {
 
     /// Makes new versions of a strong keyspace exceed all that the source issued, also after the
     /// backup, because they are fencing tokens. Returns a warning if the cluster cannot.
-    async fn raise_version_floor(&self, ended_ms: u64) -> Result<Option<String>, RestoreError> {
-        if !self.job.is_strong() {
-            return Ok(None);
-        }
+    async fn raise_version_floor(&self) -> Result<Option<String>, RestoreError> {
+        let Some(floor) = self.floor else { return Ok(None) };
         let (client, name) = (&self.job.client, self.job.target());
-        let floor = version_floor(self.highest_version, ended_ms, unix_ms());
+        let floor = floor.version(unix_ms());
         match retrying(|| client.raise_version_floor(name, floor)).await {
             Ok(_) => Ok(None),
             Err(error) if error.is_unsupported() => Ok(Some(format!(
@@ -196,15 +193,8 @@ impl Step {
             && job.mode != RestoreMode::Missing
             && job.source_partitions != job.target_partitions
             && job.is_target_empty().await?;
-        let divide = if skips_target { Slices::source_only } else { Slices::joined };
-        Ok(divide(job.source_partitions, job.target_partitions))
+        Ok(job.slices(!skips_target))
     }
-}
-
-/// The upper 48 bits of a version are a time in milliseconds.
-fn version_floor(highest_version: u64, ended_ms: u64, now_ms: u64) -> u64 {
-    let latest_ms = (highest_version >> 16).max(ended_ms).max(now_ms);
-    latest_ms.saturating_add(FLOOR_MARGIN_MS).saturating_mul(1 << 16)
 }
 
 fn keys(counts: &RestoreCounts) -> u64 {
@@ -213,16 +203,4 @@ fn keys(counts: &RestoreCounts) -> u64 {
 
 fn work(counts: &RestoreCounts) -> u64 {
     keys(counts) + WRITE_COST * (counts.written + counts.deleted)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_floor_is_a_minute_after_the_latest_of_the_three_times() {
-        for (version_ms, ended_ms, now_ms) in [(9, 2, 3), (1, 9, 3), (1, 2, 9)] {
-            assert_eq!(version_floor(version_ms << 16 | 7, ended_ms, now_ms), 60_009 << 16);
-        }
-    }
 }

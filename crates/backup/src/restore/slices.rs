@@ -10,8 +10,9 @@ use std::ops::Range;
 use kvorum_ring::{Partitions, Token};
 
 /// Limits on the open partitions of all concurrent slices. One of the backup holds 1.25 MiB for
-/// each of its runs, and one of the target a page of 256 KiB.
+/// each of its runs, or 2.25 MiB with the largest values, and one of the target a page of 256 KiB.
 const OPEN_SOURCES: u32 = 8;
+const OPEN_RUNS: u32 = 32;
 const OPEN_TARGETS: u32 = 32;
 
 #[derive(Debug, Clone, Copy)]
@@ -20,6 +21,7 @@ pub(super) struct Slices {
     target: Partitions,
     /// The number of fine partitions in a slice.
     width: u32,
+    open_sources: u32,
     reads_target: bool,
 }
 
@@ -32,16 +34,18 @@ pub(super) struct Slice {
 }
 
 impl Slices {
-    pub(super) fn joined(source: Partitions, target: Partitions) -> Slices {
-        let sources = (source.count() / target.count()).min(OPEN_SOURCES);
+    /// `runs` is the most that a partition of the backup has.
+    pub(super) fn joined(source: Partitions, target: Partitions, runs: usize) -> Slices {
+        let open_sources = open_sources(runs);
+        let sources = (source.count() / target.count()).min(open_sources);
         let targets = (target.count() / source.count()).min(OPEN_TARGETS);
-        Slices { source, target, width: sources.max(targets), reads_target: true }
+        Slices { source, target, width: sources.max(targets), open_sources, reads_target: true }
     }
 
     /// For a target that is known to be empty: one slice for each partition of the backup.
-    pub(super) fn source_only(source: Partitions, target: Partitions) -> Slices {
+    pub(super) fn source_only(source: Partitions, target: Partitions, runs: usize) -> Slices {
         let target = if target.count() < source.count() { target } else { source };
-        Slices { source, target, width: 1, reads_target: false }
+        Slices { source, target, width: 1, open_sources: open_sources(runs), reads_target: false }
     }
 
     pub(super) fn count(&self) -> u32 {
@@ -52,7 +56,7 @@ impl Slices {
     pub(super) fn concurrency(&self) -> u32 {
         let Slice { sources, targets, .. } = self.get(0);
         let by_targets = OPEN_TARGETS / (targets.len() as u32).max(1);
-        (OPEN_SOURCES / sources.len() as u32).min(by_targets).min(self.count())
+        (self.open_sources / sources.len() as u32).min(by_targets).min(self.count())
     }
 
     /// Consecutive slices are in different partitions of the target, to spread the writes.
@@ -79,6 +83,12 @@ impl Slice {
     }
 }
 
+/// A power of two, so that slices divide a partition evenly.
+fn open_sources(runs: usize) -> u32 {
+    let fitting = OPEN_RUNS as usize / runs.next_power_of_two();
+    (fitting as u32).clamp(1, OPEN_SOURCES)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -86,11 +96,15 @@ mod tests {
     #[test]
     fn every_key_is_in_one_slice_which_reads_it_from_both_sides() {
         let counts = [1, 2, 8, 16, 256].map(|count| Partitions::new(count).unwrap());
-        for (source, target) in counts.iter().flat_map(|a| counts.map(|b| (*a, b))) {
+        let pairs = counts.iter().flat_map(|a| counts.map(|b| (*a, b)));
+        for ((source, target), runs) in pairs.flat_map(|it| [0, 1, 5, 8].map(|runs| (it, runs))) {
+            let joined = Slices::joined(source, target, runs);
+            let source_only = Slices::source_only(source, target, runs);
             let all = |slices: Slices| (0..slices.count()).map(move |index| slices.get(index));
-            for slices in [Slices::joined(source, target), Slices::source_only(source, target)] {
+            for slices in [joined, source_only] {
                 let open = |side: Range<u32>| side.len() as u32 * slices.concurrency();
                 assert!((1..=OPEN_SOURCES).contains(&open(slices.get(0).sources)));
+                assert!(open(slices.get(0).sources) * runs as u32 <= OPEN_RUNS);
                 assert!(open(slices.get(0).targets) <= OPEN_TARGETS);
             }
             for key in (0..40).map(|number| format!("key-{number}").into_bytes()) {
@@ -101,8 +115,8 @@ mod tests {
                     ((sides.0 || sides.1) && slice.contains(&key)).then_some(sides)
                 };
                 let found = |slices| all(slices).filter_map(sides).collect::<Vec<_>>();
-                assert_eq!(found(Slices::joined(source, target)), [(true, true)]);
-                assert_eq!(found(Slices::source_only(source, target)), [(true, false)]);
+                assert_eq!(found(joined), [(true, true)]);
+                assert_eq!(found(source_only), [(true, false)]);
             }
         }
     }

@@ -22,3 +22,13 @@ pub(super) async fn import(
         .await
         .map_err(|error| RestoreError::cluster("restore the users", error))
 }
+
+/// Warnings for an import into the cluster that was backed up, where it undoes revocations.
+pub(super) fn revivals(users: &ImportedUsers) -> impl Iterator<Item = String> {
+    let groups = [
+        ("users dropped since the backup become valid again, with their tokens", &users.added),
+        ("tokens and rights revoked since the backup become valid again for", &users.replaced),
+    ];
+    let groups = groups.into_iter().filter(|(_, names)| !names.is_empty());
+    groups.map(|(effect, names)| format!("{effect}: {}", names.join(", ")))
+}

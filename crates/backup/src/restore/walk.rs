@@ -12,7 +12,7 @@ use super::decide::{Decision, Value, Wanted, decide, drop_expired, is_live};
 use super::job::Job;
 use super::join::{Join, Pair};
 use super::slices::Slices;
-use super::{RestoreCounts, RestoreError};
+use super::{RestoreCounts, RestoreError, RestoreMode};
 use crate::unix_ms;
 
 /// A batch is sent once it reaches one of these. With few changes in each, the writes in flight
@@ -132,6 +132,10 @@ impl Worker {
         batch: &mut Batch,
     ) -> Result<(), RestoreError> {
         let now_ms = unix_ms();
+        // The keyspace that was backed up must not pass as an interrupted restore, or the keys that
+        // were deleted from it would return.
+        let is_refused_original = self.job.mode == RestoreMode::Empty
+            && entry.as_ref().is_some_and(|entry| entry.is_original(&held.versions));
         let mut wanted = Wanted::default();
         let (mut size, mut pair_size) = (key.len(), key.len());
         if let Some(entry) = entry {
@@ -153,7 +157,11 @@ impl Worker {
             wanted = Wanted { value_type: entry.value_type, values: values.collect() };
         }
         drop_expired(&mut wanted, &mut held, now_ms);
-        match decide(self.job.mode, &wanted, &held) {
+        let decision = match is_refused_original {
+            true => Decision::Conflict,
+            false => decide(self.job.mode, &wanted, &held),
+        };
+        match decision {
             Decision::Skip => {}
             Decision::Unchanged => batch.counts.unchanged += 1,
             Decision::Keep => batch.counts.kept += 1,

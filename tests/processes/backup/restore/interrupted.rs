@@ -3,7 +3,10 @@
 use kvorum_client::{PutOptions, ScanOptions};
 use rustix::process::Signal;
 
-use super::{COLLECTIONS, counts, describe, import, now_ms, put_all, run, values, with_client};
+use super::{
+    COLLECTIONS, assert_refused, counts, describe, import, now_ms, put_all, run, values,
+    with_client,
+};
 use crate::backup::harness::{
     Place, Running, assert_same, content, fill, json_of, key, on_both, stderr,
 };
@@ -54,7 +57,8 @@ fn a_repeated_restore_goes_on_and_writes_no_sibling_twice() {
         let keys = wait_for_more(&cluster, name, keys + 1, &mut stopped);
         stopped.signal(Signal::INT);
         let output = stopped.finish();
-        assert!(!output.status.success() && stderr(&output).contains("again"), "{output:?}");
+        let advice = format!("again with --backup {}", place.ids()[0]);
+        assert!(!output.status.success() && stderr(&output).contains(&advice), "{output:?}");
 
         let [written, unchanged, ..] = counts(&place.restore(&cluster, &flags(place, &[])));
         assert_eq!(written + unchanged, KEYS as u64);
@@ -127,6 +131,14 @@ fn siblings_are_restored_whatever_earlier_restores_left() {
         put_all(&cluster, name, "deleted", &["salt"], &PutOptions::new());
         place.restore(&cluster, &["-k", "carts", "--into", name, "--replace", "--yes"]);
         assert_same(&content(&cluster, name), &content(&cluster, "carts"), place);
+
+        // In a backup of restored siblings, those are the originals.
+        place.create(&cluster, &[]);
+        assert_refused(place, &cluster, &["-k", name], &["is not empty"]);
+        run(&cluster, &format!("keyspace truncate {name} --yes"));
+        for expected in [[3, 0, 0, 0], [0, 3, 0, 0]] {
+            assert_eq!(counts(&place.restore(&cluster, &["-k", name])), expected);
+        }
     });
 }
 

@@ -7,7 +7,9 @@ use std::time::Duration;
 use kvorum_client::{Client, PutOptions};
 
 use super::{assert_refused, counts, describe, put_all, run, values};
-use crate::backup::harness::{Place, assert_same, content, fill, key, on_both};
+use crate::backup::harness::{
+    Place, assert_same, content, fill, id_of, json_of, key, on_both, stderr,
+};
 use crate::harness::{Cluster, block_on, config};
 
 #[test]
@@ -21,13 +23,23 @@ fn existing_data_is_overwritten_only_on_request() {
         fill(&cluster, name, 0..20, 10, 0);
         let first = place.create(&cluster, &[]);
         let saved = content(&cluster, name);
+        let unneeded = place.run(Some(&cluster), "restore", &flags(&["--missing"]));
+        assert!(unneeded.status.success() && stderr(&unneeded).is_empty(), "{unneeded:?}");
+
+        // The originals do not pass as an interrupted restore, but restored copies do.
+        run(&cluster, &format!("del {} -k {name}", key(0)));
+        assert_refused(place, &cluster, &flags(&[]), &["is not empty", "--missing"]);
+        run(&cluster, &format!("keyspace truncate {name} --yes"));
+        run(&cluster, &format!("keyspace alter {name} --ttl 2h"));
+        place.restore(&cluster, &flags(&["--missing"]));
+        assert_eq!(ttl(), Some(Duration::from_secs(7200)), "--missing alters no settings");
         assert_eq!(counts(&place.restore(&cluster, &flags(&[]))), [0, 20, 0, 0]);
 
         // One key is deleted, one is added, and then one is changed.
         run(&cluster, &format!("del {} -k {name}", key(0)));
         run(&cluster, &format!("keyspace alter {name} --ttl 1h"));
         fill(&cluster, name, [20], 10, 1);
-        assert_refused(place, &cluster, &[], &[&key(20), "--missing", "--replace"]);
+        assert_refused(place, &cluster, &flags(&[]), &[&key(20), "--missing", "--replace"]);
         fill(&cluster, name, [1], 10, 1);
         assert_refused(place, &cluster, &flags(&["--prefix", "key-00000"]), &[&key(1)]);
         let mut changed = content(&cluster, name);
@@ -47,7 +59,9 @@ fn existing_data_is_overwritten_only_on_request() {
             std::time::UNIX_EPOCH + Duration::from_millis(between),
         );
         let (at, old) = (at.to_string(), format!("{name}-old"));
-        assert_eq!(counts(&place.restore(&cluster, &flags(&[]))), [0, 21, 0, 0]);
+        let unneeded = place.run(Some(&cluster), "restore", &flags(&["--missing"]));
+        assert_eq!(counts(&json_of(&unneeded)), [0, 21, 0, 0]);
+        assert!(stderr(&unneeded).contains(&format!("--backup {}", id_of(&first))), "{unneeded:?}");
         let copied = place.restore(&cluster, &["-k", name, "--at", &at, "--into", &old]);
         assert_eq!(copied["backup"]["id"], first["id"]);
         assert_same(&content(&cluster, &old), &saved, "the copy");
