@@ -30,7 +30,7 @@ use kvorum_client::{Client, Level};
 use crate::{BackupId, BackupInfo, Error, Progress, Repository};
 
 /// The default of [`CreateOptions::rate`].
-pub const DEFAULT_RATE: u64 = 16 << 20;
+pub const DEFAULT_RATE: u64 = 8 << 20;
 /// The limit on [`CreateOptions::parallel`], which keeps memory use below 256 MiB.
 pub const MAX_PARALLEL: usize = 8;
 

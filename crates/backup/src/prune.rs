@@ -87,8 +87,8 @@ impl Default for PruneOptions {
 }
 
 impl Repository {
-    /// Removes backups, but never the newest intact one, and frees their space. Needs no cluster. It is safe
-    /// to interrupt, and to run beside backups and other prunes.
+    /// Removes backups, but never the newest intact one, and frees their space. Needs no cluster.
+    /// It is safe to interrupt, and to run beside backups and other prunes.
     ///
     /// # Errors
     /// Before anything is removed: [`Error::Newest`], [`Error::NoBackup`] for an unknown id, and

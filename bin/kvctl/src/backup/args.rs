@@ -110,7 +110,7 @@ the users are included only if you are an admin.
 Exits with 3 if a partition has no quorum or the bucket is unreachable, and with
 4 if the location belongs to another cluster or a key or credential is wrong.")]
 pub(crate) struct CreateArgs {
-    /// Scan at most this many bytes per second, changed or not, or `unlimited` [default: 16MiB]
+    /// Scan at most this many bytes per second, changed or not, or `unlimited` [default: 8MiB]
     #[arg(
         long,
         value_name = "SIZE",

@@ -63,6 +63,10 @@ pub(super) async fn run<S: Source>(
         Job { id, cluster, parallel, context, state: Mutex::new(State::new(checkpoint, redone)) };
     let work = async {
         job.with_checkpoints(job.scan()).await?;
+        if packs.uploaded_bytes() > 0 {
+            // Otherwise a failure to commit would waste the packs since the last checkpoint.
+            job.checkpoint().await?;
+        }
         warnings.extend(job.remove_dropped().await?);
         job.with_checkpoints(job.repack()).await
     };

@@ -36,17 +36,19 @@ impl Restore {
     ) -> Result<Restore, RestoreError> {
         let sources = select(backup, options)?;
         backup.check_packs(|name| sources.iter().any(|source| source.name == name)).await?;
+        let failed = |error| RestoreError::cluster("read the cluster's keyspaces", error);
+        // Not repeated, so that a wrong endpoint is reported at once.
+        let outline = client.outline().await.map_err(failed)?;
         let users = match options.users {
             true => Some(users::import(backup, client, options.mode, Pass::Plan).await?),
             false => None,
         };
-        let failed = |error| RestoreError::cluster("read the cluster's keyspaces", error);
         let mut planner = Planner {
             backup,
             client,
             options,
             caller: Caller::identify(client).await?,
-            outline: retrying(|| client.outline()).await.map_err(failed)?,
+            outline,
             existing: retrying(|| client.describe_keyspaces()).await.map_err(failed)?.keyspaces,
             total_keys: sources.iter().map(|source| source.keys).sum(),
             finished_keys: 0,
