@@ -5,9 +5,7 @@
 
 mod backup;
 mod churn;
-mod cluster;
 mod packages;
-mod process;
 mod upgrade;
 
 use std::fs;
@@ -16,7 +14,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use clap::ValueEnum;
 
-use self::process::Programs;
+use crate::process::Programs;
 use crate::release::{self, Checkout};
 
 #[derive(Debug, clap::Args)]

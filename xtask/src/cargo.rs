@@ -17,6 +17,7 @@ pub(crate) struct Metadata {
 #[derive(Default, Deserialize)]
 pub(crate) struct Package {
     pub(crate) name: String,
+    pub(crate) version: String,
     pub(crate) dependencies: Vec<Dependency>,
     pub(crate) features: BTreeMap<String, Vec<String>>,
     /// Empty for `publish = false`.
@@ -24,13 +25,19 @@ pub(crate) struct Package {
     pub(crate) targets: Vec<Target>,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub(crate) struct Dependency {
     pub(crate) name: String,
+    /// The version requirement; `*` if there is none.
+    pub(crate) req: String,
     /// `dev`, `build`, or none for a normal one.
     pub(crate) kind: Option<String>,
     /// Set for crates of the workspace.
     pub(crate) path: Option<String>,
+    pub(crate) features: Vec<String>,
+    pub(crate) uses_default_features: bool,
+    /// The platforms that have this dependency, if not all do.
+    pub(crate) target: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -38,13 +45,27 @@ pub(crate) struct Target {
     kind: Vec<String>,
 }
 
+impl Metadata {
+    pub(crate) fn published(&self) -> impl Iterator<Item = &Package> {
+        self.packages.iter().filter(|package| package.is_published())
+    }
+}
+
 impl Package {
+    pub(crate) fn is_published(&self) -> bool {
+        self.publish.as_ref().is_none_or(|registries| !registries.is_empty())
+    }
+
     /// The crate name of the package's library, if it has one and may be published.
     pub(crate) fn published_library(&self) -> Option<String> {
-        let is_published = self.publish.as_ref().is_none_or(|registries| !registries.is_empty());
         let has_library = self.targets.iter().any(|target| target.kind == ["lib"]);
-        (is_published && has_library).then(|| self.name.replace('-', "_"))
+        (self.is_published() && has_library).then(|| self.name.replace('-', "_"))
     }
+}
+
+/// The name of a package without the prefix `kvorum-`.
+pub(crate) fn short_name(name: &str) -> &str {
+    name.strip_prefix("kvorum-").unwrap_or(name)
 }
 
 /// The Cargo that started this program, in the workspace `root`.

@@ -167,6 +167,7 @@ mod tests {
             name: dependency.to_owned(),
             kind: kind.map(ToOwned::to_owned),
             path: Some("x".to_owned()),
+            ..Dependency::default()
         };
         Package { name: name.to_owned(), dependencies: vec![dependency], ..Package::default() }
     }

@@ -2,17 +2,21 @@
 
 mod acceptance;
 mod api;
+mod archives;
 mod cargo;
+mod cluster;
 mod columns;
+mod examples;
 mod layers;
 mod package;
+mod process;
 mod purity;
 mod release;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand};
 
 /// Runs the project's checks.
@@ -52,6 +56,8 @@ enum Task {
         #[arg(long, value_name = "COMMIT", conflicts_with = "of")]
         record: Option<String>,
     },
+    /// Build the projects in examples/crates from the packaged crates, and check their output.
+    Examples(examples::Args),
     /// Run the checks that are too slow for CI, such as a rolling upgrade from a released commit.
     Acceptance(acceptance::Args),
     /// Build a Debian package with kvnode, kvctl and the systemd unit, and print its path.
@@ -93,6 +99,7 @@ fn main() -> Result<()> {
         Task::Columns => columns::check(&root),
         Task::Api { record: Some(commit), .. } => api::record(&root, &commit),
         Task::Api { of, record: None } => api::check(&root, of.as_deref()),
+        Task::Examples(args) => examples::check(&root, &args),
         Task::Acceptance(args) => acceptance::run(&root, &args),
         Task::Package(args) => {
             package::build(&root, &args).map(|path| println!("{}", path.display()))
@@ -154,6 +161,12 @@ fn step(name: &str, run: impl FnOnce() -> Result<()>) -> Result<()> {
     let start = Instant::now();
     run().with_context(|| format!("{name} failed"))?;
     println!("=== {name}: passed in {:.0} s", start.elapsed().as_secs_f64());
+    Ok(())
+}
+
+/// Fails with the list of `problems`, if there are any.
+fn report(heading: &str, problems: &[String]) -> Result<()> {
+    ensure!(problems.is_empty(), "{heading}:\n  {}", problems.join("\n  "));
     Ok(())
 }
 

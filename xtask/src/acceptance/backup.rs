@@ -4,8 +4,8 @@
 use anyhow::Result;
 
 use super::Context;
-use super::process::Programs;
 use crate::cargo;
+use crate::process::Programs;
 use crate::release::Checkout;
 
 /// The module of the tests, which the part `tests` leaves to this one.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 
 use super::Context;
-use super::cluster::Cluster;
+use crate::cluster::Cluster;
 
 const MINUTES: usize = 20;
 const BATCHES_PER_MINUTE: u32 = 12;

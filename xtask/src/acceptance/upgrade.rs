@@ -12,8 +12,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Context;
-use super::cluster::Cluster;
-use super::process::{Process, Programs, retry};
+use crate::cluster::Cluster;
+use crate::process::{Process, Programs, retry};
 
 const NODES: usize = 3;
 /// The keyspaces for this check's own data, each named after its mode.

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::image::{Image, words};
 use super::sandbox::{Sandbox, output};
 use crate::acceptance::Context;
-use crate::acceptance::process::{Process, retry};
+use crate::process::{Process, retry};
 
 pub(super) fn check(context: &Context<'_>, sandbox: &Sandbox, image: &Image<'_>) -> Result<()> {
     let config = config(context)?;

@@ -6,8 +6,8 @@ use anyhow::{Context as _, Result, ensure};
 
 use super::sandbox::Sandbox;
 use crate::acceptance::Context;
-use crate::acceptance::process::{Process, Programs, retry};
 use crate::package;
+use crate::process::{Process, Programs, retry};
 
 const UNIT: &str = "/lib/systemd/system/kvnode.service";
 const BACKUP_UNIT: &str = "/lib/systemd/system/kvorum-backup.service";

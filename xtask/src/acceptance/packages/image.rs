@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use super::sandbox::{Sandbox, output};
 use crate::acceptance::Context;
-use crate::acceptance::process::{Process, Programs, retry};
 use crate::cargo;
+use crate::process::{Process, Programs, retry};
 
 const NAME: &str = "localhost/kvorum";
 

@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::process::{Process, Programs, retry};
 use crate::cargo;
+use crate::process::{Process, Programs, retry};
 
 /// Above the ports of the process tests and below the ephemeral ones, so that a restarted node
 /// finds its ports free.
 const PORTS: std::ops::Range<u16> = 30_000..32_000;
 
-pub(super) struct Cluster {
+pub(crate) struct Cluster {
     directory: PathBuf,
     /// Additional flags for every node.
     flags: &'static [&'static str],
@@ -29,7 +29,7 @@ struct Node {
 
 impl Cluster {
     /// Starts nodes named `n1`, `n2` and so on, and waits until the cluster is healthy.
-    pub(super) fn start(
+    pub(crate) fn start(
         programs: &Programs,
         size: usize,
         directory: &Path,
@@ -55,7 +55,7 @@ impl Cluster {
     }
 
     /// Starts the node at this index on its ports and data, and waits until it is ready.
-    pub(super) fn start_node(&mut self, index: usize, programs: &Programs) -> Result<()> {
+    pub(crate) fn start_node(&mut self, index: usize, programs: &Programs) -> Result<()> {
         let (name, node) = (format!("n{}", index + 1), &self.nodes[index]);
         let data = self.directory.join(&name);
         let mut command = programs.command("kvnode");
@@ -77,29 +77,29 @@ impl Cluster {
         Ok(())
     }
 
-    pub(super) fn stop_node(&mut self, index: usize) -> Result<()> {
+    pub(crate) fn stop_node(&mut self, index: usize) -> Result<()> {
         self.nodes[index].process.take().context("the node is not running")?.stop().map(drop)
     }
 
     /// The resident memory of the node at this index.
-    pub(super) fn resident_bytes(&self, index: usize) -> Result<u64> {
+    pub(crate) fn resident_bytes(&self, index: usize) -> Result<u64> {
         self.nodes[index].process.as_ref().context("the node is not running")?.resident_bytes()
     }
 
     /// The client addresses, as `--endpoint` takes them.
-    pub(super) fn endpoints(&self) -> String {
+    pub(crate) fn endpoints(&self) -> String {
         self.nodes.iter().map(|node| node.client.as_str()).collect::<Vec<_>>().join(",")
     }
 
     /// The output of a `kvctl` command that must succeed, sent to the node at this index.
-    pub(super) fn kvctl(&self, programs: &Programs, index: usize, args: &[&str]) -> Result<String> {
+    pub(crate) fn kvctl(&self, programs: &Programs, index: usize, args: &[&str]) -> Result<String> {
         let mut command = programs.command("kvctl");
         command.args(["--timeout", "30s", "--endpoint", &self.nodes[index].client]).args(args);
         Ok(String::from_utf8(cargo::output(&mut command)?)?)
     }
 
     /// Waits until every node reports a healthy cluster and all hints are delivered.
-    pub(super) fn wait_until_settled(&self, programs: &Programs) -> Result<()> {
+    pub(crate) fn wait_until_settled(&self, programs: &Programs) -> Result<()> {
         retry("a healthy cluster without hints", || {
             for index in 0..self.nodes.len() {
                 self.kvctl(programs, index, &["health"])?;

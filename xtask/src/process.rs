@@ -1,12 +1,13 @@
 //! The programs of one version, and processes that run in the background.
 
 use std::fs::{self, File};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use crate::cargo;
 use crate::release::Checkout;
@@ -16,21 +17,21 @@ const NAMES: [&str; 3] = ["kvnode", "kvctl", "kvbench"];
 const DEADLINE: Duration = Duration::from_secs(120);
 
 /// A directory with `kvnode`, `kvctl` and `kvbench`.
-pub(super) struct Programs(PathBuf);
+pub(crate) struct Programs(PathBuf);
 
 impl Programs {
-    pub(super) fn in_directory(directory: &Path) -> Result<Self> {
+    pub(crate) fn in_directory(directory: &Path) -> Result<Self> {
         for name in NAMES {
             ensure!(directory.join(name).is_file(), "{} has no {name}", directory.display());
         }
         Ok(Self(directory.canonicalize()?))
     }
 
-    pub(super) fn build(checkout: &Checkout) -> Result<Self> {
+    pub(crate) fn build(checkout: &Checkout) -> Result<Self> {
         Self::build_with(checkout, "--profile=dev", "debug")
     }
 
-    pub(super) fn build_release(checkout: &Checkout) -> Result<Self> {
+    pub(crate) fn build_release(checkout: &Checkout) -> Result<Self> {
         Self::build_with(checkout, "--profile=release", "release")
     }
 
@@ -41,25 +42,43 @@ impl Programs {
         Self::in_directory(&checkout.target.join(directory))
     }
 
-    pub(super) fn directory(&self) -> &Path {
+    pub(crate) fn directory(&self) -> &Path {
         &self.0
     }
 
     /// One of the programs, without the user's `KVORUM_*` settings.
-    pub(super) fn command(&self, name: &str) -> Command {
-        let mut command = Command::new(self.0.join(name));
-        for (variable, _) in std::env::vars_os() {
-            if variable.to_string_lossy().starts_with("KVORUM_") {
-                command.env_remove(variable);
-            }
-        }
-        command.stdin(Stdio::null());
-        command
+    pub(crate) fn command(&self, name: &str) -> Command {
+        command(&self.0.join(name))
     }
 }
 
+/// A program without input, and without the user's `KVORUM_*` settings.
+pub(crate) fn command(program: &Path) -> Command {
+    let mut command = Command::new(program);
+    for (variable, _) in std::env::vars_os() {
+        if variable.to_string_lossy().starts_with("KVORUM_") {
+            command.env_remove(variable);
+        }
+    }
+    command.stdin(Stdio::null());
+    command
+}
+
+/// Runs a command that must succeed before the deadline, and returns its standard output. The
+/// processes that it started end with it.
+pub(crate) fn complete(command: &mut Command, files: &Path) -> Result<String> {
+    let mut process = Process::start(command.process_group(0), files)?;
+    let status = retry("the program to end", || process.child.try_wait()?.context("it still runs"));
+    // Fails if the group is empty, as it should be.
+    let _ = kill_process_group(Pid::from_child(&process.child), Signal::KILL);
+    let (status, output) = (status?, process.output()?);
+    let log = fs::read_to_string(files.with_extension("log"))?;
+    ensure!(status.success(), "the program ended with {status}:\n{output}{log}");
+    Ok(output)
+}
+
 /// A background process. Dropping it kills the process.
-pub(super) struct Process {
+pub(crate) struct Process {
     child: Child,
     /// The path of its output files, without the extensions `out` and `log`.
     files: PathBuf,
@@ -67,7 +86,7 @@ pub(super) struct Process {
 
 impl Process {
     /// Standard output replaces `files.out`, and standard error is appended to `files.log`.
-    pub(super) fn start(command: &mut Command, files: &Path) -> Result<Self> {
+    pub(crate) fn start(command: &mut Command, files: &Path) -> Result<Self> {
         command.stdout(File::create(files.with_extension("out"))?);
         command
             .stderr(File::options().create(true).append(true).open(files.with_extension("log"))?);
@@ -75,18 +94,18 @@ impl Process {
         Ok(Self { child, files: files.to_owned() })
     }
 
-    pub(super) fn output(&self) -> Result<String> {
+    pub(crate) fn output(&self) -> Result<String> {
         Ok(fs::read_to_string(self.files.with_extension("out"))?)
     }
 
-    pub(super) fn resident_bytes(&self) -> Result<u64> {
+    pub(crate) fn resident_bytes(&self) -> Result<u64> {
         let mut ps = Command::new("ps");
         let kib =
             crate::cargo::output(ps.args(["-o", "rss=", "-p", &self.child.id().to_string()]))?;
         Ok(String::from_utf8(kib)?.trim().parse::<u64>()? << 10)
     }
 
-    pub(super) fn ensure_running(&mut self) -> Result<()> {
+    pub(crate) fn ensure_running(&mut self) -> Result<()> {
         match self.child.try_wait()? {
             Some(status) => bail!("{}.log: the process ended with {status}", self.files.display()),
             None => Ok(()),
@@ -94,14 +113,14 @@ impl Process {
     }
 
     /// Sends SIGTERM, requires exit code 0, and returns the standard output.
-    pub(super) fn stop(self) -> Result<String> {
+    pub(crate) fn stop(self) -> Result<String> {
         let pid = Pid::from_child(&self.child);
         self.terminate(pid)
     }
 
     /// Like [`Self::stop`], for a wrapper that does not forward signals: its last descendant gets
     /// the signal.
-    pub(super) fn stop_wrapped(self) -> Result<String> {
+    pub(crate) fn stop_wrapped(self) -> Result<String> {
         let mut pid = self.child.id().to_string();
         while let Ok(child) = cargo::output(Command::new("pgrep").args(["-o", "-P", &pid])) {
             pid = String::from_utf8(child)?.trim().to_owned();
@@ -131,7 +150,7 @@ impl Drop for Process {
 }
 
 /// Repeats `attempt` until it succeeds. After the deadline, returns its last error.
-pub(super) fn retry<T>(what: &str, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+pub(crate) fn retry<T>(what: &str, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     let start = Instant::now();
     loop {
         match attempt() {
