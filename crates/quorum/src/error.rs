@@ -51,4 +51,17 @@ pub enum Error {
         /// Number of members.
         have: usize,
     },
+    /// N, R or W is out of range in [`Quorums::new`](crate::Quorums::new).
+    #[error(
+        "invalid quorums N = {n}, R = {r}, W = {w}: expected N from 1 to 64, and R and W from 1 \
+         to N"
+    )]
+    InvalidQuorums {
+        /// Number of replicas given.
+        n: usize,
+        /// Read quorum given.
+        r: usize,
+        /// Write quorum given.
+        w: usize,
+    },
 }

@@ -6,7 +6,7 @@
 //! replica misses a write ([`Write`]), writes back the result of a strict read ([`Repair`]), and
 //! reports each operation's [`Outcome`] exactly once. It has no messages, values, versions, clock
 //! or socket. The caller executes each [`Effect`], reports each [`Input`], selects the fallback
-//! nodes, stores the hints, and merges the responses.
+//! nodes, stores the hints, and merges the responses. Start with [`Quorums`].
 //!
 //! All types are deterministic, fixed-size state machines. Time is a [`core::time::Duration`] since
 //! an epoch of the caller's choice. The crate never allocates: outside its tests it uses neither
@@ -27,6 +27,7 @@ mod latency;
 mod level;
 #[cfg(test)]
 mod oracle;
+mod quorums;
 mod read;
 mod repair;
 mod replicas;
@@ -39,6 +40,7 @@ pub use effect::{Effect, Input, Outcome};
 pub use error::Error;
 pub use latency::Latency;
 pub use level::Level;
+pub use quorums::Quorums;
 pub use read::{Hedge, Read, ReadConfig};
 pub use repair::Repair;
 pub use replicas::ReplicaSet;
