@@ -6,12 +6,13 @@
 //! hints when it returns, and when to drop a hint. It holds no records or keys, and has no clock or
 //! socket: the caller stores the hints, executes each [`Effect`] and reports each [`Input`].
 //!
-//! The crate is deterministic, and takes two kinds of time as arguments. A monotonic
+//! [`Hints`] is deterministic, and takes two kinds of time as arguments. A monotonic
 //! [`core::time::Duration`] since an epoch of the caller's choice drives timers. Unix time in
 //! milliseconds gives the age of hints, which must survive a restart.
 //!
 //! | Topic | Types |
 //! |---|---|
+//! | a complete store in memory | [`MemoryStore`], [`Record`], [`Delivery`] |
 //! | state machine | [`Hints`] |
 //! | admission results, inputs and effects | [`Taken`]; [`Input`]; [`Effect`] |
 //! | hint attributes | [`Seq`], [`Kind`] |
@@ -30,6 +31,7 @@ mod bucket;
 mod config;
 mod hints;
 mod io;
+mod memory;
 mod partition;
 mod seq;
 mod target;
@@ -40,4 +42,5 @@ mod tests;
 pub use config::Config;
 pub use hints::Hints;
 pub use io::{Effect, Input, Kind, Summary, Taken};
+pub use memory::{Delivery, DeliveryId, MemoryStore, Record};
 pub use seq::Seq;
