@@ -1,15 +1,31 @@
-//! Keyed hashes of keys and versions. Without the secret, an attacker cannot choose keys whose
-//! hashes cancel out.
+//! Keyed hashes of keys and versions. The secret makes it hard to choose keys whose hashes cancel
+//! out; the README says how hard.
 
 use core::fmt;
+use core::hash::Hasher;
 
-use siphasher::sip::SipHasher13;
+use siphasher::sip::{SipHasher13, SipHasher24};
 
 /// The hash key that both sides share. Hashes made with different secrets are not comparable.
 #[derive(Clone)]
 pub struct Secret {
     keys: SipHasher13,
     versions: [u64; 2],
+    digest: Digest,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Digest {
+    Folded,
+    SipHash24,
+}
+
+/// The first byte of an input to SipHash-2-4, which keeps its uses apart.
+#[derive(Clone, Copy)]
+enum Domain {
+    Key = 0,
+    Item = 1,
+    Checksum = 2,
 }
 
 /// A key's hash, which determines its bucket.
@@ -25,15 +41,32 @@ pub struct Item {
 
 impl Secret {
     /// Creates a secret from 16 random bytes, which must be the same on both sides.
+    ///
+    /// Keys are hashed with SipHash-1-3, and versions are mixed in by multiplications that have had
+    /// no cryptanalysis. If untrusted parties choose versions, use [`Self::siphash24`].
     #[must_use]
     pub fn new(secret: &[u8; 16]) -> Self {
         let keys = SipHasher13::new_with_key(secret);
-        Self { keys, versions: [keys.hash(b"version"), keys.hash(b"versions")] }
+        let versions = [keys.hash(b"version"), keys.hash(b"versions")];
+        Self { keys, versions, digest: Digest::Folded }
+    }
+
+    /// Like [`Self::new`], but hashes both keys and versions with SipHash-2-4, a pseudorandom
+    /// function with published cryptanalysis. Its hashes are not comparable with those of `new`.
+    ///
+    /// A tree still combines digests by XOR. Whoever knows the secret, or learns the digests of 65
+    /// items, can find a set of items that cancels out.
+    #[must_use]
+    pub fn siphash24(secret: &[u8; 16]) -> Self {
+        Self { digest: Digest::SipHash24, ..Self::new(secret) }
     }
 
     /// Hashes a key.
     #[must_use]
     pub fn key(&self, key: &[u8]) -> KeyHash {
+        if self.digest == Digest::SipHash24 {
+            return KeyHash(self.hash24(Domain::Key, &[], key));
+        }
         let hash = self.keys.hash(key);
         // If the key's hash equalled one of the version constants, the digest could collapse to
         // zero.
@@ -44,10 +77,13 @@ impl Secret {
     /// Hashes a key and its version. The version can be any bytes that are equal for equal
     /// contents.
     ///
-    /// The version is folded into the key's unpredictable hash, so overwriting a key costs one
-    /// SipHash instead of three.
+    /// With [`Self::new`], the version is folded into the key's unpredictable hash, so overwriting
+    /// a key costs one SipHash instead of three.
     #[must_use]
     pub fn item(&self, key: KeyHash, version: &[u8]) -> Item {
+        if self.digest == Digest::SipHash24 {
+            return Item { key, digest: self.hash24(Domain::Item, &key.0.to_le_bytes(), version) };
+        }
         let [first, last] = self.versions;
         let (blocks, rest) = version.as_chunks::<16>();
         let mut digest = blocks.iter().fold(key.0, |digest, block| fold_in(digest, block, first));
@@ -58,6 +94,20 @@ impl Secret {
         }
         digest = fold(digest ^ version.len() as u64, key.0 ^ last);
         Item { key, digest }
+    }
+
+    /// The checksum of a saved tree, which also depends on the kind of digest.
+    pub(crate) fn checksum(&self, bytes: &[u8]) -> u64 {
+        self.hash24(Domain::Checksum, &[u8::from(self.digest == Digest::SipHash24)], bytes)
+    }
+
+    /// `prefix` must have one length per domain, so that different inputs stay different.
+    fn hash24(&self, domain: Domain, prefix: &[u8], bytes: &[u8]) -> u64 {
+        let mut hasher = SipHasher24::new_with_key(&self.keys.key());
+        hasher.write(&[domain as u8]);
+        hasher.write(prefix);
+        hasher.write(bytes);
+        hasher.finish()
     }
 }
 

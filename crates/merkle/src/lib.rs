@@ -12,6 +12,7 @@
 //! | finding the ranges that differ | [`Comparison`], [`Question`], [`Answer`], [`answer`] |
 //! | push and pull | [`Direction`], [`Step`] |
 //! | finding the keys that differ | [`Listing`], [`Held`] |
+//! | bytes for the network and the disk | [`Message`], [`Tree::to_bytes`], [`DecodeError`] |
 //!
 #![doc = include_str!("../README.md")]
 #![no_std]
@@ -23,7 +24,9 @@ extern crate std;
 
 mod comparison;
 mod digest;
+mod encoding;
 mod listing;
+mod message;
 mod part;
 #[cfg(test)]
 mod tests;
@@ -31,6 +34,8 @@ mod tree;
 
 pub use comparison::{Answer, Comparison, Direction, Mine, Question, Step, answer};
 pub use digest::{Item, KeyHash, Secret};
+pub use encoding::DecodeError;
 pub use listing::{BadListing, Held, Listing};
+pub use message::Message;
 pub use part::{FAN_OUT, MAX_LEVEL, Part};
 pub use tree::Tree;

@@ -1,5 +1,7 @@
 //! The Merkle tree of one replica.
 
+mod saved;
+
 use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::Range;
