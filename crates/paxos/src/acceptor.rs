@@ -2,6 +2,7 @@
 
 /// A proposer's request to an acceptor.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Request<B, V> {
     /// Phase 1a: promise to accept no lower ballot, and report the last accepted value.
     Prepare(B),
@@ -11,12 +12,21 @@ pub enum Request<B, V> {
 
 /// An acceptor's response. Each response carries the ballot of its request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Answer<B, V> {
     /// Phase 1b: the acceptor will accept no lower ballot.
     Promised {
         /// The ballot.
         ballot: B,
         /// The last accepted value, with its ballot.
+        // By default, serde would read a missing field as "nothing accepted".
+        #[cfg_attr(
+            feature = "serde",
+            serde(
+                deserialize_with = "serde::Deserialize::deserialize",
+                bound(deserialize = "Option<(B, V)>: serde::Deserialize<'de>")
+            )
+        )]
         accepted: Option<(B, V)>,
     },
     /// Phase 2b: the acceptor has accepted this ballot's value.
@@ -34,7 +44,11 @@ pub enum Answer<B, V> {
 ///
 /// After [`Acceptor::hear`], the state must be durable *before* the response is sent. An acceptor
 /// that has lost its state must never vote in the same instance again.
+///
+/// With the feature `serde`, deserialising rejects a state that lacks a field, or whose promise is
+/// below its accepted ballot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Acceptor<B, V> {
     promised: Option<B>,
     accepted: Option<(B, V)>,
@@ -82,5 +96,34 @@ impl<B: Ord + Clone, V: Clone> Acceptor<B, V> {
                 Answer::Accepted(ballot.clone())
             }
         }
+    }
+}
+
+#[cfg(feature = "serde")]
+impl<'de, B, V> serde::Deserialize<'de> for Acceptor<B, V>
+where
+    B: Ord + serde::Deserialize<'de>,
+    V: serde::Deserialize<'de>,
+{
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        // `deserialize_with` makes the fields mandatory: a missing one would be a forgotten vote.
+        #[derive(serde::Deserialize)]
+        #[serde(rename = "Acceptor")]
+        #[serde(bound = "B: serde::Deserialize<'de>, V: serde::Deserialize<'de>")]
+        struct Stored<B, V> {
+            #[serde(deserialize_with = "serde::Deserialize::deserialize")]
+            promised: Option<B>,
+            #[serde(deserialize_with = "serde::Deserialize::deserialize")]
+            accepted: Option<(B, V)>,
+        }
+
+        let Stored::<B, V> { promised, accepted } = Stored::deserialize(deserializer)?;
+        if promised.as_ref() < accepted.as_ref().map(|(ballot, _)| ballot) {
+            return Err(serde::de::Error::custom(
+                "the acceptor's promise is below its accepted ballot; the state is damaged, so do \
+                 not let this acceptor vote",
+            ));
+        }
+        Ok(Self { promised, accepted })
     }
 }

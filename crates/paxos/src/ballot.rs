@@ -4,6 +4,7 @@
 /// use each ballot only once; if it does not remember its ballots across a restart, it must take a
 /// new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Ballot<N> {
     /// The round, which takes precedence over `by`.
     pub round: u64,

@@ -3,7 +3,7 @@
 //! | Topic | Types |
 //! |---|---|
 //! | acceptor | [`Acceptor`] |
-//! | proposer | [`Proposer`], [`Step`] |
+//! | proposer | [`Proposer`], [`Step`], [`ProposerError`] |
 //! | messages | [`Request`], [`Answer`] |
 //! | ballot numbers | [`Ballot`] |
 //! | a sequence of instances, each with its own acceptors | [`Seat`], [`Heard`] |
@@ -16,10 +16,12 @@ extern crate alloc;
 
 mod acceptor;
 mod ballot;
+mod error;
 mod proposer;
 mod seat;
 
 pub use acceptor::{Acceptor, Answer, Request};
 pub use ballot::Ballot;
+pub use error::ProposerError;
 pub use proposer::{Proposer, Step, majority};
 pub use seat::{Heard, Seat};

@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::{Answer, Request};
+use crate::{Answer, ProposerError, Request};
 
 /// Returns the size of the smallest majority of `voters`.
 #[must_use]
@@ -40,7 +40,7 @@ enum Phase<B, V> {
 pub enum Step<B, V> {
     /// Wait for more responses.
     Wait,
-    /// A quorum has promised. Call [`Proposer::propose`].
+    /// A quorum has promised. Call [`Proposer::try_propose`].
     ///
     /// A value returned here may already have been chosen. For single-decree Paxos, propose exactly
     /// that value. For a register (CASPaxos), propose the new value derived from it.
@@ -54,7 +54,7 @@ pub enum Step<B, V> {
 
 impl<N: Ord + Clone, B: Ord + Clone, V: Clone> Proposer<N, B, V> {
     /// Starts phase 1. `needed` is the quorum size. Any two quorums must intersect, so it must be
-    /// at least a [`majority`].
+    /// at least a [`majority`]. This is not checked; [`Self::try_new`] checks it.
     #[must_use]
     pub fn new(voters: impl IntoIterator<Item = N>, needed: usize, ballot: B) -> Self {
         Self {
@@ -64,6 +64,27 @@ impl<N: Ord + Clone, B: Ord + Clone, V: Clone> Proposer<N, B, V> {
             phase: Phase::Preparing { newest: None },
             acks: BTreeSet::new(),
             has_proposed: false,
+        }
+    }
+
+    /// Starts phase 1 with a quorum size of `needed`, usually a [`majority`]. A voter that is
+    /// listed twice counts once.
+    ///
+    /// # Errors
+    /// Fails if `needed` is less than a majority of the voters, or more than all of them.
+    pub fn try_new(
+        voters: impl IntoIterator<Item = N>,
+        needed: usize,
+        ballot: B,
+    ) -> Result<Self, ProposerError> {
+        let proposer = Self::new(voters, needed, ballot);
+        let voters = proposer.voters.len();
+        if needed < majority(voters) {
+            Err(ProposerError::QuorumTooSmall { needed, voters })
+        } else if needed > voters {
+            Err(ProposerError::QuorumTooLarge { needed, voters })
+        } else {
+            Ok(proposer)
         }
     }
 
@@ -96,12 +117,29 @@ impl<N: Ord + Clone, B: Ord + Clone, V: Clone> Proposer<N, B, V> {
         self.has_proposed
     }
 
-    /// Starts phase 2 with `value`. Has no effect unless a quorum has promised.
+    /// Starts phase 2 with `value`. Has no effect unless a quorum has promised;
+    /// [`Self::try_propose`] reports that.
     pub fn propose(&mut self, value: V) {
         if matches!(self.phase, Phase::Free) {
             self.phase = Phase::Accepting(value);
             self.acks.clear();
             self.has_proposed = true;
+        }
+    }
+
+    /// Starts phase 2 with `value`. Call it once, after [`Step::Propose`].
+    ///
+    /// # Errors
+    /// Fails in any other phase, and leaves the proposer unchanged.
+    pub fn try_propose(&mut self, value: V) -> Result<(), ProposerError> {
+        match self.phase {
+            Phase::Preparing { .. } => Err(ProposerError::NotPromised),
+            Phase::Accepting(_) => Err(ProposerError::AlreadyProposed),
+            Phase::Ended => Err(ProposerError::Ended),
+            Phase::Free => {
+                self.propose(value);
+                Ok(())
+            }
         }
     }
 

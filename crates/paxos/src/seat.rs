@@ -7,13 +7,19 @@ use crate::{Acceptor, Answer, Request};
 /// It votes in only one instance: the one after the last decision that it has learnt. Any majority
 /// that advances therefore knows the previous decision, which survives the loss of its proposer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Seat<S, B, V> {
     place: S,
+    #[cfg_attr(
+        feature = "serde",
+        serde(bound(deserialize = "Acceptor<B, V>: serde::Deserialize<'de>"))
+    )]
     acceptor: Acceptor<B, V>,
 }
 
 /// The result of a request for one instance of a sequence.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Heard<B, V> {
     /// The acceptor's response. The `Seat` must be durable before it is sent.
     Vote(Answer<B, V>),
