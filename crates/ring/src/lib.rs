@@ -1,5 +1,20 @@
-//! Replica placement for a partitioned store: tokens, virtual nodes, and the replica set of each
-//! partition.
+//! Consistent hashing: a plain ring of named nodes, and replica placement for a partitioned store.
+//!
+//! Start with [`Ring`]. It maps keys to nodes, and reports the [`Moves`] that a change causes.
+//!
+//! ```
+//! use kvorum_ring::Ring;
+//!
+//! let before = Ring::new(["a", "b", "c"]);
+//! let mut after = before.clone();
+//! after.remove("b");
+//! assert_ne!(after.get("user:1"), Some(&"b"));
+//! assert!(before.moves_to(&after).transfers().all(|(from, _, _)| *from == "b"));
+//! ```
+//!
+//! # Partitions, racks and data centres
+//!
+//! The rest of the crate is for stores that keep their data in fixed partitions.
 //!
 //! A key is placed in two steps. [`Token::of`] hashes it to a point on the ring, and
 //! [`Partitions::of`] maps that token to one of Q equal ranges; this mapping is fixed for the life
@@ -28,9 +43,11 @@
 mod balance;
 mod error;
 mod member;
+mod moves;
 mod partition;
 mod partitioner;
 mod replication;
+mod ring;
 mod table;
 mod token;
 mod topology;
@@ -39,9 +56,11 @@ mod virtual_node;
 pub use balance::balance;
 pub use error::Error;
 pub use member::{MAX_WEIGHT, Member, NodeKey};
+pub use moves::{Move, Moves};
 pub use partition::{PartitionId, Partitions};
 pub use partitioner::{ConsistentHash, KeyRanges, Modulo, Partitioner};
 pub use replication::Replication;
+pub use ring::Ring;
 pub use table::PartitionTable;
 pub use token::Token;
 pub use topology::MAX_FALLBACKS;

@@ -1,6 +1,7 @@
 //! The placement attributes of a node, and the validation of member lists.
 
 use core::fmt::Debug;
+use core::net::{IpAddr, SocketAddr};
 use std::collections::BTreeSet;
 
 use crate::Error;
@@ -56,6 +57,19 @@ impl NodeKey for &str {
 impl NodeKey for String {
     fn node_key(&self) -> Vec<u8> {
         self.as_bytes().to_vec()
+    }
+}
+
+/// The 4 or 16 bytes of the IP address, then the port, big endian. The flow label and scope of an
+/// IPv6 address are omitted, since they differ between the hosts that refer to it.
+impl NodeKey for SocketAddr {
+    fn node_key(&self) -> Vec<u8> {
+        let mut key = match self.ip() {
+            IpAddr::V4(ip) => ip.octets().to_vec(),
+            IpAddr::V6(ip) => ip.octets().to_vec(),
+        };
+        key.extend(self.port().to_be_bytes());
+        key
     }
 }
 

@@ -27,7 +27,14 @@ impl Token {
     /// length.
     #[must_use]
     pub fn of(key: &[u8]) -> Token {
-        Token::from_digest(&blake3::hash(hash_tag(key).unwrap_or(key)))
+        Token::of_whole(hash_tag(key).unwrap_or(key))
+    }
+
+    /// Like [`Token::of`], but hashes the whole key even if it contains braces. This is the token
+    /// that a [`Ring`](crate::Ring) gives a key.
+    #[must_use]
+    pub fn of_whole(key: &[u8]) -> Token {
+        Token::from_digest(&blake3::hash(key))
     }
 
     /// Converts the first eight bytes of a digest to a token.

@@ -120,6 +120,11 @@ impl<I: NodeKey + Ord + Clone + Debug> VirtualNodeRing<I> {
     }
 }
 
+/// The position of the virtual node with this number, of the node with this key.
+pub(crate) fn position(key: &[u8], index: u32) -> Token {
+    Token(Blake3.hash_one(VirtualNode { key, index, member: 0 }))
+}
+
 /// Builds the virtual nodes of members with these keys and weights. On a hash collision, the member
 /// with the smaller id comes first.
 fn hash_ring(

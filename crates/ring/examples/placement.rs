@@ -1,7 +1,7 @@
 //! Prints the measurements in this crate's `BENCHMARKS.md`.
 //!
 //! ```text
-//! cargo run --release -p kvorum-ring --example tables
+//! cargo run --release -p kvorum-ring --example placement
 //! ```
 #![expect(
     clippy::disallowed_methods,
