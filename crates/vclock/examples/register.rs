@@ -100,3 +100,8 @@ fn main() -> Result<(), Error> {
     assert!(replicas.iter().all(|replica| replica.record == Record::new()));
     Ok(())
 }
+
+#[test]
+fn the_example_runs() -> Result<(), Error> {
+    main()
+}

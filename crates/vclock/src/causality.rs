@@ -1,8 +1,12 @@
 //! The result of a causal comparison. See `VClock::compare`, `Context::compare` and
 //! `Siblings::compare`.
 
+use core::fmt;
+
 /// How one version relates to another in the partial order of causality.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(rename_all = "lowercase"))]
 pub enum Causality {
     /// Both have seen exactly the same events.
     Equal,
@@ -40,5 +44,17 @@ impl Causality {
             (true, false) => Self::After,
             (true, true) => Self::Concurrent,
         }
+    }
+}
+
+impl fmt::Display for Causality {
+    /// `equal`, `before`, `after` or `concurrent`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Equal => "equal",
+            Self::Before => "before",
+            Self::After => "after",
+            Self::Concurrent => "concurrent",
+        })
     }
 }

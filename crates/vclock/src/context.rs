@@ -2,6 +2,7 @@
 //! replaces.
 
 use alloc::vec::Vec;
+use core::fmt;
 
 use crate::codec::{FIXED, Reader, Times, put_fixed, put_varint, varint_len};
 use crate::entries::Entries;
@@ -109,6 +110,18 @@ impl<A: Ord> Context<A> {
 impl<A> Default for Context<A> {
     fn default() -> Self {
         Self::new()
+    }
+}
+
+impl<A: fmt::Display> fmt::Display for Context<A> {
+    /// The newest covered dot of each actor, ascending by actor: `{5.0@a, 2.1@b}`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("{")?;
+        for (index, (actor, time)) in self.iter().enumerate() {
+            let comma = if index == 0 { "" } else { ", " };
+            write!(f, "{comma}{}", Dot { time, actor })?;
+        }
+        f.write_str("}")
     }
 }
 

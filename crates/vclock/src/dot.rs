@@ -16,6 +16,7 @@ use crate::Timestamp;
 /// assert!(early < late);
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Dot<A> {
     // The derived order compares fields top to bottom, so `time` must come first.
     /// The time of the write, from the actor's strictly increasing clock.

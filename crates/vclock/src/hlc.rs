@@ -1,6 +1,8 @@
 //! The hybrid logical clock, which issues one actor's strictly increasing timestamps. The caller
 //! supplies the wall time and persists the high-water mark.
 
+use core::fmt;
+
 use crate::{Error, Timestamp};
 
 /// A hybrid logical clock (HLC). It follows the wall clock, and uses a logical counter when the
@@ -16,6 +18,9 @@ use crate::{Error, Timestamp};
 /// A durable *high-water mark*, the `ceiling`, bounds all issued timestamps. A caller that persists
 /// each ceiling before raising it can restart with the last ceiling as the floor, and never issues
 /// a timestamp twice.
+///
+/// A deserialised clock, like a clone, continues from the moment of the copy and may repeat what
+/// the original issued later. After a crash, start a new clock from the ceiling instead.
 ///
 /// The local wall clock is *not* validated. A forward jump shows up as [`Error::CeilingReached`]
 /// with a distant `needed`, and the caller decides whether to raise the ceiling.
@@ -35,6 +40,7 @@ use crate::{Error, Timestamp};
 /// # Ok::<(), Error>(())
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Hlc {
     last: Timestamp,
     ceiling: Timestamp,
@@ -128,6 +134,13 @@ impl Hlc {
             return Err(Error::ClockDrift { ahead_ms, max_ms: self.max_drift_ms });
         }
         Ok(())
+    }
+}
+
+impl fmt::Display for Hlc {
+    /// The [`last`](Self::last) timestamp.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.last.fmt(f)
     }
 }
 

@@ -1,5 +1,7 @@
 //! The Lamport clock. Unlike a `VClock`, it cannot detect concurrent events.
 
+use core::fmt;
+
 use crate::Error;
 
 /// A Lamport clock: if one event happened before another, its number is smaller (the converse does
@@ -18,6 +20,8 @@ use crate::Error;
 /// # Ok::<(), kvorum_vclock::Error>(())
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(transparent))]
 pub struct Lamport(u64);
 
 impl Lamport {
@@ -47,6 +51,13 @@ impl Lamport {
     /// Observes a number received in a message, so that later ticks are larger.
     pub fn observe(&mut self, remote: u64) {
         self.0 = self.0.max(remote);
+    }
+}
+
+impl fmt::Display for Lamport {
+    /// The [`last`](Self::last) number.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
     }
 }
 

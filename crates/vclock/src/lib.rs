@@ -13,6 +13,13 @@
 //! encodings, whose decoders treat input as untrusted: see [`Limits`], and [`SiblingsView`] for
 //! zero-copy reads.
 //!
+//! [`VClock`], [`Context`] and [`Siblings`] implement `PartialOrd` as the causal order: `a < b` if
+//! `a` happened before `b`, and concurrent versions are unordered.
+//!
+//! The feature `serde` implements `Serialize` and `Deserialize` for the types of the table and for
+//! [`Causality`]. Actors are never map keys, so JSON works with any actor type. Deserialising
+//! checks the invariants, but not [`Limits`]: bound the size of untrusted input first.
+//!
 //! The crate has no notion of tombstones, expiry or network messages. Values are opaque.
 
 #![no_std]
@@ -32,7 +39,10 @@ mod hlc;
 mod join;
 mod lamport;
 mod limits;
+mod order;
 mod prune;
+#[cfg(feature = "serde")]
+mod serialization;
 mod siblings;
 mod timestamp;
 mod vclock;

@@ -2,6 +2,7 @@
 //! so a tombstone is an ordinary value.
 
 use alloc::vec::Vec;
+use core::fmt;
 
 use self::entry::Entry;
 use crate::join::{compare_sorted, merge_into};
@@ -11,6 +12,8 @@ mod cursor;
 mod encoding;
 mod entry;
 mod forgetting;
+#[cfg(feature = "serde")]
+mod serialization;
 mod view;
 
 pub use view::SiblingsView;
@@ -259,6 +262,22 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
 impl<A, V> Default for Siblings<A, V> {
     fn default() -> Self {
         Self::new()
+    }
+}
+
+impl<A: fmt::Display, V: fmt::Display> fmt::Display for Siblings<A, V> {
+    /// The live values with their dots, ascending by actor, then time: `{1.0@x: red, 2.0@y: blue}`.
+    /// Discard timestamps are not shown.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("{")?;
+        let mut comma = "";
+        for Entry { actor, live, .. } in &self.entries {
+            for (time, value) in live {
+                write!(f, "{comma}{}: {value}", Dot { time: *time, actor })?;
+                comma = ", ";
+            }
+        }
+        f.write_str("}")
     }
 }
 

@@ -7,6 +7,7 @@ use crate::join::merge_into;
 
 /// An actor's discard timestamp and live values.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Entry<A, V> {
     pub(super) actor: A,
     /// Dots at or below this time are superseded; [`Timestamp::MIN`] if there are none.
