@@ -35,3 +35,7 @@ pub use encoding::{Encoding, UnknownEncoding};
 pub use error::Error;
 pub use file::{Position, TextFile, has_old_line_ends, read_to_string};
 pub use start::{MARK, needs_mark};
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+mod readme {}
