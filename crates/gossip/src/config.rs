@@ -22,6 +22,7 @@ const MIN_MESSAGE_BYTES: usize = 1200;
 /// assert!(config.validate().is_ok());
 /// ```
 #[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Config {
     /// Mean time between rounds. Each interval is jittered by up to 10%, so that nodes started
     /// together do not stay synchronised. At least 1 ms.

@@ -9,6 +9,7 @@ use crate::record::Record;
 
 /// A node's identity and initial contacts.
 #[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Setup<I, A> {
     /// The node's id.
     pub id: I,
@@ -88,6 +89,9 @@ pub enum Effect<I, A> {
 
 /// A change in this node's view of the cluster.
 #[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
+#[cfg_attr(feature = "serde", serde(bound = "I: serde::Serialize, A: serde::Serialize"))]
 pub enum Event<I, A> {
     /// A member was discovered, or rediscovered after it was forgotten. It is `up` unless a
     /// [`StateChanged`](Event::StateChanged) follows, possibly in the same batch. Part of a large
@@ -110,6 +114,7 @@ pub enum Event<I, A> {
         /// The member.
         id: I,
         /// The changed keys, sorted and deduplicated.
+        #[cfg_attr(feature = "serde", serde(serialize_with = "crate::serialization::keys"))]
         keys: Vec<Arc<str>>,
     },
     /// A member's gossip address changed.
@@ -147,6 +152,7 @@ pub enum Event<I, A> {
         incarnation: Incarnation,
         /// The conflicting record, if available. It is limited to the part that fits in one
         /// message.
+        #[cfg_attr(feature = "serde", serde(serialize_with = "crate::serialization::record"))]
         record: Option<Arc<Record<I, A>>>,
     },
 }

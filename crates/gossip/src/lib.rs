@@ -22,7 +22,14 @@
 //! | settings | [`Config`] |
 //! | errors | [`Error`], [`SetError`], [`DecodeError`], [`OpenError`] |
 //!
-//! `ALGORITHM.md`, in the crate's root, describes the protocol and its guarantees.
+//! `ALGORITHM.md`, in the crate's root, describes the protocol and its guarantees. The example
+//! `udp_members` runs a member on a UDP socket.
+//!
+//! # Features
+//!
+//! `serde`, off by default, implements `Serialize` and `Deserialize` for [`Message`], [`Config`],
+//! [`Setup`], [`Incarnation`], [`State`] and [`ClusterTag`], and `Serialize` for [`Member`],
+//! [`Record`] and [`Event`]. It does not need `std`.
 //!
 //! # Sources
 //!
@@ -65,6 +72,8 @@ mod random;
 mod record;
 mod roster;
 mod rumours;
+#[cfg(feature = "serde")]
+mod serialization;
 mod watch;
 mod zombie;
 

@@ -13,6 +13,8 @@ use crate::roster::Slot;
 /// sufficient, if it is raised at every start and on every
 /// [`Event::Refuted`](crate::Event::Refuted).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(transparent))]
 pub struct Incarnation(pub u64);
 
 impl fmt::Display for Incarnation {
@@ -23,6 +25,8 @@ impl fmt::Display for Incarnation {
 
 /// A member's health, as seen by one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
 pub enum State {
     /// No credible witness suspects the member.
     Up,

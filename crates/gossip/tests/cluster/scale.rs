@@ -1,4 +1,4 @@
-//! Tests with a few hundred nodes. `examples/tables.rs` measures 1,000 and more.
+//! Tests with a few hundred nodes. `examples/gossip_tables.rs` measures 1,000 and more.
 
 use kvorum_gossip::{Config, State};
 

@@ -1,7 +1,7 @@
 //! Prints the measurements in this crate's `BENCHMARKS.md`.
 //!
 //! ```text
-//! cargo run --release -p kvorum-gossip --example tables -- \
+//! cargo run --release -p kvorum-gossip --example gossip_tables -- \
 //!     TABLE [nodes] [loss %] [seeds, node-rounds or minutes]
 //! ```
 //!
