@@ -247,6 +247,33 @@ impl Db {
         self.engine().multi_get(keys, None)
     }
 
+    /// Returns whether a key exists. It costs as much as [`get`](Self::get).
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable or corrupt.
+    pub fn contains_key(&self, key: impl AsRef<[u8]>) -> Result<bool> {
+        Ok(self.get(key)?.is_some())
+    }
+
+    /// Returns the smallest key and its value, or `None` if there are no keys.
+    ///
+    /// Like [`last`](Self::last), it opens a [`range`](Self::range) and steps over deleted keys
+    /// that are not compacted yet. To consume a queue, start a range after the last key taken.
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable or corrupt.
+    pub fn first(&self) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
+        self.range::<[u8]>(..).next().transpose()
+    }
+
+    /// Returns the largest key and its value, or `None` if there are no keys.
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable or corrupt.
+    pub fn last(&self) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
+        self.range::<[u8]>(..).next_back().transpose()
+    }
+
     /// Returns a double-ended iterator over a key range as of now: `db.range("a".."b")`,
     /// `db.range::<str>(..)`. It first sorts the memtable entries written since the previous range
     /// was created.

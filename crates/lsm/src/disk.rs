@@ -6,10 +6,12 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+mod lock;
 mod real;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim;
 
+pub(crate) use lock::HeldHere;
 pub use real::RealDisk;
 
 /// A file system. Paths are used as given, and parent directories are not created implicitly.

@@ -42,10 +42,10 @@ pub enum Error {
     /// An earlier write or sync failed, so all writes are rejected. Reopen the database to recover.
     #[error("the database rejects writes after an earlier failure: {0}")]
     Poisoned(Arc<str>),
-    /// The database is already open, in another process or in this one.
-    #[error("{} is in use by another process", path.display())]
+    /// The database is already open, in another process or in this one. The message says which.
+    #[error("{} {}", without_mark(path).display(), holder(path))]
     Locked {
-        /// The directory.
+        /// The directory. Compare it as a path, not as text: it may end in `/.`.
         path: PathBuf,
     },
     /// An option is out of range. The database was not opened.
@@ -59,6 +59,35 @@ pub enum Error {
     /// The request is invalid, and had no effect.
     #[error("{0}")]
     Invalid(&'static str),
+    /// The file is intact, but this build lacks the Cargo feature that reads it.
+    #[error(
+        "cannot read {}: it needs the feature `{feature}` of kvorum-lsm; rebuild with that feature",
+        file.display()
+    )]
+    #[non_exhaustive]
+    MissingFeature {
+        /// The file.
+        file: PathBuf,
+        /// The name of the feature, such as "zstd".
+        feature: &'static str,
+    },
+}
+
+/// Ends the path of [`Error::Locked`] if this process holds the lock. The variant cannot gain a
+/// field, and the holder may be gone when the error is printed. Comparisons of paths ignore this
+/// suffix, and it names the same directory.
+const HELD_HERE: &str = "/.";
+
+fn without_mark(path: &Path) -> &Path {
+    path.components().as_path()
+}
+
+fn holder(path: &Path) -> &'static str {
+    if path.as_os_str().as_encoded_bytes().ends_with(HELD_HERE.as_bytes()) {
+        "is already open in this process; clone that handle, or close it first"
+    } else {
+        "is in use by another process"
+    }
 }
 
 impl Error {
@@ -79,6 +108,14 @@ impl Error {
         use io::ErrorKind::{QuotaExceeded, StorageFull};
         let Self::Io { source, .. } = self else { return false };
         matches!(source.kind(), StorageFull | QuotaExceeded)
+    }
+
+    pub(crate) fn locked(dir: &Path, by_this_process: bool) -> Self {
+        let mut path = without_mark(dir).as_os_str().to_owned();
+        if by_this_process {
+            path.push(HELD_HERE);
+        }
+        Self::Locked { path: path.into() }
     }
 
     pub(crate) fn io(action: &'static str, path: &std::path::Path, source: io::Error) -> Self {

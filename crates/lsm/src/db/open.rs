@@ -20,7 +20,7 @@ use super::repair::quarantine;
 use crate::batch::BatchView;
 use crate::cache::{BlockCache, LruCache, QuickCache};
 use crate::compaction::filter::CompactionFilter;
-use crate::disk::Disk;
+use crate::disk::{Disk, HeldHere};
 use crate::error::{Error, Result};
 use crate::jobs::Runner;
 use crate::key::Sequence;
@@ -178,7 +178,7 @@ pub(super) fn lock_dir(disk: &dyn Disk, dir: &Path) -> Result<Box<dyn Send + Syn
         disk.sync_dir(parent).map_err(|error| Error::io("sync", parent, error))?;
     }
     disk.lock(&names::lock(dir)).map_err(|error| match error.kind() {
-        ErrorKind::WouldBlock => Error::Locked { path: dir.to_owned() },
+        ErrorKind::WouldBlock => Error::locked(dir, HeldHere::caused(&error)),
         _ => Error::io("lock", dir, error),
     })
 }

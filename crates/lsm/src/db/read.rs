@@ -223,6 +223,30 @@ impl Snapshot {
         self.engine.multi_get(keys, Some(self.sequence))
     }
 
+    /// Returns whether a key exists in the snapshot. It costs as much as [`get`](Self::get).
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable or corrupt.
+    pub fn contains_key(&self, key: impl AsRef<[u8]>) -> Result<bool> {
+        Ok(self.get(key)?.is_some())
+    }
+
+    /// Returns the smallest key in the snapshot and its value, or `None` if there are no keys.
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable or corrupt.
+    pub fn first(&self) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
+        self.range::<[u8]>(..).next().transpose()
+    }
+
+    /// Returns the largest key in the snapshot and its value, or `None` if there are no keys.
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable or corrupt.
+    pub fn last(&self) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
+        self.range::<[u8]>(..).next_back().transpose()
+    }
+
     /// Iterates over a key range in the snapshot.
     pub fn range<K: AsRef<[u8]> + ?Sized>(&self, range: impl core::ops::RangeBounds<K>) -> Range {
         self.engine.range(Edges::new(&range), Some(self.sequence))

@@ -49,7 +49,8 @@ pub struct Repaired {
 /// revert to an older value, or reappear after a delete.
 ///
 /// # Errors
-/// Fails if the database is open, or if the salvaged data cannot be written.
+/// Fails if the database is open, if a table needs a feature that this build lacks, or if the
+/// salvaged data cannot be written.
 pub fn repair(dir: impl AsRef<Path>, options: &Options) -> Result<Repaired> {
     repair_on(Arc::new(RealDisk), dir, options)
 }
@@ -109,7 +110,7 @@ impl Salvage<'_> {
         let mut logs: Vec<u64> = Vec::new();
         for (_, name) in names {
             match name {
-                FileName::Table(number) if in_use(*number) => self.read_table(*number),
+                FileName::Table(number) if in_use(*number) => self.read_table(*number)?,
                 FileName::Log(number) if *number >= first_log => logs.push(*number),
                 _ => {}
             }
@@ -167,20 +168,26 @@ impl Salvage<'_> {
 
     /// Adds a table as a source. A corrupt table contributes the entries before its first
     /// corruption and after its last.
-    fn read_table(&mut self, number: u64) {
+    fn read_table(&mut self, number: u64) -> Result<()> {
         let path = names::table(&self.env.dir, number);
         let table = match Table::open(&*self.env.disk, &path, number, self.env.cache.clone()) {
             Ok(table) => table,
-            Err(error) => return self.mark_corrupt(path, error),
+            Err(error @ Error::MissingFeature { .. }) => return Err(error),
+            Err(error) => {
+                self.mark_corrupt(path, error);
+                return Ok(());
+            }
         };
         match table.verify() {
             Ok(()) => self.done.tables += 1,
+            Err(error @ Error::MissingFeature { .. }) => return Err(error),
             Err(error) => {
                 self.sources.push(Box::new(after_corruption(&table)));
                 self.mark_corrupt(path, error);
             }
         }
         self.sources.push(Box::new(UntilCorruption::of(&table)));
+        Ok(())
     }
 
     /// Replays a WAL segment from sequence number `from`, up to its end or its first corruption.

@@ -1,12 +1,13 @@
 //! The operating system's file system. Each method maps to one or a few system calls. Interrupted
 //! calls, short writes and unsupported calls are handled, but failed calls are never retried.
 
-use std::fs::{self, File, OpenOptions, TryLockError};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use super::lock::FileLock;
 use super::{Disk, DiskFile};
 
 /// Number of buffers per vectored write, well below the `IOV_MAX` of 1024 on all platforms.
@@ -61,14 +62,7 @@ impl Disk for RealDisk {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
-        let file =
-            OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
-        match file.try_lock() {
-            // The lock is released when the file is closed, even if the process is killed.
-            Ok(()) => Ok(Box::new(file)),
-            Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
-            Err(TryLockError::Error(error)) => Err(error),
-        }
+        Ok(Box::new(FileLock::take(path)?))
     }
 }
 

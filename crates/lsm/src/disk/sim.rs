@@ -330,7 +330,7 @@ impl Disk for SimDisk {
             self.create(path)?;
         }
         if !self.machine().locks.insert(path.to_owned()) {
-            return Err(io::ErrorKind::WouldBlock.into());
+            return Err(super::HeldHere::error());
         }
         Ok(Box::new(Lock { disk: self.clone(), path: path.to_owned() }))
     }

@@ -9,4 +9,7 @@ pub(super) struct Corruption(pub(super) &'static str);
 pub(super) const OTHER_FORMAT: Corruption =
     Corruption("the table has an unsupported format version");
 
+/// Not corruption: the block has a valid checksum, and a build with the feature can read it.
+pub(super) const NEEDS_ZSTD: Corruption = Corruption("a block needs the feature `zstd`");
+
 pub(super) type Checked<T> = Result<T, Corruption>;

@@ -142,11 +142,7 @@ pub(super) fn open(mut frame: Vec<u8>, file: u64, offset: u64) -> Checked<Vec<u8
         #[cfg(feature = "zstd")]
         ZSTD => decompress_zstd(stored, &mut raw),
         #[cfg(not(feature = "zstd"))]
-        ZSTD => {
-            return Err(Corruption(
-                "a block is compressed with zstd, but this build lacks the `zstd` feature",
-            ));
-        }
+        ZSTD => return Err(super::corruption::NEEDS_ZSTD),
         _ => return Err(Corruption("the codec of a block is unknown")),
     };
     if decompressed != Some(raw_len) {

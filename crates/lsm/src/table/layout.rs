@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::corruption::{Checked, Corruption, OTHER_FORMAT};
+use super::corruption::{Checked, Corruption, NEEDS_ZSTD, OTHER_FORMAT};
 use super::directory::{Directory, PartitionLocation};
 use super::footer::{FOOTER, Footer};
 use super::frame::{self, Handle};
@@ -77,6 +77,7 @@ impl Source {
     /// Converts a decoder error to an [`Error`] with the file and offset.
     pub(super) fn check<T>(&self, offset: u64, checked: Checked<T>) -> Result<T> {
         checked.map_err(|corruption| match corruption {
+            NEEDS_ZSTD => Error::MissingFeature { file: self.path.clone(), feature: "zstd" },
             OTHER_FORMAT => Error::Format { file: self.path.clone() },
             Corruption(what) => Error::corruption(&self.path, offset, what),
         })

@@ -7,6 +7,7 @@ mod faults;
 mod features;
 mod model;
 mod quarantine;
+mod refusals;
 mod space;
 mod support;
 mod threads;

@@ -8,9 +8,16 @@ use kvorum_lsm::{Batch, Db, Durability, Snapshot};
 
 use crate::support::{Model, Random, collect, everything, open};
 
+fn owned(entry: Option<(&Vec<u8>, &Vec<u8>)>) -> Option<(Vec<u8>, Vec<u8>)> {
+    entry.map(|(key, value)| (key.clone(), value.clone()))
+}
+
 fn compare(db: &Db, model: &Model, random: &mut Random, keys: u64) {
     let key = random.key(keys);
     assert_eq!(db.get(&key).unwrap().map(Vec::from), model.get(&key).cloned());
+    assert_eq!(db.contains_key(&key).unwrap(), model.contains_key(&key));
+    assert_eq!(db.first().unwrap(), owned(model.first_key_value()));
+    assert_eq!(db.last().unwrap(), owned(model.last_key_value()));
     let (a, b) = (random.key(keys), random.key(keys));
     let (from, to) = (a.clone().min(b.clone()), a.max(b));
     let mut range = db.range(from.as_slice()..to.as_slice());
@@ -20,10 +27,7 @@ fn compare(db: &Db, model: &Model, random: &mut Random, keys: u64) {
             true => (range.next(), expected.next()),
             false => (range.next_back(), expected.next_back()),
         };
-        assert_eq!(
-            found.transpose().unwrap(),
-            wanted.map(|(key, value)| (key.clone(), value.clone()))
-        );
+        assert_eq!(found.transpose().unwrap(), owned(wanted));
     }
 }
 
@@ -34,6 +38,7 @@ fn run(seed: u64, operations: u64, keys: u64) {
     let mut db = open(&disk, dir).unwrap();
     let mut model = Model::new();
     let mut snapshots: Vec<(Snapshot, Model)> = Vec::new();
+    assert_eq!((db.first().unwrap(), db.last().unwrap()), (None, None));
     let mut done = 0;
     while done < operations {
         done += 1;
@@ -69,6 +74,9 @@ fn run(seed: u64, operations: u64, keys: u64) {
                 assert_eq!(collect(snapshot.range::<[u8]>(..)).unwrap(), then);
                 let key = random.key(keys);
                 assert_eq!(snapshot.get(&key).unwrap().map(Vec::from), then.get(&key).cloned());
+                assert_eq!(snapshot.contains_key(&key).unwrap(), then.contains_key(&key));
+                assert_eq!(snapshot.first().unwrap(), owned(then.first_key_value()));
+                assert_eq!(snapshot.last().unwrap(), owned(then.last_key_value()));
             }
             980..985 => db.flush().unwrap(),
             985..987 => db.compact_range::<[u8]>(..).unwrap(),
