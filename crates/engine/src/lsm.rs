@@ -392,7 +392,8 @@ fn opening_error(error: &Error) -> StoreError {
             "restore the data directory from a backup, or restart this node with an empty \
              --data-dir"
         }
-        Error::Locked { .. } => "stop that process, or choose another --data-dir",
+        Error::Locked { .. } => "stop the node that uses it, or choose another --data-dir",
+        Error::MissingFeature { .. } => "the data is intact",
         Error::Format { .. } => {
             "start the version that wrote it; to change versions, export with that version and \
              import with this one"
