@@ -120,6 +120,17 @@ impl Client {
 
     /// Returns a client of another keyspace, which shares this one's connections and settings.
     /// Sends nothing, so a missing keyspace fails the first request.
+    ///
+    /// Keep the handle instead of creating one for each call: it learns whether its keyspace is
+    /// `strong`, and then sends writes straight to the leader.
+    ///
+    /// ```no_run
+    /// # async fn example(client: kvorum_client::Client) -> Result<(), kvorum_client::Error> {
+    /// let (users, counters) = (client.in_keyspace("users"), client.in_keyspace("counters"));
+    /// users.put("ada", "Ada Lovelace").await?;
+    /// counters.increment("users", 1).await?;
+    /// # Ok(()) }
+    /// ```
     #[must_use]
     pub fn in_keyspace(&self, name: impl Into<String>) -> Client {
         Client { keyspace: BoundKeyspace::new(name.into()), ..self.clone() }
@@ -276,7 +287,7 @@ impl Client {
         }
     }
 
-    /// Starts a scan, which reads keys page by page.
+    /// Starts a scan, which reads keys page by page. See also [`Client::scan_rows`].
     #[must_use]
     pub fn scan(&self, options: ScanOptions) -> Scan {
         Scan::new(self.clone(), options)
@@ -356,7 +367,8 @@ impl Client {
     /// The name of the keyspace that this client reads and writes.
     #[must_use]
     pub fn keyspace_name(&self) -> &str {
-        &self.keyspace.name
+        // Nodes take an empty name for the default keyspace.
+        if self.keyspace.name.is_empty() { "default" } else { &self.keyspace.name }
     }
 
     /// The timeout of calls that do not set their own.

@@ -1,8 +1,10 @@
-//! Options and results of reads, writes and scans.
+//! Batches and scans, and the options and results of reads and writes.
 
+pub(crate) mod batch;
 pub(crate) mod consistency;
 pub(crate) mod level;
 pub(crate) mod options;
 pub(crate) mod result;
+pub(crate) mod rows;
 pub(crate) mod scan;
 pub(crate) mod typed;

@@ -3,6 +3,8 @@
 
 mod admin;
 mod backup;
+#[cfg(feature = "blocking")]
+pub mod blocking;
 mod client;
 mod config;
 mod convert;
@@ -30,6 +32,7 @@ pub use admin::layout::estimate::RebalanceEstimate;
 pub use admin::layout::rebalance::{LayoutReport, RebalanceError};
 pub use admin::layout::{Layout, LayoutNode, NodeChange, NodeChangeOptions, ReplicaMove};
 pub use admin::members::Unanswered;
+pub use admin::members::state::MemberState;
 pub use admin::outline::Outline;
 pub use admin::redis::RedisStatus;
 pub use admin::repair::{Agreement, NodeRepair, RepairOptions, Repairs, SyncSummary};
@@ -51,6 +54,7 @@ pub use credentials::{AuthToken, Credentials};
 pub use data::consistency::Consistency;
 pub use data::options::{DeleteOptions, GetOptions, PutOptions, ScanOptions};
 pub use data::result::{Got, Replicas, Timestamp, Version, Written};
+pub use data::rows::Rows;
 pub use data::scan::{Cursor, Page, Row, Scan, UnknownCursor};
 pub use data::typed::{TypedGot, TypedPage, TypedRow, ValueType};
 pub use error::{Attempt, Cause, Error, Outcome};

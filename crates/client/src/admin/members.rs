@@ -1,5 +1,7 @@
 //! Queries every member for state that only the member itself has.
 
+pub(crate) mod state;
+
 use std::sync::Arc;
 
 use tokio::task::JoinSet;

@@ -57,6 +57,7 @@ pub struct Member {
     /// The member's share of the data, relative to other members.
     pub weight: u32,
     /// `up`, `suspect`, `unreachable`, `down`, `joining`, `leaving` or `left`.
+    /// [`Member::member_state`] returns it as an enum.
     pub state: String,
     /// The number of partitions that the member holds.
     pub partitions: u32,

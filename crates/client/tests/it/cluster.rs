@@ -1,6 +1,6 @@
 //! Admin calls about the cluster.
 
-use kvorum_client::{Client, Config, Error, Route, Watched};
+use kvorum_client::{Client, Config, Error, MemberState, Route, Watched};
 use kvorum_wire::v1;
 use tonic::Status;
 
@@ -43,6 +43,7 @@ async fn a_watch_yields_events_until_the_stream_ends() {
     let first = watch.next().await.unwrap();
     assert!(matches!(first, Watched::Present { status, missed: 2 } if status.epoch == 5));
     let Watched::Event(event) = watch.next().await.unwrap() else { panic!("an event") };
+    assert_eq!((event.previous_state(), event.new_state()), (None, Some(MemberState::Up)));
     assert_eq!((event.at_ms, event.name.as_str(), event.kind.as_str()), (7, "n3", "joined"));
     assert_eq!((event.from, event.to.as_deref(), event.seen_by.as_str()), (None, Some("up"), "n1"));
     let over = watch.next().await.unwrap_err();
@@ -92,4 +93,20 @@ async fn a_connect_error_lists_every_endpoint() {
     let (a, b) = (unused_address().await, unused_address().await);
     let error = client([&a, &b]).status().await.unwrap_err().to_string();
     assert!(error.contains(&a) && error.contains(&b), "{error}");
+}
+
+#[tokio::test]
+async fn member_states_are_typed_and_an_unknown_one_keeps_its_name() {
+    use MemberState::{Down, Joining, Leaving, Left, Removed, Suspect, Unknown, Unreachable, Up};
+    let names = "up suspect unreachable down joining leaving left removed draining".split(' ');
+    let member = |state: &str| v1::Member { state: state.into(), ..Default::default() };
+    let fake = Fake::healthy().await;
+    let members = names.clone().map(member).collect();
+    fake.status(Ok(v1::StatusResponse { members, ..Default::default() }));
+    let members = client([&fake.address]).status().await.unwrap().members;
+    let states: Vec<_> = members.iter().map(kvorum_client::Member::member_state).collect();
+    assert_eq!(states[..8], [Up, Suspect, Unreachable, Down, Joining, Leaving, Left, Removed]);
+    assert!(matches!(&states[8], Unknown { name, .. } if name == "draining"));
+    assert!(states.iter().map(MemberState::to_string).eq(names));
+    assert!(states.into_iter().filter(MemberState::is_live).eq([Up, Joining, Leaving]));
 }

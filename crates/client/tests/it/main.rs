@@ -4,6 +4,7 @@
 mod attempts;
 mod budget;
 mod cluster;
+mod data;
 mod fake;
 mod hints;
 mod keyspaces;
