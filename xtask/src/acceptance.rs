@@ -5,6 +5,7 @@
 
 mod backup;
 mod churn;
+mod install;
 mod packages;
 mod upgrade;
 
@@ -30,6 +31,12 @@ pub(crate) struct Args {
     /// Test the programs in this directory instead of a build of the working tree.
     #[arg(long, value_name = "DIR")]
     new_programs: Option<PathBuf>,
+    /// For `install`: install with the profile dev instead of release.
+    #[arg(long)]
+    dev: bool,
+    /// For `install`: build in this directory, reusing its contents [default: target/verify]
+    #[arg(long, value_name = "DIR")]
+    target_dir: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -44,6 +51,9 @@ enum Part {
     Churn,
     /// Installs the Debian package and runs the image, in a private root directory; needs root.
     Packages,
+    /// Verifies all crates' packages, installs the programs from them and from Git, and runs the
+    /// quick start.
+    Install,
 }
 
 /// The inputs of a part.
@@ -86,6 +96,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
             Part::Backup => backup::run,
             Part::Churn => churn::run,
             Part::Packages => packages::run,
+            Part::Install => install::run,
         };
         println!("data and logs: {}", context.directory.display());
         crate::step(name.get_name(), || run(&context))?;
@@ -94,5 +105,5 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
 }
 
 fn tests(context: &Context<'_>) -> Result<()> {
-    crate::ignored_tests(context.root, &["acceptance::", "--skip", backup::MODULE])
+    crate::ci::ignored_tests(context.root, &["acceptance::", "--skip", backup::MODULE])
 }

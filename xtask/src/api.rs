@@ -32,11 +32,6 @@ struct Library {
 /// Compares the working tree, or else `revision`, with every recorded release.
 pub(crate) fn check(root: &Path, revision: Option<&str>) -> Result<()> {
     let releases = recorded(&root.join("tests/released"))?;
-    ensure!(
-        releases.contains_key(release::LATEST),
-        "the API of {0} is not recorded: run `cargo xtask api --record {0}`",
-        release::LATEST
-    );
     let checkout = match revision {
         Some(revision) => Checkout::of(root, revision)?,
         None => Checkout::current(root)?,
@@ -54,6 +49,29 @@ pub(crate) fn check(root: &Path, revision: Option<&str>) -> Result<()> {
         println!("{} public paths of commit {commit} are intact", released.len());
     }
     Ok(())
+}
+
+/// How a library's API compares with its last release.
+#[derive(Default)]
+pub(crate) struct Comparison {
+    /// One report for each broken path.
+    pub(crate) breaks: Vec<String>,
+    /// The released API, as text.
+    pub(crate) released: String,
+}
+
+/// Compares the working tree with the latest release, by crate name (`kvorum_ring`).
+pub(crate) fn compare(root: &Path) -> Result<BTreeMap<String, Comparison>> {
+    let releases = recorded(&root.join("tests/released"))?;
+    let released = &releases[release::LATEST];
+    let libraries = rustdoc::document(&Checkout::current(root)?)?;
+    let breaks = released.breaks_in(&list(&libraries, released));
+    let compare = |Library { name, .. }: &Library| {
+        let is_own = |report: &&String| report.split([':', ' ', '\n']).next() == Some(name);
+        let breaks = breaks.iter().filter(is_own).cloned().collect();
+        (name.clone(), Comparison { breaks, released: released.text_of(name) })
+    };
+    Ok(libraries.iter().map(compare).collect())
 }
 
 /// Writes the API of `revision` to `tests/released`, one file for each crate.
@@ -86,7 +104,7 @@ fn list(libraries: &[Library], released: &Listing) -> Listing {
     listing
 }
 
-/// The listings in `directory`, by commit.
+/// The listings in `directory`, by commit. The latest release is among them.
 fn recorded(directory: &Path) -> Result<BTreeMap<String, Listing>> {
     let mut releases = BTreeMap::new();
     for release in fs::read_dir(directory)? {
@@ -102,5 +120,10 @@ fn recorded(directory: &Path) -> Result<BTreeMap<String, Listing>> {
         let listing = text.parse().with_context(|| format!("cannot read {}", api.display()))?;
         releases.insert(release.file_name().to_string_lossy().into_owned(), listing);
     }
+    ensure!(
+        releases.contains_key(release::LATEST),
+        "the API of {0} is not recorded: run `cargo xtask api --record {0}`",
+        release::LATEST
+    );
     Ok(releases)
 }

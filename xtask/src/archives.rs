@@ -67,7 +67,7 @@ pub(crate) fn mirror(files: &Files, directory: &Path) -> Result<()> {
     Ok(())
 }
 
-fn read_tree(directory: &Path) -> Result<Files> {
+pub(crate) fn read_tree(directory: &Path) -> Result<Files> {
     let mut files = Files::new();
     let mut folders = vec![directory.to_owned()];
     while let Some(folder) = folders.pop() {

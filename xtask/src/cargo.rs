@@ -7,8 +7,11 @@ use std::process::Command;
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 
+/// The feature that exposes a crate's internals to its fuzz targets. It is not a stable interface.
+pub(crate) const INTERNAL_FEATURE: &str = "fuzzing";
+
 /// The parts of `cargo metadata` that the checks use.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub(crate) struct Metadata {
     pub(crate) packages: Vec<Package>,
     pub(crate) target_directory: PathBuf,
@@ -18,6 +21,12 @@ pub(crate) struct Metadata {
 pub(crate) struct Package {
     pub(crate) name: String,
     pub(crate) version: String,
+    pub(crate) description: Option<String>,
+    pub(crate) documentation: Option<String>,
+    pub(crate) keywords: Vec<String>,
+    pub(crate) categories: Vec<String>,
+    /// The table `package.metadata`.
+    pub(crate) metadata: serde_json::Value,
     pub(crate) dependencies: Vec<Dependency>,
     pub(crate) features: BTreeMap<String, Vec<String>>,
     /// Empty for `publish = false`.
@@ -49,6 +58,30 @@ impl Metadata {
     pub(crate) fn published(&self) -> impl Iterator<Item = &Package> {
         self.packages.iter().filter(|package| package.is_published())
     }
+
+    /// An argument for Cargo that enables every feature that users may rely on.
+    pub(crate) fn public_features(&self) -> String {
+        let features = self.published().flat_map(|package| {
+            let public = package.features.keys().filter(|name| *name != INTERNAL_FEATURE);
+            public.map(|feature| format!("{}/{feature}", package.name))
+        });
+        format!("--features={}", features.collect::<Vec<_>>().join(","))
+    }
+
+    /// The profile `dev` of the workspace in `root`, without optimisation of its own crates. A build
+    /// elsewhere needs it to reuse the third-party crates that the workspace has compiled.
+    pub(crate) fn unoptimised_profile(&self, root: &Path) -> Result<toml::Table> {
+        let manifest: toml::Table = std::fs::read_to_string(root.join("Cargo.toml"))?.parse()?;
+        let profile = manifest.get("profile").and_then(|it| it.get("dev")?.as_table());
+        let mut profile = profile.cloned().unwrap_or_default();
+        let overrides = profile.get_mut("package").and_then(toml::Value::as_table_mut);
+        for (name, settings) in overrides.into_iter().flatten() {
+            if self.packages.iter().any(|package| package.name == *name) {
+                *settings = toml::toml! { opt-level = 0 }.into();
+            }
+        }
+        Ok(profile)
+    }
 }
 
 impl Package {
@@ -61,6 +94,37 @@ impl Package {
         let has_library = self.targets.iter().any(|target| target.kind == ["lib"]);
         (self.is_published() && has_library).then(|| self.name.replace('-', "_"))
     }
+}
+
+impl Dependency {
+    /// Whether this is a crate of the workspace that the published manifest names. Cargo leaves out
+    /// development dependencies without a version.
+    pub(crate) fn is_published_sibling(&self) -> bool {
+        self.path.is_some() && (self.kind.as_deref() != Some("dev") || self.req != "*")
+    }
+}
+
+/// The packages, each after those among them that it depends on, and otherwise by name.
+pub(crate) fn in_dependency_order<'a>(
+    packages: impl IntoIterator<Item = &'a Package>,
+) -> Result<Vec<&'a Package>> {
+    let mut waiting: BTreeMap<_, _> = packages.into_iter().map(|it| (&it.name, it)).collect();
+    let mut ordered = Vec::new();
+    while !waiting.is_empty() {
+        let is_awaited =
+            |it: &Dependency| it.is_published_sibling() && waiting.contains_key(&it.name);
+        let Some(&next) = waiting.values().find(|it| !it.dependencies.iter().any(is_awaited))
+        else {
+            bail!(
+                "a cycle of dependencies holds up {:?}; remove the version from a development \
+                 dependency in it",
+                waiting.keys()
+            );
+        };
+        waiting.remove(&next.name);
+        ordered.push(next);
+    }
+    Ok(ordered)
 }
 
 /// The name of a package without the prefix `kvorum-`.
@@ -97,4 +161,48 @@ pub(crate) fn output(command: &mut Command) -> Result<Vec<u8>> {
         bail!("{command:?} ended with {}:\n{stdout}{stderr}", output.status);
     }
     Ok(output.stdout)
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// A package whose dependencies are crates of the workspace, with their requirements.
+    pub(crate) fn package(name: &str, version: &str, dependencies: &[(&str, &str)]) -> Package {
+        let dependencies = dependencies.iter().map(|&(name, req)| Dependency {
+            name: name.into(),
+            req: req.into(),
+            path: Some(name.into()),
+            ..Dependency::default()
+        });
+        Package {
+            name: name.into(),
+            version: version.into(),
+            dependencies: dependencies.collect(),
+            targets: vec![Target { kind: vec!["lib".into()] }],
+            ..Package::default()
+        }
+    }
+
+    #[test]
+    fn packages_follow_their_dependencies_and_a_cycle_is_an_error() {
+        let mut packages = [
+            package("a", "1.0.0", &[("c", "^1"), ("absent", "^1")]),
+            package("b", "1.0.0", &[("a", "*")]),
+            package("c", "1.0.0", &[("b", "^1")]),
+        ];
+        assert!(in_dependency_order(&packages).is_err());
+
+        packages[1].dependencies[0].kind = Some("dev".into());
+        let order = in_dependency_order(&packages).unwrap();
+        assert_eq!(Vec::from_iter(order.iter().map(|it| &it.name)), ["b", "c", "a"]);
+    }
+
+    #[test]
+    fn the_feature_for_fuzzing_is_not_public() {
+        let features = ["edn", "fuzzing", "serde"].map(|name| (name.into(), Vec::new())).into();
+        let packages = vec![Package { features, ..package("a", "1.0.0", &[]) }];
+        let metadata = Metadata { packages, ..Metadata::default() };
+        assert_eq!(metadata.public_features(), "--features=a/edn,a/serde");
+    }
 }

@@ -11,7 +11,7 @@ use crate::process::{Process, Programs, retry};
 
 /// Above the ports of the process tests and below the ephemeral ones, so that a restarted node
 /// finds its ports free.
-const PORTS: std::ops::Range<u16> = 30_000..32_000;
+pub(crate) const PORTS: std::ops::Range<u16> = 30_000..32_000;
 
 pub(crate) struct Cluster {
     directory: PathBuf,

@@ -88,8 +88,8 @@ fn build(
     is_alone_too: bool,
 ) -> Result<()> {
     archives::mirror(&workspace::members(metadata, projects)?, &directory.join("members"))?;
-    let manifest = fs::read_to_string(root.join("Cargo.toml"))?.parse()?;
-    fs::write(directory.join("Cargo.toml"), workspace::manifest(metadata, projects, &manifest)?)?;
+    let profile = metadata.unoptimised_profile(root)?;
+    fs::write(directory.join("Cargo.toml"), workspace::manifest(metadata, projects, profile)?)?;
     fs::copy(root.join("Cargo.lock"), directory.join("Cargo.lock"))?;
 
     // Sharing the target directory is sound: Cargo identifies a local crate by its path in the

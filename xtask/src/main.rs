@@ -4,14 +4,18 @@ mod acceptance;
 mod api;
 mod archives;
 mod cargo;
+mod ci;
 mod cluster;
 mod columns;
+mod crates;
 mod examples;
+mod features;
 mod layers;
 mod package;
 mod process;
 mod purity;
 mod release;
+mod verify;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -29,6 +33,9 @@ Examples:
   cargo xtask layers      check dependencies and folder sizes
   cargo xtask api         check the public API of the libraries
   cargo xtask columns     check line lengths
+  cargo xtask crates      check the crates' metadata, files and links
+  cargo xtask examples    run a small project for each packaged crate
+  cargo xtask release     check the versions, and do a dry run of publishing
   cargo xtask package     build the Debian package
   cargo xtask acceptance  run the checks that are too slow for CI"
 )]
@@ -39,7 +46,8 @@ struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Run all CI checks: format, layers, purity, columns, clippy, docs, API, tests and doc tests.
+    /// Run all CI checks: format, layers, purity, columns, crates, clippy, docs, API, features,
+    /// tests and examples.
     Ci,
     /// Check the dependency layers between crates and inside the server, and folder sizes.
     Layers,
@@ -56,12 +64,23 @@ enum Task {
         #[arg(long, value_name = "COMMIT", conflicts_with = "of")]
         record: Option<String>,
     },
+    /// Check the metadata, files and links in the package of every published crate.
+    Crates,
+    /// Check that each published crate compiles alone, with no default features and with all.
+    Features {
+        /// The crates to check, such as ring [default: all]
+        #[arg(value_name = "CRATE")]
+        crates: Vec<String>,
+    },
     /// Build the projects in examples/crates from the packaged crates, and check their output.
     Examples(examples::Args),
     /// Run the checks that are too slow for CI, such as a rolling upgrade from a released commit.
     Acceptance(acceptance::Args),
     /// Build a Debian package with kvnode, kvctl and the systemd unit, and print its path.
     Package(package::Args),
+    /// Find the crates that changed since the last release, check their versions, and do a dry run
+    /// of publishing them. Publishes nothing.
+    Release(release::prepare::Args),
     /// Check that every standalone crate can be packaged and built from its package.
     PublishCheck,
 }
@@ -93,12 +112,15 @@ fn main() -> Result<()> {
     }
     let root = root()?;
     match Args::parse().task {
-        Task::Ci => ci(&root),
+        Task::Ci => ci::run(&root),
         Task::Layers => layers::check(&root),
         Task::Purity => purity::check(&root),
         Task::Columns => columns::check(&root),
         Task::Api { record: Some(commit), .. } => api::record(&root, &commit),
         Task::Api { of, record: None } => api::check(&root, of.as_deref()),
+        Task::Crates => crates::check(&root),
+        Task::Features { crates } => features::check(&root, &crates),
+        Task::Release(args) => release::prepare::run(&root, &args),
         Task::Examples(args) => examples::check(&root, &args),
         Task::Acceptance(args) => acceptance::run(&root, &args),
         Task::Package(args) => {
@@ -111,42 +133,6 @@ fn main() -> Result<()> {
 fn root() -> Result<PathBuf> {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     here.parent().map(Path::to_owned).context("xtask must be in the workspace root")
-}
-
-fn ci(root: &Path) -> Result<()> {
-    step("format", || cargo(root, &["fmt", "--all", "--check"], &[]))?;
-    step("layers", || layers::check(root))?;
-    step("purity", || purity::check(root))?;
-    step("columns", || columns::check(root))?;
-    step("clippy", || {
-        cargo(
-            root,
-            &["clippy", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings"],
-            &[],
-        )
-    })?;
-    step("docs", || {
-        cargo(
-            root,
-            &["doc", "--workspace", "--no-deps", "--locked"],
-            &[("RUSTDOCFLAGS", "-D warnings")],
-        )
-    })?;
-    // After the docs, whose checked dependencies it reuses.
-    step("api", || api::check(root, None))?;
-    step("tests", || cargo(root, &["test", "--workspace", "--locked"], &[]))?;
-    step("long tests", || ignored_tests(root, &["long::"]))
-}
-
-/// Runs the tests of modules that `cargo test` skips. They are CPU-bound, so at most one runs per
-/// CPU.
-fn ignored_tests(root: &Path, filter: &[&str]) -> Result<()> {
-    let cpus = std::thread::available_parallelism().map_or(1, usize::from).to_string();
-    cargo(
-        root,
-        &[&["test", "--workspace", "--locked", "--tests", "--", "--ignored"], filter].concat(),
-        &[("RUST_TEST_THREADS", &cpus)],
-    )
 }
 
 fn publish_check(root: &Path) -> Result<()> {

@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use crate::cargo;
 use crate::release::Checkout;
 
-const NAMES: [&str; 3] = ["kvnode", "kvctl", "kvbench"];
+pub(crate) const NAMES: [&str; 3] = ["kvnode", "kvctl", "kvbench"];
 /// The timeout of every wait, long enough for debug builds on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(120);
 

@@ -1,4 +1,8 @@
-//! The source of a released commit, unpacked from Git into `target/released/COMMIT`.
+//! The source of a released commit, unpacked from Git into `target/released/COMMIT`, and the
+//! preparation of the next release: `plan` decides, and `prepare` gathers its inputs and acts.
+
+mod plan;
+pub(crate) mod prepare;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -58,7 +62,7 @@ pub(crate) fn abbreviated(root: &Path, revision: &str) -> Result<String> {
     Ok(String::from_utf8(hash)?.trim().to_owned())
 }
 
-fn git(root: &Path) -> Command {
+pub(crate) fn git(root: &Path) -> Command {
     let mut command = Command::new("git");
     command.current_dir(root);
     command

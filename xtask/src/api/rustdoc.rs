@@ -19,9 +19,6 @@ use crate::release::Checkout;
 /// Names the real rustdoc while this program acts as its wrapper.
 const WRAPPED: &str = "XTASK_WRAPPED_RUSTDOC";
 
-/// Stable features that no crate of the workspace enables.
-const EXTRA_FEATURES: &str = "kvorum-lsm/zstd";
-
 /// Runs rustdoc with this program's arguments, if Cargo started it for that.
 pub(crate) fn run_as_wrapper() -> Option<Result<()>> {
     let rustdoc = std::env::var_os(WRAPPED)?;
@@ -29,19 +26,20 @@ pub(crate) fn run_as_wrapper() -> Option<Result<()>> {
 }
 
 pub(super) fn document(checkout: &Checkout) -> Result<Vec<Library>> {
+    let metadata = cargo::metadata(&checkout.source)?;
     // Cargo judges freshness by the HTML files. A flag that always differs makes it run rustdoc.
     let unique = SystemTime::UNIX_EPOCH.elapsed()?.as_nanos();
     cargo::run(
         checkout
             .cargo()
             .args(["doc", "--quiet", "--workspace", "--lib", "--no-deps", "--locked"])
-            .args(["--features", EXTRA_FEATURES])
+            .arg(metadata.public_features())
             .env(WRAPPED, std::env::var_os("RUSTDOC").unwrap_or_else(|| "rustdoc".into()))
             .env("RUSTDOC", std::env::current_exe()?)
             .env("RUSTDOCFLAGS", format!("--cfg=run_{unique}")),
     )?;
     let mut libraries = Vec::new();
-    for package in cargo::metadata(&checkout.source)?.packages {
+    for package in metadata.packages {
         if let Some(name) = package.published_library() {
             let docs = read(&checkout.target.join(format!("doc/{name}.json")))?;
             libraries.push(Library { name, docs, features: package.features });

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::Result;
-use toml::{Table, Value, toml};
+use toml::{Table, toml};
 
 use super::project::Project;
 use crate::archives::Files;
@@ -16,20 +16,18 @@ use crate::cargo::Metadata;
 
 const FEATURES_MEMBER: &str = "shared-features";
 
-/// The root manifest, given that of Kvorum's workspace.
-pub(super) fn manifest(metadata: &Metadata, projects: &[Project], root: &Table) -> Result<String> {
+/// The root manifest, with this profile `dev`.
+pub(super) fn manifest(
+    metadata: &Metadata,
+    projects: &[Project],
+    profile: Table,
+) -> Result<String> {
     let names = projects.iter().map(|project| project.name.as_str()).chain([FEATURES_MEMBER]);
     let members: Vec<_> = names.map(|name| format!("members/{name}")).collect();
     let mut patches = Table::new();
     for package in metadata.published().filter(|package| package.published_library().is_some()) {
         let path = format!("packages/{}", package.name);
         patches.insert(package.name.clone(), toml! { path = path }.into());
-    }
-    let profile = root.get("profile").and_then(|profiles| profiles.get("dev"));
-    let mut profile = profile.and_then(Value::as_table).cloned().unwrap_or_default();
-    // The projects run briefly, so optimising Kvorum's crates would only cost time.
-    if let Some(Value::Table(overrides)) = profile.get_mut("package") {
-        overrides.retain(|name, _| metadata.packages.iter().all(|package| package.name != name));
     }
     let manifest = toml! {
         [workspace]

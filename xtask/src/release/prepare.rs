@@ -1,0 +1,52 @@
+//! `cargo xtask release`: prints the plan of the next release, and rehearses it.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+
+use super::plan::{self, Workspace};
+use super::{Checkout, LATEST};
+use crate::{api, archives, cargo, verify};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Skip the dry run, which builds every changed crate from its package.
+    #[arg(long)]
+    skip_dry_run: bool,
+    /// Do the dry run without building the packages.
+    #[arg(long, conflicts_with = "skip_dry_run")]
+    no_verify: bool,
+    /// Build the packages in this directory, reusing its contents [default: target/verify]
+    #[arg(long, value_name = "DIR", conflicts_with = "skip_dry_run")]
+    target_dir: Option<PathBuf>,
+}
+
+pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
+    let (released, current) = (read(&Checkout::of(root, LATEST)?.source)?, read(root)?);
+    let plan = plan::plan(&released, &current, &api::compare(root)?)?;
+    if plan.steps.is_empty() {
+        println!("no crate has changed since {LATEST}");
+        return Ok(());
+    }
+    println!("changed since {LATEST}, in the order of publishing:");
+    for step in &plan.steps {
+        println!("  {:<20}{:<18}{}", step.name, step.versions, step.reason);
+    }
+    crate::report("the release is not ready", &plan.problems)?;
+
+    let packages: Vec<_> = plan.steps.iter().map(|it| format!("--package={}", it.name)).collect();
+    if !args.skip_dry_run {
+        let checkout = verify::checkout(root, &current.metadata, args.target_dir.as_deref())?;
+        let mut command = checkout.cargo();
+        command.args(["publish", "--dry-run", "--locked", "--allow-dirty"]).args(&packages);
+        command.args(args.no_verify.then_some("--no-verify")).env("CARGO_INCREMENTAL", "0");
+        crate::step("dry run", || cargo::run(&mut command))?;
+    }
+    println!("to publish, commit and run:\n  cargo publish --locked {}", packages.join(" "));
+    Ok(())
+}
+
+fn read(root: &Path) -> Result<Workspace> {
+    let metadata = cargo::metadata(root)?;
+    Ok(Workspace { packages: archives::package(root, &metadata)?, metadata })
+}
