@@ -68,8 +68,8 @@ impl Metadata {
         format!("--features={}", features.collect::<Vec<_>>().join(","))
     }
 
-    /// The profile `dev` of the workspace in `root`, without optimisation of its own crates. A build
-    /// elsewhere needs it to reuse the third-party crates that the workspace has compiled.
+    /// The profile `dev` of the workspace in `root`, without optimisation of its own crates. A
+    /// build elsewhere needs it to reuse the third-party crates that the workspace has compiled.
     pub(crate) fn unoptimised_profile(&self, root: &Path) -> Result<toml::Table> {
         let manifest: toml::Table = std::fs::read_to_string(root.join("Cargo.toml"))?.parse()?;
         let profile = manifest.get("profile").and_then(|it| it.get("dev")?.as_table());

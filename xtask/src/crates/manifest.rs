@@ -10,13 +10,13 @@ const MAX_KEYWORD_LENGTH: usize = 20;
 /// The slugs of <https://crates.io/category_slugs> that could fit a crate of this workspace.
 /// crates.io drops an unknown one with only a warning, after the version is published.
 const CATEGORIES: &str = "algorithms api-bindings asynchronous authentication caching \
-    command-line-interface command-line-utilities compression concurrency config cryptography \
-    data-structures database database-implementations date-and-time development-tools \
+    command-line-interface command-line-utilities compilers compression concurrency config \
+    cryptography data-structures database database-implementations date-and-time development-tools \
     development-tools::debugging development-tools::profiling development-tools::testing encoding \
-    filesystem internationalization mathematics memory-management network-programming no-std os \
-    os::linux-apis os::unix-apis parser-implementations parsing rust-patterns science simulation \
-    text-processing value-formatting visualization web-programming web-programming::http-client \
-    web-programming::http-server";
+    filesystem internationalization mathematics memory-management network-programming no-std \
+    no-std::no-alloc os os::linux-apis os::unix-apis parser-implementations parsing rust-patterns \
+    science simulation text-processing value-formatting visualization web-programming \
+    web-programming::http-client web-programming::http-server";
 
 pub(super) fn problems(package: &Package, workspace: &Metadata) -> Vec<String> {
     let mut problems = Vec::new();
