@@ -137,7 +137,8 @@ proptest! {
     fn lookups_match_the_model(weights in weights(), key in "[a-c{}]{0,8}", count in 0..7usize) {
         let (ring, model) = (ring(&weights), Model::new(&weights));
         for token in model.edges() {
-            prop_assert_eq!(ring.walk(Token(token)).copied().collect::<Vec<_>>(), model.walk(token));
+            let walked: Vec<u64> = ring.walk(Token(token)).copied().collect();
+            prop_assert_eq!(walked, model.walk(token));
             prop_assert_eq!(ring.owner(Token(token)).copied(), model.owner(token));
         }
         let order = model.walk(hash(key.as_bytes()));
