@@ -135,6 +135,7 @@ was unavailable, or the verification could not be completed.")]
     #[command(after_help = "Examples:
   kvbench check history.jsonl --model register
   gunzip -c history.jsonl.gz | kvbench check - --model set -o json
+  kvbench check history.edn --model register --independent --html violation.html
 
 The history has one event per line, in real-time order:
   {\"process\":3,\"type\":\"invoke\",\"f\":\"write\",\"key\":\"k\",\"value\":7}
@@ -152,6 +153,11 @@ The history has one event per line, in real-time order:
   key      a string or a number; each key is an independent object
   value    the value written (in invoke) or read (in ok); any JSON, compared by its representation
            (1 and 1.0 differ)
+
+Jepsen's EDN is recognised too, as a sequence of maps or one vector of them:
+  {:process 3, :type :invoke, :f :cas, :value [1 2]}
+There :key is optional, :get and :put mean read and write, a :cas that is :ok has swapped, and
+events of :nemesis are ignored.
 
 Exit codes: 0 linearizable; 1 not linearizable; 2 usage error, or unreadable or empty history; 5 any
 other error, such as a history too concurrent to decide.")]

@@ -43,12 +43,14 @@
 //! objects whose members are in a different order. Numbers of any size keep their digits and are
 //! never rounded.
 
-mod event;
+pub(crate) mod event;
+mod recorder;
 mod recording;
 mod value;
 
 use std::io::BufRead;
 
+pub(crate) use recorder::Recorder;
 pub use recording::{KeyHistory, Line, Recording};
 
 /// The maximum line length, in bytes.
@@ -67,11 +69,21 @@ pub enum Object {
 
 /// An [`Object`] or a counter. `Object` is exhaustive, so it cannot grow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum DataType {
+pub(crate) enum DataType {
     Register,
     Set,
     String,
     Counter,
+}
+
+impl From<Object> for DataType {
+    fn from(object: Object) -> Self {
+        match object {
+            Object::Register => Self::Register,
+            Object::Set => Self::Set,
+            Object::String => Self::String,
+        }
+    }
 }
 
 /// An error reading or parsing a history.
@@ -116,12 +128,7 @@ pub enum Error {
 /// # Errors
 /// If reading fails, or a line does not follow the [format](self).
 pub fn read(source: impl BufRead, object: Object) -> Result<Recording, Error> {
-    let data_type = match object {
-        Object::Register => DataType::Register,
-        Object::Set => DataType::Set,
-        Object::String => DataType::String,
-    };
-    read_as(source, data_type)
+    read_as(source, object.into())
 }
 
 /// Like [`read`], for a history in which each key is a [`Counter`](crate::model::Counter).
@@ -133,7 +140,7 @@ pub fn read_counters(source: impl BufRead) -> Result<Recording, Error> {
 }
 
 fn read_as(mut source: impl BufRead, object: DataType) -> Result<Recording, Error> {
-    let mut recording = recording::Recorder::new(object);
+    let mut recording = Recorder::new(object, "null".into());
     let mut line = Vec::new();
     for number in 1.. {
         line.clear();

@@ -18,7 +18,10 @@ pub mod boundedness;
 pub mod causality;
 mod contradiction;
 pub mod convergence;
+pub mod diagram;
 pub mod durability;
+#[cfg(feature = "edn")]
+pub mod edn;
 #[cfg(feature = "jsonl")]
 pub mod jsonl;
 pub mod linearizability;

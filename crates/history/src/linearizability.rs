@@ -5,7 +5,7 @@
 //! The result is a linearization, or the shortest prefix of the history that has none. A [`Model`]
 //! gives the sequential specification. Objects are checked one at a time: a history is linearizable
 //! if and only if each object's subhistory is (locality, section 3.1 of the paper). So partition by
-//! key first, as [`check_history`] does.
+//! key first, as [`check_by_key`] and [`check_history`] do.
 //!
 //! # Algorithm
 //!
@@ -23,10 +23,12 @@
 //! case) and examines about 30 million. Beyond that it returns [`Undecided`]; it never guesses.
 
 mod history;
+mod keys;
 mod search;
 mod timeline;
 
 pub use history::{StuckKey, check_history};
+pub use keys::check_by_key;
 
 use crate::model::{Asked, Model};
 use crate::operation::Moment;

@@ -7,6 +7,7 @@
 //! gets [`Plain`].
 
 pub mod counter;
+pub mod key_value;
 pub mod register;
 pub mod set;
 pub mod text;
@@ -16,6 +17,7 @@ use core::fmt;
 use core::hash::Hash;
 
 pub use counter::Counter;
+pub use key_value::KeyValue;
 pub use register::Register;
 pub use set::Set;
 pub use text::Text;

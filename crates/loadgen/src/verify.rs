@@ -12,7 +12,7 @@ mod single_writer;
 mod strong;
 mod verdict;
 
-pub use history::{HistoryVerdict, check_counter_history, check_history};
+pub use history::{CheckOptions, HistoryVerdict, check_history};
 pub use online::verify;
 pub use options::{Mode, VerifyOptions};
 pub use verdict::Verdict;

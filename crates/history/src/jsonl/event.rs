@@ -8,7 +8,7 @@ use super::value::canonicalize;
 
 /// The `type` field of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Type {
+pub(crate) enum Type {
     Invoke,
     Ok,
     Fail,
@@ -17,7 +17,7 @@ pub(super) enum Type {
 
 /// The `f` field of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Function {
+pub(crate) enum Function {
     Read,
     Write,
     Cas,
@@ -28,11 +28,11 @@ pub(super) enum Function {
 
 impl Function {
     /// Whether the `value` of an `ok` is a result, instead of the argument.
-    pub(super) fn has_result(self) -> bool {
+    pub(crate) fn has_result(self) -> bool {
         matches!(self, Self::Read | Self::Incr)
     }
 
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Read => "read",
             Self::Write => "write",
@@ -46,7 +46,7 @@ impl Function {
 
 /// The `value` field of an event, in canonical form.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Value {
+pub(crate) enum Value {
     /// Absent or ignored.
     None,
     /// The argument of a write, add, append or increment, or a result other than a set.
@@ -58,14 +58,14 @@ pub(super) enum Value {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Event {
-    pub(super) process: u64,
-    pub(super) kind: Type,
-    pub(super) function: Function,
-    pub(super) key: Option<String>,
-    pub(super) value: Value,
+pub(crate) struct Event {
+    pub(crate) process: u64,
+    pub(crate) kind: Type,
+    pub(crate) function: Function,
+    pub(crate) key: Option<String>,
+    pub(crate) value: Value,
     /// Present only in the `ok` of a compare-and-set.
-    pub(super) swapped: Option<bool>,
+    pub(crate) swapped: Option<bool>,
 }
 
 #[derive(Deserialize)]

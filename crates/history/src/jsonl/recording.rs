@@ -1,23 +1,21 @@
-//! Matches completions to invocations, and splits the events into one history per key. `event`
-//! parses the individual lines.
+//! A parsed history, as one list of operations per key, and the checks on it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::DataType;
-use super::event::{Event, Function, Type, Value};
-use super::value::Values;
-use crate::linearizability::{Call, Undecided, Unexplained, check, linearize};
+use super::event::Function;
+use crate::diagram::{Description, draw};
+use crate::linearizability::{Call, Stuck, Undecided, Unexplained, check, linearize};
 use crate::model::{Counter, Register, Set, Text, counter, register, set, text};
 use crate::operation::Moment;
 
 /// A parsed history file.
 #[derive(Debug)]
 pub struct Recording {
-    keys: Vec<KeyHistory>,
-    operations: usize,
-    processes: usize,
-    failed: usize,
+    pub(super) keys: Vec<KeyHistory>,
+    pub(super) operations: usize,
+    pub(super) processes: usize,
+    pub(super) failed: usize,
 }
 
 impl Recording {
@@ -59,10 +57,10 @@ impl Recording {
 /// The operations on one key, excluding those that failed.
 #[derive(Debug)]
 pub struct KeyHistory {
-    object: DataType,
-    key: String,
-    operations: Vec<Operation>,
-    texts_by_id: Arc<[Arc<str>]>,
+    pub(super) object: DataType,
+    pub(super) key: String,
+    pub(super) operations: Vec<Operation>,
+    pub(super) texts_by_id: Arc<[Arc<str>]>,
 }
 
 /// An operation formatted for display.
@@ -81,24 +79,27 @@ pub struct Line {
 }
 
 #[derive(Debug)]
-struct Operation {
-    process: u64,
-    function: Function,
-    argument: Stored,
-    invoked: usize,
-    end: Option<End>,
+pub(super) struct Operation {
+    pub(super) process: u64,
+    pub(super) function: Function,
+    pub(super) argument: Stored,
+    /// The line of the invocation. In EDN a line may hold many events, so `began` orders them.
+    pub(super) invoked: usize,
+    pub(super) began: Moment,
+    pub(super) end: Option<End>,
 }
 
 #[derive(Debug)]
-struct End {
-    line: usize,
-    found: Stored,
-    swapped: Option<bool>,
+pub(super) struct End {
+    pub(super) line: usize,
+    pub(super) at: Moment,
+    pub(super) found: Stored,
+    pub(super) swapped: Option<bool>,
 }
 
 /// Interned values.
 #[derive(Debug, PartialEq, Eq)]
-enum Stored {
+pub(super) enum Stored {
     None,
     One(usize),
     Pair([usize; 2]),
@@ -108,7 +109,7 @@ enum Stored {
 type Calls<I, O> = Vec<Call<I, O>>;
 
 impl KeyHistory {
-    /// The key, as JSON.
+    /// The key, as JSON, or as EDN if it was read from EDN.
     #[must_use]
     pub fn key(&self) -> &str {
         &self.key
@@ -132,7 +133,8 @@ impl KeyHistory {
     /// If `call` is out of bounds.
     #[must_use]
     pub fn line(&self, call: usize) -> Line {
-        let Operation { process, function, ref argument, invoked, ref end } = self.operations[call];
+        let Operation { process, function, ref argument, invoked, ref end, .. } =
+            self.operations[call];
         let asked = match argument {
             Stored::None => function.name().into(),
             argument => format!("{} {}", function.name(), self.show(argument)),
@@ -145,6 +147,16 @@ impl KeyHistory {
             Some(End { found, .. }) => self.show(found),
         };
         Line { process, invoked, completed: end.as_ref().map(|end| end.line), asked, outcome }
+    }
+
+    /// When the operation at index `call` returned, if its outcome is known. Unlike line numbers,
+    /// these moments are distinct even if one line holds several events.
+    ///
+    /// # Panics
+    /// If `call` is out of bounds.
+    #[must_use]
+    pub fn returned(&self, call: usize) -> Option<Moment> {
+        self.operations[call].end.as_ref().map(|end| end.at)
     }
 
     /// Whether the history is linearizable; see [`linearize`].
@@ -174,6 +186,44 @@ impl KeyHistory {
         }
     }
 
+    /// Draws a violation that [`check`](Self::check) found as an HTML page; see
+    /// [`diagram`](crate::diagram).
+    ///
+    /// # Panics
+    /// If `stuck` belongs to another history.
+    #[must_use]
+    pub fn to_html(&self, stuck: &Stuck) -> String {
+        let named = format!("Key {}", self.key);
+        // Operations in EDN need no key.
+        let subject = if self.key == "nil" { "The history" } else { &named };
+        let describe = |call| {
+            let Line { invoked, completed, asked, outcome, .. } = self.line(call);
+            let place = match completed {
+                Some(completed) if completed > invoked => format!("lines {invoked} to {completed}"),
+                _ => format!("line {invoked}"),
+            };
+            Description { input: asked, output: outcome, place }
+        };
+        match self.object {
+            DataType::Register => {
+                let show = |value: &usize| self.show(&Stored::One(*value));
+                draw(subject, &self.register(), &self.register_calls(), stuck, describe, show)
+            }
+            DataType::Set => {
+                draw(subject, &Set::default(), &self.set_calls(), stuck, describe, |all| {
+                    self.show(&Stored::All(all.iter().copied().collect()))
+                })
+            }
+            DataType::String => draw(subject, &Text, &self.text_calls(), stuck, describe, |text| {
+                format!("{text:?}")
+            }),
+            DataType::Counter => {
+                let calls = self.counter_calls();
+                draw(subject, &Counter::default(), &calls, stuck, describe, i64::to_string)
+            }
+        }
+    }
+
     fn show(&self, stored: &Stored) -> String {
         let list = |numbers: &[usize]| {
             let texts_by_id: Vec<&str> =
@@ -189,7 +239,7 @@ impl KeyHistory {
     }
 
     fn register(&self) -> Register<usize> {
-        Register { initial: NULL }
+        Register { initial: INITIAL }
     }
 
     fn register_calls(&self) -> Calls<register::Input<usize>, register::Output<usize>> {
@@ -251,140 +301,15 @@ impl KeyHistory {
         input: impl Fn(&Operation) -> I,
         output: impl Fn(&End) -> O,
     ) -> Calls<I, O> {
-        let moment = |line: usize| Moment(line as u64);
         let call = |operation: &Operation| Call {
             process: operation.process,
             input: input(operation),
-            invoked: moment(operation.invoked),
-            returned: operation.end.as_ref().map(|end| (moment(end.line), output(end))),
+            invoked: operation.began,
+            returned: operation.end.as_ref().map(|end| (end.at, output(end))),
         };
         self.operations.iter().map(call).collect()
     }
 }
 
-/// The interned id of `null`, a register's initial value.
-const NULL: usize = 0;
-
-/// Builds a [`Recording`] from events.
-pub(super) struct Recorder {
-    object: DataType,
-    keys: BTreeMap<String, usize>,
-    operations: Vec<Vec<Operation>>,
-    /// The last operation of each process: its key, its index for that key, and whether it is in
-    /// flight.
-    last: BTreeMap<u64, Last>,
-    failed: Vec<Vec<usize>>,
-    values: Values,
-}
-
-struct Last {
-    key: usize,
-    number: usize,
-    is_in_flight: bool,
-}
-
-impl Recorder {
-    pub(super) fn new(object: DataType) -> Self {
-        let mut values = Values::default();
-        assert_eq!(values.number("null".into()), NULL, "null is the first value");
-        Self {
-            object,
-            keys: BTreeMap::new(),
-            operations: Vec::new(),
-            last: BTreeMap::new(),
-            failed: Vec::new(),
-            values,
-        }
-    }
-
-    pub(super) fn add(&mut self, line: usize, event: Event) -> Result<(), String> {
-        let Event { process, kind, function, key, value, swapped } = event;
-        let value = self.store(value);
-        if kind == Type::Invoke {
-            let key = self.key(key.ok_or("missing field key")?);
-            let operations = &mut self.operations[key];
-            self.last.insert(process, Last { key, number: operations.len(), is_in_flight: true });
-            operations.push(Operation {
-                process,
-                function,
-                argument: value,
-                invoked: line,
-                end: None,
-            });
-            return Ok(());
-        }
-        let last = self.last.get_mut(&process).filter(|last| last.is_in_flight);
-        let last = last
-            .ok_or_else(|| format!("process {process} has no operation in flight to complete"))?;
-        let operation = &mut self.operations[last.key][last.number];
-        let invoked_with = |what: &str| {
-            format!(
-                "the operation of process {process} was invoked on line {} {what}",
-                operation.invoked
-            )
-        };
-        if operation.function != function {
-            return Err(invoked_with(&format!(
-                "as {}, not {}",
-                operation.function.name(),
-                function.name()
-            )));
-        }
-        if key.is_some_and(|key| self.keys.get(&key) != Some(&last.key)) {
-            return Err(invoked_with("with another key"));
-        }
-        if !function.has_result() && value != Stored::None && value != operation.argument {
-            return Err(invoked_with("with another value"));
-        }
-        last.is_in_flight = false;
-        match kind {
-            Type::Ok => {
-                let found = if function.has_result() { value } else { Stored::None };
-                operation.end = Some(End { line, found, swapped });
-            }
-            Type::Fail => self.failed[last.key].push(last.number),
-            Type::Info | Type::Invoke => {}
-        }
-        Ok(())
-    }
-
-    fn key(&mut self, key: String) -> usize {
-        let next = self.keys.len();
-        let number = *self.keys.entry(key).or_insert(next);
-        if number == next {
-            self.operations.push(Vec::new());
-            self.failed.push(Vec::new());
-        }
-        number
-    }
-
-    fn store(&mut self, value: Value) -> Stored {
-        match value {
-            Value::None => Stored::None,
-            Value::One(one) => Stored::One(self.values.number(one)),
-            Value::Pair(pair) => Stored::Pair(pair.map(|one| self.values.number(one))),
-            Value::All(all) => {
-                Stored::All(all.into_iter().map(|one| self.values.number(one)).collect())
-            }
-        }
-    }
-
-    pub(super) fn finish(self) -> Recording {
-        let texts_by_id = self.values.into_texts();
-        let object = self.object;
-        let operations = self.operations.iter().map(Vec::len).sum();
-        let failed = self.failed.iter().map(Vec::len).sum();
-        let mut names: Vec<_> = self.keys.into_iter().map(|(key, number)| (number, key)).collect();
-        names.sort_unstable();
-        let keys = names.into_iter().zip(self.operations).zip(self.failed);
-        let keys = keys.map(|(((_, key), operations), mut failed)| {
-            failed.sort_unstable();
-            let may_have_effect =
-                |(number, operation)| failed.binary_search(&number).is_err().then_some(operation);
-            let operations =
-                operations.into_iter().enumerate().filter_map(may_have_effect).collect();
-            KeyHistory { object, key, operations, texts_by_id: texts_by_id.clone() }
-        });
-        Recording { keys: keys.collect(), operations, processes: self.last.len(), failed }
-    }
-}
+/// The interned id of a register's initial value.
+pub(super) const INITIAL: usize = 0;

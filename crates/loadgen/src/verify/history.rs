@@ -2,19 +2,24 @@
 //! checker belong to `kvorum-history`.
 
 mod json;
+mod options;
+#[cfg(test)]
+mod tests;
 mod text;
 
 use std::fmt;
-use std::io::{self, Read as _, Take};
-use std::path::Path;
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
 
-use kvorum_history::jsonl::{self, Object, Recording};
+use kvorum_history::jsonl::{KeyHistory, Line, Recording};
 use kvorum_history::linearizability::{Stuck, Undecided, Unexplained};
 use kvorum_textfile::{Encoding, TextFile, has_old_line_ends};
 
 use crate::Error;
 
-/// The number of bytes examined to detect the line endings.
+pub use options::CheckOptions;
+
+/// The number of bytes examined to detect the format and the line endings.
 const HEAD: usize = 64 * 1024;
 
 /// The size limit of a history, which is checked in memory.
@@ -23,6 +28,7 @@ const MAX_GIB: u64 = 1;
 /// The verdict on a history. `Display` gives a summary and explains the first violation.
 #[derive(Debug)]
 pub struct HistoryVerdict {
+    path: PathBuf,
     recording: Recording,
     /// The index of the first key that is not linearizable.
     first: Option<(usize, Stuck)>,
@@ -42,6 +48,25 @@ impl HistoryVerdict {
     pub fn to_json(&self) -> String {
         json::json(self)
     }
+
+    /// Draws the first violation as a timeline on a self-contained HTML page. Returns `false`, and
+    /// writes nothing, if the history is linearizable.
+    ///
+    /// # Errors
+    /// The file is the history itself, or cannot be written.
+    pub fn write_html(&self, to: &Path) -> Result<bool, Error> {
+        let Some((key, stuck)) = &self.first else { return Ok(false) };
+        let failure = |reason: &dyn fmt::Display| {
+            let to = to.display();
+            format!("cannot write the page to {to}: {reason}; choose another path with --html")
+        };
+        if to.canonicalize().is_ok_and(|to| self.path.canonicalize().is_ok_and(|from| from == to)) {
+            return Err(Error::Invalid(failure(&"it is the history")));
+        }
+        let page = self.recording.keys()[*key].to_html(stuck);
+        std::fs::write(to, page).map_err(|error| Error::Other(failure(&error)))?;
+        Ok(true)
+    }
 }
 
 impl fmt::Display for HistoryVerdict {
@@ -50,24 +75,17 @@ impl fmt::Display for HistoryVerdict {
     }
 }
 
-/// Checks the history in a file, or on standard input if `path` is `-`.
+/// Checks the history in a file, or on standard input if `path` is `-`. Its first characters tell
+/// whether it is in JSON Lines or EDN.
 ///
 /// # Errors
-/// The history is unreadable, empty or larger than 1 GiB; or no violation was found, but a key is
-/// too concurrent to decide.
-pub fn check_history(path: &Path, model: Object) -> Result<HistoryVerdict, Error> {
-    decide(read(path, |source| jsonl::read(source, model))?)
+/// The options do not fit the history; the history is unreadable, empty or larger than 1 GiB; or no
+/// violation was found, but a key is too concurrent to decide.
+pub fn check_history(path: &Path, options: &CheckOptions) -> Result<HistoryVerdict, Error> {
+    decide(path, read(path, options)?)
 }
 
-/// Like [`check_history`], for a history of counters.
-///
-/// # Errors
-/// Those of [`check_history`].
-pub fn check_counter_history(path: &Path) -> Result<HistoryVerdict, Error> {
-    decide(read(path, |source| jsonl::read_counters(source))?)
-}
-
-fn decide(recording: Recording) -> Result<HistoryVerdict, Error> {
+fn decide(path: &Path, recording: Recording) -> Result<HistoryVerdict, Error> {
     let mut first = None;
     let mut stuck = 0;
     let mut undecided = Vec::new();
@@ -88,25 +106,38 @@ fn decide(recording: Recording) -> Result<HistoryVerdict, Error> {
         let key = recording.keys()[*index].key();
         return Err(Error::Other(format!("cannot check key {key}: {reason}")));
     }
-    Ok(HistoryVerdict { recording, first, stuck, undecided })
+    Ok(HistoryVerdict { path: path.to_owned(), recording, first, stuck, undecided })
 }
 
-fn read(
-    path: &Path,
-    parse: impl FnOnce(&mut Take<TextFile>) -> Result<Recording, jsonl::Error>,
-) -> Result<Recording, Error> {
+/// An operation, and what is known of it when the stuck call returns.
+struct Seen {
+    line: Line,
+    has_returned: bool,
+    is_stuck: bool,
+}
+
+impl Seen {
+    fn new(key: &KeyHistory, stuck: &Stuck, call: usize) -> Seen {
+        let returned = key.returned(call);
+        let has_returned = returned.is_some() && returned <= key.returned(stuck.call);
+        Seen { line: key.line(call), has_returned, is_stuck: call == stuck.call }
+    }
+}
+
+fn read(path: &Path, options: &CheckOptions) -> Result<Recording, Error> {
     let name = path.display();
     let unreadable = |error: &dyn std::fmt::Display, advice| {
         Error::Invalid(format!("cannot read {name}: {error}{advice}"))
     };
-    let source = open(path).map_err(|error| unreadable(&error, ""))?;
+    let (source, head) = open(path).map_err(|error| unreadable(&error, ""))?;
+    let format = options.format(&head)?;
     let longest = MAX_GIB << 30;
     let too_long = || unreadable(&format!("it is larger than {MAX_GIB} GiB"), "; split it by key");
     if source.length().is_some_and(|length| length > longest) {
         return Err(too_long());
     }
     let mut source = source.take(longest + 1);
-    let recording = parse(&mut source);
+    let recording = format.read(&mut source);
     if source.limit() == 0 {
         return Err(too_long());
     }
@@ -120,14 +151,14 @@ fn read(
     Ok(recording)
 }
 
-/// Opens a history file, or standard input for `-`.
-fn open(history: &Path) -> Result<TextFile, kvorum_textfile::Error> {
+/// Opens a history file, or standard input for `-`. Also returns its first bytes.
+fn open(history: &Path) -> Result<(TextFile, Vec<u8>), kvorum_textfile::Error> {
     let mut file = if history == Path::new("-") {
         TextFile::new(io::stdin(), Encoding::Detect)?
     } else {
         TextFile::open(history, Encoding::Detect)?
     };
-    // JSON strings cannot contain a raw carriage return, so it always separates lines.
-    let is_old = has_old_line_ends(&file.head(HEAD)?);
-    Ok(if is_old { file.with_newlines() } else { file })
+    let head = file.head(HEAD)?;
+    // JSON and Clojure escape a carriage return in a string, so it always separates lines.
+    Ok((if has_old_line_ends(&head) { file.with_newlines() } else { file }, head))
 }

@@ -3,7 +3,7 @@
 use kvorum_history::jsonl::Line;
 use serde::Serialize;
 
-use super::HistoryVerdict;
+use super::{HistoryVerdict, Seen};
 
 /// The JSON verdict. Field names are a stable interface.
 #[derive(Serialize)]
@@ -24,7 +24,7 @@ struct Report<'a> {
 
 #[derive(Serialize)]
 struct StuckReport<'a> {
-    /// The key, as JSON.
+    /// The key, as JSON or EDN.
     key: &'a str,
     /// The line of the first completion that cannot be linearized.
     line: usize,
@@ -44,10 +44,9 @@ struct OperationReport {
 }
 
 impl OperationReport {
-    /// Describes an operation as of line `end`.
-    fn new(line: Line, end: usize) -> OperationReport {
-        let Line { process, invoked, completed, asked, outcome } = line;
-        let completed = completed.filter(|completed| *completed <= end);
+    fn new(seen: Seen) -> OperationReport {
+        let Line { process, invoked, completed, asked, outcome } = seen.line;
+        let completed = completed.filter(|_| seen.has_returned);
         let outcome = if completed.is_some() { outcome } else { "unknown".into() };
         OperationReport { process, invoked, completed, asked, outcome }
     }
@@ -58,7 +57,7 @@ pub(super) fn json(verdict: &HistoryVerdict) -> String {
     let stuck = verdict.first.as_ref().map(|(key, stuck)| {
         let key = &recording.keys()[*key];
         let line = key.line(stuck.call).completed.expect("a stuck call has returned");
-        let report = |call: &usize| OperationReport::new(key.line(*call), line);
+        let report = |call: &usize| OperationReport::new(Seen::new(key, stuck, *call));
         StuckReport {
             key: key.key(),
             line,

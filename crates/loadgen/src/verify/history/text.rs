@@ -2,10 +2,10 @@
 
 use std::fmt::Write;
 
-use kvorum_history::jsonl::{KeyHistory, Line};
+use kvorum_history::jsonl::KeyHistory;
 use kvorum_history::linearizability::Stuck;
 
-use super::HistoryVerdict;
+use super::{HistoryVerdict, Seen};
 use crate::report::format::{grouped, one_line};
 
 /// How many operations are shown from the start and from the end of a long list.
@@ -61,31 +61,28 @@ pub(super) fn text(verdict: &HistoryVerdict) -> String {
     text.push_str(
         "\nOperations on this key up to that point, with their invocation and completion lines:\n",
     );
-    prefix(&mut text, key, stuck, end);
+    prefix(&mut text, key, stuck);
     text.push_str("\nA valid order for the preceding operations:\n");
-    let order: Vec<_> = stuck.linearized.iter().map(|call| key.line(*call)).collect();
-    shortened(&mut text, &order, "operations", |text, line| {
+    let order: Vec<_> = stuck.linearized.iter().map(|call| Seen::new(key, stuck, *call)).collect();
+    shortened(&mut text, &order, "operations", |text, seen| {
+        let line = &seen.line;
         put(
             text,
-            format_args!(
-                "  {:>8}  {}{}\n",
-                line.invoked,
-                brief(&line.asked),
-                outcome_suffix(line, end)
-            ),
+            format_args!("  {:>8}  {}{}\n", line.invoked, brief(&line.asked), outcome_suffix(seen)),
         );
     });
     text
 }
 
 /// Lists the operations up to the first one that cannot be linearized.
-fn prefix(text: &mut String, key: &KeyHistory, stuck: &Stuck, end: usize) {
-    let lines: Vec<_> = stuck.prefix.iter().map(|call| key.line(*call)).collect();
-    let process = lines.iter().map(|line| line.process.to_string().len()).max().unwrap_or(1);
-    shortened(text, &lines, "operations", |text, line| {
-        let mark = if line.completed == Some(end) { '>' } else { ' ' };
+fn prefix(text: &mut String, key: &KeyHistory, stuck: &Stuck) {
+    let lines: Vec<_> = stuck.prefix.iter().map(|call| Seen::new(key, stuck, *call)).collect();
+    let process = lines.iter().map(|seen| seen.line.process.to_string().len()).max().unwrap_or(1);
+    shortened(text, &lines, "operations", |text, seen| {
+        let line = &seen.line;
+        let mark = if seen.is_stuck { '>' } else { ' ' };
         let completed = match line.completed {
-            Some(completed) if completed <= end => completed.to_string(),
+            Some(completed) if seen.has_returned => completed.to_string(),
             _ => "...".into(),
         };
         put(
@@ -95,17 +92,18 @@ fn prefix(text: &mut String, key: &KeyHistory, stuck: &Stuck, end: usize) {
                 line.invoked,
                 line.process,
                 brief(&line.asked),
-                outcome_suffix(line, end)
+                outcome_suffix(seen)
             ),
         );
     });
 }
 
-/// The outcome of an operation as of line `end`.
-fn outcome_suffix(line: &Line, end: usize) -> String {
+/// The outcome of an operation when the stuck call returns.
+fn outcome_suffix(seen: &Seen) -> String {
+    let line = &seen.line;
     match line.completed {
-        Some(completed) if completed <= end && line.outcome == "ok" => String::new(),
-        Some(completed) if completed <= end => format!(" -> {}", brief(&line.outcome)),
+        Some(_) if seen.has_returned && line.outcome == "ok" => String::new(),
+        Some(_) if seen.has_returned => format!(" -> {}", brief(&line.outcome)),
         Some(_) => " (in flight)".into(),
         None => " (indeterminate)".into(),
     }
@@ -114,9 +112,9 @@ fn outcome_suffix(line: &Line, end: usize) -> String {
 /// Shows all lines or, if there are many, the first and last ones and a count of the rest.
 fn shortened(
     text: &mut String,
-    lines: &[Line],
+    lines: &[Seen],
     noun: &str,
-    mut show: impl FnMut(&mut String, &Line),
+    mut show: impl FnMut(&mut String, &Seen),
 ) {
     let hidden = if lines.len() > FIRST + LAST + 1 { FIRST..lines.len() - LAST } else { 0..0 };
     for (index, line) in lines.iter().enumerate() {
