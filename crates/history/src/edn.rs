@@ -21,7 +21,8 @@
 //!     A `:cas` that is `:ok` has swapped; one that fails says nothing about the register.
 //!   - A string has `:read`, `:write` and `:append`. Reading `nil` means `""`.
 //!   - A set has `:add` and `:read`, which returns a set, a vector, a list, or `nil` if empty.
-//!   - A counter has `:incr`, which returns the new count, and `:read`. Reading `nil` means 0.
+//!   - A counter has `:incr` of an amount, which returns the new count, and `:read`. Reading `nil`
+//!     means 0.
 //! - `:value`: the argument or result. It is ignored in `:fail`, `:info` and the `:invoke` of a
 //!   read. With [`Reader::independent`], it is a tuple `[key value]`.
 //! - `:key`: any value. Operations without one share the key `nil`.
