@@ -1,24 +1,25 @@
-//! Chooses three servers in different racks for each user, and sees what a new server takes over.
+//! Retires one of four cache servers, and checks which sessions have to be loaded again.
 
-use kvorum_ring::{Error, Member, PartitionTable, Partitions, Token};
+use kvorum_ring::{Ring, Token};
 
-fn place(servers: &[(&'static str, &str)]) -> Result<PartitionTable<&'static str>, Error> {
-    let members: Vec<_> = servers
-        .iter()
-        .map(|&(id, rack)| Member { id, weight: 1, dc: "dc1".into(), rack: rack.into() })
-        .collect();
-    PartitionTable::compute(Partitions::new(256)?, &"dc1=3".parse()?, &members)
-}
+fn main() {
+    let before = Ring::new(["a", "b", "c", "d"]);
+    let mut after = before.clone();
+    after.remove("c");
 
-fn main() -> Result<(), Error> {
-    let servers = [("a", "r1"), ("b", "r2"), ("c", "r3"), ("d", "r1"), ("e", "r2")];
-    let (before, after) = (place(&servers[..4])?, place(&servers)?);
-    for user in ["ada", "grace", "edsger"] {
-        let partition = before.partitions().of(Token::of(user.as_bytes()));
-        println!("{user}: {:?}, then {:?}", before.replicas(partition), after.replicas(partition));
+    let moves = before.moves_to(&after);
+    println!("quarters of the keys that move: {:.0}", 4.0 * moves.share());
+    let mut transfers = Vec::new();
+    for (from, to, _share) in moves.transfers() {
+        transfers.push(format!("{from} to {to}"));
     }
-    for (server, _) in servers {
-        println!("{server}: {} partitions, then {}", before.share(&server), after.share(&server));
-    }
-    Ok(())
+    transfers.sort();
+    println!("transfers: {}", transfers.join(", "));
+
+    // Clients that still have the old ring skip the retired server, and find the same new one.
+    let sessions = (0..1000).map(|number| format!("session:{number}"));
+    let agreed = sessions.filter(|key| {
+        before.walk(Token::of_whole(key.as_bytes())).find(|node| **node != "c") == after.get(key)
+    });
+    println!("old and new clients agree on {} of 1000 sessions", agreed.count());
 }
