@@ -11,7 +11,7 @@ fn main() {
     replicas[0].start(Round::new(1, 50), [1, 2], 0, &mut effects);
 
     for (state, offline) in [("offline", Some(2)), ("back", None)] {
-        replicas[0].resend(0, &mut effects);
+        replicas[0].resend(&mut effects);
         let mut todo: VecDeque<(usize, Effect<usize>)> =
             effects.drain(..).map(|it| (0, it)).collect();
         while let Some((mut at, effect)) = todo.pop_front() {

@@ -1,4 +1,4 @@
-//! Issues invoice numbers from three voters that keep their state as JSON, while one is always down.
+//! Issues invoice numbers from three voters that keep their state as JSON, while one is down.
 
 use kvorum_paxos::{Acceptor, Ballot, Proposer, Step, majority};
 
