@@ -11,7 +11,7 @@
 name: kvorum
 
 x-node: &node
-  image: kvorum:0.1.0
+  image: kvorum:0.1.1
   pull_policy: never
   command: [run]
   restart: unless-stopped

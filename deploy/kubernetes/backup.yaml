@@ -37,7 +37,7 @@ spec:
           # The image has no shell. As an init container, `create` must succeed before `prune` runs.
           initContainers:
             - name: create
-              image: "kvorum:0.1.0"
+              image: "kvorum:0.1.1"
               imagePullPolicy: IfNotPresent
               command: [/usr/bin/kvctl]
               args:
@@ -65,7 +65,7 @@ spec:
                   drop: [ALL]
           containers:
             - name: prune
-              image: "kvorum:0.1.0"
+              image: "kvorum:0.1.1"
               imagePullPolicy: IfNotPresent
               command: [/usr/bin/kvctl]
               args:

@@ -144,7 +144,7 @@ spec:
                     app.kubernetes.io/instance: "kvorum"
       containers:
         - name: kvnode
-          image: "kvorum:0.1.0"
+          image: "kvorum:0.1.1"
           imagePullPolicy: IfNotPresent
           command: [/usr/bin/kvnode]
           args: [run]
