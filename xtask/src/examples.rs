@@ -20,7 +20,7 @@ use crate::release::Checkout;
 
 /// The folder of the projects, each named after its crate.
 pub(crate) const FOLDER: &str = "examples/crates";
-const ENDPOINTS: &str = "KVORUM_ENDPOINTS";
+const ENDPOINTS: &str = "KVORUM_ENDPOINT";
 const KVNODE: &str = "KVNODE";
 
 #[derive(Debug, Default, clap::Args)]

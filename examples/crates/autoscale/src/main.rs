@@ -7,7 +7,7 @@ use kvorum_client::{Client, Config};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let endpoints = std::env::var("KVORUM_ENDPOINTS")?;
+    let endpoints = std::env::var("KVORUM_ENDPOINT")?;
     let client = Client::connect(Config::new(endpoints.split(','))).await?;
     let status = client.status().await?;
 

@@ -7,7 +7,7 @@ use kvorum_dump::OutputFormat;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let endpoints = std::env::var("KVORUM_ENDPOINTS")?;
+    let endpoints = std::env::var("KVORUM_ENDPOINT")?;
     let client = Client::connect(Config::new(endpoints.split(','))).await?;
     client.create_keyspace(&NewKeyspace::new("logs")).await?;
     let logs = client.in_keyspace("logs");

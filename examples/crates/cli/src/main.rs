@@ -13,8 +13,8 @@ async fn main() -> ExitCode {
 
 async fn run(period: &str) -> Result<(), Failure> {
     let period = duration::parse(period).map_err(|message| Failure::new(Exit::Usage, message))?;
-    let endpoints = std::env::var("KVORUM_ENDPOINTS")
-        .map_err(|_| Failure::new(Exit::Usage, "set KVORUM_ENDPOINTS"))?;
+    let endpoints = std::env::var("KVORUM_ENDPOINT")
+        .map_err(|_| Failure::new(Exit::Usage, "set KVORUM_ENDPOINT"))?;
     let client = Client::connect(Config::new(endpoints.split(',')))
         .await
         .map_err(|error| Failure::of("connect", &error))?;

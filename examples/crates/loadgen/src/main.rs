@@ -10,7 +10,7 @@ use kvorum_loadgen::workload::Dataset;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let endpoints = std::env::var("KVORUM_ENDPOINTS")?;
+    let endpoints = std::env::var("KVORUM_ENDPOINT")?;
     let (target, dataset) = (Target::new(endpoints.split(',')), Dataset::new(100));
     load(&target, dataset, 4.try_into()?, &(), |_| Ok::<_, Error>(())).await?;
 

@@ -5,7 +5,7 @@ use tonic::transport::Endpoint;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let endpoints = std::env::var("KVORUM_ENDPOINTS")?;
+    let endpoints = std::env::var("KVORUM_ENDPOINT")?;
     let node = endpoints.split(',').next().ok_or("no endpoint")?;
     let channel = Endpoint::from_shared(format!("http://{node}"))?.connect().await?;
     let mut kv = KvClient::new(channel);
