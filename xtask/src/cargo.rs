@@ -1,8 +1,9 @@
 //! Runs Cargo, and reads its description of a workspace.
 
 use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 use serde::Deserialize;
@@ -151,6 +152,22 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
         bail!("{command:?} ended with {status}");
     }
     Ok(())
+}
+
+/// Like [`run`] for a Cargo command, and returns the first line of each warning.
+pub(crate) fn warnings(command: &mut Command) -> Result<Vec<String>> {
+    let mut child = command.arg("--color=never").stderr(Stdio::piped()).spawn()?;
+    let mut warnings = Vec::new();
+    for line in BufReader::new(child.stderr.take().context("stderr is piped")?).lines() {
+        let line = line?;
+        eprintln!("{line}");
+        warnings.extend(line.starts_with("warning").then_some(line));
+    }
+    let status = child.wait()?;
+    if !status.success() {
+        bail!("{command:?} ended with {status}");
+    }
+    Ok(warnings)
 }
 
 /// The standard output of a command that must succeed.

@@ -4,11 +4,10 @@ mod quick_start;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use toml::{Table, toml};
 
 use super::Context;
@@ -56,16 +55,8 @@ impl Installer {
     /// Packages every crate and builds it from its package. A warning is a failure.
     fn package(&self) -> Result<()> {
         let mut command = self.cargo("package");
-        command.args(["--workspace", "--locked", "--allow-dirty", "--color=never"]);
-        let mut child = command.stderr(Stdio::piped()).spawn()?;
-        let mut warnings = Vec::new();
-        for line in BufReader::new(child.stderr.take().context("stderr is piped")?).lines() {
-            let line = line?;
-            eprintln!("{line}");
-            warnings.extend(line.starts_with("warning").then_some(line));
-        }
-        let status = child.wait()?;
-        ensure!(status.success(), "{command:?} ended with {status}");
+        command.args(["--workspace", "--locked", "--allow-dirty"]);
+        let warnings = cargo::warnings(&mut command)?;
         crate::report("`cargo package` printed warnings", &warnings)
     }
 

@@ -40,7 +40,12 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
         let mut command = checkout.cargo();
         command.args(["publish", "--dry-run", "--locked", "--allow-dirty"]).args(&packages);
         command.args(args.no_verify.then_some("--no-verify")).env("CARGO_INCREMENTAL", "0");
-        crate::step("dry run", || cargo::run(&mut command))?;
+        crate::step("dry run", || {
+            // A dry run only warns of a version that the registry has, which a real one refuses.
+            let mut warnings = cargo::warnings(&mut command)?;
+            warnings.retain(|line| !line.contains("aborting upload due to dry run"));
+            crate::report("resolve these warnings before publishing", &warnings)
+        })?;
     }
     println!("to publish, commit and run:\n  cargo publish --locked {}", packages.join(" "));
     Ok(())
