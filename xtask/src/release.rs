@@ -15,6 +15,10 @@ use crate::cargo;
 /// The newest released commit.
 pub(crate) const LATEST: &str = "2819341";
 
+/// The packages whose names belong to other projects on crates.io, each with the library that its
+/// `documentation` links to instead. They are versioned and packaged, but not published.
+pub(crate) const NAMES_TAKEN: [(&str, &str); 1] = [("kvbench", "kvorum-loadgen")];
+
 /// A workspace, and the directory that Cargo builds it in.
 pub(crate) struct Checkout {
     pub(crate) source: PathBuf,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::cargo::{INTERNAL_FEATURE, Metadata, Package};
+use crate::release::NAMES_TAKEN;
 
 /// The limit of crates.io, for keywords and for categories.
 const MAX_ENTRIES: usize = 5;
@@ -23,7 +24,8 @@ pub(super) fn problems(package: &Package, workspace: &Metadata) -> Vec<String> {
     if package.description.as_ref().is_none_or(|text| text.trim().is_empty()) {
         problems.push("add a description".to_owned());
     }
-    let address = format!("https://docs.rs/{}", package.name);
+    let taken = NAMES_TAKEN.iter().find(|(name, _)| *name == package.name);
+    let address = format!("https://docs.rs/{}", taken.map_or(&*package.name, |it| it.1));
     if package.documentation.as_ref() != Some(&address) {
         problems.push(format!("set `documentation` to {address}"));
     }

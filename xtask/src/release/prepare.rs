@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 
 use super::plan::{self, Workspace};
-use super::{Checkout, LATEST};
+use super::{Checkout, LATEST, NAMES_TAKEN};
 use crate::{api, archives, cargo, verify};
 
 #[derive(Debug, clap::Args)]
@@ -34,7 +34,17 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
     }
     crate::report("the release is not ready", &plan.problems)?;
 
-    let packages: Vec<_> = plan.steps.iter().map(|it| format!("--package={}", it.name)).collect();
+    let mut packages = Vec::new();
+    for step in &plan.steps {
+        if NAMES_TAKEN.iter().any(|(name, _)| *name == step.name) {
+            println!("{} is left out: another project has that name on crates.io", step.name);
+        } else {
+            packages.push(format!("--package={}", step.name));
+        }
+    }
+    if packages.is_empty() {
+        return Ok(());
+    }
     if !args.skip_dry_run {
         let checkout = verify::checkout(root, &current.metadata, args.target_dir.as_deref())?;
         let mut command = checkout.cargo();
