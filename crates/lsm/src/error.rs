@@ -84,7 +84,7 @@ fn without_mark(path: &Path) -> &Path {
 
 fn holder(path: &Path) -> &'static str {
     if path.as_os_str().as_encoded_bytes().ends_with(HELD_HERE.as_bytes()) {
-        "is already open in this process; clone that handle, or close it first"
+        "is already in use in this process; clone that handle, or close it first"
     } else {
         "is in use by another process"
     }

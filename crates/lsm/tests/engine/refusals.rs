@@ -19,7 +19,7 @@ fn a_second_open_says_which_process_has_the_database() {
     drop(db);
     for (given, error) in refused {
         assert!(matches!(&error, Error::Locked { path } if path == given), "{error:?}");
-        let expected = format!("{} is already open in this process", given.display());
+        let expected = format!("{} is already in use in this process", given.display());
         assert!(error.to_string().starts_with(&expected), "{error}");
     }
 
