@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand, ValueEnum};
 
+use crate::targets::TargetsArgs;
+
 /// Measures no-op baselines, which exchange the messages of a replicated store but store nothing,
 /// and compares Kvorum with them.
 #[derive(Debug, Parser)]
@@ -15,7 +17,8 @@ use clap::{Parser, Subcommand, ValueEnum};
     version,
     after_help = "Examples:
   floors run --clients 64 --duration 5s --value-size 100
-  floors compare --rounds 5 --report ratios.json"
+  floors compare --rounds 5 --report ratios.json
+  floors targets --valkey target/valkey/bin"
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
@@ -52,6 +55,8 @@ measured with the same durability: one primary and two replicas, all with append
 WAIT 1 after each write. Each ratio is taken within a round, and the median over the rounds is
 reported. All traffic uses the loopback interface.")]
     Compare(CompareArgs),
+    /// Measure every performance target, beside Valkey and etcd, in alternating rounds
+    Targets(TargetsArgs),
     /// Measure the cost of larger values, more records and more nodes, in alternating rounds
     #[command(after_help = "Examples:
   floors scale --engine lsm
@@ -259,7 +264,7 @@ impl Workload {
     }
 }
 
-fn longer_than_nothing(text: &str) -> Result<Duration, String> {
+pub(crate) fn longer_than_nothing(text: &str) -> Result<Duration, String> {
     match humantime::parse_duration(text) {
         Ok(duration) if !duration.is_zero() => Ok(duration),
         _ => Err("expected a positive duration such as 500ms, 5s or 2m".into()),

@@ -1,6 +1,9 @@
 //! A cluster of kvnodes under test, on free ports and in a temporary directory.
 
+mod programs;
+
 use std::io::{BufRead, BufReader};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -12,6 +15,8 @@ use crate::args::Engine;
 use crate::cpu;
 use crate::processors::{Processors, confine};
 
+pub(crate) use programs::Programs;
+
 /// The default number of nodes.
 pub(crate) const NODES: usize = 3;
 
@@ -22,6 +27,8 @@ pub(crate) struct Cluster {
     parent: Child,
     /// The client addresses, comma-separated.
     pub(crate) endpoints: String,
+    /// The Redis port of the first node; `None` for a build without one.
+    pub(crate) redis: Option<SocketAddr>,
     /// The PIDs of the nodes.
     pub(crate) processes: Vec<u32>,
     pub(crate) directory: TempDir,
@@ -30,45 +37,49 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts a cluster, and waits until it is serving.
     pub(crate) fn start(kvnode: &Path, engine: Engine, nodes: usize) -> Result<Cluster> {
+        Self::start_with(Command::new(kvnode), nodes, &["--engine", engine.name()])
+    }
+
+    /// Like [`Cluster::start`]. `command` runs kvnode, and `settings` are flags of `kvnode dev`.
+    pub(crate) fn start_with(
+        mut command: Command,
+        nodes: usize,
+        settings: &[&str],
+    ) -> Result<Cluster> {
         let directory = tempfile::tempdir().context("cannot create a temporary directory")?;
-        let mut command = Command::new(kvnode);
-        command.args([
-            "dev",
-            "--nodes",
-            &nodes.to_string(),
-            "--base-port",
-            "0",
-            "--engine",
-            engine.name(),
-            "--log",
-            "warn",
-            "--dir",
-        ]);
+        command.args(["dev", "--nodes", &nodes.to_string(), "--base-port", "0", "--log", "warn"]);
+        command.args(settings).arg("--dir");
         command.arg(directory.path()).stdin(Stdio::null()).stdout(Stdio::piped());
         for (variable, _) in
             std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KVORUM_"))
         {
             command.env_remove(variable);
         }
-        let mut parent =
-            command.spawn().with_context(|| format!("cannot start {}", kvnode.display()))?;
+        let program = command.get_program().display().to_string();
+        let mut parent = command.spawn().with_context(|| format!("cannot start {program}"))?;
         let output = parent.stdout.take().context("the output of kvnode is not piped")?;
         // From here on, an early return stops the cluster.
-        let mut cluster =
-            Cluster { parent, endpoints: String::new(), processes: Vec::new(), directory };
+        let mut cluster = Cluster {
+            parent,
+            endpoints: String::new(),
+            redis: None,
+            processes: Vec::new(),
+            directory,
+        };
         let mut endpoints = Vec::new();
         let mut lines = BufReader::new(output).lines();
         for line in &mut lines {
             let line = line.context("cannot read the output of kvnode")?;
             if line == "cluster ready" {
                 cluster.endpoints = endpoints.join(",");
-                cluster.processes = cpu::children(cluster.parent.id())?;
+                cluster.processes = cpu::children(&[cluster.parent.id()])?;
                 break;
             }
-            endpoints.extend(client_address(&line).map(str::to_owned));
+            endpoints.extend(address(&line, "client").map(|address| address.to_string()));
+            cluster.redis = cluster.redis.or(address(&line, "redis"));
         }
         if cluster.processes.len() != nodes || endpoints.len() != nodes {
-            bail!("the cluster did not form: run `{} dev` manually to see why", kvnode.display());
+            bail!("the cluster did not form: run `kvnode dev` with {program} to see why");
         }
         // Drain the later output about nodes that start and stop.
         std::thread::spawn(move || lines.map_while(Result::ok).count());
@@ -87,21 +98,13 @@ impl Cluster {
 
     /// Waits up to two minutes for the compactions caused by loading to finish.
     pub(crate) fn settle(&self) -> Result<()> {
-        const LOOK: Duration = Duration::from_secs(1);
-        for _ in 0..120 {
-            let before = cpu::of(&self.processes)?;
-            std::thread::sleep(LOOK);
-            if cpu::of(&self.processes)? - before < LOOK / 5 {
-                break;
-            }
-        }
-        Ok(())
+        cpu::settle(&self.processes, Duration::from_secs(1))
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        self.processes.extend(cpu::children(self.parent.id()).unwrap_or_default());
+        self.processes.extend(cpu::children(&[self.parent.id()]).unwrap_or_default());
         // Killing the parent closes the nodes' standard input, which stops them.
         let _ = self.parent.kill();
         let _ = self.parent.wait();
@@ -111,11 +114,11 @@ impl Drop for Cluster {
     }
 }
 
-/// Parses a line such as `  n1  client 127.0.0.1:7400  peer ...`.
-fn client_address(line: &str) -> Option<&str> {
+/// The address of `port` in a line such as `  n1  client 127.0.0.1:7400  peer ...`.
+fn address(line: &str, port: &str) -> Option<SocketAddr> {
     let mut words = line.split_whitespace();
-    words.by_ref().find(|word| *word == "client")?;
-    words.next().filter(|address| address.contains(':'))
+    words.by_ref().find(|word| *word == port)?;
+    words.next()?.parse().ok()
 }
 
 #[cfg(test)]
@@ -126,7 +129,8 @@ mod tests {
     fn addresses_are_found_in_the_lines_about_nodes() {
         let line = "  n2  client 127.0.0.1:7410  peer 127.0.0.1:7411  http 127.0.0.1:7412  log \
                     ./kvorum-dev/n2.log";
-        assert_eq!(client_address(line), Some("127.0.0.1:7410"));
-        assert_eq!(client_address("starting 3 nodes in ./kvorum-dev"), None);
+        assert_eq!(address(line, "client"), "127.0.0.1:7410".parse().ok());
+        assert_eq!(address(line, "redis"), None);
+        assert_eq!(address("starting 3 nodes in ./kvorum-dev", "client"), None);
     }
 }

@@ -12,6 +12,7 @@ use crate::args::{CompareArgs, Engine, Load, Target, Trial, Workload};
 use crate::cluster::{Cluster, NODES};
 use crate::compare::report::Comparison;
 use crate::kvbench::Kvbench;
+use crate::processes::is_installed;
 use crate::redis::{self, Redis};
 use crate::report::{Report, write};
 use crate::run::measure;
@@ -61,9 +62,10 @@ const MEMORY: [Cell; 4] = [
     Cell { workload: Workload::Get, own_connections: true, ..ALL },
 ];
 
-/// A write is acknowledged once it is on two disks.
+/// A write is acknowledged once it is on two disks. The baseline has no disk, so it sets no
+/// target for puts.
 const DURABLE: [Cell; 5] = [
-    Cell { bar: Some(Bar::Throughput(0.6)), ..ALL },
+    ALL,
     Cell { workload: Workload::Get, bar: Some(Bar::Throughput(1.3)), ..ALL },
     Cell { own_connections: true, to: Reference::Redis, bar: Some(Bar::Throughput(1.2)), ..ALL },
     Cell {
@@ -107,9 +109,8 @@ impl Round {
 
 pub(crate) fn compare(CompareArgs { trial: args, report }: &CompareArgs) -> Result<()> {
     let kvnode = program("kvnode", args.kvnode.as_deref())?;
-    let kvbench =
-        Kvbench { program: program("kvbench", args.kvbench.as_deref())?, records: args.records };
-    let with_redis = args.engine == Engine::Lsm && redis::is_installed();
+    let kvbench = Kvbench::new(program("kvbench", args.kvbench.as_deref())?, args.records);
+    let with_redis = args.engine == Engine::Lsm && is_installed(Path::new(redis::PROGRAM));
     if args.engine == Engine::Lsm && !with_redis {
         eprintln!("redis-server is not installed; skipping the comparison with Redis");
     }
@@ -140,13 +141,13 @@ fn round(args: &Trial, kvnode: &Path, kvbench: &Kvbench, with_redis: bool) -> Re
     let alone = Load { clients: NonZeroUsize::MIN, ..args.load.clone() };
     let floor = measure(Target::QuorumEcho, Workload::Put, &args.load)?;
     let redis = if with_redis {
-        let redis = Redis::start()?;
+        let redis = Redis::start(Path::new(redis::PROGRAM))?;
         Some([redis.put(&args.load, args.records)?, redis.put(&alone, args.records)?])
     } else {
         None
     };
     let cluster = Cluster::start(kvnode, args.engine, NODES)?;
-    kvbench.load(&cluster, &args.load)?;
+    kvbench.load(&cluster.endpoints, args.load.value_size)?;
     let run = |cell: &Cell| {
         let load = if cell.alone { &alone } else { &args.load };
         kvbench.run(&cluster, load, cell.workload, cell.own_connections)

@@ -1,6 +1,7 @@
-//! Reads the CPU time and memory usage of processes.
+//! Reads the CPU time and memory usage of processes, and waits for them to become idle.
 
-use std::time::Duration;
+use std::process::Child;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use rustix::param::{clock_ticks_per_second, page_size};
@@ -12,10 +13,55 @@ pub(crate) fn own() -> Duration {
     Duration::new(time.tv_sec.unsigned_abs(), time.tv_nsec.unsigned_abs() as u32)
 }
 
-/// The total CPU time of `processes`, from `utime` and `stime` in `/proc/PID/stat` (proc(5)).
+/// The total CPU time of `processes` and their finished children, from `/proc/PID/stat` (proc(5)).
 /// Accurate to one clock tick per process.
 pub(crate) fn of(processes: &[u32]) -> Result<Duration> {
     Ok(Duration::from_secs_f64(sum(processes, ticks)? as f64 / clock_ticks_per_second() as f64))
+}
+
+/// Waits for `client` to exit, and returns the CPU seconds per second that `servers` used while it
+/// measured. That is the last `duration` of its life, however long it took to prepare.
+pub(crate) fn watch(client: &mut Child, servers: &[u32], duration: Duration) -> Result<f64> {
+    let (begin, mut samples) = (Instant::now(), Vec::new());
+    loop {
+        samples.push((begin.elapsed(), of(servers)?));
+        if client.try_wait().context("cannot wait for the client")?.is_some() {
+            return rate(&samples, duration).context("the client exited before it measured");
+        }
+        std::thread::sleep(duration / 40);
+    }
+}
+
+/// The slope of the (time, CPU time) `samples` over the middle 80% of their last `duration`.
+fn rate(samples: &[(Duration, Duration)], duration: Duration) -> Option<f64> {
+    let (end, edge) = (samples.last()?.0, duration / 10);
+    let from = samples.iter().find(|(time, _)| *time + duration >= end + edge)?;
+    let to = samples.iter().rfind(|(time, _)| *time + edge <= end)?;
+    (from.0 < to.0).then(|| (to.1 - from.1).div_duration_f64(to.0 - from.0))
+}
+
+/// Waits up to two minutes until `processes` use less than a fifth of a core for `look`, and have
+/// no children. Redis rewrites its log in a child.
+pub(crate) fn settle(processes: &[u32], look: Duration) -> Result<()> {
+    const PATIENCE: Duration = Duration::from_secs(120);
+    let begin = Instant::now();
+    while begin.elapsed() < PATIENCE {
+        let before = of(processes)?;
+        std::thread::sleep(look);
+        if of(processes)? - before < look / 5 && children(processes)?.is_empty() {
+            return Ok(());
+        }
+    }
+    eprintln!("warning: the servers are still busy after {PATIENCE:?}; continuing");
+    Ok(())
+}
+
+/// Like [`settle`], but as short as the clock ticks allow, and also waits for the disk.
+pub(crate) fn settle_briefly(processes: &[u32]) -> Result<()> {
+    let directory = std::env::temp_dir();
+    let flush = || std::io::Result::Ok(rustix::fs::syncfs(std::fs::File::open(&directory)?)?);
+    settle(processes, Duration::from_millis(150))?;
+    flush().with_context(|| format!("cannot sync the file system of {}", directory.display()))
 }
 
 /// The total resident memory (`rss`) of `processes`, in bytes.
@@ -32,15 +78,15 @@ fn sum(processes: &[u32], figure: fn(&str) -> Option<u64>) -> Result<u64> {
     processes.iter().map(of).sum()
 }
 
-/// The PIDs of the children of `parent`.
-pub(crate) fn children(parent: u32) -> Result<Vec<u32>> {
+/// The PIDs of the children of `parents`.
+pub(crate) fn children(parents: &[u32]) -> Result<Vec<u32>> {
     let mut children = Vec::new();
     for entry in std::fs::read_dir("/proc").context("cannot read /proc")? {
         let name = entry.context("cannot read /proc")?.file_name();
         let Some(process) = name.to_str().and_then(|name| name.parse().ok()) else { continue };
         // The process may have exited in the meantime.
         let Ok(stat) = std::fs::read_to_string(format!("/proc/{process}/stat")) else { continue };
-        if field(&stat, 4) == Some(u64::from(parent)) {
+        if parents.iter().any(|parent| field(&stat, 4) == Some(u64::from(*parent))) {
             children.push(process);
         }
     }
@@ -48,7 +94,7 @@ pub(crate) fn children(parent: u32) -> Result<Vec<u32>> {
 }
 
 fn ticks(stat: &str) -> Option<u64> {
-    Some(field(stat, 14)? + field(stat, 15)?)
+    (14..=17).map(|number| field(stat, number)).sum()
 }
 
 /// A field by its number in proc(5). Parsing starts after the name, which may contain spaces and
@@ -64,8 +110,18 @@ mod tests {
     #[test]
     fn fields_are_found_after_any_process_name() {
         let stat = "17 (a) b) (c) S 4 17 17 0 -1 4194304 1 2 3 4 250 50 7 8 20 0 1 0 99";
-        assert_eq!((field(stat, 4), ticks(stat)), (Some(4), Some(300)));
+        assert_eq!((field(stat, 4), ticks(stat)), (Some(4), Some(315)));
         assert_eq!(ticks("17 (a"), None);
+    }
+
+    #[test]
+    fn the_rate_ignores_what_precedes_the_measurement_and_its_edges() {
+        // Two cores for 3 s of preparation, half a core for 2 s, and nothing in the last sample.
+        let used = |ms: u64| if ms <= 3000 { 2 * ms } else { 6000 + (ms.min(4950) - 3000) / 2 };
+        let sample = |ms| (Duration::from_millis(ms), Duration::from_millis(used(ms)));
+        let samples: Vec<_> = (0..=5000).step_by(50).map(sample).collect();
+        assert_eq!(rate(&samples, Duration::from_secs(2)), Some(0.5));
+        assert_eq!(rate(&samples[..2], Duration::from_secs(2)), None);
     }
 
     #[test]
@@ -74,7 +130,7 @@ mod tests {
         while own() - before < Duration::from_millis(30) {}
         assert!(of(&[std::process::id()]).unwrap() >= Duration::from_millis(20));
         let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
-        assert!(children(std::process::id()).unwrap().contains(&child.id()));
+        assert!(children(&[std::process::id()]).unwrap().contains(&child.id()));
         child.kill().unwrap();
         child.wait().unwrap();
     }

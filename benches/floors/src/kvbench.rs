@@ -1,38 +1,54 @@
 //! Runs `kvbench` against a cluster, and reads its report.
 
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
+use serde::Deserialize;
 
 use crate::args::{Load, Workload};
 use crate::cluster::Cluster;
 use crate::cpu;
-use crate::report::Report;
-
-/// How often to check whether kvbench has exited.
-const LOOK: Duration = Duration::from_millis(5);
+use crate::processes::{Owned, output};
+use crate::report::{Report, rounded};
 
 /// The `kvbench` binary, and the options common to its runs.
 #[derive(Debug)]
 pub(crate) struct Kvbench {
-    pub(crate) program: PathBuf,
+    program: PathBuf,
     pub(crate) records: u64,
+    options: Vec<String>,
+}
+
+/// A report, with the counts of operations that did less work than they should.
+#[derive(Deserialize)]
+struct Checked {
+    #[serde(flatten)]
+    report: Report,
+    misses: u64,
+    #[serde(default)]
+    conflicts: u64,
 }
 
 impl Kvbench {
-    /// Loads the records.
-    pub(crate) fn load(&self, cluster: &Cluster, load: &Load) -> Result<()> {
-        let mut command = self.command("load", cluster, load);
-        let status = command.args(["--clients", "256"]).stdout(Stdio::null()).status();
-        if !status.with_context(|| format!("cannot start {}", self.program.display()))?.success() {
-            bail!("the records could not be loaded");
-        }
-        Ok(())
+    pub(crate) fn new(program: PathBuf, records: u64) -> Kvbench {
+        Kvbench { program, records, options: Vec::new() }
     }
 
-    /// Runs one workload.
+    /// Adds options, separated by spaces, to every later command.
+    pub(crate) fn with(mut self, options: &str) -> Kvbench {
+        self.options.extend(options.split_whitespace().map(str::to_owned));
+        self
+    }
+
+    /// Loads the records.
+    pub(crate) fn load(&self, endpoints: &str, value_size: u16) -> Result<()> {
+        let mut command = self.command("load", endpoints, value_size);
+        output(command.args(["--clients", "256"])).context("cannot load the records").map(drop)
+    }
+
+    /// Runs one workload against a Kvorum cluster.
     pub(crate) fn run(
         &self,
         cluster: &Cluster,
@@ -40,63 +56,88 @@ impl Kvbench {
         workload: Workload,
         own_connections: bool,
     ) -> Result<Report> {
+        let (endpoints, servers) = (&cluster.endpoints, &cluster.processes);
+        self.measure(endpoints, servers, load, workload.name(), own_connections)
+    }
+
+    /// Runs one workload against any store. `servers` are the PIDs of its processes.
+    pub(crate) fn measure(
+        &self,
+        endpoints: &str,
+        servers: &[u32],
+        load: &Load,
+        workload: &str,
+        own_connections: bool,
+    ) -> Result<Report> {
         let file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
-        let mut command = self.command("run", cluster, load);
-        command.args(["--workload", workload.name(), "--distribution", "uniform"]);
+        let mut command = self.command("run", endpoints, load.value_size);
+        command.args(["--workload", workload, "--distribution", "uniform"]);
         command.args(["--clients", &load.clients.to_string()]);
         command.args(["--duration", &millis(load.duration), "--warm-up", &millis(load.warm_up)]);
         if own_connections {
             command.arg("--own-connections");
         }
         command.arg("--report").arg(file.path()).stdout(Stdio::null());
+        let child = command.spawn().map(Owned);
         let mut child =
-            command.spawn().with_context(|| format!("cannot start {}", self.program.display()))?;
-        let server_cpu = watch(&mut child, &cluster.processes, load)?;
-        if !child.wait().context("cannot wait for kvbench")?.success() {
-            bail!("kvbench failed");
-        }
-        read(file.path(), server_cpu, load.duration)
+            child.with_context(|| format!("cannot start {}", self.program.display()))?;
+        let server_cpu = cpu::watch(&mut child.0, servers, load.duration);
+        ensure!(child.0.wait().context("cannot wait for kvbench")?.success(), "kvbench failed");
+        let text =
+            std::fs::read_to_string(file.path()).context("cannot read the report of kvbench")?;
+        let mut report = parse(&text)?;
+        ensure!(
+            report.seconds <= load.duration.as_secs_f64() * 1.1,
+            "invalid measurement: the run took {:.1} s; is the machine overloaded?",
+            report.seconds
+        );
+        report.server_cpu_us_per_op = rounded(server_cpu? * 1e6 / report.throughput, 2);
+        Ok(report)
     }
 
-    fn command(&self, name: &str, cluster: &Cluster, load: &Load) -> Command {
+    fn command(&self, name: &str, endpoints: &str, value_size: u16) -> Command {
         let mut command = Command::new(&self.program);
-        command.args([name, "-e", &cluster.endpoints, "--records", &self.records.to_string()]);
-        command.args(["--value-size", &load.value_size.to_string()]);
+        command.args([name, "-e", endpoints, "--records", &self.records.to_string()]);
+        command.args(["--value-size", &value_size.to_string()]).args(&self.options);
         command
     }
 }
 
-/// The servers' CPU seconds per second, sampled from shortly after the measurement starts until
-/// shortly before it ends.
-fn watch(child: &mut Child, servers: &[u32], load: &Load) -> Result<f64> {
-    let edge = load.duration / 10;
-    std::thread::sleep(load.warm_up + edge);
-    let (before, from) = (cpu::of(servers)?, Instant::now());
-    std::thread::sleep(load.duration - 3 * edge);
-    let (after, to) = (cpu::of(servers)?, Instant::now());
-    while child.try_wait().context("cannot wait for kvbench")?.is_none() {
-        std::thread::sleep(LOOK);
-    }
-    Ok((after - before).as_secs_f64() / (to - from).as_secs_f64())
-}
-
-/// Reads a report, and adds the servers' CPU time per operation. `server_cpu` is in CPU seconds per
-/// second.
-fn read(path: &Path, server_cpu: f64, asked: Duration) -> Result<Report> {
-    let text = std::fs::read_to_string(path).context("cannot read the report of kvbench")?;
-    let mut report: Report =
-        serde_json::from_str(&text).context("the report of kvbench has an unexpected format")?;
-    if report.errors > 0 || report.seconds > asked.as_secs_f64() * 1.1 {
-        bail!(
-            "invalid measurement: {} operations failed, and the run took {:.1} s",
-            report.errors,
-            report.seconds
-        );
-    }
-    report.server_cpu_us_per_op = crate::report::rounded(server_cpu * 1e6 / report.throughput, 2);
+/// Reads a report, and rejects it unless every operation did its whole work.
+fn parse(text: &str) -> Result<Report> {
+    let Checked { report, misses, conflicts } =
+        serde_json::from_str(text).context("the report of kvbench has an unexpected format")?;
+    ensure!(
+        report.ops > 0 && report.errors + misses + conflicts == 0,
+        "invalid measurement: of {} operations, {} failed, {misses} found no record, and \
+         {conflicts} conflicted",
+        report.ops + report.errors,
+        report.errors
+    );
     Ok(report)
 }
 
 fn millis(duration: Duration) -> String {
     format!("{}ms", duration.as_millis())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_with_errors_misses_or_conflicts_is_no_measurement() {
+        let good = serde_json::json!({
+            "target": "kvorum", "workload": "cas", "clients": 64, "value_size": 100,
+            "records": 1000, "ops": 10, "errors": 0, "misses": 0, "seconds": 1.0,
+            "throughput": 10.0, "latency_us": {}, "client_cpu_us_per_op": 3.0,
+        });
+        assert_eq!(parse(&good.to_string()).unwrap().throughput, 10.0);
+        for (field, value) in [("errors", 1), ("misses", 1), ("conflicts", 1), ("ops", 0)] {
+            let mut bad = good.clone();
+            bad[field] = value.into();
+            let error = parse(&bad.to_string()).unwrap_err().to_string();
+            assert!(error.starts_with("invalid measurement"), "{field}: {error}");
+        }
+    }
 }

@@ -17,6 +17,7 @@ mod run;
 mod scale;
 mod serve;
 mod soak;
+mod targets;
 mod under_load;
 
 use std::process::ExitCode;
@@ -30,6 +31,7 @@ fn main() -> ExitCode {
         Command::Serve(args) => serve::serve(&args),
         Command::Run(args) => run::run(&args),
         Command::Compare(args) => compare::compare(&args),
+        Command::Targets(args) => targets::targets(&args),
         Command::Grow(args) => grow::grow(&args),
         Command::Soak(args) => soak::soak(&args),
         Command::Scale(args) => scale::scale(&args),

@@ -1,18 +1,36 @@
 //! Runs the baseline servers as child processes on free ports. They stop when dropped, and watch
-//! their standard input so that they also stop if this process dies.
+//! their standard input so that they also stop if this process dies. Also has the helpers
+//! for running other programs.
 
 use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use crate::args::Target;
+
+/// How long servers may take to become ready.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// A child process that is killed on drop.
+#[derive(Debug)]
+pub(crate) struct Owned(pub(crate) Child);
+
+impl Drop for Owned {
+    fn drop(&mut self) {
+        // The process may already have exited.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
 
 /// Running servers.
 #[derive(Debug)]
 pub(crate) struct Servers {
-    children: Vec<Child>,
+    children: Vec<Owned>,
     /// The client addresses.
     pub(crate) addresses: Vec<SocketAddr>,
 }
@@ -43,26 +61,16 @@ impl Servers {
                 ]);
             }
             command.stdin(Stdio::piped()).stdout(Stdio::piped());
-            servers.children.push(command.spawn().context("cannot start a server")?);
+            servers.children.push(Owned(command.spawn().context("cannot start a server")?));
         }
-        for child in &mut servers.children {
+        for Owned(child) in &mut servers.children {
             wait_until_ready(child)?;
         }
         Ok(servers)
     }
 
     pub(crate) fn processes(&self) -> Vec<u32> {
-        self.children.iter().map(Child::id).collect()
-    }
-}
-
-impl Drop for Servers {
-    fn drop(&mut self) {
-        for child in &mut self.children {
-            // The server may already have exited.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        ids(&self.children)
     }
 }
 
@@ -83,4 +91,33 @@ pub(crate) fn free_ports(count: usize) -> Result<Vec<SocketAddr>> {
         .collect::<Result<_, _>>()
         .context("no free ports")?;
     held.iter().map(|listener| listener.local_addr().context("no free ports")).collect()
+}
+
+/// Runs a command to its end, and returns its standard output.
+pub(crate) fn output(command: &mut Command) -> Result<String> {
+    let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
+    let complaint = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{command:?} failed: {complaint}");
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+pub(crate) fn ids(processes: &[Owned]) -> Vec<u32> {
+    processes.iter().map(|process| process.0.id()).collect()
+}
+
+/// Polls `attempt` until it has a result. `what` completes the phrase "waiting until".
+pub(crate) fn wait_until<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> Result<T> {
+    let begin = Instant::now();
+    loop {
+        if let Some(result) = attempt() {
+            return Ok(result);
+        }
+        ensure!(begin.elapsed() < PATIENCE, "timed out after {PATIENCE:?} waiting until {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// Whether `program` can be started, and reports its version.
+pub(crate) fn is_installed(program: &Path) -> bool {
+    output(Command::new(program).arg("--version")).is_ok()
 }

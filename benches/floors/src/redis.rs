@@ -1,94 +1,75 @@
-//! Three Redis servers with the durability of a quorum write: one primary and two replicas, all of
-//! which sync their log before they respond. A write waits for one replica.
+//! Three Redis or Valkey servers with the durability of a quorum write: one primary and two
+//! replicas, all of which sync their log before they respond. A write waits for one replica.
 
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use bytes::BytesMut;
 use tempfile::TempDir;
 
 use crate::args::{Load, Workload};
 use crate::drive::{Dialogue, drive};
-use crate::processes::free_ports;
+use crate::processes::{Owned, free_ports, ids, wait_until};
 use crate::report::Report;
 
 /// The server binary, looked up on the `PATH`.
-const PROGRAM: &str = "redis-server";
-/// How long the replicas may take to connect to the primary.
+pub(crate) const PROGRAM: &str = "redis-server";
+/// How long a server may take to respond to one command.
 const PATIENCE: Duration = Duration::from_secs(20);
-const LOOK: Duration = Duration::from_millis(50);
 /// The response to `SET` and `WAIT` once one replica has the write.
 const WRITTEN: &[u8] = b"+OK\r\n:1\r\n";
 const WRITTEN_TWICE: &[u8] = b"+OK\r\n:2\r\n";
 
-/// Whether `redis-server` is available.
-pub(crate) fn is_installed() -> bool {
-    let version = Command::new(PROGRAM).arg("--version").stdout(Stdio::null()).status();
-    version.is_ok_and(|status| status.success())
-}
-
 /// One primary and two replicas.
 #[derive(Debug)]
 pub(crate) struct Redis {
-    servers: Vec<Child>,
-    address: SocketAddr,
+    servers: Vec<Owned>,
+    /// The address of the primary.
+    pub(crate) address: SocketAddr,
     _directory: TempDir,
 }
 
 impl Redis {
     /// Starts the servers, and waits until both replicas are connected.
-    pub(crate) fn start() -> Result<Redis> {
+    pub(crate) fn start(program: &Path) -> Result<Redis> {
         let directory = tempfile::tempdir().context("cannot create a temporary directory")?;
         let ports = free_ports(3)?;
         let mut redis = Redis { servers: Vec::new(), address: ports[0], _directory: directory };
         for (number, port) in ports.iter().enumerate() {
             let place = redis._directory.path().join(number.to_string());
             std::fs::create_dir(&place).context("cannot create a data directory")?;
-            redis.servers.push(server(*port, &place, (number > 0).then_some(ports[0]))?);
+            let follows = (number > 0).then_some(ports[0]);
+            redis.servers.push(server(program, *port, &place, follows)?);
         }
-        redis.wait_for_followers()?;
+        wait_until("both replicas are connected", || {
+            ask(redis.address, b"WAIT 2 100\r\n").ok().filter(|answer| answer == b":2\r\n")
+        })?;
         Ok(redis)
     }
 
     /// Writes to random keys, with one connection per client.
     pub(crate) fn put(&self, load: &Load, records: u64) -> Result<Report> {
-        let processes: Vec<u32> = self.servers.iter().map(Child::id).collect();
         let puts = |client| Puts::new(records, load.value_size, client);
-        let measured = drive(load, &[self.address], &processes, puts)?;
+        let measured = drive(load, &[self.address], &self.processes(), puts)?;
         Ok(Report::new("redis", Workload::Put, load, &measured))
     }
 
-    fn wait_for_followers(&self) -> Result<()> {
-        let begin = Instant::now();
-        loop {
-            let answer = ask(self.address, b"WAIT 2 100\r\n").unwrap_or_default();
-            if answer == b":2\r\n" {
-                return Ok(());
-            }
-            if begin.elapsed() > PATIENCE {
-                bail!("the Redis replicas did not connect within {PATIENCE:?}");
-            }
-            std::thread::sleep(LOOK);
-        }
+    pub(crate) fn processes(&self) -> Vec<u32> {
+        ids(&self.servers)
     }
 }
 
-impl Drop for Redis {
-    fn drop(&mut self) {
-        for server in &mut self.servers {
-            // The server may already have exited.
-            let _ = server.kill();
-            let _ = server.wait();
-        }
-    }
-}
-
-fn server(at: SocketAddr, place: &Path, follows: Option<SocketAddr>) -> Result<Child> {
-    let mut command = Command::new(PROGRAM);
+fn server(
+    program: &Path,
+    at: SocketAddr,
+    place: &Path,
+    follows: Option<SocketAddr>,
+) -> Result<Owned> {
+    let mut command = Command::new(program);
     command.args(["--bind", &at.ip().to_string(), "--port", &at.port().to_string()]);
     command.arg("--dir").arg(place).args(["--save", "", "--repl-diskless-sync-delay", "0"]);
     command.args(["--appendonly", "yes", "--appendfsync", "always"]);
@@ -96,11 +77,11 @@ fn server(at: SocketAddr, place: &Path, follows: Option<SocketAddr>) -> Result<C
         command.args(["--replicaof", &format!("{} {}", leader.ip(), leader.port())]);
     }
     command.stdin(Stdio::null()).stdout(Stdio::null());
-    command.spawn().context("cannot start redis-server")
+    command.spawn().map(Owned).with_context(|| format!("cannot start {}", program.display()))
 }
 
 /// Sends one command, and returns the result of a single read.
-fn ask(server: SocketAddr, command: &[u8]) -> io::Result<Vec<u8>> {
+pub(crate) fn ask(server: SocketAddr, command: &[u8]) -> io::Result<Vec<u8>> {
     use std::io::{Read, Write};
 
     let mut stream = std::net::TcpStream::connect(server)?;

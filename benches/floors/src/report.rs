@@ -1,4 +1,4 @@
-//! The results of one run, in the JSON format of kvbench's reports.
+//! The results of one run, in the JSON format of kvbench's reports, and helpers for output.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -105,9 +105,47 @@ pub(crate) fn rounded(value: f64, digits: i32) -> f64 {
     (value * scale).round() / scale
 }
 
+/// A whole number with commas between the thousands.
+pub(crate) fn grouped(value: f64) -> String {
+    let mut text = format!("{:.0}", value.abs());
+    for place in (1..text.len()).rev().skip(2).step_by(3) {
+        text.insert(place, ',');
+    }
+    if value <= -0.5 { format!("-{text}") } else { text }
+}
+
+/// A Markdown table that is also aligned as plain text. The first line is the header, and all
+/// columns but the first are right-aligned.
+pub(crate) fn markdown(lines: &[Vec<String>]) -> String {
+    let width =
+        |column: usize| lines.iter().map(|it| it[column].chars().count()).fold(3, usize::max);
+    let line = |cells: &Vec<String>| {
+        let cells = cells.iter().enumerate().map(|(column, cell)| match column {
+            0 => format!("| {cell:<0$} ", width(column)),
+            _ => format!("| {cell:>0$} ", width(column)),
+        });
+        cells.collect::<String>() + "|\n"
+    };
+    let Some((header, body)) = lines.split_first() else { return String::new() };
+    let rule = |column| "-".repeat(width(column) - 1) + if column == 0 { "-" } else { ":" };
+    [header, &(0..header.len()).map(rule).collect()].into_iter().chain(body).map(line).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn thousands_are_separated() {
+        let texts = [0.2, 999.4, 999.6, 123_456.0, 2e6, -1234.0].map(grouped);
+        assert_eq!(texts, ["0", "999", "1,000", "123,456", "2,000,000", "-1,234"]);
+    }
+
+    #[test]
+    fn a_table_is_aligned_markdown() {
+        let lines = [["", "µs/op"], ["a put", "7"]].map(|it| it.map(str::to_owned).to_vec());
+        assert_eq!(markdown(&lines), "|       | µs/op |\n| ----- | ----: |\n| a put |     7 |\n");
+    }
 
     #[test]
     fn a_kvbench_report_can_be_read() {

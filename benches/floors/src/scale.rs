@@ -65,10 +65,10 @@ fn beside(rounds: &[[Report; 2]], figure: fn(&Report) -> f64) -> (f64, f64) {
 impl Loaded {
     fn start(ScaleArgs { trial, .. }: &ScaleArgs, kvnode: &Path, shape: Shape) -> Result<Self> {
         let Shape { nodes, records, value_size } = shape;
-        let kvbench = Kvbench { program: program("kvbench", trial.kvbench.as_deref())?, records };
+        let kvbench = Kvbench::new(program("kvbench", trial.kvbench.as_deref())?, records);
         let cluster = Cluster::start(kvnode, trial.engine, nodes)?;
         let load = Load { value_size, ..trial.load.clone() };
-        kvbench.load(&cluster, &load)?;
+        kvbench.load(&cluster.endpoints, value_size)?;
         cluster.settle()?;
         Ok(Self { cluster, kvbench, load })
     }

@@ -1,24 +1,22 @@
 //! A cluster that is observed or changed while it runs workload A: half reads and half updates of
 //! 100 bytes, with uniformly chosen keys.
 
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::Path;
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 
 use crate::args::Engine;
-use crate::cluster::{Cluster, NODES};
-use crate::compare::program;
+use crate::cluster::{Cluster, NODES, Programs};
+use crate::processes::{Owned, output};
 use crate::report::Percentiles;
 
 /// Three nodes with engine `lsm`, and their records.
 pub(crate) struct UnderLoad {
     pub(crate) cluster: Cluster,
-    kvnode: PathBuf,
-    kvctl: PathBuf,
-    kvbench: PathBuf,
+    programs: Programs,
     records: String,
 }
 
@@ -40,26 +38,28 @@ pub(crate) struct Interval {
 }
 
 /// A running kvbench, which is killed on drop.
-pub(crate) struct Running(Child);
+pub(crate) struct Running(Owned);
 
 impl UnderLoad {
     pub(crate) fn start(programs: Option<&Path>, records: u64) -> Result<Self> {
-        let find = |name| program(name, programs.map(|them| them.join(name)).as_deref());
-        let (kvnode, kvctl, kvbench) = (find("kvnode")?, find("kvctl")?, find("kvbench")?);
-        let cluster = Cluster::start(&kvnode, Engine::Lsm, NODES)?;
+        let programs = Programs::find(programs)?;
+        let cluster = Cluster::start(&programs.kvnode, Engine::Lsm, NODES)?;
         let records = format!("--records {records} --value-size 100");
-        let it = Self { cluster, kvnode, kvctl, kvbench, records };
-        output(&mut it.command(&it.kvbench, &format!("load {} --clients 256", it.records)))?;
+        let it = Self { cluster, programs, records };
+        output(
+            &mut it.command(&it.programs.kvbench, &format!("load {} --clients 256", it.records)),
+        )?;
         Ok(it)
     }
 
     pub(crate) fn kvctl(&self, words: &str) -> Result<String> {
-        output(&mut self.command(&self.kvctl, words))
+        output(&mut self.command(&self.programs.kvctl, words))
     }
 
     pub(crate) fn add_node(&self) -> Result<()> {
         let directory = self.cluster.directory.path();
-        output(Command::new(&self.kvnode).args(["dev", "--add", "--dir"]).arg(directory)).map(drop)
+        output(Command::new(&self.programs.kvnode).args(["dev", "--add", "--dir"]).arg(directory))
+            .map(drop)
     }
 
     /// Runs the workload with `options` until `work` returns.
@@ -73,8 +73,9 @@ impl UnderLoad {
             "run {} --workload a --distribution uniform --duration 24h --warm-up 200ms {options}",
             self.records
         );
-        let running =
-            Running::start(self.command(&self.kvbench, &words).arg("--report").arg(&report))?;
+        let running = Running::start(
+            self.command(&self.programs.kvbench, &words).arg("--report").arg(&report),
+        )?;
         // Wait out the warm-up, so that the work starts within the measurement.
         std::thread::sleep(std::time::Duration::from_millis(500));
         work()?;
@@ -85,7 +86,9 @@ impl UnderLoad {
 
     /// Starts `kvbench verify`, to detect lost writes and stale reads.
     pub(crate) fn verify(&self) -> Result<Running> {
-        Running::start(&mut self.command(&self.kvbench, "verify --clients 2 --duration 24h"))
+        Running::start(
+            &mut self.command(&self.programs.kvbench, "verify --clients 2 --duration 24h"),
+        )
     }
 
     fn command(&self, program: &Path, words: &str) -> Command {
@@ -97,28 +100,15 @@ impl UnderLoad {
 
 impl Running {
     fn start(command: &mut Command) -> Result<Self> {
-        command.stdout(Stdio::piped()).spawn().map(Self).context("cannot start kvbench")
+        command.stdout(Stdio::piped()).spawn().map(Owned).map(Self).context("cannot start kvbench")
     }
 
     /// Sends SIGINT, and returns the output.
     pub(crate) fn interrupt(mut self) -> Result<String> {
-        ensure!(self.0.try_wait()?.is_none(), "kvbench exited early");
-        kill_process(Pid::from_child(&self.0), Signal::INT).context("cannot stop kvbench")?;
-        let said = self.0.stdout.take().context("the output of kvbench is not piped")?;
+        let Owned(child) = &mut self.0;
+        ensure!(child.try_wait()?.is_none(), "kvbench exited early");
+        kill_process(Pid::from_child(child), Signal::INT).context("cannot stop kvbench")?;
+        let said = child.stdout.take().context("the output of kvbench is not piped")?;
         std::io::read_to_string(said).context("cannot read the output of kvbench")
     }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-fn output(command: &mut Command) -> Result<String> {
-    let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{command:?} failed: {complaint}");
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

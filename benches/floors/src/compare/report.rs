@@ -242,6 +242,16 @@ mod tests {
     }
 
     #[test]
+    fn no_durable_put_has_a_target_against_the_baseline() {
+        let cells = Engine::Lsm.cells();
+        let rounds = [Round { floor: report(9), redis: None, cells: vec![report(3); cells.len()] }];
+        let json = serde_json::json!(Comparison::new(&load(), 10, cells, &rounds).unwrap());
+        assert_eq!(json["rows"][1]["name"], "kvorum put, shared");
+        assert_eq!(json["rows"][1].get("bar"), Some(&serde_json::Value::Null));
+        assert_eq!(json["rows"][2]["bar"], 1.3);
+    }
+
+    #[test]
     fn the_median_of_an_even_count_is_the_midpoint() {
         assert_eq!(median([4.0, 1.0, 2.0, 3.0].into_iter()), 2.5);
         assert_eq!(median([3.0, 1.0, 2.0].into_iter()), 2.0);

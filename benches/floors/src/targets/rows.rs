@@ -1,0 +1,180 @@
+//! The rows of the table: what each divides by what, and its target.
+
+use anyhow::{Result, ensure};
+
+/// The size of the values that every store is loaded with.
+pub(super) const VALUE_SIZE: u16 = 100;
+
+/// A set of three servers with its records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Store {
+    Kvorum,
+    /// Large values get their own servers, so that they do not change the data of other rows.
+    KvorumForLargeValues,
+    /// At `--memory 64MiB`.
+    WithinMemory,
+    /// At `--memory 64MiB`, with `--large-records`.
+    BeyondMemory,
+    /// Kvorum, through the Redis port of one node.
+    RedisPort,
+    /// Kvorum with a strong keyspace beside the default one.
+    Strong,
+    Valkey,
+    ValkeyForLargeValues,
+    Etcd,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Operation {
+    Put,
+    Get,
+    Increment,
+    StrongPut,
+    StrongGet,
+    CompareAndSet,
+    /// Increments of a single key.
+    HotIncrement,
+}
+
+/// How requests are kept in flight.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Clients {
+    /// 64 connections, with one request each.
+    Own,
+    /// 64 requests on one connection to each server.
+    Shared,
+    /// 256 requests: for kvbench on one connection to each node, and for valkey-benchmark on 16
+    /// connections with pipelines of 16.
+    Pipelined,
+}
+
+/// One load on one store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Job {
+    pub(super) store: Store,
+    pub(super) operation: Operation,
+    pub(super) clients: Clients,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Row {
+    pub(super) group: &'static str,
+    pub(super) name: &'static str,
+    pub(super) label: &'static str,
+    pub(super) subject: Job,
+    pub(super) reference: Job,
+    /// The minimum ratio of the subject's throughput to the reference's.
+    pub(super) target: f64,
+}
+
+impl Store {
+    pub(super) fn is_valkey(self) -> bool {
+        matches!(self, Store::Valkey | Store::ValkeyForLargeValues)
+    }
+
+    pub(super) fn is_kvorum(self) -> bool {
+        !self.is_valkey() && self != Store::Etcd
+    }
+
+    /// The size of the values that are written during measurements.
+    pub(super) fn value_size(self) -> u16 {
+        match self {
+            Store::KvorumForLargeValues | Store::ValkeyForLargeValues => 9000,
+            _ => VALUE_SIZE,
+        }
+    }
+}
+
+impl Row {
+    pub(super) fn jobs(&self) -> [Job; 2] {
+        [self.subject, self.reference]
+    }
+}
+
+/// All rows, in the order of the table.
+#[rustfmt::skip]
+pub(super) fn all() -> Vec<Row> {
+    use {Clients::*, Operation::*, Store::*};
+
+    let row = |group, name, label, target, clients, [subject, reference]: [(_, _); 2]| {
+        let job = |(store, operation)| Job { store, operation, clients };
+        Row { group, name, label, subject: job(subject), reference: job(reference), target }
+    };
+    vec![
+        row("valkey", "put-256", "put, 256 in flight / Valkey", 1.25,
+            Pipelined, [(Kvorum, Put), (Valkey, Put)]),
+        row("valkey", "put-9k", "put of 9 kB, 64 connections / Valkey", 1.2,
+            Own, [(KvorumForLargeValues, Put), (ValkeyForLargeValues, Put)]),
+        row("valkey", "put", "put, 64 connections / Valkey", 1.75,
+            Own, [(Kvorum, Put), (Valkey, Put)]),
+        row("valkey", "get", "quorum get, 64 connections / Valkey's single copy", 1.0,
+            Own, [(Kvorum, Get), (Valkey, Get)]),
+        row("memory", "memory-get", "get, beyond memory / within memory", 0.7,
+            Shared, [(BeyondMemory, Get), (WithinMemory, Get)]),
+        row("memory", "memory-put", "put, beyond memory / within memory", 0.9,
+            Shared, [(BeyondMemory, Put), (WithinMemory, Put)]),
+        row("redis", "redis-set", "SET, 64 connections / Valkey", 1.0,
+            Own, [(RedisPort, Put), (Valkey, Put)]),
+        row("redis", "redis-incr", "INCR, 64 connections / Valkey", 1.0,
+            Own, [(RedisPort, Increment), (Valkey, Increment)]),
+        row("redis", "redis-set-16", "SET, 16 pipelines of 16 / Valkey", 1.0,
+            Pipelined, [(RedisPort, Put), (Valkey, Put)]),
+        row("redis", "redis-incr-16", "INCR, 16 pipelines of 16 / Valkey", 1.0,
+            Pipelined, [(RedisPort, Increment), (Valkey, Increment)]),
+        row("redis", "redis-get", "GET, 64 connections / Valkey's single copy", 0.6,
+            Own, [(RedisPort, Get), (Valkey, Get)]),
+        row("strong", "strong-get", "strong get / quorum get", 0.9,
+            Shared, [(Strong, StrongGet), (Strong, Get)]),
+        row("strong", "strong-put", "strong put / quorum put", 0.8,
+            Shared, [(Strong, StrongPut), (Strong, Put)]),
+        row("strong", "cas", "compare-and-set / quorum put", 0.8,
+            Shared, [(Strong, CompareAndSet), (Strong, Put)]),
+        row("strong", "cas-etcd", "compare-and-set / etcd's transaction", 2.0,
+            Shared, [(Strong, CompareAndSet), (Etcd, CompareAndSet)]),
+        row("strong", "hot-incr", "increments of one key / quorum put", 1.0,
+            Shared, [(Strong, HotIncrement), (Strong, Put)]),
+    ]
+}
+
+/// The rows that `wanted` names (all, if it is empty), without those that `skipped` names.
+pub(super) fn select(wanted: &[String], skipped: &[String]) -> Result<Vec<Row>> {
+    let is_named = |row: &Row, name: &String| name == row.name || name == row.group;
+    let mut rows = all();
+    for name in wanted.iter().chain(skipped) {
+        let is_known = rows.iter().any(|row| is_named(row, name));
+        ensure!(is_known, "there is no row or group {name}; choose from:\n{}", names());
+    }
+    let is_in = |row: &Row, names: &[String]| names.iter().any(|name| is_named(row, name));
+    rows.retain(|row| (wanted.is_empty() || is_in(row, wanted)) && !is_in(row, skipped));
+    ensure!(!rows.is_empty(), "--skip leaves no row to measure");
+    Ok(rows)
+}
+
+/// One line for each group, with the names of its rows.
+pub(super) fn names() -> String {
+    let line = |rows: &[Row]| {
+        let names: Vec<&str> = rows.iter().map(|row| row.name).collect();
+        format!("  {:8}{}", rows[0].group, names.join(" "))
+    };
+    all().chunk_by(|one, next| one.group == next.group).map(line).collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub(crate) fn selected(wanted: &str, skipped: &str) -> Result<Vec<Row>> {
+        let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
+        select(&words(wanted), &words(skipped))
+    }
+
+    #[test]
+    fn rows_are_selected_by_name_or_group() {
+        let names = |rows: Vec<Row>| rows.iter().map(|row| row.name).collect::<Vec<_>>();
+        assert_eq!(selected("", "").unwrap().len(), 16);
+        assert_eq!(names(selected("memory put", "memory-get").unwrap()), ["put", "memory-put"]);
+        assert_eq!(selected("", "valkey redis cas-etcd").unwrap().len(), 6);
+        assert!(selected("", "puts").unwrap_err().to_string().contains("no row or group puts"));
+        assert!(selected("put", "valkey").is_err());
+    }
+}

@@ -1,0 +1,197 @@
+//! The servers that run at the same time: starts and loads them, and measures one store while the
+//! others are idle.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::net::SocketAddr;
+use std::num::NonZeroUsize;
+use std::process::Command;
+use std::time::Instant;
+
+use anyhow::{Context, Result};
+
+use super::TargetsArgs;
+use super::etcd::Etcd;
+use super::plan::{Build, Step};
+use super::rows::{Clients, Operation, Store, VALUE_SIZE};
+use super::table::Sample;
+use super::tools::Tools;
+use super::valkey::Benchmark;
+use crate::args::Load;
+use crate::cluster::{Cluster, NODES, Programs};
+use crate::cpu;
+use crate::kvbench::Kvbench;
+use crate::processes::{output, wait_until};
+use crate::redis::{Redis, ask};
+
+/// Every run of compare-and-sets first reads all records, which takes etcd seconds.
+const MAX_STRONG_RECORDS: u64 = 20_000;
+const STRONG_KEYSPACE: &str = "strong";
+/// The share of a core that the servers of other stores may use during a measurement.
+const MAX_BYSTANDER_CPU: f64 = 0.1;
+
+/// The running servers of one store.
+#[derive(Debug)]
+enum Servers {
+    Kvorum(Cluster),
+    /// With the address of the port.
+    RedisPort(Cluster, SocketAddr),
+    Valkey(Redis),
+    Etcd(Etcd),
+}
+
+impl Servers {
+    fn processes(&self) -> Vec<u32> {
+        match self {
+            Servers::Kvorum(cluster) | Servers::RedisPort(cluster, _) => cluster.processes.clone(),
+            Servers::Valkey(valkey) => valkey.processes(),
+            Servers::Etcd(etcd) => etcd.processes(),
+        }
+    }
+}
+
+/// Loaded stores; they stop when this is dropped.
+#[derive(Debug)]
+pub(super) struct Stage<'a> {
+    setup: Setup<'a>,
+    stores: BTreeMap<(Store, Build), Servers>,
+    /// The seed of the last run. With the same seed, a run would find the keys of the previous one
+    /// in the caches.
+    seed: u64,
+}
+
+impl<'a> Stage<'a> {
+    pub(super) fn start(args: &'a TargetsArgs, tools: &'a Tools, steps: &[Step]) -> Result<Self> {
+        let (setup, mut stores) = (Setup { args, tools }, BTreeMap::new());
+        for Step { job, build } in steps {
+            if let Entry::Vacant(entry) = stores.entry((job.store, *build)) {
+                let servers = setup.start(job.store, *build);
+                entry.insert(servers.with_context(|| format!("cannot set up {:?}", job.store))?);
+            }
+        }
+        Ok(Stage { setup, stores, seed: 1 })
+    }
+
+    /// Takes one measurement, and repeats it once if another store's periodic work disturbed it.
+    pub(super) fn measure(&mut self, step: Step) -> Result<Sample> {
+        let (sample, share) = self.attempt(step)?;
+        if share <= MAX_BYSTANDER_CPU {
+            return Ok(sample);
+        }
+        eprintln!("other servers used {:.0}% of a core; measuring again", share * 1e2);
+        let (sample, share) = self.attempt(step)?;
+        if share > MAX_BYSTANDER_CPU {
+            eprintln!("warning: other servers used {:.0}% of a core during {step}", share * 1e2);
+        }
+        Ok(sample)
+    }
+
+    /// Waits until all servers are idle, and measures. Also returns the share of a core that the
+    /// servers of other stores used meanwhile.
+    fn attempt(&mut self, step: Step) -> Result<(Sample, f64)> {
+        let servers = &self.stores[&(step.job.store, step.build)];
+        let mut others: Vec<u32> = self.stores.values().flat_map(Servers::processes).collect();
+        cpu::settle_briefly(&others)?;
+        let own = servers.processes();
+        others.retain(|process| !own.contains(process));
+        self.seed += 1;
+        let (before, begin) = (cpu::of(&others)?, Instant::now());
+        let sample = self.setup.measure(servers, step, self.seed)?;
+        Ok((sample, (cpu::of(&others)? - before).div_duration_f64(begin.elapsed())))
+    }
+}
+
+/// How each store is started and driven.
+#[derive(Debug)]
+struct Setup<'a> {
+    args: &'a TargetsArgs,
+    tools: &'a Tools,
+}
+
+impl Setup<'_> {
+    fn start(&self, store: Store, build: Build) -> Result<Servers> {
+        let kvbench = self.kvbench(store, build)?;
+        if store.is_valkey() {
+            let valkey = Redis::start(&self.tools.valkey_server)?;
+            self.benchmark(valkey.address).load()?;
+            return Ok(Servers::Valkey(valkey));
+        }
+        if store == Store::Etcd {
+            let etcd = Etcd::start(&self.tools.etcd)?;
+            kvbench.load(&etcd.leader()?.to_string(), VALUE_SIZE)?;
+            return Ok(Servers::Etcd(etcd));
+        }
+        let Programs { kvnode, kvctl, .. } = self.tools.programs(build)?;
+        let settings: &[&str] = match store {
+            Store::WithinMemory | Store::BeyondMemory => &["--memory", "64MiB"],
+            _ => &[],
+        };
+        let cluster = Cluster::start_with(Command::new(kvnode), NODES, settings)?;
+        if store == Store::RedisPort {
+            let port = cluster.redis.context("the nodes have no Redis port")?;
+            wait_until("the Redis port accepts writes", || {
+                ask(port, b"SET ready 1\r\n").ok().filter(|answer| answer == b"+OK\r\n")
+            })?;
+            self.benchmark(port).load()?;
+            return Ok(Servers::RedisPort(cluster, port));
+        }
+        kvbench.load(&cluster.endpoints, VALUE_SIZE)?;
+        if store == Store::Strong {
+            let create = ["keyspace", "create", STRONG_KEYSPACE, "--mode", "strong"];
+            output(Command::new(kvctl).args(create).args(["-e", &cluster.endpoints]))?;
+            kvbench.with(&format!("-k {STRONG_KEYSPACE}")).load(&cluster.endpoints, VALUE_SIZE)?;
+        }
+        Ok(Servers::Kvorum(cluster))
+    }
+
+    fn measure(&self, servers: &Servers, Step { job, build }: Step, seed: u64) -> Result<Sample> {
+        let (processes, duration, warm_up) =
+            (servers.processes(), self.args.duration, self.args.warm_up);
+        let benchmark = |port| self.benchmark(port).measure(job, &processes, duration, warm_up);
+        let endpoints = match servers {
+            Servers::Valkey(valkey) => return benchmark(valkey.address),
+            Servers::RedisPort(_, port) => return benchmark(*port),
+            Servers::Kvorum(cluster) => cluster.endpoints.clone(),
+            Servers::Etcd(etcd) => etcd.leader()?.to_string(),
+        };
+        let (workload, is_strong) = match job.operation {
+            Operation::Put => ("put", false),
+            Operation::Get => ("get", false),
+            Operation::StrongPut => ("put", true),
+            Operation::StrongGet => ("get", true),
+            Operation::CompareAndSet => ("cas", true),
+            Operation::Increment | Operation::HotIncrement => ("incr", true),
+        };
+        let mut kvbench = self.kvbench(job.store, build)?.with(&format!("--seed {seed}"));
+        if is_strong && job.store.is_kvorum() {
+            kvbench = kvbench.with(&format!("-k {STRONG_KEYSPACE}"));
+        }
+        if job.operation == Operation::HotIncrement {
+            kvbench.records = 1;
+        }
+        let clients =
+            NonZeroUsize::try_from(if job.clients == Clients::Pipelined { 256 } else { 64 })?;
+        let load = Load { clients, duration, warm_up, value_size: job.store.value_size() };
+        let own_connections = job.clients == Clients::Own;
+        let report = kvbench.measure(&endpoints, &processes, &load, workload, own_connections)?;
+        Ok(Sample { throughput: report.throughput, cpu_us: report.server_cpu_us_per_op })
+    }
+
+    fn kvbench(&self, store: Store, build: Build) -> Result<Kvbench> {
+        let records = match store {
+            Store::BeyondMemory => self.args.large_records.get(),
+            Store::Strong | Store::Etcd => self.args.records.get().min(MAX_STRONG_RECORDS),
+            _ => self.args.records.get(),
+        };
+        let kvbench = Kvbench::new(self.tools.programs(build)?.kvbench.clone(), records);
+        Ok(if store == Store::Etcd { kvbench.with("--target etcd") } else { kvbench })
+    }
+
+    fn benchmark(&self, server: SocketAddr) -> Benchmark<'_> {
+        Benchmark {
+            program: &self.tools.valkey_benchmark,
+            server,
+            records: self.args.records.get(),
+        }
+    }
+}

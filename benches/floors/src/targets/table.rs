@@ -1,0 +1,183 @@
+//! The results: medians over the rounds, as a Markdown table and as JSON.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::TargetsArgs;
+use super::plan::{Build, Step};
+use super::rows::Row;
+use crate::compare::report::median;
+use crate::report::{grouped, markdown, rounded};
+
+/// One measurement.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Sample {
+    pub(super) throughput: f64,
+    /// The CPU time of the store's servers per operation.
+    pub(super) cpu_us: f64,
+}
+
+/// The measurements of each step, by round.
+pub(super) type Samples = BTreeMap<Step, Vec<Sample>>;
+
+#[derive(Debug, Serialize)]
+pub(super) struct Table {
+    rounds: u32,
+    seconds: f64,
+    records: u64,
+    large_records: u64,
+    pub(super) rows: Vec<Outcome>,
+    #[serde(skip)]
+    has_before: bool,
+}
+
+/// The results of one row.
+#[derive(Debug, Serialize)]
+pub(super) struct Outcome {
+    pub(super) group: &'static str,
+    name: &'static str,
+    pub(super) label: &'static str,
+    #[serde(flatten)]
+    pub(super) current: Figures,
+    pub(super) target: f64,
+    /// Whether the ratio, to the two decimals that the table shows, reaches the target.
+    pub(super) met: bool,
+    /// `None` without `--before`, or if that build cannot run the row.
+    pub(super) before: Option<Figures>,
+}
+
+/// Medians over the rounds, for one build.
+#[derive(Debug, Serialize)]
+pub(super) struct Figures {
+    throughput: f64,
+    reference_throughput: f64,
+    /// The median of the ratios within each round.
+    pub(super) ratio: f64,
+    ratio_range: [f64; 2],
+    server_cpu_us_per_op: f64,
+    reference_server_cpu_us_per_op: f64,
+}
+
+impl Table {
+    pub(super) fn new(args: &TargetsArgs, rows: &[Row], samples: &Samples) -> Table {
+        Table {
+            rounds: args.rounds.get(),
+            seconds: args.duration.as_secs_f64(),
+            records: args.records.get(),
+            large_records: args.large_records.get(),
+            rows: rows.iter().filter_map(|row| Outcome::new(row, samples)).collect(),
+            has_before: args.before.is_some(),
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        let header = [
+            "",
+            "Kvorum ops/s",
+            "reference ops/s",
+            "before",
+            "ratio",
+            "range",
+            "target",
+            "result",
+            "server CPU, µs/op",
+        ];
+        let mut lines = vec![header.map(str::to_owned).to_vec()];
+        lines.extend(self.rows.iter().map(Outcome::cells));
+        if !self.has_before {
+            for line in &mut lines {
+                line.remove(3);
+            }
+        }
+        format!(
+            "{}\nMedians of {} alternating rounds of {} s, with {} records ({} beyond memory).\n\
+             Server CPU is that of all three servers: Kvorum / reference.\n",
+            markdown(&lines),
+            self.rounds,
+            self.seconds,
+            grouped(self.records as f64),
+            grouped(self.large_records as f64)
+        )
+    }
+}
+
+impl Outcome {
+    /// `None` if the row was not measured.
+    pub(super) fn new(row: &Row, samples: &Samples) -> Option<Outcome> {
+        let figures = |build| {
+            let [subject, reference] = row.jobs().map(|job| samples.get(&Step::new(job, build)));
+            Some(Figures::new(subject?, reference?))
+        };
+        let (current, before) = (figures(Build::Current)?, figures(Build::Before));
+        let Row { group, name, label, target, .. } = *row;
+        Some(Outcome { group, name, label, met: current.ratio >= target, current, target, before })
+    }
+
+    fn cells(&self) -> Vec<String> {
+        let it = &self.current;
+        vec![
+            self.label.to_owned(),
+            grouped(it.throughput),
+            grouped(it.reference_throughput),
+            self.before.as_ref().map_or("-".to_owned(), |before| format!("{:.2}", before.ratio)),
+            format!("{:.2}", it.ratio),
+            format!("{:.2}-{:.2}", it.ratio_range[0], it.ratio_range[1]),
+            format!("{:?}", self.target),
+            if self.met { "met" } else { "missed" }.to_owned(),
+            format!("{:.1} / {:.1}", it.server_cpu_us_per_op, it.reference_server_cpu_us_per_op),
+        ]
+    }
+}
+
+impl Figures {
+    fn new(subject: &[Sample], reference: &[Sample]) -> Figures {
+        let ratios = subject.iter().zip(reference).map(|(it, to)| it.throughput / to.throughput);
+        let throughput = |samples: &[Sample]| median(samples.iter().map(|it| it.throughput));
+        let cpu = |samples: &[Sample]| rounded(median(samples.iter().map(|it| it.cpu_us)), 1);
+        let range = [ratios.clone().fold(f64::MAX, f64::min), ratios.clone().fold(0.0, f64::max)];
+        Figures {
+            throughput: throughput(subject).round(),
+            reference_throughput: throughput(reference).round(),
+            ratio: rounded(median(ratios), 2),
+            ratio_range: range.map(|ratio| rounded(ratio, 2)),
+            server_cpu_us_per_op: cpu(subject),
+            reference_server_cpu_us_per_op: cpu(reference),
+        }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::targets::rows::tests::selected;
+
+    /// The outcome of a row from the throughputs of: its subject, its reference, and optionally the
+    /// same two in the earlier build.
+    pub(crate) fn outcome(name: &str, throughputs: &[&[f64]]) -> Outcome {
+        let row = selected(name, "").unwrap()[0];
+        let steps =
+            [Build::Current, Build::Before].map(|it| row.jobs().map(|job| Step::new(job, it)));
+        let sample = |&throughput: &f64| Sample { throughput, cpu_us: 1e6 / throughput };
+        let samples = throughputs.iter().map(|rounds| rounds.iter().map(sample).collect());
+        Outcome::new(&row, &steps.into_iter().flatten().zip(samples).collect()).unwrap()
+    }
+
+    #[test]
+    fn the_ratio_is_the_median_of_the_ratios_within_rounds() {
+        // The ratio of the medians would be 1.5, and miss the target.
+        let put = outcome("put", &[&[18e3, 9e3, 15e3], &[10e3, 4e3, 12e3]]);
+        let cells = ["15,000", "10,000", "-", "1.80", "1.25-2.25", "1.75", "met", "66.7 / 100.0"];
+        assert_eq!(put.cells()[1..], cells);
+        assert!(outcome("put", &[&[175.0], &[100.0]]).met);
+        assert!(!outcome("put", &[&[174.0], &[100.0]]).met);
+    }
+
+    #[test]
+    fn the_earlier_build_is_divided_by_the_same_valkey_but_by_its_own_kvorum() {
+        let before = |name, throughputs| outcome(name, throughputs).before.map(|it| it.ratio);
+        assert_eq!(before("put", &[&[20.0], &[10.0], &[15.0]]), Some(1.5));
+        assert_eq!(before("memory-get", &[&[20.0], &[10.0], &[15.0], &[30.0]]), Some(0.5));
+        assert_eq!(before("redis-set", &[&[20.0], &[10.0]]), None);
+    }
+}
