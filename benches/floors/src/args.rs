@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand, ValueEnum};
 
+use crate::counts::CountsArgs;
 use crate::targets::TargetsArgs;
 
 /// Measures no-op baselines, which exchange the messages of a replicated store but store nothing,
@@ -57,6 +58,8 @@ reported. All traffic uses the loopback interface.")]
     Compare(CompareArgs),
     /// Measure every performance target, beside Valkey and etcd, in alternating rounds
     Targets(TargetsArgs),
+    /// Count system calls, wake-ups, disk writes, instructions and allocations per operation
+    Counts(CountsArgs),
     /// Measure the cost of larger values, more records and more nodes, in alternating rounds
     #[command(after_help = "Examples:
   floors scale --engine lsm

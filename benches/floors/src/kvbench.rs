@@ -1,6 +1,6 @@
 //! Runs `kvbench` against a cluster, and reads its report.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -83,9 +83,7 @@ impl Kvbench {
             child.with_context(|| format!("cannot start {}", self.program.display()))?;
         let server_cpu = cpu::watch(&mut child.0, servers, load.duration);
         ensure!(child.0.wait().context("cannot wait for kvbench")?.success(), "kvbench failed");
-        let text =
-            std::fs::read_to_string(file.path()).context("cannot read the report of kvbench")?;
-        let mut report = parse(&text)?;
+        let mut report = read(file.path())?;
         ensure!(
             report.seconds <= load.duration.as_secs_f64() * 1.1,
             "invalid measurement: the run took {:.1} s; is the machine overloaded?",
@@ -93,6 +91,17 @@ impl Kvbench {
         );
         report.server_cpu_us_per_op = rounded(server_cpu? * 1e6 / report.throughput, 2);
         Ok(report)
+    }
+
+    /// Runs exactly `ops` operations, without a warm-up. The workload is set with [`Kvbench::with`].
+    pub(crate) fn count(&self, endpoints: &str, value_size: u16, ops: u64) -> Result<()> {
+        let file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
+        let mut command = self.command("run", endpoints, value_size);
+        command.args(["--distribution", "uniform", "--warm-up", "0s", "--ops", &ops.to_string()]);
+        output(command.arg("--report").arg(file.path()))?;
+        let done = read(file.path())?.ops;
+        ensure!(done == ops, "invalid measurement: kvbench ran {done} operations instead of {ops}");
+        Ok(())
     }
 
     fn command(&self, name: &str, endpoints: &str, value_size: u16) -> Command {
@@ -103,7 +112,11 @@ impl Kvbench {
     }
 }
 
-/// Reads a report, and rejects it unless every operation did its whole work.
+fn read(path: &Path) -> Result<Report> {
+    parse(&std::fs::read_to_string(path).context("cannot read the report of kvbench")?)
+}
+
+/// Parses a report, and rejects it unless every operation did its whole work.
 fn parse(text: &str) -> Result<Report> {
     let Checked { report, misses, conflicts } =
         serde_json::from_str(text).context("the report of kvbench has an unexpected format")?;

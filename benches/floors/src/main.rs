@@ -4,6 +4,7 @@
 mod args;
 mod cluster;
 mod compare;
+mod counts;
 mod cpu;
 mod drive;
 mod frames;
@@ -32,6 +33,7 @@ fn main() -> ExitCode {
         Command::Run(args) => run::run(&args),
         Command::Compare(args) => compare::compare(&args),
         Command::Targets(args) => targets::targets(&args),
+        Command::Counts(args) => counts::counts(&args),
         Command::Grow(args) => grow::grow(&args),
         Command::Soak(args) => soak::soak(&args),
         Command::Scale(args) => scale::scale(&args),
