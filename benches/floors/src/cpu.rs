@@ -40,15 +40,22 @@ fn rate(samples: &[(Duration, Duration)], duration: Duration) -> Option<f64> {
     (from.0 < to.0).then(|| (to.1 - from.1).div_duration_f64(to.0 - from.0))
 }
 
-/// Waits up to two minutes until `processes` use less than a fifth of a core for `look`, and have
-/// no children. Redis rewrites its log in a child.
+/// The share of a core up to which `processes` count as idle. Timers and gossip cost a node without
+/// a load about 2%.
+pub(crate) fn idle_share(processes: &[u32]) -> f64 {
+    0.1 + 0.025 * processes.len() as f64
+}
+
+/// Waits up to two minutes until `processes` are idle for `look`, and have no children. Redis
+/// rewrites its log in a child.
 pub(crate) fn settle(processes: &[u32], look: Duration) -> Result<()> {
     const PATIENCE: Duration = Duration::from_secs(120);
     let begin = Instant::now();
     while begin.elapsed() < PATIENCE {
         let before = of(processes)?;
         std::thread::sleep(look);
-        if of(processes)? - before < look / 5 && children(processes)?.is_empty() {
+        let share = (of(processes)? - before).div_duration_f64(look);
+        if share < idle_share(processes) && children(processes)?.is_empty() {
             return Ok(());
         }
     }

@@ -93,7 +93,7 @@ impl Kvbench {
         Ok(report)
     }
 
-    /// Runs exactly `ops` operations, without a warm-up. The workload is set with [`Kvbench::with`].
+    /// Runs exactly `ops` operations, without a warm-up. [`Kvbench::with`] sets the workload.
     pub(crate) fn count(&self, endpoints: &str, value_size: u16, ops: u64) -> Result<()> {
         let file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
         let mut command = self.command("run", endpoints, value_size);

@@ -27,8 +27,6 @@ use crate::redis::{Redis, ask};
 /// Every run of compare-and-sets first reads all records, which takes etcd seconds.
 const MAX_STRONG_RECORDS: u64 = 20_000;
 const STRONG_KEYSPACE: &str = "strong";
-/// The share of a core that the servers of other stores may use during a measurement.
-const MAX_BYSTANDER_CPU: f64 = 0.1;
 
 /// The running servers of one store.
 #[derive(Debug)]
@@ -74,21 +72,19 @@ impl<'a> Stage<'a> {
 
     /// Takes one measurement, and repeats it once if another store's periodic work disturbed it.
     pub(super) fn measure(&mut self, step: Step) -> Result<Sample> {
-        let (sample, share) = self.attempt(step)?;
-        if share <= MAX_BYSTANDER_CPU {
-            return Ok(sample);
-        }
+        let (sample, disturbance) = self.attempt(step)?;
+        let Some(share) = disturbance else { return Ok(sample) };
         eprintln!("other servers used {:.0}% of a core; measuring again", share * 1e2);
-        let (sample, share) = self.attempt(step)?;
-        if share > MAX_BYSTANDER_CPU {
+        let (sample, disturbance) = self.attempt(step)?;
+        if let Some(share) = disturbance {
             eprintln!("warning: other servers used {:.0}% of a core during {step}", share * 1e2);
         }
         Ok(sample)
     }
 
-    /// Waits until all servers are idle, and measures. Also returns the share of a core that the
-    /// servers of other stores used meanwhile.
-    fn attempt(&mut self, step: Step) -> Result<(Sample, f64)> {
+    /// Waits until all servers are idle, and measures. Unless the servers of other stores stayed
+    /// idle, also returns the share of a core that they used.
+    fn attempt(&mut self, step: Step) -> Result<(Sample, Option<f64>)> {
         let servers = &self.stores[&(step.job.store, step.build)];
         let mut others: Vec<u32> = self.stores.values().flat_map(Servers::processes).collect();
         cpu::settle_briefly(&others)?;
@@ -97,7 +93,8 @@ impl<'a> Stage<'a> {
         self.seed += 1;
         let (before, begin) = (cpu::of(&others)?, Instant::now());
         let sample = self.setup.measure(servers, step, self.seed)?;
-        Ok((sample, (cpu::of(&others)? - before).div_duration_f64(begin.elapsed())))
+        let share = (cpu::of(&others)? - before).div_duration_f64(begin.elapsed());
+        Ok((sample, (share > cpu::idle_share(&others)).then_some(share)))
     }
 }
 

@@ -61,11 +61,9 @@ impl Tools {
 
     /// Whether `build` exists, and has the features that `store` needs.
     pub(super) fn supports(&self, build: Build, store: Store) -> bool {
-        self.programs(build).is_ok_and(|Programs { kvnode, kvctl, .. }| match store {
+        self.programs(build).is_ok_and(|Programs { kvnode, kvbench, .. }| match store {
             Store::RedisPort => help_mentions(Command::new(kvnode).arg("run"), "--redis-listen"),
-            Store::Strong => {
-                help_mentions(Command::new(kvctl).args(["keyspace", "create"]), "strong")
-            }
+            Store::Strong => help_mentions(Command::new(kvbench).arg("run"), "compare-and-set"),
             _ => true,
         })
     }
