@@ -20,6 +20,9 @@ use crate::report::Report;
 pub(crate) const PROGRAM: &str = "redis-server";
 /// How long a server may take to respond to one command.
 const PATIENCE: Duration = Duration::from_secs(20);
+/// A write that waits for both replicas, with only the response to `WAIT`. A replica counts as
+/// connected up to a second before it receives writes.
+const PROBE: &[u8] = b"CLIENT REPLY SKIP\r\nSET ready 1\r\nWAIT 2 2000\r\n";
 /// The response to `SET` and `WAIT` once one replica has the write.
 const WRITTEN: &[u8] = b"+OK\r\n:1\r\n";
 const WRITTEN_TWICE: &[u8] = b"+OK\r\n:2\r\n";
@@ -34,7 +37,7 @@ pub(crate) struct Redis {
 }
 
 impl Redis {
-    /// Starts the servers, and waits until both replicas are connected.
+    /// Starts the servers, and waits until both replicas acknowledge writes.
     pub(crate) fn start(program: &Path) -> Result<Redis> {
         let directory = tempfile::tempdir().context("cannot create a temporary directory")?;
         let ports = free_ports(3)?;
@@ -45,8 +48,8 @@ impl Redis {
             let follows = (number > 0).then_some(ports[0]);
             redis.servers.push(server(program, *port, &place, follows)?);
         }
-        wait_until("both replicas are connected", || {
-            ask(redis.address, b"WAIT 2 100\r\n").ok().filter(|answer| answer == b":2\r\n")
+        wait_until("both replicas acknowledge writes", || {
+            ask(redis.address, PROBE).ok().filter(|answer| answer == b":2\r\n")
         })?;
         Ok(redis)
     }
