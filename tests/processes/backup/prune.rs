@@ -97,8 +97,9 @@ mod long {
             assert_eq!((&pruned["removed"], &pruned["kept"]), (&json!([parent]), &json!([full])));
             slow.signal(Signal::CONT);
         }
-        for ((place, parent), slow) in places.iter().zip(&parents).zip(&mut backups) {
-            let slow = json_of(&slow.finish());
+        // Both must end first, or one would warn about the keyspace that the restore creates.
+        let finished: Vec<_> = backups.iter_mut().map(|slow| json_of(&slow.finish())).collect();
+        for ((place, parent), slow) in places.iter().zip(&parents).zip(finished) {
             assert_eq!((&slow["parent"], &slow["warnings"]), (&json!(parent), &json!([])));
             place.restore(&cluster, &["-k", "default", "--backup", &id_of(&slow), "--into", "a"]);
             assert_same(&content(&cluster, "a"), &expected, place);

@@ -46,7 +46,7 @@ impl Process {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).unwrap();
+        send_signal(self.id(), signal);
     }
 
     /// A memory counter in bytes: `VmRSS` is the current resident size, and `VmHWM` its peak.
@@ -98,6 +98,22 @@ impl Drop for Process {
         // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
+    }
+}
+
+/// Sends a signal, and for SIGSTOP waits until it has taken effect. On a busy machine, threads can
+/// run on for milliseconds, and serve a request that was meant for a paused process.
+pub(crate) fn send_signal(process: u32, signal: Signal) {
+    kill_process(Pid::from_raw(process as i32).unwrap(), signal).unwrap();
+    let is_running = |thread: std::fs::DirEntry| {
+        let stat = std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+        stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with(['R', 'S']))
+    };
+    if signal == Signal::STOP {
+        wait_for(&format!("process {process} has stopped"), || {
+            let threads = std::fs::read_dir(format!("/proc/{process}/task")).unwrap();
+            (!threads.flatten().any(is_running)).then_some(())
+        });
     }
 }
 

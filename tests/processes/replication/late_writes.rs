@@ -140,11 +140,7 @@ fn pause(cluster: &Cluster, node: &str) -> impl Fn(bool) {
     let process = cluster.node(node).process.as_ref().unwrap().id();
     move |stopped| {
         let signal = if stopped { Signal::STOP } else { Signal::CONT };
-        rustix::process::kill_process(
-            rustix::process::Pid::from_raw(process as i32).unwrap(),
-            signal,
-        )
-        .unwrap();
+        crate::harness::send_signal(process, signal);
     }
 }
 

@@ -4,13 +4,13 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Command, Output};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::content::parse_export;
 use super::{Content, Place};
-use crate::harness::{Cluster, assert_success, finish, wait_for};
+use crate::harness::{Cluster, assert_success, finish, send_signal, wait_for};
 
 /// A `kvctl` in the background. It is killed when dropped.
 pub(crate) struct Running {
@@ -117,7 +117,7 @@ impl Running {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).unwrap();
+        send_signal(self.child.id(), signal);
     }
 
     pub(crate) fn is_running(&mut self) -> bool {
