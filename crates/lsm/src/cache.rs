@@ -16,10 +16,6 @@ pub(crate) use reads::{ReadTotals, Reads};
 
 use crate::table::{Block, Partition};
 
-/// Up to 1/8 of the cache can hold pinned filters and indexes. These take about 2% of the data
-/// size, so that covers a data set of six times the cache. Beyond that, they are cached like data
-/// blocks.
-const PINNED_SHARE: u64 = 8;
 /// Overhead per cache entry: the map, the queues and allocator padding.
 const ENTRY_BYTES: usize = 256;
 

@@ -18,7 +18,6 @@ use crate::jobs::{Runner, Threads};
 use crate::key::Sequence;
 use crate::metrics::Metrics;
 use crate::options::{Durability, Options};
-use crate::table::Reach;
 
 mod background;
 mod checkpoint;
@@ -41,7 +40,7 @@ mod verify;
 
 pub use self::commit::GroupTimes;
 pub use self::ingest::IngestWriter;
-pub use self::read::{Snapshot, TryGet, Value};
+pub use self::read::{OnMiss, Snapshot, TryGet, Value};
 pub use self::repair::{Repaired, repair, repair_on};
 pub use self::ticket::Ticket;
 pub use self::verify::{Checked, Verified};
@@ -226,7 +225,7 @@ impl Db {
     /// # Errors
     /// Fails if data in memory turns out to be corrupt.
     pub fn try_get(&self, key: impl AsRef<[u8]>) -> Result<TryGet> {
-        self.engine().try_get(key.as_ref(), Reach::Memory)
+        self.try_get_or(key, || OnMiss::Return)
     }
 
     /// Like [`try_get`](Self::try_get), but also reads from the OS page cache if that is possible
@@ -236,7 +235,27 @@ impl Db {
     /// # Errors
     /// Same as [`Db::get`].
     pub fn try_read(&self, key: impl AsRef<[u8]>) -> Result<TryGet> {
-        self.engine().try_get(key.as_ref(), Reach::System)
+        self.try_get_or(key, || OnMiss::Read)
+    }
+
+    /// Like [`try_get`](Self::try_get), but calls `on_miss` when the lookup first needs a block
+    /// that is not cached. A caller with a cache of its own can consult that there, without a
+    /// second lookup.
+    ///
+    /// # Errors
+    /// Same as [`Db::get`].
+    pub fn try_get_or(
+        &self,
+        key: impl AsRef<[u8]>,
+        on_miss: impl FnOnce() -> OnMiss,
+    ) -> Result<TryGet> {
+        self.engine().try_get(key.as_ref(), on_miss)
+    }
+
+    /// Announces lookups of these keys, so that their CPU cache misses overlap. It is only a hint,
+    /// and pays off from a few keys up to a few hundred.
+    pub fn prefetch<K: AsRef<[u8]>>(&self, keys: &[K]) {
+        self.engine().views.load().memtable.prefetch(keys.iter().map(K::as_ref));
     }
 
     /// Returns the values of several keys from one consistent view.

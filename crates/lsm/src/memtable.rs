@@ -120,6 +120,11 @@ impl Memtable {
         self.index.versions(user_key).map(version).find(|(sequence, ..)| *sequence <= at_or_below)
     }
 
+    /// Loads the memory that lookups or inserts of these keys read first into the CPU cache.
+    pub(crate) fn prefetch<'a>(&self, user_keys: impl Iterator<Item = &'a [u8]>) {
+        self.index.prefetch(user_keys);
+    }
+
     /// Returns all entries in order, for a single pass. It does not use the tree, so a low-priority
     /// thread can call it without blocking cursors.
     pub(crate) fn sorted(&self) -> Sorted<'_> {

@@ -60,7 +60,9 @@ pub(crate) use builder::{NOT_ASCENDING, TableBuilder, TableMeta};
 pub(crate) use cursor::TableCursor;
 pub(crate) use hash::hash;
 pub(crate) use partition::Partition;
+pub(crate) use prefetch::prefetch;
 pub(crate) use reader::{Lookup, Reach, Table};
+pub(crate) use separators::head;
 pub(crate) use value::Value;
 
 /// Options for writing a table. Readers do not need them.

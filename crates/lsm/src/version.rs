@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use crate::key::Sequence;
 use crate::options::LEVELS;
+use crate::table::head;
 
 pub(crate) mod dropped;
 pub(crate) mod edit;
@@ -29,6 +30,8 @@ pub(crate) type Level = Arc<[Arc<File>]>;
 #[derive(Clone)]
 pub(crate) struct Version {
     pub(crate) levels: [Level; LEVELS],
+    /// The first bytes of each table's last key, by level. Searching these touches few tables.
+    ends: [Arc<[u64]>; LEVELS],
     pub(crate) dropped: Arc<[Dropped]>,
     /// WAL segments with lower numbers have been flushed to tables.
     pub(crate) log_number: u64,
@@ -41,6 +44,7 @@ impl Version {
     pub(crate) fn empty() -> Self {
         Self {
             levels: std::array::from_fn(|_| Level::from([])),
+            ends: Default::default(),
             dropped: Arc::from([]),
             log_number: 0,
             flushed: 0,
@@ -86,6 +90,7 @@ impl Version {
                     return Err("two tables of a level overlap");
                 }
             }
+            next.ends[level] = files.iter().map(|file| head(file.meta.last())).collect();
             *now = files.into();
         }
         if let Some(dropped) = &edit.dropped {
@@ -141,8 +146,10 @@ impl Version {
 
     /// Returns the one table of a level other than L0 that may hold a key.
     pub(crate) fn holding(&self, level: usize, key: &[u8]) -> Option<&File> {
-        let files = &self.levels[level];
-        let file = files.get(files.partition_point(|file| file.meta.last() < key))?;
+        let (files, ends, head) = (&self.levels[level], &self.ends[level], head(key));
+        let from = ends.partition_point(|end| *end < head);
+        let alike = &files[from..][..ends[from..].partition_point(|end| *end == head)];
+        let file = files.get(from + alike.partition_point(|file| file.meta.last() < key))?;
         (file.meta.first() <= key).then_some(&**file)
     }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::pins::Pins;
 use super::reads::Reads;
-use super::{BlockCache, Cached, PINNED_SHARE};
+use super::{BlockCache, Cached};
 
 /// An LRU cache behind a single mutex.
 pub(crate) struct LruCache {
@@ -24,10 +24,13 @@ struct Entries {
     by_use: BTreeMap<u64, (u64, u64)>,
 }
 
+/// This cache sets aside a fixed eighth for pinned memory.
+const RESERVED_SHARE: u64 = 8;
+
 impl LruCache {
     /// Creates a cache of `capacity` bytes, including pinned memory.
     pub(crate) fn new(capacity: u64) -> Self {
-        let pinned = capacity / PINNED_SHARE;
+        let pinned = capacity / RESERVED_SHARE;
         let entries = Entries { capacity: capacity - pinned, ..Entries::default() };
         Self { entries: Mutex::new(entries), pins: Pins::new(pinned), reads: Arc::default() }
     }

@@ -3,18 +3,22 @@
 //! no work. With moka, readers run deferred maintenance, which made 1% of reads ten times slower.
 
 use std::hash::{BuildHasher, Hasher};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 
 use super::pins::Pins;
 use super::reads::Reads;
-use super::{BlockCache, Cached, PINNED_SHARE};
+use super::{BlockCache, Cached};
 
 /// A concurrent block cache.
 pub(crate) struct QuickCache {
     entries: Cache<(u64, u64), Cached, Weight, Mixing>,
+    /// The capacity of entries and pins together.
+    capacity: u64,
+    /// The part of it that the entries leave to pins.
+    reserved: Mutex<u64>,
     /// Above this weight, the cache only admits blocks that were read, not newly written ones.
     offered_bytes: u64,
     pins: Pins,
@@ -31,6 +35,13 @@ impl Weighter<(u64, u64), Cached> for Weight {
     }
 }
 
+/// Up to half of the cache can hold pinned filters and indexes, which every lookup needs. These
+/// take about 2% of the data size, so that covers a data set of 25 times the cache. Beyond that,
+/// they are cached like data blocks.
+const PINNED_SHARE: u64 = 2;
+/// The memory for pins changes by at least one part in this many of the capacity.
+const RESIZE_STEPS: u64 = 16;
+
 /// Typical entry size: most entries are blocks of this size or slightly more.
 const COMMON_ENTRY: u64 = 4 << 10;
 
@@ -41,13 +52,23 @@ const SMALL: u64 = 64 << 20;
 impl QuickCache {
     /// Creates a cache of `capacity` bytes, including pinned memory.
     pub(crate) fn new(capacity: u64) -> Self {
-        let pinned = capacity / PINNED_SHARE;
-        let rest = capacity - pinned;
-        let entries = usize::try_from(rest / COMMON_ENTRY).unwrap_or(usize::MAX).max(1);
-        let entries = Cache::with(entries, rest, Weight, Mixing, DefaultLifecycle::default());
+        let entries = usize::try_from(capacity / COMMON_ENTRY).unwrap_or(usize::MAX).max(1);
+        let entries = Cache::with(entries, capacity, Weight, Mixing, DefaultLifecycle::default());
         // Leave headroom, because the cache's shards fill unevenly.
-        let offered_bytes = if rest < SMALL { 0 } else { rest / 8 * 7 };
-        Self { entries, offered_bytes, pins: Pins::new(pinned), reads: Arc::default() }
+        let offered_bytes = if capacity < SMALL { 0 } else { capacity / 8 * 7 };
+        let (pins, reserved) = (Pins::new(capacity / PINNED_SHARE), Mutex::new(0));
+        Self { entries, capacity, reserved, offered_bytes, pins, reads: Arc::default() }
+    }
+
+    /// Gives the entries the memory that is not pinned. It changes in large steps, because
+    /// quick_cache rounds its history of evicted entries down each time.
+    fn resize(&self) {
+        let mut reserved = self.reserved.lock().unwrap_or_else(PoisonError::into_inner);
+        let (pinned, step) = (self.pins.used(), self.capacity / RESIZE_STEPS);
+        if pinned > *reserved || pinned + 3 * step < *reserved {
+            *reserved = pinned + step;
+            self.entries.set_capacity(self.capacity - *reserved);
+        }
     }
 }
 
@@ -69,7 +90,7 @@ impl BlockCache for QuickCache {
     }
 
     fn has_space(&self, bytes: usize) -> bool {
-        self.entries.weight() + bytes as u64 <= self.offered_bytes
+        self.weight() + bytes as u64 <= self.offered_bytes
     }
 
     fn remove(&self, file: u64, offset: u64) {
@@ -81,11 +102,16 @@ impl BlockCache for QuickCache {
     }
 
     fn pin(&self, bytes: u64) -> bool {
-        self.pins.take(bytes)
+        let is_taken = self.pins.take(bytes);
+        if is_taken {
+            self.resize();
+        }
+        is_taken
     }
 
     fn unpin(&self, bytes: u64) {
         self.pins.release(bytes);
+        self.resize();
     }
 
     fn reads(&self) -> &Arc<Reads> {

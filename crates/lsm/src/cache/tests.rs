@@ -41,8 +41,9 @@ fn weights_stay_below_the_capacity() {
     let capacity = 400_000;
     let (lru, quick) = (LruCache::new(capacity), QuickCache::new(capacity));
     let caches: [&dyn BlockCache; 2] = [&lru, &quick];
+    assert!(lru.pin(30_000) && !lru.pin(30_000));
+    assert!(quick.pin(30_000) && !quick.pin(170_001));
     for cache in caches {
-        assert!(cache.pin(30_000) && !cache.pin(30_000));
         for offset in 0..2000 {
             let _ = cache.get(offset % 7, offset % 500);
             cache.insert(offset % 7, offset, Cached::Block(some_block(100 + offset as usize * 3)));
@@ -53,6 +54,8 @@ fn weights_stay_below_the_capacity() {
         cache.unpin(30_000);
         assert!(cache.pin(50_000));
     }
+    // Pinned memory displaces entries.
+    assert!(quick.pin(150_000) && quick.weight() <= capacity, "{}", quick.weight());
 }
 
 #[test]

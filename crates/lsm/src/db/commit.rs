@@ -23,6 +23,9 @@ const MIN_SLEEP: Duration = Duration::from_millis(1);
 /// Maximum preallocation step for a WAL segment.
 const MAX_PREALLOCATION: u64 = 8 << 20;
 
+/// The memory for more keys would not stay in the CPU cache until they are inserted.
+const MAX_PREFETCHED_KEYS: usize = 1024;
+
 /// The state that the group commit leader holds exclusively.
 pub(crate) struct Log {
     pub(crate) writer: Writer,
@@ -112,6 +115,8 @@ impl Engine {
             written: since(taken, written),
             synced: is_synced.then(|| since(written, self.time())),
         };
+        let keys = group.iter().flat_map(|request| request.batch.view().ops()).map(|op| op.1);
+        log.memtable.prefetch(keys.take(MAX_PREFETCHED_KEYS));
         let (mut memtable, mut sequence) = (log.memtable.writer(), before);
         for request in group {
             for (kind, key, value) in request.batch.view().ops() {

@@ -5,6 +5,7 @@ pub(super) mod cursors;
 pub(super) mod snapshots;
 pub(super) mod views;
 
+use core::cell::LazyCell;
 use core::fmt;
 use core::ops::Deref;
 use std::sync::Arc;
@@ -78,6 +79,18 @@ pub enum TryGet {
     WouldRead,
 }
 
+/// What [`Db::try_get_or`](crate::Db::try_get_or) does about a block that is not cached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OnMiss {
+    /// Return [`TryGet::WouldRead`].
+    Return,
+    /// Read it from the OS page cache, if that is possible without blocking.
+    Read,
+    /// The same, and add it to the block cache.
+    ReadAndCache,
+}
+
 impl Engine {
     /// Returns the value of a key at `snapshot`, or its latest value.
     pub(crate) fn get(&self, key: &[u8], snapshot: Option<Sequence>) -> Result<Option<Value>> {
@@ -92,9 +105,10 @@ impl Engine {
         }
     }
 
-    /// Returns the latest value of a key, if it can be determined within `reach`.
-    pub(crate) fn try_get(&self, key: &[u8], reach: Reach) -> Result<TryGet> {
-        let view = self.views.load();
+    /// Returns the latest value of a key, if that is possible without blocking.
+    pub(crate) fn try_get(&self, key: &[u8], on_miss: impl FnOnce() -> OnMiss) -> Result<TryGet> {
+        let (view, on_miss) = (self.views.load(), LazyCell::new(on_miss));
+        let reach = Reach::Memory(&|| *on_miss);
         Ok(match find(&view, key, self.snapshots.visible(), reach)? {
             Lookup::Found(value) => TryGet::Found(value),
             Lookup::Absent => TryGet::Absent,
@@ -140,13 +154,13 @@ impl Engine {
 const PARALLEL_LOOKUPS: usize = 8;
 
 /// Searches from the newest source to the oldest, and returns the first version found.
-fn find(view: &View, key: &[u8], at: Sequence, reach: Reach) -> Result<Lookup<Value>> {
+fn find(view: &View, key: &[u8], at: Sequence, reach: Reach<'_>) -> Result<Lookup<Value>> {
     let memtables =
         std::iter::once(&view.memtable).chain(view.sealed.iter().map(|sealed| &sealed.memtable));
     for memtable in memtables {
         let found = match reach {
             Reach::Disk => memtable.get(key, at),
-            Reach::Memory | Reach::System => memtable.get_recent(key, at),
+            Reach::Memory(_) => memtable.get_recent(key, at),
         };
         if let Some((_, kind, value)) = found {
             return Ok(match kind {
@@ -169,7 +183,7 @@ fn find(view: &View, key: &[u8], at: Sequence, reach: Reach) -> Result<Lookup<Va
     for (file, started) in started.into_iter().flatten().chain(files.map(|file| (file, None))) {
         let search = match started {
             Some(search) => search,
-            None if reach != Reach::Disk && file.opened().is_none() => return Ok(Lookup::OnDisk),
+            None if !reach.may_block() && file.opened().is_none() => return Ok(Lookup::OnDisk),
             None => file.table()?.search(key, hash, at),
         };
         match search.finish(reach)? {

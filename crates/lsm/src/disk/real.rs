@@ -25,6 +25,7 @@ impl Disk for RealDisk {
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
+        disable_readahead(&file);
         Ok(Arc::new(RealFile { file }))
     }
 
@@ -151,6 +152,15 @@ fn write_all(
             }
         }
     }
+}
+
+/// Scans, compactions and recovery read ahead themselves. For a point read, the kernel's guesses
+/// only load and evict pages for nothing.
+fn disable_readahead(file: &File) {
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::Random);
+    #[cfg(not(any(target_os = "linux", target_os = "android")))]
+    let _ = file;
 }
 
 /// Reads from the page cache without blocking.

@@ -18,7 +18,7 @@ use crate::key::{LAST_SEQUENCE, Sequence};
 const COPY_BELOW: usize = 4 << 10;
 /// Number of zero bytes written ahead of the last frame. This spares most syncs a file system
 /// metadata update for newly used blocks, which takes about as long as writing the data.
-const WRITE_AHEAD_BYTES: usize = 64 << 10;
+const WRITE_AHEAD_BYTES: usize = 512 << 10;
 static ZEROS: [u8; WRITE_AHEAD_BYTES] = [0; WRITE_AHEAD_BYTES];
 /// The page size of most file systems.
 const PAGE: u64 = 4 << 10;

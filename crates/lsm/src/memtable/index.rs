@@ -9,10 +9,13 @@
 use std::hash::{BuildHasher, RandomState};
 
 use super::record::{Link, Record};
+use crate::table::prefetch;
 
 /// The index has one bucket for this many bytes of memtable.
 const BYTES_PER_BUCKET: usize = 256;
 const MIN_BUCKETS: usize = 16;
+/// Number of keys whose cache misses are overlapped.
+const PREFETCHED_TOGETHER: usize = 32;
 
 /// A hash index over the keys of a memtable.
 pub(super) struct Index {
@@ -54,10 +57,33 @@ impl Index {
         link.set(Some(record));
     }
 
+    /// Prefetches the keys' buckets, and then the first record in each.
+    pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        let mut keys = keys.fuse();
+        loop {
+            let buckets: [_; PREFETCHED_TOGETHER] = std::array::from_fn(|_| {
+                let bucket = self.bucket(keys.next()?);
+                prefetch(std::ptr::from_ref(bucket).addr(), 1);
+                Some(bucket)
+            });
+            for record in buckets.iter().flatten().filter_map(|bucket| bucket.get()) {
+                // Enough for the header, the key and a short value.
+                prefetch(record.as_ptr().addr(), 3);
+            }
+            if buckets[PREFETCHED_TOGETHER - 1].is_none() {
+                return;
+            }
+        }
+    }
+
+    fn bucket(&self, key: &[u8]) -> &Link {
+        &self.buckets[self.hasher.hash_one(key) as usize & (self.buckets.len() - 1)]
+    }
+
     /// Returns the newest version of a key and the link to it, or the link at the end of the key's
     /// bucket.
     fn find(&self, key: &[u8]) -> (&Link, Option<Record<'static>>) {
-        let mut link = &self.buckets[self.hasher.hash_one(key) as usize & (self.buckets.len() - 1)];
+        let mut link = self.bucket(key);
         loop {
             match link.get() {
                 Some(other) if other.key().0 != key => link = other.next_key(),

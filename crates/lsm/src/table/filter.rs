@@ -52,7 +52,7 @@ impl Filter {
     /// Prefetches the line that [`may_contain`](Self::may_contain) will read.
     #[inline]
     pub(super) fn prefetch(&self, hash: u64) {
-        prefetch(core::ptr::from_ref(&self.lines[self.line(hash)]).addr());
+        prefetch(core::ptr::from_ref(&self.lines[self.line(hash)]).addr(), 1);
     }
 
     /// Returns the memory footprint in bytes.

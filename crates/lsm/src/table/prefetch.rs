@@ -3,10 +3,10 @@
 /// Size of a cache line in bytes.
 const LINE: usize = 64;
 
-/// Prefetches the cache line at an address.
+/// Prefetches the `lines` cache lines that start at an address.
 #[inline]
-pub(super) fn prefetch(address: usize) {
-    prefetch_before(address + LINE, 1);
+pub(crate) fn prefetch(address: usize, lines: usize) {
+    prefetch_before(address + lines * LINE, lines);
 }
 
 /// Prefetches a slice, unless it has more lines than a CPU can fetch concurrently.

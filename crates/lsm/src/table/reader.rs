@@ -12,6 +12,7 @@ use super::properties::Properties;
 use super::slot::Slot;
 use super::value::Value;
 use crate::cache::{BlockCache, Cached, ReadTotals, Reads};
+use crate::db::OnMiss;
 use crate::disk::Disk;
 use crate::error::Result;
 use crate::key::{self, Kind, Sequence};
@@ -23,14 +24,18 @@ use crate::key::{self, Kind, Sequence};
 pub(crate) struct Table(pub(super) Arc<Opened>);
 
 /// How far a lookup may go for data that is not in the block cache.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reach {
-    /// Memory only: no file is read.
-    Memory,
-    /// The OS page cache. Blocks read from it are not added to the block cache.
-    System,
+#[derive(Clone, Copy)]
+pub(crate) enum Reach<'a> {
+    /// Memory only. The function decides whether a block may come from the OS page cache.
+    Memory(&'a dyn Fn() -> OnMiss),
     /// The disk.
     Disk,
+}
+
+impl Reach<'_> {
+    pub(crate) fn may_block(self) -> bool {
+        matches!(self, Self::Disk)
+    }
 }
 
 /// The result of a lookup.
@@ -196,7 +201,7 @@ impl Search<'_> {
     ///
     /// # Errors
     /// Fails on I/O errors and corruption.
-    pub(crate) fn finish(self, reach: Reach) -> Result<Lookup<(Sequence, Kind, Value)>> {
+    pub(crate) fn finish(self, reach: Reach<'_>) -> Result<Lookup<(Sequence, Kind, Value)>> {
         let Self { table: opened, user_key, hash, trailer, partition: number } = self;
         let Some(held) = opened.partitions.get(number) else { return Ok(Lookup::Absent) };
         let loaded;
@@ -205,7 +210,7 @@ impl Search<'_> {
             Held::Cached(slot) => {
                 loaded = match opened.partition_in_memory(number, slot) {
                     Some(partition) => partition,
-                    None if reach != Reach::Disk => return Ok(Lookup::OnDisk),
+                    None if !reach.may_block() => return Ok(Lookup::OnDisk),
                     None => opened.read_partition(number, slot)?,
                 };
                 &*loaded
@@ -220,16 +225,19 @@ impl Search<'_> {
         if block_number == partition.blocks() {
             return Ok(Lookup::Absent);
         }
-        let block = match opened.block_in_memory(partition, block_number) {
-            Some(block) => block,
-            None if reach == Reach::Memory => return Ok(Lookup::OnDisk),
-            None if reach == Reach::System => {
+        let block = match (opened.block_in_memory(partition, block_number), reach) {
+            (Some(block), _) => block,
+            (None, Reach::Disk) => opened.read_block(partition, block_number, true)?,
+            (None, Reach::Memory(on_miss)) => {
+                let keep = match on_miss() {
+                    OnMiss::Return => return Ok(Lookup::OnDisk),
+                    on_miss => on_miss == OnMiss::ReadAndCache,
+                };
                 match opened.layout.source.read_frame_nowait(partition.handle(block_number))? {
-                    Some(raw) => opened.new_block(partition, block_number, raw, false)?,
+                    Some(raw) => opened.new_block(partition, block_number, raw, keep)?,
                     None => return Ok(Lookup::OnDisk),
                 }
             }
-            None => opened.read_block(partition, block_number, true)?,
         };
         let found = match block.search(user_key, hash, trailer) {
             Ok(found) => found,

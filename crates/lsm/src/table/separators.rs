@@ -117,7 +117,7 @@ impl Separators {
 /// Returns the first 8 bytes of a key as an integer. Shorter keys are zero-padded, so equal
 /// integers do not imply equal keys.
 #[inline]
-fn head(rest: &[u8]) -> u64 {
+pub(crate) fn head(rest: &[u8]) -> u64 {
     match rest.first_chunk() {
         Some(chunk) => u64::from_be_bytes(*chunk),
         None => {
