@@ -457,6 +457,11 @@ impl Shard {
                 let read = hints::FallbackRead::new(common, requester, &key, until);
                 self.spawn(Pending::FallbackRead(read));
             }
+            Message::Read { op, key, known: Some(known), .. }
+                if common.has_same_version(&key, known) =>
+            {
+                common.send(from, Message::ReadSame { op });
+            }
             Message::Read { key, known, .. } => {
                 self.spawn(Pending::ReplicaRead(ReplicaRead { requester, key, known, until }));
             }

@@ -28,6 +28,10 @@ use crate::strong::StrongConfig;
 use crate::verdict::agreement::Agreement;
 use crate::verdict::watch::Watch;
 
+/// From this seed on, shards cache versions as real ones do, for 4 to 256 keys. Below it they load
+/// every record, as they do on a miss. Tests pin those seeds, and a cache would change their paths.
+const FIRST_SEED_WITH_VERSION_CACHE: u64 = 1_000_000;
+
 pub(crate) struct Environment {
     pub(crate) now: Duration,
     pub(crate) queue: Queue,
@@ -42,6 +46,8 @@ pub(crate) struct Environment {
     pub(crate) sabotage: Option<Sabotage>,
     pub(crate) gc: Option<GcConfig>,
     pub(crate) strong: Option<StrongConfig>,
+    /// The size of each shard's cache of versions, if it has one.
+    pub(crate) version_cache_bytes: Option<usize>,
     /// Whether the fault phase has ended.
     pub(crate) faults_ended: bool,
     /// Per-mille failure rates of state file saves and (`failed_loads`) store reads.
@@ -105,6 +111,8 @@ impl Environment {
             sabotage: config.sabotage,
             gc,
             strong: None,
+            version_cache_bytes: (config.seed >= FIRST_SEED_WITH_VERSION_CACHE)
+                .then_some(256 << (config.seed % 7)),
             faults_ended: false,
             hosts,
         }

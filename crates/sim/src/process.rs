@@ -172,6 +172,9 @@ impl Process {
         let mut shards: Vec<Shard> =
             configs.into_iter().map(|config| Shard::new(config, Arc::clone(&view))).collect();
         shards.iter_mut().for_each(|shard| shard.set_evaluator(crate::strong::calls::evaluate));
+        if let Some(bytes) = env.version_cache_bytes {
+            shards.iter_mut().for_each(|shard| shard.cache_versions(bytes));
+        }
         if let Some(gc) = env.gc {
             shards.iter_mut().for_each(|shard| gc::prepare(shard, gc));
         }

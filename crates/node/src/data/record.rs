@@ -146,6 +146,14 @@ impl Record {
         self.body()[0] == CAUSAL
     }
 
+    /// The expiry time of a strong value, or of an `lww` value without attempts. The outer `None`
+    /// is for tombstones and all other records.
+    pub(crate) fn single_value_expiry(&self) -> Option<Option<u64>> {
+        let record = if self.is_strong() { self.body() } else { &self.0 };
+        let [LWW, flags @ (0 | EXPIRES), ..] = *record else { return None };
+        Some((flags == EXPIRES).then(|| self.u64_at(HEADER)))
+    }
+
     fn u64_at(&self, at: usize) -> u64 {
         let mut word = [0; 8];
         word.copy_from_slice(&self.body()[at..at + 8]);
@@ -275,9 +283,7 @@ impl Record {
         if self.0[0] != LWW {
             return Digest::of([self.0.as_ref()].into_iter());
         }
-        let mut digest = [0; 16];
-        digest.copy_from_slice(&self.body()[2..HEADER]);
-        Digest(digest)
+        digest_of_dot(self.dot())
     }
 
     /// The encoding.
@@ -305,6 +311,11 @@ impl Record {
     pub fn covers(&self, other: &Self) -> bool {
         self == other || merge_two(self, other).0 == *self
     }
+}
+
+/// The digest of an `lww` record without attempts.
+pub(crate) fn digest_of_dot(Dot { time, actor }: Dot<ActorId>) -> Digest {
+    Digest((u128::from(time.to_bits()) << 64 | u128::from(actor.0)).to_be_bytes())
 }
 
 fn put_lww(

@@ -22,6 +22,7 @@ use super::repair;
 use super::repair::trees::Trees;
 use super::store::log::{AfterDurable, Log};
 use super::store::overlay::Overlay;
+use super::store::versions::Versions;
 use super::strong::Strong;
 use super::trace::{TraceEvent, Traces};
 use super::{ClientRef, Effect, Page, Preference, Report, ShardConfig, StoreError};
@@ -61,9 +62,10 @@ pub(super) struct Common {
     pub(super) disk_is_critical: bool,
     pub(super) range_deletes: repair::RangeDeletes,
     pub(super) clock: Clock,
-    /// `store.rs` keeps `overlay` and `log` in sync.
+    /// `store.rs` keeps `overlay`, `log` and `versions` in sync.
     pub(super) overlay: Overlay,
     pub(super) log: Log,
+    pub(super) versions: Versions,
     pub(super) trees: Trees,
     pub(super) gc: gc::Partitions,
     pub(super) strong: Strong,
@@ -185,6 +187,7 @@ impl Common {
             clock: Clock::new(config.actor, config.max_drift_ms, config.seed),
             overlay: Overlay::new(config.seed, me.node),
             log: Log::new(me.node),
+            versions: Versions::default(),
             trees: Trees::new(tree_bytes, config.shards),
             gc: gc::Partitions::default(),
             strong: Strong::default(),

@@ -11,8 +11,10 @@ use super::hints::{HINTS_KEYSPACE, Missed};
 use super::in_flight::InFlight;
 use super::store::log::AfterDurable;
 use super::store::overlay::Merged;
+use super::store::versions::Version;
 use super::strong::Voter;
 use super::{Effect, Page, Report, StoreError};
+use crate::data::record::digest_of_dot;
 use crate::{
     ActorId, Digest, FailureKind, KeyRange, Message, Mode, NodeId, Op, Record, Replica, StoredKey,
 };
@@ -104,6 +106,13 @@ impl Common {
             let message = Message::Relayed { coordinator, op, key, record, minted };
             self.ask(node, row, Duration::MAX, message);
         }
+    }
+
+    /// Whether the cached versions show that a read would find the coordinator's record.
+    pub(super) fn has_same_version(&self, key: &StoredKey, known: Digest) -> bool {
+        let partition = key.partition();
+        matches!(self.cached_version(key), Some(Version::Lww(dot, _)) if digest_of_dot(dot) == known)
+            && self.view.replicas(partition).any(|it| it.id == self.me.node && it.is_complete())
     }
 
     /// Responds to a read, omitting the record if it matches the coordinator's digest.

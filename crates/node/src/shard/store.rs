@@ -1,6 +1,7 @@
 //! Local storage: the only place where records are merged into this node's data. A write merges
 //! into the *base*, the newest record of its key. The base comes from the overlay of recent writes,
-//! or is loaded once for all its waiters.
+//! or is loaded once for all its waiters. A write that wins needs only its version, which may
+//! be cached (`versions.rs`).
 //!
 //! The write-ahead log is ordered, so one acknowledgement makes all earlier appends durable.
 //! Actions that depend on durability wait there as [`AfterDurable`].
@@ -8,6 +9,7 @@
 pub(super) mod durability;
 pub(super) mod log;
 pub(super) mod overlay;
+pub(super) mod versions;
 
 use core::time::Duration;
 
@@ -54,6 +56,7 @@ impl Common {
         }
         let seq = self.log.append(key.as_bytes().len() + record.as_bytes().len(), then);
         self.trees.appended(key, before.tree, Some(record), seq);
+        self.versions.appended(key, Some(record));
         self.overlay.appended(key.clone(), Some(record.clone()), seq);
         self.emit(Effect::Append { seq, key: key.clone(), record: record.clone() });
     }
@@ -84,6 +87,7 @@ impl Common {
     /// Appends the removal of a key that is in no Merkle tree, and runs `then` once it is durable.
     pub(super) fn erase(&mut self, key: &StoredKey, then: AfterDurable) {
         let seq = self.log.append(key.as_bytes().len(), then);
+        self.versions.appended(key, None);
         self.overlay.appended(key.clone(), None, seq);
         self.emit(Effect::Erase { seq, key: key.clone() });
     }
@@ -95,6 +99,9 @@ impl Common {
 
     /// Changes a key's record, and notifies `then` once the result is durable.
     pub(super) fn change(&mut self, key: &StoredKey, change: Change, then: Merged) {
+        if let Some(base) = self.replaced_by(key, &change) {
+            return self.apply((Some(base), None), &key.detached(), change, then);
+        }
         // A merge that originates locally is background work: a repair, or a hint for a departed
         // node.
         let is_asked_for =

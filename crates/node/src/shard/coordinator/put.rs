@@ -1,6 +1,7 @@
 //! Coordinates a put or delete.
 //!
-//! 1. Read the stored record, unless the overlay has it. The operation waits for nothing else.
+//! 1. Read the stored record, unless the overlay has it or its version is cached. The operation
+//!    waits for nothing else.
 //! 2. Mint a version above it, and send the record to the local WAL and the other replicas
 //!    concurrently (`spread.rs`).
 //! 3. Each replica responds with its newest version once the record is durable (`votes.rs`). If one
@@ -33,6 +34,7 @@ use crate::shard::common::{Common, NoResponse, Origin};
 use crate::shard::in_flight::{ChildResult, InFlight};
 use crate::shard::store::Before;
 use crate::shard::store::overlay::Waiter;
+use crate::shard::store::versions::Version;
 use crate::shard::trace::TraceEvent;
 use crate::shard::{Preference, READ_FIRST, StoreError};
 use crate::{
@@ -171,6 +173,12 @@ impl Put {
         if !self.preference.contains_me() {
             // A non-replica has no record to merge into.
             return self.write_above(common, None);
+        }
+        // An `lww` write is minted above the stored version, so it always wins.
+        if self.intent.mode == Mode::Lww
+            && let Some(stored @ Version::Lww(..)) = common.cached_version(&self.intent.key)
+        {
+            return self.write_above(common, Some(&stored.stand_in()));
         }
         let waiter = || Waiter::Operation(self.op);
         if let Some((stored, _)) = common.newest_or_wait(&self.intent.key, waiter, false) {

@@ -213,6 +213,8 @@ impl Clear {
         }
         self.step = Step::Dropping;
         let partitions = self.rows.iter().map(|(partition, _)| *partition).collect();
+        // This also makes new writes load their base, which rejects them until the delete is done.
+        common.versions.clear();
         common.range_deletes.start(self.op, self.keyspace, partitions);
     }
 

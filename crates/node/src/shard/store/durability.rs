@@ -77,8 +77,8 @@ impl Shard {
         }
     }
 
-    /// Starts loading a base record. Every write needs one, so this is where the writes that a
-    /// range delete in flight could remove are rejected.
+    /// Starts loading a base record. A range delete clears the cached versions, so every write that
+    /// it could remove gets here, and is rejected.
     pub(in crate::shard) fn load_base(&mut self, load: BaseLoad) {
         if self.common.range_deletes.covers(&load.key) {
             return self.resume_waiters(&load.key, &Err(StoreError::TooLate));

@@ -111,12 +111,21 @@ impl Overlay {
         Self { me, slots, unsettled: VecDeque::new(), waiting_writes: 0, waiting_bytes: 0 }
     }
 
+    pub(in crate::shard) fn hasher(&self) -> FixedState {
+        self.slots.hasher().clone()
+    }
+
     /// A key's newest record, if it is not yet durable in the engine.
     pub(in crate::shard) fn newest(&self, key: &StoredKey) -> Option<(Option<&Record>, LogSeq)> {
         match self.slots.get(key)? {
             Slot::Newest { record, seq } => Some((record.as_ref(), *seq)),
             Slot::Loading(_) => None,
         }
+    }
+
+    /// Whether the key has a record that is not yet durable, or is being loaded.
+    pub(in crate::shard) fn contains(&self, key: &StoredKey) -> bool {
+        self.slots.contains_key(key)
     }
 
     /// Whether the key has neither waiters nor a pending erasure.

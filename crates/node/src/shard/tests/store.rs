@@ -3,3 +3,4 @@
 mod disk_low;
 mod failure;
 mod lost_log;
+mod versions;

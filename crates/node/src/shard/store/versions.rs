@@ -1,0 +1,269 @@
+//! Remembers the versions of recently written values, so that most overwrites, digest reads and
+//! votes need no stored record.
+//!
+//! A write needs the stored record's version, to mint above it and to update the Merkle tree and
+//! the garbage index. It needs the value only if it loses. A replica that confirms another's record
+//! needs no value either. A version takes 64 bytes, however large its value.
+//!
+//! Every change to the store passes through [`Common::append`] or [`Common::erase`], which keep the
+//! cache current. The exceptions are range deletes, which clear it, and the engine's removal of
+//! expired values, whose entries are not used.
+
+use core::fmt;
+use core::hash::BuildHasher;
+
+use bytes::Bytes;
+use foldhash::fast::FixedState;
+use kvorum_register::{Ballot, Term};
+use kvorum_vclock::{Dot, Timestamp};
+
+use crate::data::record::History;
+use crate::shard::gc::rules::Change;
+use crate::shard::{Common, HINTS_KEYSPACE, Shard};
+use crate::strong::update::{self, PLAIN};
+use crate::{ActorId, Record, StoredKey};
+
+/// A [`Name`] and an encoded [`Version`]: one CPU cache line. An empty entry is all zeros, so the
+/// operating system provides the memory only when it is written.
+type Entry = [u64; 8];
+const NAME_WORDS: usize = 5;
+
+/// What is cached of a record that has a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::shard) enum Version {
+    /// An `lww` record without attempts, and its expiry time.
+    Lww(Dot<ActorId>, Option<u64>),
+    /// A strong record that does not expire.
+    Strong(Ballot),
+}
+
+/// The last word of an encoded version is one of these, or an expiry time.
+const STRONG: u64 = 0;
+const NEVER_EXPIRES: u64 = u64::MAX;
+
+/// Identifies a key: its length and bytes, or if they do not fit, `HASHED` and its BLAKE3 hash.
+type Name = [u64; NAME_WORDS];
+const HASHED: u8 = u8::MAX;
+
+/// A hash table in which a key has two possible entries. A new key evicts the one that came first.
+#[derive(Default)]
+pub(in crate::shard) struct Versions {
+    /// Empty if the cache is switched off.
+    pairs: Vec<[Entry; 2]>,
+    hasher: FixedState,
+    /// Whether an entry has been written. Until then, other modes are spared the lookups.
+    is_used: bool,
+}
+
+impl Shard {
+    /// Makes the shard remember the versions of `lww` and strong values in `bytes` of memory, 64
+    /// per key. Overwriting such a value, or confirming it to a reader, then usually needs no
+    /// [`Effect::Load`](crate::Effect::Load). The caller must not change this shard's keys except
+    /// as the shard asks, but may drop retired keyspaces and expired values.
+    pub fn cache_versions(&mut self, bytes: usize) {
+        self.common.versions = Versions::new(bytes, self.common.overlay.hasher());
+    }
+
+    /// Whether the version of a stored key is cached. Asking about the keys of several requests
+    /// before handling them also lets their CPU cache misses overlap.
+    #[must_use]
+    pub fn has_cached_version(&self, stored_key: &[u8]) -> bool {
+        self.common.versions.get(stored_key).is_some()
+    }
+}
+
+impl Versions {
+    fn new(bytes: usize, hasher: FixedState) -> Self {
+        let pairs = vec![[[0; 8]; 2]; bytes / size_of::<[Entry; 2]>()];
+        Self { pairs, hasher, is_used: false }
+    }
+
+    /// Records an append, or an erasure if there is no record.
+    pub(in crate::shard) fn appended(&mut self, key: &StoredKey, record: Option<&Record>) {
+        if self.pairs.is_empty() || key.keyspace() == HINTS_KEYSPACE {
+            return;
+        }
+        let version = record.and_then(Version::of).and_then(Version::encode);
+        self.is_used |= version.is_some();
+        if !self.is_used {
+            return;
+        }
+        let (name, at) = (name_of(key.as_bytes()), self.index(key.as_bytes()));
+        let pair = &mut self.pairs[at];
+        let own = pair.iter().position(|entry| entry[..NAME_WORDS] == name);
+        match (version, own) {
+            (Some(version), _) => {
+                if own.is_none() && pair[0] != Entry::default() {
+                    pair[1] = pair[0];
+                }
+                let entry = &mut pair[own.unwrap_or(0)];
+                entry[..NAME_WORDS].copy_from_slice(&name);
+                entry[NAME_WORDS..].copy_from_slice(&version);
+            }
+            (None, Some(own)) => pair[own] = Entry::default(),
+            (None, None) => {}
+        }
+    }
+
+    pub(in crate::shard) fn clear(&mut self) {
+        if self.is_used {
+            *self = Self::new(size_of_val(&self.pairs[..]), self.hasher.clone());
+        }
+    }
+
+    fn get(&self, key: &[u8]) -> Option<Version> {
+        if !self.is_used || key.is_empty() {
+            return None;
+        }
+        let name = name_of(key);
+        let &[.., order, author, last] =
+            self.pairs[self.index(key)].iter().find(|entry| entry[..NAME_WORDS] == name)?;
+        Some(Version::decode([order, author, last]))
+    }
+
+    fn index(&self, key: &[u8]) -> usize {
+        ((u128::from(self.hasher.hash_one(key)) * self.pairs.len() as u128) >> 64) as usize
+    }
+}
+
+impl Version {
+    fn of(record: &Record) -> Option<Self> {
+        let expires_at_ms = record.single_value_expiry()?;
+        match record.ballot() {
+            Some(ballot) => expires_at_ms.is_none().then_some(Self::Strong(ballot)),
+            None => Some(Self::Lww(record.dot(), expires_at_ms)),
+        }
+    }
+
+    /// Returns `None` for the rare version that does not fit.
+    fn encode(self) -> Option<[u64; 3]> {
+        let words = match self {
+            Self::Lww(Dot { time, actor }, expires_at_ms) => {
+                [time.to_bits(), actor.0, expires_at_ms.unwrap_or(NEVER_EXPIRES)]
+            }
+            Self::Strong(Ballot { term, counter, .. }) => {
+                [counter, term.epoch << 36 | term.round << 8 | u64::from(term.place), STRONG]
+            }
+        };
+        (Self::decode(words) == self).then_some(words)
+    }
+
+    fn decode([order, author, last]: [u64; 3]) -> Self {
+        if last == STRONG {
+            let term = Term::new(author >> 36, (author >> 8) % (1 << 28), author as u8);
+            return Self::Strong(Ballot::new(term, order));
+        }
+        let dot = Dot { time: Timestamp::from_bits(order), actor: ActorId(author) };
+        Self::Lww(dot, (last != NEVER_EXPIRES).then_some(last))
+    }
+
+    /// A record with this version and an empty value. It can stand in for the stored record in a
+    /// vote, and as the base of a write that wins against it. It must never be stored or sent.
+    pub(in crate::shard) fn stand_in(self) -> Record {
+        match self {
+            Self::Lww(dot, expires_at_ms) => Record::lww(dot, Some(&[]), expires_at_ms),
+            Self::Strong(ballot) => {
+                let entry = update::Entry::new(Bytes::new(), PLAIN, None);
+                Record::strong(ballot, &History::default(), Timestamp::MIN, Some(&entry))
+            }
+        }
+    }
+}
+
+impl fmt::Debug for Versions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Versions").field("pairs", &self.pairs.len()).finish_non_exhaustive()
+    }
+}
+
+fn name_of(key: &[u8]) -> Name {
+    let mut bytes = [0; size_of::<Name>()];
+    if let Some(inline) = bytes.get_mut(1..=key.len()) {
+        inline.copy_from_slice(key);
+        bytes[0] = key.len() as u8;
+    } else {
+        bytes[1..=blake3::OUT_LEN].copy_from_slice(blake3::hash(key).as_bytes());
+        bytes[0] = HASHED;
+    }
+    let (words, _) = bytes.as_chunks();
+    core::array::from_fn(|at| u64::from_le_bytes(words[at]))
+}
+
+impl Common {
+    /// The version of a key's value, if it is cached and durable.
+    pub(in crate::shard) fn cached_version(&self, key: &StoredKey) -> Option<Version> {
+        let version = self.versions.get(key.as_bytes())?;
+        let is_expired = matches!(version, Version::Lww(_, Some(at)) if at <= self.now.unix_ms);
+        let is_usable =
+            !(is_expired || self.overlay.contains(key) || self.needs_marks(key.partition()));
+        is_usable.then_some(version)
+    }
+
+    /// A stand-in for the stored record, if its version is cached and `change` wins against it.
+    pub(super) fn replaced_by(&self, key: &StoredKey, change: &Change) -> Option<Record> {
+        let version = self.cached_version(key)?;
+        let wins = match (change, version) {
+            (Change::Write(record), Version::Lww(dot, _)) => {
+                !(record.is_causal() || record.is_strong()) && record.dot() > dot
+            }
+            // A full disk accepts only proposals that keep the stored value.
+            (Change::Accept(record), Version::Strong(ballot)) => {
+                record.ballot() > Some(ballot) && !(self.disk_is_low || self.disk_is_critical)
+            }
+            _ => false,
+        };
+        (wins && self.holds(key.partition())).then(|| version.stand_in())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use kvorum_ring::PartitionId;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::KeyspaceId;
+
+    #[test]
+    fn a_version_is_cached_exactly_or_not_at_all() {
+        let dot = Dot { time: Timestamp::from_bits(u64::MAX), actor: ActorId(u64::MAX) };
+        let strong = |epoch, round| Version::Strong(Ballot::new(Term::new(epoch, round, 255), 7));
+        let largest = (1 << 28) - 1;
+        for fits in [Version::Lww(dot, None), Version::Lww(dot, Some(1)), strong(largest, largest)]
+        {
+            assert_eq!(fits.encode().map(Version::decode), Some(fits));
+            assert_eq!(Version::of(&fits.stand_in()), Some(fits));
+        }
+        let odd_expiry = [0, u64::MAX].map(|at| Version::Lww(dot, Some(at)));
+        for other in odd_expiry.into_iter().chain([strong(1 << 28, 0), strong(0, 1 << 28)]) {
+            assert_eq!(other.encode(), None, "{other:?}");
+        }
+    }
+
+    proptest! {
+        /// The keys differ only in length, on both sides of the limit for inline names.
+        #[test]
+        fn an_entry_is_never_stale_and_the_latest_value_has_one(
+            changes in prop::collection::vec((28..40_usize, 0..5_u8), 1..200),
+            pairs in 1..5_usize,
+        ) {
+            let mut versions = Versions::new(pairs * 128, FixedState::default());
+            let mut stored = BTreeMap::new();
+            for (time, (length, kind)) in (1..).zip(changes) {
+                let key = StoredKey::new(KeyspaceId(1), PartitionId(0), &vec![0; length]);
+                let dot = Dot { time: Timestamp::from_bits(time), actor: ActorId(1) };
+                let value = (kind > 1).then_some(&b"v"[..]);
+                let record = (kind > 0).then(|| Record::lww(dot, value, None));
+                versions.appended(&key, record.as_ref());
+                prop_assert_eq!(versions.get(key.as_bytes()).is_some(), value.is_some());
+                stored.insert(key, value.map(|_| Version::Lww(dot, None)));
+                for (key, version) in &stored {
+                    let cached = versions.get(key.as_bytes());
+                    prop_assert!(cached.is_none() || cached == *version);
+                }
+            }
+        }
+    }
+}

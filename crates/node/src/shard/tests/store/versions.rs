@@ -1,0 +1,87 @@
+//! The cache of versions saves loads, and never changes what is stored or answered.
+
+use kvorum_quorum::Level;
+
+use crate::shard::tests::bench::*;
+use crate::{Message, Record};
+
+/// A node that has stored `record` under the key `k`, and whose disk no longer answers reads.
+fn after_writing(record: &Record) -> Bench {
+    let mut bench = Bench::node(1);
+    bench.shard.cache_versions(1 << 10);
+    bench.peer(2, their_write(1, key("k"), record.clone()));
+    bench.sync();
+    assert_eq!(bench.sent().len(), 1);
+    bench.hold_reads = true;
+    bench
+}
+
+fn read(known: &Record) -> Message {
+    let known = Some(known.digest());
+    Message::Read { op: their_op(2), key: key("k"), known, stand_in_for: None }
+}
+
+#[test]
+fn a_winning_write_needs_no_load_and_is_acknowledged_only_when_durable() {
+    let (mut bench, new) = (after_writing(&record(0, "old")), record(10, "new"));
+    bench.peer(2, their_write(2, key("k"), new.clone()));
+    assert_eq!((bench.held.len(), bench.sent()), (0, vec![]));
+    bench.sync();
+    assert_eq!(bench.sent(), [(2, Message::WriteReply { op: their_op(2), newest: new.dot() })]);
+    assert_eq!(bench.store[&key("k")], new);
+
+    bench.ask(put("k", "mine", Level::One));
+    bench.sync();
+    assert!(bench.held.is_empty() && written(&bench.reply()).0 > new.dot());
+    assert_eq!(value_of(&bench.store[&key("k")]).unwrap(), "mine");
+}
+
+#[test]
+fn a_write_that_does_not_win_loads_the_value_and_keeps_it() {
+    let stored = record(0, "stored");
+    for loser in [record(-10, "older"), stored.clone()] {
+        let mut bench = after_writing(&stored);
+        bench.peer(2, their_write(2, key("k"), loser));
+        assert_eq!(bench.held.len(), 1);
+        // A later write must queue behind the load.
+        bench.peer(2, their_write(3, key("k"), record(10, "new")));
+        assert!(bench.log.is_empty());
+        bench.release();
+        assert_eq!((bench.log.len(), bench.sent().len()), (1, 1));
+        assert_eq!(bench.store[&key("k")], stored);
+    }
+}
+
+#[test]
+fn only_the_durable_version_is_confirmed_without_a_load() {
+    let (old, new) = (record(0, "old"), record(10, "new"));
+    let mut bench = after_writing(&old);
+    bench.peer(2, read(&old));
+    assert_eq!(bench.sent(), [(2, Message::ReadSame { op: their_op(2) })]);
+    bench.peer(2, read(&new));
+    assert_eq!((bench.held.len(), bench.sent()), (1, vec![]));
+
+    let mut bench = after_writing(&old);
+    bench.peer(2, their_write(3, key("k"), new.clone()));
+    bench.peer(2, read(&new));
+    assert_eq!(bench.sent(), [], "the new version is not durable");
+}
+
+#[test]
+fn a_deleted_or_expired_value_is_not_confirmed() {
+    let old = record(0, "old");
+    let mut bench = after_writing(&old);
+    bench.peer(2, their_write(3, key("k"), Record::lww(dot(10), None, None)));
+    bench.sync();
+    bench.sent();
+    bench.peer(2, read(&old));
+    assert_eq!((bench.held.len(), bench.sent()), (1, vec![]));
+
+    let expiring = Record::lww(dot(0), Some(b"v"), Some(at(100).millis()));
+    let mut bench = after_writing(&expiring);
+    bench.peer(2, read(&expiring));
+    assert_eq!(bench.sent().len(), 1);
+    bench.wait(ms(100));
+    bench.peer(2, read(&expiring));
+    assert_eq!((bench.held.len(), bench.sent()), (1, vec![]));
+}
