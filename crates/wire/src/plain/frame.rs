@@ -43,6 +43,12 @@ pub(super) fn take(
     Ok(Some((kind, buffer.split_to(length).freeze())))
 }
 
+/// The number of bytes that the buffer's first frame still needs, if its header has arrived.
+pub(super) fn missing_bytes(buffer: &[u8]) -> usize {
+    let Some((&[_, length @ ..], body)) = buffer.split_first_chunk::<HEADER>() else { return 0 };
+    (u32::from_be_bytes(length) as usize).saturating_sub(body.len())
+}
+
 /// Binary metadata is skipped.
 pub(super) fn put_metadata(buffer: &mut Vec<u8>, metadata: &MetadataMap) {
     for entry in metadata.iter() {

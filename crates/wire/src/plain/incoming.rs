@@ -17,10 +17,12 @@ use tonic::{Code, Status};
 use super::{HEARTBEAT, Preface, Shared, broken, frame, heartbeats};
 use crate::limits::{Limited, Limits};
 
-/// With less than `MIN_SPARE_BYTES` free, the buffer reserves at least `RESERVE_BYTES`. It grows
-/// with the bytes received, not with the length that a frame claims.
+/// With less than `MIN_SPARE_BYTES` free, the buffer reserves `RESERVE_BYTES` and the rest of the
+/// current frame. A frame may claim any length, so it gets at most `MAX_GROWTH` times the bytes
+/// received.
 const MIN_SPARE_BYTES: usize = 2 << 10;
 const RESERVE_BYTES: usize = 8 << 10;
+const MAX_GROWTH: usize = 7;
 /// Yield to other tasks after reading this many bytes in a row.
 const TURN_BYTES: usize = 256 << 10;
 
@@ -123,7 +125,8 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
             return Poll::Pending;
         }
         if self.buffer.capacity() - self.buffer.len() < MIN_SPARE_BYTES {
-            self.buffer.reserve(RESERVE_BYTES.max(self.buffer.len()));
+            let rest = frame::missing_bytes(&self.buffer).min(MAX_GROWTH * self.buffer.len());
+            self.buffer.reserve(rest + RESERVE_BYTES);
         }
         let read = tokio_util::io::poll_read_buf(Pin::new(&mut self.socket), cx, &mut self.buffer);
         if let Poll::Ready(read) = read {

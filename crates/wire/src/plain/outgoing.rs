@@ -24,6 +24,8 @@ pub(super) struct Outgoing<S> {
     /// The bytes to send, of which `written` have been sent.
     buffer: Vec<u8>,
     written: usize,
+    /// The size of the last message, which spares the next one from growing the buffer in steps.
+    last_bytes: usize,
     ticks: Interval,
     /// Ticks since the socket last accepted data.
     stalled: u32,
@@ -33,7 +35,7 @@ pub(super) struct Outgoing<S> {
 impl<S: AsyncRead + AsyncWrite + Unpin> Outgoing<S> {
     pub(super) fn new(socket: Shared<S>, preface: &Preface) -> Self {
         let (buffer, ticks) = (preface.to_vec(), heartbeats());
-        Self { socket, buffer, written: 0, ticks, stalled: 0, has_ended: false }
+        Self { socket, buffer, written: 0, last_bytes: 0, ticks, stalled: 0, has_ended: false }
     }
 
     pub(super) fn send_headers(&mut self, metadata: &MetadataMap) {
@@ -59,7 +61,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Outgoing<S> {
         while !self.has_ended {
             match ready!(next(cx)) {
                 Some(Ok(message)) => {
+                    self.buffer.reserve(self.last_bytes);
                     frame::put(&mut self.buffer, frame::MESSAGE, |to| message.encode_raw(to));
+                    self.last_bytes = self.buffer.len();
                 }
                 Some(Err(status)) => self.end(&status),
                 None => self.end(&Status::ok("")),
