@@ -14,6 +14,9 @@ use args::{Args, Command};
 use commands::{check, compare, load, merge, plot, run, verify};
 use error::Error;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const KVBENCH: Program = Program("kvbench");
 
 fn main() -> ExitCode {

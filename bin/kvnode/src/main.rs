@@ -1,6 +1,7 @@
 //! `kvnode` runs one node (`run`), prints its configuration (`config`), or runs a local cluster as
 //! child processes (`dev`). Each command parses its arguments and makes one library call.
 
+mod allocator;
 mod args;
 mod config;
 mod dev;

@@ -25,6 +25,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
     for warning in unknown_variable_warnings(std::env::vars_os()) {
         tracing::warn!("{warning}");
     }
+    crate::allocator::fit_into(validated.config.memory);
     stop_on_panic();
     raise_file_limit();
     validated.config.warn_about_seeds();

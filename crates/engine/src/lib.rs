@@ -92,6 +92,9 @@ pub trait Engine: Send + Sync {
     /// Reads a record without blocking on disk I/O.
     fn try_get(&self, key: &StoredKey) -> TryGet;
 
+    /// Announces calls of [`Engine::try_get`] for these stored keys. It is only a hint.
+    fn prefetch(&self, _keys: &[&[u8]]) {}
+
     /// Reads a record. May block.
     ///
     /// # Errors

@@ -16,6 +16,7 @@ mod ranges;
 #[cfg(test)]
 mod tests;
 
+use std::cell::LazyCell;
 use std::fmt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -24,7 +25,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_lsm::{
-    Batch as LogBatch, Compression, Db, Error, GroupTimes, Options, TryGet as Found, Value,
+    Batch as LogBatch, Compression, Db, Error, GroupTimes, OnMiss, Options, TryGet as Found, Value,
 };
 use kvorum_node::{
     KeyRange, KeyspaceId, LogSeq, Page, Phases, Record, RequestPhase, ShardIndex, StoreError,
@@ -42,9 +43,8 @@ const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 /// Per-operation overhead in a log batch: the kind and the lengths.
 const OPERATION_BYTES: usize = 11;
 const BLOCK_BYTES: u64 = 4 << 10;
-/// A cache miss is served inline if the data is in the page cache. One in this many misses still
-/// goes to a disk thread, which fills the caches. Frequently read keys are thus cached soon, while
-/// one-off reads evict little.
+/// A cache miss is served inline if the data is in the page cache. One in this many misses fills
+/// the caches. Frequently read keys are thus cached soon, while one-off reads evict little.
 const MISSES_PER_FILL: u64 = 16;
 
 /// The default engine: `kvorum-lsm` with a hot-record cache.
@@ -170,12 +170,33 @@ impl LsmEngine {
                 Durability::Interval => kvorum_lsm::Durability::Interval,
                 Durability::Never => kvorum_lsm::Durability::Never,
             },
-            hot: Arc::new(HotRecords::new(memory.records)),
+            hot: Arc::new(HotRecords::new(memory.records - memory.version_bytes())),
             misses: AtomicU64::new(0),
             // The remaining quarter allows for filters, indexes and uneven filling.
             first_fills: memory.blocks / 4 * 3 / BLOCK_BYTES,
             reports,
         })
+    }
+
+    /// While the caches warm up, counts the blocks that scans and compactions have added.
+    fn count_cached_blocks(&self) {
+        if self.misses.load(Ordering::Relaxed) < self.first_fills {
+            self.misses.fetch_max(self.db.cache_bytes() / BLOCK_BYTES, Ordering::Relaxed);
+        }
+    }
+
+    /// Reads a record without blocking. The error is `None` if that needs the disk.
+    fn try_get_or(
+        &self,
+        key: &StoredKey,
+        on_miss: impl FnOnce() -> OnMiss,
+    ) -> Result<Option<Record>, Option<StoreError>> {
+        match self.db.try_get_or(key.as_bytes(), on_miss) {
+            Ok(Found::Found(value)) => record(key.as_bytes(), value).map(Some).map_err(Some),
+            Ok(Found::Absent) => Ok(None),
+            Ok(Found::WouldRead) => Err(None),
+            Err(error) => Err(Some(self.reports.error(&error))),
+        }
     }
 }
 
@@ -200,30 +221,37 @@ fn options(memory: &Shares) -> Options {
 
 impl Engine for LsmEngine {
     fn try_get(&self, key: &StoredKey) -> TryGet {
-        let mut found = self.db.try_get(key.as_bytes());
-        if matches!(found, Ok(Found::WouldRead)) && is_cached(key) {
-            if let Some(record) = self.hot.get(key) {
-                return TryGet::Hit(record);
+        let hot = LazyCell::new(|| is_cached(key).then(|| self.hot.get(key)).flatten());
+        let mut fills = false;
+        let found = self.try_get_or(key, || {
+            if hot.is_some() || !is_cached(key) {
+                return OnMiss::Return;
             }
             let misses = self.misses.fetch_add(1, Ordering::Relaxed);
-            if misses >= self.first_fills && !misses.is_multiple_of(MISSES_PER_FILL) {
-                found = self.db.try_read(key.as_bytes());
-            }
-        }
+            self.count_cached_blocks();
+            fills = misses < self.first_fills || misses.is_multiple_of(MISSES_PER_FILL);
+            if fills { OnMiss::Return } else { OnMiss::Read }
+        });
+        let found = match found {
+            // A fill has to start before its lookup, so the lookup is repeated.
+            _ if fills => self.hot.fill(key, || self.try_get_or(key, || OnMiss::ReadAndCache)),
+            Err(None) if hot.is_some() => Ok(hot.clone()),
+            found => found,
+        };
         match found {
-            Ok(Found::Found(value)) => {
-                record(key.as_bytes(), value).map_or_else(TryGet::Failed, TryGet::Hit)
-            }
-            Ok(Found::Absent) => TryGet::Absent,
-            Ok(Found::WouldRead) => TryGet::WouldBlock,
-            Err(error) => TryGet::Failed(self.reports.error(&error)),
+            Ok(Some(record)) => TryGet::Hit(record),
+            Ok(None) => TryGet::Absent,
+            Err(None) => TryGet::WouldBlock,
+            Err(Some(error)) => TryGet::Failed(error),
         }
     }
 
+    fn prefetch(&self, keys: &[&[u8]]) {
+        self.db.prefetch(keys);
+    }
+
     fn get(&self, key: &StoredKey) -> Result<Option<Record>, StoreError> {
-        if self.misses.load(Ordering::Relaxed) < self.first_fills {
-            self.misses.fetch_max(self.db.cache_bytes() / BLOCK_BYTES, Ordering::Relaxed);
-        }
+        self.count_cached_blocks();
         let read = || {
             let value = self.db.get(key.as_bytes()).map_err(|error| self.reports.error(&error))?;
             value.map(|value| record(key.as_bytes(), value)).transpose()

@@ -15,6 +15,8 @@ const PROCESS_BYTES: u64 = 32 << 20;
 const SLACK_DIVISOR: u64 = 8;
 /// Larger memtables do not make flushes cheaper, and they slow down recovery.
 const MAX_MEMTABLE_BYTES: u64 = 64 << 20;
+/// Enough for the versions of a million keys. Unlike the other caches, it fills up at once.
+const MAX_VERSION_BYTES: u64 = 64 << 20;
 /// One memtable takes writes while up to two are being flushed.
 const MEMTABLES: u64 = 3;
 
@@ -26,8 +28,8 @@ const TREE_DIVISOR: usize = 8;
 /// The division of a node's memory budget, in bytes.
 ///
 /// Of a budget `M`, 32 MiB plus `M / 8` is reserved for the process itself. Memtables get 30% of
-/// the rest, up to three of 64 MiB each. The hot-record cache gets a fifth of the remainder, and
-/// the block cache gets the other four fifths.
+/// the rest, up to three of 64 MiB each. The hot-record cache and the cached versions get a
+/// fifth of the remainder, and the block cache gets the other four fifths.
 ///
 /// ```
 /// let shares = kvorum_engine::Shares::of(1 << 30);
@@ -42,7 +44,7 @@ pub struct Shares {
     pub memtables: u64,
     /// The block cache, including table indexes and filters.
     pub blocks: u64,
-    /// The hot-record cache.
+    /// The hot-record cache, and the cached versions.
     pub records: u64,
 }
 
@@ -77,6 +79,13 @@ impl Shares {
             tree_bytes: defaults.tree_bytes.min(part / TREE_DIVISOR),
             ..defaults
         }
+    }
+
+    /// The part of [`Self::records`] for the shards' caches of versions; see
+    /// [`Shard::cache_versions`](kvorum_node::Shard::cache_versions).
+    #[must_use]
+    pub fn version_bytes(&self) -> u64 {
+        (self.records / 4).min(MAX_VERSION_BYTES)
     }
 
     /// Number of memtables that share [`Self::memtables`].

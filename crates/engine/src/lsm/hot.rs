@@ -1,13 +1,12 @@
 //! The hot-record cache. It holds whole records whose blocks are not in memory, so that repeated
-//! reads of a key cost only one disk read. Eviction is by frequency (TinyLFU), weighted by size.
+//! reads of a key cost only one disk read. Eviction is by frequency (S3-FIFO), weighted by size.
 //!
 //! # Lookup order
 //!
-//! The cache is consulted after [`Db::try_get`](kvorum_lsm::Db::try_get), and only if that would
-//! need disk I/O. Consulting it first would gain nothing when both have the record: a hit costs as
-//! much CPU time as a lookup in a cached block. On a miss, as for records that are in a memtable or
-//! rarely read, it would almost double the read time (`crates/lsm/BENCHMARKS.md`). So each hit here
-//! saves a file read, and each miss causes one.
+//! The cache is consulted only when a lookup reaches a block that is not in the block cache.
+//! Consulting it first would gain little when both have the record, and would slow down the reads
+//! of records that are in a memtable or rarely read. So each hit here saves a file read, and each
+//! miss causes one.
 //!
 //! # Why it never returns stale records
 //!
@@ -32,10 +31,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use foldhash::quality::RandomState;
 use kvorum_node::{Record, StoredKey};
-use moka::sync::Cache;
+use quick_cache::sync::{Cache, DefaultLifecycle};
+use quick_cache::{OptionsBuilder, Weighter};
 
-/// Per-entry overhead: moka's maps, lists and counters, plus allocator overhead.
+/// Per-entry overhead: the cache's map and queues, plus allocator overhead.
 const ENTRY_BYTES: usize = 256;
+/// A record must fit into one shard of the cache, so there are few.
+const SHARDS: usize = 4;
+/// The cache remembers some evicted keys, in memory that it does not weigh.
+const GHOSTS_PER_ENTRY: f64 = 0.25;
 /// Cache bytes per stripe. This gives many more stripes than typical entries, so few entries share
 /// a stripe.
 const BYTES_PER_STRIPE: u64 = 256;
@@ -43,7 +47,7 @@ const STRIPES: std::ops::RangeInclusive<u64> = 1 << 10..=1 << 20;
 
 /// See the module documentation.
 pub(super) struct HotRecords {
-    entries: Cache<Bytes, Entry, RandomState>,
+    entries: Cache<Bytes, Entry, Weight, RandomState>,
     stripes: Box<[AtomicU64]>,
     hash: RandomState,
     hits: AtomicU64,
@@ -59,6 +63,15 @@ struct Entry {
     record: Record,
     /// The stripe's count before the record was read.
     stripe_count: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Weight;
+
+impl Weighter<Bytes, Entry> for Weight {
+    fn weight(&self, key: &Bytes, entry: &Entry) -> u64 {
+        (ENTRY_BYTES + key.len() + entry.record.as_bytes().len()) as u64
+    }
 }
 
 /// Cache statistics.
@@ -77,14 +90,17 @@ impl HotRecords {
             .clamp(*STRIPES.start(), *STRIPES.end())
             .next_power_of_two();
         let stripe_bytes = stripes * size_of::<AtomicU64>() as u64;
-        let weigher = |key: &Bytes, entry: &Entry| {
-            u32::try_from(ENTRY_BYTES + key.len() + entry.record.as_bytes().len())
-                .unwrap_or(u32::MAX)
-        };
-        let entries = Cache::builder()
-            .max_capacity(capacity.saturating_sub(stripe_bytes))
-            .weigher(weigher)
-            .build_with_hasher(RandomState::default());
+        let capacity = capacity.saturating_sub(stripe_bytes);
+        let expected = usize::try_from(capacity).unwrap_or(usize::MAX) / (2 * ENTRY_BYTES);
+        let options = OptionsBuilder::new()
+            .estimated_items_capacity(expected)
+            .weight_capacity(capacity)
+            .shards(SHARDS)
+            .ghost_allocation(GHOSTS_PER_ENTRY)
+            .build()
+            .expect("the capacities are set, and the allocation is a fraction");
+        let (hash, lifecycle) = (RandomState::default(), DefaultLifecycle::default());
+        let entries = Cache::with_options(options, Weight, hash, lifecycle);
         Self {
             entries,
             stripes: (0..stripes).map(|_| AtomicU64::new(0)).collect(),
@@ -108,9 +124,8 @@ impl HotRecords {
 
     /// Returns the cached record, unless it may be stale.
     pub(super) fn get(&self, key: &StoredKey) -> Option<Record> {
-        let count = self.stripe(key).load(Ordering::Acquire);
-        let entry =
-            self.entries.get(&key.as_bytes()[..]).filter(|entry| entry.stripe_count == count);
+        let is_valid = |it: &Entry| it.stripe_count == self.stripe(key).load(Ordering::Acquire);
+        let entry = self.entries.get(&key.as_bytes()[..]).filter(is_valid);
         let counter = if entry.is_some() { &self.hits } else { &self.misses };
         counter.fetch_add(1, Ordering::Relaxed);
         entry.map(|entry| entry.record)
@@ -148,15 +163,15 @@ impl HotRecords {
         for stripe in &self.stripes {
             stripe.fetch_add(1, Ordering::Release);
         }
-        self.entries.invalidate_all();
+        self.entries.clear();
     }
 
     pub(super) fn figures(&self) -> HotMetrics {
         HotMetrics {
             hits: self.hits.load(Ordering::Relaxed),
             misses: self.misses.load(Ordering::Relaxed),
-            records: self.entries.entry_count(),
-            bytes: self.entries.weighted_size() + size_of_val(&*self.stripes) as u64,
+            records: self.entries.len() as u64,
+            bytes: self.entries.weight() + size_of_val(&*self.stripes) as u64,
         }
     }
 }
@@ -232,7 +247,6 @@ mod tests {
         for n in 0..10_000 {
             fill(&hot, &key(&n.to_string()), record(1, 1000));
         }
-        hot.entries.run_pending_tasks();
         let figures = hot.figures();
         assert!(figures.bytes <= 1 << 20 && figures.records > 500, "{figures:?}");
     }

@@ -137,7 +137,7 @@ fn the_hot_cache_saves_disk_reads_and_never_hides_a_write() {
 }
 
 #[test]
-fn page_cache_hits_are_read_inline_except_for_periodic_fills() {
+fn page_cache_hits_are_read_inline_and_periodically_cached() {
     use kvorum_lsm::disk::{Disk, RealDisk};
 
     let directory = tempfile::tempdir().unwrap();
@@ -151,18 +151,22 @@ fn page_cache_hits_are_read_inline_except_for_periodic_fills() {
     let (engine, journal) = open(&directory.path().join("store"));
     // One block per record.
     let stored = record(1, &[7; 5000], None);
-    submit(&engine, 1, vec![(key("a"), stored.clone()), (key("b"), stored.clone())]);
+    submit(&engine, 1, ["a", "b", "c"].map(|it| (key(it), stored.clone())).into());
     journal.wait(1);
     engine.db.flush().unwrap();
     // Opens the table.
     engine.get(&key("a")).unwrap();
-    let is_hit = |_: &u64| matches!(engine.try_get(&key("b")), TryGet::Hit(it) if it == stored);
-    let hits = || (0..2 * MISSES_PER_FILL).filter(is_hit).count() as u64;
-    assert_eq!(hits(), 0, "the caches are still warming up");
-    engine.misses.store(engine.first_fills, Ordering::Relaxed);
-    assert_eq!(hits(), 2 * (MISSES_PER_FILL - 1));
-    engine.get(&key("b")).unwrap();
-    assert_eq!(hits(), 2 * MISSES_PER_FILL);
+    let is_cached_after_a_read = |name| {
+        assert!(matches!(engine.try_get(&key(name)), TryGet::Hit(it) if it == stored));
+        let has_block = engine.db.try_get(key(name).as_bytes()).unwrap() != Found::WouldRead;
+        assert_eq!(engine.hot.get(&key(name)).is_some(), has_block);
+        has_block
+    };
+    assert!(is_cached_after_a_read("b"), "the caches are still warming up");
+    let warm = engine.first_fills.next_multiple_of(MISSES_PER_FILL) + 1;
+    engine.misses.store(warm, Ordering::Relaxed);
+    assert!((1..MISSES_PER_FILL).all(|_| !is_cached_after_a_read("c")));
+    assert!(is_cached_after_a_read("c"));
 }
 
 #[test]

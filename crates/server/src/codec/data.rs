@@ -438,6 +438,15 @@ fn shard_of(number: u32) -> Result<ShardIndex, BadFrame> {
         .map_err(|_| BadFrame(format!("there is no shard {number}")))
 }
 
+/// The stored key whose record the receiver of a frame is likely to read.
+pub(crate) fn key_to_load(frame: &v1::Frame) -> Option<&[u8]> {
+    match &frame.message {
+        Some(Wire::Write(write)) => Some(&write.stored_key),
+        Some(Wire::Read(read)) => Some(&read.stored_key),
+        _ => None,
+    }
+}
+
 /// Whether a frame is a request; see [`Message::is_request`].
 pub(crate) fn is_request(frame: &v1::Frame) -> bool {
     matches!(

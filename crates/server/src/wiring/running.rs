@@ -494,9 +494,11 @@ fn start_threads(
     shared: Shared,
     services: Services,
 ) -> Result<Vec<ShardThread>, ServerError> {
+    let version_bytes = crate::memory::Shares::of(config.memory).version_bytes() as usize;
     let start = |index: ShardIndex| {
         let shard_config = process.shard_config(index, config.shards, limits)?;
         let mut shard = Shard::new(shard_config, Arc::clone(first_view));
+        shard.cache_versions(version_bytes / config.shards);
         shard.set_evaluator(crate::frontend::redis::evaluate);
         ShardThread::start(index, shard, shared.clone(), services.clone())
     };

@@ -25,7 +25,8 @@ const ACCEPT_QUEUE: usize = 64;
 
 /// Poll sockets after this many tasks. A loaded shard always has ready tasks, each of which can
 /// take a millisecond, and new requests that must be rejected should not wait for many of them.
-const EVENT_INTERVAL: u32 = 8;
+/// Timers wait too, so twice as many would look like a stall. Fewer cost more system calls.
+const EVENT_INTERVAL: u32 = 16;
 /// Poll the global queue every two ticks, so that log completions arrive promptly: the log is idle
 /// until the shard has seen them.
 const MAIL_INTERVAL: u32 = 2;

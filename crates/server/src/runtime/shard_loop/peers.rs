@@ -18,6 +18,8 @@ use crate::net::transit::Transit;
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::lane::{Introduction, Outgoing, PeerConnections};
 
+const MAX_PREFETCHED_KEYS: usize = 256;
+
 pub(super) struct Peers {
     me: PeerShard,
     clock: Clock,
@@ -101,6 +103,20 @@ fn has_changed_nothing(reply: &Message) -> bool {
 }
 
 impl ShardLoop {
+    /// Prepares the engine for reads of these stored keys.
+    pub(crate) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        // With more shards, most of the keys are read on another core.
+        if self.shared.mailboxes.len() == 1 {
+            let keys: Vec<_> = keys
+                .take(MAX_PREFETCHED_KEYS)
+                .filter(|key| !self.shard.has_cached_version(key))
+                .collect();
+            if keys.len() > 1 {
+                self.shared.engine.prefetch(&keys);
+            }
+        }
+    }
+
     /// Delivers the frames of one message from a peer.
     pub(crate) fn peer_frames(
         &mut self,

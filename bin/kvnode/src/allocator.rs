@@ -1,0 +1,21 @@
+//! The memory allocator, and its settings for a node's memory budget.
+
+use mimalloc::{MiMalloc, sys};
+
+#[global_allocator]
+static ALLOCATOR: MiMalloc = MiMalloc;
+
+/// Huge pages, and a delay before free memory is returned, make a node faster and cost some tens of
+/// megabytes. The reserve in a smaller budget does not cover that.
+const MIN_GENEROUS_BUDGET: u64 = 1 << 30;
+
+pub(crate) fn fit_into(budget: u64) {
+    if budget < MIN_GENEROUS_BUDGET {
+        mimalloc::option_set(sys::mi_option_purge_delay, 0);
+        // In KiB. The default is a whole huge page.
+        mimalloc::option_set(sys::mi_option_arena_purge_min_size, 64);
+        // Only a kernel without huge pages rejects this.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::thread::disable_transparent_huge_pages(true);
+    }
+}
