@@ -15,7 +15,7 @@ use crate::processes::is_installed;
 use crate::report::{grouped, markdown, rounded, write};
 use args::Workload;
 use native::Native;
-use valgrind::{Mode, Valgrind};
+use valgrind::Valgrind;
 
 pub(crate) use args::CountsArgs;
 
@@ -61,11 +61,11 @@ pub(crate) fn counts(args: &CountsArgs) -> Result<()> {
 fn add_valgrind(args: &CountsArgs, programs: &Programs, rows: &mut [Row]) -> Result<()> {
     let runs: Vec<_> = rows.iter().map(|row| (row.name, row.name.ops(args.valgrind_ops))).collect();
     let valgrind = Valgrind { programs, records: args.valgrind_records.get(), runs: &runs };
-    let counts = valgrind.instructions().context("cannot count instructions")?;
-    rows.iter_mut().zip(counts).for_each(|(row, count)| row.instructions = Some(count));
-    let counts = valgrind.dhat(Mode::Heap).context("cannot count allocations")?;
-    rows.iter_mut().zip(counts).for_each(|(row, count)| row.allocations = Some(count));
-    let counts = valgrind.dhat(Mode::Copy).context("cannot count bytes copied")?;
+    let counts = valgrind.callgrind().context("cannot count instructions and allocations")?;
+    for (row, [instructions, allocations]) in rows.iter_mut().zip(counts) {
+        (row.instructions, row.allocations) = (Some(instructions), Some(allocations));
+    }
+    let counts = valgrind.bytes_copied().context("cannot count bytes copied")?;
     rows.iter_mut().zip(counts).for_each(|(row, count)| row.bytes_copied = Some(count));
     Ok(())
 }

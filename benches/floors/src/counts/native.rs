@@ -80,13 +80,9 @@ struct Totals {
 
 impl Totals {
     fn read(processes: &[u32]) -> Result<Totals> {
-        let mut totals = Totals { cpu: cpu::of(processes)?, ..Totals::default() };
+        let (cpu, disk_bytes) = (cpu::of(processes)?, bytes_written_to_device()?);
+        let mut totals = Totals { cpu, disk_bytes, ..Totals::default() };
         for process in processes {
-            let path = format!("/proc/{process}/io");
-            let io =
-                std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
-            totals.disk_bytes +=
-                field(&io, "write_bytes").with_context(|| format!("{path} has no write_bytes"))?;
             let path = format!("/proc/{process}/task");
             let threads =
                 std::fs::read_dir(&path).with_context(|| format!("cannot read {path}"))?;
@@ -105,7 +101,21 @@ impl Totals {
     }
 }
 
-/// The number in a line such as `write_bytes: 4096`.
+/// All writes to the block device of the temporary directory. The count of a process would be far
+/// too high, because it includes the whole of each large page that a write touches.
+fn bytes_written_to_device() -> Result<u64> {
+    const SECTOR_BYTES: u64 = 512;
+    let device = rustix::fs::stat(std::env::temp_dir()).context("cannot inspect TMPDIR")?.st_dev;
+    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+    let path = format!("/sys/dev/block/{major}:{minor}/stat");
+    let stat = std::fs::read_to_string(&path).with_context(|| {
+        format!("cannot read {path}; set TMPDIR to a directory on a block device")
+    })?;
+    let sectors = stat.split_whitespace().nth(6).and_then(|it| it.parse::<u64>().ok());
+    Ok(sectors.with_context(|| format!("{path} has no count of written sectors"))? * SECTOR_BYTES)
+}
+
+/// The number in a line such as `Threads: 12`.
 fn field(text: &str, name: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.trim().parse().ok())
 }
