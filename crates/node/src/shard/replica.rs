@@ -111,7 +111,8 @@ impl Common {
     /// Whether the cached versions show that a read would find the coordinator's record.
     pub(super) fn has_same_version(&self, key: &StoredKey, known: Digest) -> bool {
         let partition = key.partition();
-        matches!(self.cached_version(key), Some(Version::Lww(dot, _)) if digest_of_dot(dot) == known)
+        let Some(Version::Lww(dot, _)) = self.cached_version(key) else { return false };
+        digest_of_dot(dot) == known
             && self.view.replicas(partition).any(|it| it.id == self.me.node && it.is_complete())
     }
 
