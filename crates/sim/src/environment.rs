@@ -6,6 +6,7 @@ pub(crate) mod event;
 pub(crate) mod network;
 pub(crate) mod trace;
 
+use core::ops::Range;
 use core::time::Duration;
 use std::collections::VecDeque;
 
@@ -28,9 +29,9 @@ use crate::strong::StrongConfig;
 use crate::verdict::agreement::Agreement;
 use crate::verdict::watch::Watch;
 
-/// From this seed on, shards cache versions as real ones do, for 4 to 256 keys. Below it they load
-/// every record, as they do on a miss. Tests pin those seeds, and a cache would change their paths.
-const FIRST_SEED_WITH_VERSION_CACHE: u64 = 1_000_000;
+/// With these seeds, shards cache versions as real ones do, for 4 to 256 keys. With others they
+/// load every record, as on a miss. Tests pin such seeds, and a cache would change their paths.
+const SEEDS_WITH_VERSION_CACHE: Range<u64> = 1_000_000..10_000_000;
 
 pub(crate) struct Environment {
     pub(crate) now: Duration,
@@ -111,7 +112,8 @@ impl Environment {
             sabotage: config.sabotage,
             gc,
             strong: None,
-            version_cache_bytes: (config.seed >= FIRST_SEED_WITH_VERSION_CACHE)
+            version_cache_bytes: SEEDS_WITH_VERSION_CACHE
+                .contains(&config.seed)
                 .then_some(256 << (config.seed % 7)),
             faults_ended: false,
             hosts,

@@ -116,7 +116,7 @@ fn no_deleted_value_returns_while_partitions_move() {
     assert_reaches(0, Mode::Lww, GcScenario::Moves, |it| it.range_deletes > 0);
 }
 
-/// Shards cache versions from seed 1,000,000 on. Purges and range deletes must invalidate them.
+/// With these seeds, shards cache versions. Purges and range deletes must invalidate them.
 #[test]
 fn cached_versions_follow_purges_and_moves() {
     assert_reaches(1_000_005, Mode::Lww, GcScenario::Mixed, |it| it.writes_below_floor > 0);
