@@ -15,7 +15,7 @@ const PROCESS_BYTES: u64 = 32 << 20;
 const SLACK_DIVISOR: u64 = 8;
 /// Larger memtables do not make flushes cheaper, and they slow down recovery.
 const MAX_MEMTABLE_BYTES: u64 = 64 << 20;
-/// Enough for the versions of a million keys. Unlike the other caches, it fills up at once.
+/// Enough for the versions of a million keys.
 const MAX_VERSION_BYTES: u64 = 64 << 20;
 /// One memtable takes writes while up to two are being flushed.
 const MEMTABLES: u64 = 3;

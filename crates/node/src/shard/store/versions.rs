@@ -23,9 +23,9 @@ use crate::shard::{Common, HINTS_KEYSPACE, Shard};
 use crate::strong::update::{self, PLAIN};
 use crate::{ActorId, Record, StoredKey};
 
-/// A [`Name`] and an encoded [`Version`]: one CPU cache line. An empty entry is all zeros, so the
-/// operating system provides the memory only when it is written.
+/// A [`Name`] and an encoded [`Version`]: one CPU cache line.
 type Entry = [u64; 8];
+const EMPTY: Entry = [0; 8];
 const NAME_WORDS: usize = 5;
 
 /// What is cached of a record that has a value.
@@ -46,14 +46,19 @@ type Name = [u64; NAME_WORDS];
 const HASHED: u8 = u8::MAX;
 
 /// A hash table in which a key has two possible entries. A new key evicts the one that came first.
+///
+/// The table grows by linear hashing, a few pairs for each new key. Spread over all of its memory
+/// at once, the first writes would stall the shard with page faults.
 #[derive(Default)]
 pub(in crate::shard) struct Versions {
-    /// Empty if the cache is switched off.
     pairs: Vec<[Entry; 2]>,
+    /// Zero if the cache is switched off.
+    max_pairs: usize,
     hasher: FixedState,
-    /// Whether an entry has been written. Until then, other modes are spared the lookups.
-    is_used: bool,
 }
+
+/// With this much room, few keys are evicted before the table has its full size.
+const PAIRS_PER_KEY: usize = 4;
 
 impl Shard {
     /// Makes the shard remember the versions of `lww` and strong values in `bytes` of memory, 64
@@ -74,55 +79,79 @@ impl Shard {
 
 impl Versions {
     fn new(bytes: usize, hasher: FixedState) -> Self {
-        let pairs = vec![[[0; 8]; 2]; bytes / size_of::<[Entry; 2]>()];
-        Self { pairs, hasher, is_used: false }
+        let max_pairs = bytes / size_of::<[Entry; 2]>();
+        Self { pairs: Vec::with_capacity(max_pairs), max_pairs, hasher }
     }
 
     /// Records an append, or an erasure if there is no record.
     pub(in crate::shard) fn appended(&mut self, key: &StoredKey, record: Option<&Record>) {
-        if self.pairs.is_empty() || key.keyspace() == HINTS_KEYSPACE {
+        if self.max_pairs == 0 || key.keyspace() == HINTS_KEYSPACE {
             return;
         }
         let version = record.and_then(Version::of).and_then(Version::encode);
-        self.is_used |= version.is_some();
-        if !self.is_used {
+        if version.is_none() && self.pairs.is_empty() {
             return;
         }
-        let (name, at) = (name_of(key.as_bytes()), self.index(key.as_bytes()));
-        let pair = &mut self.pairs[at];
-        let own = pair.iter().position(|entry| entry[..NAME_WORDS] == name);
-        match (version, own) {
-            (Some(version), _) => {
-                if own.is_none() && pair[0] != Entry::default() {
-                    pair[1] = pair[0];
-                }
-                let entry = &mut pair[own.unwrap_or(0)];
+        let name = name_of(key.as_bytes());
+        match (version, self.find(&name)) {
+            (Some(version), own) => {
+                let (pair, slot) = own.unwrap_or_else(|| self.make_room(&name));
+                let entry = &mut self.pairs[pair][slot];
                 entry[..NAME_WORDS].copy_from_slice(&name);
                 entry[NAME_WORDS..].copy_from_slice(&version);
             }
-            (None, Some(own)) => pair[own] = Entry::default(),
+            (None, Some((pair, slot))) => self.pairs[pair][slot] = EMPTY,
             (None, None) => {}
         }
     }
 
     pub(in crate::shard) fn clear(&mut self) {
-        if self.is_used {
-            *self = Self::new(size_of_val(&self.pairs[..]), self.hasher.clone());
-        }
+        self.pairs.clear();
     }
 
     fn get(&self, key: &[u8]) -> Option<Version> {
-        if !self.is_used || key.is_empty() {
+        if self.pairs.is_empty() || key.is_empty() {
             return None;
         }
-        let name = name_of(key);
-        let &[.., order, author, last] =
-            self.pairs[self.index(key)].iter().find(|entry| entry[..NAME_WORDS] == name)?;
+        let (pair, slot) = self.find(&name_of(key))?;
+        let [.., order, author, last] = self.pairs[pair][slot];
         Some(Version::decode([order, author, last]))
     }
 
-    fn index(&self, key: &[u8]) -> usize {
-        ((u128::from(self.hasher.hash_one(key)) * self.pairs.len() as u128) >> 64) as usize
+    fn find(&self, name: &Name) -> Option<(usize, usize)> {
+        let pair = self.index(name);
+        let is_own = |entry: &Entry| entry[..NAME_WORDS] == *name;
+        Some((pair, self.pairs.get(pair)?.iter().position(is_own)?))
+    }
+
+    /// Returns the place for a key that has no entry.
+    fn make_room(&mut self, name: &Name) -> (usize, usize) {
+        (0..PAIRS_PER_KEY.min(self.max_pairs - self.pairs.len())).for_each(|_| self.split());
+        let at = self.index(name);
+        let pair = &mut self.pairs[at];
+        if pair[0] != EMPTY {
+            pair[1] = pair[0];
+        }
+        (at, 0)
+    }
+
+    /// Adds a pair, which takes over half of the keys of an earlier one.
+    fn split(&mut self) {
+        let new = self.pairs.len();
+        self.pairs.push([EMPTY; 2]);
+        let old = new - self.pairs.len().next_power_of_two() / 2;
+        for slot in 0..2 {
+            let entry = self.pairs[old][slot];
+            if entry != EMPTY && self.index(&entry[..NAME_WORDS]) == new {
+                (self.pairs[old][slot], self.pairs[new][slot]) = (EMPTY, entry);
+            }
+        }
+    }
+
+    fn index(&self, name: &[u64]) -> usize {
+        let whole = self.pairs.len().next_power_of_two();
+        let at = self.hasher.hash_one(name) as usize & (whole - 1);
+        if at < self.pairs.len() { at } else { at - whole / 2 }
     }
 }
 
@@ -242,12 +271,24 @@ mod tests {
         }
     }
 
+    #[test]
+    fn the_table_grows_with_its_keys_and_keeps_most_of_them() {
+        let mut versions = Versions::new(64 << 20, FixedState::default());
+        let key =
+            |number: u32| StoredKey::new(KeyspaceId(1), PartitionId(0), &number.to_be_bytes());
+        let record = Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(1) }, Some(b"v"), None);
+        (0..1000).for_each(|number| versions.appended(&key(number), Some(&record)));
+        assert_eq!(versions.pairs.len(), 1000 * PAIRS_PER_KEY);
+        let kept = (0..1000).filter(|it| versions.get(key(*it).as_bytes()).is_some()).count();
+        assert!(kept > 900, "{kept}");
+    }
+
     proptest! {
         /// The keys differ only in length, on both sides of the limit for inline names.
         #[test]
         fn an_entry_is_never_stale_and_the_latest_value_has_one(
             changes in prop::collection::vec((28..40_usize, 0..5_u8), 1..200),
-            pairs in 1..5_usize,
+            pairs in 1..40_usize,
         ) {
             let mut versions = Versions::new(pairs * 128, FixedState::default());
             let mut stored = BTreeMap::new();
