@@ -11,7 +11,7 @@ use super::hints::{HINTS_KEYSPACE, Missed};
 use super::in_flight::InFlight;
 use super::store::log::AfterDurable;
 use super::store::overlay::Merged;
-use super::store::versions::Version;
+use super::store::versions::CachedVersion;
 use super::strong::Voter;
 use super::{Effect, Page, Report, StoreError};
 use crate::data::record::digest_of_dot;
@@ -111,7 +111,7 @@ impl Common {
     /// Whether the cached versions show that a read would find the coordinator's record.
     pub(super) fn has_same_version(&self, key: &StoredKey, known: Digest) -> bool {
         let partition = key.partition();
-        let Some(Version::Lww(dot, _)) = self.cached_version(key) else { return false };
+        let Some(CachedVersion::Lww(dot, _)) = self.cached_version(key) else { return false };
         digest_of_dot(dot) == known
             && self.view.replicas(partition).any(|it| it.id == self.me.node && it.is_complete())
     }

@@ -34,7 +34,7 @@ use crate::shard::common::{Common, NoResponse, Origin};
 use crate::shard::in_flight::{ChildResult, InFlight};
 use crate::shard::store::Before;
 use crate::shard::store::overlay::Waiter;
-use crate::shard::store::versions::Version;
+use crate::shard::store::versions::CachedVersion;
 use crate::shard::trace::TraceEvent;
 use crate::shard::{Preference, READ_FIRST, StoreError};
 use crate::{
@@ -176,9 +176,9 @@ impl Put {
         }
         // An `lww` write is minted above the stored version, so it always wins.
         if self.intent.mode == Mode::Lww
-            && let Some(stored @ Version::Lww(..)) = common.cached_version(&self.intent.key)
+            && let Some(stored @ CachedVersion::Lww(..)) = common.cached_version(&self.intent.key)
         {
-            return self.write_above(common, Some(&stored.stand_in()));
+            return self.write_above(common, Some(&stored.placeholder()));
         }
         let waiter = || Waiter::Operation(self.op);
         if let Some((stored, _)) = common.newest_or_wait(&self.intent.key, waiter, false) {

@@ -1,7 +1,7 @@
 //! Remembers the versions of recently written values, so that most overwrites, digest reads and
 //! votes need no stored record.
 //!
-//! A write needs the stored record's version, to mint above it and to update the Merkle tree and
+//! A write needs the stored record's version, to issue a higher one and to update the Merkle tree and
 //! the garbage index. It needs the value only if it loses. A replica that confirms another's record
 //! needs no value either. A version takes 64 bytes, however large its value.
 //!
@@ -23,14 +23,14 @@ use crate::shard::{Common, HINTS_KEYSPACE, Shard};
 use crate::strong::update::{self, PLAIN};
 use crate::{ActorId, Record, StoredKey};
 
-/// A [`Name`] and an encoded [`Version`]: one CPU cache line.
+/// A [`KeyId`] and an encoded [`CachedVersion`]: one CPU cache line.
 type Entry = [u64; 8];
 const EMPTY: Entry = [0; 8];
-const NAME_WORDS: usize = 5;
+const ID_WORDS: usize = 5;
 
 /// What is cached of a record that has a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::shard) enum Version {
+pub(in crate::shard) enum CachedVersion {
     /// An `lww` record without attempts, and its expiry time.
     Lww(Dot<ActorId>, Option<u64>),
     /// A strong record that does not expire.
@@ -42,7 +42,7 @@ const STRONG: u64 = 0;
 const NEVER_EXPIRES: u64 = u64::MAX;
 
 /// Identifies a key: its length and bytes, or if they do not fit, `HASHED` and its BLAKE3 hash.
-type Name = [u64; NAME_WORDS];
+type KeyId = [u64; ID_WORDS];
 const HASHED: u8 = u8::MAX;
 
 /// A hash table in which a key has two possible entries. A new key evicts the one that came first.
@@ -88,17 +88,17 @@ impl Versions {
         if self.max_pairs == 0 || key.keyspace() == HINTS_KEYSPACE {
             return;
         }
-        let version = record.and_then(Version::of).and_then(Version::encode);
+        let version = record.and_then(CachedVersion::of).and_then(CachedVersion::encode);
         if version.is_none() && self.pairs.is_empty() {
             return;
         }
-        let name = name_of(key.as_bytes());
-        match (version, self.find(&name)) {
+        let id = id_of(key.as_bytes());
+        match (version, self.find(&id)) {
             (Some(version), own) => {
-                let (pair, slot) = own.unwrap_or_else(|| self.make_room(&name));
+                let (pair, slot) = own.unwrap_or_else(|| self.make_room(&id));
                 let entry = &mut self.pairs[pair][slot];
-                entry[..NAME_WORDS].copy_from_slice(&name);
-                entry[NAME_WORDS..].copy_from_slice(&version);
+                entry[..ID_WORDS].copy_from_slice(&id);
+                entry[ID_WORDS..].copy_from_slice(&version);
             }
             (None, Some((pair, slot))) => self.pairs[pair][slot] = EMPTY,
             (None, None) => {}
@@ -109,25 +109,25 @@ impl Versions {
         self.pairs.clear();
     }
 
-    fn get(&self, key: &[u8]) -> Option<Version> {
+    fn get(&self, key: &[u8]) -> Option<CachedVersion> {
         if self.pairs.is_empty() || key.is_empty() {
             return None;
         }
-        let (pair, slot) = self.find(&name_of(key))?;
+        let (pair, slot) = self.find(&id_of(key))?;
         let [.., order, author, last] = self.pairs[pair][slot];
-        Some(Version::decode([order, author, last]))
+        Some(CachedVersion::decode([order, author, last]))
     }
 
-    fn find(&self, name: &Name) -> Option<(usize, usize)> {
-        let pair = self.index(name);
-        let is_own = |entry: &Entry| entry[..NAME_WORDS] == *name;
+    fn find(&self, id: &KeyId) -> Option<(usize, usize)> {
+        let pair = self.index(id);
+        let is_own = |entry: &Entry| entry[..ID_WORDS] == *id;
         Some((pair, self.pairs.get(pair)?.iter().position(is_own)?))
     }
 
     /// Returns the place for a key that has no entry.
-    fn make_room(&mut self, name: &Name) -> (usize, usize) {
+    fn make_room(&mut self, id: &KeyId) -> (usize, usize) {
         (0..PAIRS_PER_KEY.min(self.max_pairs - self.pairs.len())).for_each(|_| self.split());
-        let at = self.index(name);
+        let at = self.index(id);
         let pair = &mut self.pairs[at];
         if pair[0] != EMPTY {
             pair[1] = pair[0];
@@ -142,20 +142,20 @@ impl Versions {
         let old = new - self.pairs.len().next_power_of_two() / 2;
         for slot in 0..2 {
             let entry = self.pairs[old][slot];
-            if entry != EMPTY && self.index(&entry[..NAME_WORDS]) == new {
+            if entry != EMPTY && self.index(&entry[..ID_WORDS]) == new {
                 (self.pairs[old][slot], self.pairs[new][slot]) = (EMPTY, entry);
             }
         }
     }
 
-    fn index(&self, name: &[u64]) -> usize {
+    fn index(&self, id: &[u64]) -> usize {
         let whole = self.pairs.len().next_power_of_two();
-        let at = self.hasher.hash_one(name) as usize & (whole - 1);
+        let at = self.hasher.hash_one(id) as usize & (whole - 1);
         if at < self.pairs.len() { at } else { at - whole / 2 }
     }
 }
 
-impl Version {
+impl CachedVersion {
     fn of(record: &Record) -> Option<Self> {
         let expires_at_ms = record.single_value_expiry()?;
         match record.ballot() {
@@ -186,9 +186,9 @@ impl Version {
         Self::Lww(dot, (last != NEVER_EXPIRES).then_some(last))
     }
 
-    /// A record with this version and an empty value. It can stand in for the stored record in a
+    /// A record with this version and an empty value. It can replace the stored record in a
     /// vote, and as the base of a write that wins against it. It must never be stored or sent.
-    pub(in crate::shard) fn stand_in(self) -> Record {
+    pub(in crate::shard) fn placeholder(self) -> Record {
         match self {
             Self::Lww(dot, expires_at_ms) => Record::lww(dot, Some(&[]), expires_at_ms),
             Self::Strong(ballot) => {
@@ -205,8 +205,8 @@ impl fmt::Debug for Versions {
     }
 }
 
-fn name_of(key: &[u8]) -> Name {
-    let mut bytes = [0; size_of::<Name>()];
+fn id_of(key: &[u8]) -> KeyId {
+    let mut bytes = [0; size_of::<KeyId>()];
     if let Some(inline) = bytes.get_mut(1..=key.len()) {
         inline.copy_from_slice(key);
         bytes[0] = key.len() as u8;
@@ -220,28 +220,29 @@ fn name_of(key: &[u8]) -> Name {
 
 impl Common {
     /// The version of a key's value, if it is cached and durable.
-    pub(in crate::shard) fn cached_version(&self, key: &StoredKey) -> Option<Version> {
+    pub(in crate::shard) fn cached_version(&self, key: &StoredKey) -> Option<CachedVersion> {
         let version = self.versions.get(key.as_bytes())?;
-        let is_expired = matches!(version, Version::Lww(_, Some(at)) if at <= self.now.unix_ms);
+        let is_expired =
+            matches!(version, CachedVersion::Lww(_, Some(at)) if at <= self.now.unix_ms);
         let is_usable =
             !(is_expired || self.overlay.contains(key) || self.needs_marks(key.partition()));
         is_usable.then_some(version)
     }
 
-    /// A stand-in for the stored record, if its version is cached and `change` wins against it.
+    /// A placeholder for the stored record, if its version is cached and `change` wins against it.
     pub(super) fn replaced_by(&self, key: &StoredKey, change: &Change) -> Option<Record> {
         let version = self.cached_version(key)?;
         let wins = match (change, version) {
-            (Change::Write(record), Version::Lww(dot, _)) => {
+            (Change::Write(record), CachedVersion::Lww(dot, _)) => {
                 !(record.is_causal() || record.is_strong()) && record.dot() > dot
             }
             // A full disk accepts only proposals that keep the stored value.
-            (Change::Accept(record), Version::Strong(ballot)) => {
+            (Change::Accept(record), CachedVersion::Strong(ballot)) => {
                 record.ballot() > Some(ballot) && !(self.disk_is_low || self.disk_is_critical)
             }
             _ => false,
         };
-        (wins && self.holds(key.partition())).then(|| version.stand_in())
+        (wins && self.holds(key.partition())).then(|| version.placeholder())
     }
 }
 
@@ -258,14 +259,18 @@ mod tests {
     #[test]
     fn a_version_is_cached_exactly_or_not_at_all() {
         let dot = Dot { time: Timestamp::from_bits(u64::MAX), actor: ActorId(u64::MAX) };
-        let strong = |epoch, round| Version::Strong(Ballot::new(Term::new(epoch, round, 255), 7));
+        let strong =
+            |epoch, round| CachedVersion::Strong(Ballot::new(Term::new(epoch, round, 255), 7));
         let largest = (1 << 28) - 1;
-        for fits in [Version::Lww(dot, None), Version::Lww(dot, Some(1)), strong(largest, largest)]
-        {
-            assert_eq!(fits.encode().map(Version::decode), Some(fits));
-            assert_eq!(Version::of(&fits.stand_in()), Some(fits));
+        for fits in [
+            CachedVersion::Lww(dot, None),
+            CachedVersion::Lww(dot, Some(1)),
+            strong(largest, largest),
+        ] {
+            assert_eq!(fits.encode().map(CachedVersion::decode), Some(fits));
+            assert_eq!(CachedVersion::of(&fits.placeholder()), Some(fits));
         }
-        let odd_expiry = [0, u64::MAX].map(|at| Version::Lww(dot, Some(at)));
+        let odd_expiry = [0, u64::MAX].map(|at| CachedVersion::Lww(dot, Some(at)));
         for other in odd_expiry.into_iter().chain([strong(1 << 28, 0), strong(0, 1 << 28)]) {
             assert_eq!(other.encode(), None, "{other:?}");
         }
@@ -284,7 +289,7 @@ mod tests {
     }
 
     proptest! {
-        /// The keys differ only in length, on both sides of the limit for inline names.
+        /// The keys differ only in length, on both sides of the limit for inline ids.
         #[test]
         fn an_entry_is_never_stale_and_the_latest_value_has_one(
             changes in prop::collection::vec((28..40_usize, 0..5_u8), 1..200),
@@ -299,7 +304,7 @@ mod tests {
                 let record = (kind > 0).then(|| Record::lww(dot, value, None));
                 versions.appended(&key, record.as_ref());
                 prop_assert_eq!(versions.get(key.as_bytes()).is_some(), value.is_some());
-                stored.insert(key, value.map(|_| Version::Lww(dot, None)));
+                stored.insert(key, value.map(|_| CachedVersion::Lww(dot, None)));
                 for (key, version) in &stored {
                     let cached = versions.get(key.as_bytes());
                     prop_assert!(cached.is_none() || cached == *version);

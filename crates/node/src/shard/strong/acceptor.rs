@@ -13,7 +13,7 @@ use crate::shard::gc::rules::Change;
 use crate::shard::in_flight::{InFlight, Pending};
 use crate::shard::replica::{NO_REPLICA, RECOVERING};
 use crate::shard::store::overlay::Merged;
-use crate::shard::store::versions::Version;
+use crate::shard::store::versions::CachedVersion;
 use crate::shard::{Page, StoreError};
 use crate::strong::StrongMutant;
 use crate::strong::command::dot_of;
@@ -160,9 +160,9 @@ impl Common {
         let voter = Voter::new(self, (key.keyspace(), key.partition()));
         if term.is_none()
             && voter.is_current(self)
-            && let Some(version @ Version::Strong(_)) = self.cached_version(&key)
+            && let Some(version @ CachedVersion::Strong(_)) = self.cached_version(&key)
         {
-            let vote = voter.vote(self, Some(&version.stand_in()));
+            let vote = voter.vote(self, Some(&version.placeholder()));
             return self.reply(requester, Reply::Vote(vote));
         }
         self.spawn(Pending::KeyRead(KeyRead {
