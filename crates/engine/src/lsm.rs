@@ -185,17 +185,27 @@ impl LsmEngine {
         }
     }
 
-    /// Reads a record without blocking. The error is `None` if that needs the disk.
-    fn try_get_or(
-        &self,
-        key: &StoredKey,
-        on_miss: impl FnOnce() -> OnMiss,
-    ) -> Result<Option<Record>, Option<StoreError>> {
+    /// Looks a record up in the store without blocking.
+    fn try_get_or(&self, key: &StoredKey, on_miss: impl FnOnce() -> OnMiss) -> TryGet {
         match self.db.try_get_or(key.as_bytes(), on_miss) {
-            Ok(Found::Found(value)) => record(key.as_bytes(), value).map(Some).map_err(Some),
-            Ok(Found::Absent) => Ok(None),
-            Ok(Found::WouldRead) => Err(None),
-            Err(error) => Err(Some(self.reports.error(&error))),
+            Ok(Found::Found(value)) => {
+                record(key.as_bytes(), value).map_or_else(TryGet::Failed, TryGet::Hit)
+            }
+            Ok(Found::Absent) => TryGet::Absent,
+            Ok(Found::WouldRead) => TryGet::WouldBlock,
+            Err(error) => TryGet::Failed(self.reports.error(&error)),
+        }
+    }
+
+    /// Looks a record up without blocking, and adds it and its block to the caches.
+    fn try_fill(&self, key: &StoredKey) -> TryGet {
+        let read = || match self.try_get_or(key, || OnMiss::ReadAndCache) {
+            TryGet::Hit(record) => Ok(Some(record)),
+            other => Err(other),
+        };
+        match self.hot.fill(key, read) {
+            Ok(record) => record.map_or(TryGet::Absent, TryGet::Hit),
+            Err(other) => other,
         }
     }
 }
@@ -232,17 +242,11 @@ impl Engine for LsmEngine {
             fills = misses < self.first_fills || misses.is_multiple_of(MISSES_PER_FILL);
             if fills { OnMiss::Return } else { OnMiss::Read }
         });
-        let found = match found {
-            // A fill has to start before its lookup, so the lookup is repeated.
-            _ if fills => self.hot.fill(key, || self.try_get_or(key, || OnMiss::ReadAndCache)),
-            Err(None) if hot.is_some() => Ok(hot.clone()),
-            found => found,
-        };
         match found {
-            Ok(Some(record)) => TryGet::Hit(record),
-            Ok(None) => TryGet::Absent,
-            Err(None) => TryGet::WouldBlock,
-            Err(Some(error)) => TryGet::Failed(error),
+            // A fill has to start before its lookup, so the lookup is repeated.
+            _ if fills => self.try_fill(key),
+            TryGet::WouldBlock => hot.clone().map_or(TryGet::WouldBlock, TryGet::Hit),
+            found => found,
         }
     }
 

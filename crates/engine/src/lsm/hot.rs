@@ -3,7 +3,7 @@
 //!
 //! # Lookup order
 //!
-//! The cache is consulted only when a lookup reaches a block that is not in the block cache.
+//! The cache is consulted only when a lookup needs a block or an index that is not in memory.
 //! Consulting it first would gain little when both have the record, and would slow down the reads
 //! of records that are in a memtable or rarely read. So each hit here saves a file read, and each
 //! miss causes one.
