@@ -10,6 +10,7 @@ use crate::{Message, RowVersion};
 fn moved_away() -> Bench {
     let mut bench = Bench::node(1);
     bench.shard.use_range_deletes();
+    bench.shard.cache_versions(1 << 10);
     bench.handle(Input::Started);
     bench.peer(2, their_write(1, key("a"), record(1, "v")));
     bench.update_view(|it| (it.layout, it.row) = (Some(without_the_first()), RowVersion(2)));

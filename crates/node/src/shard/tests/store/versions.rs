@@ -5,7 +5,7 @@ use kvorum_quorum::Level;
 use crate::shard::tests::bench::*;
 use crate::{Message, Record};
 
-/// A node that has stored `record` under the key `k`, and whose disk no longer answers reads.
+/// A node that has stored `record` under the key `k`, and whose loads wait from then on.
 fn after_writing(record: &Record) -> Bench {
     let mut bench = Bench::node(1);
     bench.shard.cache_versions(1 << 10);

@@ -81,6 +81,21 @@ fn a_write_is_acknowledged_only_once_a_quorum_has_synced_it() {
 }
 
 #[test]
+fn followers_accept_and_vote_from_cached_versions_without_a_load() {
+    let mut cluster = Cluster::led();
+    [B, C].into_iter().for_each(|node| cluster.node(node).shard.cache_versions(1 << 10));
+    cluster.put(A, "k", "old");
+    cluster.run();
+    [B, C].into_iter().for_each(|node| cluster.node(node).holds_reads = true);
+    cluster.put(A, "k", "new");
+    cluster.run();
+    let appends = cluster.appends();
+    assert_eq!(cluster.get(A, "k").unwrap(), "new");
+    assert_eq!(cluster.appends(), appends, "without votes, the leader would write");
+    assert_eq!([B, C].map(|it| cluster.stored(it, "k")), [A, A].map(|it| cluster.stored(it, "k")));
+}
+
+#[test]
 fn an_idle_partition_sends_nothing_of_its_own() {
     let mut cluster = Cluster::led();
     cluster.collect_for(GRACE);
