@@ -1,9 +1,9 @@
 //! Remembers the versions of recently written values, so that most overwrites, digest reads and
 //! votes need no stored record.
 //!
-//! A write needs the stored record's version, to issue a higher one and to update the Merkle tree and
-//! the garbage index. It needs the value only if it loses. A replica that confirms another's record
-//! needs no value either. A version takes 64 bytes, however large its value.
+//! A write needs the stored record's version, to issue a higher one and to update the Merkle tree
+//! and the garbage index. It needs the value only if it loses. A replica that confirms another's
+//! record needs no value either. A version takes 64 bytes, however large its value.
 //!
 //! Every change to the store passes through [`Common::append`] or [`Common::erase`], which keep the
 //! cache current. The exceptions are range deletes, which clear it, and the engine's removal of
