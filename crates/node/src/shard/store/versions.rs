@@ -59,6 +59,8 @@ pub(in crate::shard) struct Versions {
 
 /// With this much room, few keys are evicted before the table has its full size.
 const PAIRS_PER_KEY: usize = 4;
+/// More keys than a CPU can have cache misses in flight.
+const PREFETCHED_KEYS: usize = 32;
 
 impl Shard {
     /// Makes the shard remember the versions of `lww` and strong values in `bytes` of memory, 64
@@ -69,11 +71,16 @@ impl Shard {
         self.common.versions = Versions::new(bytes, self.common.overlay.hasher());
     }
 
-    /// Whether the version of a stored key is cached. Asking about the keys of several requests
-    /// before handling them also lets their CPU cache misses overlap.
+    /// Returns the stored keys whose versions are not cached. Calling this with the keys of several
+    /// requests before handling them also lets their CPU cache misses overlap.
     #[must_use]
-    pub fn has_cached_version(&self, stored_key: &[u8]) -> bool {
-        self.common.versions.get(stored_key).is_some()
+    pub fn without_cached_version<'a>(&self, mut stored_keys: Vec<&'a [u8]>) -> Vec<&'a [u8]> {
+        let versions = &self.common.versions;
+        if stored_keys.len() > 1 {
+            stored_keys.chunks(PREFETCHED_KEYS).for_each(|keys| versions.prefetch(keys));
+        }
+        stored_keys.retain(|key| versions.get(key).is_none());
+        stored_keys
     }
 }
 
@@ -116,6 +123,17 @@ impl Versions {
         let (pair, slot) = self.find(&id_of(key))?;
         let [.., order, author, last] = self.pairs[pair][slot];
         Some(CachedVersion::decode([order, author, last]))
+    }
+
+    /// Loads the entries of up to [`PREFETCHED_KEYS`] keys into the CPU cache. Unlike a lookup, it
+    /// does not branch on what it reads, so no load waits for an earlier one.
+    fn prefetch(&self, keys: &[&[u8]]) {
+        let mut indexes = [usize::MAX; PREFETCHED_KEYS];
+        for (index, key) in indexes.iter_mut().zip(keys) {
+            *index = self.index(&id_of(key));
+        }
+        let pairs = indexes.iter().filter_map(|index| self.pairs.get(*index));
+        core::hint::black_box(pairs.fold(0, |sum, [first, second]| sum ^ first[0] ^ second[0]));
     }
 
     fn find(&self, id: &KeyId) -> Option<(usize, usize)> {

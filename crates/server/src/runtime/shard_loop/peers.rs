@@ -107,10 +107,7 @@ impl ShardLoop {
     pub(crate) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
         // With more shards, most of the keys are read on another core.
         if self.shared.mailboxes.len() == 1 {
-            let keys: Vec<_> = keys
-                .take(MAX_PREFETCHED_KEYS)
-                .filter(|key| !self.shard.has_cached_version(key))
-                .collect();
+            let keys = self.shard.without_cached_version(keys.take(MAX_PREFETCHED_KEYS).collect());
             if keys.len() > 1 {
                 self.shared.engine.prefetch(&keys);
             }
