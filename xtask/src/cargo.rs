@@ -180,6 +180,11 @@ pub(crate) fn output(command: &mut Command) -> Result<Vec<u8>> {
     Ok(output.stdout)
 }
 
+/// The output of a command that must succeed, without the final line break.
+pub(crate) fn text(command: &mut Command) -> Result<String> {
+    Ok(String::from_utf8(output(command)?)?.trim_end().to_owned())
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;

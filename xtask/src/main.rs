@@ -12,6 +12,7 @@ mod examples;
 mod features;
 mod layers;
 mod package;
+mod pgo;
 mod process;
 mod purity;
 mod release;
@@ -37,6 +38,7 @@ Examples:
   cargo xtask examples    run a small project for each packaged crate
   cargo xtask release     check the versions, and do a dry run of publishing
   cargo xtask package     build the Debian package
+  cargo xtask pgo         build a faster kvnode, with profile-guided optimisation
   cargo xtask acceptance  run the checks that are too slow for CI"
 )]
 struct Args {
@@ -78,6 +80,8 @@ enum Task {
     Acceptance(acceptance::Args),
     /// Build a Debian package with kvnode, kvctl and the systemd unit, and print its path.
     Package(package::Args),
+    /// Build the programs, kvnode with profile-guided optimisation, and print their directory.
+    Pgo(pgo::Args),
     /// Find the crates that changed since the last release, check their versions, and do a dry run
     /// of publishing them. Publishes nothing.
     Release(release::prepare::Args),
@@ -126,6 +130,7 @@ fn main() -> Result<()> {
         Task::Package(args) => {
             package::build(&root, &args).map(|path| println!("{}", path.display()))
         }
+        Task::Pgo(args) => pgo::build(&root, &args).map(|path| println!("{}", path.display())),
         Task::PublishCheck => publish_check(&root),
     }
 }

@@ -10,7 +10,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use self::tree::Tree;
-use crate::cargo;
+use crate::cargo::{self, text};
 use crate::release::Checkout;
 
 const PROGRAMS: [&str; 2] = ["kvnode", "kvctl"];
@@ -125,9 +125,4 @@ fn libraries(tree: &Tree, work: &Path) -> Result<String> {
     let line = text(command.args(PROGRAMS.map(|name| tree.path("usr/bin").join(name))))?;
     let libraries = line.strip_prefix("shlibs:Depends=");
     Ok(libraries.context("dpkg-shlibdeps found no libraries; link with glibc")?.to_owned())
-}
-
-/// The output of a command that must succeed, without the final line break.
-fn text(command: &mut Command) -> Result<String> {
-    Ok(String::from_utf8(cargo::output(command)?)?.trim_end().to_owned())
 }

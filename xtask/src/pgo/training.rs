@@ -1,0 +1,125 @@
+//! The workloads that the profile is taken from. The compiler optimises code that they do not reach
+//! for size, so they cover every path that carries load.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result};
+
+use crate::cargo;
+use crate::process::{self, Process, Programs, retry};
+
+/// The options of one `kvbench run` each, in order.
+const WORKLOADS: [&str; 15] = [
+    "--workload put --load --own-connections",
+    "--workload get --own-connections",
+    "--workload put --clients 256",
+    "--workload get --clients 256",
+    "--workload a --clients 4",
+    "--workload d",
+    "--workload e",
+    "--keyspace causal --workload f --load",
+    "--keyspace strong --workload a --load",
+    "--keyspace strong --workload cas",
+    "--keyspace strong --workload incr",
+    "--keyspace strong --workload incr --records 1",
+    "--target redis --workload a --load",
+    "--target redis --workload incr",
+    "--workload put --value-size 9000",
+];
+
+/// Runs the workloads on local clusters of `kvnode`, with their data and logs in `directory`.
+pub(super) fn run(kvnode: &Path, clients: &Programs, directory: &Path) -> Result<()> {
+    let cluster = Cluster::start(kvnode, clients, directory.join("open"), "--memory=1GiB")?;
+    for mode in ["causal", "strong"] {
+        cluster.kvctl(&format!("keyspace create {mode} --mode {mode}"))?;
+    }
+    WORKLOADS.into_iter().try_for_each(|options| cluster.kvbench(options))?;
+    cluster.stop()?;
+
+    // The data outgrows the caches, so this covers table reads and compactions.
+    let cluster = Cluster::start(kvnode, clients, directory.join("small"), "--memory=64MiB")?;
+    cluster.kvbench("--workload a --load --records 300000")?;
+    cluster.kvbench("--workload get --records 300000")?;
+    cluster.kvctl("repair --rate 1GiB")?;
+    cluster.kvctl("repair --watch")?;
+    cluster.kvctl("backup create backups")?;
+    cluster.stop()?;
+
+    let cluster = Cluster::start(kvnode, clients, directory.join("secure"), "--secure")?;
+    cluster.kvbench("--workload a --load")?;
+    cluster.stop()
+}
+
+/// A `kvnode dev` on free ports. Its nodes stop when it ends.
+struct Cluster<'a> {
+    process: Process,
+    clients: &'a Programs,
+    directory: PathBuf,
+    /// What it printed until it was ready.
+    greeting: String,
+}
+
+impl<'a> Cluster<'a> {
+    fn start(kvnode: &Path, clients: &'a Programs, directory: PathBuf, flag: &str) -> Result<Self> {
+        let mut dev = process::command(kvnode);
+        dev.args(["dev", "--base-port=0", flag, "--dir"]).arg(&directory);
+        // This would redirect the counters.
+        let mut process = Process::start(dev.env_remove("LLVM_PROFILE_FILE"), &directory)?;
+        retry("the training cluster to start", || {
+            let is_ready = process.output()?.contains("cluster ready");
+            (is_ready || process.ensure_running().is_err()).then_some(()).context("it is not ready")
+        })?;
+        process.ensure_running()?;
+        Ok(Self { greeting: process.output()?, process, clients, directory })
+    }
+
+    /// A node writes its counters when it exits.
+    fn stop(self) -> Result<()> {
+        self.process.stop().map(drop)
+    }
+
+    fn kvctl(&self, arguments: &str) -> Result<()> {
+        cargo::output(self.client("kvctl", arguments, "client")?.arg("--timeout=30s")).map(drop)
+    }
+
+    fn kvbench(&self, options: &str) -> Result<()> {
+        let arguments = format!("run --distribution uniform --duration 3s {options}");
+        let port = if options.contains("--target redis") { "redis" } else { "client" };
+        cargo::output(&mut self.client("kvbench", &arguments, port)?).map(drop)
+    }
+
+    fn client(&self, program: &str, arguments: &str, port: &str) -> Result<Command> {
+        println!("{program} {arguments}");
+        let mut command = self.clients.command(program);
+        command.current_dir(&self.directory).args(arguments.split_whitespace());
+        command.args(["-e", &addresses(&self.greeting, port).join(",")]);
+        if let Ok(token) = fs::read_to_string(self.directory.join("secure/admin.token")) {
+            command.env("KVORUM_TOKEN", token.trim());
+            command.env("KVORUM_TLS_CA", self.directory.join("secure/ca.crt"));
+        }
+        Ok(command)
+    }
+}
+
+/// The address of each node's `port`, from the output of `kvnode dev`.
+fn addresses<'a>(greeting: &'a str, port: &str) -> Vec<&'a str> {
+    let of_line = |line: &'a str| line.split_whitespace().skip_while(|word| *word != port).nth(1);
+    greeting.lines().filter_map(of_line).filter(|it| it.starts_with("127.0.0.1:")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_addresses_of_nodes_are_read() {
+        let greeting = "starting 2 nodes in ./my client data
+              n1  client 127.0.0.1:7400  peer 127.0.0.1:7401  redis 127.0.0.1:7403
+              n2  client 127.0.0.1:7410  peer 127.0.0.1:7411
+            cluster ready";
+        assert_eq!(addresses(greeting, "client"), ["127.0.0.1:7400", "127.0.0.1:7410"]);
+        assert_eq!(addresses(greeting, "redis"), ["127.0.0.1:7403"]);
+    }
+}
