@@ -1,5 +1,5 @@
-//! The workloads that the profile is taken from. The compiler optimises code that they do not reach
-//! for size, so they cover every path that carries load.
+//! The workloads that the profile is taken from. Code that they do not reach is optimised for size
+//! instead of speed, so a new path that carries load needs a workload here.
 
 use std::fs;
 use std::path::{Path, PathBuf};

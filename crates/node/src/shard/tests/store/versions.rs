@@ -90,7 +90,7 @@ fn a_deleted_or_expired_value_is_not_confirmed() {
 fn keys_with_a_cached_version_are_filtered_out_of_a_batch() {
     let (cached, other) = (key("k"), key("other"));
     // Peers choose the keys, so they may be empty or long.
-    let batch = [other.as_bytes(), cached.as_bytes(), &[], &[7; 300]].repeat(20);
+    let batch = [&other.as_bytes()[..], cached.as_bytes(), &[], &[7; 300]].repeat(20);
     let uncached: Vec<_> = batch.iter().copied().filter(|it| *it != cached.as_bytes()).collect();
     assert_eq!(
         after_writing(&record(0, "v")).shard.without_cached_version(batch.clone()),
