@@ -57,7 +57,7 @@ impl Shard {
         if self.is_busy() {
             let message = format!(
                 "this node is at its limit of {} operations in flight; slow down and retry",
-                self.operations()
+                common.limits.operations
             );
             return reject(FailureKind::Overloaded, message);
         }

@@ -76,6 +76,18 @@ fn operations_in_flight_are_bounded() {
 }
 
 #[test]
+fn a_node_that_is_busy_with_replica_writes_names_its_limit() {
+    let limits = Limits { operations: 4, ..Limits::default() };
+    let mut bench = Bench::new(Setup { limits, ..Setup::default() });
+    for number in 0..4 {
+        bench.peer(2, their_write(number, key(&format!("k{number}")), record(0, "v")));
+    }
+    bench.ask(get("k", Level::One));
+    let reply = bench.reply();
+    assert!(failure(&reply).message.contains("limit of 4 operations"), "{reply:?}");
+}
+
+#[test]
 fn operations_in_flight_are_bounded_by_their_actual_size() {
     let limits = Limits { operation_bytes: 30_500, ..Limits::default() };
     let mut bench = Bench::new(Setup { limits, ..Setup::default() });
