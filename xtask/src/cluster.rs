@@ -67,12 +67,7 @@ impl Cluster {
             _ => command.args(["--seeds", &self.nodes[0].peer]),
         };
         let mut process = Process::start(&mut command, &data)?;
-        retry(&format!("{name} to start"), || {
-            let is_ready = process.output()?.lines().any(|line| line.starts_with("ready "));
-            ensure!(is_ready || process.ensure_running().is_err(), "it is not ready");
-            Ok(())
-        })?;
-        process.ensure_running()?;
+        process.wait_for_line("ready ")?;
         self.nodes[index].process = Some(process);
         Ok(())
     }

@@ -71,7 +71,7 @@ fn find_profdata(root: &Path, args: &Args) -> Result<PathBuf> {
     let default = if of_rustup.is_file() { of_rustup } else { "llvm-profdata".into() };
     let program = args.llvm_profdata.clone().unwrap_or(default);
     let remedy = format!(
-        "run `rustup component add llvm-tools`, or name that of LLVM {wanted} with --llvm-profdata"
+        "run `rustup component add llvm-tools`, or pass --llvm-profdata from LLVM {wanted}"
     );
     let version = text(Command::new(&program).args(["merge", "--version"]))
         .with_context(|| format!("cannot run {}; {remedy}", program.display()))?;

@@ -98,6 +98,16 @@ impl Process {
         Ok(fs::read_to_string(self.files.with_extension("out"))?)
     }
 
+    /// Waits for a line of standard output that starts with `prefix`. Fails if the process ends.
+    pub(crate) fn wait_for_line(&mut self, prefix: &str) -> Result<()> {
+        retry(&format!("{} to print {prefix:?}", self.files.display()), || {
+            let is_printed = self.output()?.lines().any(|line| line.starts_with(prefix));
+            ensure!(is_printed || self.ensure_running().is_err(), "it has not done so yet");
+            Ok(())
+        })?;
+        self.ensure_running()
+    }
+
     pub(crate) fn resident_bytes(&self) -> Result<u64> {
         let mut ps = Command::new("ps");
         let kib =

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use crate::cargo;
-use crate::process::{self, Process, Programs, retry};
+use crate::process::{self, Process, Programs};
 
 /// The options of one `kvbench run` each, in order.
 const WORKLOADS: [&str; 15] = [
@@ -65,13 +65,9 @@ impl<'a> Cluster<'a> {
     fn start(kvnode: &Path, clients: &'a Programs, directory: PathBuf, flag: &str) -> Result<Self> {
         let mut dev = process::command(kvnode);
         dev.args(["dev", "--base-port=0", flag, "--dir"]).arg(&directory);
-        // This would redirect the counters.
+        // If set, the variable would make the nodes write their counters elsewhere.
         let mut process = Process::start(dev.env_remove("LLVM_PROFILE_FILE"), &directory)?;
-        retry("the training cluster to start", || {
-            let is_ready = process.output()?.contains("cluster ready");
-            (is_ready || process.ensure_running().is_err()).then_some(()).context("it is not ready")
-        })?;
-        process.ensure_running()?;
+        process.wait_for_line("cluster ready")?;
         Ok(Self { greeting: process.output()?, process, clients, directory })
     }
 
