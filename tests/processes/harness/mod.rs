@@ -10,6 +10,7 @@ mod node;
 mod process;
 mod s3;
 mod secrets;
+mod shared;
 mod small_disk;
 mod terminal;
 mod threads;
@@ -33,6 +34,7 @@ pub(crate) use node::{Node, REDIS, base_port, free_port};
 pub(crate) use process::{Process, memory, send_signal};
 pub(crate) use s3::{Bucket, Rclone, S3Proxy};
 pub(crate) use secrets::Secrets;
+pub(crate) use shared::SharedCluster;
 pub(crate) use small_disk::SmallDisk;
 pub(crate) use terminal::{Terminal, on_terminal};
 pub(crate) use threads::PausedThreads;
@@ -84,11 +86,22 @@ pub(crate) fn binary(name: &str) -> Command {
     command
 }
 
-/// Reports that a test cannot run without a tool or a port. In CI that is a failure; a missing
-/// privilege is the only reason to skip there.
-pub(crate) fn missing(what: &str) {
-    assert!(std::env::var_os("TESTS_MUST_NOT_SKIP").is_none(), "this test needs {what}");
-    println!("skipped: this test needs {what}");
+/// Fails a test that lacks a third-party tool. Such tests are ignored by default.
+pub(crate) fn missing(tool: &str) -> ! {
+    panic!("this test needs {tool}; install it, or run `bash .ci/run`, which does")
+}
+
+/// Reports that the current test is skipped because this process may not do `action`, such as
+/// "mount a file system". CI counts the lines in the file that `TESTS_SKIP_LOG` names.
+pub(crate) fn skip_without_privilege(action: &str) {
+    let thread = std::thread::current();
+    let line = format!("skipped {}: no privilege to {action}\n", thread.name().unwrap());
+    // `eprint!` would be captured, and shown only for a failed test.
+    std::io::stderr().write_all(line.as_bytes()).unwrap();
+    if let Some(path) = std::env::var_os("TESTS_SKIP_LOG") {
+        let mut log = std::fs::File::options().append(true).create(true).open(path).unwrap();
+        log.write_all(line.as_bytes()).unwrap();
+    }
 }
 
 /// Polls `condition` until it returns a value. Panics after [`WAIT_TIMEOUT`].

@@ -13,7 +13,7 @@ use rustix::process::Signal;
 use super::{Network, Process, binary, wait_for};
 
 /// The clusters in `tests/released` have their addresses stored in their data.
-const RELEASED_PORTS: std::ops::Range<u16> = 19_700..19_900;
+const RELEASED_PORTS: std::ops::Range<u16> = 19_700..20_000;
 
 /// The flags of a node that serves the Redis protocol. Each node gets a free port of its own.
 pub(crate) const REDIS: [&str; 2] = ["--redis-listen", "127.0.0.1:0"];

@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::mpsc;
+use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -12,7 +12,7 @@ use super::{WAIT_TIMEOUT, wait_for};
 /// A process whose standard output is read line by line.
 pub(crate) struct Process {
     child: Child,
-    lines: mpsc::Receiver<String>,
+    lines: Mutex<mpsc::Receiver<String>>,
     name: String,
 }
 
@@ -24,7 +24,7 @@ impl Process {
         std::thread::spawn(move || {
             stdout.lines().map_while(Result::ok).try_for_each(|line| send.send(line))
         });
-        Self { child, lines, name: name.to_owned() }
+        Self { child, lines: Mutex::new(lines), name: name.to_owned() }
     }
 
     /// Waits for a line of output that starts with `prefix`.
@@ -36,8 +36,9 @@ impl Process {
 
     pub(super) fn try_line(&self, prefix: &str) -> Option<String> {
         let deadline = Instant::now() + WAIT_TIMEOUT;
+        let lines = self.lines.lock().unwrap();
         loop {
-            match self.lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+            match lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
                 Ok(line) if line.starts_with(prefix) => return Some(line),
                 Ok(_) => {}
                 Err(_) => return None,
