@@ -1,27 +1,44 @@
-//! Compiles the .proto files in pure Rust, so no `protoc` is needed.
+//! Generates the modules `v1`, from recorded descriptors, and `internal::v1`, from the .proto
+//! files. These are compiled in pure Rust, so no `protoc` is needed.
 
 #[path = "build/limits.rs"]
 mod limits;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use prost::Message;
+use prost_types::FileDescriptorSet;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = ["kv", "admin", "security", "monitor", "backup", "peer"];
-    let files = files.map(|it| format!("proto/kvorum/v1/{it}.proto"));
+    let files = files.map(|name| format!("proto/kvorum/v1/{name}.proto"));
     println!("cargo::rerun-if-changed=proto");
-    let descriptors = protox::compile(files, ["proto"])?;
+    let current = protox::compile(files, ["proto"])?;
+    let released = FileDescriptorSet::decode(&include_bytes!("released/descriptors.bin")[..])?;
+
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
-    let mut client = descriptors.clone();
+    fs::write(out.join("descriptors.bin"), current.encode_to_vec())?;
+    let mut client = current.clone();
     client.file.retain(|file| file.name() != "kvorum/v1/peer.proto");
-    std::fs::write(out.join("client_descriptors.bin"), client.encode_to_vec())?;
-    std::fs::write(out.join("limits.rs"), limits::generate(&descriptors))?;
+    fs::write(out.join("client_descriptors.bin"), client.encode_to_vec())?;
+    let limits = [
+        limits::counters(),
+        limits::generate("v1", &released),
+        limits::generate("internal::v1", &current),
+    ];
+    fs::write(out.join("limits.rs"), limits.concat())?;
+    generate_types(released, &out.join("released"))?;
+    generate_types(current, &out.join("internal"))?;
+    Ok(())
+}
+
+fn generate_types(descriptors: FileDescriptorSet, directory: &Path) -> io::Result<()> {
+    fs::create_dir_all(directory)?;
     tonic_prost_build::configure()
+        .out_dir(directory)
         .codec_path("crate::limits::codec::LimitedCodec")
         .bytes(".") // Decoded bytes are slices of the receive buffer, not copies.
         .skip_debug([".kvorum.v1.CreateTokenResponse", ".kvorum.v1.RevokeTokenRequest"])
-        .compile_fds(descriptors)?;
-    Ok(())
+        .compile_fds(descriptors)
 }

@@ -5,8 +5,8 @@ use core::time::Duration;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use kvorum_wire::v1;
-use kvorum_wire::v1::backup_client::BackupClient;
+use kvorum_wire::internal::v1;
+use kvorum_wire::internal::v1::backup_client::BackupClient;
 use tonic::{Response, Status};
 
 use crate::admin::calls::{self, UNKNOWN_CALL};

@@ -5,9 +5,9 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_wire::v1;
-use kvorum_wire::v1::request::Operation;
-use kvorum_wire::v1::response::Result as Answer;
+use kvorum_wire::internal::v1;
+use kvorum_wire::internal::v1::request::Operation;
+use kvorum_wire::internal::v1::response::Result as Answer;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 

@@ -6,6 +6,7 @@ mod backup;
 #[cfg(feature = "blocking")]
 pub mod blocking;
 mod client;
+mod compat;
 mod config;
 mod convert;
 mod credentials;

@@ -6,8 +6,8 @@ pub(crate) mod diagnostics;
 pub(crate) mod hot_keys;
 pub(crate) mod stats;
 
-use kvorum_wire::v1;
-use kvorum_wire::v1::monitor_client::MonitorClient;
+use kvorum_wire::internal::v1;
+use kvorum_wire::internal::v1::monitor_client::MonitorClient;
 use tonic::{Response, Status};
 
 use crate::admin::calls;

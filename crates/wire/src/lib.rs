@@ -4,14 +4,26 @@
     reason = "generated from the .proto files, whose comments are the documentation"
 )]
 
+#[cfg(test)]
+mod evolution;
 pub mod limits;
 pub mod plain;
 mod redacted;
 
-/// Protocol version 1, package `kvorum.v1`.
+/// The package `kvorum.v1`, as of version 0.1.1. These types never change, because a new field or
+/// case would break struct literals and exhaustive matches.
 #[allow(clippy::all, clippy::pedantic, unreachable_pub, reason = "generated code")]
 pub mod v1 {
-    tonic::include_proto!("kvorum.v1");
+    include!(concat!(env!("OUT_DIR"), "/released/kvorum.v1.rs"));
+}
+
+/// The types of the current .proto files, for Kvorum's own crates. Not a stable interface.
+#[doc(hidden)]
+pub mod internal {
+    #[allow(clippy::all, clippy::pedantic, unreachable_pub, reason = "generated code")]
+    pub mod v1 {
+        include!(concat!(env!("OUT_DIR"), "/internal/kvorum.v1.rs"));
+    }
 }
 
 /// The compiled descriptors of all files, for gRPC server reflection.

@@ -2,20 +2,24 @@
 
 use core::fmt;
 
-use crate::v1::{CreateTokenResponse, RevokeTokenRequest};
+use crate::{internal, v1};
 
-impl fmt::Debug for CreateTokenResponse {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CreateTokenResponse")
-            .field("info", &self.info)
-            .field("user", &self.user)
-            .field("unconfirmed", &self.unconfirmed)
-            .finish_non_exhaustive()
-    }
+/// Shows only the listed fields.
+macro_rules! redact {
+    ($message:ident $fields:tt) => {
+        redact!(v1::$message, $message $fields);
+        redact!(internal::v1::$message, $message $fields);
+    };
+    ($path:ty, $message:ident { $($field:ident),* }) => {
+        impl fmt::Debug for $path {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.debug_struct(stringify!($message))
+                    $(.field(stringify!($field), &self.$field))*
+                    .finish_non_exhaustive()
+            }
+        }
+    };
 }
 
-impl fmt::Debug for RevokeTokenRequest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RevokeTokenRequest").finish_non_exhaustive()
-    }
-}
+redact!(CreateTokenResponse { info, user, unconfirmed });
+redact!(RevokeTokenRequest {});

@@ -14,10 +14,6 @@ use super::index::{Export, Index, Key};
 use super::listing::{IMPLEMENTS, REQUIRES};
 use super::render::{Scope, enclose};
 
-/// Generated from the `.proto` files, where messages, enums and services may grow.
-const GENERATED: &str = "kvorum_wire::v1::";
-/// Traits that prost stops deriving when a message gains a field that lacks them.
-const DERIVED_IF_POSSIBLE: [&str; 3] = ["Copy", "Eq", "Hash"];
 /// Traits that the compiler implements and stable code cannot name.
 const UNSTABLE: [&str; 4] = ["Freeze", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin"];
 
@@ -31,13 +27,12 @@ pub(super) fn features(features: &BTreeMap<String, Vec<String>>) -> Vec<String> 
     facts
 }
 
-pub(super) fn export(index: &Index<'_>, path: &str, export: &Export) -> Vec<String> {
+pub(super) fn export(index: &Index<'_>, export: &Export) -> Vec<String> {
     match *export {
         Export::Foreign(ref name) => vec![format!("use {name}")],
         Export::Item(key) => {
             let scope = Scope::of_item(index, key);
-            let is_generated = path.starts_with(GENERATED);
-            let mut description = Description { index, key, scope, is_generated, facts: vec![] };
+            let mut description = Description { index, key, scope, facts: vec![] };
             if let Some(item) = index.item(key) {
                 description.item(item);
             }
@@ -50,7 +45,6 @@ struct Description<'a> {
     index: &'a Index<'a>,
     key: Key,
     scope: Scope<'a>,
-    is_generated: bool,
     facts: Vec<String>,
 }
 
@@ -95,7 +89,7 @@ impl<'a> Description<'a> {
                 (self.fields(fields), *has_stripped_fields)
             }
         };
-        if !has_private && self.is_exhaustive(item) {
+        if !has_private && Self::is_exhaustive(item) {
             let names = fields.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
             self.facts.push(match definition.kind {
                 StructKind::Unit => "closed".to_owned(),
@@ -109,7 +103,7 @@ impl<'a> Description<'a> {
 
     fn enumeration(&mut self, item: &Item, definition: &Enum) {
         self.header("enum", &definition.generics);
-        if !definition.has_stripped_variants && self.is_exhaustive(item) {
+        if !definition.has_stripped_variants && Self::is_exhaustive(item) {
             // In declaration order, on which casts and derived comparisons depend.
             let names: Vec<_> = self.members(&definition.variants).map(|(name, _)| name).collect();
             self.facts.push(format!("closed {{ {} }}", names.join(", ")));
@@ -156,7 +150,7 @@ impl<'a> Description<'a> {
                 ItemEnum::AssocConst { value, .. } => value.is_none(),
                 _ => true,
             };
-            if is_required && !self.is_generated {
+            if is_required {
                 self.facts.push(format!("{REQUIRES}{name}"));
             }
         }
@@ -197,8 +191,7 @@ impl<'a> Description<'a> {
             return;
         };
         let interface = scope.path(interface);
-        let may_vanish = self.is_generated && DERIVED_IF_POSSIBLE.contains(&&*interface);
-        if may_vanish || UNSTABLE.contains(&&*interface) {
+        if UNSTABLE.contains(&&*interface) {
             return;
         }
         let mut types: Vec<_> = members
@@ -227,8 +220,8 @@ impl<'a> Description<'a> {
         }
     }
 
-    fn is_exhaustive(&self, item: &Item) -> bool {
-        !self.is_generated && !item.attrs.contains(&Attribute::NonExhaustive)
+    fn is_exhaustive(item: &Item) -> bool {
+        !item.attrs.contains(&Attribute::NonExhaustive)
     }
 
     /// Names and types: named fields in alphabetical order, tuple fields by position.

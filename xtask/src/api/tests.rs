@@ -208,7 +208,7 @@ fn re_exports_are_followed_into_other_crates() {
 }
 
 #[test]
-fn protobuf_types_may_grow_but_not_shrink() {
+fn protobuf_types_may_neither_grow_nor_shrink() {
     let wire = |items: &str| document(&[("kvorum_wire", &format!("pub mod v1 {{ {items} }}"))]);
     let small = wire(
         "#[derive(Clone, Copy)] pub struct M { pub a: u8 } pub enum E { A } pub trait Service {}",
@@ -217,6 +217,6 @@ fn protobuf_types_may_grow_but_not_shrink() {
         "#[derive(Clone)] pub struct M { pub a: u8, pub b: String } pub enum E { A, B }
          pub trait Service { fn call(&self); }",
     );
-    assert_eq!(compare(&small, &large), [""; 0]);
+    assert_eq!(compare(&small, &large).len(), 3);
     assert_eq!(compare(&large, &small).len(), 3);
 }

@@ -57,7 +57,7 @@ fn objection(import: &Import, path: &[&str]) -> Option<String> {
             return is_above.then(|| format!("which is above `{layer}`"));
         }
         // A glob or an alias of the crate would hide `v1`.
-        ["kvorum_wire"] | ["kvorum_wire", "v1" | "*", ..] => true,
+        ["kvorum_wire"] | ["kvorum_wire", "v1" | "internal" | "*", ..] => true,
         [name, ..] => matches!(name.split('_').next(), Some("tonic" | "prost")),
         [] => false,
     };
@@ -128,6 +128,7 @@ mod tests {
             "use tonic::Status;",
             "use tonic_health::pb;",
             "use kvorum_wire::{limits, v1};",
+            "use kvorum_wire::internal::v1;",
             "use kvorum_wire as wire;",
             "use crate::messages::Get;",
             "fn f(_: ::kvorum_wire::v1::Get) {}",

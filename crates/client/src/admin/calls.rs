@@ -5,10 +5,10 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_wire::v1::admin_client::AdminClient;
-use kvorum_wire::v1::cluster_client::ClusterClient;
-use kvorum_wire::v1::maintenance_client::MaintenanceClient;
-use kvorum_wire::v1::{
+use kvorum_wire::internal::v1::admin_client::AdminClient;
+use kvorum_wire::internal::v1::cluster_client::ClusterClient;
+use kvorum_wire::internal::v1::maintenance_client::MaintenanceClient;
+use kvorum_wire::internal::v1::{
     HintsRequest, HintsResponse, ListKeyspacesRequest, ListKeyspacesResponse,
     RecoverClusterRequest, RepairRequest, RepairResponse, RingRequest, RingResponse,
     ShowClusterRequest, ShowClusterResponse, ShowHealthRequest, ShowHealthResponse,

@@ -1,6 +1,6 @@
 //! The cluster metadata as operators see it, and recovery from loss of the metadata quorum.
 
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use tokio::time::Instant;
 
 use crate::admin::calls;

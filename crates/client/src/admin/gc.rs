@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 
 use crate::{LastBackup, RedisStatus, Status, ValueType, Why, WhyBallot};
 

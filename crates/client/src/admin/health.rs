@@ -2,7 +2,7 @@
 
 mod legacy;
 
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 
 use crate::admin::calls;
 use crate::{Client, Error};

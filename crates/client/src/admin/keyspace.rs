@@ -4,8 +4,8 @@ pub(crate) mod truncate;
 
 use core::time::Duration;
 
-use kvorum_wire::v1;
-use kvorum_wire::v1::admin_client::AdminClient;
+use kvorum_wire::internal::v1;
+use kvorum_wire::internal::v1::admin_client::AdminClient;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Response, Status};
 

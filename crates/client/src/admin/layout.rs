@@ -6,8 +6,8 @@ pub(crate) mod rebalance;
 
 use core::time::Duration;
 
-use kvorum_wire::v1;
-use kvorum_wire::v1::cluster_client::ClusterClient;
+use kvorum_wire::internal::v1;
+use kvorum_wire::internal::v1::cluster_client::ClusterClient;
 
 use crate::admin::calls;
 use crate::admin::change::change;

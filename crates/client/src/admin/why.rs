@@ -1,6 +1,6 @@
 //! Diagnostics for one key: each replica's versions and pending hints.
 
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 
 use crate::{Agreement, Place, Timestamp};
 

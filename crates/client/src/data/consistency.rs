@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 
 /// Whether fallback nodes count towards R and W. For the consistency level, see
 /// [`Level`](crate::Level).

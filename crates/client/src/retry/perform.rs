@@ -12,10 +12,11 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use kvorum_wire::v1::error::{Denial, Kind};
-use kvorum_wire::v1::request::Operation;
-use kvorum_wire::v1::response::Result as Answer;
-use kvorum_wire::{MAX_REQUEST_BYTES, v1};
+use kvorum_wire::MAX_REQUEST_BYTES;
+use kvorum_wire::internal::v1;
+use kvorum_wire::internal::v1::error::{Denial, Kind};
+use kvorum_wire::internal::v1::request::Operation;
+use kvorum_wire::internal::v1::response::Result as Answer;
 use tokio::time::{Instant, sleep};
 
 use crate::client::Client;

@@ -191,7 +191,7 @@ impl Candidates<'_> {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_wire::v1::{TopologyNode, TopologyResponse, TopologyRow};
+    use kvorum_wire::internal::v1::{TopologyNode, TopologyResponse, TopologyRow};
 
     use super::*;
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use kvorum_ring::{Partitions, Token};
-use kvorum_wire::v1::{TopologyResponse, TopologyRow};
+use kvorum_wire::internal::v1::{TopologyResponse, TopologyRow};
 
 use crate::routing::node::Node;
 
@@ -99,7 +99,7 @@ impl Table {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_wire::v1::TopologyNode;
+    use kvorum_wire::internal::v1::TopologyNode;
     use tokio::sync::Notify;
 
     use super::*;

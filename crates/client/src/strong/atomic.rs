@@ -4,10 +4,10 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_wire::v1;
-use kvorum_wire::v1::compare_and_set_request::{Change, Condition};
-use kvorum_wire::v1::request::Operation;
-use kvorum_wire::v1::response::Result as Answer;
+use kvorum_wire::internal::v1;
+use kvorum_wire::internal::v1::compare_and_set_request::{Change, Condition};
+use kvorum_wire::internal::v1::request::Operation;
+use kvorum_wire::internal::v1::response::Result as Answer;
 
 use crate::client::{RESPONSE_MATCHES, new_attempt};
 use crate::data::options::Ttl;

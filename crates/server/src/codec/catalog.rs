@@ -6,7 +6,7 @@ use kvorum_node::{
     KeyspaceId, KeyspaceMode, Mode, Secret, Settings,
 };
 use kvorum_quorum::Level;
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 
 use crate::codec::backup::{backup_from_wire, backup_to_wire};
 use crate::codec::client::{

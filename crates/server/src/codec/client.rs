@@ -4,7 +4,7 @@ use std::num::NonZeroU8;
 
 use kvorum_node::{ActorId, Attempt, Consistency, Copied, Failure, FailureKind, Operation};
 use kvorum_quorum::Level;
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 
 use crate::codec::error_text;
 

@@ -6,7 +6,7 @@ use kvorum_gossip::{self as gossip, DecodeError};
 use kvorum_node::control::Remembered;
 use kvorum_node::{ActorId, ClusterId, ControlBody, ControlMessage, DirectoryId, NodeId};
 use kvorum_vclock::Timestamp;
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use v1::control_frame::Body as Wire;
 
 use crate::codec::cluster::{

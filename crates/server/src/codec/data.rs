@@ -9,7 +9,7 @@ use kvorum_node::{
     Outline, PeerShard, Record, Request, Response, RowVersion, Rows, ShardIndex, StoredKey,
 };
 use kvorum_vclock::{Dot, Timestamp};
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use v1::frame::Message as Wire;
 
 use crate::codec::client::{

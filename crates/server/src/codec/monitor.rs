@@ -2,7 +2,7 @@
 
 pub(crate) mod peer;
 
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 
 use crate::report::{
     ClusterEvent, Diagnostics, HistoryPoint, HotKey, HotKeys, KeyspaceStats, LatencyQuantiles,

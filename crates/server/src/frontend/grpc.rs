@@ -20,7 +20,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::ActorId;
-use kvorum_wire::{MAX_REQUEST_BYTES, plain, v1};
+use kvorum_wire::internal::v1;
+use kvorum_wire::{MAX_REQUEST_BYTES, plain};
 use tokio::sync::{mpsc, watch};
 use tonic::service::InterceptorLayer;
 use tonic::service::interceptor::InterceptedService;

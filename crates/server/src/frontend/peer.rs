@@ -12,8 +12,9 @@ use std::time::Instant;
 
 use futures_core::Stream;
 use kvorum_node::{ActorId, ClusterId, ControlMessage, NodeId, PeerShard, ShardIndex};
+use kvorum_wire::internal::v1;
 use kvorum_wire::limits::Limited;
-use kvorum_wire::{plain, v1};
+use kvorum_wire::plain;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::StreamExt as _;
 use tonic::metadata::MetadataMap;

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_core::Stream;
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use tokio::sync::oneshot;
 use tonic::{Status, Streaming};
 

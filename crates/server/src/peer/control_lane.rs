@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kvorum_node::{ActorId, Address, ControlInput, ControlMessage, NodeId, ShardIndex};
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use futures_core::Stream;
 use kvorum_node::{Address, ClusterId, Lane, NodeId, ShardIndex};
+use kvorum_wire::internal::v1;
 use kvorum_wire::plain::{self, Call};
-use kvorum_wire::v1;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::Request;
 use tonic::metadata::{MetadataMap, MetadataValue};

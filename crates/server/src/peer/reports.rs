@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use kvorum_node::Address;
-use kvorum_wire::v1::peer_monitor_client::PeerMonitorClient;
+use kvorum_wire::internal::v1::peer_monitor_client::PeerMonitorClient;
 use tonic::transport::Channel;
 use tonic::{Code, Request};
 

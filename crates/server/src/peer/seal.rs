@@ -8,7 +8,7 @@ use std::fmt::Write;
 
 use bytes::Bytes;
 use kvorum_node::{ClusterId, NodeId, ShardIndex};
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 
 use crate::peer::cluster_key::ClusterKey;
 use crate::peer::rejection::Rejection;

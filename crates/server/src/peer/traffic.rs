@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use kvorum_wire::internal::v1;
 use kvorum_wire::limits::Limited;
-use kvorum_wire::v1;
 
 use crate::peer::rejection::Rejection;
 

@@ -28,7 +28,7 @@ use kvorum_node::control::SavedState;
 use kvorum_node::strong::STRONG_PROTOCOL;
 use kvorum_node::{BACKUP_PROTOCOL, DirectoryId, GC_PROTOCOL, NodeId, SECURITY_PROTOCOL};
 use kvorum_vclock::Timestamp;
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 

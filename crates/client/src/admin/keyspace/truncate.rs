@@ -1,8 +1,8 @@
 //! Truncating keyspaces.
 
-use kvorum_wire::v1;
-use kvorum_wire::v1::admin_client::AdminClient;
-use kvorum_wire::v1::keyspaces_client::KeyspacesClient;
+use kvorum_wire::internal::v1;
+use kvorum_wire::internal::v1::admin_client::AdminClient;
+use kvorum_wire::internal::v1::keyspaces_client::KeyspacesClient;
 use tonic::Code;
 
 use super::require_protocol_9;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use kvorum_tls::Protocol;
+use kvorum_wire::internal::v1::admin_client::AdminClient;
+use kvorum_wire::internal::v1::kv_client::KvClient;
+use kvorum_wire::internal::v1::{SessionResponse, StatusRequest};
 use kvorum_wire::plain::{self, Call};
-use kvorum_wire::v1::admin_client::AdminClient;
-use kvorum_wire::v1::kv_client::KvClient;
-use kvorum_wire::v1::{SessionResponse, StatusRequest};
 use tokio::time::timeout;
 use tonic::transport::Endpoint;
 use tonic::{Response, Status, Streaming};

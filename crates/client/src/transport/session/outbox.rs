@@ -4,8 +4,8 @@
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use kvorum_wire::v1::Request;
-use kvorum_wire::v1::request::Operation;
+use kvorum_wire::internal::v1::Request;
+use kvorum_wire::internal::v1::request::Operation;
 use tokio::time::Instant;
 
 use super::calls::Calls;
@@ -113,7 +113,7 @@ pub(super) fn weight(operation: &Operation) -> usize {
             scan.keyspace.len() + scan.prefix.len() + after.map_or(0, bytes::Bytes::len)
         }
         Operation::CompareAndSet(update) => {
-            use kvorum_wire::v1::compare_and_set_request::{Change, Condition};
+            use kvorum_wire::internal::v1::compare_and_set_request::{Change, Condition};
             let old =
                 if let Some(Condition::IfValue(it)) = &update.condition { it.len() } else { 0 };
             let new = match &update.change {

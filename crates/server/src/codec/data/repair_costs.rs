@@ -126,7 +126,7 @@ impl Pair {
                 Effect::Send { to, row, until, message, .. } => {
                     let mut framed = frame(to, row, message.clone());
                     framed.timeout_ms = message.is_request().then_some(10_000);
-                    let frames = kvorum_wire::v1::Frames { frames: vec![framed] };
+                    let frames = kvorum_wire::internal::v1::Frames { frames: vec![framed] };
                     self.sent += frames.encoded_len();
                     let from = PeerShard { node: id(at), shard: ShardIndex(0) };
                     let input = Input::Peer { from, row, until, message };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kvorum_node::{Failure, FailureKind};
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use tokio::sync::oneshot;
 
 use super::call_time::CallTime;

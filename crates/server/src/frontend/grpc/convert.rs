@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_node::{Failure, Operation, Record, Response, request};
 use kvorum_ring::PartitionId;
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 
 use super::update;
 use crate::api::RefusalKind;

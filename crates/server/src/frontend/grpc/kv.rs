@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::ActorId;
-use kvorum_wire::{plain, v1};
+use kvorum_wire::internal::v1;
+use kvorum_wire::plain;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;

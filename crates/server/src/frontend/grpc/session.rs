@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use futures_core::Stream;
 use kvorum_node::{ActorId, Failure, FailureKind};
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use tonic::{Code, Response, Status};
 
 use super::convert;

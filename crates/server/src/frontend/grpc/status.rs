@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use kvorum_node::Failure;
 use kvorum_node::control::{ChangeError, ChangeErrorKind};
-use kvorum_wire::{RETRY_AFTER_HEADER, v1};
+use kvorum_wire::RETRY_AFTER_HEADER;
+use kvorum_wire::internal::v1;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 

@@ -1,6 +1,6 @@
 //! The `Strong` service. Like those of `Kv`, its calls run as sessions of one request.
 
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use tonic::{Request, Response, Status};
 use v1::request::Operation;
 use v1::response::Result as Answer;

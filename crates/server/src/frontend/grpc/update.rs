@@ -3,7 +3,7 @@
 use kvorum_node::strong::{Condition, Expiry, Update, Updated};
 use kvorum_node::{Failure, FailureKind, PAIR_BYTES_RANGE, Response};
 use kvorum_redis::{Kind, collections};
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use v1::compare_and_set_request::{Change, Condition as WireCondition};
 use v1::response::Result as Answer;
 

@@ -1,7 +1,7 @@
 //! Applies the trust that is in force to an inbound peer connection: when a stream opens, and
 //! whenever the trust changes while it lasts.
 
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use tokio::sync::Semaphore;
 
 use crate::net::remote::Remote;

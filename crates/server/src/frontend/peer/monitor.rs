@@ -1,6 +1,6 @@
 //! The `PeerMonitor` service, with which another member asks for this node's statistics.
 
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use tonic::{Request, Response, Status};
 
 use super::PeerService;

@@ -2,7 +2,8 @@
 
 use kvorum_node::control::ChangeErrorKind;
 use kvorum_node::{BACKUP_PROTOCOL, BackupRecord, SECURITY_PROTOCOL};
-use kvorum_wire::{NEEDS_PROTOCOL_HEADER, v1};
+use kvorum_wire::NEEDS_PROTOCOL_HEADER;
+use kvorum_wire::internal::v1;
 use tonic::{Request, Response, Status};
 
 use super::{AdminService, timeout};

@@ -2,7 +2,7 @@
 
 use kvorum_node::{DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, View};
 use kvorum_ring::Replication;
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use tonic::{Request, Response, Status};
 
 use super::{AdminService, timeout};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_node::{Operation, Response, TraceEvent, TraceStep};
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 
 use super::timeout;
 use crate::api::admin::{Admin, AdminError};

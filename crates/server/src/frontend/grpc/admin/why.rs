@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kvorum_node::strong::Ballot;
 use kvorum_node::{ActorId, Explanation, Holding, KeptHint, NodeId, Outline, View};
 use kvorum_ring::{PartitionId, Token};
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 
 use super::maintenance::agreements_to_wire;
 use super::{place, timeout};

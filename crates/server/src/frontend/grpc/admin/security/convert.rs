@@ -3,7 +3,7 @@
 use std::time::UNIX_EPOCH;
 
 use kvorum_auth::{Access, CLUSTER_KEY_USER, Policy, RateLimits, Rights, TokenRecord, User};
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 
 use crate::api::OpenClient;
 use crate::api::admin::{AdminError, IssuedToken, SecurityChanged, SecurityStatus, WhoAmI};
