@@ -12,7 +12,7 @@
     reason = "the state machine needs no clock, but measuring it does"
 )]
 
-#[path = "../tests/cluster/network.rs"]
+#[path = "../tests/it/network.rs"]
 #[expect(dead_code, reason = "the tests use more of it than the tables")]
 mod network;
 

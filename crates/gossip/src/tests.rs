@@ -1,6 +1,6 @@
 //! Tests of a single state machine: general behaviour (`machine`), its own record (`own`),
 //! malformed and hostile input (`hostile`), and forgotten members (`zombies`). Cluster tests are in
-//! `tests/cluster`.
+//! `tests/it`.
 
 mod hostile;
 mod machine;

@@ -3,7 +3,7 @@
 #![no_main]
 
 #[expect(dead_code, reason = "each target checks one decoder")]
-#[path = "../../tests/decoders/properties.rs"]
+#[path = "../../tests/it/decoders/properties.rs"]
 mod properties;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {

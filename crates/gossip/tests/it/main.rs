@@ -5,4 +5,6 @@ mod lifecycle;
 mod network;
 mod partitions;
 mod scale;
+#[cfg(feature = "serde")]
+mod serialization;
 mod suspicion;

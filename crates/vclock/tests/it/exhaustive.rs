@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::{Step, World};
+use self::model::{Step, World};
 
 mod model;
 

@@ -1,0 +1,5 @@
+//! Decoder properties, and models of lost disks and partition moves.
+
+mod decoders;
+mod lost_disks;
+mod moves;
