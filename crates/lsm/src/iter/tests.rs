@@ -460,10 +460,10 @@ fn range_of_nothing() -> Range {
     Range::new(Box::new(memtable.cursor()), 0, Edges::prefix(b""), Box::new(|_, _| false))
 }
 
-/// `cargo test --release -p kvorum-lsm -- --ignored --nocapture iter_speed`
+/// `cargo test --release -p kvorum-lsm -- --ignored --nocapture measure_iter_speed`
 #[test]
 #[ignore = "benchmark"]
-fn iter_speed() {
+fn measure_iter_speed() {
     let cpu_time = || {
         let stat =
             std::fs::read_to_string("/proc/thread-self/schedstat").expect("measured on Linux");

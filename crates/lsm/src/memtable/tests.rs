@@ -420,10 +420,10 @@ fn cpu_time() -> u64 {
         .expect("the first number is the time on a CPU")
 }
 
-/// `cargo test --release -p kvorum-lsm -- --ignored --nocapture memtable_speed`
+/// `cargo test --release -p kvorum-lsm -- --ignored --nocapture measure_memtable_speed`
 #[test]
 #[ignore = "benchmark"]
-fn memtable_speed() {
+fn measure_memtable_speed() {
     let value = [7; 128];
     let key_of = |at: u64| {
         let (mut first, mut second) = (at, !at);

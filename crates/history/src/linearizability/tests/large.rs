@@ -150,7 +150,7 @@ fn evicting_layers_does_not_change_the_verdict() {
 
 #[test]
 #[ignore = "benchmark"]
-fn how_long_a_thousand_operations_take() {
+fn measure_how_long_a_thousand_operations_take() {
     check_workloads("set", &Set::default(), 10, 0, true);
     check_workloads("text of appends", &Text, 10, 100, true);
     check_workloads("register", &Register { initial: 0 }, 10, 0, true);
@@ -160,7 +160,7 @@ fn how_long_a_thousand_operations_take() {
 
 #[test]
 #[ignore = "benchmark"]
-fn how_long_many_clients_take() {
+fn measure_how_long_many_clients_take() {
     for clients in [20, 30] {
         check_workloads("set", &Set::default(), clients, 0, true);
         check_workloads("text of appends", &Text, clients, 100, true);
@@ -180,7 +180,7 @@ fn how_long_many_clients_take() {
 
 #[test]
 #[ignore = "benchmark"]
-fn how_long_a_hundred_thousand_operations_on_one_key_take() {
+fn measure_how_long_a_hundred_thousand_operations_on_one_key_take() {
     let load = Load { operations: 100_000, ..BUSY };
     check_workload("register, 100,000 operations", &Register { initial: 0 }, &load, true);
 }

@@ -192,7 +192,7 @@ fn a_difference_among_a_million_keys_costs_at_most_600_bytes_besides_its_value()
 /// Prints the table for `docs/benchmarks.md`.
 #[test]
 #[ignore = "prints a table"]
-fn table() {
+fn measure_repair_costs() {
     println!(
         "| keys | differences | bytes sent per difference, without its value | bytes read per \
          difference |"

@@ -166,7 +166,7 @@ impl Net {
 #[test]
 #[ignore = "prints the cost of a change in a large cluster"]
 #[expect(clippy::print_stdout, reason = "the test exists to print its results")]
-fn a_change_reaches_a_hundred_members() {
+fn measure_a_change_that_reaches_a_hundred_members() {
     let (nodes, addresses, arriving) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
     let now = Duration::ZERO;
     let mut net = Net { nodes, addresses, arriving, now, sent: 0, bytes: 0, answered: false };
