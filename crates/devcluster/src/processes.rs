@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
-    #[ignore = "needs ps and lsof"]
+    #[ignore = "cargo xtask ci runs it"]
     fn ps_finds_the_same_node_as_proc() {
         use std::io::Read as _;
         use std::process::Stdio;

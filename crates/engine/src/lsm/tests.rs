@@ -144,8 +144,8 @@ fn page_cache_hits_are_read_inline_and_periodically_cached() {
     let probe = RealDisk.create(&directory.path().join("probe")).unwrap();
     probe.write_all_at(&[b"x"], 0).unwrap();
     if !probe.read_exact_at_once(&mut [0], 0) {
-        return eprintln!(
-            "skipped: this file system does not support non-blocking reads from the page cache"
+        return report_skip(
+            "this file system does not support non-blocking reads from the page cache",
         );
     }
     let (engine, journal) = open(&directory.path().join("store"));
@@ -449,4 +449,17 @@ fn expired_and_deleted_values_are_reclaimed_in_the_background() {
         std::thread::sleep(Duration::from_millis(50));
     }
     assert_eq!(engine.db.range::<[u8]>(..).count(), 100);
+}
+
+/// Reports a skipped test. CI counts the lines in the file that `TESTS_SKIP_LOG` names.
+fn report_skip(reason: &str) {
+    use std::io::Write as _;
+
+    let line = format!("skipped {}: {reason}\n", std::thread::current().name().unwrap());
+    // `eprint!` would be captured, and shown only for a failed test.
+    std::io::stderr().write_all(line.as_bytes()).unwrap();
+    if let Some(path) = std::env::var_os("TESTS_SKIP_LOG") {
+        let mut log = std::fs::File::options().append(true).create(true).open(path).unwrap();
+        log.write_all(line.as_bytes()).unwrap();
+    }
 }

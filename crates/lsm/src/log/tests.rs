@@ -264,7 +264,7 @@ fn writing_a_recycled_segment_does_not_read_stale_pages() {
     }
     match before.zip(read_from_disks()) {
         Some((before, after)) => assert!(after - before < BYTES / 2, "{}", after - before),
-        None => eprintln!("skipped: this system has no per-thread I/O counters"),
+        None => report_skip("this system has no per-thread I/O counters"),
     }
     assert!(read(&RealDisk, &new, 2, 0).unwrap().0 == numbered(1, &batches));
 }
@@ -349,4 +349,18 @@ fn a_frame_embedded_in_a_value_is_ignored() {
     assert_eq!((at + FRAME_HEADER as u64 + 3 + 5) % 8, 0, "the forged frame is aligned");
     disk.flip_bit(path, at, 0).unwrap();
     assert_eq!(read(&disk, path, 1, 0).unwrap().1.last_sequence, 1);
+}
+
+/// Reports a skipped test. CI counts the lines in the file that `TESTS_SKIP_LOG` names.
+#[cfg(target_os = "linux")]
+fn report_skip(reason: &str) {
+    use std::io::Write as _;
+
+    let line = format!("skipped {}: {reason}\n", std::thread::current().name().unwrap());
+    // `eprint!` would be captured, and shown only for a failed test.
+    std::io::stderr().write_all(line.as_bytes()).unwrap();
+    if let Some(path) = std::env::var_os("TESTS_SKIP_LOG") {
+        let mut log = std::fs::File::options().append(true).create(true).open(path).unwrap();
+        log.write_all(line.as_bytes()).unwrap();
+    }
 }

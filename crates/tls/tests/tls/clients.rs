@@ -56,8 +56,9 @@ fn a_server_without_tls_is_recognised_by_whatever_it_does() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_client_certificate_is_optional_and_names_a_user_if_it_is_trusted() {
-    let Some(dir) = Dir::with_openssl() else { return };
+    let dir = Dir::with_openssl();
     dir.issue("tls", "ca", &format!("{NAMES}\nextendedKeyUsage=serverAuth"));
     dir.self_signed("users", "");
     dir.issue("shop", "users", "extendedKeyUsage=clientAuth");

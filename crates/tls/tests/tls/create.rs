@@ -44,8 +44,9 @@ fn the_ca_and_the_cluster_key_are_created_once_and_keys_are_private() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn openssl_accepts_the_certificates_in_strict_mode() {
-    let Some(dir) = Dir::with_openssl() else { return };
+    let dir = Dir::with_openssl();
     let certificates = CertificateDir::open(dir.path("new")).unwrap();
     certificates.issue_server(&[HOST], DAY).unwrap();
     certificates.issue_client("shop", DAY).unwrap();
@@ -55,8 +56,9 @@ fn openssl_accepts_the_certificates_in_strict_mode() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_operators_ca_issues_certificates_that_do_not_outlive_it() {
-    let Some(dir) = Dir::with_openssl() else { return };
+    let dir = Dir::with_openssl();
     dir.openssl("genrsa -traditional -out ca.key");
     dir.openssl("req -x509 -key ca.key -subj /C=DE/O=Shop/CN=Root -days 9 -out ca.crt");
     let certificates = CertificateDir::open(dir.path("")).unwrap();

@@ -8,12 +8,12 @@ use kvorum_tls::{HandshakeErrorKind as Kind, IdentityFiles};
 use crate::support::{DAY, Dir, HOST, NAMES, assert_says, connect};
 
 /// Adds `leaf.crt` and `leaf.key`, issued by `intermediate.crt`, and `fullchain.pem`.
-fn with_chain() -> Option<Dir> {
-    let dir = Dir::with_openssl()?;
+fn with_chain() -> Dir {
+    let dir = Dir::with_openssl();
     dir.issue("intermediate", "ca", "basicConstraints=critical,CA:TRUE");
     dir.issue("leaf", "intermediate", NAMES);
     dir.concat("fullchain.pem", &["leaf.crt", "intermediate.crt"]);
-    Some(dir)
+    dir
 }
 
 #[track_caller]
@@ -24,8 +24,9 @@ fn assert_works(dir: &Dir, cert: &str, key: &str) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn keys_of_every_encoding_and_algorithm_work() {
-    let Some(dir) = Dir::with_openssl() else { return };
+    let dir = Dir::with_openssl();
     for (name, generate, label) in [
         ("pkcs1", "genrsa -traditional", "BEGIN RSA PRIVATE KEY"),
         ("pkcs8", "genpkey -algorithm RSA", "BEGIN PRIVATE KEY"),
@@ -43,8 +44,9 @@ fn keys_of_every_encoding_and_algorithm_work() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_full_chain_works_also_with_its_key_in_one_file_and_with_crlf() {
-    let Some(dir) = with_chain() else { return };
+    let dir = with_chain();
     assert_works(&dir, "fullchain.pem", "leaf.key");
     for parts in [["leaf.key", "fullchain.pem"], ["fullchain.pem", "leaf.key"]] {
         dir.concat("both.pem", &parts);
@@ -55,8 +57,9 @@ fn a_full_chain_works_also_with_its_key_in_one_file_and_with_crlf() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_leaf_is_found_by_its_key() {
-    let Some(dir) = with_chain() else { return };
+    let dir = with_chain();
     dir.concat("reversed.pem", &["ca.crt", "intermediate.crt", "leaf.crt"]);
     assert_works(&dir, "reversed.pem", "leaf.key");
     dir.sign("leaf", "intermediate", NAMES, -1);
@@ -65,8 +68,9 @@ fn the_leaf_is_found_by_its_key() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn byte_order_marks_and_other_traces_of_editors_are_ignored() {
-    let Some(dir) = with_chain() else { return };
+    let dir = with_chain();
     let parts = ["leaf.crt", "intermediate.crt", "leaf.key"].map(|name| dir.read(name));
     let utf16 = format!("\u{feff}{}", parts.concat());
     let variants: [(&str, Vec<u8>); 5] = [
@@ -83,8 +87,9 @@ fn byte_order_marks_and_other_traces_of_editors_are_ignored() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_self_signed_certificate_works_only_for_a_client_that_has_that_file() {
-    let Some(dir) = Dir::with_openssl() else { return };
+    let dir = Dir::with_openssl();
     dir.self_signed("named", &format!("-addext {NAMES}"));
     dir.self_signed("nameless", "");
     dir.concat("both.pem", &["ca.crt", "named.crt", "nameless.crt"]);
@@ -110,16 +115,18 @@ fn a_self_signed_certificate_works_only_for_a_client_that_has_that_file() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_missing_intermediate_makes_the_client_suggest_the_full_chain() {
-    let Some(dir) = with_chain() else { return };
+    let dir = with_chain();
     let error = connect(&dir.client("ca.crt"), HOST, &dir.server("leaf")).unwrap_err();
     assert_eq!(error.kind(), Kind::UnknownIssuer);
     assert_says(error, &["fullchain.pem", "ca.crt"]);
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_encrypted_key_is_refused_with_the_command_that_decrypts_it() {
-    let Some(dir) = with_chain() else { return };
+    let dir = with_chain();
     for command in ["pkey", "ec"] {
         dir.openssl(&format!(
             "{command} -in leaf.key -aes128 -passout pass:secret -out locked.key"
@@ -135,8 +142,9 @@ fn an_encrypted_key_is_refused_with_the_command_that_decrypts_it() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_version_1_certificate_is_refused() {
-    let Some(dir) = with_chain() else { return };
+    let dir = with_chain();
     // An empty configuration adds no extensions. From 3.2 on, version 1 also needs a flag.
     dir.write("empty.cnf", "[req]\ndistinguished_name=req\n");
     let help = Command::new("openssl").args(["req", "-help"]).output().unwrap();
@@ -149,15 +157,17 @@ fn a_version_1_certificate_is_refused() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_key_of_another_certificate_is_refused() {
-    let Some(dir) = with_chain() else { return };
+    let dir = with_chain();
     let error = dir.load("fullchain.pem", "ca.key").unwrap_err();
     assert_says(error, &["ca.key is not the key of any certificate in", "fullchain.pem; give"]);
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_certificate_that_clients_will_refuse_loads_with_a_warning() {
-    let Some(dir) = Dir::with_openssl() else { return };
+    let dir = Dir::with_openssl();
     let client = dir.client("ca.crt");
     dir.issue("nameless", "ca", "basicConstraints=CA:FALSE");
     let server = dir.server("nameless");
@@ -188,8 +198,9 @@ fn a_certificate_that_clients_will_refuse_loads_with_a_warning() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn unusable_files_are_named_with_a_remedy() {
-    let Some(dir) = with_chain() else { return };
+    let dir = with_chain();
     dir.openssl("x509 -in leaf.crt -outform der -out cert.der");
     dir.openssl("pkey -in leaf.key -outform der -out key.der");
     dir.openssl("genrsa -out small.key 1024");

@@ -90,8 +90,9 @@ fn neither_a_user_nor_an_anonymous_client_passes_for_a_node() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_certificate_that_peers_would_refuse_is_refused_at_once() {
-    let Some(dir) = Dir::with_openssl() else { return };
+    let dir = Dir::with_openssl();
     let load = |name, ca| PeerTls::from_files(dir.pair(name), dir.path(ca));
     dir.issue("public", "ca", &format!("{NAMES}\nextendedKeyUsage=serverAuth"));
     let phrases = ["public.crt is for server use only", "use the cluster key instead"];
@@ -110,8 +111,9 @@ fn a_certificate_that_peers_would_refuse_is_refused_at_once() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_operators_ca_is_replaced_without_a_failed_connection() {
-    let Some(dir) = Dir::with_openssl() else { return };
+    let dir = Dir::with_openssl();
     dir.self_signed("next", "");
     dir.concat("cas.pem", &["ca.crt"]);
     let [a, b] = ["a", "b"].map(|name| {

@@ -40,8 +40,9 @@ fn a_swapped_symbolic_link_is_followed() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_old_pair_stays_until_a_valid_one_is_complete() {
-    let Some(dir) = Dir::with_openssl() else { return };
+    let dir = Dir::with_openssl();
     dir.issue("tls", "ca", NAMES);
     dir.issue("next", "ca", NAMES);
     let (server, client) = (dir.server("tls"), dir.client("ca.crt"));

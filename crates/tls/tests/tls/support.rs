@@ -24,22 +24,17 @@ impl Dir {
         Self(tempfile::tempdir().unwrap())
     }
 
-    /// A directory with `ca.crt` and `ca.key`, or `None` if `openssl` is not installed.
-    pub(crate) fn with_openssl() -> Option<Self> {
-        if Command::new("openssl").arg("version").output().is_err() {
-            assert!(std::env::var_os("TESTS_MUST_NOT_SKIP").is_none(), "this test needs openssl");
-            println!("skipped: this test needs openssl");
-            return None;
-        }
+    /// A directory with `ca.crt` and `ca.key`. Panics if `openssl` is not installed.
+    pub(crate) fn with_openssl() -> Self {
         let dir = Self::new();
         dir.self_signed("ca", "");
-        Some(dir)
+        dir
     }
 
     pub(crate) fn openssl(&self, arguments: &str) -> String {
         let mut command = Command::new("openssl");
         let output = command.args(arguments.split_whitespace()).current_dir(&self.0).output();
-        let output = output.unwrap();
+        let output = output.expect("this test needs openssl");
         assert!(
             output.status.success(),
             "{arguments}: {}",
