@@ -1,11 +1,12 @@
 //! Retries of indeterminate writes.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kvorum_client::{Client, Config, Error, Outcome, Retry, Route};
 use kvorum_wire::v1;
 use kvorum_wire::v1::error::Kind;
 use kvorum_wire::v1::request::Operation;
+use tokio::time::Instant;
 
 use crate::fake::{Fake, Reply, done, error, unused_address};
 use crate::retries::first;

@@ -99,6 +99,7 @@ pub(crate) enum Gate {
 impl Fake {
     /// Starts a node that responds according to `script`.
     pub(crate) async fn start(script: impl FnMut(&Operation) -> Reply + Send + 'static) -> Fake {
+        crate::clock::start_stepping();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let inner = Arc::new(Inner {

@@ -1,9 +1,10 @@
 //! Hints: every member is queried, and unresponsive ones are listed.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kvorum_client::{Client, Config, Error, HintQueue, Hints, Route};
 use kvorum_wire::v1;
+use tokio::time::Instant;
 use tonic::Status;
 
 use crate::fake::{Fake, unused_address};

@@ -1,9 +1,10 @@
 //! Keyspace changes are applied at most once, or reported as indeterminate.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kvorum_client::{Client, Config, Error, KeyspaceAlteration, NewKeyspace, Outcome, Route};
 use kvorum_wire::v1;
+use tokio::time::Instant;
 use tonic::{Code, Status};
 
 use crate::fake::{Fake, unused_address};

@@ -3,6 +3,7 @@
 
 mod attempts;
 mod budget;
+mod clock;
 mod cluster;
 mod data;
 mod fake;

@@ -1,6 +1,6 @@
 //! Which failures are retried.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kvorum_client::{Client, Config, Error, Level, Outcome, PutOptions, Retry, Route, ScanOptions};
 use kvorum_wire::v1;
@@ -8,6 +8,7 @@ use kvorum_wire::v1::error::Kind;
 use kvorum_wire::v1::request::Operation;
 use kvorum_wire::v1::response::Result as Answer;
 use tokio::net::TcpListener;
+use tokio::time::Instant;
 
 use crate::fake::{Fake, Gate, Reply, done, error, found, unused_address};
 
