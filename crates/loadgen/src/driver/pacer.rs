@@ -172,15 +172,14 @@ mod tests {
         let pacer = started();
         let first = pacer.next().await.unwrap();
         std::thread::sleep(Duration::from_millis(20));
-        let begin = Instant::now();
+        let mut context = std::task::Context::from_waker(Waker::noop());
         // 20 ms at this rate is 40 operations. All are due, each with its own scheduled time.
         for number in 1..=40 {
             assert_eq!(
-                pacer.next().await,
-                Some(first + Duration::from_secs(1) * number / RATE as u32)
+                std::pin::pin!(pacer.next()).poll(&mut context),
+                Poll::Ready(Some(first + Duration::from_secs(1) * number / RATE as u32))
             );
         }
-        assert!(begin.elapsed() < Duration::from_millis(20), "{:?}", begin.elapsed());
         assert_eq!(pacer.close(), 41);
         assert_eq!(pacer.next().await, None);
     }

@@ -143,9 +143,15 @@ fn close_waits_for_the_leader() {
 
     impl Commit for Slow {
         fn commit(&self, group: &[Request]) -> Result<Sequence> {
-            self.0.running.store(1, Ordering::SeqCst);
+            if self.0.next.load(Ordering::SeqCst) == 0 {
+                // The test clears this once it has queued a write behind the leader.
+                self.0.running.store(1, Ordering::SeqCst);
+                while self.0.running.load(Ordering::SeqCst) == 1 {
+                    std::thread::yield_now();
+                }
+            }
+            // Gives a `finish` that does not wait the time to return.
             std::thread::sleep(Duration::from_millis(30));
-            self.0.running.store(0, Ordering::SeqCst);
             self.0.commit(group)
         }
 
@@ -167,6 +173,7 @@ fn close_waits_for_the_leader() {
             std::thread::yield_now();
         }
         let late = queue.submit(&commit, batch(1), Durability::Always, None).unwrap();
+        commit.0.running.store(0, Ordering::SeqCst);
         queue.finish(&commit);
         assert_eq!(commit.0.next.load(Ordering::SeqCst), 2, "both are written");
         assert_eq!(late.result().unwrap().unwrap(), 2);

@@ -102,7 +102,9 @@ mod tests {
         let mut meter =
             LoadMeter::new(disk_space, 1 << 40, [Arc::default(), Arc::default()].into());
         meter.last.0 -= std::time::Duration::from_secs(1);
+        let started = Instant::now();
         assert_eq!(meter.measure(&mailboxes).operations, 0);
+        assert!(meter.last.0 >= started, "a measurement starts a new interval");
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         for (mailbox, served) in mailboxes.iter().zip([1000, 500]) {
             for mail in mailbox.take().await {
@@ -110,8 +112,11 @@ mod tests {
                 probe.answer(served, &Phases::default());
             }
         }
+        let previous = meter.last.0;
         let load = meter.measure(&mailboxes);
-        assert!(load.operations > 1500 && load.queue_us >= 20_000, "{load:?}");
+        let seconds = (meter.last.0 - previous).as_secs_f64();
+        assert_eq!(load.operations, (1500.0 / seconds) as u64);
+        assert!(load.queue_us >= 20_000, "{load:?}");
         assert!((load.disk_permille, load.memory_permille) == (0, 0), "{load:?}");
     }
 }

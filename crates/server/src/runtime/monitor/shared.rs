@@ -37,7 +37,7 @@ impl<T> Shared<T> {
 mod tests {
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn callers_share_even_a_slow_result_but_not_an_old_one() {
         let shared = Shared::default();
         let slow = async {

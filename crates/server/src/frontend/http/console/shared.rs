@@ -43,7 +43,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn visitors_share_a_build_until_it_is_a_second_old() {
         let (shared, builds) = (Shared::default(), Cell::new(0));
         let visit = || {
