@@ -4,7 +4,7 @@ mod acceptance;
 mod cluster;
 mod create;
 mod faults;
-mod harness;
+pub(crate) mod harness;
 mod model;
 mod prune;
 mod released;

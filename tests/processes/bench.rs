@@ -16,10 +16,15 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 
-use crate::harness::{Cluster, Node, Process, assert_success, binary, finish, wait_for};
+use crate::harness::{
+    Cluster, Node, Process, SharedCluster, assert_success, binary, finish, wait_for,
+};
 
 /// The default data set of a run.
 const RECORDS: [&str; 4] = ["--records", "100", "--value-size", "100"];
+
+/// For runs that only read and update the records, and tolerate other runs.
+static LOADED: SharedCluster = SharedCluster::new(loaded);
 
 /// A `kvbench` command against a comma-separated list of nodes, such as `n1,n2`.
 fn kvbench(cluster: &Cluster, nodes: &str, command: &str, flags: &str) -> Command {
@@ -41,11 +46,15 @@ fn loaded() -> Cluster {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_strict_load_does_not_use_fallback_nodes() {
     let mut cluster = Cluster::start(4, &["--engine", "memory"]);
     cluster.nodes[2..].iter_mut().for_each(Node::kill);
     let load = |flags: &str| finish(kvbench(&cluster, "n1,n2", "load", flags)).status.code();
-    assert_eq!((load("-w 2 --timeout 3s"), load("-w 2 --strict --timeout 1s")), (Some(0), Some(3)));
+    assert_eq!(
+        (load("-w 2 --timeout 30s"), load("-w 2 --strict --timeout 1s")),
+        (Some(0), Some(3))
+    );
 }
 
 /// Reads the current contents of a report file.
@@ -59,17 +68,22 @@ fn start_run(name: &str, mut command: Command, path: &Path) -> Process {
     Process::start(name, command)
 }
 
-/// Waits until the report of a run in progress has its first interval.
-fn wait_for_measurements(path: &Path) {
-    wait_for("the first interval is over", || {
+/// Waits until the report of a run in progress meets `condition`, and returns it.
+fn wait_for_report(path: &Path, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
+    wait_for(what, || {
         let text = std::fs::read(path).ok()?;
         let report: Value = serde_json::from_slice(&text).ok()?;
         let has_some = !report["intervals"].as_array()?.is_empty();
-        (has_some && report["state"] == "running").then_some(())
-    });
+        (has_some && report["state"] == "running" && condition(&report)).then_some(report)
+    })
 }
 
-/// Starts a run, and waits for its first interval.
+/// Waits until a run in progress has reported successful operations.
+fn wait_for_measurements(path: &Path) {
+    wait_for_report(path, "operations are reported", |report| report["ops"].as_u64() > Some(0));
+}
+
+/// Starts a run, and waits for its first measurements.
 fn start_and_wait(name: &str, command: Command, path: &Path) -> Process {
     let process = start_run(name, command, path);
     wait_for_measurements(path);

@@ -25,14 +25,15 @@ fn backup(id: &str, ended_ms: u64) -> BackupRecord {
 
 fn single_with(variable: &'static str, value: &str) -> Cluster {
     let directory = tempfile::tempdir().unwrap();
-    let mut node = Node::configured(directory.path(), "n1", &["--http-hosts", "x"]);
+    let mut node =
+        Node::configured(directory.path(), "n1", &["--http-hosts", "x", "--partitions", "16"]);
     node.variables.push((variable, value.to_owned()));
     node.launch();
     node.wait_until_ready();
     Cluster::of_nodes(vec![node], directory)
 }
 
-fn an_hour_behind() -> Cluster {
+pub(super) fn an_hour_behind() -> Cluster {
     single_with("KVORUM_TEST_CLOCK_OFFSET_MS", &format!("-{HOUR_MS}"))
 }
 
@@ -77,6 +78,7 @@ fn assert_invalid<T: std::fmt::Debug>(result: Result<T, Error>, words: &str) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_last_backup_waits_for_the_upgrade_never_moves_back_and_survives_a_restart() {
     let mut cluster = single_with(PROTOCOLS, "7-12");
     cluster.run("n1", &CREATE_LOCKS);
@@ -179,6 +181,7 @@ fn users_move_to_another_cluster_and_every_call_checks_its_right() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_version_floor_needs_all_quorums_and_outlasts_truncations_and_restarts() {
     let mut cluster = Cluster::start(3, &["--partitions", "8", "--replication", "2"]);
     cluster.run("n1", &CREATE_LOCKS);
@@ -201,6 +204,7 @@ fn a_version_floor_needs_all_quorums_and_outlasts_truncations_and_restarts() {
         (message.contains("is agreed") && message.contains("n3")).then_some(())
     });
     cluster.node_mut("n3").restart();
+    cluster.wait_until_up(3);
     assert_eq!(raise(&cluster, "locks", floor - 1).unwrap(), floor);
 
     cluster.run("n1", &["keyspace", "truncate", "locks", "--yes"]);
@@ -213,8 +217,9 @@ fn a_version_floor_needs_all_quorums_and_outlasts_truncations_and_restarts() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn fencing_tokens_rise_across_a_restore_into_a_cluster_whose_clock_is_behind() {
-    let (source, mut target) = (Cluster::start(1, &[]), an_hour_behind());
+    let (source, mut target) = (Cluster::start(1, &["--partitions", "16"]), an_hour_behind());
     let place = super::harness::Place::directory();
     source.run("n1", &CREATE_LOCKS);
     next_token(&source, "saved");

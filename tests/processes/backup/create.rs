@@ -9,6 +9,7 @@ use super::harness::{
     Content, Place, assert_same, content, fill, id_of, json_of, key, on_both, stderr,
 };
 use crate::harness::{Cluster, assert_success, finish, kvctl};
+use crate::replication::gc::wait_until_absent;
 
 const PARTITIONS: [&str; 2] = ["--partitions", "16"];
 
@@ -25,6 +26,7 @@ fn create_and_measure(place: &Place, cluster: &Cluster) -> (Value, Vec<(String, 
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_increment_costs_about_as_much_as_has_changed() {
     const KEYS: usize = 2_000;
     const VALUE_BYTES: usize = 1_000;
@@ -67,6 +69,7 @@ fn an_increment_costs_about_as_much_as_has_changed() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn no_key_returns_after_its_keyspace_was_dropped_or_truncated() {
     const KEYSPACES: [&str; 4] = ["default", "recreated", "truncated", "dropped"];
     let cluster = Cluster::start(1, &PARTITIONS);
@@ -134,37 +137,43 @@ fn store_every_kind(cluster: &Cluster) -> [(&'static str, Content); 3] {
 
 #[test]
 fn backups_are_listed_verified_and_exported_without_a_cluster() {
+    assert_usable_without_a_cluster(&Place::directory());
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn backups_in_s3_are_listed_verified_and_exported_without_a_cluster() {
+    assert_usable_without_a_cluster(&Place::s3());
+}
+
+fn assert_usable_without_a_cluster(place: &Place) {
     let mut cluster = Cluster::start(1, &PARTITIONS);
     let keyspaces = store_every_kind(&cluster);
-    let places = Place::both();
-    let created: Vec<_> = places.iter().map(|place| place.create(&cluster, &[])).collect();
-    for place in &places {
-        assert_eq!(place.create(&cluster, &[])["changed"], 0, "every kind is seen as unchanged");
-    }
+    let created = place.create(&cluster, &[]);
+    assert_eq!(place.create(&cluster, &[])["changed"], 0, "every kind is seen as unchanged");
     cluster.node_mut("n1").kill();
 
-    for (place, created) in places.iter().zip(created) {
-        let objects = place.objects("");
-        let failed = place.run(None, "backup create", &["--timeout", "1s"]);
-        assert_eq!(failed.status.code(), Some(3), "{}", stderr(&failed));
-        assert_eq!(place.objects(""), objects);
+    let objects = place.objects("");
+    let failed = place.run(None, "backup create", &["--timeout", "1s"]);
+    assert_eq!(failed.status.code(), Some(3), "{}", stderr(&failed));
+    assert_eq!(place.objects(""), objects);
 
-        let listed = place.list();
-        assert_eq!(listed["backups"].as_array().unwrap().len(), 2, "{listed}");
-        for field in ["id", "cluster", "keys", "bytes", "ended_at", "keyspaces"] {
-            assert_eq!(listed["backups"][0][field], created[field], "{field}");
-        }
-        assert_eq!(created["keys"], 54);
-        let verified = place.verify(&[]);
-        assert_eq!((&verified["ok"], &verified["backups"]), (&json!(true), &json!(2)));
-        assert_eq!(verified["packs"], place.objects("packs").len());
-        for (name, expected) in &keyspaces {
-            assert_same(&place.export(&["-k", name]), expected, format!("{name} in {place}"));
-        }
+    let listed = place.list();
+    assert_eq!(listed["backups"].as_array().unwrap().len(), 2, "{listed}");
+    for field in ["id", "cluster", "keys", "bytes", "ended_at", "keyspaces"] {
+        assert_eq!(listed["backups"][0][field], created[field], "{field}");
+    }
+    assert_eq!(created["keys"], 54);
+    let verified = place.verify(&[]);
+    assert_eq!((&verified["ok"], &verified["backups"]), (&json!(true), &json!(2)));
+    assert_eq!(verified["packs"], place.objects("packs").len());
+    for (name, expected) in &keyspaces {
+        assert_same(&place.export(&["-k", name]), expected, format!("{name} in {place}"));
     }
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_backups_of_another_cluster_are_not_continued() {
     let [ours, theirs] = [(); 2].map(|()| Cluster::start(1, &PARTITIONS));
     fill(&theirs, "default", 0..20, 20, 0);
@@ -208,6 +217,7 @@ fn reveals(place: &Place, secret: &[u8]) -> bool {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_encrypted_backup_shows_no_key_value_or_keyspace() {
     const KEYSPACE: &str = "patient-records";
     let cluster = Cluster::start(1, &PARTITIONS);
@@ -249,45 +259,39 @@ fn an_encrypted_backup_shows_no_key_value_or_keyspace() {
     });
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-    use crate::replication::gc::wait_until_absent;
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_deletion_is_recorded_although_its_tombstone_was_purged() {
+    const KEYSPACES: [&str; 2] = ["default", "carts"];
+    let cluster = Cluster::start(1, &[&PARTITIONS[..], &["--gc-grace", "10s"]].concat());
+    cluster.run("n1", &["keyspace", "create", "carts", "--mode", "causal"]);
+    for keyspace in KEYSPACES {
+        fill(&cluster, keyspace, 0..100, 20, 0);
+    }
+    let before = content(&cluster, "default");
+    let places = Place::both();
+    let firsts: Vec<_> = places.iter().map(|it| id_of(&it.create(&cluster, &[]))).collect();
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_deletion_is_recorded_although_its_tombstone_was_purged() {
-        const KEYSPACES: [&str; 2] = ["default", "carts"];
-        let cluster = Cluster::start(1, &[&PARTITIONS[..], &["--gc-grace", "10s"]].concat());
-        cluster.run("n1", &["keyspace", "create", "carts", "--mode", "causal"]);
+    let deleted: Vec<String> = (0..100).step_by(10).map(key).collect();
+    let each = || KEYSPACES.iter().flat_map(|it| deleted.iter().map(move |key| (*it, key)));
+    for (keyspace, key) in each() {
+        cluster.run("n1", &["-k", keyspace, "del", key]);
+    }
+    // No replica has a record of these keys any more, so no scan can report their deletion.
+    each().for_each(|(keyspace, key)| wait_until_absent(&cluster, keyspace, key));
+    let mut after = before.clone();
+    after.retain(|name, _| !deleted.iter().any(|key| key.as_bytes() == name));
+
+    for (place, first) in places.iter().zip(&firsts) {
+        let second = place.create(&cluster, &[]);
+        assert_eq!(second["parent"], **first);
+        assert_eq!([&second["keys"], &second["changed"], &second["deleted"]], [180, 0, 20]);
         for keyspace in KEYSPACES {
-            fill(&cluster, keyspace, 0..100, 20, 0);
+            assert_same(&place.export(&["-k", keyspace]), &after, place);
+            assert_same(&place.export(&["-k", keyspace, "--backup", first]), &before, place);
         }
-        let before = content(&cluster, "default");
-        let places = Place::both();
-        let firsts: Vec<_> = places.iter().map(|it| id_of(&it.create(&cluster, &[]))).collect();
-
-        let deleted: Vec<String> = (0..100).step_by(10).map(key).collect();
-        let each = || KEYSPACES.iter().flat_map(|it| deleted.iter().map(move |key| (*it, key)));
-        for (keyspace, key) in each() {
-            cluster.run("n1", &["-k", keyspace, "del", key]);
-        }
-        // No replica has a record of these keys any more, so no scan can report their deletion.
-        each().for_each(|(keyspace, key)| wait_until_absent(&cluster, keyspace, key));
-        let mut after = before.clone();
-        after.retain(|name, _| !deleted.iter().any(|key| key.as_bytes() == name));
-
-        for (place, first) in places.iter().zip(&firsts) {
-            let second = place.create(&cluster, &[]);
-            assert_eq!(second["parent"], **first);
-            assert_eq!([&second["keys"], &second["changed"], &second["deleted"]], [180, 0, 20]);
-            for keyspace in KEYSPACES {
-                assert_same(&place.export(&["-k", keyspace]), &after, place);
-                assert_same(&place.export(&["-k", keyspace, "--backup", first]), &before, place);
-            }
-            place.restore(&cluster, &["-k", "carts", "--into", place.kind()]);
-            assert_same(&content(&cluster, place.kind()), &after, place);
-            cluster.run("n1", &["keyspace", "drop", place.kind(), "--yes"]);
-        }
+        place.restore(&cluster, &["-k", "carts", "--into", place.kind()]);
+        assert_same(&content(&cluster, place.kind()), &after, place);
+        cluster.run("n1", &["keyspace", "drop", place.kind(), "--yes"]);
     }
 }

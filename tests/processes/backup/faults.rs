@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::harness::{
     Content, Place, Running, assert_same, content, fill, id_of, json_of, key, on_both, stderr,
 };
-use crate::harness::{Cluster, SmallDisk};
+use crate::harness::{Cluster, SmallDisk, skip_without_privilege};
 
 const PARTITIONS: [&str; 2] = ["--partitions", "16"];
 
@@ -36,6 +36,7 @@ fn assert_heals(place: &Place, cluster: &Cluster, expected: &Content) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn verify_finds_a_damaged_pack_and_the_next_backup_replaces_it() {
     let cluster = Cluster::start(1, &["--partitions", "4"]);
     fill(&cluster, "default", 0..200, 200, 0);
@@ -60,6 +61,7 @@ fn verify_finds_a_damaged_pack_and_the_next_backup_replaces_it() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_backup_does_not_build_on_a_missing_pack_or_a_corrupt_manifest() {
     let cluster = Cluster::start(1, &["--partitions", "4"]);
     fill(&cluster, "default", 0..200, 200, 0);
@@ -83,6 +85,7 @@ fn a_backup_does_not_build_on_a_missing_pack_or_a_corrupt_manifest() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_keyspace_that_is_dropped_during_a_backup_is_left_out_with_a_warning() {
     let cluster = Cluster::start(1, &PARTITIONS);
     for keyspace in ["dropped", "recreated"] {
@@ -92,7 +95,7 @@ fn a_keyspace_that_is_dropped_during_a_backup_is_left_out_with_a_warning() {
         fill(&cluster, keyspace, 0..100, 1_000, 0);
     }
     let places = Place::both();
-    let backups = Place::start_and_pause(&places, &cluster, &["--rate", "64KiB"], 1);
+    let backups = Place::start_and_pause(&places, &cluster, &["--rate", "56KiB"], 1);
     for keyspace in ["dropped", "recreated"] {
         cluster.run("n1", &["keyspace", "drop", keyspace, "--yes"]);
     }
@@ -129,47 +132,42 @@ fn assert_resumes(place: &Place, cluster: &Cluster, expected: &Content) {
     assert_same(&place.export(&[]), expected, place);
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_killed_backup_is_not_listed_and_a_rerun_resumes_it() {
-        let cluster = Cluster::start(1, &PARTITIONS);
-        fill(&cluster, "default", 0..1_000, 1_000, 0);
-        let places = Place::both();
-        // Each checkpoint stores two packs, and then the progress. This kills during the third.
-        let flags = ["--rate", "96KiB", "--parallel", "1"];
-        Place::start_and_pause(&places, &cluster, &flags, 5).iter_mut().for_each(Running::kill);
-        // The rerun must notice changes in the partitions that were finished.
-        fill(&cluster, "default", (0..1_000).step_by(50), 1_000, 1);
-        for number in (1..1_000).step_by(50) {
-            cluster.run("n1", &["del", &key(number)]);
-        }
-        let expected = content(&cluster, "default");
-        places.iter().for_each(|place| assert_resumes(place, &cluster, &expected));
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_killed_backup_is_not_listed_and_a_rerun_resumes_it() {
+    let cluster = Cluster::start(1, &PARTITIONS);
+    fill(&cluster, "default", 0..1_000, 1_000, 0);
+    let places = Place::both();
+    // Each checkpoint stores two packs, and then the progress. This kills during the third.
+    let flags = ["--rate", "96KiB", "--parallel", "1"];
+    Place::start_and_pause(&places, &cluster, &flags, 5).iter_mut().for_each(Running::kill);
+    // The rerun must notice changes in the partitions that were finished.
+    fill(&cluster, "default", (0..1_000).step_by(50), 1_000, 1);
+    for number in (1..1_000).step_by(50) {
+        cluster.run("n1", &["del", &key(number)]);
     }
+    let expected = content(&cluster, "default");
+    places.iter().for_each(|place| assert_resumes(place, &cluster, &expected));
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_backup_that_fills_the_disk_fails_and_resumes_when_there_is_space() {
-        let mount_point = tempfile::tempdir().unwrap();
-        let Some(disk) = SmallDisk::mount(mount_point.path(), 8 << 10) else {
-            return println!("skipped: this test needs the privilege to mount a file system");
-        };
-        let cluster = Cluster::start(1, &PARTITIONS);
-        fill(&cluster, "default", 0..1_000, 1_000, 0);
-        let expected = content(&cluster, "default");
-        let place = Place::at(&mount_point.path().join("backups"));
-        disk.fill(600);
-        // At this rate, the backup has saved some progress by the time that the disk is full.
-        let flags = ["--rate", "200KiB", "--parallel", "1"];
-        let failed = place.run(Some(&cluster), "backup create", &flags);
-        let message = stderr(&failed);
-        assert_eq!(failed.status.code(), Some(5), "{message}");
-        assert!(message.contains("space") && message.contains(place.location()), "{message}");
-        disk.free_space();
-        assert_resumes(&place, &cluster, &expected);
-    }
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_backup_that_fills_the_disk_fails_and_resumes_when_there_is_space() {
+    let mount_point = tempfile::tempdir().unwrap();
+    let Some(disk) = SmallDisk::mount(mount_point.path(), 8 << 10) else {
+        return skip_without_privilege("mount a file system");
+    };
+    let cluster = Cluster::start(1, &PARTITIONS);
+    fill(&cluster, "default", 0..1_000, 1_000, 0);
+    let expected = content(&cluster, "default");
+    let place = Place::at(&mount_point.path().join("backups"));
+    disk.fill(600);
+    // At this rate, the backup has saved some progress by the time that the disk is full.
+    let flags = ["--rate", "200KiB", "--parallel", "1"];
+    let failed = place.run(Some(&cluster), "backup create", &flags);
+    let message = stderr(&failed);
+    assert_eq!(failed.status.code(), Some(5), "{message}");
+    assert!(message.contains("space") && message.contains(place.location()), "{message}");
+    disk.free_space();
+    assert_resumes(&place, &cluster, &expected);
 }

@@ -2,10 +2,12 @@
 
 mod commands;
 mod content;
+mod gate;
 mod place;
 
 pub(crate) use commands::{Running, id_of, json_of, stderr};
 pub(crate) use content::{
     Content, Stored, assert_same, client_of, content, fill, key, noise, parse_export,
 };
+pub(crate) use gate::Gate;
 pub(crate) use place::{Place, on_both};

@@ -28,6 +28,7 @@ fn unfinished(place: &Place) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn unfinished_backups_are_listed_apart_and_pruned() {
     let cluster = start();
     let expected = content(&cluster, "default");
@@ -59,6 +60,7 @@ fn unfinished_backups_are_listed_apart_and_pruned() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_small_unchanged_keyspace_does_not_keep_the_old_packs_of_a_large_one() {
     let cluster = start();
     cluster.run("n1", &["keyspace", "create", "settings"]);
@@ -77,79 +79,74 @@ fn a_small_unchanged_keyspace_does_not_keep_the_old_packs_of_a_large_one() {
     places.iter().for_each(|it| assert_same(&it.export(&["-k", "settings"]), &expected, it));
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn prune_spares_what_a_running_backup_needs() {
+    let cluster = start();
+    let places = Place::both();
+    let parents: Vec<_> = places.iter().map(|it| id_of(&it.create(&cluster, &[]))).collect();
+    fill(&cluster, "default", (0..KEYS).step_by(3), VALUE_BYTES, 1);
+    let expected = content(&cluster, "default");
+    let mut backups = Place::start_and_pause(&places, &cluster, &SLOW, 2);
+    for ((place, parent), slow) in places.iter().zip(&parents).zip(&mut backups) {
+        // This one shares no pack with the parent of the slow one.
+        let full = id_of(&place.create(&cluster, &["--full"]));
+        let pruned = place.prune(&["--keep", "1"]);
+        assert_eq!((&pruned["removed"], &pruned["kept"]), (&json!([parent]), &json!([full])));
+        slow.signal(Signal::CONT);
+    }
+    // Both must end first, or one would warn about the keyspace that the restore creates.
+    let finished: Vec<_> = backups.iter_mut().map(|slow| json_of(&slow.finish())).collect();
+    for ((place, parent), slow) in places.iter().zip(&parents).zip(finished) {
+        assert_eq!((&slow["parent"], &slow["warnings"]), (&json!(parent), &json!([])));
+        place.restore(&cluster, &["-k", "default", "--backup", &id_of(&slow), "--into", "a"]);
+        assert_same(&content(&cluster, "a"), &expected, place);
+        cluster.run("n1", &["keyspace", "drop", "a", "--yes"]);
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn prune_spares_what_a_running_backup_needs() {
-        let cluster = start();
-        let places = Place::both();
-        let parents: Vec<_> = places.iter().map(|it| id_of(&it.create(&cluster, &[]))).collect();
-        fill(&cluster, "default", (0..KEYS).step_by(3), VALUE_BYTES, 1);
-        let expected = content(&cluster, "default");
-        let mut backups = Place::start_and_pause(&places, &cluster, &SLOW, 2);
-        for ((place, parent), slow) in places.iter().zip(&parents).zip(&mut backups) {
-            // This one shares no pack with the parent of the slow one.
-            let full = id_of(&place.create(&cluster, &["--full"]));
-            let pruned = place.prune(&["--keep", "1"]);
-            assert_eq!((&pruned["removed"], &pruned["kept"]), (&json!([parent]), &json!([full])));
-            slow.signal(Signal::CONT);
-        }
-        // Both must end first, or one would warn about the keyspace that the restore creates.
-        let finished: Vec<_> = backups.iter_mut().map(|slow| json_of(&slow.finish())).collect();
-        for ((place, parent), slow) in places.iter().zip(&parents).zip(finished) {
-            assert_eq!((&slow["parent"], &slow["warnings"]), (&json!(parent), &json!([])));
-            place.restore(&cluster, &["-k", "default", "--backup", &id_of(&slow), "--into", "a"]);
-            assert_same(&content(&cluster, "a"), &expected, place);
-            cluster.run("n1", &["keyspace", "drop", "a", "--yes"]);
-
-            let newest = place.ids().pop().unwrap();
-            let refused = place.run(None, "backup prune", &["--backup", &newest]);
-            assert!(!refused.status.success() && stderr(&refused).contains("newest"));
-            // No backup is young enough for this rule.
-            place.prune(&["--keep-within", "1ms"]);
-            assert_eq!(place.ids(), [newest]);
-            assert_same(&place.export(&[]), &expected, place);
-        }
-
-        // A backup that `prune` takes for abandoned loses its packs, and must not be listed.
-        fill(&cluster, "default", (0..KEYS).step_by(3), VALUE_BYTES, 2);
-        let backups = Place::start_and_pause(&places, &cluster, &SLOW, 2);
-        for (place, mut doomed) in places.iter().zip(backups) {
-            let complete = place.ids();
-            assert_ne!(place.prune(&["--abandon-after", "0s"])["packs"], 0);
-            doomed.signal(Signal::CONT);
-            let output = doomed.finish();
-            assert!(!output.status.success() && stderr(&output).contains("prune"), "{output:?}");
-            assert_eq!((place.ids(), unfinished(place)), (complete, BTreeSet::new()));
-            assert_eq!(place.verify(&[])["ok"], true);
-        }
+        let newest = place.ids().pop().unwrap();
+        let refused = place.run(None, "backup prune", &["--backup", &newest]);
+        assert!(!refused.status.success() && stderr(&refused).contains("newest"));
+        // No backup is young enough for this rule.
+        place.prune(&["--keep-within", "1ms"]);
+        assert_eq!(place.ids(), [newest]);
+        assert_same(&place.export(&[]), &expected, place);
     }
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn every_listed_backup_is_intact_after_backups_and_prunes_have_raced() {
-        let cluster = start();
-        on_both(|place| {
-            place.create(&cluster, &[]);
-            for round in 1..=4 {
-                fill(&cluster, "default", (round..KEYS).step_by(4), VALUE_BYTES, round as u64);
-                let flags: [&[&str]; 2] = [&[], if round % 2 == 0 { &["--full"] } else { &[] }];
-                let mut backups = flags.map(|it| place.spawn(Some(&cluster), "backup create", it));
-                while backups.iter_mut().any(Running::is_running) {
-                    place.prune(&["--keep", "1"]);
-                }
-                let created = backups.map(|mut backup| id_of(&json_of(&backup.finish())));
-                let listed = place.ids();
-                assert!(created.contains(listed.last().unwrap()), "{created:?}, {listed:?}");
-                assert_eq!(place.verify(&[])["ok"], true);
-                let expected = content(&cluster, "default");
-                for id in listed.iter().filter(|id| created.contains(id)) {
-                    assert_same(&place.export(&["--backup", id]), &expected, place);
-                }
+    // A backup that `prune` takes for abandoned loses its packs, and must not be listed.
+    fill(&cluster, "default", (0..KEYS).step_by(3), VALUE_BYTES, 2);
+    let backups = Place::start_and_pause(&places, &cluster, &SLOW, 2);
+    for (place, mut doomed) in places.iter().zip(backups) {
+        let complete = place.ids();
+        assert_ne!(place.prune(&["--abandon-after", "0s"])["packs"], 0);
+        doomed.signal(Signal::CONT);
+        let output = doomed.finish();
+        assert!(!output.status.success() && stderr(&output).contains("prune"), "{output:?}");
+        assert_eq!((place.ids(), unfinished(place)), (complete, BTreeSet::new()));
+        assert_eq!(place.verify(&[])["ok"], true);
+    }
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn every_listed_backup_is_intact_after_backups_and_prunes_have_raced() {
+    let cluster = start();
+    on_both(|place| {
+        place.create(&cluster, &[]);
+        for round in 1..=4 {
+            fill(&cluster, "default", (round..KEYS).step_by(4), VALUE_BYTES, round as u64);
+            let flags: [&[&str]; 2] = [&[], if round % 2 == 0 { &["--full"] } else { &[] }];
+            let mut backups = flags.map(|it| place.spawn(Some(&cluster), "backup create", it));
+            while backups.iter_mut().any(Running::is_running) {
+                place.prune(&["--keep", "1"]);
             }
-        });
-    }
+            let created = backups.map(|mut backup| id_of(&json_of(&backup.finish())));
+            let listed = place.ids();
+            assert!(created.contains(listed.last().unwrap()), "{created:?}, {listed:?}");
+            assert_eq!(place.verify(&[])["ok"], true);
+            let expected = content(&cluster, "default");
+            for id in listed.iter().filter(|id| created.contains(id)) {
+                assert_same(&place.export(&["--backup", id]), &expected, place);
+            }
+        }
+    });
 }

@@ -13,15 +13,24 @@ const KEYSPACES: [&str; 4] = ["default", "sessions", "carts", "db0"];
 
 #[test]
 fn backups_of_format_1_restore_without_loss() {
+    assert_format_1_restores(Place::directory);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn backups_of_format_1_restore_from_s3_without_loss() {
+    assert_format_1_restores(Place::s3);
+}
+
+fn assert_format_1_restores(new_place: fn() -> Place) {
     let sample = Sample(std::path::absolute("released/backup-format-1").unwrap());
     let cluster = Cluster::start(1, &["--partitions", "4"]);
     let key = sample.path("sample.key");
     for (folder, key_flags) in [("plain", &[][..]), ("encrypted", &["--key-file", &key])] {
-        for place in Place::both() {
-            println!("{folder}, from {place}");
-            sample.copy(folder, &place);
-            sample.assert_restores(&cluster, &place, key_flags);
-        }
+        let place = new_place();
+        println!("{folder}, from {place}");
+        sample.copy(folder, &place);
+        sample.assert_restores(&cluster, &place, key_flags);
     }
 }
 

@@ -1,5 +1,7 @@
 //! Backups of a cluster whose nodes die, join, or hold writes that the others have not seen.
 
+use std::collections::BTreeSet;
+
 use kvorum_client::{Level, PutOptions};
 use rustix::process::Signal;
 use serde_json::json;
@@ -12,6 +14,7 @@ use crate::harness::{Cluster, Network, block_on, client, hints, wait_for, wait_u
 const PARTITIONS: [&str; 2] = ["--partitions", "16"];
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_write_that_surfaces_late_is_in_the_next_backup() {
     let network = Network::new();
     let mut cluster = Cluster::behind(&network, 3, &PARTITIONS);
@@ -55,6 +58,7 @@ fn a_write_that_surfaces_late_is_in_the_next_backup() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_backup_warns_of_writes_that_fallback_nodes_hold() {
     let mut cluster = Cluster::start(4, &PARTITIONS);
     let places = Place::both();
@@ -62,12 +66,13 @@ fn a_backup_warns_of_writes_that_fallback_nodes_hold() {
         assert_eq!(place.create(&cluster, &[])["warnings"], json!([]));
     }
     cluster.node_mut("n4").kill();
+    cluster.wait_until_up(3);
     // Where n4 is a replica, the third acknowledgement has to come from a fallback node.
     (0..10).for_each(|number| drop(cluster.run("n1", &["put", &key(number), "v", "-w", "3"])));
-    let queues = wait_for("the hints are listed", || {
-        block_on(async { hints(&client_of(&cluster, "default")).await })
+    wait_for("hints that counted towards W are listed", || {
+        let listed = block_on(async { hints(&client_of(&cluster, "default")).await })?;
+        listed.queues.iter().any(|queue| queue.owed > 0).then_some(())
     });
-    assert!(queues.queues.iter().any(|queue| queue.owed > 0), "{queues:?}");
     for place in &places {
         let output = place.run(Some(&cluster), "backup create", &[]);
         let (warnings, text) = (json_of(&output)["warnings"].to_string(), stderr(&output));
@@ -84,73 +89,68 @@ fn a_backup_warns_of_writes_that_fallback_nodes_hold() {
     }
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use std::collections::BTreeSet;
+const KEYS: usize = 600;
 
-    use super::*;
+/// The numbers in "partitions 0-3, 7 of keyspace".
+fn named_partitions(message: &str) -> BTreeSet<u32> {
+    let list = message.split_once("partitions ").and_then(|it| it.1.split_once(" of keyspace"));
+    let ranges = list.unwrap_or_else(|| panic!("no partitions in: {message}")).0.split(", ");
+    let bounds = ranges.map(|range| range.split_once('-').unwrap_or((range, range)));
+    bounds.flat_map(|(first, last)| first.parse().unwrap()..=last.parse().unwrap()).collect()
+}
 
-    const KEYS: usize = 600;
-
-    /// The numbers in "partitions 0-3, 7 of keyspace".
-    fn named_partitions(message: &str) -> BTreeSet<u32> {
-        let list = message.split_once("partitions ").and_then(|it| it.1.split_once(" of keyspace"));
-        let ranges = list.unwrap_or_else(|| panic!("no partitions in: {message}")).0.split(", ");
-        let bounds = ranges.map(|range| range.split_once('-').unwrap_or((range, range)));
-        bounds.flat_map(|(first, last)| first.parse().unwrap()..=last.parse().unwrap()).collect()
+/// Starts a full backup to each place, and pauses them all while `fault` happens.
+fn during_backups(
+    places: &[Place],
+    cluster: &mut Cluster,
+    fault: impl FnOnce(&mut Cluster),
+) -> Vec<Running> {
+    let flags = ["--full", "--rate", "120KiB", "--parallel", "2"];
+    let mut backups = Place::start_and_pause(places, cluster, &flags, 1);
+    fault(cluster);
+    for backup in &mut backups {
+        backup.assert_running();
+        backup.signal(Signal::CONT);
     }
+    backups
+}
 
-    /// Starts a full backup to each place, and pauses them all while `fault` happens.
-    fn during_backups(
-        places: &[Place],
-        cluster: &mut Cluster,
-        fault: impl FnOnce(&mut Cluster),
-    ) -> Vec<Running> {
-        let flags = ["--full", "--rate", "150KiB", "--parallel", "2"];
-        let mut backups = Place::start_and_pause(places, cluster, &flags, 1);
-        fault(cluster);
-        for backup in &mut backups {
-            backup.assert_running();
-            backup.signal(Signal::CONT);
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_backup_outlasts_a_joining_and_a_dying_node_but_needs_a_quorum() {
+    let mut cluster = Cluster::start(3, &PARTITIONS);
+    fill(&cluster, "default", 0..KEYS, 1_000, 0);
+    let expected = content(&cluster, "default");
+    let places = Place::both();
+    let assert_complete = |backups: Vec<Running>| {
+        for (place, mut backup) in places.iter().zip(backups) {
+            let id = id_of(&json_of(&backup.finish()));
+            assert_same(&place.export(&["--backup", &id]), &expected, place);
         }
-        backups
-    }
+    };
+    assert_complete(during_backups(&places, &mut cluster, |it| it.join(&PARTITIONS)));
+    cluster.wait_until_up(4);
+    cluster.run("n1", &["layout", "show", "--watch"]);
+    // This is the node that `kvctl` contacts first.
+    assert_complete(during_backups(&places, &mut cluster, |it| it.node_mut("n1").kill()));
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_backup_outlasts_a_joining_and_a_dying_node_but_needs_a_quorum() {
-        let mut cluster = Cluster::start(3, &PARTITIONS);
-        fill(&cluster, "default", 0..KEYS, 1_000, 0);
-        let expected = content(&cluster, "default");
-        let places = Place::both();
-        let assert_complete = |backups: Vec<Running>| {
-            for (place, mut backup) in places.iter().zip(backups) {
-                let id = id_of(&json_of(&backup.finish()));
-                assert_same(&place.export(&["--backup", &id]), &expected, place);
-            }
-        };
-        assert_complete(during_backups(&places, &mut cluster, |it| it.join(&PARTITIONS)));
-        cluster.wait_until_up(4);
-        cluster.run("n1", &["layout", "show", "--watch"]);
-        // This is the node that `kvctl` contacts first.
-        assert_complete(during_backups(&places, &mut cluster, |it| it.node_mut("n1").kill()));
-
-        let mut without_quorum = BTreeSet::new();
+    let mut without_quorum = BTreeSet::new();
+    block_on(async {
+        let client = client_of(&cluster, "default");
         for name in (0..KEYS).map(key) {
-            let ring = async { client_of(&cluster, "default").ring(Some(name.as_bytes())).await };
-            let place = block_on(ring).unwrap().place.unwrap();
-            if ["n1", "n2"].iter().all(|node| place.replicas.iter().any(|it| it == node)) {
+            let place = client.ring(Some(name.as_bytes())).await.unwrap().place.unwrap();
+            if ["n1", "n2"].iter().all(|node| place.replicas.iter().any(|name| name == node)) {
                 without_quorum.insert(place.partition);
             }
         }
-        let complete: Vec<_> = places.iter().map(Place::ids).collect();
-        let failing = during_backups(&places, &mut cluster, |it| it.node_mut("n2").kill());
-        for ((place, mut backup), complete) in places.iter().zip(failing).zip(complete) {
-            let output = backup.finish();
-            let message = stderr(&output);
-            assert_eq!(output.status.code(), Some(3), "{message}");
-            assert_eq!(named_partitions(&message), without_quorum, "{message}");
-            assert_eq!(place.ids(), complete);
-        }
+    });
+    let complete: Vec<_> = places.iter().map(Place::ids).collect();
+    let failing = during_backups(&places, &mut cluster, |it| it.node_mut("n2").kill());
+    for ((place, mut backup), complete) in places.iter().zip(failing).zip(complete) {
+        let output = backup.finish();
+        let message = stderr(&output);
+        assert_eq!(output.status.code(), Some(3), "{message}");
+        assert_eq!(named_partitions(&message), without_quorum, "{message}");
+        assert_eq!(place.ids(), complete);
     }
 }

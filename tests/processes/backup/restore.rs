@@ -9,8 +9,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use kvorum_client::{Bytes, Client, KeyspaceDescription, Level, PutOptions};
 use serde_json::{Value, json};
 
+use super::cluster::an_hour_behind;
 use super::harness::{Place, assert_same, client_of, content, fill, key, stderr};
-use crate::harness::{Cluster, assert_success, block_on, finish, kvctl, wait_for};
+use crate::harness::{Cluster, assert_success, block_on, finish, kvctl};
 
 /// Keys of every Redis type, as `kvctl import` reads them.
 const COLLECTIONS: &str = r#"
@@ -74,6 +75,7 @@ fn assert_refused(place: &Place, cluster: &Cluster, flags: &[&str], parts: &[&st
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn five_nodes_are_restored_into_one_with_other_partitions_and_another_engine() {
     const KEYSPACES: [&str; 4] = ["default", "carts", "db0", "unused"];
     let source = Cluster::start(5, &["--partitions", "16"]);
@@ -147,6 +149,7 @@ fn five_nodes_are_restored_into_one_with_other_partitions_and_another_engine() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_target_that_cannot_hold_the_data_is_refused_before_any_write() {
     let source = Cluster::start(1, &["--partitions", "4"]);
     run(&source, "keyspace create carts --mode causal");
@@ -182,33 +185,23 @@ fn a_target_that_cannot_hold_the_data_is_refused_before_any_write() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn expired_values_are_skipped_and_counted() {
+    // The expiring values are alive by the source's clock, and have expired by all others.
+    let source = an_hour_behind();
+    run(&source, "keyspace create carts --mode causal");
+    put_all(&source, "carts", "mixed", &["salt"], &PutOptions::new());
+    let alive = content(&source, "carts");
+    let expiring = PutOptions::new().expires_at_ms(now_ms() - 60_000);
+    put_all(&source, "carts", "gone", &["milk", "eggs"], &expiring);
+    put_all(&source, "carts", "mixed", &["milk"], &expiring);
     let cluster = Cluster::start(1, &["--partitions", "4"]);
-    run(&cluster, "keyspace create carts --mode causal");
-    let places = Place::both();
-    // On a loaded machine, the backups may need a longer TTL to catch the values.
-    let mut ttl_ms = 1000;
-    let expires_at_ms = loop {
-        run(&cluster, "keyspace truncate carts --yes");
-        let expires_at_ms = now_ms() + ttl_ms;
-        let expiring = PutOptions::new().expires_at_ms(expires_at_ms);
-        put_all(&cluster, "carts", "gone", &["milk", "eggs"], &expiring);
-        put_all(&cluster, "carts", "mixed", &["milk"], &expiring);
-        put_all(&cluster, "carts", "mixed", &["salt"], &PutOptions::new());
-        for place in &places {
-            place.create(&cluster, &[]);
-        }
-        if now_ms() < expires_at_ms {
-            break expires_at_ms;
-        }
-        ttl_ms *= 2;
-    };
-    wait_for("the values have expired", || (now_ms() > expires_at_ms).then_some(()));
-    for place in &places {
+    for place in &Place::both() {
+        assert_eq!(place.create(&source, &[])["keys"], 2);
         let restored = place.restore(&cluster, &["-k", "carts", "--into", place.kind()]);
         assert_eq!(counts(&restored), [1, 0, 0, 1]);
-        assert_same(&content(&cluster, place.kind()), &content(&cluster, "carts"), place);
-        assert_same(&place.export(&["-k", "carts"]), &content(&cluster, "carts"), place);
+        assert_same(&content(&cluster, place.kind()), &alive, place);
+        assert_same(&place.export(&["-k", "carts"]), &alive, place);
 
         // A key that has expired in the backup is not among its keys any more.
         put_all(&cluster, place.kind(), "gone", &["new"], &PutOptions::new());
@@ -218,6 +211,7 @@ fn expired_values_are_skipped_and_counted() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn users_are_restored_only_on_request() {
     let source = Cluster::start(1, &["--partitions", "4"]);
     fill(&source, "default", 0..5, 10, 0);

@@ -24,9 +24,10 @@ fn assert_fails(output: &Output, code: i32, hint: &str) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_private_endpoint_gets_only_plain_path_style_requests() {
-    let Some(bucket) = Bucket::new() else { return };
-    let cluster = Cluster::start(1, &[]);
+    let bucket = Bucket::create();
+    let cluster = Cluster::start(1, &["--partitions", "16"]);
     fill(&cluster, "default", 0..200, 2000, 0);
     let proxy = S3Proxy::with_tls(&bucket, &cluster.path("ca"));
     let ca = cluster.path("ca/ca.crt");
@@ -77,9 +78,10 @@ fn a_private_endpoint_gets_only_plain_path_style_requests() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn wrong_settings_fail_with_one_line_before_any_scan() {
-    let Some(place) = Place::s3() else { return };
-    let cluster = Cluster::start(1, &[]);
+    let place = Place::s3();
+    let cluster = Cluster::start(1, &["--partitions", "16"]);
     fill(&cluster, "default", 0..10, 10, 0);
     let [key, other_key] = ["1", "2"].map(|digit| {
         let file = cluster.path(&format!("key-{digit}"));
@@ -137,9 +139,10 @@ fn wrong_settings_fail_with_one_line_before_any_scan() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_backup_survives_a_short_outage_and_resumes_after_a_long_one() {
-    let Some(bucket) = Bucket::new() else { return };
-    let cluster = Cluster::start(1, &[]);
+    let bucket = Bucket::create();
+    let cluster = Cluster::start(1, &["--partitions", "16"]);
     fill(&cluster, "default", 0..500, 2000, 0);
     let proxy = S3Proxy::start(&bucket);
     let run = |words: &str| {
@@ -176,9 +179,10 @@ fn a_backup_survives_a_short_outage_and_resumes_after_a_long_one() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_server_without_ranges_or_conditional_writes_is_enough() {
-    let Some(server) = Rclone::start() else { return };
-    let cluster = Cluster::start(1, &[]);
+    let server = Rclone::start();
+    let cluster = Cluster::start(1, &["--partitions", "16"]);
     let run = |words: &str| {
         let mut command = kvctl(&cluster, words, Rclone::LOCATION);
         server.configure(&mut command);

@@ -2,13 +2,17 @@
 
 use std::path::Path;
 
+use rustix::process::Signal;
+
 use super::stderr_of;
-use crate::harness::{Process, assert_success, binary, finish};
+use crate::backup::harness::Running;
+use crate::harness::{Process, assert_success, base_port, binary, finish};
 
 /// Starts `kvnode dev`, and returns it with the client addresses of its nodes.
 pub(super) fn start_dev(directory: &Path) -> (Process, Vec<String>) {
     let mut dev = binary("kvnode");
-    dev.args(["dev", "--base-port", "0", "--partitions", "16", "--dir"]).arg(directory);
+    dev.args(["dev", "--base-port", &base_port(3).to_string(), "--partitions", "16", "--dir"])
+        .arg(directory);
     let dev = Process::start("dev", dev);
     let endpoints: Vec<String> = (1..=3)
         .map(|number| {
@@ -22,19 +26,24 @@ pub(super) fn start_dev(directory: &Path) -> (Process, Vec<String>) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn chaos_kills_starts_and_pauses_dev_cluster_nodes() {
     let directory = tempfile::tempdir().unwrap();
     let (dev, endpoints) = start_dev(directory.path());
-    let verify = |plan: &str| {
+    let verify = |endpoints: &str, duration: &str, plan: &str| {
         let mut command = binary("kvbench");
-        command.args(["verify", "--duration", "5s", "-e", &endpoints.join(","), "--chaos", plan]);
-        finish(command)
+        command.args(["verify", "--duration", duration, "-e", endpoints, "--chaos", plan]);
+        command
     };
-    let output = verify("kill n2 at 100ms; start n2 at 1s; pause n3 at 3s for 1s");
-    assert_success(&output, "verify");
+    // Two plans, because a node can be started only once it has exited.
+    let mut first = Running::start(verify(&endpoints.join(","), "1h", "kill n2 at 100ms"));
     dev.line("n2 has stopped (signal: 9");
+    let second = verify(&endpoints[0], "4s", "start n2 at 0s; pause n3 at 2s for 1s");
+    assert_success(&finish(second), "the second verification");
     dev.line("n2 restarted");
-    let output = verify("kill n4 at 1s");
+    first.signal(Signal::INT);
+    assert_success(&first.finish(), "the first verification");
+    let output = finish(verify(&endpoints[0], "1h", "kill n4 at 1s"));
     assert_eq!(output.status.code(), Some(2));
     assert!(
         stderr_of(&output).contains("unknown node n4; the nodes are n1"),
@@ -44,6 +53,7 @@ fn chaos_kills_starts_and_pauses_dev_cluster_nodes() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn chaos_requires_a_dev_cluster() {
     let cluster = crate::harness::Cluster::start(1, &["--engine", "memory"]);
     let mut command = binary("kvbench");

@@ -1,13 +1,13 @@
 //! `--assert`, `--find-rate`, `--repeat` and comparisons of runs.
 
-use super::{kvbench, loaded, report, stderr_of, table};
+use super::{LOADED, kvbench, loaded, report, stderr_of, table};
 use crate::harness::{assert_success, binary, finish};
 
 const RUN: &str = "--workload b --clients 8 --warm-up 0s";
 
 #[test]
 fn a_violated_assertion_fails_the_run() {
-    let cluster = loaded();
+    let cluster = LOADED.get();
     let run = |conditions: &str| {
         finish(kvbench(&cluster, "n1", "run", &format!("{RUN} --ops 200 --assert {conditions}")))
     };
@@ -20,6 +20,7 @@ fn a_violated_assertion_fails_the_run() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_highest_rate_at_which_a_condition_holds_is_found() {
     let cluster = loaded();
     let find = |condition: &str| {
@@ -41,7 +42,7 @@ fn the_highest_rate_at_which_a_condition_holds_is_found() {
 
 #[test]
 fn runs_are_repeated_and_compared() {
-    let cluster = loaded();
+    let cluster = LOADED.get();
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
     for name in ["before.json", "after.json"] {

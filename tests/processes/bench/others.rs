@@ -7,17 +7,16 @@ use std::process::{Command, Stdio};
 use super::{report, stderr_of, table};
 use crate::harness::{Process, assert_success, binary, finish, free_port, wait_for};
 
-/// Starts a third-party server. Returns `None` if it is not installed.
-fn start(name: &str, flags: &str, port: u16, directory: &Path) -> Option<Process> {
+/// Starts a third-party server.
+fn start(name: &str, flags: &str, port: u16, directory: &Path) -> Process {
     let mut server = Command::new(name);
     server.args(flags.split_whitespace()).current_dir(directory).stderr(Stdio::null());
     if Command::new(name).arg("--version").output().is_err() {
         crate::harness::missing(name);
-        return None;
     }
     let server = Process::start(name, server);
     wait_for("the server listens", || TcpStream::connect(("127.0.0.1", port)).ok());
-    Some(server)
+    server
 }
 
 fn run(kind: &str, port: u16, flags: &str, path: &Path) -> std::process::Output {
@@ -29,6 +28,7 @@ fn run(kind: &str, port: u16, flags: &str, path: &Path) -> std::process::Output 
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn redis_and_etcd_are_targets_too() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("report.json");
@@ -44,9 +44,9 @@ fn redis_and_etcd_are_targets_too() {
         ("redis", "redis-server", redis_flags, redis, &["a", "d", "incr"][..]),
         ("etcd", "etcd", etcd_flags, etcd, &["a", "e", "cas", "incr"]),
     ] {
-        let Some(_server) = start(server, &flags, port, directory.path()) else { continue };
+        let _server = start(server, &flags, port, directory.path());
         for workload in workloads {
-            let output = run(kind, port, &format!("--workload {workload}"), &path);
+            let output = run(kind, port, &format!("--workload {workload} --timeout 1m"), &path);
             assert_success(&output, (kind, workload));
             assert!(table(&output).contains(&format!("{kind}, workload {workload}: ")));
             let report = report(&path);
@@ -76,17 +76,15 @@ fn redis_and_etcd_are_targets_too() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn each_of_several_redis_servers_is_loaded_with_all_records() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("report.json");
     let ports = [(); 2].map(|()| free_port());
-    let servers = ports.map(|port| {
+    let _servers = ports.map(|port| {
         let flags = format!("--port {port} --bind 127.0.0.1 --save --appendonly no");
         start("redis-server", &flags, port, directory.path())
     });
-    if servers.iter().any(Option::is_none) {
-        return;
-    }
     let flags = format!("--workload c -e 127.0.0.1:{}", ports[1]);
     assert_success(&run("redis", ports[0], &flags, &path), "run");
     assert_eq!(report(&path)["misses"], 0);

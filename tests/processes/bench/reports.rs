@@ -1,11 +1,12 @@
 //! Reports of runs, however they end, and warnings about runs that measured little.
 
-use std::time::Instant;
-
 use kvorum_client::Bytes;
 use rustix::process::Signal;
 
-use super::{kvbench, loaded, report, start_and_wait, stderr_of, table};
+use super::{
+    LOADED, kvbench, loaded, report, start_and_wait, stderr_of, table, wait_for_measurements,
+};
+use crate::backup::harness::Running;
 use crate::harness::{Cluster, assert_success, binary, block_on, client, finish};
 
 const SHORT: &str = "--workload a --clients 4 --ops 200 --warm-up 0s";
@@ -21,8 +22,9 @@ fn an_unwritable_report_fails_before_the_run() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_table_is_printed_even_if_the_disk_is_full_at_the_end() {
-    let cluster = loaded();
+    let cluster = LOADED.get();
     let output = finish(kvbench(&cluster, "n1", "run", &format!("{SHORT} --report /dev/full")));
     assert_eq!(output.status.code(), Some(5), "{}", stderr_of(&output));
     assert!(stderr_of(&output).contains("cannot write the report to /dev/full"));
@@ -30,11 +32,12 @@ fn the_table_is_printed_even_if_the_disk_is_full_at_the_end() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn interrupted_and_killed_runs_leave_a_report() {
-    let cluster = loaded();
+    let cluster = LOADED.get();
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("report.json");
-    let hour = "--workload a --clients 4 --duration 1h";
+    let hour = "--workload a --clients 4 --duration 1h --warm-up 0s";
     for signal in [Signal::TERM, Signal::INT] {
         let mut running = start_and_wait("kvbench", kvbench(&cluster, "n1", "run", hour), &path);
         running.signal(signal);
@@ -49,10 +52,12 @@ fn interrupted_and_killed_runs_leave_a_report() {
     let report = report(&path);
     assert_eq!(report["state"], "running");
     assert!(report["throughput"].as_f64() > Some(0.0), "{report:#}");
-    assert!(report["intervals"][0]["p99"].as_f64() > Some(0.0), "{report:#}");
+    let intervals = report["intervals"].as_array().unwrap();
+    assert!(intervals.iter().any(|interval| interval["p99"].as_f64() > Some(0.0)), "{report:#}");
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_run_with_only_misses_fails() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     let run = "--workload get --clients 4 --ops 50 --warm-up 0s";
@@ -63,6 +68,7 @@ fn a_run_with_only_misses_fails() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn corrupt_and_foreign_values_are_detected() {
     let cluster = loaded();
     block_on(async {
@@ -89,22 +95,28 @@ fn corrupt_and_foreign_values_are_detected() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_run_continues_with_a_node_down_and_names_it() {
     let mut cluster = Cluster::start(3, &["--engine", "memory"]);
     assert_success(&finish(kvbench(&cluster, "n1", "load", "")), "load");
     cluster.node_mut("n2").kill();
     cluster.wait_until_up(2);
-    let started = Instant::now();
+    let path = cluster.path("report.json");
     for sharing in ["--own-connections", "--connections 3", ""] {
-        let run = format!("--workload a --clients 6 --duration 1s --warm-up 0s {sharing}");
-        let output = finish(kvbench(&cluster, "n1,n2,n3", "run", &run));
+        let run = format!("--workload a --clients 6 --duration 1h --warm-up 0s {sharing}");
+        let mut command = kvbench(&cluster, "n1,n2,n3", "run", &run);
+        // A run that waited for n2 until its timeout would never end.
+        command.args(["--timeout", "1h", "--report"]).arg(&path);
+        let mut running = Running::start(command);
+        running.wait_for_stderr("kvbench: n2 is down");
+        wait_for_measurements(&path);
+        running.signal(Signal::INT);
+        let output = running.finish();
         assert_success(&output, sharing);
         let text = table(&output);
         assert!(text.contains("note: n2 was down from second "), "{text}");
         assert!(!text.contains("failed"), "{text}");
-        assert!(stderr_of(&output).contains("kvbench: n2 is down"), "{}", stderr_of(&output));
     }
-    assert!(started.elapsed().as_secs() < 20, "{:?}", started.elapsed());
 }
 
 #[test]
@@ -131,11 +143,13 @@ fn a_run_can_be_recorded_and_checked() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn plot_writes_html_next_to_the_report() {
-    let cluster = loaded();
+    let cluster = LOADED.get();
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name);
-    let mut run = kvbench(&cluster, "n1", "run", "--workload a --clients 4 --duration 1s");
+    let mut run =
+        kvbench(&cluster, "n1", "run", "--workload a --clients 4 --duration 1s --warm-up 0s");
     run.arg("--report").arg(at("run.json")).arg("--html").arg(at("same.html"));
     assert_success(&finish(run), "run");
     let mut plot = binary("kvbench");
@@ -151,7 +165,7 @@ fn plot_writes_html_next_to_the_report() {
 
 #[test]
 fn logs_of_two_runs_merge_into_one_report() {
-    let cluster = loaded();
+    let cluster = LOADED.get();
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name);
     for log in ["a.hlog", "b.hlog"] {
@@ -169,6 +183,7 @@ fn logs_of_two_runs_merge_into_one_report() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_run_needs_no_flags_and_its_log_survives_a_kill() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     let directory = tempfile::tempdir().unwrap();

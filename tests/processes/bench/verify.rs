@@ -2,19 +2,20 @@
 //! finds violations at weaker ones.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::harness::{Cluster, Network, Node, Process, binary, finish, wait_for};
 
-/// Starts `verify` through all nodes, and waits until its history is not empty.
+/// Starts `verify` through all nodes, and waits until its history is not empty. Its warnings go
+/// to a `.log` file beside the history.
 pub(super) fn start_and_wait(cluster: &Cluster, flags: &str, history: &Path) -> Process {
     let endpoints: Vec<&str> = cluster.nodes.iter().map(|node| node.client.as_str()).collect();
     let mut command = binary("kvbench");
     command.args(["verify", "-o", "json", "--timeout", "2s", "-e", &endpoints.join(",")]);
     command.args(flags.split(' ')).arg("--record").arg(history);
+    command.stderr(std::fs::File::create(history.with_extension("log")).unwrap());
     let process = Process::start("kvbench", command);
     wait_for("the history has an entry", || {
         std::fs::metadata(history).is_ok_and(|file| file.len() > 0).then_some(())
@@ -39,20 +40,21 @@ fn check(history: &Path) -> Option<i32> {
     finish(command).status.code()
 }
 
-fn pause() {
-    std::thread::sleep(Duration::from_secs(2));
-}
-
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn verify_finds_stale_reads_at_level_one_in_a_partition() {
     let network = Network::new();
     let cluster = Cluster::behind(&network, 3, &["--engine", "memory"]);
     let directory = tempfile::tempdir().unwrap();
     let history = directory.path().join("history.jsonl");
-    let running = start_and_wait(&cluster, "-r one --duration 5s", &history);
+    let running = start_and_wait(&cluster, "-r one --duration 1h", &history);
     network.cut(&["n3"], &["n1", "n2"]);
-    pause();
+    wait_for("a stale read is reported", || {
+        let warnings = std::fs::read_to_string(history.with_extension("log")).ok()?;
+        warnings.contains("stale read at ").then_some(())
+    });
     network.heal();
+    running.signal(Signal::INT);
     let (code, verdict) = verdict(running);
     assert_eq!(code, Some(1), "{verdict:#}");
     assert_eq!((&verdict["clean"], &verdict["lost_writes"]), (&false.into(), &0.into()));
@@ -62,6 +64,7 @@ fn verify_finds_stale_reads_at_level_one_in_a_partition() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn verify_does_not_pass_an_unreachable_cluster() {
     let mut cluster = Cluster::start(1, &["--engine", "memory"]);
     let directory = tempfile::tempdir().unwrap();
@@ -77,7 +80,13 @@ fn verify_does_not_pass_an_unreachable_cluster() {
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
 mod acceptance {
+    use std::time::{Duration, Instant};
+
     use super::*;
+
+    fn pause() {
+        std::thread::sleep(Duration::from_secs(2));
+    }
 
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]

@@ -24,6 +24,7 @@ fn event(autoscale: &Process, action: &str, reason: &str) -> Value {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_decommission_is_finished_after_a_restart_and_the_node_is_stopped_once() {
     let cluster = slow_cluster();
     let calls = cluster.path("calls");
@@ -43,6 +44,7 @@ fn a_decommission_is_finished_after_a_restart_and_the_node_is_stopped_once() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_dead_node_is_named_before_and_after_its_replacement_starts() {
     let mut cluster = Cluster::bootstrap(3, &["--partitions", "8"], &[]);
     cluster.node_mut("n3").kill();

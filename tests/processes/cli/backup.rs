@@ -107,13 +107,14 @@ fn a_backup_is_chosen_by_time_and_replace_needs_confirmation() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_backup_shows_its_progress_and_a_signal_stops_it() {
     let shell = Shell::new();
     let lines = (0..2000).map(|number| format!("key{number}\t{}\n", "v".repeat(500)));
     std::fs::write(shell.cluster.path("pairs.tsv"), String::from_iter(lines)).unwrap();
     shell.ok("import pairs.tsv");
     let mut slow =
-        Terminal::start(shell.command("backup create here --rate 16KiB --parallel 1"), 120, 24);
+        Terminal::start(shell.command("backup create here --rate 32KiB --parallel 1"), 120, 24);
     wait_for("it shows the time remaining", || {
         slow.shown().split_once("backing up")?.1.contains(" left").then_some(())
     });

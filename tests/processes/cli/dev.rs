@@ -4,14 +4,15 @@ use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::harness::{Process, assert_success, binary, finish, kvctl};
+use crate::harness::{Process, assert_success, base_port, binary, finish, kvctl};
 
 #[test]
 fn a_dev_cluster_starts_stops_and_keeps_its_data() {
     let directory = tempfile::tempdir().unwrap();
+    let port = base_port(3).to_string();
     let start = || {
         let mut command = binary("kvnode");
-        command.args(["dev", "--base-port", "0", "--dir"]).arg(directory.path());
+        command.args(["dev", "--base-port", &port, "--dir"]).arg(directory.path());
         let process = Process::start("dev", command);
         let endpoints: Vec<String> = (1..=3)
             .map(|number| {
@@ -52,6 +53,7 @@ fn a_dev_cluster_starts_stops_and_keeps_its_data() {
 #[test]
 fn suggested_commands_work_from_the_starting_directory() {
     let directory = tempfile::tempdir().unwrap();
+    let port = base_port(1).to_string();
     // As after `cargo run`: the programs are not on the PATH.
     let in_place = |mut command: Command| {
         command.current_dir(directory.path()).env("PATH", "/usr/bin:/bin").stdin(Stdio::null());
@@ -63,7 +65,17 @@ fn suggested_commands_work_from_the_starting_directory() {
         in_place(shell)
     };
     let mut dev = binary("kvnode");
-    dev.args(["dev", "--nodes", "1", "--base-port", "0", "--dir", "my data", "--engine", "memory"]);
+    dev.args([
+        "dev",
+        "--nodes",
+        "1",
+        "--base-port",
+        &port,
+        "--dir",
+        "my data",
+        "--engine",
+        "memory",
+    ]);
     let dev = Process::start("dev", in_place(dev));
     let advice = dev.line("try: ");
     let commands = advice.strip_prefix("try: ").unwrap().split("    (").next().unwrap();
@@ -89,6 +101,7 @@ fn children(process: u32) -> Vec<i32> {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_terminated_dev_node_is_reported_with_its_restart_command() {
     let directory = tempfile::tempdir().unwrap();
     let mut command = binary("kvnode");
@@ -110,8 +123,10 @@ fn a_terminated_dev_node_is_reported_with_its_restart_command() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_added_to_a_dev_cluster_survives_a_restart() {
     let directory = tempfile::tempdir().unwrap();
+    let port = base_port(3).to_string();
     let dev = |more: &[&str]| {
         let mut command = binary("kvnode");
         command.args(["dev", "--dir"]).arg(directory.path()).args(more);
@@ -125,7 +140,7 @@ fn a_node_added_to_a_dev_cluster_survives_a_restart() {
         "{message}"
     );
 
-    let mut process = Process::start("dev", dev(&["--nodes", "2", "--base-port", "0"]));
+    let mut process = Process::start("dev", dev(&["--nodes", "2", "--base-port", &port]));
     process.line("cluster ready");
     let added = finish(dev(&["--add"]));
     assert_success(&added, "kvnode dev --add");
@@ -133,7 +148,7 @@ fn a_node_added_to_a_dev_cluster_survives_a_restart() {
     process.signal(Signal::INT);
     assert!(process.wait().success());
 
-    let process = Process::start("dev", dev(&["--base-port", "0"]));
+    let process = Process::start("dev", dev(&["--base-port", &port]));
     let line = process.line("  n3 ");
     let third = line.split_whitespace().skip_while(|word| *word != "client").nth(1).unwrap();
     process.line("cluster ready");
@@ -143,14 +158,16 @@ fn a_node_added_to_a_dev_cluster_survives_a_restart() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_dev_cluster_survives_manual_restarts_of_its_nodes() {
     let directory = tempfile::tempdir().unwrap();
+    let port = base_port(3).to_string();
     let dev = |more: &[&str]| {
         let mut command = binary("kvnode");
         command.args(["dev", "--dir"]).arg(directory.path()).args(more);
         command
     };
-    let process = Process::start("dev", dev(&["--nodes", "2", "--base-port", "0"]));
+    let process = Process::start("dev", dev(&["--nodes", "2", "--base-port", &port]));
     process.line("cluster ready");
     let mut by_hand = Vec::new();
     for (name, child) in ["n1", "n2"].into_iter().zip(children(process.id())) {

@@ -7,26 +7,30 @@ mod signals;
 
 use std::io::Write;
 use std::process::Output;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use tempfile::TempDir;
 
-use crate::harness::{Cluster, assert_success, kvctl};
+use crate::harness::{Cluster, SharedCluster, assert_success, kvctl};
 
-/// One node, a directory for files, and a new keyspace for each import.
+static CLUSTER: SharedCluster =
+    SharedCluster::new(|| Cluster::start(1, &["--engine", "memory", "--partitions", "8"]));
+
+/// A shared node, a directory for files, and a new keyspace for each import.
 struct Fixture {
-    cluster: Cluster,
+    cluster: Arc<Cluster>,
     directory: TempDir,
-    keyspaces: std::cell::Cell<u32>,
 }
 
 impl Fixture {
     fn new() -> Self {
-        let cluster = Cluster::start(1, &["--engine", "memory"]);
-        Self { cluster, directory: tempfile::tempdir().unwrap(), keyspaces: 0.into() }
+        Self { cluster: CLUSTER.get(), directory: tempfile::tempdir().unwrap() }
     }
 
     fn keyspace(&self, flags: &[&str]) -> String {
-        let name = format!("k{}", self.keyspaces.replace(self.keyspaces.get() + 1));
+        static NEXT: AtomicU32 = AtomicU32::new(0);
+        let name = format!("k{}", NEXT.fetch_add(1, Ordering::Relaxed));
         self.cluster.run("n1", &[&["keyspace", "create", &name], flags].concat());
         name
     }
@@ -119,6 +123,7 @@ fn a_byte_order_mark_is_not_part_of_the_first_key() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn utf_16_is_converted_unless_the_encoding_is_bytes() {
     let fixture = Fixture::new();
     for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
@@ -157,6 +162,7 @@ fn a_compressed_file_is_read_or_rejected_with_advice() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn legacy_encodings_are_stored_unchanged_with_one_note() {
     let fixture = Fixture::new();
     let (found, output) = fixture.import("old.tsv", b"a\tb\nk\tcaf\xe9\nl\tcaf\xe9\n", &[]);
@@ -177,6 +183,7 @@ fn blank_lines_are_skipped() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn all_line_endings_are_accepted() {
     let fixture = Fixture::new();
     for end in ["\n", "\r\n", "\r"] {
@@ -197,6 +204,7 @@ fn all_line_endings_are_accepted() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn format_names_and_extensions_are_case_insensitive() {
     let fixture = Fixture::new();
     fixture.assert_imports("CAPITALS.JSONL", ONE.as_bytes(), &[], ONE);
@@ -205,6 +213,7 @@ fn format_names_and_extensions_are_case_insensitive() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn csv_is_detected_by_extension_and_reported_once_if_read_as_tsv() {
     let fixture = Fixture::new();
     let (found, output) = fixture.import("comma.csv", b"a,b\n", &[]);
@@ -218,6 +227,7 @@ fn csv_is_detected_by_extension_and_reported_once_if_read_as_tsv() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_explicit_format_is_never_overridden() {
     let fixture = Fixture::new();
     let empty = "{\"key\":\"user,1\",\"value\":\"\"}\n{\"key\":\"user,2\",\"value\":\"\"}";
@@ -230,6 +240,7 @@ fn an_explicit_format_is_never_overridden() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_unclosed_quote_stops_an_import_with_the_resume_line() {
     let fixture = Fixture::new();
     let rows: String = (0..20).map(|n| format!("k{n},v\n")).collect();
@@ -245,6 +256,7 @@ fn an_unclosed_quote_stops_an_import_with_the_resume_line() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_truncated_single_line_array_resumes_from_that_line() {
     let fixture = Fixture::new();
     let half = r#"[{"key":"a","value":"1"},{"key":"b","value":"2"},"#;
@@ -259,10 +271,12 @@ fn a_truncated_single_line_array_resumes_from_that_line() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn many_small_entries_import_under_a_large_size_limit() {
     let cluster = Cluster::bootstrap(1, &["--max-pair", "1MiB"], &["--engine", "memory"]);
     let file: String = (0..20_000).map(|n| format!("k{n}\tv\n")).collect();
-    let output = kvctl(&cluster.node("n1").client, &["import", "-"], file.as_bytes());
+    let output =
+        kvctl(&cluster.node("n1").client, &["import", "-", "--timeout", "1m"], file.as_bytes());
     assert_success(&output, "import");
     assert!(String::from_utf8_lossy(&output.stdout).contains("imported 20000 entries"));
 }
@@ -311,6 +325,7 @@ fn json_is_read_as_lines_an_array_or_an_object() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_expiry_in_seconds_is_rejected_with_its_line() {
     let fixture = Fixture::new();
     let file = format!("{ONE}\n{}\n", r#"{"key":"c","value":"d","expires_at":4102444800}"#);
@@ -323,6 +338,7 @@ fn an_expiry_in_seconds_is_rejected_with_its_line() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn expired_entries_are_counted_and_named() {
     let fixture = Fixture::new();
     let gone =
@@ -367,6 +383,7 @@ fn a_null_expiry_overrides_the_keyspace_ttl() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_corrupt_compressed_file_is_reported_as_corrupt() {
     let fixture = Fixture::new();
     for (name, mut compressed, checksum) in
@@ -382,6 +399,7 @@ fn a_corrupt_compressed_file_is_reported_as_corrupt() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_export_rejects_a_directory_and_a_cursor_of_another_cluster() {
     let fixture = Fixture::new();
     let keyspace = fixture.keyspace(&[]);
@@ -425,6 +443,7 @@ fn ten_bad_lines_are_shown_and_the_others_counted() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_export_rejects_unsupported_extensions() {
     let fixture = Fixture::new();
     for name in ["a.csv", "a.XLSX", "a.tsv.gz"] {

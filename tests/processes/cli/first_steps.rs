@@ -45,7 +45,8 @@ fn import_and_export_through_different_nodes_match_exactly() {
     // With two shards per node, requests and frames for the other shard's partitions cross threads.
     let cluster = Cluster::start(3, &["--shards", "2"]);
     let pairs = pairs(10_000);
-    let imported = kvctl(&cluster.node("n1").client, &["import", "-"], pairs.as_bytes());
+    let imported =
+        kvctl(&cluster.node("n1").client, &["import", "-", "--timeout", "1m"], pairs.as_bytes());
     assert_success(&imported, "import");
     let exported = cluster.kvctl("n3", &["export"]);
     assert_success(&exported, "export");

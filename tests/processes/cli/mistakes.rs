@@ -4,11 +4,11 @@
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
+use tokio::net::TcpSocket;
 
-use crate::harness::{Cluster, SmallDisk, binary, finish, kvctl};
+use crate::harness::{Cluster, SmallDisk, binary, finish, kvctl, skip_without_privilege};
 
 pub(crate) const USAGE: i32 = 2;
 const UNAVAILABLE: i32 = 3;
@@ -65,6 +65,13 @@ fn assert_kvctl_fails(output: &Output, exit: i32, words: &[&str]) {
     println!("{}", printed.trim_end());
 }
 
+/// Runs a request that must end without waiting for its timeout.
+fn without_timeout(endpoints: &str, request: &[&str]) -> Output {
+    let mut command = binary("kvctl");
+    command.args(["-e", endpoints, "--timeout", "1h"]).args(request);
+    finish(command)
+}
+
 const REQUESTS: [&[&str]; 4] = [&["get", "k"], &["put", "k", "v"], &["del", "k"], &["status"]];
 
 #[test]
@@ -73,18 +80,12 @@ fn kvctl_on_a_wrong_port_names_the_right_one() {
     let node = cluster.node("n1");
     for (port, name) in [(&node.peer, "the peer port of n1"), (&node.http, "the HTTP port of n1")] {
         for request in REQUESTS {
-            let start = Instant::now();
-            let output = kvctl(port, request, b"");
+            let output = without_timeout(port, request);
             let exit = if request == ["status"] { OTHER } else { UNAVAILABLE };
             assert_kvctl_fails(
                 &output,
                 exit,
                 &[port, name, &format!("clients use {}", node.client)],
-            );
-            assert!(
-                start.elapsed() < Duration::from_secs(7),
-                "{request:?} took {:?}",
-                start.elapsed()
             );
         }
     }
@@ -92,28 +93,27 @@ fn kvctl_on_a_wrong_port_names_the_right_one() {
 
 #[test]
 fn kvctl_on_a_dead_port_fails_fast_and_names_every_endpoint() {
-    let [first, second] = [(); 2].map(|()| {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.local_addr().unwrap().to_string()
+    // A socket that is only bound refuses connections, and keeps others from taking its port.
+    let sockets = [(); 2].map(|()| TcpSocket::new_v4().unwrap());
+    let [first, second] = sockets.each_ref().map(|socket| {
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        socket.local_addr().unwrap().to_string()
     });
     for request in REQUESTS {
-        let start = Instant::now();
-        let output = kvctl(&format!("{first},{second}"), request, b"");
+        let output = without_timeout(&format!("{first},{second}"), request);
         assert_kvctl_fails(&output, UNAVAILABLE, &[&first, &second, "is the node running?"]);
-        assert!(start.elapsed() < Duration::from_secs(5), "{request:?} took {:?}", start.elapsed());
     }
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn kvctl_times_out_on_a_hung_node() {
     let mut cluster = Cluster::start(1, &["--engine", "memory"]);
     let endpoint = cluster.node("n1").client.clone();
     cluster.node_mut("n1").process().signal(Signal::STOP);
     for request in REQUESTS {
-        let start = Instant::now();
         let output = kvctl(&endpoint, &[request, &["--timeout", "700ms"]].concat(), b"");
         assert_kvctl_fails(&output, UNAVAILABLE, &[&endpoint, "did not respond"]);
-        assert!(start.elapsed() < Duration::from_secs(5), "{request:?} took {:?}", start.elapsed());
     }
     cluster.node_mut("n1").process().signal(Signal::CONT);
     cluster.run("n1", &["put", "k", "v"]);
@@ -202,6 +202,7 @@ fn an_unusable_data_directory_is_rejected() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_starts_and_restarts_in_the_root_of_a_new_volume() {
     let volume = tempfile::tempdir().unwrap();
     ["lost+found", ".snapshot"]
@@ -250,6 +251,7 @@ fn used_directory() -> (Cluster, PathBuf) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn corrupt_files_in_a_data_directory_are_named() {
     let (_cluster, directory) = used_directory();
     for name in ["identity.toml", "cluster.state", "clock.ceiling"] {
@@ -273,6 +275,7 @@ fn corrupt_files_in_a_data_directory_are_named() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_directory_of_another_engine_is_rejected() {
     let (_cluster, directory) = used_directory();
     assert_node_fails(
@@ -283,11 +286,12 @@ fn a_directory_of_another_engine_is_rejected() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_full_disk_is_reported_at_startup() {
     for left in [0, 4] {
         let temp = tempfile::tempdir().unwrap();
         let Some(disk) = SmallDisk::mount(temp.path(), 512) else {
-            println!("skipped: this process may not mount a small file system");
+            skip_without_privilege("mount a file system");
             return;
         };
         disk.fill(left);

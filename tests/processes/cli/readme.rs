@@ -19,6 +19,7 @@ fn follow(directory: &Path, pages: &[&str]) -> Output {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_commands_in_the_docs_work() {
     let directory = tempfile::tempdir().unwrap();
     let Output { status, stdout, stderr } = follow(directory.path(), &[]);
@@ -28,6 +29,7 @@ fn the_commands_in_the_docs_work() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_wrong_command_in_the_docs_is_detected() {
     let directory = tempfile::tempdir().unwrap();
     let follow_text = |text: &str| {

@@ -1,16 +1,17 @@
 //! Importing an export restores the same entries, byte for byte and with expiry times to the
 //! millisecond. This holds even if either is interrupted or a node dies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
+use crate::backup::harness::Gate;
 use crate::harness::{
-    Cluster, SmallDisk, assert_success, binary, block_on, client, kvctl, wait_for,
-    wait_until_no_hints,
+    Cluster, SmallDisk, assert_success, binary, block_on, client, kvctl, skip_without_privilege,
+    wait_for, wait_until_no_hints,
 };
 
 /// Each key with its sorted values and their expiry times.
@@ -40,7 +41,7 @@ fn export(cluster: &Cluster, keyspace: &str, format: &str) -> Vec<u8> {
 }
 
 fn import(cluster: &Cluster, keyspace: &str, format: &str, file: &[u8]) {
-    let arguments = ["-k", keyspace, "import", "-", "--format", format];
+    let arguments = ["-k", keyspace, "import", "-", "--format", format, "--timeout", "1m"];
     assert_success(&kvctl(&cluster.node("n1").client, &arguments, file), keyspace);
 }
 
@@ -80,8 +81,9 @@ impl Random {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn keys_that_resemble_magic_numbers_round_trip_as_tsv() {
-    let cluster = Cluster::start(1, &["--engine", "memory"]);
+    let cluster = Cluster::start(1, &["--engine", "memory", "--partitions", "32"]);
     for (number, key) in
         ["77u/YQ==", "//5hAA==", "H4sIAA==", "YQBiAGMA", "/Td6WFoAAA=="].iter().enumerate()
     {
@@ -99,8 +101,12 @@ fn keys_that_resemble_magic_numbers_round_trip_as_tsv() {
 fn start(cluster: &Cluster, arguments: &[&str]) -> Child {
     let endpoints =
         cluster.nodes.iter().map(|node| node.client.as_str()).collect::<Vec<_>>().join(",");
+    start_at(&endpoints, arguments)
+}
+
+fn start_at(endpoints: &str, arguments: &[&str]) -> Child {
     let mut command: Command = binary("kvctl");
-    command.args(["-e", &endpoints]).args(arguments);
+    command.args(["-e", endpoints]).args(arguments);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
@@ -120,12 +126,13 @@ fn numbered(count: usize) -> String {
 
 #[test]
 fn an_interrupted_import_resumes_from_the_reported_line() {
-    let cluster = Cluster::start(1, &["--engine", "memory"]);
+    let cluster = Cluster::start(1, &["--engine", "memory", "--partitions", "32"]);
     let file = numbered(4000);
     let mut child = start(&cluster, &["import", "-"]);
     // The pipe stays open, so the import waits for more input.
     let mut pipe = child.stdin.take().unwrap();
-    pipe.write_all(&file.as_bytes()[..file.len() / 2]).unwrap();
+    let half = &file[..file.len() / 2];
+    pipe.write_all(half.as_bytes()).unwrap();
     wait_for("the first keys are stored", || {
         cluster.kvctl("n1", &["get", "key500"]).status.success().then_some(())
     });
@@ -134,8 +141,9 @@ fn an_interrupted_import_resumes_from_the_reported_line() {
     let line =
         printed.trim_end().rsplit_once("--from-line ").unwrap_or_else(|| panic!("{printed}")).1;
     let done: usize = line.parse().unwrap();
-    assert!((500..=2001).contains(&done), "{printed}");
+    assert!((500..=half.matches('\n').count() + 1).contains(&done), "{printed}");
     let stored = String::from_utf8(export(&cluster, "default", "tsv")).unwrap();
+    let stored: BTreeSet<&str> = stored.lines().collect();
     assert!(
         file.lines().take(done - 1).all(|line| stored.contains(line)),
         "a line before line {done} is not stored"
@@ -151,8 +159,9 @@ fn an_interrupted_import_resumes_from_the_reported_line() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_piped_line_is_stored_immediately() {
-    let cluster = Cluster::start(1, &["--engine", "memory"]);
+    let cluster = Cluster::start(1, &["--engine", "memory", "--partitions", "32"]);
     let mut child = start(&cluster, &["import", "-"]);
     let mut pipe = child.stdin.take().unwrap();
     for key in ["a", "b"] {
@@ -167,27 +176,26 @@ fn a_piped_line_is_stored_immediately() {
 
 #[test]
 fn an_interrupted_export_resumes_and_is_complete() {
-    let mut cluster = Cluster::start(1, &["--engine", "memory"]);
-    import(&cluster, "default", "tsv", numbered(30_000).as_bytes());
+    let cluster = Cluster::start(1, &["--engine", "memory", "--partitions", "32"]);
+    import(&cluster, "default", "tsv", numbered(3000).as_bytes());
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("dump.tsv");
     let name = path.to_str().unwrap();
     let partial = directory.path().join("dump.tsv.partial");
-    // Pause the node midway, so that the export cannot finish before it is interrupted.
-    let child = start(&cluster, &["export", name]);
-    wait_for("the export is under way", || {
-        partial.metadata().is_ok_and(|partial| partial.len() > 0).then_some(())
-    });
-    cluster.node_mut("n1").process().signal(Signal::STOP);
+    // The gate holds back the last page, so the export cannot finish before it is interrupted.
+    let exported = cluster.run("n1", &["export"]);
+    let last_value = exported.trim_end().rsplit('\t').next().unwrap();
+    let gate = Gate::start(cluster.node("n1"), last_value);
+    let child = start_at(&gate.address, &["export", name, "--timeout", "1m"]);
+    gate.wait_until_reached();
     let printed = interrupt(child);
-    cluster.node_mut("n1").process().signal(Signal::CONT);
     assert!(printed.contains("dump.tsv.partial; continue with --resume"), "{printed}");
     let prefix = std::fs::read(&partial).unwrap();
     assert!(!prefix.is_empty() && !path.exists());
     cluster.run("n1", &["export", name, "--resume"]);
     let whole = std::fs::read(&path).unwrap();
     assert!(whole.starts_with(&prefix), "the export restarted from scratch");
-    assert!(sorted_lines(&whole) == sorted_lines(numbered(30_000).as_bytes()));
+    assert!(sorted_lines(&whole) == sorted_lines(numbered(3000).as_bytes()));
 }
 
 fn sorted_lines(text: &[u8]) -> Vec<&[u8]> {
@@ -197,12 +205,13 @@ fn sorted_lines(text: &[u8]) -> Vec<&[u8]> {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_export_to_a_full_disk_resumes_once_space_is_freed() {
-    let cluster = Cluster::start(1, &["--engine", "memory"]);
+    let cluster = Cluster::start(1, &["--engine", "memory", "--partitions", "32"]);
     import(&cluster, "default", "tsv", numbered(20_000).as_bytes());
     let directory = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(directory.path(), 16 * 1024) else {
-        println!("skipped: this process may not mount a small file system");
+        skip_without_privilege("mount a file system");
         return;
     };
     disk.fill(1024);
@@ -231,7 +240,7 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn random_entries_round_trip_in_each_format() {
-        let cluster = Cluster::start(1, &["--engine", "memory"]);
+        let cluster = Cluster::start(1, &["--engine", "memory", "--partitions", "32"]);
         for (seed, flags) in
             [&[][..], &["--ttl", "1h"], &["--mode", "causal"], &["--mode", "causal", "--ttl", "1h"]]
                 .iter()
@@ -277,7 +286,7 @@ mod long {
         const KEYS: usize = 6000;
         let mut cluster = Cluster::start(3, &[]);
         cluster.run("n1", &["keyspace", "create", "carts", "--mode", "causal"]);
-        let mut child = start(&cluster, &["-k", "carts", "import", "-"]);
+        let mut child = start(&cluster, &["-k", "carts", "import", "-", "--timeout", "20s"]);
         let mut pipe = child.stdin.take().unwrap();
         let writing = std::thread::spawn(move || pipe.write_all(numbered(KEYS).as_bytes()));
         wait_for("the import is under way", || {

@@ -12,11 +12,13 @@ use tonic_health::pb::health_client::HealthClient;
 use tonic_reflection::pb::{v1 as reflection, v1alpha as reflection_v1alpha};
 use v1::kv_client::KvClient;
 
-use crate::harness::{Cluster, Node, WAIT_TIMEOUT, block_on, wait_for};
+use crate::harness::{Cluster, Node, SharedCluster, WAIT_TIMEOUT, block_on, wait_for};
 
 /// Default size limits of gRPC clients, for a message and for response metadata.
 const MESSAGE: usize = 4 << 20;
 const METADATA: usize = 8 << 10;
+
+static CLUSTER: SharedCluster = SharedCluster::new(|| Cluster::start(1, &["--engine", "memory"]));
 
 async fn connect(node: &Node) -> Channel {
     let endpoint = Endpoint::from_shared(format!("http://{}", node.client)).unwrap();
@@ -116,8 +118,10 @@ fn grpc_health_follows_readiness() {
         );
         let data = health.check(ask("kvorum.v1.Kv")).await.unwrap().into_inner();
         assert_eq!(data.status(), ServingStatus::NotServing);
+        let mut changes = health.watch(ask("kvorum.v1.Kv")).await.unwrap().into_inner();
         second.launch();
         assert_eq!(overall.message().await.unwrap().unwrap().status(), ServingStatus::Serving);
+        while changes.message().await.unwrap().unwrap().status() != ServingStatus::Serving {}
         assert!(first.http("/readyz").starts_with("HTTP/1.1 200"));
         let data = health.check(ask("kvorum.v1.Kv")).await.unwrap().into_inner();
         assert_eq!(data.status(), ServingStatus::Serving);
@@ -126,7 +130,7 @@ fn grpc_health_follows_readiness() {
 
 #[test]
 fn reflection_supports_v1_and_v1alpha() {
-    let cluster = Cluster::start(1, &["--engine", "memory"]);
+    let cluster = CLUSTER.get();
     let services = [
         "grpc.health.v1.Health",
         "kvorum.v1.Admin",
@@ -168,8 +172,9 @@ fn reflection_supports_v1_and_v1alpha() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_oversized_message_ends_its_session_after_earlier_responses() {
-    let cluster = Cluster::start(1, &["--engine", "memory"]);
+    let cluster = CLUSTER.get();
     block_on(async {
         let mut kv = KvClient::new(connect(cluster.node("n1")).await);
         let (send, requests) = mpsc::channel(4);
@@ -198,6 +203,7 @@ fn an_oversized_message_ends_its_session_after_earlier_responses() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_batch_response_fits_the_default_message_limit() {
     const KEYS: usize = 1000;
     let cluster = Cluster::start(1, &["--engine", "memory"]);
@@ -232,13 +238,13 @@ fn a_batch_response_fits_the_default_message_limit() {
 
 #[test]
 fn an_error_fits_the_default_metadata_limit() {
-    let cluster = Cluster::start(1, &["--engine", "memory"]);
+    let cluster = CLUSTER.get();
     block_on(async {
         let channel = connect(cluster.node("n1")).await;
         let name = "ключ ".repeat(2000);
         let keyspace = v1::Keyspace { name: name.clone(), ..Default::default() };
-        let creation = v1::CreateKeyspaceRequest { keyspace: Some(keyspace), timeout_ms: 1000 };
-        let drop = v1::DropKeyspaceRequest { name: name.clone(), timeout_ms: 1000 };
+        let creation = v1::CreateKeyspaceRequest { keyspace: Some(keyspace), timeout_ms: 60_000 };
+        let drop = v1::DropKeyspaceRequest { name: name.clone(), timeout_ms: 60_000 };
         let mut admin = v1::admin_client::AdminClient::new(channel.clone());
         let refused = [
             KvClient::new(channel)

@@ -20,10 +20,10 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_python_example_works_as_documented() {
     if !has_grpc() {
         crate::harness::missing("grpcio-tools for python3");
-        return;
     }
     // Generated files stay out of the project.
     let directory = tempfile::tempdir().unwrap();

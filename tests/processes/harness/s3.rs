@@ -37,15 +37,16 @@ impl Bucket {
     pub(crate) const ACCESS_KEY: &str = "test-access-key";
     pub(crate) const SECRET_KEY: &str = "test-secret-key";
 
-    /// Returns `None` if SeaweedFS is not installed.
     pub(crate) fn new() -> Option<Self> {
-        static SERVER: OnceLock<Option<Server>> = OnceLock::new();
+        Some(Self::create())
+    }
+
+    /// Needs SeaweedFS.
+    pub(crate) fn create() -> Self {
+        static SERVER: OnceLock<Server> = OnceLock::new();
         static NEXT: AtomicU32 = AtomicU32::new(0);
-        let Some(server) = SERVER.get_or_init(Server::start) else {
-            missing("SeaweedFS (weed)");
-            return None;
-        };
-        Some(Self { server, prefix: format!("test-{}", NEXT.fetch_add(1, Ordering::Relaxed)) })
+        let server = SERVER.get_or_init(Server::start);
+        Self { server, prefix: format!("test-{}", NEXT.fetch_add(1, Ordering::Relaxed)) }
     }
 
     pub(crate) fn location(&self) -> String {
@@ -112,10 +113,12 @@ impl Server {
         objects
     }
 
-    fn start() -> Option<Self> {
-        Command::new("weed").arg("version").output().ok()?;
+    fn start() -> Self {
+        if Command::new("weed").arg("version").output().is_err() {
+            missing("SeaweedFS (weed)");
+        }
         // Another process may take a port first.
-        Some((0..3).find_map(|_| Self::try_start()).expect("SeaweedFS does not start"))
+        (0..3).find_map(|_| Self::try_start()).expect("SeaweedFS does not start")
     }
 
     fn try_start() -> Option<Self> {

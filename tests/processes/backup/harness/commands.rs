@@ -12,7 +12,7 @@ use super::content::parse_export;
 use super::{Content, Place};
 use crate::harness::{Cluster, assert_success, finish, send_signal, wait_for};
 
-/// A `kvctl` in the background. It is killed when dropped.
+/// A command in the background. It is killed when dropped.
 pub(crate) struct Running {
     child: Child,
     /// Holds the files `stdout` and `stderr`.
@@ -49,7 +49,7 @@ impl Place {
     }
 
     /// Starts a backup to each place, and stops each with SIGSTOP once it has stored `packs` packs.
-    /// `--rate` must keep them from ending before that.
+    /// `--rate` must keep them from ending until at least four seconds after that.
     pub(crate) fn start_and_pause(
         places: &[Self],
         cluster: &Cluster,
@@ -58,19 +58,24 @@ impl Place {
     ) -> Vec<Running> {
         let start = |place: &Self| {
             let target = place.objects("packs").len() + packs;
-            (place.spawn(Some(cluster), "backup create", flags), Some(target))
-        };
-        let mut backups: Vec<_> = places.iter().map(start).collect();
-        wait_for("the backups have stored some packs", || {
-            for (place, (backup, target)) in places.iter().zip(&mut backups) {
+            let mut backup = place.spawn(Some(cluster), "backup create", flags);
+            wait_for("the backup has stored some packs", || {
                 backup.assert_running();
-                if target.take_if(|target| place.objects("packs").len() >= *target).is_some() {
-                    backup.signal(Signal::STOP);
+                // The backup must not run on while a slow server lists its packs.
+                backup.signal(Signal::STOP);
+                if place.objects("packs").len() >= target {
+                    return Some(());
                 }
-            }
-            backups.iter().all(|(_, target)| target.is_none()).then_some(())
-        });
-        backups.into_iter().map(|(backup, _)| backup).collect()
+                backup.signal(Signal::CONT);
+                None
+            });
+            backup
+        };
+        std::thread::scope(|scope| {
+            let starting: Vec<_> =
+                places.iter().map(|place| scope.spawn(|| start(place))).collect();
+            starting.into_iter().map(|thread| thread.join().unwrap()).collect()
+        })
     }
 
     pub(crate) fn create(&self, cluster: &Cluster, flags: &[&str]) -> Value {
@@ -129,8 +134,15 @@ impl Running {
     pub(crate) fn assert_running(&mut self) {
         let read = |name| fs::read_to_string(self.output.path().join(name)).unwrap();
         if let Some(status) = self.child.try_wait().unwrap() {
-            panic!("kvctl ended too early, with {status}: {}{}", read("stdout"), read("stderr"));
+            panic!("it ended too early, with {status}: {}{}", read("stdout"), read("stderr"));
         }
+    }
+
+    pub(crate) fn wait_for_stderr(&mut self, text: &str) {
+        wait_for(&format!("the command prints {text:?}"), || {
+            self.assert_running();
+            fs::read_to_string(self.file("stderr")).ok()?.contains(text).then_some(())
+        });
     }
 
     /// Kills the process with SIGKILL.
@@ -141,7 +153,7 @@ impl Running {
 
     /// Waits until the process exits.
     pub(crate) fn finish(&mut self) -> Output {
-        let status = wait_for("kvctl exits", || self.child.try_wait().unwrap());
+        let status = wait_for("the command exits", || self.child.try_wait().unwrap());
         let read = |name| fs::read(self.file(name)).unwrap();
         Output { status, stdout: read("stdout"), stderr: read("stderr") }
     }

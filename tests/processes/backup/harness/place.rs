@@ -46,16 +46,16 @@ impl Place {
         Self::new(backend, path.display().to_string())
     }
 
-    /// Returns `None`, and reports a skip, if there is no S3 server.
-    pub(crate) fn s3() -> Option<Self> {
-        let bucket = Bucket::new()?;
+    /// A prefix in a bucket. Needs SeaweedFS.
+    pub(crate) fn s3() -> Self {
+        let bucket = Bucket::create();
         let location = bucket.location();
-        Some(Self::new(Backend::S3(bucket), location))
+        Self::new(Backend::S3(bucket), location)
     }
 
-    /// A directory and, if there is a server, an S3 prefix.
+    /// A directory and an S3 prefix.
     pub(crate) fn both() -> Vec<Self> {
-        std::iter::once(Self::directory()).chain(Self::s3()).collect()
+        vec![Self::directory(), Self::s3()]
     }
 
     fn new(backend: Backend, location: String) -> Self {
@@ -78,6 +78,17 @@ impl Place {
 
     /// A `kvctl` that can reach this place and the running nodes, and inherits no AWS settings.
     pub(crate) fn kvctl(&self, cluster: Option<&Cluster>) -> Command {
+        let nodes = cluster.iter().flat_map(|cluster| &cluster.nodes);
+        let running = nodes.filter(|node| node.process.is_some());
+        let mut endpoints: Vec<String> = running.map(|node| node.client.clone()).collect();
+        if endpoints.is_empty() {
+            endpoints.push(self.closed_port.local_addr().unwrap().to_string());
+        }
+        self.kvctl_at(&endpoints.join(","))
+    }
+
+    /// Like [`Self::kvctl`], with these endpoints.
+    pub(crate) fn kvctl_at(&self, endpoints: &str) -> Command {
         let mut command = binary("kvctl");
         for (variable, _) in std::env::vars_os() {
             if variable.to_string_lossy().starts_with("AWS_") {
@@ -87,13 +98,7 @@ impl Place {
         if let Backend::S3(bucket) = &self.backend {
             bucket.configure(&mut command);
         }
-        let nodes = cluster.iter().flat_map(|cluster| &cluster.nodes);
-        let running = nodes.filter(|node| node.process.is_some());
-        let mut endpoints: Vec<String> = running.map(|node| node.client.clone()).collect();
-        if endpoints.is_empty() {
-            endpoints.push(self.closed_port.local_addr().unwrap().to_string());
-        }
-        command.args(["-e", &endpoints.join(",")]);
+        command.args(["-e", endpoints]);
         command
     }
 

@@ -8,7 +8,7 @@ use super::{
     with_client,
 };
 use crate::backup::harness::{
-    Place, Running, assert_same, content, fill, json_of, key, on_both, stderr,
+    Gate, Place, Running, assert_same, content, fill, json_of, on_both, stderr,
 };
 use crate::harness::{Cluster, wait_for};
 
@@ -29,6 +29,7 @@ fn wait_for_more(cluster: &Cluster, keyspace: &str, keys: usize, restore: &mut R
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_repeated_restore_goes_on_and_writes_no_sibling_twice() {
     const KEYS: usize = 200;
     let mut cluster = Cluster::start(3, &["--partitions", "8"]);
@@ -82,7 +83,7 @@ fn a_repeated_restore_goes_on_and_writes_no_sibling_twice() {
     let mut restores = Vec::new();
     for place in &places {
         let before = content(&cluster, place.kind());
-        let replace = flags(place, &["--replace", "--yes", "--rate", "32KiB"]);
+        let replace = flags(place, &["--replace", "--yes", "--rate", "12KiB"]);
         let restore = place.spawn(Some(&cluster), "restore", &replace);
         wait_for("the restore goes on", || {
             (content(&cluster, place.kind()) != before).then_some(())
@@ -99,6 +100,7 @@ fn a_repeated_restore_goes_on_and_writes_no_sibling_twice() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn siblings_are_restored_whatever_earlier_restores_left() {
     let cluster = Cluster::start(1, &["--partitions", "4"]);
     run(&cluster, "keyspace create carts --mode causal");
@@ -143,6 +145,7 @@ fn siblings_are_restored_whatever_earlier_restores_left() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_write_to_a_strong_keyspace_during_a_restore_is_never_overwritten() {
     // With one partition, the restore has scanned the target before its first write, and then
     // writes in key order.
@@ -152,31 +155,23 @@ fn a_write_to_a_strong_keyspace_during_a_restore_is_never_overwritten() {
     fill(&cluster, "db0", 0..10, 1000, 0);
     on_both(|place| {
         place.create(&cluster, &[]);
-        // On a loaded machine, the restore may need a lower rate to be paused in time.
-        for rate in ["8KiB", "2KiB", "1KiB"] {
-            let name = format!("{}-{rate}", place.kind());
-            let flags = ["-k", "db0", "--into", &name, "--rate", rate];
-            let mut restore = place.spawn(Some(&cluster), "restore", &flags);
-            wait_for("the restore has started to write", || {
-                describe(&cluster, &name)?;
-                values(&cluster, &name, "hash").pop()
-            });
-            restore.signal(Signal::STOP);
-            let is_in_time = values(&cluster, &name, &key(8)).is_empty();
-            for key in ["string", "zset"] {
-                put_all(&cluster, &name, key, &["concurrent"], &PutOptions::new());
-            }
-            restore.signal(Signal::CONT);
-            let restored = json_of(&restore.finish());
-            if is_in_time {
-                assert_eq!([&restored["written"], &restored["kept"]], [13, 2]);
-                assert!(restored["warnings"].to_string().contains("other clients"), "{restored}");
-                for key in ["string", "zset"] {
-                    assert_eq!(values(&cluster, &name, key), ["concurrent"]);
-                }
-                return;
-            }
+        let name = place.kind();
+        let gate = Gate::start(cluster.node("n1"), "key-0000");
+        let mut command = place.kvctl_at(&gate.address);
+        command.args(["-o", "json", "restore", place.location(), "-k", "db0", "--into", name]);
+        // The rate keeps concurrent writes from overtaking each other.
+        command.args(["--timeout", "1m", "--rate", "32KiB"]);
+        let mut restore = Running::start(command);
+        gate.wait_until_reached();
+        for key in ["string", "zset"] {
+            put_all(&cluster, name, key, &["concurrent"], &PutOptions::new());
         }
-        panic!("the restore could not be paused before its last keys");
+        gate.open();
+        let restored = json_of(&restore.finish());
+        assert_eq!([&restored["written"], &restored["kept"]], [13, 2]);
+        assert!(restored["warnings"].to_string().contains("other clients"), "{restored}");
+        for key in ["string", "zset"] {
+            assert_eq!(values(&cluster, name, key), ["concurrent"]);
+        }
     });
 }

@@ -13,6 +13,7 @@ use crate::backup::harness::{
 use crate::harness::{Cluster, block_on, config};
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn existing_data_is_overwritten_only_on_request() {
     let cluster = Cluster::start(1, &["--partitions", "4"]);
     on_both(|place| {
@@ -75,6 +76,7 @@ fn existing_data_is_overwritten_only_on_request() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_dropped_keyspace_is_created_again_and_no_other_is_touched() {
     let cluster = Cluster::start(1, &["--partitions", "4"]);
     run(&cluster, "keyspace create carts --mode causal --ttl 3h --strict");
@@ -103,6 +105,7 @@ fn a_dropped_keyspace_is_created_again_and_no_other_is_touched() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_prefix_is_rewound_while_other_keys_are_written() {
     let cluster = Cluster::start(3, &["--partitions", "8"]);
     let blind = PutOptions::new();

@@ -3,6 +3,7 @@
 use super::{Fixture, ONE, assert_words, stderr_of, zstd};
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn deep_and_wide_files_are_rejected() {
     let fixture = Fixture::new();
     fixture.assert_rejects("deep.json", &b"[".repeat(100_000), &[], &["127 levels"]);
@@ -15,6 +16,7 @@ fn deep_and_wide_files_are_rejected() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_json_line_beyond_a_limit_is_one_bad_line_with_a_short_message() {
     let fixture = Fixture::new();
     for (fields, words) in [
@@ -32,6 +34,7 @@ fn a_json_line_beyond_a_limit_is_one_bad_line_with_a_short_message() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_large_zstd_window_is_not_reported_as_corruption() {
     let fixture = Fixture::new();
     let compressed = |window_log: u8| {

@@ -22,6 +22,7 @@ fn tar(magic: &[u8], content: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn skippable_frames_and_padding_are_ignored() {
     let fixture = Fixture::new();
     for (magic, length) in [(0x184d_2a50_u32, 4_u32), (0x184d_2a5f, 100_000)] {
@@ -38,6 +39,7 @@ fn skippable_frames_and_padding_are_ignored() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn archives_are_rejected_but_similar_text_is_not() {
     let fixture = Fixture::new();
     for magic in [&b"ustar  "[..], b""] {
@@ -61,6 +63,7 @@ fn archives_are_rejected_but_similar_text_is_not() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn ambiguous_input_gets_one_note() {
     let fixture = Fixture::new();
     for (name, file, stored, words) in [
@@ -85,12 +88,14 @@ fn ambiguous_input_gets_one_note() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn escapes_can_be_turned_off() {
     let pair = r#"{"key":"dir","value":"C:\\temp\\\\new"}"#;
     Fixture::new().assert_imports("paths.tsv", b"dir\tC:\\temp\\\\new\n", &["--no-escapes"], pair);
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn json_takes_any_rfc_3339_time_and_names_a_null_value() {
     let fixture = Fixture::new();
     let file = br#"{"key":"a","value":"b","expires_at":"2100-01-01 05:30:00+05:30"}"#;

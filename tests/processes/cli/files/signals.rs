@@ -31,22 +31,20 @@ fn assert_stops(mut child: Child, signal: Signal, words: &str) {
     assert_words(&output, &[words]);
 }
 
-/// Whether this test runs under `nohup`, which its children inherit.
-fn is_hangup_ignored() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
-    u128::from_str_radix(mask.trim(), 16).unwrap() & 1 == 1
-}
-
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_stopped_import_prints_how_to_resume() {
     let fixture = Fixture::new();
-    for signal in [Signal::TERM].into_iter().chain((!is_hangup_ignored()).then_some(Signal::HUP)) {
-        assert_stops(importing(&fixture, binary("kvctl")).0, signal, "--from-line 2");
+    for signal in [Signal::TERM, Signal::HUP] {
+        // Under `nohup`, `kvctl` would inherit that SIGHUP is ignored.
+        let mut command = Command::new("/usr/bin/env");
+        command.env_clear().arg("--default-signal=HUP").arg(binaries().join("kvctl"));
+        assert_stops(importing(&fixture, command).0, signal, "--from-line 2");
     }
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_import_that_was_started_to_ignore_hangups_continues() {
     let fixture = Fixture::new();
     let mut shell = Command::new("/bin/sh");
@@ -59,6 +57,7 @@ fn an_import_that_was_started_to_ignore_hangups_continues() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_export_into_a_full_pipe_can_be_stopped() {
     let fixture = Fixture::new();
     let keyspace = fixture.keyspace(&[]);

@@ -17,12 +17,10 @@ pub(crate) struct Rclone {
 impl Rclone {
     pub(crate) const LOCATION: &str = "s3://backups";
 
-    /// Returns `None` if rclone is not installed.
-    pub(crate) fn start() -> Option<Self> {
+    pub(crate) fn start() -> Self {
         let help = Command::new("rclone").args(["serve", "s3", "--help"]).output();
         if !help.is_ok_and(|help| String::from_utf8_lossy(&help.stdout).contains("--auth-key")) {
             missing("rclone with `serve s3`");
-            return None;
         }
         let directory = tempfile::tempdir().unwrap();
         std::fs::create_dir(directory.path().join("backups")).unwrap();
@@ -40,7 +38,7 @@ impl Rclone {
             assert_eq!(process.ended(), None, "rclone has exited");
             http(port, "GET", "/", b"")
         });
-        Some(Self { port, _process: process, _directory: directory })
+        Self { port, _process: process, _directory: directory }
     }
 
     /// As [`Bucket::configure`].
