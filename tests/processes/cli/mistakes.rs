@@ -113,7 +113,8 @@ fn kvctl_times_out_on_a_hung_node() {
     cluster.node_mut("n1").process().signal(Signal::STOP);
     for request in REQUESTS {
         let output = kvctl(&endpoint, &[request, &["--timeout", "700ms"]].concat(), b"");
-        assert_kvctl_fails(&output, UNAVAILABLE, &[&endpoint, "did not respond"]);
+        let when = if request == ["status"] { "within 0.7 s" } else { "" };
+        assert_kvctl_fails(&output, UNAVAILABLE, &[&endpoint, "did not respond", when]);
     }
     cluster.node_mut("n1").process().signal(Signal::CONT);
     cluster.run("n1", &["put", "k", "v"]);
