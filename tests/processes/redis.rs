@@ -1,7 +1,5 @@
 //! The Redis protocol, through stock clients and a raw one.
 
-#![allow(dead_code, unused_imports, reason = "until all tests use the harness")]
-
 mod compatibility;
 mod connections;
 mod differential;

@@ -33,10 +33,10 @@ fn named<'a>(list: &'a Value, name: &str) -> &'a Value {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_console_refuses_http_2_and_probes_do_not() {
     if Command::new("curl").arg("--version").output().is_err() {
         missing("curl");
-        return;
     }
     let (cluster, _) = single(&[]);
     let status = |path| {
@@ -85,6 +85,7 @@ fn files_are_public_and_confined_and_only_known_hosts_are_served() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_console_that_is_off_leaves_only_probes_and_metrics() {
     let (_cluster, visitor) = single(&["--console", "off"]);
     for path in ["/", "/main.js", "/api/whoami"].into_iter().chain(STATUS).chain(DATA) {
@@ -187,6 +188,7 @@ fn a_secured_cluster_applies_rights_limits_and_audit_even_with_console_data() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_without_a_quorum_names_the_others_and_has_no_figures_for_them() {
     let mut cluster = Cluster::start(3, &[&SMALL[..], &["--console", "data"]].concat());
     let visitor = Visitor::of(&cluster.node("n1").http);

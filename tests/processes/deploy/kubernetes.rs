@@ -40,165 +40,160 @@ fn wait_for_replica(pods: &Pods, ordinal: usize) {
     });
 }
 
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn the_cluster_survives_new_addresses_and_a_lost_volume() {
-        let Some(mut pods) = Pods::new("console.hosts={db.example}") else { return };
-        pods.start(0);
-        wait_for("the first pod is live", || pods.passes(0, "livenessProbe").then_some(()));
-        assert!(!pods.passes(0, "readinessProbe"));
-        pods.scale(3);
-        let cluster = settle(&pods);
-        pods.kvctl(0, "put greeting hello -w all");
-        assert_eq!(pods.exchange(1, "redis", "PING\r\nQUIT\r\n").unwrap(), "+PONG\r\n+OK\r\n");
-        let console = |host: &str| pods.http_status(2, "http", host, "/api/whoami").unwrap();
-        for host in ["localhost:7402", &format!("kvorum-console.{DOMAIN}:7402"), "db.example"] {
-            assert_eq!(console(host), 200, "{host}");
-        }
-        assert_eq!(console("other.example"), 421);
-
-        pods.scale(0);
-        pods.scale(3);
-        assert_eq!(settle(&pods), cluster);
-        assert_eq!(pods.kvctl(2, "get greeting -r all").trim(), "hello");
-
-        pods.stop(0);
-        pods.delete_volume(0);
-        pods.scale(3);
-        wait_for_replica(&pods, 0);
-        assert_eq!(settle(&pods), cluster);
-        assert_eq!(status(&pods, 1)["members"].as_array().unwrap().len(), 3);
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn the_cluster_survives_new_addresses_and_a_lost_volume() {
+    let Some(mut pods) = Pods::new("console.hosts={db.example}") else { return };
+    pods.start(0);
+    wait_for("the first pod is live", || pods.passes(0, "livenessProbe").then_some(()));
+    assert!(!pods.passes(0, "readinessProbe"));
+    pods.scale(3);
+    let cluster = settle(&pods);
+    pods.kvctl(0, "put greeting hello -w all");
+    assert_eq!(pods.exchange(1, "redis", "PING\r\nQUIT\r\n").unwrap(), "+PONG\r\n+OK\r\n");
+    let console = |host: &str| pods.http_status(2, "http", host, "/api/whoami").unwrap();
+    for host in ["localhost:7402", &format!("kvorum-console.{DOMAIN}:7402"), "db.example"] {
+        assert_eq!(console(host), 200, "{host}");
     }
+    assert_eq!(console("other.example"), 421);
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn scaling_down_needs_a_decommission_and_status_says_so() {
-        let Some(mut pods) = Pods::new("replicas=4") else { return };
-        let words = |text: String| text.split_whitespace().collect::<Vec<_>>().join(" ");
-        pods.scale(4);
-        let cluster = settle(&pods);
-        pods.kvctl(0, "put greeting hello -w all");
-        let epoch = status(&pods, 0)["epoch"].take();
+    pods.scale(0);
+    pods.scale(3);
+    assert_eq!(settle(&pods), cluster);
+    assert_eq!(pods.kvctl(2, "get greeting -r all").trim(), "hello");
 
-        pods.scale(3);
-        wait_for("status advises a decommission", || {
-            let text = words(pods.kvctl(0, "status"));
-            text.contains("run `kvctl node leave kvorum-3 --wait` first").then_some(())
+    pods.stop(0);
+    pods.delete_volume(0);
+    pods.scale(3);
+    wait_for_replica(&pods, 0);
+    assert_eq!(settle(&pods), cluster);
+    assert_eq!(status(&pods, 1)["members"].as_array().unwrap().len(), 3);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn scaling_down_needs_a_decommission_and_status_says_so() {
+    let Some(mut pods) = Pods::new("replicas=4") else { return };
+    let words = |text: String| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    pods.scale(4);
+    let cluster = settle(&pods);
+    pods.kvctl(0, "put greeting hello -w all");
+    let epoch = status(&pods, 0)["epoch"].take();
+
+    pods.scale(3);
+    wait_for("status advises a decommission", || {
+        let text = words(pods.kvctl(0, "status"));
+        text.contains("run `kvctl node leave kvorum-3 --wait` first").then_some(())
+    });
+    assert_eq!(status(&pods, 0)["epoch"], epoch, "stopping a pod changed the layout");
+
+    pods.scale(4);
+    settle(&pods);
+    pods.kvctl(0, "node leave kvorum-3 --wait");
+    pods.scale(3);
+    assert_eq!(settle(&pods), cluster);
+    assert!(!words(pods.kvctl(0, "status")).contains("node leave"));
+    assert_eq!(pods.kvctl(1, "get greeting -r all").trim(), "hello");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_single_pod_grows_and_does_not_bootstrap_again_without_its_volume() {
+    let Some(mut pods) = Pods::new("replicas=1,bootstrap.nodes=1") else { return };
+    pods.scale(1);
+    pods.kvctl(0, "put greeting hello");
+    let cluster = status(&pods, 0)["cluster"].take();
+    pods.scale(3);
+    assert_eq!(settle(&pods), cluster);
+
+    // The others still have the only seed's old address in their DNS caches.
+    pods.stop(0);
+    pods.delete_volume(0);
+    let logged = pods.log(0).len();
+    pods.start(0);
+    wait_for("the seed waits for the others", || {
+        assert!(!pods.passes(0, "readinessProbe"), "it bootstrapped a second cluster");
+        pods.log(0)[logged..].contains("no cluster yet").then_some(())
+    });
+    pods.scale(3);
+    wait_for_replica(&pods, 0);
+    assert_eq!(settle(&pods), cluster);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn two_pods_and_their_backups_are_secured_by_their_secrets() {
+    let values = "replicas=2,bootstrap.nodes=2,bootstrap.replication=2,\
+                  secrets.clusterKey=kvorum-key,secrets.tls=kvorum-tls";
+    let Some(mut pods) = Pods::new(values) else { return };
+    let secrets = Secrets::new();
+    let hosts = [format!("*.kvorum-peers.{DOMAIN}"), format!("kvorum.{DOMAIN}")];
+    secrets.renew(&[&hosts[0], &hosts[1]], 100 * WAIT_TIMEOUT);
+    for (secret, entries) in
+        [("kvorum-key", &["cluster.key"][..]), ("kvorum-tls", &["tls.crt", "tls.key", "ca.crt"])]
+    {
+        std::fs::create_dir(pods.secret(secret)).unwrap();
+        for entry in entries {
+            std::fs::copy(secrets.path(entry), pods.secret(secret).join(entry)).unwrap();
+        }
+    }
+    pods.scale(2);
+    settle(&pods);
+
+    let admin = "--tls-ca /etc/kvorum/tls/ca.crt --cluster-key-file /etc/kvorum/key/cluster.key";
+    for command in ["user create root --admin", "security require --force"] {
+        wait_for(command, || {
+            pods.try_kvctl(0, &format!("{admin} {command}")).status.success().then_some(())
         });
-        assert_eq!(status(&pods, 0)["epoch"], epoch, "stopping a pod changed the layout");
-
-        pods.scale(4);
-        settle(&pods);
-        pods.kvctl(0, "node leave kvorum-3 --wait");
-        pods.scale(3);
-        assert_eq!(settle(&pods), cluster);
-        assert!(!words(pods.kvctl(0, "status")).contains("node leave"));
-        assert_eq!(pods.kvctl(1, "get greeting -r all").trim(), "hello");
+    }
+    wait_for("anonymous clients are refused", || {
+        (!pods.try_kvctl(1, "status").status.success()).then_some(())
+    });
+    pods.kvctl(1, &format!("{admin} put greeting hello -w all"));
+    // The kubelet has neither a token nor TLS.
+    for probe in ["startupProbe", "livenessProbe", "readinessProbe"] {
+        assert!(pods.passes(1, probe), "{probe}");
     }
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_single_pod_grows_and_does_not_bootstrap_again_without_its_volume() {
-        let Some(mut pods) = Pods::new("replicas=1,bootstrap.nodes=1") else { return };
-        pods.scale(1);
-        pods.kvctl(0, "put greeting hello");
-        let cluster = status(&pods, 0)["cluster"].take();
-        pods.scale(3);
-        assert_eq!(settle(&pods), cluster);
+    let job = chart::cron_job(&format!(
+        "{values},backup.location=/backups,backup.claim=disk,backup.keySecret=backup-key,\
+         backup.credentialsSecret=backup,backup.keepWithin=1ms,backup.keepDaily=0"
+    ));
+    pods.set_secret("backup-key", "backup.key", "ab".repeat(32));
+    pods.set_secret("backup", "KVORUM_TOKEN", "");
+    assert!(pods.run_job(&job).is_err(), "the job needs no token");
+    let token = pods.kvctl(0, &format!("{admin} user create backup --admin"));
+    pods.set_secret("backup", "KVORUM_TOKEN", token);
+    wait_for("the job succeeds", || pods.run_job(&job).inspect_err(|it| println!("{it}")).ok());
+    pods.run_job(&job).unwrap();
+    let read = |action: &str| {
+        let mut command = binary("kvctl");
+        command.args(["-o", "json", "backup", action]).arg(pods.claim("disk"));
+        command.arg("--key-file").arg(pods.secret("backup-key").join("backup.key"));
+        serde_json::from_slice::<Value>(&finish(command).stdout).unwrap()
+    };
+    assert_eq!(read("list")["backups"].as_array().unwrap().len(), 1, "it did not prune");
+    assert_eq!(read("export")["value"], "hello");
+}
 
-        // The others still have the only seed's old address in their DNS caches.
-        pods.stop(0);
-        pods.delete_volume(0);
-        let logged = pods.log(0).len();
-        pods.start(0);
-        wait_for("the seed waits for the others", || {
-            assert!(!pods.passes(0, "readinessProbe"), "it bootstrapped a second cluster");
-            pods.log(0)[logged..].contains("no cluster yet").then_some(())
-        });
-        pods.scale(3);
-        wait_for_replica(&pods, 0);
-        assert_eq!(settle(&pods), cluster);
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn the_plain_cron_job_backs_up_to_the_bucket_in_its_secret() {
+    let values = "replicas=1,bootstrap.nodes=1,bootstrap.replication=1";
+    let Some(mut pods) = Pods::new(values) else { return };
+    let bucket = Bucket::create();
+    pods.scale(1);
+    pods.kvctl(0, "put greeting hello");
+    let mut export = binary("kvctl");
+    bucket.configure(export.args(["backup", "export", &bucket.location()]));
+    for (name, value) in export.get_envs() {
+        if let Some(value) = value {
+            pods.set_secret("kvorum-backup", name.to_str().unwrap(), value.as_encoded_bytes());
+        }
     }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn two_pods_and_their_backups_are_secured_by_their_secrets() {
-        let values = "replicas=2,bootstrap.nodes=2,bootstrap.replication=2,\
-                      secrets.clusterKey=kvorum-key,secrets.tls=kvorum-tls";
-        let Some(mut pods) = Pods::new(values) else { return };
-        let secrets = Secrets::new();
-        let hosts = [format!("*.kvorum-peers.{DOMAIN}"), format!("kvorum.{DOMAIN}")];
-        secrets.renew(&[&hosts[0], &hosts[1]], 100 * WAIT_TIMEOUT);
-        for (secret, entries) in [
-            ("kvorum-key", &["cluster.key"][..]),
-            ("kvorum-tls", &["tls.crt", "tls.key", "ca.crt"]),
-        ] {
-            std::fs::create_dir(pods.secret(secret)).unwrap();
-            for entry in entries {
-                std::fs::copy(secrets.path(entry), pods.secret(secret).join(entry)).unwrap();
-            }
-        }
-        pods.scale(2);
-        settle(&pods);
-
-        let admin =
-            "--tls-ca /etc/kvorum/tls/ca.crt --cluster-key-file /etc/kvorum/key/cluster.key";
-        for command in ["user create root --admin", "security require --force"] {
-            wait_for(command, || {
-                pods.try_kvctl(0, &format!("{admin} {command}")).status.success().then_some(())
-            });
-        }
-        wait_for("anonymous clients are refused", || {
-            (!pods.try_kvctl(1, "status").status.success()).then_some(())
-        });
-        pods.kvctl(1, &format!("{admin} put greeting hello -w all"));
-        // The kubelet has neither a token nor TLS.
-        for probe in ["startupProbe", "livenessProbe", "readinessProbe"] {
-            assert!(pods.passes(1, probe), "{probe}");
-        }
-
-        let job = chart::cron_job(&format!(
-            "{values},backup.location=/backups,backup.claim=disk,backup.keySecret=backup-key,\
-             backup.credentialsSecret=backup,backup.keepWithin=1ms,backup.keepDaily=0"
-        ));
-        pods.set_secret("backup-key", "backup.key", "ab".repeat(32));
-        pods.set_secret("backup", "KVORUM_TOKEN", "");
-        assert!(pods.run_job(&job).is_err(), "the job needs no token");
-        let token = pods.kvctl(0, &format!("{admin} user create backup --admin"));
-        pods.set_secret("backup", "KVORUM_TOKEN", token);
-        wait_for("the job succeeds", || pods.run_job(&job).inspect_err(|it| println!("{it}")).ok());
-        pods.run_job(&job).unwrap();
-        let read = |action: &str| {
-            let mut command = binary("kvctl");
-            command.args(["-o", "json", "backup", action]).arg(pods.claim("disk"));
-            command.arg("--key-file").arg(pods.secret("backup-key").join("backup.key"));
-            serde_json::from_slice::<Value>(&finish(command).stdout).unwrap()
-        };
-        assert_eq!(read("list")["backups"].as_array().unwrap().len(), 1, "it did not prune");
-        assert_eq!(read("export")["value"], "hello");
-    }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn the_plain_cron_job_backs_up_to_the_bucket_in_its_secret() {
-        let values = "replicas=1,bootstrap.nodes=1,bootstrap.replication=1";
-        let (Some(mut pods), Some(bucket)) = (Pods::new(values), Bucket::new()) else { return };
-        pods.scale(1);
-        pods.kvctl(0, "put greeting hello");
-        let mut export = binary("kvctl");
-        bucket.configure(export.args(["backup", "export", &bucket.location()]));
-        for (name, value) in export.get_envs() {
-            if let Some(value) = value {
-                pods.set_secret("kvorum-backup", name.to_str().unwrap(), value.as_encoded_bytes());
-            }
-        }
-        pods.set_secret("kvorum-backup", "KVORUM_BACKUP_LOCATION", bucket.location());
-        pods.run_job(&chart::plain_cron_job()).unwrap();
-        let output = finish(export);
-        assert_success(&output, "export");
-        assert!(String::from_utf8_lossy(&output.stdout).contains("hello"));
-    }
+    pods.set_secret("kvorum-backup", "KVORUM_BACKUP_LOCATION", bucket.location());
+    pods.run_job(&chart::plain_cron_job()).unwrap();
+    let output = finish(export);
+    assert_success(&output, "export");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("hello"));
 }

@@ -46,6 +46,10 @@ fn a_bundle_of_a_degraded_secure_cluster_names_its_gaps_and_has_no_secrets_or_da
     let mut cluster = Cluster::start(3, &flags);
     let admin = cluster.run("n1", &secrets.as_admin(&["user", "create", "root", "--admin"]));
     let watcher = cluster.run("n1", &secrets.as_admin(&["user", "create", "eye", "--monitor"]));
+    // Every member has to be up for this, and `security require` depends on it.
+    wait_for("the nodes require TLS of each other", || {
+        (cluster.node("n1").metric("kvorum_peer_tls_required") == 1.0).then_some(())
+    });
     cluster.node_mut("n3").kill();
     // The key is hot, and has hints.
     wait_for("the key is hot", || {
@@ -59,7 +63,8 @@ fn a_bundle_of_a_degraded_secure_cluster_names_its_gaps_and_has_no_secrets_or_da
         });
         cluster.run("n1", &["hotkeys"]).contains(KEY).then_some(())
     });
-    cluster.run("n1", &secrets.as_admin(&["security", "require", "--force"]));
+    let require = secrets.as_admin(&["security", "require", "--force"]);
+    wait_for("users are required", || cluster.kvctl("n1", &require).status.success().then_some(()));
 
     let file = cluster.path("debug.tar.gz").display().to_string();
     let endpoints = format!("{},{}", cluster.node("n3").client, cluster.node("n1").client);
@@ -69,16 +74,19 @@ fn a_bundle_of_a_degraded_secure_cluster_names_its_gaps_and_has_no_secrets_or_da
         command.args(["--timeout", "30s"]).env("KVORUM_TOKEN", token.trim());
         finish(command)
     };
-    let output = bundle(&admin, &[]);
-    assert_success(&output, "the first bundle");
+    // A member that takes over a second to report is a gap too.
+    let output = wait_for("a bundle has all parts of n1 and n2", || {
+        let _ = fs::remove_file(&file);
+        let output = bundle(&admin, &[]);
+        assert_success(&output, "the first bundle");
+        let is_late = |gap: &String| gap.ends_with(" n1") || gap.ends_with(" n2");
+        (!missing(&unpack(&file)).iter().any(is_late)).then_some(output)
+    });
     let notes = String::from_utf8(output.stderr).unwrap();
     assert!(notes.contains("cannot collect the diagnostics of n3: "), "{notes}");
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
     let files = unpack(&file);
-    let mut gaps = missing(&files);
-    // On a slow machine, n2 may take over a second to report its statistics.
-    gaps.retain(|gap| gap != "stats n2");
-    assert_eq!(gaps, ["hints n3", "stats n3", "diagnostics n3"]);
+    assert_eq!(missing(&files), ["hints n3", "stats n3", "diagnostics n3"]);
     for (path, text) in [
         ("status.json", "\"n3\""),
         ("health.json", "\"healthy\""),

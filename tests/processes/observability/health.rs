@@ -40,6 +40,7 @@ fn wait_until_healthy(cluster: &Cluster) -> String {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_join_is_healthy_until_its_node_dies_and_then_reported_as_stuck() {
     let mut cluster = slow_cluster();
     cluster.join(&["--transfer-rate", "1KiB"]);
@@ -65,6 +66,7 @@ fn a_join_is_healthy_until_its_node_dies_and_then_reported_as_stuck() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn wait_reports_a_stall_when_it_arises_and_keeps_waiting() {
     let mut cluster = slow_cluster();
     let log = cluster.path("wait.log");
@@ -91,6 +93,7 @@ fn wait_reports_a_stall_when_it_arises_and_keeps_waiting() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_duplicate_name_is_a_problem_and_a_standby_node_is_not() {
     let mut cluster = Cluster::bootstrap(3, &["--partitions", "8"], &[]);
     cluster.join(&["--join", "manual"]);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-use crate::harness::{Cluster, assert_success, kvctl, wait_for};
+use crate::harness::{Cluster, assert_success, kvctl, missing, wait_for};
 
 /// A metric family: type, help, and samples with their labels.
 struct Family {
@@ -102,19 +102,20 @@ fn store_metrics_are_valid_openmetrics_and_track_activity() {
     let value = "v".repeat(5000);
     let lines: String = (0..2000).map(|n| format!("k{n}\t{value}\n")).collect();
     assert_success(
-        &kvctl(&cluster.node("n1").client, &["import", "-"], lines.as_bytes()),
+        &kvctl(&cluster.node("n1").client, &["import", "-", "--timeout", "1m"], lines.as_bytes()),
         "import",
     );
-    let loaded = scrape(&cluster);
+    let loaded = wait_for("a memtable is flushed", || {
+        let families = scrape(&cluster);
+        let names = ["kvorum_lsm_flushes", "kvorum_lsm_level_written_bytes", "kvorum_store_bytes"];
+        names.iter().all(|name| sum(&families, name) > 0.0).then_some(families)
+    });
     assert!(sum(&loaded, "kvorum_lsm_operations") >= 2000.0);
     assert!(sum(&loaded, "kvorum_lsm_user_bytes") >= 2000.0 * 5000.0);
     let groups = sum(&loaded, "kvorum_lsm_log_groups");
     assert!((1.0..=sum(&loaded, "kvorum_lsm_batches")).contains(&groups), "{groups} groups");
     assert!(sum(&loaded, "kvorum_lsm_log_syncs") >= 1.0);
     assert!(sum(&loaded, "kvorum_phase_seconds") >= 3.0 * groups, "each group has three phases");
-    assert!(sum(&loaded, "kvorum_lsm_flushes") >= 1.0);
-    assert!(sum(&loaded, "kvorum_lsm_level_written_bytes") > 0.0);
-    assert!(sum(&loaded, "kvorum_store_bytes") > 0.0);
 
     // After a restart, the first read of a key goes to disk.
     let node = cluster.node_mut("n1");
@@ -136,6 +137,7 @@ fn store_metrics_are_valid_openmetrics_and_track_activity() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_memory_engine_exports_only_common_metrics() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     cluster.run("n1", &["put", "k", "v"]);
@@ -149,10 +151,10 @@ fn the_memory_engine_exports_only_common_metrics() {
 const RELEASED: [&str; 1] = ["kvorum_clock_offset_ms"];
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn promtool_accepts_all_metrics() {
     if Command::new("promtool").arg("--version").output().is_err() {
-        println!("skipped: there is no promtool (it comes with Prometheus)");
-        return;
+        missing("promtool");
     }
     let cluster = Cluster::start(3, &["--memory", "64MiB"]);
     let answer = cluster.node("n1").http("/metrics");

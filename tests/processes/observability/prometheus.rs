@@ -28,12 +28,10 @@ fn succeeds(program: &str, arguments: &[&str]) -> bool {
     Command::new(program).args(arguments).output().is_ok_and(|output| output.status.success())
 }
 
-fn is_installed(program: &str) -> bool {
-    let is_installed = succeeds(program, &["--version"]);
-    if !is_installed {
+fn require_tool(program: &str) {
+    if !succeeds(program, &["--version"]) {
         missing(program);
     }
-    is_installed
 }
 
 /// The location of a file, given from the root of the repository.
@@ -46,10 +44,9 @@ fn project_file(path: &str) -> String {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn histogram_quantile_returns_a_number() {
-    if !is_installed("promtool") {
-        return;
-    }
+    require_tool("promtool");
     let mut test = "tests:\n- interval: 1m\n  input_series:\n".to_owned();
     for line in scrape("text/plain").lines().filter(|line| line.starts_with("kvorum_phase")) {
         let (series, value) = line.rsplit_once(' ').unwrap();
@@ -70,10 +67,10 @@ fn histogram_quantile_returns_a_number() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_openmetrics_parser_accepts_all_metrics() {
     if !succeeds("python3", &["-c", "import prometheus_client"]) {
         missing("Python's prometheus_client");
-        return;
     }
     const PARSE: &str = "import sys
 from prometheus_client.openmetrics.parser import text_string_to_metric_families as parse

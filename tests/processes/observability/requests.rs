@@ -26,11 +26,21 @@ pub(crate) fn counts(expected: &[(&str, u64)]) -> BTreeMap<String, u64> {
 }
 
 fn get(keyspace: &str) -> v1::GetRequest {
-    v1::GetRequest { keyspace: keyspace.to_owned(), key: "secret-key".into(), ..Default::default() }
+    v1::GetRequest {
+        keyspace: keyspace.to_owned(),
+        key: "secret-key".into(),
+        timeout_ms: 60_000,
+        ..Default::default()
+    }
 }
 
 fn put(key: &'static str) -> v1::PutRequest {
-    v1::PutRequest { key: key.into(), value: "secret-value".into(), ..Default::default() }
+    v1::PutRequest {
+        key: key.into(),
+        value: "secret-value".into(),
+        timeout_ms: 60_000,
+        ..Default::default()
+    }
 }
 
 async fn send_calls(node: &Node) {
@@ -62,7 +72,8 @@ fn every_request_is_counted_timed_and_logged_if_it_is_slow() {
     let run = |arguments: &str| cluster.run("n1", &arguments.split(' ').collect::<Vec<_>>());
     run("keyspace create counters --mode strong");
     let failures = r#"keyspace="counters",operation="put",outcome="indeterminate""#;
-    assert_eq!(node.metric_with("kvorum_requests_total", failures), Some(0.0));
+    let series = || node.metric_with("kvorum_requests_total", failures);
+    assert_eq!(wait_for("the keyspace has its series", series), 0.0);
     // With a user, a wrong token is no longer ignored.
     let token = run("user create reader --read counters");
 
@@ -150,6 +161,7 @@ fn as_history(cluster: &Cluster) -> BTreeMap<String, u64> {
 /// Counts die with their node, and a retry is a further request, so `kvbench` connects only to the
 /// nodes that survive, and does not retry. Writes need all replicas, so they fail after the kill.
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_counters_match_the_totals_of_kvbench_while_a_node_is_killed() {
     let mut cluster = Cluster::start(3, &["--engine", "memory", "--partitions", "8"]);
     let endpoints = format!("{},{}", cluster.node("n1").client, cluster.node("n2").client);
@@ -200,7 +212,10 @@ fn the_counters_match_the_totals_of_kvbench_while_a_node_is_killed() {
     let down = || node.metric_with("kvorum_health_problems", "node_down");
     wait_for("the health has the killed node", || (down() == Some(1.0)).then_some(()));
     let gauges = ["ready", "partitions", "partitions_without_quorum", "rebalance_moves"];
-    assert_eq!(gauges.map(|name| node.metric(&format!("kvorum_{name}"))), [1.0, 8.0, 0.0, 0.0]);
+    wait_for("every partition has a quorum", || {
+        let values = gauges.map(|name| node.metric(&format!("kvorum_{name}")));
+        (values == [1.0, 8.0, 0.0, 0.0]).then_some(())
+    });
     cluster.node_mut("n2").kill();
     wait_for("no partition has a quorum", || {
         (cluster.node("n1").metric("kvorum_partitions_without_quorum") == 8.0).then_some(())

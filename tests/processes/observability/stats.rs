@@ -76,9 +76,11 @@ fn has_event(stats: &v1::StatsResponse, kind: &str, subject: &str) -> bool {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn members_report_over_tls_and_those_that_are_killed_or_paused_are_named() {
     let secrets = Secrets::new();
-    let mut cluster = Cluster::start(3, &["--cluster-key-file", &secrets.cluster_key]);
+    let mut cluster =
+        Cluster::start(3, &["--cluster-key-file", &secrets.cluster_key, "--partitions", "16"]);
     cluster.run("n1", &["keyspace", "create", "carts"]);
     let stats = wait_for("the requests to n2 to show on n1", || {
         cluster.run("n2", &["put", "private-key", "private-value"]);
@@ -103,8 +105,8 @@ fn members_report_over_tls_and_those_that_are_killed_or_paused_are_named() {
     let stats = wait_for("n1 to miss both", || {
         let stats = Caller(cluster.node("n1"), "").stats(3600);
         let is_noted = ["suspect", "unreachable", "down"].map(|it| has_event(&stats, it, "n2"));
-        (answers(&stats) == ["answered", "no_answer", "no_answer"] && is_noted.contains(&true))
-            .then_some(stats)
+        let are_missed = answers(&stats) == ["answered", "no_answer", "no_answer"];
+        (are_missed && is_noted.contains(&true) && !stats.history.is_empty()).then_some(stats)
     });
     for (missing, name) in stats.members[1..].iter().zip(["n2", "n3"]) {
         let member = missing.member.as_ref().unwrap();
@@ -113,7 +115,7 @@ fn members_report_over_tls_and_those_that_are_killed_or_paused_are_named() {
         assert_eq!((&missing.gauges, &missing.traffic, missing.activity), (&None, &None, None));
     }
     assert_eq!(stats.total, stats.members[0].traffic);
-    assert!(!stats.history.is_empty() && stats.history.iter().all(|point| point.members == 1));
+    assert!(stats.history.iter().all(|point| point.members == 1));
 
     cluster.node_mut("n3").process().signal(Signal::CONT);
     cluster.node_mut("n2").restart();
@@ -167,6 +169,7 @@ fn assert_strangers_get_no_report(node: &Node) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_member_of_an_older_version_is_shown_as_such() {
     let directory = tempfile::tempdir().unwrap();
     let flags = [&MEMORY[..], &["--initial-nodes", "2"]].concat();
@@ -184,6 +187,7 @@ fn a_member_of_an_older_version_is_shown_as_such() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn changes_of_keyspaces_and_of_the_layout_are_events() {
     let mut cluster = Cluster::bootstrap(1, &["--partitions", "4"], &MEMORY);
     let wait_for_event = |cluster: &Cluster, kind, subject| {
@@ -191,6 +195,7 @@ fn changes_of_keyspaces_and_of_the_layout_are_events() {
         wait_for(kind, || has_event(&stats(), kind, subject).then_some(()));
     };
     cluster.run("n1", &["keyspace", "create", "carts"]);
+    wait_for_event(&cluster, "keyspace_created", "carts");
     cluster.run("n1", &["keyspace", "alter", "carts", "--ttl", "1h"]);
     cluster.run("n1", &["keyspace", "truncate", "carts", "--yes"]);
     wait_for_event(&cluster, "keyspace_altered", "carts");

@@ -51,6 +51,7 @@ fn json_of(cluster: &Cluster, node: &str, arguments: &[&str]) -> Value {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn top_prints_once_in_a_pipe_fits_its_window_survives_its_node_and_restores_the_terminal() {
     let mut cluster = Cluster::start(3, &["--engine", "memory", "--partitions", "16"]);
     let piped = wait_for("all nodes report rates", || {
@@ -89,9 +90,12 @@ fn top_prints_once_in_a_pipe_fits_its_window_survives_its_node_and_restores_the_
             && has(lines, "not healthy")
     });
     assert_eq!(figures(degraded.iter().map(String::as_str), "n1"), ["-"; 10], "{degraded:#?}");
-    let snapshot = json_of(&cluster, "n2", &["top"]);
+    // n2 reuses the members' answers for a second.
+    let snapshot = wait_for("n2 misses only n1", || {
+        Some(json_of(&cluster, "n2", &["top"])).filter(|top| top["silent"] == json!(["n1"]))
+    });
     let (dead, alive) = (&snapshot["nodes"][0], &snapshot["nodes"][1]);
-    assert_eq!((&snapshot["silent"][0], &dead["traffic"]), (&json!("n1"), &Value::Null));
+    assert_eq!(dead["traffic"], Value::Null);
     assert!(alive["gauges"]["memory_bytes"].as_u64().unwrap() > 0, "{snapshot}");
 
     cluster.node_mut("n2").kill();

@@ -17,7 +17,9 @@ fn nodes<'a>(trace: &'a Value, event: &str) -> Vec<&'a str> {
 
 #[test]
 fn a_trace_lists_the_steps_of_a_write_and_a_read() {
-    let cluster = Cluster::start(3, &[]);
+    let cluster = Cluster::start(3, &["--partitions", "16"]);
+    // A trace shows a single attempt, so the replicas must be connected first.
+    cluster.run("n1", &["put", "k", "first", "-w", "all", "--timeout", "1m"]);
     let written = trace(&cluster, &["k", "v"]);
     assert_eq!(cluster.run("n2", &["get", "k"]), "v\n", "a traced write must be applied");
     let read = trace(&cluster, &["k"]);
@@ -49,8 +51,9 @@ fn a_trace_lists_the_steps_of_a_write_and_a_read() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_failed_request_has_a_partial_trace() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "16"]);
     for name in ["n2", "n3"] {
         cluster.node_mut(name).kill();
     }

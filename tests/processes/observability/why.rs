@@ -23,13 +23,14 @@ fn hints(why: &Value) -> Vec<(&str, &Value)> {
 
 #[test]
 fn why_shows_a_hint_until_it_is_delivered() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "16"]);
     cluster.run("n1", &["put", "k", "before", "-w", "all"]);
-    let report = why(&cluster, "n2", "k");
-    assert_eq!(
-        (hints(&report), &report["silent"], &report["unasked"]),
-        (vec![], &json!([]), &json!(0))
-    );
+    // A replica that is slow to respond gets a hint too.
+    let report = wait_for("all members report that they have no hint", || {
+        let report = why(&cluster, "n2", "k");
+        (hints(&report).is_empty() && report["silent"] == json!([])).then_some(report)
+    });
+    assert_eq!(report["unasked"], 0);
 
     cluster.node_mut("n3").kill();
     cluster.run("n1", &["put", "k", "after", "-w", "two"]);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kvorum_redis::{Command, Route};
 use serde_json::Value as Json;
 
-use super::harness::{Raw, Value};
+use super::harness::{Raw, RedisServer, Value, start};
 
 /// Commands on an empty server, and their replies in RESP2.
 struct Case {
@@ -91,44 +91,35 @@ fn sorted(json: &Json) -> Json {
     items.into()
 }
 
-mod acceptance {
-    use super::super::harness::{RedisServer, start};
-    use super::*;
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn every_case_with_supported_commands_passes() {
+    let path = std::env::var_os("KVORUM_TEST_REDIS_SUITE")
+        .expect("KVORUM_TEST_REDIS_SUITE should name the suite's file, cts.json");
+    let suite: Vec<Json> = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+    let cases: Vec<_> = suite.iter().filter_map(Case::parse).collect();
+    let with = |need| cases.iter().filter(move |case| case.need() == need);
+    let failures = |need, address: &str| -> Vec<_> {
+        with(need).filter_map(|case| case.failure(address)).collect()
+    };
+    let real = RedisServer::start();
+    let failed = failures(Need::Supported, &real.address);
+    assert!(failed.is_empty(), "Redis itself fails:\n{}", failed.join("\n"));
 
-    #[test]
-    #[ignore = "cargo xtask acceptance runs it"]
-    fn every_case_with_supported_commands_passes() {
-        // Not `missing`, which would fail CI: the file cannot be installed there.
-        let Some(path) = std::env::var_os("KVORUM_TEST_REDIS_SUITE") else {
-            println!("skipped: this test needs KVORUM_TEST_REDIS_SUITE");
-            return;
-        };
-        let suite: Vec<Json> = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
-        let cases: Vec<_> = suite.iter().filter_map(Case::parse).collect();
-        let with = |need| cases.iter().filter(move |case| case.need() == need);
-        let failures = |need, address: &str| -> Vec<_> {
-            with(need).filter_map(|case| case.failure(address)).collect()
-        };
-        if let Some(real) = RedisServer::start() {
-            let failures = failures(Need::Supported, &real.address);
-            assert!(failures.is_empty(), "Redis itself fails:\n{}", failures.join("\n"));
-        }
-
-        let cluster = start(1, &[]);
-        let address = &cluster.node("n1").redis;
-        let failed = failures(Need::Supported, address);
-        let passed = with(Need::Supported).count() - failed.len();
-        let refused = failures(Need::AtomicWriteToSeveralKeys, address);
-        println!(
-            "{passed} of {} cases pass; {} use an unsupported command; {} write several keys \
-             atomically:\n{}",
-            cases.len(),
-            with(Need::UnsupportedCommand).count(),
-            refused.len(),
-            refused.join("\n")
-        );
-        assert!(failed.is_empty(), "{} cases fail:\n{}", failed.len(), failed.join("\n"));
-        assert!(refused.iter().all(|failure| failure.contains("is not supported")));
-        assert!(passed >= 180, "only {passed} cases use nothing but supported commands");
-    }
+    let cluster = start(1, &[]);
+    let address = &cluster.node("n1").redis;
+    let failed = failures(Need::Supported, address);
+    let passed = with(Need::Supported).count() - failed.len();
+    let refused = failures(Need::AtomicWriteToSeveralKeys, address);
+    println!(
+        "{passed} of {} cases pass; {} use an unsupported command; {} write several keys \
+         atomically:\n{}",
+        cases.len(),
+        with(Need::UnsupportedCommand).count(),
+        refused.len(),
+        refused.join("\n")
+    );
+    assert!(failed.is_empty(), "{} cases fail:\n{}", failed.len(), failed.join("\n"));
+    assert!(refused.iter().all(|failure| failure.contains("is not supported")));
+    assert!(passed >= 180, "only {passed} cases use nothing but supported commands");
 }

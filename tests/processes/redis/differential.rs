@@ -41,11 +41,10 @@ mod long {
 }
 
 fn run_seeds() {
-    let Some(real) = RedisServer::start_with(&COMPACT) else { return };
+    let real = RedisServer::start_with(&COMPACT);
     let version = Raw::connect(&real.address).run("INFO server").text();
     if !version.contains("redis_version:7.0.") {
         crate::harness::missing("redis-server 7.0");
-        return;
     }
     let cluster = start(1, &["--partitions", "4"]);
     let chosen = std::env::var("DIFFERENTIAL_SEEDS").ok().map(|range| {

@@ -23,6 +23,7 @@ fn targets(cluster: &Cluster, nodes: &[impl AsRef<str>]) -> Vec<Target> {
 
 /// Two databases stand in for nodes that each serve a copy of their own.
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_check_rejects_the_histories_of_a_split_brain() {
     let cluster = start(1, &[]);
     for (workload, first) in [(Workload::Counter, 0), (Workload::Mixed, 2)] {

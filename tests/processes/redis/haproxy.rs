@@ -35,51 +35,43 @@ fn get(connection: &mut Connection) -> String {
     wait_for("the key is read", || connection.get("k").ok())
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn haproxy_moves_clients_away_from_a_killed_and_a_paused_node() {
+    let mut cluster = start(3, &[]);
+    let proxy = Proxy::start(&cluster);
+    set(&mut stock(&proxy.address), "first");
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn haproxy_moves_clients_away_from_a_killed_and_a_paused_node() {
-        if !Proxy::is_installed() {
-            return;
-        }
-        let mut cluster = start(3, &[]);
-        let proxy = Proxy::start(&cluster);
-        set(&mut stock(&proxy.address), "first");
+    let mut client = connect_to(&proxy, cluster.node("n1"));
+    cluster.node_mut("n1").kill();
+    assert!(client.is_closed());
+    // Some of these go to the dead node first, since the checks have not noticed yet.
+    let mut connections: Vec<_> = (0..6).map(|_| stock(&proxy.address)).collect();
+    connections.iter_mut().for_each(|connection| assert_eq!(get(connection), "first"));
+    drop(connections);
+    proxy.wait_until("n1", "DOWN");
+    cluster.node_mut("n1").restart();
+    // The node is in use again.
+    connect_to(&proxy, cluster.node("n1"));
 
-        let mut client = connect_to(&proxy, cluster.node("n1"));
-        cluster.node_mut("n1").kill();
-        assert!(client.is_closed());
-        // Some of these go to the dead node first, since the checks have not noticed yet.
-        let mut connections: Vec<_> = (0..6).map(|_| stock(&proxy.address)).collect();
-        connections.iter_mut().for_each(|connection| assert_eq!(get(connection), "first"));
-        drop(connections);
-        proxy.wait_until("n1", "DOWN");
-        cluster.node_mut("n1").restart();
-        // The node is in use again.
-        connect_to(&proxy, cluster.node("n1"));
+    let mut client = connect_to(&proxy, cluster.node("n2"));
+    cluster.node_mut("n2").process().signal(Signal::STOP);
+    client.send(&["SET", "k", "abandoned"]);
+    assert!(client.is_closed());
+    proxy.wait_until("n2", "DOWN");
+    let mut connections: Vec<_> = (0..6).map(|_| stock(&proxy.address)).collect();
+    connections.iter_mut().for_each(|connection| set(connection, "second"));
 
-        let mut client = connect_to(&proxy, cluster.node("n2"));
-        cluster.node_mut("n2").process().signal(Signal::STOP);
-        client.send(&["SET", "k", "abandoned"]);
-        assert!(client.is_closed());
-        proxy.wait_until("n2", "DOWN");
-        let mut connections: Vec<_> = (0..6).map(|_| stock(&proxy.address)).collect();
-        connections.iter_mut().for_each(|connection| set(connection, "second"));
+    // The node finds the abandoned command in its socket, and must not apply it.
+    cluster.node_mut("n2").process().signal(Signal::CONT);
+    proxy.wait_until("n2", "UP");
+    let mut resumed = Raw::connect(&cluster.node("n2").redis);
+    wait_for("the node has dropped the connection", || {
+        (!resumed.run("CLIENT LIST").text().contains("found")).then_some(())
+    });
+    assert_eq!(get(&mut stock(&cluster.node("n2").redis)), "second");
 
-        // The node finds the abandoned command in its socket, and must not apply it.
-        cluster.node_mut("n2").process().signal(Signal::CONT);
-        proxy.wait_until("n2", "UP");
-        let mut resumed = Raw::connect(&cluster.node("n2").redis);
-        wait_for("the node has dropped the connection", || {
-            (!resumed.run("CLIENT LIST").text().contains("found")).then_some(())
-        });
-        assert_eq!(get(&mut stock(&cluster.node("n2").redis)), "second");
-
-        // A node without a quorum runs and responds, but takes no clients.
-        ["n1", "n2"].into_iter().for_each(|name| cluster.node_mut(name).kill());
-        proxy.wait_until("n3", "DOWN");
-    }
+    // A node without a quorum runs and responds, but takes no clients.
+    ["n1", "n2"].into_iter().for_each(|name| cluster.node_mut(name).kill());
+    proxy.wait_until("n3", "DOWN");
 }

@@ -34,11 +34,9 @@ pub(crate) fn stock_url(url: &str) -> ::redis::Connection {
     connection
 }
 
-/// Whether a program is installed. If not, the test is reported as skipped.
-pub(crate) fn has_tool(name: &str) -> bool {
-    let is_installed = Command::new(name).arg("-v").output().is_ok();
-    if !is_installed {
+/// Fails the test unless a program is installed.
+pub(crate) fn require_tool(name: &str) {
+    if Command::new(name).arg("-v").output().is_err() {
         missing(name);
     }
-    is_installed
 }

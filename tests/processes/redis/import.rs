@@ -98,8 +98,9 @@ fn assert_fails(output: &Output, code: i32, why: &str) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_redis_database_is_copied_and_survives_an_export() {
-    let Some(real) = RedisServer::start() else { return };
+    let real = RedisServer::start();
     let cluster = start(1, &[]);
     let port = &cluster.node("n1").redis;
     let mut source = database(&real.address, 2);
@@ -186,10 +187,11 @@ fn the_library_copies_and_checks_collections(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_protected_source_is_read_and_mistakes_are_explained() {
     let (secrets, tls_port) = (Secrets::new(), free_port().to_string());
     let (cert, key) = (secrets.path("tls.crt"), secrets.path("tls.key"));
-    let Some(real) = RedisServer::start_with(&[
+    let real = RedisServer::start_with(&[
         "--requirepass",
         PASSWORD,
         "--tls-port",
@@ -200,9 +202,7 @@ fn a_protected_source_is_read_and_mistakes_are_explained() {
         &key,
         "--tls-ca-cert-file",
         &secrets.ca,
-    ]) else {
-        return;
-    };
+    ]);
     let (cluster, address) = (start(1, &[]), &real.address);
     Raw::connect(address).pipeline(&[
         &format!("AUTH {PASSWORD}"),

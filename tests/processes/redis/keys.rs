@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::harness::{Raw, Value, start};
-use crate::harness::{Cluster, Network, REDIS, SmallDisk, wait_for};
+use crate::harness::{Cluster, Network, REDIS, SmallDisk, skip_without_privilege, wait_for};
 
 fn texts(array: &Value) -> BTreeSet<String> {
     array.items().iter().map(Value::text).collect()
@@ -12,7 +12,7 @@ fn texts(array: &Value) -> BTreeSet<String> {
 /// Sets `count` keys, and returns them.
 fn fill(client: &mut Raw, prefix: &str, count: usize) -> BTreeSet<String> {
     let keys: Vec<_> = (0..count).map(|number| format!("{prefix}{number}")).collect();
-    for chunk in keys.chunks(500) {
+    for chunk in keys.chunks(100) {
         let pairs: String = chunk.iter().map(|key| format!(" {key} v")).collect();
         assert_eq!(client.run(&format!("MSET{pairs}")), Value::ok());
     }
@@ -40,6 +40,7 @@ fn scanned(client: &mut Raw, options: &str) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_database_is_created_by_its_first_write_and_is_never_empty_for_lack_of_news() {
     let network = Network::new();
     let cluster = Cluster::behind(&network, 3, &[&REDIS[..], &["--partitions", "4"]].concat());
@@ -58,9 +59,12 @@ fn a_database_is_created_by_its_first_write_and_is_never_empty_for_lack_of_news(
     network.cut(&["n3"], &["n1", "n2"]);
     assert_eq!(clients[0].run("SELECT 5"), Value::ok());
     wait_for("the majority writes", || (clients[0].run("SET k v") == Value::ok()).then_some(()));
+    let mut pipelined = Raw::connect(&cluster.node("n3").redis);
+    assert_eq!(pipelined.run("SELECT 5"), Value::ok());
+    pipelined.send_bytes(b"GET k\r\nPING\r\n");
     clients[2].pipeline(&["SELECT 5", "GET k"])[1].assert_error("TRYAGAIN");
     // A client would repeat the whole pipeline after `TRYAGAIN`.
-    clients[2].pipeline(&["GET k", "PING"])[0].assert_error("ERR not applied");
+    pipelined.read().assert_error("ERR not applied");
     network.heal();
     let read = wait_for("n3 catches up", || {
         Some(clients[2].run("GET k")).filter(|reply| !matches!(reply, Value::Error(_)))
@@ -211,10 +215,11 @@ fn commands_over_several_keys_work_across_partitions_and_databases() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_full_disk_refuses_writes_as_out_of_memory_and_serves_reads() {
     let temp = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(temp.path(), 200 << 10) else {
-        return println!("skipped: this process may not mount a small file system");
+        return skip_without_privilege("mount a file system");
     };
     let flags = [&REDIS[..], &["--memory", "64MiB", "--partitions", "4"]].concat();
     let cluster = Cluster::single_in(temp.path(), &flags);

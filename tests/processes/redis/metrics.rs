@@ -5,6 +5,7 @@ use crate::harness::wait_for;
 use crate::observability::requests::{counts, requests};
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_command_counts_once_whatever_its_keys_and_retries() {
     let mut cluster = start(2, &["--engine", "memory"]);
     let node = cluster.node("n1");

@@ -64,6 +64,7 @@ fn replies_keep_their_order_and_a_write_shares_a_round_with_its_expiry() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn barriers_and_the_ordered_setting_wait_for_slow_writes_to_other_keys() {
     let flags = [&REDIS[..], &["--partitions", "16"]].concat();
     let mut cluster = Cluster::bootstrap(3, &["--redis-ordered"], &flags);
@@ -100,6 +101,7 @@ fn barriers_and_the_ordered_setting_wait_for_slow_writes_to_other_keys() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_client_may_write_a_huge_pipeline_before_it_reads() {
     const COMMANDS: usize = 100_000;
     let cluster = start(1, &[]);

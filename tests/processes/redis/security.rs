@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::harness::{Raw, Value, has_tool, start};
+use super::harness::{Raw, Value, require_tool, start};
 use super::server::fields;
 use crate::harness::{Cluster, Secrets, finish, wait_for};
 
@@ -113,7 +113,7 @@ fn a_user_can_do_only_what_its_rights_allow() {
     node.kvctl("user limit shop --requests 1");
     let replies = shop.pipeline(&(0..50).map(|key| format!("GET {key}")).collect::<Vec<_>>());
     let limited = replies.iter().rfind(|reply| !reply.is_null()).expect("one is over the limit");
-    limited.assert_error("TRYAGAIN");
+    assert!(limited.is_retryable(), "{limited:?}");
     limited.assert_error("rate limit");
 
     node.kvctl("user drop shop --yes");
@@ -133,10 +133,9 @@ fn a_user_can_do_only_what_its_rights_allow() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn redis_cli_connects_with_tls_and_a_token_or_a_certificate() {
-    if !has_tool("redis-cli") {
-        return;
-    }
+    require_tool("redis-cli");
     let node = Secured::start();
     let token = node.kvctl("user create shop --write db0");
     wait_for("security is required", || {

@@ -24,8 +24,9 @@ const STATELESS: &str = "CLIENT GETNAME; CLIENT SETNAME web-1; CLIENT GETNAME; C
     LATENCY HISTORY command; LATENCY HISTOGRAM get; LATENCY RESET; ACL WHOAMI; MODULE LIST";
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn server_commands_reply_as_redis_does() {
-    let Some(real) = RedisServer::start() else { return };
+    let real = RedisServer::start();
     let cluster = start(1, &[]);
     for connect in [Raw::connect, Raw::resp3] {
         let (mut ours, mut theirs) = (connect(&cluster.node("n1").redis), connect(&real.address));
@@ -79,7 +80,9 @@ fn a_node_describes_itself_and_its_connections() {
     assert_eq!(listed["addr"], silent.socket().local_addr().unwrap().to_string());
     assert_eq!(raw.run("CLIENT KILL TYPE normal"), Value::Integer(1));
     assert!(silent.is_closed());
-    assert_eq!(raw.run("CLIENT LIST").text().lines().count(), 1);
+    wait_for("the killed connection is no longer listed", || {
+        (raw.run("CLIENT LIST").text().lines().count() == 1).then_some(())
+    });
     let address = raw.socket().local_addr().unwrap();
     assert_eq!(raw.run(&format!("CLIENT KILL {address}")), Value::ok());
     assert!(raw.is_closed());
@@ -89,6 +92,7 @@ fn a_node_describes_itself_and_its_connections() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn unsupported_commands_are_counted_and_shown_by_status() {
     let cluster = start(1, &[]);
     let node = cluster.node("n1");
@@ -126,6 +130,7 @@ fn unsupported_commands_are_counted_and_shown_by_status() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_without_descriptors_refuses_as_redis_does() {
     let directory = tempfile::tempdir().unwrap();
     let mut node =
@@ -149,6 +154,7 @@ fn a_node_without_descriptors_refuses_as_redis_does() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn dev_nodes_serve_redis_unless_the_port_is_taken() {
     let (directory, base) = (tempfile::tempdir().unwrap(), base_port(3));
     let address = |offset: u16| format!("127.0.0.1:{}", base + offset);

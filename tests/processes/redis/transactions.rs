@@ -1,6 +1,8 @@
 //! `MULTI`, `EXEC` and `WATCH`.
 
 use super::harness::{Raw, Value, start};
+use super::pipelines::ready;
+use super::scripts::run_to_completion;
 
 /// Runs a transaction, and returns the reply to `EXEC`.
 fn exec(client: &mut Raw, commands: &[&str]) -> Value {
@@ -56,7 +58,7 @@ fn a_transaction_answers_in_order_whatever_its_commands_touch() {
     assert_eq!(client.run("GET k"), Value::bulk("2"));
 
     // Scripts without a key run before the other commands, and share their limit on replies.
-    let reply = exec(&mut client, &["EVAL return(('x'):rep(23e6)) 0"; 3]);
+    let reply = exec(&mut client, &["EVAL return(('x'):rep(1e4):rep(2300)) 0"; 3]);
     let [Value::Bulk(_), Value::Bulk(_), Value::Error(error)] = reply.items() else {
         panic!("only the last reply should be dropped");
     };
@@ -98,11 +100,12 @@ fn watch_guards_one_key_and_a_setting_refuses_several() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn transactions_through_three_nodes_are_atomic_and_lose_no_update() {
     const ROUNDS: i64 = 10;
     let cluster = start(3, &["--partitions", "4"]);
     let count = |address: &str| {
-        let mut client = Raw::connect(address);
+        let mut client = ready(address);
         for _ in 0..ROUNDS {
             let reply = exec(&mut client, &["INCR pair", "INCR other", "INCR pair"]);
             let [first, _, second] = reply.items() else { panic!("{reply:?}") };
@@ -117,9 +120,7 @@ fn transactions_through_three_nodes_are_atomic_and_lose_no_update() {
             }
             // Too slow for the leader, so it is evaluated elsewhere and stored conditionally.
             let slow = "for i = 1, 200000 do end return redis.call('INCR', KEYS[1])";
-            while let Value::Error(error) = client.call(&["EVAL", slow, "1", "slow"]) {
-                assert!(error.starts_with("TRYAGAIN"), "{error}");
-            }
+            run_to_completion(&mut client, &["EVAL", slow, "1", "slow"]);
         }
     };
     std::thread::scope(|scope| {

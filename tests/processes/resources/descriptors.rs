@@ -4,9 +4,9 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
-use std::time::Duration;
+use std::time::Instant;
 
-use crate::harness::{Node, assert_success, kvctl, wait_for};
+use crate::harness::{Node, WAIT_TIMEOUT, assert_success, kvctl, wait_for};
 
 /// The HTTP/2 client preface, with an empty SETTINGS frame.
 pub(crate) const GREETING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
@@ -22,7 +22,7 @@ pub(crate) fn limited(command: &Command, limit: &str) -> Command {
 /// Sends only the preface, and returns whether the node accepted the connection. A rejection
 /// arrives immediately.
 fn is_accepted(mut client: &TcpStream) -> bool {
-    client.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    client.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     // The node may reject the connection before the write.
     let _ = client.write_all(GREETING);
     let mut answer = [0; 4096];
@@ -31,6 +31,7 @@ fn is_accepted(mut client: &TcpStream) -> bool {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn excess_clients_are_rejected_before_the_store_runs_out_of_descriptors() {
     let temp = tempfile::tempdir().unwrap();
     let mut node = Node::configured(temp.path(), "n1", &["--memory", "64MiB", "--shards", "1"]);
@@ -41,6 +42,7 @@ fn excess_clients_are_rejected_before_the_store_runs_out_of_descriptors() {
     });
     assert_eq!(node.metric("kvorum_files_limit"), 64.0);
 
+    let began = Instant::now();
     let come = |count| (0..count).map(|_| TcpStream::connect(&node.client).unwrap());
     let mut idle: Vec<TcpStream> = come(60).collect();
     let accepted = idle.iter().filter(|client| is_accepted(client)).count();
@@ -50,12 +52,14 @@ fn excess_clients_are_rejected_before_the_store_runs_out_of_descriptors() {
         idle.extend(come(20));
         idle.iter().rev().take(20).for_each(|client| _ = is_accepted(client));
         let refused = kvctl(&node.client, &["put", "k", "v", "--timeout", "1s"], b"");
-        (refused.status.code() == Some(3)).then_some(())
+        let is_counted = node.metric("kvorum_connections_refused_total") >= 1.0;
+        (refused.status.code() == Some(3) && is_counted).then_some(())
     });
     assert!(node.http("/readyz").starts_with("HTTP/1.1 200"), "the HTTP port must stay available");
-    assert!(node.metric("kvorum_connections_refused_total") >= 1.0);
     assert!(node.metric("kvorum_files_open") <= 48.0, "16 descriptors are reserved for the store");
-    assert_eq!(node.log().matches("are rejected").count(), 1, "{}", node.log());
+    // The node logs rejections at most once in 30 s.
+    let lines = node.log().matches("are rejected").count() as u64;
+    assert!((1..=1 + began.elapsed().as_secs() / 30).contains(&lines), "{}", node.log());
 
     drop(idle);
     wait_for("clients are accepted again", || {
@@ -66,12 +70,18 @@ fn excess_clients_are_rejected_before_the_store_runs_out_of_descriptors() {
     });
     // Enough for the store to open files of all kinds.
     let lines: String = (0..3000).map(|n| format!("k{n}\t{}\n", "v".repeat(5000))).collect();
-    assert_success(&kvctl(&node.client, &["import", "-"], lines.as_bytes()), "import");
-    assert!(node.metric("kvorum_lsm_flushes_total") >= 1.0);
+    assert_success(
+        &kvctl(&node.client, &["import", "-", "--timeout", "1m"], lines.as_bytes()),
+        "import",
+    );
+    wait_for("a memtable is flushed", || {
+        (node.metric("kvorum_lsm_flushes_total") >= 1.0).then_some(())
+    });
     assert_eq!(node.metric("kvorum_store_failed"), 0.0);
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_raises_its_descriptor_limit_to_the_hard_limit() {
     let temp = tempfile::tempdir().unwrap();
     let mut node = Node::configured(temp.path(), "n1", &["--engine", "memory"]);

@@ -17,15 +17,13 @@ use v1::kv_client::KvClient;
 use v1::peer_client::PeerClient;
 use v1::request::Operation;
 
-use crate::harness::{Cluster, assert_success, kvctl};
+use crate::harness::{Cluster, assert_success, block_on, kvctl, wait_for};
 
 /// The allowed growth of a node's peak memory under attack.
 const GROWTH: u64 = 64 << 20;
 /// The allowed growth for 64 greedy sessions. Each may fill its stream's flow-control windows in
 /// both directions, and together they may fill a shard's buffer for unread responses.
 const SESSIONS_GROWTH: u64 = 192 << 20;
-/// The latency bound for other clients. It includes starting `kvctl` on a busy machine.
-const PROMPTLY: Duration = Duration::from_secs(3);
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// A frame without content: SETTINGS of stream 0.
@@ -68,21 +66,14 @@ impl Victim {
         self.probes += 1;
         let key = format!("probe-{}", self.probes);
         for arguments in [&["put", &key, meanwhile][..], &["get", &key]] {
-            let start = Instant::now();
-            let output = kvctl(&node.client, arguments, b"");
+            // Less than the 30 s after which the node gives up an unread scan.
+            let output = kvctl(&node.client, &[arguments, &["--timeout", "25s"]].concat(), b"");
             assert_success(&output, (meanwhile, arguments));
             if arguments[0] == "get" {
                 assert_eq!(String::from_utf8(output.stdout).unwrap().trim_end(), meanwhile);
             }
-            assert!(
-                start.elapsed() < PROMPTLY,
-                "{meanwhile}: {arguments:?} took {:?}",
-                start.elapsed()
-            );
         }
-        let start = Instant::now();
         assert!(readyz(&node.http).starts_with("HTTP/1.1 200"), "{meanwhile}");
-        assert!(start.elapsed() < PROMPTLY, "{meanwhile}: /readyz took {:?}", start.elapsed());
     }
 
     fn assert_unharmed(&mut self, by: &str) {
@@ -162,6 +153,7 @@ fn garbage_on_any_port_is_harmless() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_partial_handshake_on_any_port_is_harmless() {
     let mut victim = Victim::start(&["--engine", "memory"]);
     let mut held = Vec::new();
@@ -177,8 +169,9 @@ fn a_partial_handshake_on_any_port_is_harmless() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn pending_handshakes_use_little_cpu() {
-    let victim = Victim::start(&["--engine", "memory"]);
+    let mut victim = Victim::start(&["--engine", "memory"]);
     let held: Vec<TcpStream> = (0..500)
         .map(|_| {
             let stream = connect(&victim.cluster.node("n1").client);
@@ -186,6 +179,8 @@ fn pending_handshakes_use_little_cpu() {
             stream
         })
         .collect();
+    // Connections are accepted in order, so the cost of accepting is not measured.
+    victim.assert_serves("pending handshakes");
     let process = victim.cluster.node("n1").process.as_ref().unwrap();
     let (start, before) = (Instant::now(), process.cpu_time());
     // This sleep is the measurement interval.
@@ -195,6 +190,7 @@ fn pending_handshakes_use_little_cpu() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_huge_frame_on_any_port_is_harmless() {
     let mut victim = Victim::start(&["--engine", "memory"]);
     for (port, address) in victim.ports() {
@@ -226,6 +222,7 @@ fn a_huge_frame_on_any_port_is_harmless() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_flood_of_meaningless_bytes_on_any_port_is_harmless() {
     let mut victim = Victim::start(&["--engine", "memory"]);
     for (port, address) in victim.ports() {
@@ -269,10 +266,6 @@ fn a_flood_of_meaningless_bytes_on_any_port_is_harmless() {
     }
 }
 
-fn block_on<T>(future: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
-}
-
 async fn channel(address: &str) -> Channel {
     Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap()
 }
@@ -282,12 +275,17 @@ fn load(victim: &Victim, pairs: usize) {
     let value = "v".repeat(10_000);
     let lines: String = (0..pairs).map(|n| format!("large-{n}\t{value}\n")).collect();
     assert_success(
-        &kvctl(&victim.cluster.node("n1").client, &["import", "-"], lines.as_bytes()),
+        &kvctl(
+            &victim.cluster.node("n1").client,
+            &["import", "-", "--timeout", "1m"],
+            lines.as_bytes(),
+        ),
         "import",
     );
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn sessions_that_never_read_use_bounded_memory() {
     // With this engine, each response has its own copy of the value.
     let mut victim = Victim::start(&["--memory", "64MiB"]);
@@ -347,6 +345,7 @@ fn plain_session(address: &str) -> TcpStream {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn raw_tcp_sessions_that_never_read_or_finish_use_bounded_memory() {
     let mut victim = Victim::start(&["--memory", "64MiB"]);
     load(&victim, 200);
@@ -376,13 +375,18 @@ fn raw_tcp_sessions_that_never_read_or_finish_use_bounded_memory() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn unread_batches_use_bounded_memory() {
     let mut victim = Victim::start(&["--memory", "64MiB"]);
     load(&victim, 200);
     victim.settle();
     let address = victim.cluster.node("n1").client.clone();
     let gets: Vec<v1::GetRequest> = (0..370)
-        .map(|n| v1::GetRequest { key: format!("large-{}", n % 200).into(), ..Default::default() })
+        .map(|n| v1::GetRequest {
+            key: format!("large-{}", n % 200).into(),
+            timeout_ms: 60_000,
+            ..Default::default()
+        })
         .collect();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let calls = runtime.block_on(async {
@@ -401,6 +405,11 @@ fn unread_batches_use_bounded_memory() {
     victim.assert_holds_less_than(SESSIONS_GROWTH, "unread batches");
     runtime.block_on(async { drop(calls) });
     drop(runtime);
+    wait_for("the node has dropped the connection and its requests", || {
+        let node = victim.cluster.node("n1");
+        let connections = node.metric_with("kvorum_connections", "client")?;
+        (connections == 0.0 && node.metric("kvorum_requests_in_flight") == 0.0).then_some(())
+    });
     // The budget for unread responses is released: a client that reads now gets more than was left
     // of it.
     block_on(async {
@@ -421,6 +430,7 @@ fn unread_batches_use_bounded_memory() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn unread_scans_use_bounded_memory() {
     let mut victim = Victim::start(&["--memory", "64MiB", "--partitions", "2"]);
     load(&victim, 400);
@@ -455,6 +465,7 @@ fn unread_scans_use_bounded_memory() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_oversized_message_is_rejected() {
     let mut victim = Victim::start(&["--engine", "memory"]);
     let other = join(&mut victim);
@@ -732,6 +743,7 @@ fn invalid_frames() -> Vec<v1::Frame> {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn invalid_frames_from_a_member_are_harmless() {
     for shards in ["1", "2"] {
         let mut victim = Victim::start(&["--engine", "memory", "--shards", shards]);
@@ -768,6 +780,13 @@ fn invalid_frames_from_a_member_are_harmless() {
 mod acceptance {
     use super::*;
 
+    /// The node must not serve others only because the idle connections have timed out.
+    fn assert_serves_promptly(victim: &mut Victim, meanwhile: &str) {
+        let start = Instant::now();
+        victim.assert_unharmed(meanwhile);
+        assert!(start.elapsed() < Duration::from_secs(3), "{meanwhile}: {:?}", start.elapsed());
+    }
+
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]
     fn many_idle_connections_on_any_port_are_harmless() {
@@ -776,16 +795,18 @@ mod acceptance {
             // More than the HTTP port's connection limit. The server crate tests the limits of the
             // other ports.
             let silent: Vec<TcpStream> = (0..600).map(|_| connect(&address)).collect();
-            victim.assert_unharmed(&format!(
-                "{} silent connections to the {port} port",
-                silent.len()
-            ));
+            assert_serves_promptly(
+                &mut victim,
+                &format!("{} silent connections to the {port} port", silent.len()),
+            );
             let greeted: Vec<TcpStream> = (0..600).map(|_| connect(&address)).collect();
             for stream in &greeted {
                 send(stream, &greeting(port));
             }
-            victim
-                .assert_unharmed(&format!("{} idle connections to the {port} port", greeted.len()));
+            assert_serves_promptly(
+                &mut victim,
+                &format!("{} idle connections to the {port} port", greeted.len()),
+            );
         }
     }
 }

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::harness::{Cluster, assert_success, kvctl};
 
-const MEMORY: &[&str] = &["--engine", "memory"];
+const MEMORY: &[&str] = &["--engine", "memory", "--partitions", "16"];
 
 fn bytes(argument: &[u8]) -> &OsStr {
     OsStr::from_bytes(argument)
@@ -25,7 +25,7 @@ fn put(cluster: &Cluster, node: &str, key: &[u8], value: &[u8]) -> Output {
 }
 
 fn get(cluster: &Cluster, node: &str, key: &[u8]) -> Output {
-    cluster.kvctl(node, &[bytes(b"get"), bytes(b"-r"), bytes(b"one"), bytes(b"--"), bytes(key)])
+    cluster.kvctl(node, &[bytes(b"get"), bytes(b"--"), bytes(key)])
 }
 
 /// Asserts that a limit rejected the request: exit code 4, and one line that contains `why`.
@@ -38,7 +38,8 @@ fn assert_rejected(output: &Output, why: &str) {
 
 fn assert_nowhere(cluster: &Cluster, key: &[u8]) {
     for node in &cluster.nodes {
-        let found = get(cluster, &node.name, key);
+        let get_one = [bytes(b"get"), bytes(b"-r"), bytes(b"one"), bytes(key)];
+        let found = cluster.kvctl(&node.name, &get_one);
         assert_eq!(found.status.code(), Some(1), "{} has a key that should be absent", node.name);
     }
 }
@@ -69,12 +70,14 @@ fn an_entry_has_at_most_10240_bytes() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_key_has_one_to_1024_bytes() {
     let cluster = Cluster::start(3, MEMORY);
     let longest = [b'k'; 1024];
     assert_success(&put(&cluster, "n1", &longest, b"v"), "a key of 1,024 bytes");
     assert_eq!(get(&cluster, "n2", &longest).stdout, b"v\n");
-    assert_success(&cluster.kvctl("n3", &[bytes(b"del"), bytes(&longest)]), "its deletion");
+    let delete = [bytes(b"del"), bytes(b"-w"), bytes(b"all"), bytes(&longest)];
+    assert_success(&cluster.kvctl("n3", &delete), "its deletion");
     assert_nowhere(&cluster, &longest);
     for key in [&[b'k'; 1025][..], b""] {
         assert_rejected(&put(&cluster, "n1", key, b"v"), "key");
@@ -86,6 +89,7 @@ fn a_key_has_one_to_1024_bytes() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_bootstrap_size_limit_applies_on_every_node() {
     let mut cluster = Cluster::bootstrap(2, &["--max-pair", "20KiB"], MEMORY);
     // n2 is an initial member without the flag. n3 joins later, with a different limit of its own.
@@ -192,6 +196,7 @@ fn arbitrary_bytes_in_arguments_are_put_read_and_deleted_exactly() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn any_bytes_go_through_import_and_export_in_both_formats() {
     let pairs = most_awkward();
     let first = Cluster::start(1, MEMORY);
@@ -223,6 +228,7 @@ fn any_bytes_go_through_import_and_export_in_both_formats() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn any_bytes_are_listed_by_a_scan() {
     let pairs = most_awkward();
     let cluster = Cluster::start(1, MEMORY);
@@ -280,6 +286,7 @@ fn import_with_bad_lines(format: &str, lines: &[(&[u8], bool)]) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_import_reports_bad_lines_and_stores_the_rest() {
     let too_large = [b"large\t", &[b'v'; 10_240][..]].concat();
     let long_key = [&[b'k'; 1025][..], b"\tv"].concat();

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::harness::{Node, SmallDisk, wait_for};
+use crate::harness::{Node, SmallDisk, skip_without_privilege, wait_for};
 
 /// Wraps a command so that it sees a container's memory limit. The cgroup files are simulated on a
 /// tmpfs, in a mount namespace for this command only.
@@ -21,12 +21,12 @@ fn contained(command: &Command, mebibytes: u64) -> Command {
     shell
 }
 
-/// Whether this process may create such a container. Prints a skip notice if not.
+/// Whether this process may create such a container. Reports the test as skipped if not.
 fn may_contain() -> bool {
     let may =
         contained(&Command::new("true"), 64).output().is_ok_and(|output| output.status.success());
     if !may {
-        println!("skipped: this process may not mount control groups of its own");
+        skip_without_privilege("mount control groups");
     }
     may
 }
@@ -49,6 +49,7 @@ fn limit_of(process: u32) -> PathBuf {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_default_memory_budget_follows_the_cgroup_limit() {
     if !may_contain() {
         return;
@@ -69,10 +70,11 @@ fn the_default_memory_budget_follows_the_cgroup_limit() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn each_host_problem_is_logged_once() {
     let temp = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(temp.path(), 60 << 10) else {
-        println!("skipped: this process may not mount a small file system");
+        skip_without_privilege("mount a file system");
         return;
     };
     disk.fill(30 << 10);

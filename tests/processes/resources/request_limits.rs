@@ -10,7 +10,9 @@ use tonic_reflection::pb::v1::ServerReflectionRequest;
 use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 
-use crate::harness::{Cluster, WAIT_TIMEOUT, block_on, finish};
+use crate::harness::{Cluster, SharedCluster, WAIT_TIMEOUT, block_on, finish};
+
+static CLUSTER: SharedCluster = SharedCluster::new(|| Cluster::start(1, &["--memory", "64MiB"]));
 
 async fn connect(cluster: &Cluster) -> Channel {
     let address = format!("http://{}", cluster.node("n1").client);
@@ -25,7 +27,7 @@ fn assert_rejected(status: &Status, code: Code, words: &str) {
 
 #[test]
 fn a_message_of_many_tiny_operations_is_rejected_on_every_transport() {
-    let cluster = Cluster::start(1, &["--memory", "64MiB"]);
+    let cluster = CLUSTER.get();
     let requests = v1::SessionRequest { requests: vec![Default::default(); 16_385] };
     block_on(async {
         let mut kv = KvClient::new(connect(&cluster).await);
@@ -52,7 +54,7 @@ fn a_message_of_many_tiny_operations_is_rejected_on_every_transport() {
 
 #[test]
 fn every_rejection_reports_its_outcome() {
-    let cluster = Cluster::start(1, &["--engine", "memory"]);
+    let cluster = CLUSTER.get();
     block_on(async {
         let channel = connect(&cluster).await;
         let (mut kv, mut admin) = (KvClient::new(channel.clone()), AdminClient::new(channel));
@@ -84,7 +86,7 @@ fn every_rejection_reports_its_outcome() {
 
 #[test]
 fn reflection_lists_only_services_of_the_client_port() {
-    let cluster = Cluster::start(1, &["--engine", "memory"]);
+    let cluster = CLUSTER.get();
     block_on(async {
         let message_request = Some(MessageRequest::ListServices(String::new()));
         let request = ServerReflectionRequest { message_request, ..Default::default() };
@@ -96,6 +98,7 @@ fn reflection_lists_only_services_of_the_client_port() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_huge_file_in_the_data_directory_is_not_read() {
     let mut cluster = Cluster::start(1, &["--memory", "64MiB"]);
     let node = cluster.node_mut("n1");

@@ -24,6 +24,9 @@ fn the_audit_log_records_who_did_what_and_how_it_ended() {
     let wrong = Token::from_random([1; 32]);
     let token = block_on(act(cluster.node("n1"), wrong.expose()));
 
+    wait_for("the last line is written", || {
+        lines(Path::new(log)).into_iter().find(|line| line["action"] == "compact.end")
+    });
     std::fs::rename(log, rotated).unwrap();
     cluster.node_mut("n1").process().signal(Signal::HUP);
     let mode = wait_for("the log is reopened", || Path::new(log).metadata().ok()).permissions();
@@ -118,6 +121,7 @@ fn a_node_does_not_start_with_an_audit_log_that_it_cannot_open() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_exposed_node_warns_and_lists_its_open_clients_until_it_is_secured() {
     const WARNING: &str = "n1 listens beyond loopback, on 0.0.0.0:";
     let (secrets, directory) = (Secrets::new(), tempfile::tempdir().unwrap());

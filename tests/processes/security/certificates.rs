@@ -56,9 +56,10 @@ fn created_certificates_secure_a_node_and_are_renewed_from_the_same_ca() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn files_from_openssl_work_or_are_explained() {
     if Command::new("openssl").arg("version").output().is_err() {
-        return missing("openssl");
+        missing("openssl");
     }
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| format!("{}/{name}", dir.path().display());

@@ -48,6 +48,7 @@ impl Secured {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn every_command_uses_the_credentials_and_exits_with_4_without_them() {
     let node = Secured::start();
     let token = node.user("operator --admin");
@@ -116,6 +117,7 @@ fn a_user_needs_only_the_rights_for_its_data() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_without_tls_is_named_as_the_cause() {
     let (cluster, secrets) = (Cluster::start(1, &ALONE), Secrets::new());
     // A command that waited for this timeout would outlast the harness.
@@ -139,6 +141,7 @@ fn a_node_without_tls_is_named_as_the_cause() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn bulk_commands_slow_down_to_a_rate_limit_that_outlasts_their_timeout() {
     let cluster = Cluster::start(1, &ALONE);
     let kvctl = |line: &str| stdout(program("kvctl", &cluster, line));
@@ -153,14 +156,14 @@ fn bulk_commands_slow_down_to_a_rate_limit_that_outlasts_their_timeout() {
         token
     };
     let command = |token: &str, name: &str, line: &str| {
-        let mut command = program(name, &cluster, &format!("{line} --timeout 2s"));
+        let mut command = program(name, &cluster, &format!("{line} --timeout 5s"));
         command.env("KVORUM_TOKEN", token);
         command
     };
-    let import = command(&limited("a", "--requests 100"), "kvctl", &format!("import {file}"));
+    let import = command(&limited("a", "--requests 60"), "kvctl", &format!("import {file}"));
     let load = "load --records 400 --value-size 10 --clients 400";
-    let load = command(&limited("b", "--requests 100"), "kvbench", load);
-    let reader = limited("c", "--bytes 1000");
+    let load = command(&limited("b", "--requests 60"), "kvbench", load);
+    let reader = limited("c", "--bytes 600");
     std::thread::scope(|threads| {
         threads.spawn(|| stdout(import));
         threads.spawn(|| stdout(load));

@@ -109,10 +109,18 @@ fn the_status_names_each_step_until_security_is_required() {
     assert_eq!(second["clients"][0]["unencrypted"], true);
 
     assert_eq!(admin("security require --force"), "clients now need TLS and a token\n");
-    assert!(!admin("security status").contains("next:"));
-    assert_fails(&cluster.kvctl("n2", &["get", "k"]), 4, "--tls-ca");
+    wait_for("no step is left", || (!admin("security status").contains("next:")).then_some(()));
+    // The response to a change waits only briefly for the other members.
+    let wait_for_get = |code: i32, phrase: &str| {
+        wait_for(&format!("a get through n2 exits with {code} and `{phrase}`"), || {
+            let output = cluster.kvctl("n2", &["get", "k"]);
+            let has_phrase = String::from_utf8_lossy(&output.stderr).contains(phrase);
+            (output.status.code() == Some(code) && has_phrase).then_some(output.stdout)
+        })
+    };
+    wait_for_get(4, "--tls-ca");
     admin("security relax --tls-only");
-    assert_fails(&cluster.kvctl("n2", &["get", "k"]), 4, "KVORUM_TOKEN");
+    wait_for_get(4, "KVORUM_TOKEN");
     admin("security relax");
-    assert_eq!(cluster.run("n2", &["get", "k"]), "v\n");
+    assert_eq!(wait_for_get(0, ""), b"v\n");
 }

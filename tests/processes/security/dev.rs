@@ -18,7 +18,10 @@ fn dev(dir: &Path, flags: &[&str]) -> Command {
 /// Returns the running cluster, and the client address of its first node.
 fn start(dir: &Path, flags: &[&str]) -> (Process, String) {
     let port = base_port(2).to_string();
-    let process = Process::start("dev", dev(dir, &[&["--base-port", &port], flags].concat()));
+    let process = Process::start(
+        "dev",
+        dev(dir, &[&["--base-port", &port, "--partitions", "16"], flags].concat()),
+    );
     process.line("cluster ready");
     (process, format!("127.0.0.1:{port}"))
 }
@@ -34,6 +37,7 @@ fn as_admin(export: &str, endpoint: &str, arguments: &str) -> String {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_secure_cluster_grows_restarts_and_replaces_a_lost_token() {
     let dir = tempfile::tempdir().unwrap();
     let [ca, token] =
@@ -78,6 +82,7 @@ fn an_open_cluster_keeps_its_data_when_it_becomes_secure() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_cluster_that_was_secured_by_hand_restarts_and_grows() {
     let (dir, secrets) = (tempfile::tempdir().unwrap(), Secrets::new());
     let flags = [&["--nodes", "1"][..], &secrets.node_flags()].concat();

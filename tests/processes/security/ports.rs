@@ -19,13 +19,12 @@ const SMALL: [&str; 6] = ["--partitions", "16", "--shards", "1", "--engine", "me
 
 type Session = plain::Call<v1::SessionResponse, ClientStream<TcpStream>>;
 
-fn has_tools() -> bool {
+fn require_tools() {
     let has = |tool, argument| Command::new(tool).arg(argument).output().is_ok();
     let has_both = has("curl", "--version") && has("openssl", "version");
     if !has_both {
         missing("curl and openssl");
     }
-    has_both
 }
 
 fn run(tool: &str, arguments: &[&str]) -> Output {
@@ -68,10 +67,9 @@ async fn put(session: &mut Session, key: &'static str, value: Vec<u8>) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn standard_tools_and_raw_streams_connect_with_and_without_tls() {
-    if !has_tools() {
-        return;
-    }
+    require_tools();
     let secrets = Secrets::new();
     let flags = ["--tls-dir", &secrets.dir, "--max-pair", "1MiB", "--replication", "1"];
     let cluster = Cluster::start(1, &[&SMALL[..], &flags].concat());
@@ -114,6 +112,7 @@ fn standard_tools_and_raw_streams_connect_with_and_without_tls() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_without_a_certificate_lets_the_client_name_the_flag() {
     let (secrets, cluster) = (Secrets::new(), Cluster::start(1, &SMALL));
     let output = cluster.kvctl("n1", &secrets.with_tls(&["status"]));

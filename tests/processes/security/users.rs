@@ -31,15 +31,24 @@ fn assert_contains(text: &str, words: &str) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_open_cluster_gets_users_once_it_is_upgraded_and_keeps_them() {
     let directory = tempfile::tempdir().unwrap();
-    let mut old = Node::configured(directory.path(), "n1", &[]);
+    let mut old = Node::configured(directory.path(), "n1", &["--partitions", "16"]);
     old.variables.push((PROTOCOLS, "7-9".to_owned()));
     old.launch();
     old.wait_until_ready();
     let mut cluster = Cluster::of_nodes(vec![old], directory);
     cluster.join(&[]);
     cluster.wait_until_up(2);
+    // A node that restarts without knowing another member is ready at once, and then rejects
+    // requests during the startup check with the first one that it hears of.
+    wait_for("n2 is in the layout", || {
+        let status = cluster.run("n1", &["status", "-o", "json"]);
+        let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+        let partitions = status["members"][1]["partitions"].as_u64()?;
+        (partitions > 0 && status["phase"] == "stable").then_some(())
+    });
     let create = ["user", "create", "shop", "--read", "def*"];
     assert_contains(&refusal(cluster.kvctl("n2", &create)), "need peer protocol 10");
 
@@ -97,10 +106,15 @@ fn an_open_cluster_gets_users_once_it_is_upgraded_and_keeps_them() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn required_security_locks_out_only_strangers() {
     let secrets = Secrets::new();
     let audit_log = secrets.path("audit.log");
-    let mut cluster = Cluster::bootstrap(3, &["--audit-log", &audit_log], &secrets.node_flags());
+    let mut cluster = Cluster::bootstrap(
+        3,
+        &["--audit-log", &audit_log, "--partitions", "16"],
+        &secrets.node_flags(),
+    );
     let require = secrets.as_admin(&["security", "require"]);
     let forced = secrets.as_admin(&["security", "require", "--force"]);
     let refused = wait_for("n1 to hear of a client of n2", || {

@@ -41,14 +41,12 @@ pub(super) struct Chromium {
 }
 
 impl Chromium {
-    /// Returns `None`, and reports the test as skipped, if Chromium is not installed.
-    pub(super) fn start() -> Option<Self> {
+    pub(super) fn start() -> Self {
         let is_installed = |name: &&str| Command::new(name).arg("--version").output().is_ok();
         let Some(program) =
             ["chromium", "chromium-browser", "google-chrome"].into_iter().find(is_installed)
         else {
             missing("chromium");
-            return None;
         };
         let directory = tempfile::tempdir().unwrap();
         let mut command = Command::new("sh");
@@ -79,7 +77,7 @@ impl Chromium {
             directory,
         };
         browser.open_tab();
-        Some(browser)
+        browser
     }
 
     fn open_tab(&mut self) {

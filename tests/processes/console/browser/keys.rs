@@ -46,7 +46,7 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn keys_and_values_are_shown_as_data_and_quoted_for_the_shell() {
-        let Some(mut browser) = Chromium::start() else { return };
+        let mut browser = Chromium::start();
         let flags = [&FLAGS[..], &REDIS, &["--replication", "1", "--max-pair", "1MiB"]].concat();
         let cluster = Cluster::start(1, &flags);
         let large = vec![b'x'; (1 << 20) - "large".len()];

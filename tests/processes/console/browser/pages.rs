@@ -73,7 +73,7 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn every_page_works_under_a_path_prefix_and_with_other_versions() {
-        let Some(mut browser) = Chromium::start() else { return };
+        let mut browser = Chromium::start();
         let cluster = Cluster::start(1, &[&FLAGS[..], &["--replication", "1"]].concat());
 
         let prefixed = proxy::start(&cluster.node("n1").http, add_other_versions);
@@ -97,7 +97,7 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn refreshes_show_new_data_and_keep_the_users_input() {
-        let Some(mut browser) = Chromium::start() else { return };
+        let mut browser = Chromium::start();
         let cluster = Cluster::start(1, &[&FLAGS[..], &["--replication", "1"]].concat());
         browser.open(&url(&cluster, "n1"));
         browser.wait_for_text("h1", "Healthy");

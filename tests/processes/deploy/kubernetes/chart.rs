@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::process::{Command, Output};
+use std::sync::LazyLock;
 
 use serde_json::{Value, json};
 
@@ -12,17 +13,19 @@ const ROOT: &str = "..";
 const CHART: &str = "./deploy/helm/kvorum";
 const BACKUP_MANIFEST: &str = "deploy/kubernetes/backup.yaml";
 
-/// Whether Helm and `kubernetes-validate`, which brings a YAML parser, are installed.
-pub(super) fn has_tools() -> bool {
-    let succeeds = |program: &str, arguments: &[&str]| {
-        Command::new(program).args(arguments).output().is_ok_and(|it| it.status.success())
-    };
-    let found = succeeds("helm", &["version"])
-        && succeeds("python3", &["-c", "import kubernetes_validate, yaml"]);
-    if !found {
+/// Fails the test without Helm and `kubernetes-validate`, which brings a YAML parser.
+pub(super) fn require_tools() {
+    static ARE_INSTALLED: LazyLock<bool> = LazyLock::new(|| {
+        let succeeds = |program: &str, arguments: &[&str]| {
+            let output = Command::new(program).args(arguments).output();
+            output.is_ok_and(|output| output.status.success())
+        };
+        succeeds("helm", &["version"])
+            && succeeds("python3", &["-c", "import kubernetes_validate, yaml"])
+    });
+    if !*ARE_INSTALLED {
         missing("helm and the Python package kubernetes-validate");
     }
-    found
 }
 
 /// The StatefulSet of the release `kvorum` with these `--set` values.
@@ -77,148 +80,136 @@ fn variable<'a>(container: &'a Value, name: &str) -> &'a Value {
     &container["env"].as_array().unwrap().iter().find(|it| it["name"] == name).unwrap()["value"]
 }
 
-mod long {
-    use super::*;
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn the_manifest_is_the_rendered_chart() {
+    require_tools();
+    let path = "deploy/kubernetes/kvorum.yaml";
+    let manifest = std::fs::read_to_string(format!("{ROOT}/{path}")).unwrap();
+    // Versions of Helm differ in blank lines, so compare the objects.
+    assert!(
+        objects(&manifest) == objects(&render(&[])),
+        "{path} is out of date: run `helm template kvorum {CHART} > {path}`"
+    );
+    assert!(of_kind(&manifest, "CronJob").is_empty(), "backups must be off by default");
+    let values = "backup.credentialsSecret=kvorum-backup";
+    assert!(
+        plain_cron_job() == cron_job(values),
+        "{BACKUP_MANIFEST} is out of date: run `helm template kvorum {CHART} --show-only \
+         templates/backup.yaml --set backup.enabled=true,{values} > {BACKUP_MANIFEST}`"
+    );
+    let chart = std::fs::read_to_string(format!("{ROOT}/{CHART}/Chart.yaml")).unwrap();
+    let mut kvnode = binary("kvnode");
+    kvnode.arg("--version");
+    let version = String::from_utf8(finish(kvnode).stdout).unwrap();
+    assert_eq!(objects(&chart)[0]["appVersion"], version.split_whitespace().nth(1).unwrap());
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn the_manifest_is_the_rendered_chart() {
-        if !has_tools() {
-            return;
-        }
-        let path = "deploy/kubernetes/kvorum.yaml";
-        let manifest = std::fs::read_to_string(format!("{ROOT}/{path}")).unwrap();
-        // Versions of Helm differ in blank lines, so compare the objects.
-        assert!(
-            objects(&manifest) == objects(&render(&[])),
-            "{path} is out of date: run `helm template kvorum {CHART} > {path}`"
-        );
-        assert!(of_kind(&manifest, "CronJob").is_empty(), "backups must be off by default");
-        let values = "backup.credentialsSecret=kvorum-backup";
-        assert!(
-            plain_cron_job() == cron_job(values),
-            "{BACKUP_MANIFEST} is out of date: run `helm template kvorum {CHART} --show-only \
-             templates/backup.yaml --set backup.enabled=true,{values} > {BACKUP_MANIFEST}`"
-        );
-        let chart = std::fs::read_to_string(format!("{ROOT}/{CHART}/Chart.yaml")).unwrap();
-        let mut kvnode = binary("kvnode");
-        kvnode.arg("--version");
-        let version = String::from_utf8(finish(kvnode).stdout).unwrap();
-        assert_eq!(objects(&chart)[0]["appVersion"], version.split_whitespace().nth(1).unwrap());
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn the_chart_passes_helm_lint_and_the_kubernetes_schemas() {
+    require_tools();
+    let everything = "secrets.clusterKey=key,secrets.tls=tls,antiAffinity=required,\
+        redis.enabled=false,grpc.serviceType=LoadBalancer,grpc.serviceAnnotations.a=b,\
+        podAnnotations.a=b,nodeSelector.a=b,tolerations[0].operator=Exists,\
+        image.pullSecrets={pull},storage.className=fast,console.hosts={db.example},\
+        resources.cpu=500m,listenAddress=[::],settings.redis-ordered=true,\
+        backup.enabled=true,backup.location=/backups,backup.claim=backups,\
+        backup.credentialsSecret=a,backup.keySecret=b,backup.s3CaSecret=c,\
+        backup.serviceAccount=d,backup.env.AWS_REGION=e";
+    let mut rendered = String::new();
+    for values in ["replicas=3", everything] {
+        let lint = helm(&["lint", "--strict", CHART, "--set", values]);
+        assert_success(&lint, String::from_utf8_lossy(&lint.stdout));
+        rendered += &render(&["--set", values]);
+    }
+    let validate = |yaml: &str| with_file("kubernetes-validate", &["--strict"], yaml);
+    let output = validate(&rendered);
+    assert_success(&output, String::from_utf8_lossy(&output.stdout));
+    assert!(!validate(&rendered.replace("readinessProbe", "readynessProbe")).status.success());
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn the_objects_let_a_cluster_form_and_keep_it_available() {
+    require_tools();
+    let yaml = render(&["--set", "resources.memory=3Gi"]);
+    let set = &of_kind(&yaml, "StatefulSet")[0]["spec"];
+    let (labels, pod) = (&set["template"]["metadata"]["labels"], &set["template"]["spec"]);
+    let container = &pod["containers"][0];
+    assert_eq!(set["podManagementPolicy"], "Parallel");
+    assert_eq!(pod["enableServiceLinks"], false);
+    assert_eq!(pod["securityContext"]["runAsNonRoot"], true);
+    assert_eq!(container["lifecycle"], Value::Null, "stopping a pod must not decommission it");
+    for probe in ["startupProbe", "livenessProbe"] {
+        assert_eq!(container[probe]["httpGet"]["path"], "/livez");
+    }
+    assert_eq!(container["resources"]["limits"], json!({"memory": "3Gi"}));
+    assert_eq!(variable(container, "KVORUM_MEMORY"), "2048MiB");
+
+    let budget = &of_kind(&yaml, "PodDisruptionBudget")[0]["spec"];
+    assert_eq!(*budget, json!({"maxUnavailable": 1, "selector": {"matchLabels": labels}}));
+    let services = of_kind(&yaml, "Service");
+    assert_eq!(services.len(), 4);
+    for service in &services {
+        let (spec, port) = (&service["spec"], &service["spec"]["ports"][0]);
+        assert_eq!(spec["selector"], *labels);
+        let target = json!({"name": port["targetPort"], "containerPort": port["port"]});
+        assert!(container["ports"].as_array().unwrap().contains(&target), "{service}");
+        let is_headless = service["metadata"]["name"] == set["serviceName"];
+        assert_eq!(spec["clusterIP"] == "None", is_headless, "{service}");
+        assert_eq!(spec["publishNotReadyAddresses"] == true, is_headless, "{service}");
     }
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn the_chart_passes_helm_lint_and_the_kubernetes_schemas() {
-        if !has_tools() {
-            return;
-        }
-        let everything = "secrets.clusterKey=key,secrets.tls=tls,antiAffinity=required,\
-            redis.enabled=false,grpc.serviceType=LoadBalancer,grpc.serviceAnnotations.a=b,\
-            podAnnotations.a=b,nodeSelector.a=b,tolerations[0].operator=Exists,\
-            image.pullSecrets={pull},storage.className=fast,console.hosts={db.example},\
-            resources.cpu=500m,listenAddress=[::],settings.redis-ordered=true,\
-            backup.enabled=true,backup.location=/backups,backup.claim=backups,\
-            backup.credentialsSecret=a,backup.keySecret=b,backup.s3CaSecret=c,\
-            backup.serviceAccount=d,backup.env.AWS_REGION=e";
-        let mut rendered = String::new();
-        for values in ["replicas=3", everything] {
-            let lint = helm(&["lint", "--strict", CHART, "--set", values]);
-            assert_success(&lint, String::from_utf8_lossy(&lint.stdout));
-            rendered += &render(&["--set", values]);
-        }
-        let validate = |yaml: &str| with_file("kubernetes-validate", &["--strict"], yaml);
-        let output = validate(&rendered);
-        assert_success(&output, String::from_utf8_lossy(&output.stdout));
-        assert!(!validate(&rendered.replace("readinessProbe", "readynessProbe")).status.success());
+    let job = &plain_cron_job()["spec"];
+    assert_eq!(job["concurrencyPolicy"], "Forbid");
+    let job_labels = &job["jobTemplate"]["spec"]["template"]["metadata"]["labels"];
+    let is_selected = labels.as_object().unwrap().iter().all(|(k, v)| job_labels[k] == *v);
+    assert!(!is_selected, "the Services would send requests to the backup's pod");
+
+    for replicas in [1, 2, 4, 12] {
+        let values = format!("resources.memory=3Gi,replicas={replicas}");
+        let mut scaled = of_kind(&render(&["--is-upgrade", "--set", &values]), "StatefulSet");
+        let scaled = &mut scaled[0]["spec"];
+        assert_eq!(std::mem::replace(&mut scaled["replicas"], json!(3)), replicas);
+        assert_eq!(scaled, set, "scaling would restart the pods");
+    }
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn mistakes_in_the_values_are_refused() {
+    require_tools();
+    for (release, values, named) in [
+        ("kvorum", "replicaCount=5", "replicaCount"),
+        ("kvorum", "replicas=three", "replicas"),
+        ("kvorum", "replicas=2", "set bootstrap.nodes=2"),
+        ("kvorum", "bootstrap.partitions=100", "partitions"),
+        ("kvorum", "image.repository=kvorum:1", "repository"),
+        ("kvorum", "storage.size=10GB", "size"),
+        ("kvorum", "resources.memory=512m", "memory"),
+        ("kvorum", "resources.memory=64Mi", "at least 128Mi"),
+        ("kvorum", "settings.seeds=a:1", "seeds"),
+        ("kvorum", "settings.durability=sometimes", "durability"),
+        ("kvorum", "console.hosts={https://db.example}", "hosts"),
+        ("kvorum", "backup.enabled=true", "need a location"),
+        ("kvorum", "backup.enabled=true,backup.location=/backups", "backup.claim"),
+        ("kvorum", "backup.location=/tmp", "location"),
+        ("kvorum", "backup.schedule=daily", "schedule"),
+        ("db.1", "replicas=3", "choose a release name"),
+    ] {
+        let output = helm(&["template", release, CHART, "--set", values]);
+        let message = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && message.contains(named), "{values}: {message}");
     }
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn the_objects_let_a_cluster_form_and_keep_it_available() {
-        if !has_tools() {
-            return;
-        }
-        let yaml = render(&["--set", "resources.memory=3Gi"]);
-        let set = &of_kind(&yaml, "StatefulSet")[0]["spec"];
-        let (labels, pod) = (&set["template"]["metadata"]["labels"], &set["template"]["spec"]);
-        let container = &pod["containers"][0];
-        assert_eq!(set["podManagementPolicy"], "Parallel");
-        assert_eq!(pod["enableServiceLinks"], false);
-        assert_eq!(pod["securityContext"]["runAsNonRoot"], true);
-        assert_eq!(container["lifecycle"], Value::Null, "stopping a pod must not decommission it");
-        for probe in ["startupProbe", "livenessProbe"] {
-            assert_eq!(container[probe]["httpGet"]["path"], "/livez");
-        }
-        assert_eq!(container["resources"]["limits"], json!({"memory": "3Gi"}));
-        assert_eq!(variable(container, "KVORUM_MEMORY"), "2048MiB");
-
-        let budget = &of_kind(&yaml, "PodDisruptionBudget")[0]["spec"];
-        assert_eq!(*budget, json!({"maxUnavailable": 1, "selector": {"matchLabels": labels}}));
-        let services = of_kind(&yaml, "Service");
-        assert_eq!(services.len(), 4);
-        for service in &services {
-            let (spec, port) = (&service["spec"], &service["spec"]["ports"][0]);
-            assert_eq!(spec["selector"], *labels);
-            let target = json!({"name": port["targetPort"], "containerPort": port["port"]});
-            assert!(container["ports"].as_array().unwrap().contains(&target), "{service}");
-            let is_headless = service["metadata"]["name"] == set["serviceName"];
-            assert_eq!(spec["clusterIP"] == "None", is_headless, "{service}");
-            assert_eq!(spec["publishNotReadyAddresses"] == true, is_headless, "{service}");
-        }
-
-        let job = &plain_cron_job()["spec"];
-        assert_eq!(job["concurrencyPolicy"], "Forbid");
-        let job_labels = &job["jobTemplate"]["spec"]["template"]["metadata"]["labels"];
-        let is_selected = labels.as_object().unwrap().iter().all(|(k, v)| job_labels[k] == *v);
-        assert!(!is_selected, "the Services would send requests to the backup's pod");
-
-        for replicas in [1, 2, 4, 12] {
-            let values = format!("resources.memory=3Gi,replicas={replicas}");
-            let mut scaled = of_kind(&render(&["--is-upgrade", "--set", &values]), "StatefulSet");
-            let scaled = &mut scaled[0]["spec"];
-            assert_eq!(std::mem::replace(&mut scaled["replicas"], json!(3)), replicas);
-            assert_eq!(scaled, set, "scaling would restart the pods");
-        }
-    }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn mistakes_in_the_values_are_refused() {
-        if !has_tools() {
-            return;
-        }
-        for (release, values, named) in [
-            ("kvorum", "replicaCount=5", "replicaCount"),
-            ("kvorum", "replicas=three", "replicas"),
-            ("kvorum", "replicas=2", "set bootstrap.nodes=2"),
-            ("kvorum", "bootstrap.partitions=100", "partitions"),
-            ("kvorum", "image.repository=kvorum:1", "repository"),
-            ("kvorum", "storage.size=10GB", "size"),
-            ("kvorum", "resources.memory=512m", "memory"),
-            ("kvorum", "resources.memory=64Mi", "at least 128Mi"),
-            ("kvorum", "settings.seeds=a:1", "seeds"),
-            ("kvorum", "settings.durability=sometimes", "durability"),
-            ("kvorum", "console.hosts={https://db.example}", "hosts"),
-            ("kvorum", "backup.enabled=true", "need a location"),
-            ("kvorum", "backup.enabled=true,backup.location=/backups", "backup.claim"),
-            ("kvorum", "backup.location=/tmp", "location"),
-            ("kvorum", "backup.schedule=daily", "schedule"),
-            ("db.1", "replicas=3", "choose a release name"),
-        ] {
-            let output = helm(&["template", release, CHART, "--set", values]);
-            let message = String::from_utf8_lossy(&output.stderr);
-            assert!(!output.status.success() && message.contains(named), "{values}: {message}");
-        }
-
-        let schema = std::fs::read(format!("{ROOT}/{CHART}/values.schema.json")).unwrap();
-        let schema: Value = serde_json::from_slice(&schema).unwrap();
-        let mut kvnode = binary("kvnode");
-        kvnode.args(["run", "--help"]);
-        let help = String::from_utf8(finish(kvnode).stdout).unwrap();
-        for key in schema["properties"]["settings"]["properties"].as_object().unwrap().keys() {
-            let flag = format!("--{key}");
-            assert!(help.split([' ', '\n', '[']).any(|it| it == flag), "kvnode has no {flag}");
-        }
+    let schema = std::fs::read(format!("{ROOT}/{CHART}/values.schema.json")).unwrap();
+    let schema: Value = serde_json::from_slice(&schema).unwrap();
+    let mut kvnode = binary("kvnode");
+    kvnode.args(["run", "--help"]);
+    let help = String::from_utf8(finish(kvnode).stdout).unwrap();
+    for key in schema["properties"]["settings"]["properties"].as_object().unwrap().keys() {
+        let flag = format!("--{key}");
+        assert!(help.split([' ', '\n', '[']).any(|it| it == flag), "kvnode has no {flag}");
     }
 }

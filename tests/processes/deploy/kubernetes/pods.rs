@@ -19,7 +19,9 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::chart;
-use crate::harness::{Process, WAIT_TIMEOUT, assert_success, binaries, finish, wait_for};
+use crate::harness::{
+    Process, WAIT_TIMEOUT, assert_success, binaries, finish, skip_without_privilege, wait_for,
+};
 
 /// The domain of the Services in the pods' namespace.
 pub(super) const DOMAIN: &str = "shop.svc.cluster.local";
@@ -38,18 +40,16 @@ struct Pod {
 }
 
 impl Pods {
-    /// Renders the chart and starts no pod. Returns `None` without the tools or private mounts.
+    /// Renders the chart and starts no pod. Returns `None` without the privilege to mount.
     pub(super) fn new(values: &str) -> Option<Self> {
-        if !chart::has_tools() {
-            return None;
-        }
+        chart::require_tools();
         let set = chart::stateful_set(&format!("bootstrap.partitions=16,{values}"))["spec"].take();
         let pods = Self { running: BTreeMap::new(), set, directory: tempfile::tempdir().unwrap() };
         // A pod that does not exist must not be looked up on the machine's name server.
         fs::write(pods.path("nsswitch.conf"), "hosts: files\n").unwrap();
         pods.publish_to(0);
         if !pods.isolated(0).arg("true").output().is_ok_and(|it| it.status.success()) {
-            println!("skipped: this process may not mount a hosts file of its own");
+            skip_without_privilege("mount a hosts file");
             return None;
         }
         Some(pods)

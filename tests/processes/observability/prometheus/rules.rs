@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::{is_installed, project_file, project_path};
+use super::{project_file, project_path, require_tool};
 use crate::harness::finish;
 
 pub(super) const RULES: &str = "deploy/prometheus/alerts.yml";
@@ -29,10 +29,9 @@ fn promtool(arguments: &[&str], file: PathBuf) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn promtool_accepts_the_configuration_and_passes_the_rule_tests() {
-    if !is_installed("promtool") {
-        return;
-    }
+    require_tool("promtool");
     promtool(&["check", "config"], project_path(CONFIGURATION));
     promtool(&["check", "rules", "--lint-fatal"], project_path(RULES));
     for file in test_files() {

@@ -39,52 +39,47 @@ impl Contender {
     }
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn at_most_one_client_gets_a_lock_while_the_network_is_cut() {
+    let network = Network::new();
+    // With one partition, all locks have the same leader.
+    let cluster = Cluster::behind(&network, 3, &[&REDIS[..], &["--partitions", "1"]].concat());
+    let nodes = replicas(&cluster, "free");
+    let [leader, second, third] = [0, 1, 2].map(|index| nodes[index].as_str());
+    let [one, other] = [leader, second].map(|node| Contender::at(cluster.node(node)));
+    assert!(one.gets("held") && !other.gets("held"));
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn at_most_one_client_gets_a_lock_while_the_network_is_cut() {
-        let network = Network::new();
-        // With one partition, all locks have the same leader.
-        let cluster = Cluster::behind(&network, 3, &[&REDIS[..], &["--partitions", "1"]].concat());
-        let nodes = replicas(&cluster, "free");
-        let [leader, second, third] = [0, 1, 2].map(|index| nodes[index].as_str());
-        let [one, other] = [leader, second].map(|node| Contender::at(cluster.node(node)));
-        assert!(one.gets("held") && !other.gets("held"));
+    // The leader is alone, and does not know it yet.
+    network.cut(&[leader], &[second, third]);
+    scope(|scope| {
+        let alone = scope.spawn(|| one.take("free"));
+        assert!(other.gets("free"));
+        assert!(!other.gets("held"));
+        let alone = alone.join().unwrap();
+        assert!(alone.as_ref().is_err_and(|error| error.code().is_some()), "{alone:?}");
+    });
 
-        // The leader is alone, and does not know it yet.
-        network.cut(&[leader], &[second, third]);
-        scope(|scope| {
-            let alone = scope.spawn(|| one.take("free"));
-            assert!(other.gets("free"));
-            assert!(!other.gets("held"));
-            let alone = alone.join().unwrap();
-            assert!(alone.as_ref().is_err_and(|error| error.code().is_some()), "{alone:?}");
-        });
+    // The failed attempt arrives late, and changes nothing.
+    network.heal();
+    assert!(!one.gets("free"));
+    cluster.wait_until_up(3);
+    assert_eq!(one.holder("free"), Some(other.0.clone()));
+    assert_eq!((one.release("free"), other.release("free")), (Ok(false), Ok(true)));
+    assert!(one.gets("free"));
 
-        // The failed attempt arrives late, and changes nothing.
-        network.heal();
-        assert!(!one.gets("free"));
-        cluster.wait_until_up(3);
-        assert_eq!(one.holder("free"), Some(other.0.clone()));
-        assert_eq!((one.release("free"), other.release("free")), (Ok(false), Ok(true)));
-        assert!(one.gets("free"));
-
-        // Now each client's node has a majority, together with the third node.
-        network.cut(&[leader], &[second]);
-        let (first, last) = scope(|scope| {
-            let first = scope.spawn(|| one.take("contended"));
-            let last = other.take("contended");
-            (first.join().unwrap(), last)
-        });
-        println!("with one link cut, the attempts returned {first:?} and {last:?}");
-        network.heal();
-        for (contender, result) in [(&one, first), (&other, last)] {
-            if let Ok(is_taken) = result {
-                assert_eq!(contender.holder("contended").as_ref() == Some(&contender.0), is_taken);
-            }
+    // Now each client's node has a majority, together with the third node.
+    network.cut(&[leader], &[second]);
+    let (first, last) = scope(|scope| {
+        let first = scope.spawn(|| one.take("contended"));
+        let last = other.take("contended");
+        (first.join().unwrap(), last)
+    });
+    println!("with one link cut, the attempts returned {first:?} and {last:?}");
+    network.heal();
+    for (contender, result) in [(&one, first), (&other, last)] {
+        if let Ok(is_taken) = result {
+            assert_eq!(contender.holder("contended").as_ref() == Some(&contender.0), is_taken);
         }
     }
 }

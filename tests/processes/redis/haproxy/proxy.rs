@@ -4,7 +4,7 @@ use std::net::TcpStream;
 use std::process::Command;
 
 use crate::harness::{Cluster, Process, free_port, wait_for};
-use crate::redis::harness::has_tool;
+use crate::redis::harness::require_tool;
 
 /// Cargo runs tests in the directory of their package.
 const CONFIGURATION: &str = "../examples/haproxy/haproxy.cfg";
@@ -16,12 +16,9 @@ pub(super) struct Proxy {
 }
 
 impl Proxy {
-    pub(super) fn is_installed() -> bool {
-        has_tool("haproxy")
-    }
-
     /// Starts a proxy for the three nodes of `cluster`.
     pub(super) fn start(cluster: &Cluster) -> Self {
+        require_tool("haproxy");
         let address = format!("127.0.0.1:{}", free_port());
         let mut command = Command::new("haproxy");
         // `-dW` makes warnings about the configuration fatal.

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use super::proxy::Proxy;
 use crate::harness::{Process, assert_success, finish, free_port, missing, wait_for};
-use crate::redis::harness::{Raw, has_tool, start};
+use crate::redis::harness::{Raw, require_tool, start};
 
 /// Cargo runs tests in the directory of their package.
 const APP: &str = "../examples/web/app.py";
@@ -20,17 +20,18 @@ struct Site {
 }
 
 impl Site {
-    fn is_installed() -> bool {
+    fn require_tools() {
+        require_tool("curl");
         let mut python = Command::new("python3");
         python.args(["-c", "import flask_limiter, flask_session, redis"]);
         let is_installed = python.output().is_ok_and(|output| output.status.success());
         if !is_installed {
             missing("the Python packages in examples/web/requirements.txt");
         }
-        is_installed
     }
 
     fn start(redis: &str) -> Self {
+        Self::require_tools();
         let port = free_port().to_string();
         let mut command = Command::new("python3");
         // `-B` keeps compiled files out of the project.
@@ -57,39 +58,32 @@ impl Site {
     }
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_login_and_a_rate_limit_survive_killed_nodes() {
+    let mut cluster = start(3, &[]);
+    let proxy = Proxy::start(&cluster);
+    let site = Site::start(&proxy.address);
+    assert_eq!(site.request("/", None), "not logged in");
+    assert_eq!(site.log_in("lovelace"), "logged in");
+    // The session and the count are in the cluster, not in the application's memory.
+    assert_eq!(Raw::connect(&proxy.address).run("DBSIZE").integer(), 2);
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_login_and_a_rate_limit_survive_killed_nodes() {
-        if !(Proxy::is_installed() && has_tool("curl") && Site::is_installed()) {
-            return;
-        }
-        let mut cluster = start(3, &[]);
-        let proxy = Proxy::start(&cluster);
-        let site = Site::start(&proxy.address);
-        assert_eq!(site.request("/", None), "not logged in");
-        assert_eq!(site.log_in("lovelace"), "logged in");
-        // The session and the count are in the cluster, not in the application's memory.
-        assert_eq!(Raw::connect(&proxy.address).run("DBSIZE").integer(), 2);
-
-        // Every node dies once, so this hits the application's connections and the keys' leaders.
-        for node in ["n1", "n2", "n3"] {
-            cluster.node_mut(node).kill();
-            assert_eq!(site.request("/", None), "hello, ada", "without {node}");
-            assert_eq!(site.log_in("guess"), "wrong user or password", "without {node}");
-            proxy.wait_until(node, "DOWN");
-            cluster.node_mut(node).restart();
-            cluster.wait_until_up(3);
-            proxy.wait_until(node, "UP");
-        }
-
-        assert_eq!(site.log_in("guess"), "wrong user or password");
-        assert_eq!(site.log_in("lovelace"), "too many attempts; try again later");
-        assert_eq!(site.request("/", None), "hello, ada");
-        assert_eq!(site.request("/logout", Some("")), "logged out");
-        assert_eq!(site.request("/", None), "not logged in");
+    // Every node dies once, so this hits the application's connections and the keys' leaders.
+    for node in ["n1", "n2", "n3"] {
+        cluster.node_mut(node).kill();
+        // A command that is sent before the proxy has closed the node's connections is lost.
+        proxy.wait_until(node, "DOWN");
+        assert_eq!(site.request("/", None), "hello, ada", "without {node}");
+        assert_eq!(site.log_in("guess"), "wrong user or password", "without {node}");
+        cluster.node_mut(node).restart();
+        cluster.wait_until_up(3);
+        proxy.wait_until(node, "UP");
     }
+
+    assert_eq!(site.log_in("guess"), "wrong user or password");
+    assert_eq!(site.log_in("lovelace"), "too many attempts; try again later");
+    assert_eq!(site.request("/", None), "hello, ada");
+    assert_eq!(site.request("/logout", Some("")), "logged out");
+    assert_eq!(site.request("/", None), "not logged in");
 }

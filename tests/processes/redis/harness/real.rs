@@ -4,7 +4,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use super::has_tool;
+use super::require_tool;
 use crate::harness::{Process, free_port, wait_for};
 
 /// The process is killed when this is dropped.
@@ -15,16 +15,13 @@ pub(crate) struct RedisServer {
 }
 
 impl RedisServer {
-    /// Returns `None`, and reports the test as skipped, if Redis is not installed.
-    pub(crate) fn start() -> Option<Self> {
+    pub(crate) fn start() -> Self {
         Self::start_with(&[])
     }
 
     /// Like [`Self::start`], with additional flags.
-    pub(crate) fn start_with(flags: &[&str]) -> Option<Self> {
-        if !has_tool("redis-server") {
-            return None;
-        }
+    pub(crate) fn start_with(flags: &[&str]) -> Self {
+        require_tool("redis-server");
         let (directory, port) = (tempfile::tempdir().unwrap(), free_port().to_string());
         let mut command = Command::new("redis-server");
         command.args(["--bind", "127.0.0.1", "--port", &port, "--save", ""]).args(flags);
@@ -35,6 +32,6 @@ impl RedisServer {
             assert_eq!(process.ended(), None, "redis-server has exited");
             std::net::TcpStream::connect(&address).ok()
         });
-        Some(Self { address, _process: process, _directory: directory })
+        Self { address, _process: process, _directory: directory }
     }
 }

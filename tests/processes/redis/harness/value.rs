@@ -48,6 +48,13 @@ impl Value {
         matches!(self, Self::NullBulk | Self::NullArray | Self::Null)
     }
 
+    /// Whether the command was not applied, and may succeed later. The text of that error depends
+    /// on whether further commands follow in the pipeline.
+    pub(crate) fn is_retryable(&self) -> bool {
+        let Self::Error(text) = self else { return false };
+        text.starts_with("TRYAGAIN") || text.starts_with("ERR not applied")
+    }
+
     #[track_caller]
     pub(crate) fn text(&self) -> String {
         match self {

@@ -12,6 +12,7 @@ use crate::harness::{Cluster, Node, block_on, wait_for};
 const PARTITIONS: usize = 16;
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn others_are_served_while_one_user_floods_and_the_audit_disk_is_full() {
     let directory = tempfile::tempdir().unwrap();
     let log = directory.path().join("audit.log");

@@ -8,6 +8,7 @@ use super::connection::{Connection, get};
 use crate::harness::{Cluster, Secrets, binary, block_on, finish, wait_for};
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn tokens_and_keys_appear_in_no_log_error_audit_line_or_configuration() {
     let secrets = Secrets::new();
     let logs = [secrets.path("n1.audit"), secrets.path("n2.audit")];

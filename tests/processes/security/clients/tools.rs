@@ -4,20 +4,21 @@ use std::path::Path;
 use std::process::Command;
 
 use super::{ALONE, Secured, assert_fails, program, stdout};
-use crate::clients::python::has_grpc;
 use crate::harness::{Cluster, binaries, finish, missing, wait_for};
 
 const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
-fn is_installed(tool: &str, flag: &str) -> bool {
-    Command::new(tool).arg(flag).output().is_ok()
+/// Fails the test unless this command succeeds.
+fn require(tool: &str, program: &str, arguments: &[&str]) {
+    if !Command::new(program).args(arguments).output().is_ok_and(|output| output.status.success()) {
+        missing(tool);
+    }
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn grpcurl_connects_with_a_ca_file_and_a_header() {
-    if !is_installed("grpcurl", "-version") {
-        return missing("grpcurl");
-    }
+    require("grpcurl", "grpcurl", &["-version"]);
     let node = Secured::start();
     let header = format!("authorization: Bearer {}", node.user("shop --write default"));
     let grpcurl = |flags: &[&str], call: &str| {
@@ -42,10 +43,9 @@ fn grpcurl_connects_with_a_ca_file_and_a_header() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_secure_python_example_works_as_documented() {
-    if !has_grpc() {
-        return missing("grpcio-tools for python3");
-    }
+    require("grpcio-tools for python3", "python3", &["-c", "import grpc, grpc_tools"]);
     let node = Secured::start();
     // Generated files stay out of the project.
     let directory = tempfile::tempdir().unwrap();
@@ -69,10 +69,9 @@ fn the_secure_python_example_works_as_documented() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_missing_intermediate_certificate_suggests_the_full_chain() {
-    if !is_installed("openssl", "version") {
-        return missing("openssl");
-    }
+    require("openssl", "openssl", &["version"]);
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name).display().to_string();
     // Without the system's configuration, a certificate has only the extensions named here.

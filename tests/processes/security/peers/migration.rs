@@ -51,10 +51,11 @@ fn silent_call<M>() -> Request<impl tokio_stream::Stream<Item = M>> {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_open_cluster_gets_a_key_node_by_node_and_then_refuses_plaintext() {
     let secrets = Secrets::new();
     let key = [(KEY_FILE, secrets.cluster_key.as_str())];
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "16"]);
     wait_until_connected(&cluster, &NODES);
     restart_with(&mut cluster, "n1", &key);
     restart_with(&mut cluster, "n2", &key);
@@ -95,6 +96,7 @@ fn an_open_cluster_gets_a_key_node_by_node_and_then_refuses_plaintext() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_older_cluster_with_a_key_is_upgraded_to_tls_and_never_admits_a_keyless_node() {
     let (secrets, directory) = (Secrets::new(), tempfile::tempdir().unwrap());
     let key = (KEY_FILE, secrets.cluster_key.as_str());
@@ -102,7 +104,11 @@ fn an_older_cluster_with_a_key_is_upgraded_to_tls_and_never_admits_a_keyless_nod
         node.variables = [key, OLD_VERSION].map(|(key, value)| (key, value.to_owned())).into();
         node.restart();
     };
-    let mut nodes = vec![Node::configured(directory.path(), "n1", &["--initial-nodes", "3"])];
+    let mut nodes = vec![Node::configured(
+        directory.path(),
+        "n1",
+        &["--initial-nodes", "3", "--partitions", "16"],
+    )];
     start(&mut nodes[0]);
     for name in &NODES[1..] {
         let mut node = Node::configured(directory.path(), name, &["--seeds", &nodes[0].peer]);

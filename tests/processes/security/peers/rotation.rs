@@ -32,7 +32,7 @@ fn reload(cluster: &mut Cluster, phrase: &str, times: usize) {
 
 /// Starts two members, and a node without data that keeps the old credentials.
 fn start(flags: &[&str], old_flags: &[&str]) -> (Cluster, Node) {
-    let cluster = Cluster::start(2, &[flags, &MEMORY].concat());
+    let cluster = Cluster::bootstrap(2, &["--partitions", "16"], &[flags, &MEMORY].concat());
     let left_behind = outsider(&cluster, "left-behind", old_flags);
     cluster.wait_until_up(3);
     wait_until_tls_is_required(&cluster);
@@ -56,6 +56,7 @@ fn wait_until_excluded(cluster: &Cluster, left_behind: &Node, reason: &str) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_cluster_key_is_rotated_under_traffic_and_the_old_one_is_shut_out() {
     const RELOADED: &str = "reloaded the cluster key file";
     let (old, new) = (Secrets::new(), Secrets::new());
@@ -81,6 +82,7 @@ fn the_cluster_key_is_rotated_under_traffic_and_the_old_one_is_shut_out() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_operators_ca_is_rotated_under_traffic_and_the_old_one_is_shut_out() {
     const RELOADED: &str = "reloaded the peer certificate";
     let (old, new) = (Secrets::new(), Secrets::new());

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustix::process::Signal;
 
-use super::{SMALL, handshake, has_tools, put, session, stdout};
+use super::{SMALL, handshake, put, require_tools, session, stdout};
 use crate::harness::{Cluster, Secrets, WAIT_TIMEOUT, block_on, wait_for};
 
 const FILES: [&str; 2] = ["tls.crt", "tls.key"];
@@ -31,6 +31,7 @@ fn status(cluster: &Cluster) -> String {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn new_files_reach_new_connections_without_a_restart() {
     // Each has its own CA, so a handshake shows which certificate is in use.
     let [first, second, third] = [(); 3].map(|()| Secrets::new());
@@ -89,10 +90,9 @@ fn new_files_reach_new_connections_without_a_restart() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_certificate_without_names_causes_a_warning_with_the_advertised_address() {
-    if !has_tools() {
-        return;
-    }
+    require_tools();
     let temp = tempfile::tempdir().unwrap();
     let [cert, key] = FILES.map(|name| temp.path().join(name).display().to_string());
     let request = ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost"];

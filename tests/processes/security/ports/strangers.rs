@@ -4,7 +4,7 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
-use super::{SMALL, has_tools, stdout};
+use super::{SMALL, require_tools, stdout};
 use crate::harness::{Cluster, Secrets, WAIT_TIMEOUT, wait_for};
 use crate::resources::descriptors::{GREETING, limited};
 
@@ -30,10 +30,9 @@ fn wait_until_closed(mut stream: &TcpStream) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn strangers_get_only_probes_and_lock_nobody_out() {
-    if !has_tools() {
-        return;
-    }
+    require_tools();
     let secrets = Secrets::new();
     let flags = [&SMALL[..4], &secrets.node_flags(), &["--replication", "2"]].concat();
     let mut cluster = Cluster::start(2, &flags);

@@ -15,8 +15,11 @@ use crate::harness::{Cluster, WAIT_TIMEOUT, block_on};
 /// With [`VALUE_BYTES`], more than the buffers between a node and a client that does not read.
 const KEYS: usize = 400;
 const VALUE_BYTES: usize = 8 << 10;
+/// Ample time to open one session. It runs out beside the rest of the test.
+const GUEST_TTL_MS: u64 = 10_000;
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn open_sessions_scans_and_watches_follow_revocation_and_expiry() {
     let cluster = Cluster::start(2, &["--engine", "memory"]);
     block_on(async {
@@ -24,6 +27,8 @@ fn open_sessions_scans_and_watches_follow_revocation_and_expiry() {
         let n2 = Caller::new(cluster.node("n2"), None).await;
         let monitor = || v1::Rights { monitor: true, ..Default::default() };
         let write = || rights(&[], &["default"]);
+        let guest = admin.create_user("guest", write(), GUEST_TTL_MS).await;
+        let expiring = guest.session(Transport::Plain).await.unwrap();
         let shop = admin.create_user("shop", v1::Rights { monitor: true, ..write() }, 0).await;
         let shop = n2.with_token(shop.token());
         wait_until_accepted(&shop).await;
@@ -55,14 +60,7 @@ fn open_sessions_scans_and_watches_follow_revocation_and_expiry() {
         assert_refused(drain(watch).await.1, Unauthenticated, "revoked");
         assert_scan_is_cut_short(scan, Unauthenticated).await;
 
-        // On a slow machine a token can expire before its session is open.
-        for ttl_ms in [1_500, 6_000, 24_000] {
-            let guest = admin.create_user(&format!("guest{ttl_ms}"), write(), ttl_ms).await;
-            if let Ok(session) = guest.session(Transport::Plain).await {
-                return assert_no_session(session.end().await, "has expired");
-            }
-        }
-        panic!("no token with an expiry was accepted");
+        assert_no_session(expiring.end().await, "has expired");
     });
 }
 
