@@ -37,10 +37,6 @@ impl Bucket {
     pub(crate) const ACCESS_KEY: &str = "test-access-key";
     pub(crate) const SECRET_KEY: &str = "test-secret-key";
 
-    pub(crate) fn new() -> Option<Self> {
-        Some(Self::create())
-    }
-
     /// Needs SeaweedFS.
     pub(crate) fn create() -> Self {
         static SERVER: OnceLock<Server> = OnceLock::new();
