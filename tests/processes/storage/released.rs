@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use flate2::read::GzDecoder;
-use kvorum_client::WhyReplica;
+use kvorum_client::{Client, WhyReplica};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
-use crate::harness::{Cluster, Node, block_on, client, missing, wait_for};
+use crate::harness::{Cluster, Node, block_on, client, config, wait_for, wait_until_no_hints};
 
 /// The cluster that a released commit stored.
 struct Release {
@@ -27,20 +28,24 @@ impl Release {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(self.commit).join(name)
     }
 
-    /// The nodes on a copy of their data, not yet started. Returns `None` if one of their ports is
-    /// taken.
-    fn unpack(&self) -> Option<Cluster> {
+    fn extract(&self, archive: &str) -> TempDir {
+        let directory = tempfile::tempdir().unwrap();
+        let mut tar = Command::new("tar");
+        tar.arg("-xzf").arg(self.file(archive)).arg("-C").arg(directory.path());
+        assert!(tar.status().unwrap().success());
+        directory
+    }
+
+    /// The nodes on a copy of their data, not yet started.
+    fn unpack(&self) -> Cluster {
         let address =
             |node: u16, offset| format!("127.0.0.1:{}", self.first_port + 10 * node + offset);
-        let mut addresses = (0..self.nodes).flat_map(|node| [0, 1, 2].map(|n| address(node, n)));
-        if let Some(taken) = addresses.find(|address| TcpListener::bind(address).is_err()) {
-            missing(&format!("the address {taken}, by which these nodes know each other"));
-            return None;
+        for address in (0..self.nodes).flat_map(|node| [0, 1, 2].map(|n| address(node, n))) {
+            wait_for(&format!("{address}, which the stored cluster uses, is free"), || {
+                TcpListener::bind(&address).ok()
+            });
         }
-        let directory = tempfile::tempdir().unwrap();
-        let mut unpack = Command::new("tar");
-        unpack.arg("-xzf").arg(self.file("cluster.tar.gz")).arg("-C").arg(directory.path());
-        assert!(unpack.status().unwrap().success());
+        let directory = self.extract("cluster.tar.gz");
         let seed = address(0, 1);
         let node = |index: u16| {
             // The stored hints are as old as the release.
@@ -53,7 +58,7 @@ impl Release {
             node
         };
         let nodes = (0..self.nodes).map(node).collect();
-        Some(Cluster::of_nodes(nodes, directory))
+        Cluster::of_nodes(nodes, directory)
     }
 
     fn assert_exports(&self, cluster: &Cluster, keyspace: &str, nodes: &[&str]) {
@@ -63,7 +68,8 @@ impl Release {
         };
         let stored = pairs(&stored.unwrap());
         for node in nodes {
-            let found = pairs(&cluster.run(node, &["-k", keyspace, "export", "--format", "jsonl"]));
+            let export = ["-k", keyspace, "export", "--format", "jsonl", "--timeout", "60s"];
+            let found = pairs(&cluster.run(node, &export));
             let different: Vec<_> = found.symmetric_difference(&stored).collect();
             assert!(different.is_empty(), "{keyspace} through {node} differs in {different:?}");
         }
@@ -91,11 +97,11 @@ fn start_all_but(cluster: &mut Cluster, except: &[&str]) {
     nodes.iter_mut().for_each(|node| node.wait_until_ready());
 }
 
-/// Waits until the three replicas agree on each of the keys `{prefix}1` to `{prefix}50`.
-fn wait_until_replicas_agree(cluster: &Cluster, prefix: &str) {
+/// Waits until the three replicas agree on each of the keys `{prefix}1` to `{prefix}{keys}`.
+fn wait_until_replicas_agree(cluster: &Cluster, prefix: &str, keys: usize) {
     // The tombstones are older than the grace period, so they may have been purged already.
     let is_stored = |it: &WhyReplica| it.found || prefix == "deleted" && it.error.is_none();
-    for key in (1..=50).map(|number| format!("{prefix}{number}")) {
+    for key in (1..=keys).map(|number| format!("{prefix}{number}")) {
         wait_for(&format!("the replicas of {key} agree"), || {
             let why = block_on(async { client(cluster, &["n1"]).why(key.clone()).await }).unwrap();
             let agreeing = why.replicas.iter().filter(|replica| {
@@ -113,14 +119,168 @@ fn report(cluster: &Cluster, command: &[&str]) -> Value {
 #[test]
 fn data_directories_of_commit_632ad12_open_without_loss() {
     let release = Release { commit: "632ad12", nodes: 3, first_port: 19_700, flags: &[] };
-    let Some(mut cluster) = release.unpack() else { return };
+    let mut cluster = release.unpack();
     start_all_but(&mut cluster, &[]);
     cluster.wait_until_up(3);
-    wait_until_replicas_agree(&cluster, "missed");
+    wait_until_replicas_agree(&cluster, "missed", 50);
     for keyspace in ["default", "carts", "sessions"] {
         release.assert_exports(&cluster, keyspace, &["n1", "n3"]);
         cluster.run("n2", &["-k", keyspace, "put", "new", "value", "-w", "all"]);
     }
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn data_directories_of_commit_2819341_open_without_loss() {
+    let flags = &["--memory", "64MiB"];
+    let release = Release { commit: "2819341", nodes: 5, first_port: 19_800, flags };
+    let mut cluster = release.unpack();
+
+    // Anti-entropy would hide lost hints, so look at them before n3 is back. Without n5, the
+    // join cannot finish meanwhile.
+    start_all_but(&mut cluster, &["n3", "n5"]);
+    wait_for("the stored hints are listed", || {
+        let output = cluster.kvctl("n1", &["hints", "-o", "json"]);
+        let hints: Value = serde_json::from_slice(&output.stdout).ok()?;
+        hints["hints"].as_array()?.iter().any(|queue| queue["target"] == "n3").then_some(())
+    });
+    assert_ne!(report(&cluster, &["status"])["phase"], "stable");
+
+    start_all_but(&mut cluster, &[]);
+    cluster.wait_until_up(5);
+    let status = wait_for("n5 has joined", || {
+        Some(report(&cluster, &["status"])).filter(|status| status["phase"] == "stable")
+    });
+    assert_eq!(status["partitions"], 16);
+    let members = status["members"].as_array().unwrap();
+    let replicas: Vec<_> = members.iter().map(|member| member["partitions"].clone()).collect();
+    assert_eq!(replicas, [10, 10, 9, 10, 9]);
+    wait_for("the hints are delivered", || {
+        let hints = report(&cluster, &["hints"]);
+        (hints["hints"] == json!([]) && hints["silent"] == json!([])).then_some(())
+    });
+    wait_until_replicas_agree(&cluster, "missed", 50);
+    wait_until_replicas_agree(&cluster, "deleted", 50);
+    for key in (1..=50).map(|number| format!("deleted{number}")) {
+        let read = cluster.kvctl("n3", &["get", &key, "-r", "all"]);
+        assert_eq!(read.status.code(), Some(1), "{key}: {read:?}");
+    }
+
+    let keyspaces = report(&cluster, &["keyspace", "list"]);
+    let settings = |keyspace: &Value| {
+        let fields = ["name", "mode", "replication", "consistency", "min_write", "ttl_ms"];
+        Value::from_iter(fields.map(|field| keyspace[field].clone()))
+    };
+    assert_eq!(
+        Value::from_iter(keyspaces["keyspaces"].as_array().unwrap().iter().map(settings)),
+        json!([
+            ["default", "lww", "3", "sloppy", 1, null],
+            ["carts", "causal", "3", "sloppy", 1, null],
+            ["sessions", "lww", "3", "sloppy", 2, 315_360_000_000_u64],
+            ["accounts", "lww", "3", "strict", 1, null],
+        ])
+    );
+    for keyspace in ["default", "carts", "sessions", "accounts"] {
+        release.assert_exports(&cluster, keyspace, &["n1", "n3", "n5"]);
+        cluster.run("n2", &["-k", keyspace, "put", "new", "value", "-w", "all", "--retry"]);
+    }
+    // The dropped keyspace is absent above, and its data does not return with its name.
+    cluster.run("n1", &["keyspace", "create", "gone"]);
+    assert_eq!(cluster.run("n1", &["-k", "gone", "export", "--format", "jsonl"]), "");
+    wait_for("the cluster is healthy", || {
+        cluster.kvctl("n1", &["health"]).status.success().then_some(())
+    });
+}
+
+const B6C8FEF: Release = Release {
+    commit: "b6c8fef",
+    nodes: 3,
+    first_port: 19_900,
+    flags: &["--memory", "64MiB", "--gc-grace", "10s"],
+};
+const B6C8FEF_KEYSPACES: [&str; 6] = ["default", "carts", "sessions", "bank", "db0", "db1"];
+
+/// Asserts the data, the keyspaces and the user. The exports have none of the deleted keys.
+fn assert_state_of_b6c8fef(cluster: &Cluster, nodes: &[&str]) {
+    let modes = ["lww", "causal", "lww", "strong", "strong", "strong"];
+    for (keyspace, mode) in B6C8FEF_KEYSPACES.into_iter().zip(modes) {
+        B6C8FEF.assert_exports(cluster, keyspace, nodes);
+        let settings = report(cluster, &["keyspace", "show", keyspace]);
+        assert_eq!(settings["mode"], mode, "{settings}");
+        let ttl_ms = (keyspace == "sessions").then_some(315_360_000_000);
+        assert_eq!(settings["ttl_ms"].as_u64(), ttl_ms, "{settings}");
+    }
+    let user = report(cluster, &["user", "show", "app"]);
+    let rights = &user["rights"];
+    assert!(rights["write"] == json!(["db0"]) && rights["read"] == json!(["bank"]), "{user}");
+    assert!(rights["admin"] == false && rights["monitor"] == false, "{user}");
+    assert_eq!(rights["manage"], json!([]));
+    assert_eq!(user["tokens"][0]["id"], "48b4fe4aef2afbde");
+}
+
+fn assert_version_of_account1_rises(cluster: &Cluster) {
+    let next = report(cluster, &["-k", "bank", "incr", "account1", "--timeout", "60s"]);
+    assert_eq!(next["value"], 102);
+    let version: u64 = next["version"].as_str().unwrap().parse().unwrap();
+    assert!(version > 117_858_178_759_000_064, "{next}");
+}
+
+#[test]
+fn data_directories_of_commit_b6c8fef_open_without_loss() {
+    let mut cluster = B6C8FEF.unpack();
+    start_all_but(&mut cluster, &[]);
+    cluster.wait_until_up(3);
+    assert_eq!(report(&cluster, &["status"])["partitions"], 16);
+    assert_state_of_b6c8fef(&cluster, &["n3"]);
+
+    // n3 had the deleted values on disk, and repair must not spread them.
+    block_on(async { wait_until_no_hints(&client(&cluster, &["n1"])).await });
+    cluster.run("n1", &["repair", "--watch"]);
+    wait_until_replicas_agree(&cluster, "missed", 30);
+    block_on(async {
+        for keyspace in ["default", "bank"] {
+            let client = Client::lazy(config(&cluster, &["n3"]).keyspace(keyspace)).unwrap();
+            for key in (1..=30).flat_map(|n| [format!("deleted{n}"), format!("purged{n}")]) {
+                let why = client.why(key.clone()).await.unwrap();
+                let deleted = why.replicas.iter().filter(|replica| {
+                    replica.error.is_none()
+                        && replica.versions.iter().all(|version| version.tombstone)
+                });
+                assert_eq!(deleted.count(), 3, "{key} in {keyspace}: {why:?}");
+                assert_eq!(client.get(key.clone()).await.unwrap().value(), None, "{key}");
+            }
+        }
+    });
+    assert_state_of_b6c8fef(&cluster, &["n1", "n2"]);
+
+    assert_version_of_account1_rises(&cluster);
+    for keyspace in B6C8FEF_KEYSPACES {
+        cluster.run("n2", &["-k", keyspace, "put", "new", "value"]);
+    }
+}
+
+#[test]
+fn backups_of_commit_b6c8fef_restore_without_loss() {
+    let directory = B6C8FEF.extract("backup.tar.gz");
+    let backups = directory.path().join("backup");
+    let backups = backups.to_str().unwrap();
+    let restore = |id: &str| {
+        let cluster = Cluster::start(1, &["--partitions", "4"]);
+        cluster.run("n1", &["restore", backups, "--backup", id, "--users", "--timeout", "60s"]);
+        cluster
+    };
+    let increment = restore("20261227T120451Z-2d6ad11c");
+    assert_eq!(report(&increment, &["backup", "verify", backups])["ok"], true);
+    assert_state_of_b6c8fef(&increment, &["n1"]);
+    assert_version_of_account1_rises(&increment);
+
+    // The full backup precedes the writes that n3 missed.
+    let full = restore("20261227T120355Z-2732d90f");
+    for keyspace in ["default", "bank"] {
+        let count = |prefix| full.run("n1", &["-k", keyspace, "count", "--prefix", prefix]);
+        assert_eq!(["deleted", "missed", "purged"].map(count), ["30\n", "0\n", "0\n"]);
+    }
+    assert_eq!(full.run("n1", &["-k", "bank", "get", "account1"]), "100\n");
 }
 
 /// Tests that are too slow for CI.
@@ -133,7 +293,7 @@ mod acceptance {
     fn the_cluster_of_commit_2819341_collects_its_tombstones() {
         let flags = &["--memory", "64MiB", "--gc-grace", "10s"];
         let release = Release { commit: "2819341", nodes: 5, first_port: 19_800, flags };
-        let Some(mut cluster) = release.unpack() else { return };
+        let mut cluster = release.unpack();
         start_all_but(&mut cluster, &[]);
         cluster.wait_until_up(5);
         let deleted = || (1..=50).map(|number| format!("deleted{number}"));
@@ -152,73 +312,5 @@ mod acceptance {
         for keyspace in ["default", "carts", "sessions", "accounts"] {
             release.assert_exports(&cluster, keyspace, &["n1", "n3", "n5"]);
         }
-    }
-}
-
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn data_directories_of_commit_2819341_open_without_loss() {
-        let flags = &["--memory", "64MiB"];
-        let release = Release { commit: "2819341", nodes: 5, first_port: 19_800, flags };
-        let Some(mut cluster) = release.unpack() else { return };
-
-        // Anti-entropy would hide lost hints, so look at them before n3 is back. Without n5, the
-        // join cannot finish meanwhile.
-        start_all_but(&mut cluster, &["n3", "n5"]);
-        wait_for("the stored hints are listed", || {
-            let output = cluster.kvctl("n1", &["hints", "-o", "json"]);
-            let hints: Value = serde_json::from_slice(&output.stdout).ok()?;
-            hints["hints"].as_array()?.iter().any(|queue| queue["target"] == "n3").then_some(())
-        });
-        assert_ne!(report(&cluster, &["status"])["phase"], "stable");
-
-        start_all_but(&mut cluster, &[]);
-        cluster.wait_until_up(5);
-        let status = wait_for("n5 has joined", || {
-            Some(report(&cluster, &["status"])).filter(|status| status["phase"] == "stable")
-        });
-        assert_eq!(status["partitions"], 16);
-        let members = status["members"].as_array().unwrap();
-        let replicas: Vec<_> = members.iter().map(|member| member["partitions"].clone()).collect();
-        assert_eq!(replicas, [10, 10, 9, 10, 9]);
-        wait_for("the hints are delivered", || {
-            let hints = report(&cluster, &["hints"]);
-            (hints["hints"] == json!([]) && hints["silent"] == json!([])).then_some(())
-        });
-        wait_until_replicas_agree(&cluster, "missed");
-        wait_until_replicas_agree(&cluster, "deleted");
-        for key in (1..=50).map(|number| format!("deleted{number}")) {
-            let read = cluster.kvctl("n3", &["get", &key, "-r", "all"]);
-            assert_eq!(read.status.code(), Some(1), "{key}: {read:?}");
-        }
-
-        let keyspaces = report(&cluster, &["keyspace", "list"]);
-        let settings = |keyspace: &Value| {
-            let fields = ["name", "mode", "replication", "consistency", "min_write", "ttl_ms"];
-            Value::from_iter(fields.map(|field| keyspace[field].clone()))
-        };
-        assert_eq!(
-            Value::from_iter(keyspaces["keyspaces"].as_array().unwrap().iter().map(settings)),
-            json!([
-                ["default", "lww", "3", "sloppy", 1, null],
-                ["carts", "causal", "3", "sloppy", 1, null],
-                ["sessions", "lww", "3", "sloppy", 2, 315_360_000_000_u64],
-                ["accounts", "lww", "3", "strict", 1, null],
-            ])
-        );
-        for keyspace in ["default", "carts", "sessions", "accounts"] {
-            release.assert_exports(&cluster, keyspace, &["n1", "n3", "n5"]);
-            cluster.run("n2", &["-k", keyspace, "put", "new", "value", "-w", "all", "--retry"]);
-        }
-        // The dropped keyspace is absent above, and its data does not return with its name.
-        cluster.run("n1", &["keyspace", "create", "gone"]);
-        assert_eq!(cluster.run("n1", &["-k", "gone", "export", "--format", "jsonl"]), "");
-        wait_for("the cluster is healthy", || {
-            cluster.kvctl("n1", &["health"]).status.success().then_some(())
-        });
     }
 }
