@@ -35,27 +35,32 @@ fn with_shared_seeds(directory: &std::path::Path, nodes: usize) -> Vec<Node> {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_first_node_rejoins_after_disk_loss_without_split_brain() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "16"]);
     cluster.run("n2", &["put", "before", "1"]);
     let before = ids(&cluster);
     lose_disk(cluster.node_mut("n1"));
     // Restart with the original command, which has no seeds.
     cluster.node_mut("n1").restart();
-    cluster.run("n1", &["put", "after", "2"]);
+    // The node rejects writes until its cluster has contacted it.
+    wait_for("n1 accepts a write", || {
+        cluster.kvctl("n1", &["put", "after", "2"]).status.success().then_some(())
+    });
     assert_eq!(
         cluster.run("n2", &["get", "after"]),
         "2\n",
         "the write must reach the original cluster"
     );
-    assert_eq!(cluster.run("n1", &["get", "before"]), "1\n");
     cluster.wait_until_up(3);
+    assert_eq!(cluster.run("n1", &["get", "before"]), "1\n");
     assert_eq!(ids(&cluster), before);
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_keeps_its_replicas_after_disk_loss_during_a_full_outage() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "16"]);
     for lost in ["n2", "n1"] {
         cluster.run("n3", &["put", "k", lost]);
         cluster.nodes.iter_mut().for_each(Node::kill);
@@ -75,8 +80,9 @@ fn a_node_keeps_its_replicas_after_disk_loss_during_a_full_outage() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_first_node_waits_for_its_cluster_after_disk_loss() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "16"]);
     cluster.run("n2", &["put", "k", "v"]);
     let before = ids(&cluster);
     cluster.nodes.iter_mut().for_each(Node::kill);
@@ -134,6 +140,7 @@ fn identical_configurations_bootstrap_one_cluster_and_survive_disk_loss() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn all_seeds_recover_from_disk_loss() {
     let directory = tempfile::tempdir().unwrap();
     let mut nodes = with_shared_seeds(directory.path(), 4);
@@ -165,8 +172,9 @@ fn all_seeds_recover_from_disk_loss() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn forced_recovery_restores_a_lost_metadata_quorum() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "16"]);
     cluster.run("n1", &["keyspace", "create", "carts"]);
     let refused = cluster.kvctl("n3", &["cluster", "recover", "--force"]);
     assert_eq!(refused.status.code(), Some(4), "a majority of voters is still up");
@@ -174,9 +182,11 @@ fn forced_recovery_restores_a_lost_metadata_quorum() {
         lose_disk(cluster.node_mut(lost));
     }
     wait_for("n3 sees that it is alone", || {
-        let refused = cluster.kvctl("n3", &["keyspace", "create", "users"]);
-        (refused.status.code() == Some(3)).then_some(())
+        let states = cluster.states("n3")?;
+        let lost = states.iter().filter(|(_, state)| state == "unreachable" || state == "down");
+        (lost.count() == 2).then_some(())
     });
+    assert_eq!(cluster.kvctl("n3", &["keyspace", "create", "users"]).status.code(), Some(3));
     let asked = cluster.kvctl("n3", &["cluster", "recover"]);
     let message = String::from_utf8_lossy(&asked.stderr);
     assert_eq!(asked.status.code(), Some(4), "{message}");
@@ -197,14 +207,19 @@ fn forced_recovery_restores_a_lost_metadata_quorum() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_earlier_of_two_duplicate_processes_serves() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "16"]);
     for round in 0..4 {
         let temp = tempfile::tempdir().unwrap();
         let data = temp.path().join("copy");
         cluster.node("n2").copy_data(&data);
         cluster.node_mut("n2").kill();
         cluster.node_mut("n2").launch();
+        wait_for("the original has started", || {
+            cluster.node("n2").returns_ok("/livez").then_some(())
+        });
+        // The copy meets the original at different stages of its startup check.
         std::thread::sleep(std::time::Duration::from_millis(50 + 450 * round));
         let copy = cluster.node("n2").launch_duplicate(data);
         cluster.node_mut("n2").wait_until_ready();
@@ -217,50 +232,47 @@ fn the_earlier_of_two_duplicate_processes_serves() {
     }
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
+/// The peer protocol range of a future release.
+const NEXT: &str = "7-14";
 
-    /// The peer protocol range of a future release.
-    const NEXT: &str = "7-14";
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_rolling_upgrade_can_be_rolled_back_until_the_new_protocol_is_in_use() {
-        let mut cluster = Cluster::start(3, &[]);
-        let protocol = |cluster: &Cluster| shown(cluster, "n3")["protocol"].as_u64().unwrap();
-        let mut written = 0;
-        let mut restart_as = |cluster: &mut Cluster, name: &str, protocols: Option<&str>| {
-            let node = cluster.node_mut(name);
-            node.kill();
-            node.variables.retain(|(variable, _)| *variable != "KVORUM_TEST_PEER_PROTOCOLS");
-            let newer = protocols.map(|it| ("KVORUM_TEST_PEER_PROTOCOLS", it.to_owned()));
-            node.variables.extend(newer);
-            node.launch();
-            for _ in 0..100 {
-                let others = if name == "n3" { "n1" } else { "n3" };
-                cluster.run(others, &["put", &format!("k{written}"), "v"]);
-                written += 1;
-            }
-            cluster.node_mut(name).wait_until_ready();
-            cluster.wait_until_up(3);
-        };
-        restart_as(&mut cluster, "n1", Some(NEXT));
-        restart_as(&mut cluster, "n2", Some(NEXT));
-        assert_eq!(protocol(&cluster), 13, "n3 does not support the next protocol");
-        restart_as(&mut cluster, "n2", None);
-        for name in ["n2", "n3"] {
-            restart_as(&mut cluster, name, Some(NEXT));
-        }
-        wait_for("the next protocol is in use", || (protocol(&cluster) == 14).then_some(()));
-        assert_eq!(cluster.run("n2", &["count"]).trim(), written.to_string());
-        // An older version logs why its peers reject it.
-        let node = cluster.node_mut("n1");
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_rolling_upgrade_can_be_rolled_back_until_the_new_protocol_is_in_use() {
+    let mut cluster = Cluster::start(3, &["--partitions", "16"]);
+    let protocol = |cluster: &Cluster| shown(cluster, "n3")["protocol"].as_u64().unwrap();
+    let mut written = 0;
+    let mut restart_as = |cluster: &mut Cluster, name: &str, protocols: Option<&str>| {
+        let node = cluster.node_mut(name);
         node.kill();
-        node.variables.clear();
+        node.variables.retain(|(variable, _)| *variable != "KVORUM_TEST_PEER_PROTOCOLS");
+        let newer = protocols.map(|it| ("KVORUM_TEST_PEER_PROTOCOLS", it.to_owned()));
+        node.variables.extend(newer);
         node.launch();
-        wait_for("the old node logs that it needs an upgrade", || {
-            cluster.node("n1").log().contains("start a newer kvnode").then_some(())
+        wait_for("the node is ready, while another takes writes", || {
+            let other = if name == "n3" { "n1" } else { "n3" };
+            let is_ready = cluster.node(name).returns_ok("/readyz");
+            cluster.run(other, &["put", &format!("k{written}"), "v"]);
+            written += 1;
+            is_ready.then_some(())
         });
+        cluster.node_mut(name).wait_until_ready();
+        cluster.wait_until_up(3);
+    };
+    restart_as(&mut cluster, "n1", Some(NEXT));
+    restart_as(&mut cluster, "n2", Some(NEXT));
+    assert_eq!(protocol(&cluster), 13, "n3 does not support the next protocol");
+    restart_as(&mut cluster, "n2", None);
+    for name in ["n2", "n3"] {
+        restart_as(&mut cluster, name, Some(NEXT));
     }
+    wait_for("the next protocol is in use", || (protocol(&cluster) == 14).then_some(()));
+    assert_eq!(cluster.run("n2", &["count"]).trim(), written.to_string());
+    // An older version logs why its peers reject it.
+    let node = cluster.node_mut("n1");
+    node.kill();
+    node.variables.clear();
+    node.launch();
+    wait_for("the old node logs that it needs an upgrade", || {
+        cluster.node("n1").log().contains("start a newer kvnode").then_some(())
+    });
 }

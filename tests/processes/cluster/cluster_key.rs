@@ -65,6 +65,7 @@ fn only_nodes_with_the_cluster_key_join_and_rejections_are_logged() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_with_a_key_logs_that_the_cluster_has_none() {
     let directory = tempfile::tempdir().unwrap();
     let key = key_file(directory.path(), "key", &"4f".repeat(32));

@@ -3,9 +3,10 @@
 use kvorum_wire::v1;
 use tonic::transport::Endpoint;
 
-use crate::harness::{Cluster, PausedThreads, block_on, wait_for};
+use crate::harness::{Cluster, PausedThreads, block_on, skip_without_privilege, wait_for};
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn no_shard_report_is_lost_while_the_control_thread_is_behind() {
     const BATCHES: usize = 10;
     const WRITES: usize = 500;
@@ -37,7 +38,7 @@ fn no_shard_report_is_lost_while_the_control_thread_is_behind() {
         Some(())
     });
     if was_paused.is_none() {
-        return println!("skipped: pausing a thread needs python3 and permission for ptrace");
+        return skip_without_privilege("trace a process");
     }
     wait_for("every dropped hint is counted", || {
         (node.metric("kvorum_hints_dropped_total") >= (BATCHES * WRITES) as f64).then_some(())

@@ -2,15 +2,18 @@
 
 use std::time::{Duration, Instant};
 
-use crate::harness::{Cluster, kvctl};
+use crate::harness::{Cluster, WAIT_TIMEOUT, kvctl};
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_copy_of_a_running_node_is_fenced_and_the_original_keeps_serving() {
     let cluster = Cluster::start(3, &[]);
     cluster.run("n1", &["put", "k", "v"]);
     let (original, temp) = (cluster.node("n2"), tempfile::tempdir().unwrap());
     let data = temp.path().join("copy");
     original.copy_data(&data);
+    // Copying pauses the original, which must not be presumed dead.
+    cluster.wait_until_up(3);
     let copy = original.launch_duplicate(data);
     let began = Instant::now();
     let (mut round, mut fenced_at) = (0, None);
@@ -27,7 +30,7 @@ fn a_copy_of_a_running_node_is_fenced_and_the_original_keeps_serving() {
         if fenced_at.is_none() && copy.log().contains("this one has stopped serving") {
             fenced_at = Some(Instant::now());
         }
-        assert!(fenced_at.is_some() || began.elapsed() < Duration::from_secs(30), "{}", copy.log());
+        assert!(fenced_at.is_some() || began.elapsed() < WAIT_TIMEOUT, "{}", copy.log());
     }
     assert!(
         original

@@ -31,10 +31,11 @@ impl Cluster {
         }
     }
 
-    /// Imports `entries` entries.
+    /// Imports `entries` entries into all their replicas.
     fn fill(&self, entries: usize) {
         let text: String = (0..entries).map(|n| format!("key-{n}\tvalue-{n}\n")).collect();
-        let output = kvctl(&self.node("n1").client, &["import", "-"], text.as_bytes());
+        let import = ["import", "-", "-w", "all", "--timeout", "60s"];
+        let output = kvctl(&self.node("n1").client, &import, text.as_bytes());
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 
@@ -130,6 +131,7 @@ fn joining_and_decommissioning_rebalance_the_data() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_topology_long_poll_returns_on_a_change_or_shutdown() {
     let mut cluster = Cluster::bootstrap(1, &["--partitions", "16"], &[]);
     let address = format!("http://{}", cluster.node("n1").client);
@@ -159,13 +161,17 @@ fn a_topology_long_poll_returns_on_a_change_or_shutdown() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_dead_node_is_replaced_by_an_empty_one() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::bootstrap(3, &["--partitions", "16"], &[]);
     cluster.fill(300);
     cluster.node_mut("n3").kill();
     cluster.join(&["--join", "manual"]);
     wait_for("n3 is down", || {
         cluster.states("n1")?.contains(&("n3".to_owned(), "down".to_owned())).then_some(())
+    });
+    wait_for("n4 is up", || {
+        cluster.states("n1")?.contains(&("n4".to_owned(), "up".to_owned())).then_some(())
     });
     let refused = cluster.kvctl("n1", &["node", "leave", "n3"]);
     assert_eq!(refused.status.code(), Some(4), "{refused:?}");

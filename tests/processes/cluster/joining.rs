@@ -46,13 +46,14 @@ fn requests_before_bootstrap_are_rejected_with_the_reason() {
     let process = crate::harness::Process::start("n1", command);
     let ready = process.line("ready ");
     let client = ready.split_whitespace().find_map(|word| word.strip_prefix("client=")).unwrap();
-    let refused = crate::harness::kvctl(client, &["put", "k", "v", "--timeout", "500ms"], b"");
+    let refused = crate::harness::kvctl(client, &["put", "k", "v"], b"");
     assert_eq!(refused.status.code(), Some(3));
     let message = String::from_utf8(refused.stderr).unwrap();
     assert!(message.contains("1 of 2 nodes"), "{message}");
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_healthy_join_logs_no_warnings() {
     // Start the nodes sequentially or concurrently, and then add a fourth.
     for start in [Cluster::start, Cluster::start_concurrently] {

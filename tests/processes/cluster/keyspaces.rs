@@ -61,11 +61,14 @@ fn keyspace_changes_need_any_majority_of_voters() {
     cluster.wait_until_up(3);
     cluster.run("n1", &["keyspace", "create", "last"]);
     for node in ["n1", "n2", "n3"] {
-        assert_eq!(names(&cluster, node), ["default", "carts", "last"]);
+        wait_for("the node has all changes", || {
+            (names(&cluster, node) == ["default", "carts", "last"]).then_some(())
+        });
     }
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn concurrent_creations_yield_one_keyspace() {
     let cluster = Cluster::start(3, &[]);
     let [n2, n3] = ["n2", "n3"].map(|name| cluster.node(name).client.as_str());
@@ -132,127 +135,120 @@ fn invalid_keyspace_changes_are_rejected_with_the_reason() {
     refused(&cluster.kvctl("n1", &["-k", "b", "put", "k", "v"]), 4, "kvctl keyspace list");
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn dropping_a_keyspace_deletes_only_its_data() {
-        for engine in ["lsm", "sled", "memory"] {
-            let mut cluster = Cluster::start(3, &["--engine", engine]);
-            for name in ["before", "dropped", "after"] {
-                cluster.run("n1", &["keyspace", "create", name]);
-                let pairs: String = (0..300).map(|n| format!("k{n}\t{name} {n}\n")).collect();
-                let imported = kvctl(
-                    &cluster.node("n2").client,
-                    &["-k", name, "import", "-", "-w", "all"],
-                    pairs.as_bytes(),
-                );
-                assert_success(&imported, name);
-            }
-            // Read the data once, to fill the caches.
-            assert_eq!(cluster.run("n1", &["-k", "dropped", "export"]).lines().count(), 300);
-            assert_eq!(
-                keyspace(&cluster, "n3", &["drop", "dropped"]),
-                json(r#"{"dropped":"dropped"}"#)
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn dropping_a_keyspace_deletes_only_its_data() {
+    for engine in ["lsm", "sled", "memory"] {
+        let mut cluster = Cluster::start(3, &["--engine", engine]);
+        for name in ["before", "dropped", "after"] {
+            cluster.run("n1", &["keyspace", "create", name]);
+            let pairs: String = (0..300).map(|n| format!("k{n}\t{name} {n}\n")).collect();
+            let imported = kvctl(
+                &cluster.node("n2").client,
+                &["-k", name, "import", "-", "-w", "all"],
+                pairs.as_bytes(),
             );
-            for node in ["n1", "n2", "n3"] {
-                refused(
-                    &cluster.kvctl(node, &["-k", "dropped", "get", "k1"]),
-                    4,
-                    "see `kvctl keyspace list`",
-                );
-                let removed = || {
-                    cluster
-                        .node(node)
-                        .log()
-                        .contains("removed the data of a dropped keyspace")
-                        .then_some(())
-                };
-                wait_for("the data is removed", removed);
-            }
-            refused(
-                &cluster.kvctl("n3", &["keyspace", "drop", "dropped"]),
-                1,
-                "there is no keyspace `dropped`",
-            );
-            if engine != "memory" {
-                for node in &mut cluster.nodes {
-                    node.kill();
-                    node.restart();
-                }
-                cluster.wait_until_up(3);
-            }
-            let made_again = keyspace(&cluster, "n2", &["create", "dropped"]);
-            assert_eq!(made_again["id"], 5, "ids must not be reused");
-            assert_eq!(cluster.run("n1", &["-k", "dropped", "export", "-r", "all"]), "");
-            for name in ["before", "after"] {
-                let exported = cluster.run("n3", &["-k", name, "export", "-r", "all"]);
-                assert_eq!(exported.lines().count(), 300, "{name} on {engine}");
-                assert_eq!(cluster.run("n3", &["-k", name, "get", "k7"]), format!("{name} 7\n"));
-            }
+            assert_success(&imported, name);
         }
-    }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_new_keyspace_works_on_all_nodes_and_survives_a_full_crash() {
-        let mut cluster = Cluster::start(3, &[]);
-        let made = keyspace(&cluster, "n2", &["create", "sessions", "--ttl", "30m", "-w", "all"]);
-        let expected = concat!(
-            r#"{"name":"sessions","id":2,"mode":"lww","replication":"3","read":null,"#,
-            r#""write":"all","min_read":1,"min_write":1,"ttl_ms":1800000,"consistency":"sloppy","#,
-            r#""max_pair_bytes":10240}"#
-        );
-        assert_eq!(made, json(expected));
-        cluster.run("n3", &["-k", "sessions", "put", "user:1", "token"]);
-        assert_eq!(cluster.run("n1", &["-k", "sessions", "get", "user:1"]), "token\n");
+        // Read the data once, to fill the caches.
+        assert_eq!(cluster.run("n1", &["-k", "dropped", "export"]).lines().count(), 300);
         assert_eq!(
-            cluster.kvctl("n1", &["get", "user:1"]).status.code(),
-            Some(1),
-            "keyspaces share no keys"
+            keyspace(&cluster, "n3", &["drop", "dropped"]),
+            json(r#"{"dropped":"dropped"}"#)
         );
-
-        let carts = keyspace(&cluster, "n3", &["create", "carts", "--mode", "causal", "--strict"]);
-        assert_eq!(carts["consistency"], "strict");
-        cluster.run("n1", &["-k", "carts", "put", "ada", "milk"]);
-        assert_eq!(cluster.run("n2", &["-k", "carts", "get", "ada"]), "milk\n");
-
-        let altered = keyspace(
-            &cluster,
-            "n1",
-            &["alter", "sessions", "--no-ttl", "-w", "default", "--min-w", "2"],
-        );
-        assert_eq!(
-            (&altered["ttl_ms"], &altered["write"], &altered["min_write"]),
-            (&Value::Null, &Value::Null, &2.into())
-        );
-        let list = listed(&cluster, "n1");
-        assert_eq!(list["keyspaces"].as_array().unwrap().len(), 3);
-        for node in ["n2", "n3"] {
-            assert_eq!(listed(&cluster, node), list);
-            assert_eq!(keyspace(&cluster, node, &["show", "sessions"]), altered);
-        }
-        assert!(cluster.run("n2", &["keyspace", "list"]).contains("carts      3  causal  3"));
-
-        for node in &mut cluster.nodes {
-            node.kill();
-        }
-        for name in ["n3", "n2", "n1"] {
-            cluster.node_mut(name).restart();
-        }
-        cluster.wait_until_up(3);
         for node in ["n1", "n2", "n3"] {
-            assert_eq!(listed(&cluster, node), list, "{node} lost keyspace changes");
-            assert_eq!(cluster.run(node, &["-k", "sessions", "get", "user:1"]), "token\n");
-            assert_eq!(cluster.run(node, &["-k", "carts", "get", "ada"]), "milk\n");
+            refused(
+                &cluster.kvctl(node, &["-k", "dropped", "get", "k1"]),
+                4,
+                "see `kvctl keyspace list`",
+            );
+            let removed = || {
+                cluster
+                    .node(node)
+                    .log()
+                    .contains("removed the data of a dropped keyspace")
+                    .then_some(())
+            };
+            wait_for("the data is removed", removed);
         }
-        cluster.join(&[]);
-        wait_for("the new node knows the keyspaces", || {
-            (listed(&cluster, "n4") == list).then_some(())
-        });
-        assert_eq!(keyspace(&cluster, "n4", &["create", "more"])["id"], 4);
-        assert_eq!(cluster.run("n4", &["-k", "sessions", "get", "user:1"]), "token\n");
+        refused(
+            &cluster.kvctl("n3", &["keyspace", "drop", "dropped"]),
+            1,
+            "there is no keyspace `dropped`",
+        );
+        if engine != "memory" {
+            for node in &mut cluster.nodes {
+                node.kill();
+                node.restart();
+            }
+            cluster.wait_until_up(3);
+        }
+        let made_again = keyspace(&cluster, "n2", &["create", "dropped"]);
+        assert_eq!(made_again["id"], 5, "ids must not be reused");
+        assert_eq!(cluster.run("n1", &["-k", "dropped", "export", "-r", "all"]), "");
+        for name in ["before", "after"] {
+            let exported = cluster.run("n3", &["-k", name, "export", "-r", "all"]);
+            assert_eq!(exported.lines().count(), 300, "{name} on {engine}");
+            assert_eq!(cluster.run("n3", &["-k", name, "get", "k7"]), format!("{name} 7\n"));
+        }
     }
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_new_keyspace_works_on_all_nodes_and_survives_a_full_crash() {
+    let mut cluster = Cluster::start(3, &[]);
+    let made = keyspace(&cluster, "n2", &["create", "sessions", "--ttl", "30m", "-w", "all"]);
+    let expected = concat!(
+        r#"{"name":"sessions","id":2,"mode":"lww","replication":"3","read":null,"#,
+        r#""write":"all","min_read":1,"min_write":1,"ttl_ms":1800000,"consistency":"sloppy","#,
+        r#""max_pair_bytes":10240}"#
+    );
+    assert_eq!(made, json(expected));
+    cluster.run("n3", &["-k", "sessions", "put", "user:1", "token"]);
+    assert_eq!(cluster.run("n1", &["-k", "sessions", "get", "user:1"]), "token\n");
+    assert_eq!(
+        cluster.kvctl("n1", &["get", "user:1"]).status.code(),
+        Some(1),
+        "keyspaces share no keys"
+    );
+
+    let carts = keyspace(&cluster, "n3", &["create", "carts", "--mode", "causal", "--strict"]);
+    assert_eq!(carts["consistency"], "strict");
+    cluster.run("n1", &["-k", "carts", "put", "ada", "milk"]);
+    assert_eq!(cluster.run("n2", &["-k", "carts", "get", "ada"]), "milk\n");
+
+    let altered = keyspace(
+        &cluster,
+        "n1",
+        &["alter", "sessions", "--no-ttl", "-w", "default", "--min-w", "2"],
+    );
+    assert_eq!(
+        (&altered["ttl_ms"], &altered["write"], &altered["min_write"]),
+        (&Value::Null, &Value::Null, &2.into())
+    );
+    let list = listed(&cluster, "n1");
+    assert_eq!(list["keyspaces"].as_array().unwrap().len(), 3);
+    for node in ["n2", "n3"] {
+        wait_for("the node has all changes", || (listed(&cluster, node) == list).then_some(()));
+        assert_eq!(keyspace(&cluster, node, &["show", "sessions"]), altered);
+    }
+    assert!(cluster.run("n2", &["keyspace", "list"]).contains("carts      3  causal  3"));
+
+    for node in &mut cluster.nodes {
+        node.kill();
+    }
+    for name in ["n3", "n2", "n1"] {
+        cluster.node_mut(name).restart();
+    }
+    cluster.wait_until_up(3);
+    for node in ["n1", "n2", "n3"] {
+        assert_eq!(listed(&cluster, node), list, "{node} lost keyspace changes");
+        assert_eq!(cluster.run(node, &["-k", "sessions", "get", "user:1"]), "token\n");
+        assert_eq!(cluster.run(node, &["-k", "carts", "get", "ada"]), "milk\n");
+    }
+    cluster.join(&[]);
+    wait_for("the new node knows the keyspaces", || (listed(&cluster, "n4") == list).then_some(()));
+    assert_eq!(keyspace(&cluster, "n4", &["create", "more"])["id"], 4);
+    assert_eq!(cluster.run("n4", &["-k", "sessions", "get", "user:1"]), "token\n");
 }

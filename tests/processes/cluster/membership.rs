@@ -37,17 +37,30 @@ fn watch(cluster: &Cluster, nodes: &[&str], flags: &[&str]) -> Process {
     Process::start("kvctl", command)
 }
 
-#[test]
-fn a_crash_and_a_restart_are_detected_promptly() {
-    let mut cluster = Cluster::start(3, &["--engine", "memory"]);
+/// How long all nodes took to see a member go down, and come up again.
+struct Detection {
+    down: Duration,
+    up: Duration,
+}
+
+fn crash_and_restart(cluster: &mut Cluster) -> Detection {
     cluster.node_mut("n3").kill();
-    let took = until(&cluster, &["n1", "n2"], "n3", "down");
-    eprintln!("kill -9: down for all after {took:?}");
-    assert!(took < DETECTION_BOUND, "{took:?}");
+    let down = until(cluster, &["n1", "n2"], "n3", "down");
     cluster.node_mut("n3").restart();
-    let took = until(&cluster, &["n1", "n2", "n3"], "n3", "up");
-    eprintln!("restart: up for all {took:?} after it was ready");
-    assert!(took < Duration::from_secs(2), "{took:?}");
+    Detection { down, up: until(cluster, &["n1", "n2", "n3"], "n3", "up") }
+}
+
+fn pause_and_resume(cluster: &mut Cluster) -> Detection {
+    cluster.node_mut("n3").process().signal(Signal::STOP);
+    let down = until(cluster, &["n1", "n2"], "n3", "down");
+    cluster.node_mut("n3").process().signal(Signal::CONT);
+    Detection { down, up: until(cluster, &["n1", "n2"], "n3", "up") }
+}
+
+#[test]
+fn a_crash_and_a_restart_are_detected() {
+    let mut cluster = Cluster::start(3, &["--engine", "memory"]);
+    crash_and_restart(&mut cluster);
     assert!(
         cluster.node("n1").metric("kvorum_member_events_total") >= 4.0,
         "joined twice, down, restarted, up"
@@ -58,19 +71,13 @@ fn a_crash_and_a_restart_are_detected_promptly() {
 }
 
 #[test]
-fn a_pause_and_a_resume_are_detected_promptly() {
-    let mut cluster = Cluster::start(3, &["--engine", "memory"]);
-    cluster.node_mut("n3").process().signal(Signal::STOP);
-    let took = until(&cluster, &["n1", "n2"], "n3", "down");
-    eprintln!("SIGSTOP: down for all after {took:?}");
-    assert!(took < DETECTION_BOUND, "{took:?}");
-    cluster.node_mut("n3").process().signal(Signal::CONT);
-    let took = until(&cluster, &["n1", "n2"], "n3", "up");
-    eprintln!("SIGCONT: up for all after {took:?}");
-    assert!(took < DETECTION_BOUND, "{took:?}");
+#[ignore = "cargo xtask ci runs it"]
+fn a_pause_and_a_resume_are_detected() {
+    pause_and_resume(&mut Cluster::start(3, &["--engine", "memory"]));
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_stopped_node_stays_a_member_and_the_others_keep_serving() {
     let mut cluster = Cluster::start(3, &["--engine", "memory"]);
     cluster.node_mut("n3").process().signal(Signal::TERM);
@@ -86,6 +93,7 @@ fn a_stopped_node_stays_a_member_and_the_others_keep_serving() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn status_watch_reports_changes_and_fails_over() {
     let mut cluster = Cluster::start(3, &["--engine", "memory"]);
     let json = watch(&cluster, &["n1", "n2"], &["-o", "json"]);
@@ -111,18 +119,6 @@ fn status_watch_reports_changes_and_fails_over() {
             (event["name"] == name && event["to"] == to).then_some(event)
         })
     };
-    cluster.node_mut("n3").kill();
-    let down = next("n3", "down");
-    assert_eq!((&down["event"], &down["seen_by"]), (&"changed".into(), &"n1".into()));
-    cluster.node_mut("n3").restart();
-    assert_eq!(next("n3", "up")["from"], "down");
-    // The watched node dies, and another node reports that.
-    cluster.node_mut("n1").kill();
-    assert_eq!(next("n1", "down")["seen_by"], "n2");
-    cluster.node_mut("n1").restart();
-    next("n1", "up");
-    assert_eq!(json.interrupt(), Some(0), "Ctrl-C is the normal way to exit");
-
     let wait_for_line = |part: &str| {
         wait_for(&format!("{part} is reported"), || {
             let line = lines.line("");
@@ -135,8 +131,20 @@ fn status_watch_reports_changes_and_fails_over() {
         });
     };
     wait_for_line(" n3 is up (seen by n1)");
+    cluster.node_mut("n3").kill();
+    let down = next("n3", "down");
+    assert_eq!((&down["event"], &down["seen_by"]), (&"changed".into(), &"n1".into()));
+    cluster.node_mut("n3").restart();
+    assert_eq!(next("n3", "up")["from"], "down");
     wait_for_line("-> down (seen by n1)");
     wait_for_line(" n3 down -> up (seen by n1)");
+    // The watched node dies, and another node reports that.
+    cluster.node_mut("n1").kill();
+    assert_eq!(next("n1", "down")["seen_by"], "n2");
+    cluster.node_mut("n1").restart();
+    next("n1", "up");
+    assert_eq!(json.interrupt(), Some(0), "Ctrl-C is the normal way to exit");
+
     // The only endpoint died, so `kvctl` switched to another member that it knew.
     wait_for_line(" n1 ");
     assert_eq!(lines.interrupt(), Some(0));
@@ -145,6 +153,18 @@ fn status_watch_reports_changes_and_fails_over() {
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
 mod acceptance {
     use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn failures_and_returns_are_detected_promptly() {
+        let start = || Cluster::start(3, &["--engine", "memory"]);
+        let Detection { down, up } = crash_and_restart(&mut start());
+        eprintln!("kill -9: down for all after {down:?}, and up {up:?} after it was ready");
+        assert!(down < DETECTION_BOUND && up < Duration::from_secs(2));
+        let Detection { down, up } = pause_and_resume(&mut start());
+        eprintln!("SIGSTOP: down for all after {down:?}, and up {up:?} after SIGCONT");
+        assert!(down < DETECTION_BOUND && up < DETECTION_BOUND);
+    }
 
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]

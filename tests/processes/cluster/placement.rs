@@ -1,6 +1,9 @@
 //! Operator mistakes that would change where replicas are: wrong data centres and racks, mistyped
 //! commands, and nodes that come back after they were removed or decommissioned.
 
+use std::time::Duration;
+
+use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::harness::{Cluster, assert_success, kvctl, wait_for};
@@ -18,6 +21,12 @@ fn replicas(cluster: &Cluster, name: &str) -> Option<(u64, u64)> {
 fn wait_until_it_holds(cluster: &Cluster, name: &str, partitions: u64) {
     wait_for(&format!("{name} holds {partitions} partitions"), || {
         (replicas(cluster, name)? == (partitions, partitions)).then_some(())
+    });
+}
+
+fn wait_until_healthy(cluster: &Cluster) {
+    wait_for("the cluster is healthy", || {
+        cluster.kvctl("n1", &["health"]).status.success().then_some(())
     });
 }
 
@@ -44,6 +53,7 @@ fn assert_rejected(cluster: &Cluster, command: &str, reason: &str) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_in_an_unknown_data_centre_waits_and_never_acknowledges_a_write_alone() {
     let mut cluster =
         Cluster::bootstrap(2, &["--partitions", "16", "--replication", "2"], &["--dc", "paris"]);
@@ -86,6 +96,7 @@ fn changes_that_lose_replicas_and_their_plans_require_force() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_alone_in_its_rack_is_reported_until_the_suggested_command_moves_it() {
     let (rack, first) = (["--rack", "a"], ["--partitions", "16", "--replication", "2"]);
     let mut cluster = Cluster::bootstrap(3, &first, &rack);
@@ -99,6 +110,7 @@ fn a_node_alone_in_its_rack_is_reported_until_the_suggested_command_moves_it() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_transfer_rate_reaches_nodes_that_are_down_or_start_later() {
     let mut cluster = Cluster::bootstrap(2, &SMALL, &[]);
     cluster.node_mut("n2").kill();
@@ -121,89 +133,79 @@ fn the_transfer_rate_reaches_nodes_that_are_down_or_start_later() {
     wait_for_rates([0; 4]);
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use std::time::Duration;
-
-    use rustix::process::Signal;
-
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_removed_node_keeps_the_last_copy_and_brings_it_back_when_it_is_added() {
-        let mut cluster = Cluster::bootstrap(3, &["--partitions", "16", "--replication", "1"], &[]);
-        let pairs: String = (0..300).map(|n| format!("key-{n}\tv\n")).collect();
-        assert_success(&kvctl(&cluster.node("n1").client, &["import", "-"], pairs.as_bytes()), 0);
-        let count =
-            |cluster: &Cluster| cluster.run("n1", &["count"]).trim().parse::<u32>().unwrap();
-        cluster.node_mut("n3").kill();
-        wait_for("n3 can be removed", || {
-            let remove = ["node", "remove", "--lost", "n3", "--force", "--wait"];
-            cluster.kvctl("n1", &remove).status.success().then_some(())
-        });
-        assert!(count(&cluster) < 300);
-        // The shares change meanwhile, so balancing alone would not give n3 its old partitions.
-        cluster.run("n1", &["node", "set", "n1", "--weight", "6", "--wait"]);
-        for _ in 0..2 {
-            cluster.node_mut("n3").restart();
-            wait_for_log(&cluster, "n3", "run `kvctl node add n3`");
-            // Longer than a node waits before it deletes partitions that it no longer replicates.
-            std::thread::sleep(Duration::from_secs(7));
-            assert_eq!(replicas(&cluster, "n3"), None);
-            cluster.run("n1", &["health"]);
-            cluster.node_mut("n3").kill();
-        }
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_removed_node_keeps_the_last_copy_and_brings_it_back_when_it_is_added() {
+    let mut cluster = Cluster::bootstrap(3, &["--partitions", "16", "--replication", "1"], &[]);
+    let pairs: String = (0..300).map(|n| format!("key-{n}\tv\n")).collect();
+    assert_success(&kvctl(&cluster.node("n1").client, &["import", "-"], pairs.as_bytes()), 0);
+    let count = |cluster: &Cluster| cluster.run("n1", &["count"]).trim().parse::<u32>().unwrap();
+    cluster.node_mut("n3").kill();
+    wait_for("n3 can be removed", || {
+        let remove = ["node", "remove", "--lost", "n3", "--force", "--wait"];
+        cluster.kvctl("n1", &remove).status.success().then_some(())
+    });
+    assert!(count(&cluster) < 300);
+    // The shares change meanwhile, so balancing alone would not give n3 its old partitions.
+    cluster.run("n1", &["node", "set", "n1", "--weight", "6", "--wait"]);
+    for _ in 0..2 {
         cluster.node_mut("n3").restart();
-        wait_for("n3 can be added", || {
-            cluster.kvctl("n1", &["node", "add", "n3", "--wait"]).status.success().then_some(())
-        });
-        assert_eq!(count(&cluster), 300);
+        wait_for_log(&cluster, "n3", "run `kvctl node add n3`");
+        // Longer than a node waits before it deletes partitions that it no longer replicates.
+        std::thread::sleep(Duration::from_secs(7));
+        assert_eq!(replicas(&cluster, "n3"), None);
+        wait_until_healthy(&cluster);
+        cluster.node_mut("n3").kill();
     }
+    cluster.node_mut("n3").restart();
+    wait_for("n3 can be added", || {
+        cluster.kvctl("n1", &["node", "add", "n3", "--wait"]).status.success().then_some(())
+    });
+    assert_eq!(count(&cluster), 300);
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_decommissioned_node_rejoins_after_a_quick_restart_unless_it_is_kept_out() {
-        let mut cluster = Cluster::bootstrap(2, &["--partitions", "16", "--replication", "1"], &[]);
-        let restart = |cluster: &mut Cluster| {
-            let node = cluster.node_mut("n2");
-            node.process().signal(Signal::TERM);
-            node.process().wait();
-            node.restart();
-        };
-        cluster.run("n1", &["node", "leave", "n2", "--wait"]);
-        restart(&mut cluster);
-        wait_until_it_holds(&cluster, "n2", 8);
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_decommissioned_node_rejoins_after_a_quick_restart_unless_it_is_kept_out() {
+    let mut cluster = Cluster::bootstrap(2, &["--partitions", "16", "--replication", "1"], &[]);
+    let restart = |cluster: &mut Cluster| {
+        let node = cluster.node_mut("n2");
+        node.process().signal(Signal::TERM);
+        node.process().wait();
+        node.restart();
+    };
+    cluster.run("n1", &["node", "leave", "n2", "--wait"]);
+    restart(&mut cluster);
+    wait_until_it_holds(&cluster, "n2", 8);
 
-        cluster.run("n1", &["node", "leave", "n2", "--keep-out", "--wait"]);
-        restart(&mut cluster);
-        wait_for_log(&cluster, "n2", "n2 was decommissioned with --keep-out");
-        std::thread::sleep(Duration::from_secs(4));
-        assert_eq!(replicas(&cluster, "n2").unwrap_or_default(), (0, 0));
-        cluster.run("n1", &["health"]);
-        cluster.run("n1", &["node", "add", "n2", "--wait"]);
-        assert_eq!(replicas(&cluster, "n2"), Some((8, 8)));
+    cluster.run("n1", &["node", "leave", "n2", "--keep-out", "--wait"]);
+    restart(&mut cluster);
+    wait_for_log(&cluster, "n2", "n2 was decommissioned with --keep-out");
+    std::thread::sleep(Duration::from_secs(4));
+    assert_eq!(replicas(&cluster, "n2").unwrap_or_default(), (0, 0));
+    wait_until_healthy(&cluster);
+    cluster.run("n1", &["node", "add", "n2", "--wait"]);
+    assert_eq!(replicas(&cluster, "n2"), Some((8, 8)));
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn data_centres_that_are_added_later_can_decide_without_the_first() {
+    let mut cluster = Cluster::bootstrap(3, &SMALL, &["--dc", "paris"]);
+    cluster.run("n1", &["layout", "replicate", "paris=3,rome=1,oslo=1"]);
+    cluster.join(&["--dc", "rome"]);
+    cluster.join(&["--dc", "oslo"]);
+    wait_for("paris has one voter of three", || {
+        let state = cluster.run("n4", &["-o", "json", "cluster", "show"]);
+        let state: Value = serde_json::from_str(&state).unwrap();
+        let members = state["members"].as_array().unwrap().iter();
+        let votes: Vec<bool> = members.map(|member| member["voter"] == true).collect();
+        (votes.iter().filter(|it| **it).count() == 3 && votes[3..] == [true; 2]).then_some(())
+    });
+    for name in ["n1", "n2", "n3"] {
+        cluster.node_mut(name).kill();
     }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn data_centres_that_are_added_later_can_decide_without_the_first() {
-        let mut cluster = Cluster::bootstrap(3, &SMALL, &["--dc", "paris"]);
-        cluster.run("n1", &["layout", "replicate", "paris=3,rome=1,oslo=1"]);
-        cluster.join(&["--dc", "rome"]);
-        cluster.join(&["--dc", "oslo"]);
-        wait_for("paris has one voter of three", || {
-            let state = cluster.run("n4", &["-o", "json", "cluster", "show"]);
-            let state: Value = serde_json::from_str(&state).unwrap();
-            let members = state["members"].as_array().unwrap().iter();
-            let votes: Vec<bool> = members.map(|member| member["voter"] == true).collect();
-            (votes.iter().filter(|it| **it).count() == 3 && votes[3..] == [true; 2]).then_some(())
-        });
-        for name in ["n1", "n2", "n3"] {
-            cluster.node_mut(name).kill();
-        }
-        wait_for("a keyspace can be created", || {
-            cluster.kvctl("n4", &["keyspace", "create", "after"]).status.success().then_some(())
-        });
-    }
+    wait_for("a keyspace can be created", || {
+        cluster.kvctl("n4", &["keyspace", "create", "after"]).status.success().then_some(())
+    });
 }

@@ -1,18 +1,17 @@
 //! Unusable seeds. Each is logged once, with the reason and a remedy. Malformed seeds are rejected
 //! at startup.
 
-use std::net::TcpListener;
-
 use crate::cli::mistakes::{USAGE, assert_node_fails, node};
-use crate::harness::{Cluster, Node, wait_for};
+use crate::harness::{Cluster, Node, free_port, wait_for};
 
 const MEMORY: &[&str] = &["--engine", "memory"];
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn each_unusable_seed_is_logged_once_with_a_remedy() {
     let cluster = Cluster::start(1, MEMORY);
     let other = cluster.node("n1");
-    let dead = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let dead = format!("127.0.0.1:{}", free_port());
     let temp = tempfile::tempdir().unwrap();
     let mut lost = Node::configured(temp.path(), "n2", MEMORY);
     let own_port = lost.peer.rsplit_once(':').unwrap().1.to_owned();
@@ -56,6 +55,7 @@ fn the_seed_list_may_include_the_node_itself() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_wildcard_seed_is_tried_with_a_warning() {
     let mut cluster = Cluster::start(1, MEMORY);
     let port = cluster.node("n1").peer.rsplit_once(':').unwrap().1.to_owned();

@@ -61,6 +61,7 @@ fn truncated_data_stays_away_after_a_node_returns() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn requests_succeed_during_repeated_truncations() {
     let cluster = Cluster::start(4, &["--engine", "memory"]);
     block_on(async {
@@ -85,6 +86,7 @@ fn requests_succeed_during_repeated_truncations() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn both_features_wait_for_peer_protocol_9() {
     let directory = tempfile::tempdir().unwrap();
     let mut node = Node::configured(directory.path(), "n1", &[]);
@@ -150,7 +152,11 @@ mod long {
             let address = format!("http://{}", cluster.node("n1").client);
             let channel = Endpoint::from_shared(address).unwrap().connect().await.unwrap();
             let mut kv = v1::kv_client::KvClient::new(channel);
-            let get = |n| v1::GetRequest { key: format!("k{n}").into(), ..Default::default() };
+            let get = |n| v1::GetRequest {
+                key: format!("k{n}").into(),
+                timeout_ms: 60_000,
+                ..Default::default()
+            };
             let batch = v1::BatchGetRequest { gets: (0..KEYS).map(get).collect() };
             let results = kv.batch_get(batch).await.unwrap().into_inner().results;
             let is_value =
@@ -165,9 +171,9 @@ mod long {
             assert_eq!(causal.get("s1").await.unwrap().versions.len(), 2);
             causal.truncate_keyspaces(["copy"]).await.unwrap();
         });
-        let exported = cluster.run("n2", &["export"]);
+        let exported = cluster.run("n2", &["export", "--timeout", "60s"]);
         assert_eq!(exported.len(), KEYS * (MIB + 2));
-        let import = ["-k", "copy", "import", "-"];
+        let import = ["-k", "copy", "import", "-", "--timeout", "60s"];
         assert_success(&kvctl(&cluster.node("n3").client, &import, exported.as_bytes()), "import");
         assert_eq!(cluster.run("n3", &["-k", "copy", "count"]).trim(), KEYS.to_string());
     }

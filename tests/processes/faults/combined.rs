@@ -14,8 +14,8 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::harness::{
-    Cluster, Process, SmallDisk, binary, block_on, client, config, for_each, wait_for,
-    wait_until_no_hints,
+    Cluster, Process, SmallDisk, binary, block_on, client, config, for_each,
+    skip_without_privilege, wait_for, wait_until_no_hints,
 };
 use crate::resources::descriptors::limited;
 
@@ -67,8 +67,7 @@ mod acceptance {
     fn host_faults_affect_only_that_node_and_lose_no_write() {
         let temp = tempfile::tempdir().unwrap();
         let Some(disk) = SmallDisk::mount(temp.path(), 400 << 10) else {
-            println!("skipped: this process may not mount a small file system");
-            return;
+            return skip_without_privilege("mount a file system");
         };
         let mut cluster = Cluster::with_first_data_in(temp.path(), 3, &["--memory", "64MiB"]);
         let node = cluster.node_mut("n2");

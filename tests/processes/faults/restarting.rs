@@ -63,17 +63,13 @@ fn restart_again_and_again(nodes: usize) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_restarted_single_node_accepts_writes_once_ready() {
     restart_again_and_again(1);
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_restarted_member_accepts_writes_once_ready() {
-        restart_again_and_again(3);
-    }
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_restarted_member_accepts_writes_once_ready() {
+    restart_again_and_again(3);
 }

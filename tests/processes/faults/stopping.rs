@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use kvorum_client::{Client, Config, Route};
 use rustix::process::Signal;
 
-use crate::harness::{Cluster, Node, Process, block_on, config};
+use crate::harness::{Cluster, Node, Process, WAIT_TIMEOUT, block_on, config, wait_for};
 
 #[test]
 fn a_node_with_an_unwritable_log_starts_and_stops_gracefully() {
@@ -34,9 +34,15 @@ fn graceful_shutdown_completes_in_flight_requests_on_all_shards() {
             let client = client.clone();
             writes.spawn(async move { client.put(key.to_string(), "v").await });
         }
-        // The writes are in flight, waiting for the paused replicas.
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        let node = cluster.node("n2");
+        let began = Instant::now();
+        while node.metric("kvorum_requests_in_flight") < 32.0 {
+            assert!(began.elapsed() < WAIT_TIMEOUT, "the writes do not wait for the replicas");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
         signal("n2", Signal::TERM);
+        wait_for("n2 is stopping", || node.log().contains("stopping: finishing").then_some(()));
+        // Time for the shard without a client to stop too early.
         tokio::time::sleep(Duration::from_millis(300)).await;
         others(Signal::CONT);
         while let Some(written) = writes.join_next().await {
@@ -48,26 +54,39 @@ fn graceful_shutdown_completes_in_flight_requests_on_all_shards() {
     assert!(!log.contains("did not close their connections"), "{log}");
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+/// Returns how long the shutdown took.
+fn restart_with_a_client_connected() -> Duration {
+    let mut cluster = Cluster::start(3, &[]);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let config = Config::new([cluster.node("n2").client.clone()]).route(Route::Endpoints);
+    let client = runtime.block_on(Client::connect(config)).unwrap();
+    runtime.block_on(client.put("k", "v")).unwrap();
+
+    let start = Instant::now();
+    cluster.node_mut("n2").process().signal(Signal::TERM);
+    let status = cluster.node_mut("n2").process().wait();
+    assert!(status.success(), "{status}: {}", cluster.node("n2").log());
+    let took = start.elapsed();
+
+    cluster.node_mut("n2").restart();
+    assert_eq!(cluster.run("n2", &["get", "k", "-r", "one"]), "v\n");
+    took
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_connected_client_does_not_prevent_shutdown() {
+    restart_with_a_client_connected();
+}
+
+/// Time bounds, which need an idle machine.
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn shutdown_takes_under_ten_seconds_with_a_client_connected() {
-        let mut cluster = Cluster::start(3, &[]);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let config = Config::new([cluster.node("n2").client.clone()]).route(Route::Endpoints);
-        let client = runtime.block_on(Client::connect(config)).unwrap();
-        runtime.block_on(client.put("k", "v")).unwrap();
-
-        let start = Instant::now();
-        cluster.node_mut("n2").process().signal(Signal::TERM);
-        let status = cluster.node_mut("n2").process().wait();
-        assert!(status.success(), "{status}: {}", cluster.node("n2").log());
-        assert!(start.elapsed() < Duration::from_secs(10), "it took {:?}", start.elapsed());
-
-        cluster.node_mut("n2").restart();
-        assert_eq!(cluster.run("n2", &["get", "k", "-r", "one"]), "v\n");
+        let took = restart_with_a_client_connected();
+        assert!(took < Duration::from_secs(10), "it took {took:?}");
     }
 }

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -29,10 +30,16 @@ fn link_between(one: &str, other: &str) -> Link {
     (first.to_owned(), second.to_owned())
 }
 
+#[derive(Default)]
+struct Faults {
+    cuts: BTreeSet<Link>,
+    latency: Duration,
+}
+
 /// The proxies of a cluster. They stop when this is dropped.
 pub(crate) struct Network {
     runtime: tokio::runtime::Handle,
-    cuts: watch::Sender<BTreeSet<Link>>,
+    faults: watch::Sender<Faults>,
     /// The process id and name of each node, including processes that have exited.
     processes: Mutex<Vec<(u32, String)>>,
     recorder: Recorder,
@@ -46,9 +53,9 @@ impl Network {
         let (running, ended) = tokio::sync::oneshot::channel();
         let handle = runtime.handle().clone();
         std::thread::spawn(move || runtime.block_on(async { drop(ended.await) }));
-        let (cuts, _) = watch::channel(BTreeSet::new());
+        let faults = watch::Sender::new(Faults::default());
         let (processes, recorder) = (Mutex::default(), Recorder::default());
-        Arc::new(Self { runtime: handle, cuts, processes, recorder, _running: running })
+        Arc::new(Self { runtime: handle, faults, processes, recorder, _running: running })
     }
 
     /// Registers the process id of a node.
@@ -65,7 +72,7 @@ impl Network {
             let listener = TcpListener::from_std(listener).unwrap();
             while let Ok((stream, from)) = listener.accept().await {
                 let Some(network) = network.upgrade() else { return };
-                let (cuts, node) = (network.cuts.subscribe(), node.clone());
+                let (faults, node) = (network.faults.subscribe(), node.clone());
                 let tap = (network.recorder.clone(), Port::Peer);
                 // The lookup is slow, and must not block the other connections.
                 let owner = tokio::task::spawn_blocking(move || network.owner(from, address));
@@ -73,7 +80,7 @@ impl Network {
                     // If the connecting node has already closed its socket, there is no owner. Drop
                     // the connection.
                     if let Ok(Some(owner)) = owner.await {
-                        relay(stream, peer, link_between(&owner, &node), cuts, tap).await;
+                        relay(stream, peer, link_between(&owner, &node), faults, tap).await;
                     }
                 });
             }
@@ -84,12 +91,12 @@ impl Network {
     /// Starts a proxy for a node's client port, and returns its address. It is never cut.
     pub(crate) fn start_client_proxy(&self, client: &str) -> String {
         let (listener, address) = listen();
-        let (client, cuts) = (client.parse().unwrap(), self.cuts.subscribe());
+        let (client, faults) = (client.parse().unwrap(), self.faults.subscribe());
         let tap = (self.recorder.clone(), Port::Client);
         self.runtime.spawn(async move {
             let listener = TcpListener::from_std(listener).unwrap();
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(relay(stream, client, Link::default(), cuts.clone(), tap.clone()));
+                tokio::spawn(relay(stream, client, Link::default(), faults.clone(), tap.clone()));
             }
         });
         address.to_string()
@@ -112,11 +119,16 @@ impl Network {
     pub(crate) fn cut(&self, one_side: &[&str], other_side: &[&str]) {
         let links_to_cut =
             one_side.iter().flat_map(|one| other_side.iter().map(|other| link_between(one, other)));
-        self.cuts.send_modify(|cuts| cuts.extend(links_to_cut));
+        self.faults.send_modify(|faults| faults.cuts.extend(links_to_cut));
+    }
+
+    /// Delays all data by at least `latency` in each direction, until the network heals.
+    pub(crate) fn delay(&self, latency: Duration) {
+        self.faults.send_modify(|faults| faults.latency = latency);
     }
 
     pub(crate) fn heal(&self) {
-        self.cuts.send_modify(BTreeSet::clear);
+        self.faults.send_modify(|faults| *faults = Faults::default());
     }
 }
 
@@ -160,10 +172,10 @@ async fn relay(
     stream: TcpStream,
     to: SocketAddr,
     link: Link,
-    cuts: watch::Receiver<BTreeSet<Link>>,
+    faults: watch::Receiver<Faults>,
     tap: (Recorder, Port),
 ) {
-    if open(&mut cuts.clone(), &link).await.is_err() {
+    if open(&mut faults.clone(), &link).await.is_err() {
         return;
     }
     let Ok(onward) = TcpStream::connect(to).await else { return };
@@ -172,8 +184,8 @@ async fn relay(
     let (from_one, to_one) = stream.into_split();
     let (from_other, to_other) = onward.into_split();
     let mut both = JoinSet::new();
-    both.spawn(pump(from_one, to_other, link.clone(), cuts.clone(), tap.clone()));
-    both.spawn(pump(from_other, to_one, link, cuts, tap));
+    both.spawn(pump(from_one, to_other, link.clone(), faults.clone(), tap.clone()));
+    both.spawn(pump(from_other, to_one, link, faults, tap));
     // The connection ends when either direction does. Dropping the set aborts the other pump.
     both.join_next().await;
 }
@@ -182,7 +194,7 @@ async fn pump(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     link: Link,
-    mut cuts: watch::Receiver<BTreeSet<Link>>,
+    mut faults: watch::Receiver<Faults>,
     (recorder, port): (Recorder, Port),
 ) {
     let flow = from.peer_addr().and_then(|sender| Ok((port, sender, from.local_addr()?)));
@@ -192,8 +204,12 @@ async fn pump(
         if let Ok(flow) = flow {
             recorder.record(flow, &buffer[..read]);
         }
+        let latency = faults.borrow().latency;
+        if !latency.is_zero() {
+            tokio::time::sleep(latency).await;
+        }
         // A partition also holds back the end of the stream.
-        if open(&mut cuts, &link).await.is_err()
+        if open(&mut faults, &link).await.is_err()
             || read == 0
             || to.write_all(&buffer[..read]).await.is_err()
         {
@@ -204,8 +220,8 @@ async fn pump(
 
 /// Waits until the link is not cut. Fails if the network was dropped.
 async fn open(
-    cuts: &mut watch::Receiver<BTreeSet<Link>>,
+    faults: &mut watch::Receiver<Faults>,
     link: &Link,
 ) -> Result<(), watch::error::RecvError> {
-    cuts.wait_for(|cuts| !cuts.contains(link)).await.map(drop)
+    faults.wait_for(|faults| !faults.cuts.contains(link)).await.map(drop)
 }

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::missing;
+
 /// A tmpfs mount, unmounted on drop.
 pub(crate) struct SmallDisk(PathBuf);
 
@@ -12,7 +14,8 @@ impl SmallDisk {
         let size = format!("size={kibibytes}k");
         let mut mount = Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(at);
-        mount.output().is_ok_and(|output| output.status.success()).then(|| Self(at.to_owned()))
+        let output = mount.output().unwrap_or_else(|_| missing("mount"));
+        output.status.success().then(|| Self(at.to_owned()))
     }
 
     /// Fills the file system with a ballast file, leaving `free_kib` KiB free.

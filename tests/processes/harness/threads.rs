@@ -3,14 +3,17 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 
+use super::missing;
+
 /// Signals stop whole processes, so this needs `ptrace`, which Rust offers only as unsafe code. The
 /// threads resume when their tracer exits.
 const TRACER: &str = "
-import ctypes, os, sys
+import ctypes, errno, os, sys
 SEIZE, INTERRUPT, WALL = 0x4206, 0x4207, 0x40000000
-ptrace = ctypes.CDLL(None).ptrace
+ptrace = ctypes.CDLL(None, use_errno=True).ptrace
 for thread in map(int, sys.argv[1:]):
     if ptrace(SEIZE, thread, None, None) or ptrace(INTERRUPT, thread, None, None):
+        print('denied' if ctypes.get_errno() in (errno.EPERM, errno.EACCES) else 'failed')
         sys.exit(1)
     os.waitpid(thread, WALL)
 print('paused', flush=True)
@@ -21,9 +24,9 @@ sys.stdin.read()
 pub(crate) struct PausedThreads(Child);
 
 impl PausedThreads {
-    /// Pauses the threads whose names start with `prefix`. Returns `None` if that is not possible.
+    /// Pauses the threads whose names start with `prefix`. Returns `None` if `ptrace` is denied.
     pub(crate) fn named(process: u32, prefix: &str) -> Option<Self> {
-        let threads = std::fs::read_dir(format!("/proc/{process}/task")).ok()?.flatten();
+        let threads = std::fs::read_dir(format!("/proc/{process}/task")).unwrap().flatten();
         let named = threads.filter(|thread| {
             let name = std::fs::read_to_string(thread.path().join("comm"));
             name.is_ok_and(|name| name.starts_with(prefix))
@@ -33,8 +36,8 @@ impl PausedThreads {
         Self::pause(&ids)
     }
 
-    /// Pauses the main thread, which is a node's control thread. Returns `None` if that is not
-    /// possible.
+    /// Pauses the main thread, which is a node's control thread. Returns `None` if `ptrace` is
+    /// denied.
     pub(crate) fn main(process: u32) -> Option<Self> {
         Self::pause(&[process.to_string()])
     }
@@ -42,9 +45,10 @@ impl PausedThreads {
     fn pause(ids: &[String]) -> Option<Self> {
         let mut tracer = Command::new("python3");
         tracer.args(["-c", TRACER]).args(ids).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut paused = Self(tracer.spawn().ok()?);
+        let mut paused = Self(tracer.spawn().unwrap_or_else(|_| missing("python3")));
         let mut line = String::new();
-        BufReader::new(paused.0.stdout.take()?).read_line(&mut line).ok()?;
+        BufReader::new(paused.0.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        assert!(line == "paused\n" || line == "denied\n", "cannot pause the threads {ids:?}");
         (line == "paused\n").then_some(paused)
     }
 }

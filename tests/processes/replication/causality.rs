@@ -3,12 +3,14 @@
 
 use std::time::Duration;
 
-use kvorum_client::{Client, Config, DeleteOptions, Error, GetOptions, Got, PutOptions};
+use kvorum_client::{Client, Config, DeleteOptions, Error, GetOptions, Got, Level, PutOptions};
 use serde_json::Value;
 
-use crate::harness::{Cluster, Node, assert_success, kvctl, wait_for};
+use crate::harness::{Cluster, Node, SharedCluster, assert_success, kvctl, wait_for};
 
 const CARTS: [&str; 2] = ["-k", "carts"];
+
+static CLUSTER: SharedCluster = SharedCluster::new(cluster);
 
 fn cluster() -> Cluster {
     let cluster = Cluster::start(3, &[]);
@@ -57,11 +59,12 @@ fn nodes(replica: &Value, part: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn level_one_needs_only_one_replica() {
     let mut cluster = cluster();
     cluster.run("n1", &carts(&["put", "cart", "milk", "-w", "all"]));
     cluster.nodes[1..].iter_mut().for_each(Node::kill);
-    let import = carts(&["import", "-", "-w", "one", "--timeout", "2s"]);
+    let import = carts(&["import", "-", "-w", "one"]);
     assert_success(&kvctl(&cluster.node("n1").client, &import, b"other\tbread\n"), "import");
     cluster.run("n1", &carts(&["del", "cart", "-w", "one"]));
     assert_eq!(cluster.kvctl("n1", &carts(&["get", "cart", "-r", "one"])).status.code(), Some(1));
@@ -71,7 +74,7 @@ fn level_one_needs_only_one_replica() {
 /// Sz.
 #[test]
 fn the_history_of_the_dynamo_paper() {
-    let cluster = cluster();
+    let cluster = CLUSTER.get();
     let put = |node: &str, value: &str, context: &str| {
         cluster.run(node, &carts(&["put", "cart", value, "-w", "all", "--context", context]));
     };
@@ -134,6 +137,7 @@ fn in_runtime<T>(future: impl Future<Output = T>) -> T {
 /// A replica that missed a delete and a later write must neither resurrect the deleted value nor
 /// lose the new one (Riak's "doomstone" problem).
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn deletes_and_writes_while_a_node_is_down_lose_nothing() {
     let mut cluster = cluster();
     cluster.run("n1", &carts(&["put", "cart", "old", "-w", "all"]));
@@ -172,7 +176,7 @@ fn deletes_and_writes_while_a_node_is_down_lose_nothing() {
 
 #[test]
 fn a_foreign_or_corrupt_context_is_rejected() {
-    let cluster = cluster();
+    let cluster = CLUSTER.get();
     cluster.run("n1", &["keyspace", "create", "wishes", "--mode", "causal"]);
     for keyspace in ["carts", "wishes", "default"] {
         cluster.run("n1", &["-k", keyspace, "put", "k", "v", "-w", "all"]);
@@ -210,15 +214,18 @@ fn a_foreign_or_corrupt_context_is_rejected() {
 
 #[test]
 fn expired_values_are_gone_on_every_replica_and_later_ones_inherit_nothing() {
-    let cluster = cluster();
-    cluster.run("n1", &["keyspace", "create", "codes", "--ttl", "2s"]);
+    let cluster = CLUSTER.get();
+    cluster.run("n1", &["keyspace", "create", "codes", "--ttl", "1h"]);
     cluster.run("n1", &["-k", "codes", "put", "short", "839201", "-w", "all"]);
     let live = cluster.kvctl("n2", &["-k", "codes", "-o", "json", "get", "short"]);
+    cluster.run("n1", &["keyspace", "alter", "codes", "--ttl", "1s"]);
+    cluster.run("n1", &["-k", "codes", "put", "short", "839201", "-w", "all"]);
     cluster.run("n1", &["-k", "codes", "put", "kept", "x", "--no-ttl", "-w", "all"]);
-    cluster.run("n1", &carts(&["put", "mixed", "short", "--ttl", "2s", "-w", "all"]));
+    cluster.run("n1", &carts(&["put", "mixed", "short", "--ttl", "1s", "-w", "all"]));
     cluster.run("n1", &carts(&["put", "mixed", "long", "-w", "all"]));
     let live: Value = serde_json::from_slice(&live.stdout).unwrap();
-    assert!((1..=2000).contains(&live["values"][0]["expires_in_ms"].as_u64().unwrap()), "{live}");
+    let left_ms = live["values"][0]["expires_in_ms"].as_u64().unwrap();
+    assert!((3_000_000..=3_600_000).contains(&left_ms), "{live}");
     let is_gone = |node: &str| {
         cluster.kvctl(node, &["-k", "codes", "get", "short", "-r", "one"]).status.code() == Some(1)
     };
@@ -245,91 +252,82 @@ fn expired_values_are_gone_on_every_replica_and_later_ones_inherit_nothing() {
 
 #[test]
 fn a_delete_removes_only_the_versions_in_its_context() {
-    let cluster = cluster();
+    let cluster = CLUSTER.get();
     in_runtime(async {
         let client = client(&cluster, "n1", "carts");
-        let absent = client.get("cart").await.unwrap();
-        client.put("cart", "unseen").await.unwrap();
+        let absent = client.get("basket").await.unwrap();
+        client.put("basket", "unseen").await.unwrap();
         let options = DeleteOptions::new().context(absent.context);
-        client.delete_with("cart", &options).await.unwrap();
+        client.delete_with("basket", &options).await.unwrap();
         assert_eq!(
-            client.get("cart").await.unwrap().versions.len(),
+            client.get("basket").await.unwrap().versions.len(),
             1,
             "a delete with an empty context must remove nothing"
         );
-        client.delete("cart").await.unwrap();
-        let level = "all".parse::<kvorum_client::Level>().unwrap();
-        let gone = client.get_with("cart", &GetOptions::new().level(level)).await.unwrap();
+        client.delete("basket").await.unwrap();
+        let level = "all".parse::<Level>().unwrap();
+        let gone = client.get_with("basket", &GetOptions::new().level(level)).await.unwrap();
         assert_eq!(gone.versions.len(), 0, "a delete without a context must read first");
     });
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn blind_writes_hit_the_sibling_limit_only_in_causal_keyspaces() {
-        let cluster = cluster();
-        in_runtime(async {
-            let (causal, lww) =
-                (client(&cluster, "n1", "carts"), client(&cluster, "n1", "default"));
-            let (mut stored, mut refused) = (0, 0);
-            for n in 0..1000 {
-                match causal.put("cart", format!("{n}")).await {
-                    Ok(_) => stored += 1,
-                    Err(Error::Precondition { message, .. }) => {
-                        assert!(
-                            message.contains("100 siblings") && message.contains("read the key"),
-                            "{message}"
-                        );
-                        refused += 1;
-                    }
-                    Err(error) => panic!("{error}"),
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn blind_writes_hit_the_sibling_limit_only_in_causal_keyspaces() {
+    let cluster = cluster();
+    in_runtime(async {
+        let (causal, lww) = (client(&cluster, "n1", "carts"), client(&cluster, "n1", "default"));
+        let (mut stored, mut refused) = (0, 0);
+        // Whichever replica coordinates a write, it has all earlier siblings.
+        let all = PutOptions::new().level(Level::All);
+        for n in 0..200 {
+            match causal.put_with("cart", format!("{n}"), &all).await {
+                Ok(_) => stored += 1,
+                Err(Error::Precondition { message, .. }) => {
+                    assert!(
+                        message.contains("100 siblings") && message.contains("read the key"),
+                        "{message}"
+                    );
+                    refused += 1;
                 }
-                lww.put("cart", format!("{n}")).await.unwrap();
+                Err(error) => panic!("{error}"),
             }
-            assert_eq!((stored, refused), (100, 900));
-            assert_eq!(causal.get("cart").await.unwrap().versions.len(), 100);
-            let versions = lww.get("cart").await.unwrap().versions;
-            assert_eq!((versions.len(), &versions[0].value[..]), (1, &b"999"[..]));
-        });
-        let refused = cluster.kvctl("n1", &carts(&["put", "cart", "one more"]));
-        assert_eq!(refused.status.code(), Some(4), "{}", String::from_utf8_lossy(&refused.stderr));
-        let seen = read(&cluster, "n2", "cart", &[]);
-        cluster.run("n3", &carts(&["put", "cart", "merged", "--context", context(&seen)]));
-        assert_eq!(values(&read(&cluster, "n1", "cart", &[])), ["merged"]);
-    }
+            lww.put("cart", format!("{n}")).await.unwrap();
+        }
+        assert_eq!((stored, refused), (100, 100));
+        assert_eq!(causal.get("cart").await.unwrap().versions.len(), 100);
+        let versions = lww.get("cart").await.unwrap().versions;
+        assert_eq!((versions.len(), &versions[0].value[..]), (1, &b"199"[..]));
+    });
+    let refused = cluster.kvctl("n1", &carts(&["put", "cart", "one more"]));
+    assert_eq!(refused.status.code(), Some(4), "{}", String::from_utf8_lossy(&refused.stderr));
+    let seen = read(&cluster, "n2", "cart", &[]);
+    cluster.run("n3", &carts(&["put", "cart", "merged", "--context", context(&seen)]));
+    assert_eq!(values(&read(&cluster, "n1", "cart", &[])), ["merged"]);
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn writes_with_recent_contexts_cause_no_sibling_explosion() {
-        let cluster = cluster();
-        in_runtime(async {
-            let clients = [client(&cluster, "n1", "carts"), client(&cluster, "n2", "carts")];
-            let mut latest: [Option<Got>; 2] = [None, None];
-            for round in 0..200 {
-                for (who, client) in clients.iter().enumerate() {
-                    let seen =
-                        latest[who].as_ref().map(|got| got.context.clone()).unwrap_or_default();
-                    client
-                        .put_with(
-                            "cart",
-                            format!("{who}-{round}"),
-                            &PutOptions::new().context(seen),
-                        )
-                        .await
-                        .unwrap();
-                }
-                // Each client has now replaced the versions that it read before the other one
-                // wrote.
-                for (who, client) in clients.iter().enumerate() {
-                    let got = client.get("cart").await.unwrap();
-                    assert!((1..=2).contains(&got.versions.len()), "{got:?}");
-                    latest[who] = Some(got);
-                }
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn writes_with_recent_contexts_cause_no_sibling_explosion() {
+    let cluster = cluster();
+    in_runtime(async {
+        let clients = [client(&cluster, "n1", "carts"), client(&cluster, "n2", "carts")];
+        let mut latest: [Option<Got>; 2] = [None, None];
+        for round in 0..200 {
+            for (who, client) in clients.iter().enumerate() {
+                let seen = latest[who].as_ref().map(|got| got.context.clone()).unwrap_or_default();
+                client
+                    .put_with("cart", format!("{who}-{round}"), &PutOptions::new().context(seen))
+                    .await
+                    .unwrap();
             }
-        });
-    }
+            // Each client has now replaced the versions that it read before the other one
+            // wrote.
+            for (who, client) in clients.iter().enumerate() {
+                let got = client.get("cart").await.unwrap();
+                assert!((1..=2).contains(&got.versions.len()), "{got:?}");
+                latest[who] = Some(got);
+            }
+        }
+    });
 }

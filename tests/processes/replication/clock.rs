@@ -3,6 +3,7 @@
 use crate::harness::{Cluster, wait_for};
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_with_clock_skew_coordinates_no_writes() {
     let mut cluster = Cluster::start(3, &[]);
     cluster.run("n1", &["put", "k", "before", "-w", "all"]);
@@ -22,10 +23,9 @@ fn a_node_with_clock_skew_coordinates_no_writes() {
     assert_eq!(cluster.run("n2", &["get", "k"]), "meanwhile\n", "n2 must still serve reads");
     assert_eq!(cluster.run("n3", &["get", "k", "-r", "all"]), "meanwhile\n");
     cluster.run("n3", &["put", "everywhere", "v", "-w", "all"]);
-    assert!(
-        cluster.run("n2", &["status"]).contains("n2's clock is 60."),
-        "status must warn of the skew"
-    );
+    wait_for("status warns of the skew", || {
+        cluster.run("n2", &["status"]).contains("n2's clock is 60.").then_some(())
+    });
     assert!(cluster.node("n2").metric("kvorum_clock_refusals_total") >= 1.0);
     let offset = cluster.node("n2").metric("kvorum_clock_offset_ms");
     assert!((55_000.0..65_000.0).contains(&offset), "{offset}");
@@ -42,6 +42,7 @@ fn a_node_with_clock_skew_coordinates_no_writes() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn writes_succeed_immediately_after_all_clocks_are_set_back() {
     let mut cluster = Cluster::start(3, &[]);
     let names = ["n1", "n2", "n3"];
@@ -65,5 +66,7 @@ fn writes_succeed_immediately_after_all_clocks_are_set_back() {
             }
         }
     }
-    assert!(!cluster.run("n1", &["status"]).contains("clock"), "status must not warn of skew");
+    wait_for("status warns of no skew", || {
+        (!cluster.run("n1", &["status"]).contains("clock")).then_some(())
+    });
 }

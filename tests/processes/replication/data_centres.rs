@@ -42,7 +42,7 @@ mod long {
         let (here, there) = (&["--dc", "dc1"][..], &["--dc", "dc2"][..]);
         let mut cluster = Cluster::of(
             &[here, here, here, there, there, there],
-            &["--replication", "dc1=3,dc2=3"],
+            &["--replication", "dc1=3,dc2=3", "--partitions", "16"],
             None,
         );
         // The default consistency level is a quorum in the local data centre.
@@ -67,7 +67,7 @@ mod long {
                     let put = PutOptions::new().level(Level::LocalQuorum);
                     let get = GetOptions::new().level(Level::LocalQuorum);
                     for n in 0.. {
-                        if over.load(Ordering::Relaxed) {
+                        if n >= KEYS_OF_TASK && over.load(Ordering::Relaxed) {
                             return;
                         }
                         client.put_with(key(task, n), n.to_string(), &put).await.unwrap();
@@ -80,8 +80,9 @@ mod long {
                     }
                 });
             }
-            let until_written = async |count: usize| {
+            let mut until_written = async |count: usize| {
                 while written.load(Ordering::Relaxed) < count {
+                    assert!(tasks.try_join_next().is_none(), "a task has failed");
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
             };

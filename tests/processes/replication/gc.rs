@@ -118,13 +118,10 @@ fn why_and_status_show_the_grace_period() {
     assert_eq!(gc["held_back_by"], serde_json::json!([]));
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn lsm_purges_deleted_and_expired_keys() {
-        super::purges_without_further_writes("lsm");
-    }
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn lsm_purges_deleted_and_expired_keys() {
+    purges_without_further_writes("lsm");
 }
 
 /// Tests that are too slow for CI.

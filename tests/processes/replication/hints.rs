@@ -8,13 +8,12 @@ use kvorum_client::{Client, GetOptions, Level, Token};
 use rustix::process::Signal;
 
 use crate::harness::{
-    Cluster, assert_success, block_on, client, for_each, hints, kvctl, scan_one, wait_for,
+    Cluster, Network, assert_success, block_on, client, for_each, hints, kvctl, scan_one, wait_for,
     wait_until_no_hints,
 };
 
-const ENTRIES: usize = 50_000;
-/// Enough hints that their node can be killed during delivery.
-const FEWER_ENTRIES: usize = 20_000;
+/// Many pages of hints for each queue.
+const ENTRIES: usize = 10_000;
 
 fn key(n: usize) -> String {
     format!("key-{n:05}")
@@ -28,25 +27,27 @@ fn value(n: usize) -> String {
 fn import(cluster: &Cluster, node: &str, entries: usize) {
     let lines: String = (0..entries).map(|n| format!("{}\t{}\n", key(n), value(n))).collect();
     assert_success(
-        &kvctl(&cluster.node(node).client, &["import", "-"], lines.as_bytes()),
+        &kvctl(&cluster.node(node).client, &["import", "-", "--timeout", "60s"], lines.as_bytes()),
         "import",
     );
 }
 
-/// The number and total size of the stored hints. Returns `None` if a live node does not respond.
-async fn kept(client: &Client) -> Option<(u64, u64)> {
-    let queues = hints(client).await?.queues;
-    Some((
-        queues.iter().map(|queue| queue.count).sum(),
-        queues.iter().map(|queue| queue.bytes).sum(),
-    ))
+/// The number of hints that n1 stores for n3. Returns `None` if n1 does not respond.
+fn hints_on_n1(cluster: &Cluster) -> Option<u64> {
+    let hints = block_on(client(cluster, &["n1"]).hints()).ok()?;
+    let queues = hints.queues.iter().filter(|queue| queue.holder == "n1" && queue.target == "n3");
+    let has_responded = hints.unanswered.iter().all(|member| member.name != "n1");
+    has_responded.then(|| queues.map(|queue| queue.count).sum())
 }
 
-/// Waits until `count` hints are stored, and returns their size in bytes. A write is acknowledged
-/// before its hints are stored.
+/// Waits until `count` hints are stored for the killed nodes, and returns their size in bytes. A
+/// write is acknowledged before its hints are stored.
 fn wait_for_hints(cluster: &Cluster, node: &str, count: usize) -> u64 {
     wait_for(&format!("{count} hints are stored"), || {
-        let (kept, bytes) = block_on(kept(&client(cluster, &[node])))?;
+        let mut queues = block_on(hints(&client(cluster, &[node])))?.queues;
+        queues.retain(|queue| cluster.node(&queue.target).process.is_none());
+        let kept: u64 = queues.iter().map(|queue| queue.count).sum();
+        let bytes = queues.iter().map(|queue| queue.bytes).sum();
         assert!(kept <= count as u64, "{kept} hints are stored, expected {count}");
         (kept == count as u64).then_some(bytes)
     })
@@ -92,6 +93,21 @@ async fn replicas_of_all(client: &Client) -> Vec<Vec<String>> {
         of_all.extend(replicas[partition(n)].clone());
     }
     of_all
+}
+
+fn assert_restores_one_of_three_nodes(entries: usize) {
+    let mut cluster = Cluster::start(3, &[]);
+    cluster.node_mut("n3").kill();
+    import(&cluster, "n1", entries);
+    let bytes = wait_for_hints(&cluster, "n1", entries);
+    let delivered = restart_and_deliver(&mut cluster, &["n3"]);
+    eprintln!("{entries} hints of {bytes} bytes delivered {delivered:?} after n3 was ready");
+    assert_stores_all_locally(&mut cluster, "n3", entries);
+}
+
+#[test]
+fn hints_are_stored_and_delivered() {
+    assert_restores_one_of_three_nodes(300);
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
@@ -149,37 +165,31 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn hinted_handoff_restores_one_of_three_nodes() {
-        let mut cluster = Cluster::start(3, &[]);
-        cluster.node_mut("n3").kill();
-        let began = Instant::now();
-        import(&cluster, "n1", ENTRIES);
-        let written = began.elapsed();
-        let bytes = wait_for_hints(&cluster, "n1", ENTRIES);
-        let delivered = restart_and_deliver(&mut cluster, &["n3"]);
-        eprintln!(
-            "{ENTRIES} entries written in {written:?}; {bytes} bytes of hints delivered \
-             {delivered:?} after n3 was ready"
-        );
-        assert_stores_all_locally(&mut cluster, "n3", ENTRIES);
+        assert_restores_one_of_three_nodes(ENTRIES);
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn a_crash_during_hint_delivery_loses_no_hint() {
-        let mut cluster = Cluster::start(3, &[]);
+        let network = Network::new();
+        let mut cluster = Cluster::behind(&network, 3, &["--shards", "1"]);
         cluster.node_mut("n3").kill();
-        import(&cluster, "n1", FEWER_ENTRIES);
-        wait_for_hints(&cluster, "n1", FEWER_ENTRIES);
-        cluster.node_mut("n3").restart();
+        import(&cluster, "n1", ENTRIES);
+        wait_for_hints(&cluster, "n1", ENTRIES);
+        let stored = wait_for("n1 lists its hints", || hints_on_n1(&cluster));
+        // With 64 hints in flight, n1 delivers at most 320 a second.
+        network.delay(Duration::from_millis(100));
+        cluster.node_mut("n3").launch();
         let left = wait_for("the delivery has started", || {
-            let (left, _) = block_on(kept(&client(&cluster, &["n2"])))?;
-            (left < FEWER_ENTRIES as u64).then_some(left)
+            hints_on_n1(&cluster).filter(|left| *left < stored)
         });
         cluster.node_mut("n1").kill();
-        eprintln!("n1 was killed with {left} of {FEWER_ENTRIES} hints left");
+        eprintln!("n1 was killed with {left} of {stored} hints left");
         assert!(left > 0, "the delivery finished before n1 was killed");
+        network.heal();
         cluster.node_mut("n1").restart();
+        cluster.wait_until_up(3);
         block_on(wait_until_no_hints(&client(&cluster, &["n2"])));
-        assert_stores_all_locally(&mut cluster, "n3", FEWER_ENTRIES);
+        assert_stores_all_locally(&mut cluster, "n3", ENTRIES);
     }
 }

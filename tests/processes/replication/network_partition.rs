@@ -73,6 +73,7 @@ fn heal(cluster: &Cluster, network: &Network) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn sloppy_writes_succeed_on_both_sides_and_converge() {
     let network = Network::new();
     let cluster = Cluster::behind(&network, 5, &[]);
@@ -139,97 +140,92 @@ fn sloppy_writes_succeed_on_both_sides_and_converge() {
     });
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn strict_requests_succeed_on_exactly_one_side() {
-        let network = Network::new();
-        let cluster = Cluster::behind(&network, 5, &[]);
-        block_on(async {
-            let through = client(&cluster, "n4", "default");
-            for n in 0..KEYS {
-                through.put_with(account(n), "before", &strict_options().0).await.unwrap();
-            }
-        });
-        cut(&cluster, &network);
-        let refused = block_on(async {
-            let sides = [client(&cluster, "n1", "default"), client(&cluster, "n5", "default")];
-            let mut refused = Vec::new();
-            for n in 0..KEYS {
-                let on_minority = on_minority(&place(&sides[0], n).await);
-                let quorum_side = usize::from(on_minority >= 2);
-                for (side, through) in sides.iter().enumerate() {
-                    let value = format!("side {side}");
-                    match through.put_with(account(n), value, &strict_options().0).await {
-                        Ok(written) => assert!(
-                            side == quorum_side && !written.replicas.sloppy,
-                            "{}: {written:?}",
-                            account(n)
-                        ),
-                        Err(Error::Rejected { message, .. }) => {
-                            assert!(side != quorum_side && message.contains(" down"));
-                        }
-                        Err(error) => panic!("{}: {error}", account(n)),
-                    }
-                }
-                // A read returns the acknowledged value, or fails.
-                for (side, through) in sides.iter().enumerate() {
-                    let expected = (side == quorum_side).then(|| format!("side {quorum_side}"));
-                    assert_eq!(
-                        strict_read(through, n).await,
-                        expected,
-                        "{} on side {side}",
-                        account(n)
-                    );
-                }
-                if quorum_side == 0 {
-                    refused.push((n, on_minority));
-                }
-            }
-            refused
-        });
-        assert!(
-            refused.len() > KEYS / 4 && refused.len() < KEYS,
-            "each side should have a quorum for some keys: {}",
-            refused.len()
-        );
-        for (here, words) in [(0, "no replica of that key is up"), (1, "needs 2 of 3 replicas")] {
-            let (n, _) = refused
-                .iter()
-                .find(|(_, on_minority)| *on_minority == here)
-                .expect("a key should have this placement");
-            let key = account(*n);
-            for request in [
-                &["put", &key, "v", "--strict"][..],
-                &["get", &key, "--strict"],
-                &["del", &key, "--strict"],
-            ] {
-                let output = cluster.kvctl("n4", request);
-                let message = String::from_utf8(output.stderr).unwrap();
-                assert_eq!(output.status.code(), Some(3), "{request:?}: {message}");
-                assert!(
-                    message.contains(words) && message.contains("are down. Start "),
-                    "{request:?}: {message}"
-                );
-                assert_eq!(message.trim_end().lines().count(), 1, "{message}");
-            }
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn strict_requests_succeed_on_exactly_one_side() {
+    let network = Network::new();
+    let cluster = Cluster::behind(&network, 5, &[]);
+    block_on(async {
+        let through = client(&cluster, "n4", "default");
+        for n in 0..KEYS {
+            through.put_with(account(n), "before", &strict_options().0).await.unwrap();
         }
-        heal(&cluster, &network);
-        block_on(async {
-            let through = client(&cluster, "n4", "default");
-            for n in 0..KEYS {
-                let quorum_side = usize::from(refused.iter().all(|(refused, _)| *refused != n));
+    });
+    cut(&cluster, &network);
+    let refused = block_on(async {
+        let sides = [client(&cluster, "n1", "default"), client(&cluster, "n5", "default")];
+        let mut refused = Vec::new();
+        for n in 0..KEYS {
+            let on_minority = on_minority(&place(&sides[0], n).await);
+            let quorum_side = usize::from(on_minority >= 2);
+            for (side, through) in sides.iter().enumerate() {
+                let value = format!("side {side}");
+                match through.put_with(account(n), value, &strict_options().0).await {
+                    Ok(written) => assert!(
+                        side == quorum_side && !written.replicas.sloppy,
+                        "{}: {written:?}",
+                        account(n)
+                    ),
+                    Err(Error::Rejected { message, .. }) => {
+                        assert!(side != quorum_side && message.contains(" down"));
+                    }
+                    Err(error) => panic!("{}: {error}", account(n)),
+                }
+            }
+            // A read returns the acknowledged value, or fails.
+            for (side, through) in sides.iter().enumerate() {
+                let expected = (side == quorum_side).then(|| format!("side {quorum_side}"));
                 assert_eq!(
-                    strict_read(&through, n).await,
-                    Some(format!("side {quorum_side}")),
-                    "{}",
+                    strict_read(through, n).await,
+                    expected,
+                    "{} on side {side}",
                     account(n)
                 );
-                assert_equal_replicas(&account(n), &through.why(account(n)).await.unwrap(), 3);
             }
-        });
+            if quorum_side == 0 {
+                refused.push((n, on_minority));
+            }
+        }
+        refused
+    });
+    assert!(
+        refused.len() > KEYS / 4 && refused.len() < KEYS,
+        "each side should have a quorum for some keys: {}",
+        refused.len()
+    );
+    for (here, words) in [(0, "no replica of that key is up"), (1, "needs 2 of 3 replicas")] {
+        let (n, _) = refused
+            .iter()
+            .find(|(_, on_minority)| *on_minority == here)
+            .expect("a key should have this placement");
+        let key = account(*n);
+        for request in [
+            &["put", &key, "v", "--strict"][..],
+            &["get", &key, "--strict"],
+            &["del", &key, "--strict"],
+        ] {
+            let output = cluster.kvctl("n4", request);
+            let message = String::from_utf8(output.stderr).unwrap();
+            assert_eq!(output.status.code(), Some(3), "{request:?}: {message}");
+            assert!(
+                message.contains(words) && message.contains("are down. Start "),
+                "{request:?}: {message}"
+            );
+            assert_eq!(message.trim_end().lines().count(), 1, "{message}");
+        }
     }
+    heal(&cluster, &network);
+    block_on(async {
+        let through = client(&cluster, "n4", "default");
+        for n in 0..KEYS {
+            let quorum_side = usize::from(refused.iter().all(|(refused, _)| *refused != n));
+            assert_eq!(
+                strict_read(&through, n).await,
+                Some(format!("side {quorum_side}")),
+                "{}",
+                account(n)
+            );
+            assert_equal_replicas(&account(n), &through.why(account(n)).await.unwrap(), 3);
+        }
+    });
 }

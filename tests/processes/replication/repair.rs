@@ -6,15 +6,18 @@ use std::collections::BTreeMap;
 use crate::harness::{Cluster, assert_success, block_on, client, kvctl, scan_one, wait_for};
 
 const ENTRIES: usize = 30_000;
-const FLAGS: &[&str] = &["--hint-bytes", "0"];
+const FLAGS: &[&str] = &["--hint-bytes", "0", "--partitions", "16"];
 
 fn key(n: usize) -> String {
     format!("key-{n:05}")
 }
 
+/// Writes the entries to every running node.
 fn import(cluster: &Cluster, node: &str, entries: impl Iterator<Item = (usize, String)>) {
     let lines: String = entries.map(|(n, value)| format!("{}\t{value}\n", key(n))).collect();
-    let printed = kvctl(&cluster.node(node).client, &["import", "-"], lines.as_bytes());
+    let running = cluster.nodes.iter().filter(|node| node.process.is_some()).count().to_string();
+    let import = ["import", "-", "-w", &running, "--timeout", "60s"];
+    let printed = kvctl(&cluster.node(node).client, &import, lines.as_bytes());
     assert_success(&printed, "import");
 }
 
@@ -48,7 +51,8 @@ fn assert_repairs_only_missed_writes(entries: usize, rewritten: usize) {
     import(&cluster, "n1", (0..rewritten).map(|n| (n, format!("new {n}"))));
     let deleted: Vec<String> = (left..entries).map(key).collect();
     for keys in deleted.chunks(500) {
-        let command = ["del".to_owned()].into_iter().chain(keys.iter().cloned());
+        let command =
+            ["del", "--timeout", "60s"].map(str::to_owned).into_iter().chain(keys.iter().cloned());
         cluster.run("n2", &command.collect::<Vec<_>>());
     }
     assert_eq!(cluster.node("n1").metric("kvorum_hints"), 0.0);
@@ -58,7 +62,9 @@ fn assert_repairs_only_missed_writes(entries: usize, rewritten: usize) {
     assert_eq!(fetched(&cluster, "n3"), missed, "each missed write must be transferred once");
     // Each write reached at least two nodes, and there are no hints for the third.
     assert!(fetched(&cluster, "n1") + fetched(&cluster, "n2") < 100.0);
-    assert_eq!(cluster.node("n3").metric("kvorum_partitions_in_step"), 256.0);
+    wait_for("all partitions of n3 are in sync", || {
+        (cluster.node("n3").metric("kvorum_partitions_in_step") == 16.0).then_some(())
+    });
 
     let value = |n: usize| if n < rewritten { format!("new {n}") } else { format!("old {n}") };
     let expected = (0..left).map(|n| (key(n), value(n))).collect();
@@ -89,7 +95,7 @@ mod acceptance {
         std::fs::remove_dir_all(cluster.node("n3").data()).unwrap();
         cluster.node_mut("n3").restart();
         wait_for("n3 has recovered", || {
-            let is_back = cluster.node("n3").metric("kvorum_partitions_in_step") == 256.0;
+            let is_back = cluster.node("n3").metric("kvorum_partitions_in_step") == 16.0;
             (is_back && cluster.node("n3").metric("kvorum_in_doubt") == 0.0).then_some(())
         });
         assert_eq!(fetched(&cluster, "n3"), ENTRIES as f64);

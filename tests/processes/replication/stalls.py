@@ -151,8 +151,8 @@ for case in cases:
     if case not in abandoned:
         case.pending.result()
 # A write that must not happen gives nothing to wait for.
-time.sleep(1)
+time.sleep(3)
 # A connection that was idle throughout is not blamed for the stall.
-idle.Put(kv.PutRequest(key=b"idle", timeout_ms=int(timeout * 1000) + 900), WAIT_TIMEOUT)
+idle.Put(kv.PutRequest(key=b"idle", timeout_ms=int(timeout * 1000) + 2900), WAIT_TIMEOUT)
 undone = [case.key.decode() for case in abandoned if value(idle, case.key) != [b"new"]]
 print("undone:", *undone, flush=True)

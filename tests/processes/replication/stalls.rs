@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use crate::clients::python::has_grpc;
-use crate::harness::{Cluster, PausedThreads, Process};
+use crate::harness::{Cluster, PausedThreads, Process, missing, skip_without_privilege};
 
 const ON_OPEN_CONNECTIONS: &[&str] = &[
     "put/open/deadline",
@@ -45,7 +45,7 @@ fn assert_later_writes_survive<G>(
     stall: impl Fn(&Process) -> Option<G>,
 ) {
     if !has_grpc() {
-        return crate::harness::missing("grpcio-tools for python3");
+        missing("grpcio-tools for python3");
     }
     let cluster = Cluster::start(nodes, &["--engine", "memory"]);
     let mut python = Command::new("python3");
@@ -65,7 +65,7 @@ fn assert_later_writes_survive<G>(
         if line == "stall" && stalled.is_none() {
             python.kill().unwrap();
             python.wait().unwrap();
-            return println!("skipped: pausing a thread needs permission for ptrace");
+            return skip_without_privilege("trace a process");
         }
         // The script does not wait for a reply to its verdict, so this write may fail.
         let _ = writeln!(python.stdin.as_ref().unwrap());
@@ -108,16 +108,19 @@ impl Drop for Stopped {
 const ALL: &[&[&str]] = &[ON_OPEN_CONNECTIONS, IN_THE_LISTEN_BACKLOG];
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_paused_node_does_not_apply_abandoned_writes() {
     assert_later_writes_survive(3, "1", ALL, |node| Some(Stopped::new(node, 0)));
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_that_is_paused_briefly_and_repeatedly_does_not_apply_abandoned_writes() {
     assert_later_writes_survive(3, "0.15", ALL, |node| Some(Stopped::new(node, 12)));
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn stalled_shard_threads_do_not_apply_abandoned_writes() {
     assert_later_writes_survive(3, "0.5", ALL, |node| {
         PausedThreads::named(node.id(), "kvorum-shard")
@@ -125,19 +128,15 @@ fn stalled_shard_threads_do_not_apply_abandoned_writes() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn abandoned_writes_that_waited_for_a_stalled_accept_loop_are_not_applied() {
     assert_later_writes_survive(3, "0.5", &[IN_THE_LISTEN_BACKLOG], |node| {
         PausedThreads::main(node.id())
     });
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_paused_node_does_not_forward_abandoned_writes() {
-        assert_later_writes_survive(5, "1", ALL, |node| Some(Stopped::new(node, 0)));
-    }
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_paused_node_does_not_forward_abandoned_writes() {
+    assert_later_writes_survive(5, "1", ALL, |node| Some(Stopped::new(node, 0)));
 }

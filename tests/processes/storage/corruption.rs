@@ -14,7 +14,7 @@ use crate::harness::{
 };
 use crate::storage::data_loss::readers::Readers;
 use crate::storage::data_loss::{
-    BALLAST, KEYS, assert_stores_all_locally, put_all, put_ballast, wait_until_recovered,
+    BALLAST, KEYS, assert_stores_all_locally, put_all, put_ballast, start, wait_until_recovered,
 };
 
 /// The tables of a node, the largest last.
@@ -80,17 +80,22 @@ fn wait_until_repaired(cluster: &Cluster, name: &str) {
     wait_until_recovered(cluster, name);
 }
 
+/// After this, anti-entropy does not read the tables, and leaves corruption for others to find.
+fn wait_until_n2_is_in_sync(cluster: &Cluster) {
+    wait_for("n2 has read all its data for anti-entropy", || {
+        (cluster.node("n2").metric("kvorum_partitions_in_step") == 16.0).then_some(())
+    });
+}
+
 #[test]
 fn verify_finds_latent_corruption_and_the_node_recovers() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = start(&[]);
     put_all(&cluster, "n1", "v");
     put_ballast(&cluster);
     let table = restart_with_tables(cluster.node_mut("n2"));
     cluster.wait_until_up(3);
     assert_intact(&cluster, 3);
-    wait_for("n2 has read all its data for anti-entropy", || {
-        (cluster.node("n2").metric("kvorum_partitions_in_step") == 256.0).then_some(())
-    });
+    wait_until_n2_is_in_sync(&cluster);
     corrupt(&table);
     let (code, report, printed) = verify(&cluster, "n3");
     assert_eq!((code, &report["sound"]), (Some(5), &false.into()), "{report}, {printed}");
@@ -124,6 +129,7 @@ async fn read_each(client: &Client) -> (usize, usize) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_single_node_keeps_a_corrupt_table_and_logs_a_remedy() {
     let mut cluster = Cluster::start(1, &[]);
     put_all(&cluster, "n1", "v");
@@ -150,77 +156,77 @@ fn a_single_node_keeps_a_corrupt_table_and_logs_a_remedy() {
     }
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_node_recovers_from_a_table_missing_at_startup() {
+    let mut cluster = start(&[]);
+    put_all(&cluster, "n1", "v");
+    let table = restart_with_tables(cluster.node_mut("n2"));
+    let node = cluster.node_mut("n2");
+    node.kill();
+    fs::remove_file(&table).unwrap();
+    node.restart();
+    wait_until_repaired(&cluster, "n2");
+    assert!(cluster.node("n2").log().contains("the table is missing"));
+    assert_stores_all_locally(&mut cluster, "n2", "v");
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_node_recovers_from_a_table_missing_at_startup() {
-        let mut cluster = Cluster::start(3, &[]);
-        put_all(&cluster, "n1", "v");
-        let table = restart_with_tables(cluster.node_mut("n2"));
-        let node = cluster.node_mut("n2");
-        node.kill();
-        fs::remove_file(&table).unwrap();
-        node.restart();
-        wait_until_repaired(&cluster, "n2");
-        assert!(cluster.node("n2").log().contains("the table is missing"));
-        assert_stores_all_locally(&mut cluster, "n2", "v");
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_node_recovers_from_corruption_found_by_compaction() {
+    let mut cluster = start(&[]);
+    put_all(&cluster, "n1", "v");
+    put_ballast(&cluster);
+    let table = restart_with_tables(cluster.node_mut("n2"));
+    cluster.wait_until_up(3);
+    // The new versions overlap the table, so a compaction has to read it.
+    put_all(&cluster, "n1", "v");
+    // n2 restarts with empty caches, and without peers that could read from it.
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    corrupt(&table);
+    cluster.node_mut("n2").restart();
+    let compacted = cluster.kvctl("n2", &["compact", "n2"]);
+    wait_for(&format!("the table is set aside after {compacted:?}"), || {
+        cluster.node("n2").log().contains("the table is set aside").then_some(())
+    });
+    for name in ["n1", "n3"] {
+        cluster.node_mut(name).restart();
     }
+    wait_until_repaired(&cluster, "n2");
+    assert_set_aside(cluster.node("n2"), &table);
+    assert_intact(&cluster, 3);
+    assert_stores_all_locally(&mut cluster, "n2", "v");
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_node_recovers_from_corruption_found_by_compaction() {
-        let mut cluster = Cluster::start(3, &[]);
-        put_all(&cluster, "n1", "v");
-        put_ballast(&cluster);
-        let table = restart_with_tables(cluster.node_mut("n2"));
-        corrupt(&table);
-        // Each restart adds a table, until there are enough for a compaction.
-        for round in 0.. {
-            let log = cluster.node("n2").log();
-            if log.contains("the table is set aside") {
-                break;
-            }
-            assert!(round < 8, "{log}");
-            cluster.wait_until_up(3);
-            put_all(&cluster, "n1", "v");
-            restart_with_tables(cluster.node_mut("n2"));
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn reads_stay_correct_during_recovery_from_corruption() {
+    let mut cluster = start(&[]);
+    put_all(&cluster, "n1", "v");
+    put_ballast(&cluster);
+    let table = restart_with_tables(cluster.node_mut("n2"));
+    cluster.wait_until_up(3);
+    // A running node may have cached the intact block.
+    cluster.node_mut("n2").kill();
+    corrupt(&table);
+    cluster.node_mut("n2").launch();
+    let readers = Readers::start(&cluster, &["n1", "n2", "n3"], "v");
+    wait_for("a read hits the corruption", || {
+        cluster.kvctl("n1", &["export", "-r", "all"]);
+        cluster.node("n2").log().contains("the table is set aside").then_some(())
+    });
+    wait_until_repaired(&cluster, "n2");
+    let (succeeded, errors) = readers.end();
+    eprintln!("{succeeded} reads succeeded, errors: {errors:?}");
+    assert!(succeeded > 0);
+    assert_set_aside(cluster.node("n2"), &table);
+    assert_intact(&cluster, 3);
+    block_on(async {
+        let client = client(&cluster, &["n1"]);
+        wait_until_no_hints(&client).await;
+        for key in (0..KEYS).map(|n| format!("k{n}")) {
+            assert_equal_replicas(&key, &client.why(key.clone()).await.unwrap(), 3);
         }
-        wait_until_repaired(&cluster, "n2");
-        assert_set_aside(cluster.node("n2"), &table);
-        assert_intact(&cluster, 3);
-        assert_stores_all_locally(&mut cluster, "n2", "v");
-    }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn reads_stay_correct_during_recovery_from_corruption() {
-        let mut cluster = Cluster::start(3, &[]);
-        put_all(&cluster, "n1", "v");
-        put_ballast(&cluster);
-        let table = restart_with_tables(cluster.node_mut("n2"));
-        cluster.wait_until_up(3);
-        let readers = Readers::start(&cluster, &["n1", "n2", "n3"], "v");
-        corrupt(&table);
-        wait_for("a read hits the corruption", || {
-            cluster.kvctl("n1", &["export", "-r", "all"]);
-            cluster.node("n2").log().contains("the table is set aside").then_some(())
-        });
-        wait_until_repaired(&cluster, "n2");
-        let (succeeded, errors) = readers.end();
-        eprintln!("{succeeded} reads succeeded, errors: {errors:?}");
-        assert!(succeeded > 0);
-        assert_set_aside(cluster.node("n2"), &table);
-        assert_intact(&cluster, 3);
-        block_on(async {
-            let client = client(&cluster, &["n1"]);
-            wait_until_no_hints(&client).await;
-            for key in (0..KEYS).map(|n| format!("k{n}")) {
-                assert_equal_replicas(&key, &client.why(key.clone()).await.unwrap(), 3);
-            }
-        });
-        assert_stores_all_locally(&mut cluster, "n2", "v");
-    }
+    });
+    assert_stores_all_locally(&mut cluster, "n2", "v");
 }

@@ -18,21 +18,26 @@ pub(crate) const KEYS: usize = 300;
 /// Number of large entries, which make a resync take longer.
 pub(crate) const BALLAST: usize = 1000;
 
+/// Starts three nodes with few partitions, which resync quickly.
+pub(crate) fn start(flags: &[&str]) -> Cluster {
+    Cluster::bootstrap(3, &["--partitions", "16"], flags)
+}
+
 pub(crate) fn put_all(cluster: &Cluster, node: &str, value: &str) {
     let pairs: String = (0..KEYS).map(|n| format!("k{n}\t{value}\n")).collect();
-    assert_success(
-        &kvctl(&cluster.node(node).client, &["import", "-"], pairs.as_bytes()),
-        "import",
-    );
+    import(cluster, node, &pairs);
 }
 
 pub(crate) fn put_ballast(cluster: &Cluster) {
     let value = "b".repeat(3000);
     let pairs: String = (0..BALLAST).map(|n| format!("ballast{n}\t{value}\n")).collect();
-    assert_success(
-        &kvctl(&cluster.node("n1").client, &["import", "-"], pairs.as_bytes()),
-        "import",
-    );
+    import(cluster, "n1", &pairs);
+}
+
+/// Writes to all replicas, so that any node may be killed next.
+fn import(cluster: &Cluster, node: &str, pairs: &str) {
+    let import = ["import", "-", "-w", "all", "--timeout", "60s"];
+    assert_success(&kvctl(&cluster.node(node).client, &import, pairs.as_bytes()), "import");
 }
 
 /// The status of member `name`, as `witness` reports it.
@@ -59,18 +64,20 @@ pub(crate) fn wait_until_recovered(cluster: &Cluster, name: &str) {
     });
     eprintln!("{name} has resynced; observed progress: {progress:?}");
     assert!(progress.is_sorted(), "{progress:?}");
-    assert_eq!(cluster.node(name).metric("kvorum_in_doubt"), 0.0);
-    let log = cluster.node(name).log();
-    assert!(
-        log.contains("recovery complete: all data that may have been lost is resynced"),
-        "{log}"
-    );
+    wait_for("the metric and the log show the recovery", || {
+        let node = cluster.node(name);
+        let line = "recovery complete: all data that may have been lost is resynced";
+        (node.metric("kvorum_in_doubt") == 0.0 && node.log().contains(line)).then_some(())
+    });
     for witness in ["n1", "n2", "n3"] {
         wait_for("all nodes see the recovery", || {
             (member(cluster, witness, name)["in_doubt"] == false).then_some(())
         });
     }
-    assert!(!cluster.run("n1", &["status"]).contains("recovering"));
+    wait_for("status warns of no recovery", || {
+        (!cluster.run("n1", &["status"]).contains("recovering")).then_some(())
+    });
+    cluster.wait_until_up(3);
     // R = all needs every replica to be readable.
     assert_eq!(
         cluster
@@ -93,8 +100,10 @@ pub(crate) fn assert_stores_all_locally(cluster: &mut Cluster, name: &str, value
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_resyncs_a_deleted_store_and_no_read_misses_a_write() {
-    let mut cluster = Cluster::start(3, &[]);
+    // More partitions leave the readers time during the resync.
+    let mut cluster = Cluster::bootstrap(3, &["--partitions", "64"], &[]);
     put_all(&cluster, "n1", "v");
     put_ballast(&cluster);
     assert_eq!(member(&cluster, "n1", "n2")["in_doubt"], false);
@@ -122,8 +131,9 @@ fn a_node_resyncs_a_deleted_store_and_no_read_misses_a_write() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_killed_node_resyncs_writes_that_sled_had_not_flushed() {
-    let mut cluster = Cluster::start(3, &["--engine", "sled", "--durability", "interval"]);
+    let mut cluster = start(&["--engine", "sled", "--durability", "interval"]);
     assert!(cluster.node("n2").log().contains("if the process or the machine crashes"));
     put_all(&cluster, "n1", "v");
     let node = cluster.node_mut("n2");
@@ -137,8 +147,9 @@ fn a_killed_node_resyncs_writes_that_sled_had_not_flushed() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn nodes_recover_automatically_from_a_cluster_wide_power_failure() {
-    let mut cluster = Cluster::start(3, &["--durability", "interval"]);
+    let mut cluster = start(&["--durability", "interval"]);
     put_all(&cluster, "n1", "v");
     for node in &mut cluster.nodes {
         node.kill();
@@ -168,198 +179,187 @@ fn nodes_recover_automatically_from_a_cluster_wide_power_failure() {
     cluster.run("n2", &["put", "k", "v", "-w", "all"]);
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_node_restored_from_an_old_backup_resyncs() {
-        let mut cluster = Cluster::start(3, &[]);
-        put_all(&cluster, "n1", "old");
-        let copy = cluster.path("copy");
-        cluster.node("n2").copy_data(&copy);
-        let ceiling =
-            |cluster: &Cluster| fs::read(cluster.node("n2").data().join("clock.ceiling")).unwrap();
-        put_all(&cluster, "n2", "new");
-        // Let the clock high-water mark advance twice. By the second step, the peers know of the
-        // first.
-        for _ in 0..2 {
-            let before = ceiling(&cluster);
-            wait_for("the clock high-water mark rises", || {
-                (ceiling(&cluster) != before).then_some(())
-            });
-        }
-        let readers = Readers::start(&cluster, &["n1", "n3"], "new");
-        let node = cluster.node_mut("n2");
-        node.kill();
-        fs::remove_dir_all(node.data()).unwrap();
-        fs::rename(&copy, node.data()).unwrap();
-        node.restart();
-        assert!(cluster.node("n2").log().contains("its data directory is an older copy"));
-        let through_it = Readers::start(&cluster, &["n2"], "new");
-        wait_until_recovered(&cluster, "n2");
-        let ((succeeded, errors), (through_it, _)) = (readers.end(), through_it.end());
-        eprintln!(
-            "{succeeded} reads through n1 and n3, {through_it} through n2, errors: {errors:?}"
-        );
-        assert!(succeeded > 0 && through_it > 0 && errors.is_empty());
-        cluster.wait_until_up(3);
-        assert_stores_all_locally(&mut cluster, "n2", "new");
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_node_restored_from_an_old_backup_resyncs() {
+    // More partitions leave the readers time during the resync.
+    let mut cluster = Cluster::bootstrap(3, &["--partitions", "64"], &[]);
+    put_all(&cluster, "n1", "old");
+    let copy = cluster.path("copy");
+    cluster.node("n2").copy_data(&copy);
+    let ceiling =
+        |cluster: &Cluster| fs::read(cluster.node("n2").data().join("clock.ceiling")).unwrap();
+    put_all(&cluster, "n2", "new");
+    // Let the clock high-water mark advance twice. By the second step, the peers know of the
+    // first.
+    for _ in 0..2 {
+        let before = ceiling(&cluster);
+        wait_for("the clock high-water mark rises", || (ceiling(&cluster) != before).then_some(()));
     }
+    let readers = Readers::start(&cluster, &["n1", "n3"], "new");
+    let node = cluster.node_mut("n2");
+    node.kill();
+    fs::remove_dir_all(node.data()).unwrap();
+    fs::rename(&copy, node.data()).unwrap();
+    node.restart();
+    wait_for("n2 detects the rollback", || {
+        cluster.node("n2").log().contains("its data directory is an older copy").then_some(())
+    });
+    let through_it = Readers::start(&cluster, &["n2"], "new");
+    wait_until_recovered(&cluster, "n2");
+    let ((succeeded, errors), (through_it, _)) = (readers.end(), through_it.end());
+    eprintln!("{succeeded} reads through n1 and n3, {through_it} through n2, errors: {errors:?}");
+    assert!(succeeded > 0 && through_it > 0 && errors.is_empty());
+    cluster.wait_until_up(3);
+    assert_stores_all_locally(&mut cluster, "n2", "new");
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn recovery_waits_for_a_replica_that_is_down() {
-        let mut cluster = Cluster::start(3, &[]);
-        put_all(&cluster, "n1", "v");
-        for name in ["n2", "n3"] {
-            cluster.node_mut(name).kill();
-        }
-        let node = cluster.node_mut("n2");
-        fs::remove_dir_all(node.data().join("lsm")).unwrap();
-        // The recovering state survives a restart.
-        for _ in 0..2 {
-            cluster.node_mut("n2").restart();
-            wait_for("n1 sees n2 recovering, with all partitions to resync", || {
-                let member = member(&cluster, "n1", "n2");
-                (member["in_doubt"] == true && member["pulled"] == 0 && member["to_pull"] == 256)
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn recovery_waits_for_a_replica_that_is_down() {
+    let mut cluster = start(&[]);
+    put_all(&cluster, "n1", "v");
+    for name in ["n2", "n3"] {
+        cluster.node_mut(name).kill();
+    }
+    let node = cluster.node_mut("n2");
+    fs::remove_dir_all(node.data().join("lsm")).unwrap();
+    // The recovering state survives a restart.
+    for _ in 0..2 {
+        cluster.node_mut("n2").restart();
+        wait_for("n1 sees n2 recovering, with all partitions to resync", || {
+            let member = member(&cluster, "n1", "n2");
+            (member["in_doubt"] == true && member["pulled"] == 0 && member["to_pull"] == 16)
+                .then_some(())
+        });
+        assert_eq!(cluster.node("n2").metric("kvorum_in_doubt"), 1.0);
+        let status = cluster.run("n1", &["status"]);
+        assert!(
+            status.contains("warning: n2 is recovering: ") && status.contains("resynced 0 of 16"),
+            "{status}"
+        );
+        for node in ["n1", "n2"] {
+            wait_for("n3 is down", || {
+                let states = cluster.states(node)?;
+                states.iter().any(|(name, state)| name == "n3" && state == "down").then_some(())
+            });
+            // Only one replica is readable.
+            for counting in ["--strict", "--sloppy"] {
+                let output = cluster.kvctl(node, &["get", "k7", counting]);
+                let message = String::from_utf8(output.stderr).unwrap();
+                assert!(
+                    output.status.code() == Some(3) && message.contains("n2 is recovering"),
+                    "{message}"
+                );
+            }
+            assert_eq!(cluster.run(node, &["get", "k8", "-r", "one"]), "v\n");
+            // A recovering node stores writes as safely as any other. But after a start with
+            // too few peers to check its clock, it may need a few seconds before it coordinates
+            // any.
+            wait_for("the node accepts writes", || {
+                cluster
+                    .kvctl(node, &["put", "meanwhile", node, "-w", "two"])
+                    .status
+                    .success()
                     .then_some(())
             });
-            assert_eq!(cluster.node("n2").metric("kvorum_in_doubt"), 1.0);
-            let status = cluster.run("n1", &["status"]);
-            assert!(
-                status.contains("warning: n2 is recovering: ")
-                    && status.contains("resynced 0 of 256"),
-                "{status}"
+        }
+        cluster.node_mut("n2").kill();
+    }
+    cluster.node_mut("n2").restart();
+    cluster.node_mut("n3").restart();
+    wait_until_recovered(&cluster, "n2");
+    assert_eq!(cluster.run("n3", &["get", "meanwhile", "--strict"]), "n2\n");
+    cluster.wait_until_up(3);
+    assert_stores_all_locally(&mut cluster, "n2", "v");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_key_only_on_a_lost_store_and_a_hung_node_is_not_reported_absent() {
+    let mut cluster = start(&[]);
+    put_all(&cluster, "n1", "v");
+    cluster.node_mut("n3").kill();
+    cluster.run("n1", &["put", "fresh", "v", "-w", "two"]);
+    let node = cluster.node_mut("n2");
+    node.kill();
+    fs::remove_dir_all(node.data().join("lsm")).unwrap();
+    // n1 stores the hint for n3, and cannot deliver it while paused.
+    cluster.node_mut("n1").process().signal(Signal::STOP);
+    for name in ["n2", "n3"] {
+        cluster.node_mut(name).launch();
+    }
+    for name in ["n2", "n3"] {
+        cluster.node_mut(name).wait_until_ready();
+    }
+    let rejects = |node: &str| {
+        for counting in ["--strict", "--sloppy"] {
+            let output = cluster.kvctl(node, &["--timeout", "1s", "get", "fresh", counting]);
+            let message = String::from_utf8(output.stderr).unwrap();
+            assert_eq!(
+                output.status.code(),
+                Some(3),
+                "n2 lost the write, and n3 missed it: {message}"
             );
-            for node in ["n1", "n2"] {
-                wait_for("n3 is down", || {
-                    let states = cluster.states(node)?;
-                    states.iter().any(|(name, state)| name == "n3" && state == "down").then_some(())
-                });
-                // Only one replica is readable.
-                for counting in ["--strict", "--sloppy"] {
-                    let output = cluster.kvctl(node, &["--timeout", "1s", "get", "k7", counting]);
-                    let message = String::from_utf8(output.stderr).unwrap();
-                    assert!(
-                        output.status.code() == Some(3) && message.contains("n2 is recovering"),
-                        "{message}"
-                    );
-                }
-                assert_eq!(cluster.run(node, &["get", "k8", "-r", "one"]), "v\n");
-                // A recovering node stores writes as safely as any other. But after a start with
-                // too few peers to check its clock, it may need a few seconds before it coordinates
-                // any.
-                wait_for("the node accepts writes", || {
-                    cluster
-                        .kvctl(node, &["put", "meanwhile", node, "-w", "two"])
-                        .status
-                        .success()
-                        .then_some(())
-                });
+            if !message.contains("n2 is recovering") {
+                return None;
             }
-            cluster.node_mut("n2").kill();
         }
-        cluster.node_mut("n2").restart();
-        cluster.node_mut("n3").restart();
-        wait_until_recovered(&cluster, "n2");
-        assert_eq!(cluster.run("n3", &["get", "meanwhile", "--strict"]), "n2\n");
-        cluster.wait_until_up(3);
-        assert_stores_all_locally(&mut cluster, "n2", "v");
+        Some(())
+    };
+    for node in ["n2", "n3"] {
+        wait_for("the error names the recovering node", || rejects(node));
     }
+    cluster.node_mut("n1").process().signal(Signal::CONT);
+    wait_until_recovered(&cluster, "n2");
+    for node in ["n1", "n2", "n3"] {
+        assert_eq!(cluster.run(node, &["get", "fresh", "--strict"]), "v\n");
+    }
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_key_only_on_a_lost_store_and_a_hung_node_is_not_reported_absent() {
-        let mut cluster = Cluster::start(3, &[]);
-        put_all(&cluster, "n1", "v");
-        cluster.node_mut("n3").kill();
-        cluster.run("n1", &["put", "fresh", "v", "-w", "two"]);
-        let node = cluster.node_mut("n2");
+#[test]
+fn a_wiped_node_resumes_its_identity_and_resyncs() {
+    let mut cluster = start(&[]);
+    put_all(&cluster, "n1", "v");
+    let before = member(&cluster, "n1", "n3")["id"].clone();
+    let readers = Readers::start(&cluster, &["n1", "n2"], "v");
+    let node = cluster.node_mut("n3");
+    node.kill();
+    fs::remove_dir_all(node.data()).unwrap();
+    // The node waits until the others see the member with its name as down.
+    node.restart();
+    assert!(cluster.node("n3").log().contains("takes its place"), "{}", cluster.node("n3").log());
+    wait_until_recovered(&cluster, "n3");
+    let (succeeded, errors) = readers.end();
+    assert!(succeeded > 0 && errors.is_empty(), "{succeeded} reads succeeded, errors: {errors:?}");
+    assert_eq!(member(&cluster, "n1", "n3")["id"], before, "the layout must not change");
+    cluster.wait_until_up(3);
+    assert_stores_all_locally(&mut cluster, "n3", "v");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_memory_cluster_serves_again_after_all_nodes_restart() {
+    let mut cluster = start(&["--engine", "memory"]);
+    put_all(&cluster, "n1", "v");
+    for node in &mut cluster.nodes {
         node.kill();
-        fs::remove_dir_all(node.data().join("lsm")).unwrap();
-        // n1 stores the hint for n3, and cannot deliver it while paused.
-        cluster.node_mut("n1").process().signal(Signal::STOP);
-        for name in ["n2", "n3"] {
-            cluster.node_mut(name).launch();
-        }
-        for name in ["n2", "n3"] {
-            cluster.node_mut(name).wait_until_ready();
-        }
-        let rejects = |node: &str| {
-            for counting in ["--strict", "--sloppy"] {
-                let output = cluster.kvctl(node, &["--timeout", "1s", "get", "fresh", counting]);
-                let message = String::from_utf8(output.stderr).unwrap();
-                assert_eq!(
-                    output.status.code(),
-                    Some(3),
-                    "n2 lost the write, and n3 missed it: {message}"
-                );
-                if !message.contains("n2 is recovering") {
-                    return None;
-                }
-            }
-            Some(())
-        };
-        for node in ["n2", "n3"] {
-            wait_for("the error names the recovering node", || rejects(node));
-        }
-        cluster.node_mut("n1").process().signal(Signal::CONT);
-        wait_until_recovered(&cluster, "n2");
-        for node in ["n1", "n2", "n3"] {
-            assert_eq!(cluster.run(node, &["get", "fresh", "--strict"]), "v\n");
-        }
     }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_wiped_node_resumes_its_identity_and_resyncs() {
-        let mut cluster = Cluster::start(3, &[]);
-        put_all(&cluster, "n1", "v");
-        let before = member(&cluster, "n1", "n3")["id"].clone();
-        let readers = Readers::start(&cluster, &["n1", "n2"], "v");
-        let node = cluster.node_mut("n3");
-        node.kill();
-        fs::remove_dir_all(node.data()).unwrap();
-        // The node waits until the others see the member with its name as down.
-        node.restart();
-        assert!(
-            cluster.node("n3").log().contains("takes its place"),
-            "{}",
-            cluster.node("n3").log()
-        );
-        wait_until_recovered(&cluster, "n3");
-        let (succeeded, errors) = readers.end();
-        assert!(
-            succeeded > 0 && errors.is_empty(),
-            "{succeeded} reads succeeded, errors: {errors:?}"
-        );
-        assert_eq!(member(&cluster, "n1", "n3")["id"], before, "the layout must not change");
-        cluster.wait_until_up(3);
-        assert_stores_all_locally(&mut cluster, "n3", "v");
+    for name in ["n1", "n2", "n3"] {
+        cluster.node_mut(name).restart();
     }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_memory_cluster_serves_again_after_all_nodes_restart() {
-        let mut cluster = Cluster::start(3, &["--engine", "memory"]);
-        put_all(&cluster, "n1", "v");
-        for node in &mut cluster.nodes {
-            node.kill();
-        }
-        for name in ["n1", "n2", "n3"] {
-            cluster.node_mut(name).restart();
-        }
-        cluster.wait_until_up(3);
-        for name in ["n1", "n2", "n3"] {
-            wait_for("the node has recovered", || {
-                (cluster.node(name).metric("kvorum_in_doubt") == 0.0).then_some(())
-            });
-            let log = cluster.node(name).log();
-            assert!(log.contains("recovery complete"), "{log}");
-        }
-        cluster.run("n2", &["put", "k", "v", "-w", "all"]);
-        assert_eq!(cluster.run("n3", &["get", "k", "-r", "all"]), "v\n");
+    cluster.wait_until_up(3);
+    for name in ["n1", "n2", "n3"] {
+        wait_for("the node has recovered", || {
+            (cluster.node(name).metric("kvorum_in_doubt") == 0.0).then_some(())
+        });
+        wait_for("the recovery is logged", || {
+            cluster.node(name).log().contains("recovery complete").then_some(())
+        });
+        wait_for("n3 sees the recovery", || {
+            (member(&cluster, "n3", name)["in_doubt"] == false).then_some(())
+        });
     }
+    cluster.run("n2", &["put", "k", "v", "-w", "all"]);
+    assert_eq!(cluster.run("n3", &["get", "k", "-r", "all"]), "v\n");
 }

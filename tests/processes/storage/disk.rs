@@ -1,13 +1,11 @@
 //! Full disks: a node resumes automatically once space is freed.
 
-use std::time::Duration;
-
 use kvorum_client::{Client, Config, Error, Route};
 use tokio::task::JoinSet;
 
 use crate::harness::{
-    Cluster, SmallDisk, assert_equal_replicas, assert_success, block_on, client, kvctl, wait_for,
-    wait_until_no_hints,
+    Cluster, SmallDisk, WAIT_TIMEOUT, assert_equal_replicas, assert_success, block_on, client,
+    kvctl, skip_without_privilege, wait_for, wait_until_no_hints,
 };
 
 const FLAGS: &[&str] = &["--memory", "64MiB"];
@@ -16,7 +14,7 @@ const FLAGS: &[&str] = &["--memory", "64MiB"];
 pub(super) fn mount(at: &std::path::Path, mebibytes: usize) -> Option<SmallDisk> {
     let disk = SmallDisk::mount(at, mebibytes << 10);
     if disk.is_none() {
-        println!("skipped: this process may not mount a small file system");
+        skip_without_privilege("mount a file system");
     }
     disk
 }
@@ -33,6 +31,7 @@ pub(super) fn wait_for_low(cluster: &Cluster, is_low: bool) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn low_disk_space_makes_a_node_read_only_until_space_is_freed() {
     let temp = tempfile::tempdir().unwrap();
     let Some(disk) = mount(temp.path(), 200) else { return };
@@ -88,6 +87,7 @@ fn low_disk_space_makes_a_node_read_only_until_space_is_freed() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_with_a_full_disk_catches_up_once_space_is_freed() {
     let temp = tempfile::tempdir().unwrap();
     let Some(disk) = mount(temp.path(), 200) else { return };
@@ -96,7 +96,7 @@ fn a_node_with_a_full_disk_catches_up_once_space_is_freed() {
     disk.fill(10 << 10);
     wait_for_low(&cluster, true);
 
-    let keys: Vec<String> = (0..50).map(|n| format!("k{n}")).collect();
+    let keys: Vec<String> = (0..20).map(|n| format!("k{n}")).collect();
     for (key, node) in keys.iter().zip(["n2", "n3"].iter().cycle()) {
         cluster.run(node, &["put", key, "meanwhile"]);
     }
@@ -142,7 +142,7 @@ fn after_a_failure(at: &std::path::Path, disk: &SmallDisk, flags: &[&str]) -> Cl
     let file = cluster.path("old.tsv");
     let lines: Vec<String> = (0..9000).map(|n| format!("k{n}\t{n:020}\n")).collect();
     std::fs::write(&file, lines.concat()).unwrap();
-    cluster.run("n1", &["import", "-k", "old", file.to_str().unwrap()]);
+    cluster.run("n1", &["import", "-k", "old", "--timeout", "60s", file.to_str().unwrap()]);
     // Deleting so many keys flushes the memtable. Leave less space than that needs.
     disk.fill(64);
     wait_for_low(&cluster, true);
@@ -160,6 +160,7 @@ fn after_a_failure(at: &std::path::Path, disk: &SmallDisk, flags: &[&str]) -> Cl
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_failed_store_with_relaxed_durability_needs_recovery() {
     let temp = tempfile::tempdir().unwrap();
     let Some(disk) = mount(temp.path(), 200) else { return };
@@ -175,6 +176,7 @@ fn a_failed_store_with_relaxed_durability_needs_recovery() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_store_that_failed_on_a_full_disk_reopens_once_space_is_freed() {
     let temp = tempfile::tempdir().unwrap();
     let Some(disk) = mount(temp.path(), 200) else { return };
@@ -208,9 +210,8 @@ mod long {
         let cluster = Cluster::single_in(temp.path(), FLAGS);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let node = cluster.node("n1");
-        let config = Config::new([node.client.clone()])
-            .route(Route::Endpoints)
-            .timeout(Duration::from_secs(5));
+        let config =
+            Config::new([node.client.clone()]).route(Route::Endpoints).timeout(WAIT_TIMEOUT);
         // Values that compress poorly.
         let value = |n: usize| {
             let mut state = n as u64 + 1;

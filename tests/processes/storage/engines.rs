@@ -56,6 +56,7 @@ fn data_of_another_engine_is_untouched_and_the_error_names_the_engine() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_corrupt_store_fails_to_open_with_the_file_and_offset() {
     let mut cluster = Cluster::start(1, &["--memory", "64MiB"]);
     let lines: String = (0..500).map(|n| format!("k{n}\t{}\n", "v".repeat(5000))).collect();

@@ -23,6 +23,7 @@ const MIB: usize = 1 << 20;
 
 /// With two replicas on three nodes, every key has a leader, a follower and a node that forwards.
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_upgraded_cluster_serves_strong_keyspaces() {
     let directory = tempfile::tempdir().unwrap();
     let flags = ["--initial-nodes", "3", "--replication", "2"];
@@ -63,7 +64,6 @@ fn an_upgraded_cluster_serves_strong_keyspaces() {
         no_put_passes_for_an_update(&nodes[1]).await;
         keys_are_explained_and_traced(&nodes).await;
     });
-    grpcurl_shows_every_result(cluster.node("n1"));
     truncation_needs_a_quorum_of_every_partition(&mut cluster);
 }
 
@@ -217,10 +217,15 @@ async fn keys_are_explained_and_traced(nodes: &[Calls]) {
     assert!(ballots.is_sorted_by(|a, b| a < b), "{ballots:?}");
 }
 
-fn grpcurl_shows_every_result(node: &Node) {
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn grpcurl_shows_every_result() {
     if Command::new("grpcurl").arg("-version").output().is_err() {
-        return missing("grpcurl");
+        missing("grpcurl");
     }
+    let cluster = Cluster::start(1, &[]);
+    cluster.run("n1", &["keyspace", "create", BANK, "--mode", "strong"]);
+    let node = cluster.node("n1");
     let call = |method: &str, fields: &str| -> Value {
         let request =
             format!(r#"{{"keyspace": "bank", "key": "Zw==", "timeout_ms": 50000{fields}}}"#);
@@ -263,6 +268,7 @@ fn truncation_needs_a_quorum_of_every_partition(cluster: &mut Cluster) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn updates_are_audited_and_charged_for_the_expected_value() {
     let directory = tempfile::tempdir().unwrap();
     let log = directory.path().join("audit.log");

@@ -27,6 +27,7 @@ async fn fill(client: &Client) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn an_advertised_address_in_another_cluster_counts_as_unreachable() {
     let near = Cluster::start(1, MEMORY);
     let far = Cluster::start(1, &["--engine", "memory", "--advertise", &near.node("n1").client]);
@@ -42,6 +43,7 @@ fn an_advertised_address_in_another_cluster_counts_as_unreachable() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn endpoints_of_two_clusters_do_not_split_the_writes() {
     let [first, second] = [(); 2].map(|()| Cluster::start(1, MEMORY));
     let both = config(&[&first, &second]).route(Route::Endpoints);
@@ -78,6 +80,7 @@ fn endpoints_of_two_clusters_do_not_split_the_writes() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_client_does_not_follow_its_endpoint_into_a_new_cluster() {
     let mut cluster = Cluster::start(1, MEMORY);
     let config = config(&[&cluster]).retry(Retry::OnceAround);
@@ -102,6 +105,7 @@ fn a_client_does_not_follow_its_endpoint_into_a_new_cluster() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_session_with_a_node_that_joins_another_cluster_later_is_not_used() {
     let home = Cluster::start(1, MEMORY);
     let temp = tempfile::tempdir().unwrap();

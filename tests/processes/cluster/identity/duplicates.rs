@@ -31,6 +31,7 @@ fn wait_until_n2_is_down(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_duplicate_does_not_take_over_while_the_member_restarts() {
     let temp = tempfile::tempdir().unwrap();
     let (mut cluster, duplicate) = with_duplicate_of_n2(temp.path());
@@ -44,42 +45,37 @@ fn a_duplicate_does_not_take_over_while_the_member_restarts() {
     assert!(duplicate.http("/readyz").contains("another --name"));
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_restarted_duplicate_takes_over_only_with_an_empty_directory() {
+    let temp = tempfile::tempdir().unwrap();
+    let (mut cluster, mut duplicate) = with_duplicate_of_n2(temp.path());
+    cluster.node_mut("n2").kill();
+    wait_until_n2_is_down(&cluster);
+    duplicate.kill();
+    duplicate.launch();
+    assert_stays_out(&duplicate);
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_restarted_duplicate_takes_over_only_with_an_empty_directory() {
-        let temp = tempfile::tempdir().unwrap();
-        let (mut cluster, mut duplicate) = with_duplicate_of_n2(temp.path());
-        cluster.node_mut("n2").kill();
-        wait_until_n2_is_down(&cluster);
-        duplicate.kill();
-        duplicate.launch();
-        assert_stays_out(&duplicate);
+    duplicate.kill();
+    std::fs::remove_dir_all(duplicate.data()).unwrap();
+    duplicate.restart();
+    assert!(duplicate.log().contains(TAKEOVER));
+    *cluster.node_mut("n2") = duplicate;
+    cluster.wait_until_up(3);
+    // For a moment, its peers still respond to the old address.
+    wait_for("the replacement serves the data", || {
+        (cluster.kvctl("n2", &["get", "k"]).stdout == b"v\n").then_some(())
+    });
+}
 
-        duplicate.kill();
-        std::fs::remove_dir_all(duplicate.data()).unwrap();
-        duplicate.restart();
-        assert!(duplicate.log().contains(TAKEOVER));
-        *cluster.node_mut("n2") = duplicate;
-        cluster.wait_until_up(3);
-        // For a moment, its peers still respond to the old address.
-        wait_for("the replacement serves the data", || {
-            (cluster.kvctl("n2", &["get", "k"]).stdout == b"v\n").then_some(())
-        });
-    }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_duplicate_joins_once_it_is_renamed() {
-        let temp = tempfile::tempdir().unwrap();
-        let (mut cluster, mut duplicate) = with_duplicate_of_n2(temp.path());
-        duplicate.kill();
-        duplicate.name = "n4".to_owned();
-        duplicate.restart();
-        cluster.nodes.push(duplicate);
-        cluster.wait_until_up(4);
-    }
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_duplicate_joins_once_it_is_renamed() {
+    let temp = tempfile::tempdir().unwrap();
+    let (mut cluster, mut duplicate) = with_duplicate_of_n2(temp.path());
+    duplicate.kill();
+    duplicate.name = "n4".to_owned();
+    duplicate.restart();
+    cluster.nodes.push(duplicate);
+    cluster.wait_until_up(4);
 }

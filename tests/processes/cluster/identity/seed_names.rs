@@ -8,7 +8,9 @@ use std::time::Instant;
 use tempfile::TempDir;
 
 use super::{cluster_id, logged};
-use crate::harness::{Node, WAIT_TIMEOUT, free_port, kvctl, wait_for};
+use crate::harness::{
+    Node, WAIT_TIMEOUT, free_port, kvctl, missing, skip_without_privilege, wait_for,
+};
 
 const NAME: &str = "kvorum.test";
 
@@ -43,8 +45,8 @@ impl Pods {
             pods.resolve(pod, &[]);
         }
         let probe = with_hosts(&pods.hosts(0), &Command::new("true")).output();
-        if !probe.is_ok_and(|output| output.status.success()) {
-            println!("skipped: this process may not mount a hosts file of its own");
+        if !probe.unwrap_or_else(|_| missing("unshare")).status.success() {
+            skip_without_privilege("mount a hosts file");
             return None;
         }
         Some(pods)
@@ -106,6 +108,7 @@ impl Pods {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_name_for_all_nodes_bootstraps_one_cluster() {
     let Some(mut pods) = Pods::new(&[]) else { return };
     pods.resolve_all(0);
@@ -130,6 +133,7 @@ fn a_name_for_all_nodes_bootstraps_one_cluster() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_name_that_lists_only_this_node_waits_for_the_initial_nodes() {
     let Some(mut pods) = Pods::new(&["--initial-nodes", "3"]) else { return };
     for pod in 0..3 {
@@ -151,6 +155,7 @@ fn a_name_that_lists_only_this_node_waits_for_the_initial_nodes() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_name_that_lists_the_nodes_started_so_far_bootstraps_one_cluster() {
     let Some(mut pods) = Pods::new(&["--initial-nodes", "3"]) else { return };
     for (pod, started) in [&[0][..], &[1, 0], &[2, 1]].into_iter().enumerate() {
@@ -162,6 +167,7 @@ fn a_name_that_lists_the_nodes_started_so_far_bootstraps_one_cluster() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_that_bootstraps_alone_through_a_name_warns() {
     let Some(mut pods) = Pods::new(&[]) else { return };
     pods.resolve(0, &[0]);

@@ -28,6 +28,7 @@ fn a_mistyped_variable_gets_a_suggestion_and_injected_ones_are_ignored() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn bootstrap_settings_that_differ_from_the_cluster_get_a_warning() {
     let mut cluster = Cluster::bootstrap(1, &["--partitions", "8"], &[]);
     // Defaults are not compared, and dc1=3 means the same as 3 here.

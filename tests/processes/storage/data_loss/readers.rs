@@ -54,7 +54,8 @@ async fn read_until(
     let mut own = [(0, 0); OWN_KEYS];
     for round in 1_u64.. {
         for n in 0..KEYS {
-            if over.load(Ordering::Relaxed) {
+            let has_read = succeeded > 0 || !errors.is_empty();
+            if has_read && over.load(Ordering::Relaxed) {
                 return (succeeded, errors);
             }
             match client.get_with(format!("k{n}"), &get).await {
