@@ -1,18 +1,21 @@
 //! Writes that are delayed past their client's timeout: in a socket, by a network partition, or in
 //! a paused process. No node may start them afterwards, because they would overwrite newer writes.
 
+use std::process::Stdio;
 use std::time::Duration;
 
 use kvorum_client::{Client, Consistency, PutOptions, Retry, Route};
 use kvorum_wire::v1;
 use rustix::process::Signal;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 use v1::kv_client::KvClient;
 
 use crate::harness::{
-    Cluster, Network, Process, binary, block_on, client, config, wait_for, wait_until_no_hints,
+    Cluster, Network, Process, WAIT_TIMEOUT, binary, block_on, client, config, wait_until_no_hints,
 };
 
 /// Receives the delayed writes, and is not a replica of their keys.
@@ -144,43 +147,62 @@ fn pause(cluster: &Cluster, node: &str) -> impl Fn(bool) {
     }
 }
 
+/// Relays connections to `node`, until a client sends `marker`. That message is withheld, and
+/// returned with its connection to the node, which stays open.
+async fn withhold(proxy: TcpListener, node: String, marker: &'static str) -> (Vec<u8>, TcpStream) {
+    let relay = |mut client: TcpStream, node: String| async move {
+        let mut node = TcpStream::connect(node).await.unwrap();
+        loop {
+            let mut request = Vec::with_capacity(64 << 10);
+            let mut response = Vec::with_capacity(64 << 10);
+            tokio::select! {
+                read = client.read_buf(&mut request) => read.ok().filter(|bytes| *bytes > 0)?,
+                read = node.read_buf(&mut response) => read.ok().filter(|bytes| *bytes > 0)?,
+            };
+            if String::from_utf8_lossy(&request).contains(marker) {
+                // Waits until the client gives up.
+                let _ = tokio::io::copy(&mut client, &mut tokio::io::sink()).await;
+                return Some((request, node));
+            }
+            node.write_all(&request).await.ok()?;
+            client.write_all(&response).await.ok()?;
+        }
+    };
+    let mut relays = JoinSet::new();
+    loop {
+        tokio::select! {
+            Ok((client, _)) = proxy.accept() => drop(relays.spawn(relay(client, node.clone()))),
+            Some(ended) = relays.join_next() => if let Some(withheld) = ended.unwrap() {
+                return withheld;
+            },
+        }
+    }
+}
+
+/// To the node, this is a client that is paused between its last deadline check and its first send.
 #[test]
-fn a_paused_client_does_not_send_expired_writes() {
-    let cluster = Cluster::start(3, &[]);
-    let mut round = 0;
-    wait_for("some clients are stopped at the right moment", || {
-        round += 1;
-        // Each client is paused a little later after its start.
-        let mut stopped: Vec<Process> = Vec::new();
-        for step in 0..40 {
-            let mut command = binary("kvctl");
-            command.args(["-e", &cluster.node("n1").client, "--timeout", "300ms"]);
-            command
-                .args(["put", &format!("k{round}-{step}"), "old"])
-                .stderr(std::process::Stdio::null());
-            let process = Process::start("kvctl", command);
-            std::thread::sleep(Duration::from_micros(500 * step));
-            process.signal(Signal::STOP);
-            stopped.push(process);
+fn a_first_write_that_is_sent_after_its_deadline_is_not_started() {
+    const OLD: &str = "the old value";
+    let cluster = Cluster::start(1, &[]);
+    let scenario = async {
+        let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut command = binary("kvctl");
+        command.args(["-e", &proxy.local_addr().unwrap().to_string(), "put", "key", OLD]);
+        command.stderr(Stdio::null());
+        let mut writer = Process::start("kvctl", command);
+        let (request, mut node) = withhold(proxy, cluster.node("n1").client.clone(), OLD).await;
+        assert_eq!(writer.wait().code(), Some(3), "the write is indeterminate");
+        cluster.run("n1", &["put", "key", "new"]);
+
+        node.write_all(&request).await.unwrap();
+        let mut response = Vec::new();
+        while !String::from_utf8_lossy(&response).contains("deadline passed") {
+            assert_ne!(node.read_buf(&mut response).await.unwrap(), 0, "{response:?}");
         }
-        std::thread::sleep(Duration::from_millis(400));
-        for step in 0..stopped.len() {
-            cluster.run("n2", &["put", &format!("k{round}-{step}"), "new", "--strict"]);
-        }
-        let end = |process: &mut Process| {
-            process.signal(Signal::CONT);
-            process.wait().code().unwrap()
-        };
-        let codes: Vec<i32> = stopped.iter_mut().map(end).collect();
-        // Some clients had finished before the pause, and others had not started. The rest time
-        // out.
-        let timed_out: Vec<usize> = (0..codes.len()).filter(|step| codes[*step] == 3).collect();
-        for step in &timed_out {
-            let found = cluster.run("n2", &["get", &format!("k{round}-{step}")]);
-            assert_eq!(found, "new\n", "client paused after {step} steps: {codes:?}");
-        }
-        (!timed_out.is_empty()).then_some(())
-    });
+    };
+    let rejected = block_on(async { timeout(WAIT_TIMEOUT, scenario).await });
+    assert_eq!(cluster.run("n1", &["get", "key"]), "new\n");
+    rejected.expect("the node should reject the late write");
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.

@@ -91,7 +91,7 @@ pub(crate) async fn perform(
             Idempotency::Write => OnStall::Avoid,
             Idempotency::Read | Idempotency::WriteWithId => OnStall::Leave,
         };
-        let patience = Patience { accept_timeout, wait, on_stall };
+        let patience = Patience { started: deadline - left, accept_timeout, wait, on_stall };
         let (answer, process) =
             attempt(&node, session, request, patience, idempotency, &mut opening).await;
         let Failed { error, again } = match answer {
@@ -226,6 +226,9 @@ fn request(
 /// How long one attempt waits for its node.
 #[derive(Clone, Copy)]
 struct Patience {
+    /// When the remaining time was computed. A later reading of the clock would extend the call's
+    /// deadline by any pause in between.
+    started: Instant,
     /// The time for the node to accept the session, if there is another node to try.
     accept_timeout: Option<Duration>,
     /// The time for the response.
@@ -260,22 +263,16 @@ async fn attempt(
     node: &Arc<Node>,
     session: Result<Arc<Session>, Failure>,
     request: Operation,
-    Patience { accept_timeout, wait, on_stall }: Patience,
+    Patience { started, accept_timeout, wait, on_stall }: Patience,
     idempotency: Idempotency,
     opening: &mut Opening,
 ) -> (Result<Answer, Failed>, Option<u64>) {
     let fits = response_matcher(&request);
     match session {
         Ok(session) => {
-            let now = Instant::now();
-            let answer = session
-                .call(
-                    request,
-                    accept_timeout.map(|accept_timeout| now + accept_timeout),
-                    now + wait,
-                    on_stall,
-                )
-                .await;
+            let accepted_by = accept_timeout.map(|accept_timeout| started + accept_timeout);
+            let answer =
+                session.call(request, started, accepted_by, started + wait, on_stall).await;
             let process =
                 if idempotency == Idempotency::WriteWithId { session.process() } else { None };
             if matches!(answer, Err(Lost::Unsent(Failure::Unaccepted))) {

@@ -110,10 +110,11 @@ impl Session {
 
     /// Sends one request, and waits for its response until the deadline. If another node could be
     /// tried, `accepted_by` limits how long this one may take to accept the session. Before that
-    /// the request is definitely unsent, and can go elsewhere.
+    /// the request is definitely unsent, and can go elsewhere. Its timeout counts from `started`.
     pub(crate) async fn call(
         &self,
         operation: Operation,
+        started: Instant,
         accepted_by: Option<Instant>,
         deadline: Instant,
         on_stall: OnStall,
@@ -122,7 +123,6 @@ impl Session {
         if bytes > MAX_REQUEST_BYTES {
             return Err(Lost::TooLong(bytes));
         }
-        let started = Instant::now();
         if on_stall != OnStall::Wait && self.shared.is_stalled(started) {
             return Err(Lost::Unsent(Failure::Stalled));
         }
@@ -428,7 +428,7 @@ impl Stream for Outgoing {
 impl State {
     fn take(&mut self) -> Vec<Request> {
         let opened = self.asked.unwrap_or_else(Instant::now);
-        let mut requests = self.outbox.take(&mut self.calls, opened);
+        let mut requests = self.outbox.take(&mut self.calls, opened..opened + self.probe.handshake);
         requests.extend(self.probe.take());
         requests
     }

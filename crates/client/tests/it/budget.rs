@@ -44,6 +44,7 @@ async fn failover_and_read_retries_are_charged_too() {
 }
 
 #[tokio::test]
+#[ignore = "cargo xtask ci runs it"]
 async fn each_client_has_a_separate_budget() {
     let fake = Fake::start(|_| error(Kind::Overloaded)).await;
     for client in [client([&fake.address]), client([&fake.address])] {

@@ -1,6 +1,7 @@
 //! The send queue of a session: its capacity, and batching into messages. It has no lock and
 //! performs no I/O.
 
+use core::ops::Range;
 use core::time::Duration;
 use std::collections::VecDeque;
 
@@ -42,8 +43,8 @@ impl Outbox {
     }
 
     /// Takes the next batch, up to the message size. Drops cancelled and expired requests, and
-    /// marks the others as sent. `opened` is when the session was requested.
-    pub(super) fn take(&mut self, calls: &mut Calls, opened: Instant) -> Vec<Request> {
+    /// marks the others as sent. `handshake` lasts from the session's request to its acceptance.
+    pub(super) fn take(&mut self, calls: &mut Calls, handshake: Range<Instant>) -> Vec<Request> {
         let mut taken = Vec::with_capacity(self.requests.len().min(1024));
         let (mut bytes, now) = (0, Instant::now());
         while let Some(Queued { mut request, since }) = self.requests.pop_front() {
@@ -53,10 +54,13 @@ impl Outbox {
                 break;
             }
             self.bytes -= weight;
+            // The node starts its clock at an unknown point of the handshake. A request that waited
+            // for it assumes the latest, or a slow handshake would extend its deadline.
+            let opened = if since < handshake.end { handshake.end } else { handshake.start };
             let has_time = request
                 .operation
                 .as_mut()
-                .is_some_and(|it| stamp_start_time(it, since, opened, now));
+                .is_some_and(|operation| stamp_start_time(operation, since, opened, now));
             if has_time && calls.mark_sent(request.id) {
                 bytes += weight;
                 taken.push(request);

@@ -84,13 +84,30 @@ fn requests_carry_their_start_time_and_expired_ones_are_dropped() {
     let _before =
         [1_000, 60_000].map(|timeout_ms| shared.push(put(timeout_ms), started).unwrap().unwrap());
     shared.lock().asked = Some(after(100));
-    let _after = shared.push(put(60_000), after(150)).unwrap().unwrap();
+    let _during = shared.push(put(60_000), after(150)).unwrap().unwrap();
     shared.accepted(Handshake::default());
+    shared.lock().probe.handshake = Duration::from_millis(400);
+    let _after = shared.push(put(60_000), after(700)).unwrap().unwrap();
     let polled = Pin::new(&mut outgoing).poll_next(&mut Context::from_waker(Waker::noop()));
     let Poll::Ready(Some(message)) = polled else { panic!("{polled:?}") };
     let stamps = message.requests.into_iter().map(|request| match request.operation {
         Some(Operation::Put(put)) => (put.timeout_ms, put.asked_ms),
         other => panic!("{other:?}"),
     });
-    assert!(stamps.eq([(60_000, Some(-100)), (60_000, Some(50))]));
+    let expected = [-500, -350, 600].map(|asked_ms| (60_000, Some(asked_ms)));
+    assert_eq!(stamps.collect::<Vec<_>>(), expected, "the handshake counts against the first two");
+}
+
+#[tokio::test]
+async fn a_pause_before_a_request_is_queued_counts_against_its_timeout() {
+    let session = Session { shared: shared(), reader: tokio::spawn(async {}).abort_handle() };
+    let mut outgoing = session.shared.ask();
+    assert_eq!(poll(&mut outgoing), Poll::Ready(Some(0)), "the greeting");
+    session.shared.accepted(Handshake::default());
+    let started = Instant::now() - Duration::from_secs(2);
+    let put = Operation::Put(PutRequest { timeout_ms: 1_000, ..Default::default() });
+    let call = session.call(put, started, None, started + Duration::from_secs(3600), OnStall::Wait);
+    let mut call = core::pin::pin!(call);
+    assert!(call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+    assert_eq!(poll(&mut outgoing), Poll::Pending, "an expired request was sent");
 }
