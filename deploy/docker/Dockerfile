@@ -14,8 +14,8 @@ ARG BUILDER=docker.io/library/rust:1.95-bookworm
 FROM ${BUILDER} AS source
 WORKDIR /src
 COPY . .
-RUN cargo build --release --locked --package kvnode --package kvctl \
-    && deploy/docker/rootfs.sh target/release /rootfs
+RUN cargo build --profile dist --locked --package kvnode --package kvctl \
+    && deploy/docker/rootfs.sh target/dist /rootfs
 
 FROM scratch AS prebuilt
 COPY deploy/docker/rootfs/ /rootfs/

@@ -44,8 +44,10 @@ pub(crate) fn build(root: &Path, args: &Args) -> Result<PathBuf> {
         Some(directory) => directory.clone(),
         None => {
             let packages = PROGRAMS.map(|name| format!("--package={name}"));
-            cargo::run(checkout.cargo().args(["build", "--release", "--locked"]).args(packages))?;
-            checkout.target.join("release")
+            cargo::run(
+                checkout.cargo().args(["build", "--profile=dist", "--locked"]).args(packages),
+            )?;
+            checkout.target.join("dist")
         }
     };
     for name in PROGRAMS {

@@ -57,9 +57,9 @@ fn build_kvnode(root: &Path, output: &Path, stage: &str, profile: &Path) -> Resu
     let flags: Vec<_> = user_flags.split_whitespace().chain([own_flag.as_str()]).collect();
     let mut build = checkout.cargo();
     // With an explicit target, the flags do not apply to build scripts and macros.
-    build.args(["build", "--release", "--locked", "--package=kvnode", "--target", &host]);
+    build.args(["build", "--profile=dist", "--locked", "--package=kvnode", "--target", &host]);
     cargo::run(build.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f")))?;
-    Ok(checkout.target.join(host).join("release/kvnode"))
+    Ok(checkout.target.join(host).join("dist/kvnode"))
 }
 
 /// Fails unless it has the compiler's LLVM version, because the format of profiles changes.

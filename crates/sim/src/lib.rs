@@ -34,6 +34,8 @@ mod report;
 mod shrink;
 mod simulation;
 mod strong;
+#[cfg(test)]
+mod tests;
 mod verdict;
 pub mod workload;
 mod world;

@@ -2,8 +2,6 @@
 //! node.
 
 use std::ffi::OsStr;
-use std::io::{self, Write};
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::sync::Arc;
@@ -116,7 +114,7 @@ impl Cluster {
             let sees_all = || {
                 let states = self.states(&node.name)?;
                 let are_up = states.iter().filter(|(_, state)| state == "up").count() == nodes;
-                (are_up && is_ready(node)).then_some(())
+                (are_up && node.returns_ok("/readyz")).then_some(())
             };
             while sees_all().is_none() {
                 assert!(
@@ -190,14 +188,4 @@ impl Cluster {
         assert_success(&output, arguments);
         String::from_utf8(output.stdout).unwrap()
     }
-}
-
-/// A node closes its ports when it takes over an identity or reopens its store, so a broken
-/// connection only means that it is not ready.
-fn is_ready(node: &Node) -> bool {
-    let response = TcpStream::connect(&node.http).and_then(|mut stream| {
-        stream.write_all(b"GET /readyz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")?;
-        io::read_to_string(stream)
-    });
-    response.is_ok_and(|response| response.starts_with("HTTP/1.1 200"))
 }

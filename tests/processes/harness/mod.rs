@@ -55,19 +55,16 @@ pub(crate) fn binaries() -> &'static Path {
         let directory = this.parent().and_then(Path::parent).unwrap().to_owned();
         let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let mut build = Command::new(cargo);
-        // The build may take minutes, so it prints its progress. With these packages and their
-        // tests, the libraries get the same features as in `cargo test --workspace`, and are not
-        // rebuilt.
-        build.args(["build", "--locked", "--bins", "--tests"]);
-        for package in ["kvnode", "kvctl", "kvbench", "kvorum-sim", "kvorum-tests"] {
-            build.args(["--package", package]);
-        }
+        // With the workspace and a test selected, the libraries get the same features as in
+        // `cargo test --workspace`, and are not compiled again.
+        build.args(["build", "--locked", "--workspace", "--test=processes"]);
+        build.args(["--bin=kvnode", "--bin=kvctl", "--bin=kvbench"]);
         build
             .arg("--target-dir")
             .arg(directory.parent().unwrap())
             .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
-        if directory.ends_with("release") {
-            build.arg("--release");
+        if !directory.ends_with("debug") {
+            build.arg("--profile").arg(directory.file_name().unwrap());
         }
         assert!(build.status().unwrap().success(), "the binaries do not build");
         directory

@@ -1,7 +1,7 @@
 //! One node under test: its ports, data, log and process.
 
 use std::fs::File;
-use std::io::{Read, Write};
+use std::io::{self, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,6 +14,8 @@ use super::{Network, Process, binary, wait_for};
 
 /// The clusters in `tests/released` have their addresses stored in their data.
 const RELEASED_PORTS: std::ops::Range<u16> = 19_700..20_000;
+
+const ACCEPT_ANY: &str = "Accept: */*";
 
 /// The flags of a node that serves the Redis protocol. Each node gets a free port of its own.
 pub(crate) const REDIS: [&str; 2] = ["--redis-listen", "127.0.0.1:0"];
@@ -229,22 +231,24 @@ impl Node {
 
     /// Whether the HTTP port is open and returns 200 for `path`.
     pub(crate) fn returns_ok(&self, path: &str) -> bool {
-        TcpStream::connect(&self.http).is_ok() && self.http(path).starts_with("HTTP/1.1 200")
+        self.try_http(path, ACCEPT_ANY).is_ok_and(|response| response.starts_with("HTTP/1.1 200"))
     }
 
     /// The HTTP response for `path`, with headers and body.
     pub(crate) fn http(&self, path: &str) -> String {
-        self.http_with(path, "Accept: */*")
+        self.http_with(path, ACCEPT_ANY)
     }
 
     /// Like [`Self::http`], with the given request header.
     pub(crate) fn http_with(&self, path: &str, header: &str) -> String {
-        let mut stream = TcpStream::connect(&self.http).unwrap();
-        write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\n{header}\r\nConnection: close\r\n\r\n")
-            .unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
-        response
+        self.try_http(path, header).unwrap()
+    }
+
+    /// A running node closes its ports too, when it takes over an identity or reopens its store.
+    fn try_http(&self, path: &str, header: &str) -> io::Result<String> {
+        let mut stream = TcpStream::connect(&self.http)?;
+        write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\n{header}\r\nConnection: close\r\n\r\n")?;
+        io::read_to_string(stream)
     }
 
     /// The value of a metric, summed over all its series.
@@ -263,8 +267,7 @@ impl Node {
     /// The first series of a metric whose labels contain `label`. Returns `None` if there is none
     /// or the node is unreachable.
     pub(crate) fn metric_with(&self, name: &str, label: &str) -> Option<f64> {
-        TcpStream::connect(&self.http).ok()?;
-        let text = self.http("/metrics");
+        let text = self.try_http("/metrics", ACCEPT_ANY).ok()?;
         let line = text
             .lines()
             .find(|line| line.split('{').next() == Some(name) && line.contains(label))?;

@@ -51,6 +51,7 @@ fn keep_last(count: usize) -> PruneOptions {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "cargo xtask ci runs it"]
 async fn every_remaining_backup_equals_the_model_after_random_changes_crashes_and_prunes() {
     for seed in 0..12 {
         let (repository, model, mut random) = filled(seed);

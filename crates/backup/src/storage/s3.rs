@@ -12,8 +12,8 @@ mod tests;
 mod transport;
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredential};
@@ -33,7 +33,7 @@ use super::location::BucketPath;
 use super::{Object, StorageError, StorageErrorKind, StorageOptions, copy_range};
 
 /// Three packs.
-const CACHE_BYTES: usize = 48 << 20;
+const CACHE_BYTES: u64 = 48 << 20;
 /// An upload is handed to the transport in chunks, so that it can see progress.
 const CHUNK_BYTES: usize = 64 << 10;
 
@@ -45,7 +45,7 @@ pub(super) struct Bucket {
     has_worked: Arc<AtomicBool>,
     /// Whether the server has failed a ranged read of an object that it can send whole.
     lacks_ranges: AtomicBool,
-    cache: Mutex<Cache>,
+    cache: Cache,
     /// Held while an object is read for the cache, so that concurrent readers fetch it once.
     filling: tokio::sync::Mutex<()>,
 }
@@ -92,7 +92,7 @@ impl Bucket {
             settings,
             has_worked,
             lacks_ranges: AtomicBool::new(false),
-            cache: Mutex::new(Cache::new(CACHE_BYTES)),
+            cache: Cache::new(CACHE_BYTES),
             filling: tokio::sync::Mutex::default(),
         })
     }
@@ -107,7 +107,7 @@ impl Bucket {
         let payload: PutPayload = chunks.collect();
         let put = || async { Ok(self.store.put(key, payload.clone()).await?) };
         let outcome = self.request("write", name, put).await;
-        self.cache().remove(name);
+        self.cache.remove(name);
         outcome.map(drop)
     }
 
@@ -129,8 +129,7 @@ impl Bucket {
         {
             return Ok(part);
         }
-        let cached = self.cache().get(name);
-        let object = match cached {
+        let object = match self.cache.get(name) {
             Some(object) => object,
             // In a task, so that a reader that is not being polled cannot hold up the others.
             None => {
@@ -145,7 +144,7 @@ impl Bucket {
         // The range is to blame only if it fails again, now that the whole object has been read.
         if !self.lacks_ranges.load(Relaxed) {
             match self.part(name, &range).await? {
-                Some(_) => self.cache().remove(name),
+                Some(_) => self.cache.remove(name),
                 None => self.lacks_ranges.store(true, Relaxed),
             }
         }
@@ -177,7 +176,7 @@ impl Bucket {
         let key = &self.key(name)?;
         let delete = || async { Ok(self.store.delete(key).await?) };
         let outcome = self.request("delete", name, delete).await;
-        self.cache().remove(name);
+        self.cache.remove(name);
         outcome.or_else(|error| if error.is_not_found() { Ok(()) } else { Err(error) })
     }
 
@@ -196,11 +195,11 @@ impl Bucket {
 
     async fn fill(self: Arc<Self>, name: String) -> Result<Bytes, StorageError> {
         let _filling = self.filling.lock().await;
-        if let Some(object) = self.cache().get(&name) {
+        if let Some(object) = self.cache.get(&name) {
             return Ok(object);
         }
         let object = self.get(&name).await?;
-        self.cache().insert(name, object.clone());
+        self.cache.insert(name, object.clone());
         Ok(object)
     }
 
@@ -241,9 +240,5 @@ impl Bucket {
         // A leading slash is dropped, so an empty prefix needs no special case.
         Path::parse(format!("{}/{name}", self.path.prefix))
             .map_err(|error| StorageError::usage(format!("cannot use {}: {error}", self.path)))
-    }
-
-    fn cache(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

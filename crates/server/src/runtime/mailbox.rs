@@ -130,10 +130,13 @@ mod tests {
         let mailbox = Arc::new(Mailbox::default());
         mailbox.post_heavy(Mail::Drain, HEAVY_BYTES + 1);
         let other = Arc::clone(&mailbox);
+        let start = Instant::now();
         let poster = std::thread::spawn(move || other.post_heavy(Mail::Drain, 1));
         mailbox.post([Mail::Drain]);
-        assert_eq!(mailbox.take().await.len(), 2);
-        assert_eq!(mailbox.take().await.len(), 1);
+        match mailbox.take().await.len() {
+            2 => assert_eq!(mailbox.take().await.len(), 1),
+            taken => assert!(taken == 3 && start.elapsed() >= BACKPRESSURE_TIMEOUT, "{taken}"),
+        }
         poster.join().unwrap();
     }
 

@@ -1,49 +1,38 @@
 //! The most recently used objects of a server that cannot read ranges.
 
-use std::collections::VecDeque;
-
 use bytes::Bytes;
+use moka::policy::EvictionPolicy;
 
-/// Bounds the linear search when objects are small.
-const MAX_OBJECTS: usize = 256;
+/// The least that an object counts for, which bounds the number of small ones.
+const MIN_WEIGHT: u32 = 4 << 10;
 
-pub(super) struct Cache {
-    capacity: usize,
-    /// The least recently used first.
-    objects: VecDeque<(String, Bytes)>,
-}
+pub(super) struct Cache(moka::sync::Cache<String, Bytes>);
 
 impl Cache {
     /// Holds at most `capacity` bytes.
-    pub(super) fn new(capacity: usize) -> Self {
-        Self { capacity, objects: VecDeque::new() }
+    pub(super) fn new(capacity: u64) -> Self {
+        let weight = |_: &String, object: &Bytes| {
+            u32::try_from(object.len()).unwrap_or(u32::MAX).max(MIN_WEIGHT)
+        };
+        // The default policy would keep the packs that have been read, and reject the next one.
+        let builder = moka::sync::Cache::builder().eviction_policy(EvictionPolicy::lru());
+        Self(builder.max_capacity(capacity).weigher(weight).build())
     }
 
-    pub(super) fn get(&mut self, name: &str) -> Option<Bytes> {
-        let position = self.objects.iter().position(|(cached, _)| cached == name)?;
-        let entry = self.objects.remove(position)?;
-        let object = entry.1.clone();
-        self.objects.push_back(entry);
-        Some(object)
+    pub(super) fn get(&self, name: &str) -> Option<Bytes> {
+        self.0.get(name)
     }
 
-    pub(super) fn insert(&mut self, name: String, object: Bytes) {
-        self.remove(&name);
-        if object.len() > self.capacity {
-            return;
-        }
-        self.objects.push_back((name, object));
-        while self.objects.len() > MAX_OBJECTS || self.bytes() > self.capacity {
-            self.objects.pop_front();
+    pub(super) fn insert(&self, name: String, object: Bytes) {
+        self.0.insert(name, object);
+        // moka evicts lazily, and frees an object only two runs later. Packs are too large to wait.
+        for _ in 0..3 {
+            self.0.run_pending_tasks();
         }
     }
 
-    pub(super) fn remove(&mut self, name: &str) {
-        self.objects.retain(|(cached, _)| cached != name);
-    }
-
-    fn bytes(&self) -> usize {
-        self.objects.iter().map(|(_, object)| object.len()).sum()
+    pub(super) fn remove(&self, name: &str) {
+        self.0.invalidate(name);
     }
 }
 
@@ -53,12 +42,12 @@ mod tests {
 
     #[test]
     fn the_least_recently_used_objects_make_room() {
-        let mut cache = Cache::new(10);
-        cache.insert("a".into(), vec![0; 4].into());
-        cache.insert("b".into(), vec![0; 4].into());
+        let cache = Cache::new(100_000);
+        cache.insert("a".into(), vec![0; 40_000].into());
+        cache.insert("b".into(), vec![0; 40_000].into());
         cache.get("a");
-        cache.insert("c".into(), vec![0; 4].into());
-        cache.insert("huge".into(), vec![0; 11].into());
+        cache.insert("c".into(), vec![0; 40_000].into());
+        cache.insert("huge".into(), vec![0; 100_001].into());
         let held = ["a", "b", "c", "huge"].map(|name| cache.get(name).is_some());
         assert_eq!(held, [true, false, true, false]);
     }

@@ -1,5 +1,6 @@
 //! Against a scripted server on loopback. `tests/processes` uses real ones.
 
+use std::sync::Mutex;
 use std::sync::atomic::AtomicU32;
 
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};

@@ -1,12 +1,10 @@
 //! The scripts that a node knows by their SHA-1 digests.
 
-use std::collections::{HashMap, VecDeque};
-use std::sync::Mutex;
-
 use bytes::Bytes;
 use kvorum_node::{KeyspaceId, View};
+use moka::policy::EvictionPolicy;
+use moka::sync::Cache;
 
-use super::lock;
 use crate::api::database::Database;
 
 const MAX_SCRIPTS: usize = 4096;
@@ -28,47 +26,42 @@ impl Storage {
     }
 }
 
-/// When it is full, the oldest scripts leave it.
-#[derive(Default)]
-pub(super) struct ScriptCache(Mutex<Scripts>);
+/// When it is full, the least recently used scripts leave it.
+pub(super) struct ScriptCache(Cache<String, Cached>);
 
-#[derive(Default)]
-struct Scripts {
-    by_digest: HashMap<String, Cached>,
-    oldest_first: VecDeque<String>,
-    bytes: usize,
-}
-
+#[derive(Clone)]
 struct Cached {
     source: Bytes,
     /// The state when the script was cached.
     storage: Storage,
 }
 
+impl Default for ScriptCache {
+    fn default() -> Self {
+        let weight = |_: &String, cached: &Cached| {
+            u32::try_from(cached.source.len().max(MAX_BYTES / MAX_SCRIPTS)).unwrap_or(u32::MAX)
+        };
+        // The default policy may reject a new script, and `EVALSHA` would fail right after `EVAL`.
+        let builder = Cache::builder().eviction_policy(EvictionPolicy::lru());
+        Self(builder.max_capacity(MAX_BYTES as u64).weigher(weight).build())
+    }
+}
+
 impl ScriptCache {
     /// The source of a script, unless it has been flushed.
     pub(super) fn get(&self, digest: &str, storage: Storage) -> Option<Bytes> {
-        let scripts = lock(&self.0);
-        let cached = scripts.by_digest.get(digest)?;
-        (cached.storage.flushed == storage.flushed).then(|| cached.source.clone())
+        self.0.get(digest).filter(|cached| cached.storage == storage).map(|cached| cached.source)
     }
 
     pub(super) fn insert(&self, digest: &str, source: &[u8], storage: Storage) {
-        let cached = Cached { source: Bytes::copy_from_slice(source), storage };
-        let scripts = &mut *lock(&self.0);
-        if scripts.by_digest.insert(digest.to_owned(), cached).is_none() {
-            scripts.oldest_first.push_back(digest.to_owned());
-            scripts.bytes += source.len();
-        }
-        while (scripts.bytes > MAX_BYTES || scripts.oldest_first.len() > MAX_SCRIPTS)
-            && let Some(oldest) = scripts.oldest_first.pop_front()
-        {
-            scripts.bytes -= scripts.by_digest.remove(&oldest).map_or(0, |it| it.source.len());
-        }
+        let source = Bytes::copy_from_slice(source);
+        self.0.insert(digest.to_owned(), Cached { source, storage });
+        // Evicts now, so that a burst of large scripts cannot exceed the capacity.
+        self.0.run_pending_tasks();
     }
 
     pub(super) fn count(&self, storage: Storage) -> usize {
-        lock(&self.0).by_digest.values().filter(|it| it.storage.flushed == storage.flushed).count()
+        self.0.iter().filter(|(_, cached)| cached.storage == storage).count()
     }
 }
 
@@ -86,13 +79,14 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_scripts_make_room() {
+    fn the_least_recently_used_scripts_make_room() {
         for (size, fit) in [(1, MAX_SCRIPTS), (MAX_BYTES / 4, 4)] {
             let (cache, storage) = (ScriptCache::default(), Storage::default());
             for number in 0..=fit {
                 cache.insert(&number.to_string(), &vec![0; size], storage);
+                assert!(cache.get("0", storage).is_some());
             }
-            assert_eq!((cache.count(storage), cache.get("0", storage)), (fit, None));
+            assert_eq!((cache.count(storage), cache.get("1", storage)), (fit, None));
         }
     }
 }

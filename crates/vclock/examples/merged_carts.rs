@@ -1,6 +1,6 @@
 //! The shopping cart of the Dynamo paper: concurrent updates on two replicas are both accepted, and
 //! the next reader merges the siblings. Run with `cargo run -p kvorum-vclock --example
-//! shopping_cart`.
+//! merged_carts`.
 //!
 //! The store keeps siblings, and the application merges them. An added item is never lost, but a
 //! removed item can reappear if another sibling contains it (as section 4.4 of the paper notes).

@@ -1,0 +1,34 @@
+//! A sample of whole runs, short enough without optimisation. `tests/it` has the scenarios.
+
+use crate::{Sabotage, SimConfig, Simulation};
+
+fn short(seed: u64) -> SimConfig {
+    SimConfig { ticks: 2000, ..SimConfig::from_seed(seed) }
+}
+
+fn assert_clean(simulation: impl Fn(SimConfig) -> Simulation) {
+    let mut total = crate::Stats::default();
+    // Shards cache versions only with seeds of seven digits.
+    for seed in [1, 2, 1_000_001, 1_000_002] {
+        let outcome = simulation(short(seed)).run(None);
+        assert!(outcome.is_clean(), "{}", outcome.complaint());
+        total.add(&outcome.report.stats);
+    }
+    assert!(total.acknowledged > 0 && total.reads > 0 && total.crashes > 0, "{total}");
+}
+
+#[test]
+fn ordinary_keyspaces_survive_faults() {
+    assert_clean(Simulation::new);
+}
+
+#[test]
+fn strong_keyspaces_survive_faults() {
+    assert_clean(|config| Simulation::new(config).with_strong());
+}
+
+#[test]
+fn runs_this_short_detect_an_early_acknowledgement() {
+    let sabotaged = |seed| SimConfig { sabotage: Some(Sabotage::AckAfterOne), ..short(seed) };
+    assert!((1..20).any(|seed| !crate::run(sabotaged(seed)).violations.is_empty()));
+}
