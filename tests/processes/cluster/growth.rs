@@ -76,7 +76,7 @@ impl Cluster {
 
 #[test]
 fn joining_and_decommissioning_rebalance_the_data() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "64"]);
     cluster.fill(500);
     let plan = cluster.run("n1", &["layout", "plan", "set", "n1", "--weight", "1"]);
     assert!(plan.contains("no rebalancing in progress"), "{plan}");
@@ -86,7 +86,7 @@ fn joining_and_decommissioning_rebalance_the_data() {
     }
     let layout = cluster.layout("n4").unwrap();
     let shares = layout["nodes"].as_array().unwrap().iter().map(|node| &node["partitions"]);
-    assert!(shares.clone().all(|share| *share == 192), "{layout}");
+    assert!(shares.clone().all(|share| *share == 48), "{layout}");
     cluster.assert_filled("n4", 500);
     // Each entry was streamed once, although three nodes had it.
     let held = cluster.entries_on("n4", 500) as f64;
@@ -105,7 +105,7 @@ fn joining_and_decommissioning_rebalance_the_data() {
         let plan = cluster.run("n1", &["layout", "plan", "replicate", replication, "--force"]);
         assert!(plan.contains(warning), "{plan}");
     }
-    assert!(leave.contains("192 replicas to move") && leave.contains("from n2 to"), "{leave}");
+    assert!(leave.contains("48 replicas to move") && leave.contains("from n2 to"), "{leave}");
     cluster.run("n3", &["node", "leave", "n2"]);
     cluster.wait_until_rebalanced("n1", 3);
     for node in ["n1", "n2", "n3", "n4"] {

@@ -295,6 +295,7 @@ fn a_finding_prints_the_operations_that_show_it() {
 /// A chain of writes, each based on a read of its predecessor, plus an initial sibling that is
 /// never superseded.
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn long_write_chains_are_checked_quickly() {
     for (outcome, length) in [(WRITTEN, 50_000), (Outcome::Indeterminate, 10_000)] {
         let mut script = Script::default();

@@ -177,6 +177,7 @@ fn ascending_and_descending_loads_come_out_in_order() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn tree_memory_matches_the_estimate_and_is_lower_for_ascending_keys() {
     let (ascending, random) = (Memtable::new(), Memtable::new());
     let mut state = 1;

@@ -210,6 +210,7 @@ fn a_bit_flip_in_a_checkpoint_is_detected_or_harmless() {
 /// The last batches may be durable, but no later frame records that. So corruption in them is
 /// indistinguishable from a torn write.
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_bit_flip_after_an_unclean_stop_loses_at_most_the_last_batches() {
     let (disk, states) = database(false);
     let of_log = |path: &Path| path.extension().is_some_and(|kind| kind == "log");

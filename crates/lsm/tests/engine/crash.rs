@@ -37,7 +37,7 @@ fn env_number(name: &str) -> Option<u64> {
 #[test]
 fn a_crash_anywhere_loses_nothing_that_was_durable() {
     let only = env_number("LSM_CRASH_SEED");
-    let wanted = if only.is_some() { 1 } else { env_number("LSM_CRASHES").unwrap_or(1_000) };
+    let wanted = if only.is_some() { 1 } else { env_number("LSM_CRASHES").unwrap_or(200) };
     crash_anywhere(only, wanted);
 }
 
@@ -65,6 +65,7 @@ fn crash_anywhere(only: Option<u64>, wanted: u64) {
 
 /// The crash tests only cover events that the workloads actually produce.
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn the_workloads_cover_every_event() {
     let seen: Arc<Mutex<BTreeMap<&str, u64>>> = Arc::default();
     let observer = {

@@ -252,6 +252,7 @@ fn no_read_misses_an_acknowledged_write() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn each_rule_is_needed() {
     for without in [
         Without::RestartCount,

@@ -218,6 +218,7 @@ fn no_read_misses_a_write_while_its_partition_moves() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn each_rule_is_needed() {
     for without in [
         Without::VersionCheck,

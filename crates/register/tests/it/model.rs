@@ -153,6 +153,7 @@ fn a_purged_tombstone_stays_in_effect() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_checkpoint_is_safe_while_a_rival_is_elected() {
     let leaders: &[&[Place]] = &[&[A], &[B]];
     let budget = Budget { leaders, writes: &[Delete, Put], checkpoints: 1, ..Budget::default() };
@@ -177,6 +178,7 @@ fn a_lost_disk_loses_no_write_and_no_promise() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_leader_that_loses_its_disk_reuses_no_ballot() {
     let leaders: &[&[Place]] = &[&[A], &[A]];
     let budget = Budget { leaders, writes: &[Put, Put], losses: &[&[A]], ..Budget::default() };

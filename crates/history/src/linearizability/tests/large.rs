@@ -117,6 +117,7 @@ fn check_workloads<M: Generate>(
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_thousand_operations_of_ten_clients_are_checked_quickly() {
     check_workloads("register", &Register { initial: 0 }, 10, 0, false);
     check_workloads("set", &Set::default(), 10, 0, false);

@@ -183,6 +183,7 @@ fn a_skipped_directory_sync_is_detected() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn any_single_skipped_sync_is_detected() {
     // The first five syncs: the directory's name, the first segment, its name, and then the
     // appends.

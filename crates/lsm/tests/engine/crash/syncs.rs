@@ -57,6 +57,7 @@ fn after_another(at: &SyncAt<'_>) -> bool {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn syncs_of_tables_are_needed() {
     assert_skipping_is_detected(&[
         ("a flushed table (table/builder, finish)", |at| {

@@ -145,6 +145,7 @@ fn run(seed: u64, faults: Faults) -> World {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn replicas_that_received_all_messages_agree() {
     let mut acknowledged = 0;
     for seed in 0..300 {
@@ -168,7 +169,7 @@ fn acknowledged_writes_survive_loss_and_repetition(seeds: core::ops::Range<u64>)
 
 #[test]
 fn acknowledged_writes_survive_loss_and_duplication() {
-    acknowledged_writes_survive_loss_and_repetition(1000..1080);
+    acknowledged_writes_survive_loss_and_repetition(1000..1010);
 }
 
 /// Slow tests, which `cargo test` skips and `cargo xtask ci` runs.
@@ -178,7 +179,7 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn acknowledged_writes_survive_loss_and_duplication() {
-        acknowledged_writes_survive_loss_and_repetition(1080..1300);
+        acknowledged_writes_survive_loss_and_repetition(1010..1300);
     }
 }
 
@@ -234,6 +235,7 @@ fn run_with_absences(seeds: core::ops::Range<u64>, faults: Faults) -> Seen {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn strict_requests_are_consistent_and_replicas_converge() {
     let seen = run_with_absences(2000..2060, Faults::default());
     assert!(
@@ -243,6 +245,7 @@ fn strict_requests_are_consistent_and_replicas_converge() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn replicas_converge_despite_loss_and_duplication() {
     let seen =
         run_with_absences(3000..3060, Faults { loss: true, repetition: true, ..Faults::default() });

@@ -143,6 +143,7 @@ fn every_order_of_responses_errors_and_hedges_matches_the_oracle() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn every_order_with_fallbacks_and_their_failures_matches_the_oracle() {
     let steps: u64 =
         (1..=4).flat_map(|n| (1..=2).map(move |stand_ins| walk_all(n, stand_ins, 0, n))).sum();
@@ -159,6 +160,7 @@ fn every_order_with_fallbacks_and_hedges_matches_the_oracle() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn each_quorum_and_joint_quorums_match_the_oracle() {
     let each: Sets = [([0, 1, 2].into(), 2), ([3, 4].into(), 2)].into();
     let layouts: Sets = [([0, 1, 2].into(), 2), ([2, 3, 4].into(), 2)].into();

@@ -137,6 +137,7 @@ fn every_order_of_responses_and_errors_of_up_to_five_replicas_matches_the_oracle
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn every_order_with_fallbacks_and_their_failures_matches_the_oracle() {
     let mut steps = 0;
     for n in 1..=3 {
@@ -168,6 +169,7 @@ fn repeated_and_contradicting_inputs_match_the_oracle() {
 }
 
 #[test]
+#[ignore = "cargo xtask ci runs it"]
 fn each_quorum_and_joint_quorums_match_the_oracle() {
     let each: Sets = [([0, 1, 2].into(), 2), ([3, 4].into(), 2)].into();
     let layouts: Sets = [([0, 1, 2].into(), 2), ([2, 3, 4].into(), 2)].into();
