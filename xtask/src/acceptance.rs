@@ -17,6 +17,7 @@ use clap::ValueEnum;
 
 use crate::process::Programs;
 use crate::release::{self, Checkout};
+use crate::{cargo, ci};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -105,5 +106,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
 }
 
 fn tests(context: &Context<'_>) -> Result<()> {
-    crate::ci::ignored_tests(context.root, &["acceptance::", "--skip", backup::MODULE])
+    let filter = ["acceptance::", "--skip", backup::MODULE, &ci::one_thread_per_cpu()];
+    cargo::run(ci::ignored_tests(context.root)?.args(filter))?;
+    cargo::run(ci::simulations(context.root).args(filter))
 }

@@ -145,6 +145,13 @@ pub(crate) fn metadata(root: &Path) -> Result<Metadata> {
     serde_json::from_slice(&json).context("cannot parse the output of `cargo metadata`")
 }
 
+/// The lines of `cargo tree` for a default build of `program` alone, one for each use of a package.
+pub(crate) fn tree(root: &Path, program: &str, options: &[&str]) -> Result<Vec<String>> {
+    let mut tree = command(root);
+    tree.args(["tree", "--locked", "--prefix=none", "--package", program]).args(options);
+    Ok(text(&mut tree)?.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect())
+}
+
 /// Runs a command on this program's terminal, and fails unless it succeeds.
 pub(crate) fn run(command: &mut Command) -> Result<()> {
     let status = command.status().with_context(|| format!("cannot start {command:?}"))?;

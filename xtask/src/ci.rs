@@ -9,6 +9,12 @@ use crate::{api, cargo, columns, crates, examples, features, layers, purity, ste
 
 /// The one selection that clippy and all tests use. Another would compile the libraries again.
 const EVERYTHING: [&str; 3] = ["--workspace", "--all-features", "--locked"];
+/// The crates whose test binary `it` has `test = false`, because it needs optimisation.
+const SIMULATED: [&str; 2] = ["--package=kvorum-sim", "--package=kvorum-gossip"];
+/// The ignored tests that CI leaves out: acceptance checks and benchmarks.
+const NOT_IN_CI: [&str; 3] = ["--skip=acceptance::", "--skip=speed::", "--skip=::measure_"];
+/// Names the file of the Redis compatibility suite, which is not part of this project.
+const REDIS_SUITE: &str = "KVORUM_TEST_REDIS_SUITE";
 
 pub(crate) fn run(root: &Path) -> Result<()> {
     let metadata = cargo::metadata(root)?;
@@ -18,7 +24,10 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     step("columns", || columns::check(root))?;
     step("crates", || crates::check(root))?;
     step("clippy", || {
-        cargo::run(everything(root, "clippy").args(["--all-targets", "--", "-D", "warnings"]))
+        // `--all-targets` omits those with `test = false`.
+        ["--all-targets", "--test=*"].into_iter().try_for_each(|targets| {
+            cargo::run(everything(root, "clippy").args([targets, "--", "-D", "warnings"]))
+        })
     })?;
     step("docs", || {
         let features = metadata.public_features();
@@ -28,21 +37,47 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     // After the docs, whose checked dependencies they reuse.
     step("api", || api::check(root, None))?;
     step("features", || features::check(root, &[]))?;
-    step("tests", || cargo::run(&mut tests(root)?))?;
-    step("long tests", || ignored_tests(root, &["long::"]))?;
+    let skip_log = tempfile::NamedTempFile::new()?;
+    let run = |command: &mut Command| cargo::run(command.env("TESTS_SKIP_LOG", skip_log.path()));
+    step("default tests", || run(&mut tests(root)?))?;
+    step("ignored tests", || {
+        let mut command = ignored_tests(root)?;
+        if std::env::var_os(REDIS_SUITE).is_none() {
+            println!("the Redis compatibility test does not run: {REDIS_SUITE} is not set");
+            command.arg("--skip=redis::compatibility::");
+        }
+        run(command.args(NOT_IN_CI).arg("--skip=long::"))
+    })?;
+    step("long tests", || run(ignored_tests(root)?.args(["long::", &one_thread_per_cpu()])))?;
+    step("simulations", || run(simulations(root).args(NOT_IN_CI)))?;
     step("examples", || {
         let programs = Some(programs(root)?);
         examples::check(root, &examples::Args { programs, ..Default::default() })
-    })
+    })?;
+    let skipped = std::fs::read_to_string(skip_log.path())?;
+    let count = skipped.lines().count();
+    println!("{skipped}tests skipped for lack of a privilege or kernel feature: {count}");
+    Ok(())
 }
 
-/// Runs the tests of modules that `cargo test` skips. They are CPU-bound, so at most one runs per
-/// CPU.
-pub(crate) fn ignored_tests(root: &Path, filter: &[&str]) -> Result<()> {
-    let cpus = std::thread::available_parallelism().map_or(1, usize::from).to_string();
+/// The command that runs the ignored tests. Further arguments go to the test binaries.
+pub(crate) fn ignored_tests(root: &Path) -> Result<Command> {
     let mut command = tests(root)?;
-    command.args(["--tests", "--", "--ignored"]).args(filter);
-    cargo::run(command.env("RUST_TEST_THREADS", cpus))
+    command.args(["--tests", "--", "--ignored"]);
+    Ok(command)
+}
+
+/// Like [`ignored_tests`], for all tests of the [`SIMULATED`] crates' binaries.
+pub(crate) fn simulations(root: &Path) -> Command {
+    let mut command = cargo::command(root);
+    command.args(["test", "--profile=simulation", "--all-features", "--locked", "--test=it"]);
+    command.args(SIMULATED).args(["--no-fail-fast", "--", "--include-ignored"]);
+    command
+}
+
+/// The argument for tests that each keep a CPU busy.
+pub(crate) fn one_thread_per_cpu() -> String {
+    format!("--test-threads={}", std::thread::available_parallelism().map_or(1, usize::from))
 }
 
 /// The command that runs the tests. Left to themselves, the process tests would build the programs
@@ -50,6 +85,7 @@ pub(crate) fn ignored_tests(root: &Path, filter: &[&str]) -> Result<()> {
 fn tests(root: &Path) -> Result<Command> {
     const VARIABLE: &str = "TESTS_PROGRAMS";
     let mut command = everything(root, "test");
+    command.arg("--no-fail-fast");
     if std::env::var_os(VARIABLE).is_none() {
         command.env(VARIABLE, programs(root)?);
     }

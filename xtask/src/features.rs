@@ -4,6 +4,8 @@
 //! crate forgot to ask for. Cargo keeps every variant that it has checked, so a later crate reuses
 //! what an earlier one needed in the same form.
 
+mod programs;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Instant;
@@ -27,6 +29,7 @@ pub(crate) fn check(root: &Path, crates: &[String]) -> Result<()> {
         ensure!(metadata.published().any(|it| is(it, name)), "there is no published crate {name}");
     }
     let is_named = |it: &&Package| crates.is_empty() || crates.iter().any(|name| is(it, name));
+    programs::check(root)?;
     let mut findings = Findings::default();
     // Dependencies first, so that the first failure names the crate at fault.
     for package in cargo::in_dependency_order(metadata.published().filter(is_named))? {

@@ -1,8 +1,10 @@
 //! The layer table: the workspace crates that each crate may import. Dependencies only point down.
 //! `server` checks the same rule inside that crate, and `folders` limits the size of folders.
+//! `required` checks that the packages of the design stay in use.
 
 mod folders;
 mod imports;
+mod required;
 mod server;
 
 use std::path::Path;
@@ -133,6 +135,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     let mut wrong = violations(&cargo::metadata(root)?.packages);
     wrong.extend(server::violations(&root.join("crates/server/src"))?);
     wrong.extend(folders::violations(root)?);
+    wrong.extend(required::violations(root)?);
     if !wrong.is_empty() {
         bail!("the layer rules (xtask/src/layers.rs) do not allow:\n  {}", wrong.join("\n  "));
     }
