@@ -23,9 +23,9 @@ use crate::{cargo, ci};
 pub(crate) struct Args {
     /// The part to run [default: all]
     part: Option<Part>,
-    /// The released commit to start from; it is built once, in target/released.
-    #[arg(long, value_name = "COMMIT", default_value = release::LATEST)]
-    from: String,
+    /// The released commits to upgrade from; each is built once, in target/released.
+    #[arg(long, value_name = "COMMIT", default_values = ["2819341", release::LATEST])]
+    from: Vec<String>,
     /// Take the released kvnode, kvctl and kvbench from this directory instead of building them.
     #[arg(long, value_name = "DIR", conflicts_with = "from")]
     old_programs: Option<PathBuf>,
@@ -42,7 +42,7 @@ pub(crate) struct Args {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Part {
-    /// Upgrades a cluster of the released commit node by node, under `kvbench verify`.
+    /// Upgrades a cluster of each released commit node by node, under `kvbench verify`.
     Upgrade,
     /// Runs the other tests in modules named `acceptance`, always on a debug build.
     Tests,
@@ -66,10 +66,11 @@ struct Context<'a> {
 }
 
 impl Context<'_> {
-    fn old_programs(&self) -> Result<Programs> {
+    fn old_programs(&self) -> Result<Vec<Programs>> {
+        let build = |commit: &String| Programs::build(&Checkout::of(self.root, commit)?);
         match &self.args.old_programs {
-            Some(directory) => Programs::in_directory(directory),
-            None => Programs::build(&Checkout::of(self.root, &self.args.from)?),
+            Some(directory) => Ok(vec![Programs::in_directory(directory)?]),
+            None => self.args.from.iter().map(build).collect(),
         }
     }
 

@@ -25,7 +25,7 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     step("crates", || crates::check(root))?;
     step("clippy", || {
         // `--all-targets` omits those with `test = false`.
-        ["--all-targets", "--test=*"].into_iter().try_for_each(|targets| {
+        ["--all-targets", "--test=it"].into_iter().try_for_each(|targets| {
             cargo::run(everything(root, "clippy").args([targets, "--", "-D", "warnings"]))
         })
     })?;

@@ -21,7 +21,7 @@ pub(crate) const MAINTAINER: &str = "The Kvorum authors <packages@kvorum.invalid
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Take kvnode and kvctl from this directory instead of a release build of the working tree.
+    /// Take kvnode and kvctl from this directory instead of a dist build of the working tree.
     #[arg(long, value_name = "DIR")]
     pub(crate) programs: Option<PathBuf>,
     /// Write the package to this directory [default: target/debian]

@@ -26,9 +26,17 @@ const OPERATIONS_PER_STAGE: usize = 500;
 type Entries = BTreeMap<String, String>;
 
 pub(super) fn run(context: &Context<'_>) -> Result<()> {
-    let (old, new) = (&context.old_programs()?, &context.new_programs()?);
-    let directory = &context.directory;
-    println!("starting {NODES} nodes of the old version");
+    let new = context.new_programs()?;
+    for (index, old) in context.old_programs()?.iter().enumerate() {
+        let directory = context.directory.join(index.to_string());
+        fs::create_dir(&directory)?;
+        upgrade(old, &new, &directory)?;
+    }
+    Ok(())
+}
+
+fn upgrade(old: &Programs, new: &Programs, directory: &Path) -> Result<()> {
+    println!("starting {NODES} nodes from {}", old.directory().display());
     let mut cluster = Cluster::start(old, NODES, directory, &[])?;
     let mut expected = import(&cluster, old, directory)?;
     let mut loads = [
