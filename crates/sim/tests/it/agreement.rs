@@ -20,15 +20,9 @@ fn consensus_survives_proposer_and_voter_faults() {
     assert!(total.changes > 200 && total.lost_disks > 10, "{total}");
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn votes_that_are_forgotten_are_detected() {
-        for sabotage in [Sabotage::VotesForgotten, Sabotage::VotesUnsaved] {
-            assert_detected(400, &["agreement"], |config| inject(sabotage)(agreement(config)));
-        }
+#[test]
+fn votes_that_are_forgotten_are_detected() {
+    for sabotage in [Sabotage::VotesForgotten, Sabotage::VotesUnsaved] {
+        assert_detected(400, &["agreement"], |config| inject(sabotage)(agreement(config)));
     }
 }

@@ -64,46 +64,38 @@ fn crash_loop(seed: u64, seconds: u64) -> SimConfig {
     .with_levels(Levels::QUORUM)
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    /// The prefix rule: a coordinator crashes after its write reached other replicas but not its
-    /// own WAL, restarts, and writes again. With the old actor id, a context with the later dot
-    /// erases the earlier write, which a client that read only that node never saw.
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn an_actor_that_outlives_its_process_loses_a_write() {
-        let levels = Levels { read: Level::One, write: Level::Quorum };
-        // Use many keys and sloppy reads, so that neither another write nor a strict read restores
-        // the lost write first.
-        let config = |seed| {
-            let config =
-                crash_loop(seed, 60).with_levels(levels).with_consistency(Consistency::Sloppy);
-            let config = SimConfig { clients: 16, keys: 40, ..config };
-            SimConfig { sabotage: Some(Sabotage::SameActor), ..config }
-        };
-        let loses = |seed: &u64| {
-            let report = run(config(*seed));
-            report.violations.iter().any(|violation| violation.kind() == "causality")
-        };
-        assert!((0..100).any(|seed| loses(&seed)), "100 runs did not lose a write");
-        for seed in 0..5 {
-            let healthy = run(SimConfig { sabotage: None, ..config(seed) });
-            assert_clean(&healthy);
-        }
+/// The prefix rule: a coordinator crashes after its write reached other replicas but not its
+/// own WAL, restarts, and writes again. With the old actor id, a context with the later dot
+/// erases the earlier write, which a client that read only that node never saw.
+#[test]
+fn an_actor_that_outlives_its_process_loses_a_write() {
+    let levels = Levels { read: Level::One, write: Level::Quorum };
+    // Use many keys and sloppy reads, so that neither another write nor a strict read restores
+    // the lost write first.
+    let config = |seed| {
+        let config = crash_loop(seed, 60).with_levels(levels).with_consistency(Consistency::Sloppy);
+        let config = SimConfig { clients: 16, keys: 40, ..config };
+        SimConfig { sabotage: Some(Sabotage::SameActor), ..config }
+    };
+    let loses = |seed: &u64| {
+        let report = run(config(*seed));
+        report.violations.iter().any(|violation| violation.kind() == "causality")
+    };
+    assert!((0..100).any(|seed| loses(&seed)), "100 runs did not lose a write");
+    for seed in 0..5 {
+        let healthy = run(SimConfig { sabotage: None, ..config(seed) });
+        assert_clean(&healthy);
     }
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_thousand_restarts_lose_nothing_and_contexts_stay_within_their_bound() {
-        let report = run(crash_loop(1, 800));
-        assert_clean(&report);
-        let stats = &report.stats;
-        assert!(stats.crashes >= 1000 && stats.undurable_appends > 500, "{stats}");
-        assert!(stats.acknowledged > 3000 && stats.reads > 3000, "{stats}");
-        // The context limit and the uniqueness of dots are checked at every append.
-        assert!(stats.pruned > 100, "this many incarnations must force context pruning: {stats}");
-        assert!(stats.context_entries <= CONTEXT_ENTRIES as u64 + 10, "{stats}");
-    }
+#[test]
+fn a_thousand_restarts_lose_nothing_and_contexts_stay_within_their_bound() {
+    let report = run(crash_loop(1, 800));
+    assert_clean(&report);
+    let stats = &report.stats;
+    assert!(stats.crashes >= 1000 && stats.undurable_appends > 500, "{stats}");
+    assert!(stats.acknowledged > 3000 && stats.reads > 3000, "{stats}");
+    // The context limit and the uniqueness of dots are checked at every append.
+    assert!(stats.pruned > 100, "this many incarnations must force context pruning: {stats}");
+    assert!(stats.context_entries <= CONTEXT_ENTRIES as u64 + 10, "{stats}");
 }

@@ -84,51 +84,42 @@ fn bank(consistency: Consistency) -> (Minority, Stats) {
     (minority, total)
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn reads_are_stale_exactly_when_quorums_need_not_intersect() {
-        for (r, read) in (1..).zip(THREE) {
-            for (w, write) in (1..).zip(THREE) {
-                let found = stale_reads_with(read, write, 0..12);
-                match (r + w > 3, w + w > 3) {
-                    (true, true) => {
-                        assert_eq!(found, 0, "R = {read}, W = {write} must not allow stale reads");
-                    }
-                    (false, _) => {
-                        assert!(found > 0, "R = {read}, W = {write} should allow stale reads");
-                    }
-                    // Reads see every write, but clocks order blind writes.
-                    (true, false) => {}
+#[test]
+fn reads_are_stale_exactly_when_quorums_need_not_intersect() {
+    for (r, read) in (1..).zip(THREE) {
+        for (w, write) in (1..).zip(THREE) {
+            let found = stale_reads_with(read, write, 0..12);
+            match (r + w > 3, w + w > 3) {
+                (true, true) => {
+                    assert_eq!(found, 0, "R = {read}, W = {write} must not allow stale reads");
                 }
+                (false, _) => {
+                    assert!(found > 0, "R = {read}, W = {write} should allow stale reads");
+                }
+                // Reads see every write, but clocks order blind writes.
+                (true, false) => {}
             }
         }
     }
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn skipped_read_repair_is_detected() {
-        assert_detected(300, &["convergence"], inject(Sabotage::RepairSkipped));
-    }
+#[test]
+fn skipped_read_repair_is_detected() {
+    assert_detected(300, &["convergence"], inject(Sabotage::RepairSkipped));
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn strict_quorums_are_available_only_with_a_majority_of_replicas() {
-        let (minority, total) = bank(Consistency::Strict);
-        assert_eq!((minority.one, minority.none), (0, 0), "{minority:?}");
-        assert!(minority.majority > 300 && total.rejected > 300, "{minority:?} {total}");
-    }
+#[test]
+fn strict_quorums_are_available_only_with_a_majority_of_replicas() {
+    let (minority, total) = bank(Consistency::Strict);
+    assert_eq!((minority.one, minority.none), (0, 0), "{minority:?}");
+    assert!(minority.majority > 300 && total.rejected > 300, "{minority:?} {total}");
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn sloppy_quorums_are_available_on_both_sides_and_lose_no_write() {
-        let (minority, total) = bank(Consistency::Sloppy);
-        assert!(
-            minority.majority > 300 && minority.one > 300 && minority.none > 300,
-            "{minority:?} {total}"
-        );
-    }
+#[test]
+fn sloppy_quorums_are_available_on_both_sides_and_lose_no_write() {
+    let (minority, total) = bank(Consistency::Sloppy);
+    assert!(
+        minority.majority > 300 && minority.one > 300 && minority.none > 300,
+        "{minority:?} {total}"
+    );
 }

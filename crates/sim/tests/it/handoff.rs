@@ -23,41 +23,34 @@ fn a_store_that_forgets_hints_is_detected() {
     });
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn hints_alone_deliver_missed_writes() {
-        let (mut total, mut five) = (Stats::default(), 0);
-        for report in scenario(Scenario::HintedHandoff) {
-            // The disks are compared before any read.
-            assert_clean(&report);
-            five += u64::from(report.config.nodes == 5);
-            assert_eq!(
-                report.stats.crashes,
-                if report.config.nodes == 5 { 2 } else { 1 },
-                "{}",
-                report.complaint()
-            );
-            total.add(&report.stats);
-        }
-        assert!(
-            five > 20 && total.hints > 5000 && total.acknowledged > 30_000,
-            "{five} runs of five nodes; {total}"
+#[test]
+fn hints_alone_deliver_missed_writes() {
+    let (mut total, mut five) = (Stats::default(), 0);
+    for report in scenario(Scenario::HintedHandoff) {
+        // The disks are compared before any read.
+        assert_clean(&report);
+        five += u64::from(report.config.nodes == 5);
+        assert_eq!(
+            report.stats.crashes,
+            if report.config.nodes == 5 { 2 } else { 1 },
+            "{}",
+            report.complaint()
         );
+        total.add(&report.stats);
     }
+    assert!(
+        five > 20 && total.hints > 5000 && total.acknowledged > 30_000,
+        "{five} runs of five nodes; {total}"
+    );
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn hints_survive_a_crash_during_handoff() {
-        let mut interrupted = 0;
-        for report in scenario(Scenario::InterruptedHandoff) {
-            assert_clean(&report);
-            let victims = if report.config.nodes == 5 { 2 } else { 1 };
-            interrupted += report.stats.crashes - victims;
-        }
-        assert!(interrupted > 80, "{interrupted} deliveries were interrupted");
+#[test]
+fn hints_survive_a_crash_during_handoff() {
+    let mut interrupted = 0;
+    for report in scenario(Scenario::InterruptedHandoff) {
+        assert_clean(&report);
+        let victims = if report.config.nodes == 5 { 2 } else { 1 };
+        interrupted += report.stats.crashes - victims;
     }
+    assert!(interrupted > 80, "{interrupted} deliveries were interrupted");
 }

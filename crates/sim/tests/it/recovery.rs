@@ -111,78 +111,67 @@ fn a_resync_from_too_few_sources_is_detected() {
     });
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
+#[test]
+fn a_skipped_resync_is_detected_under_random_faults() {
+    assert_detected(300, &["durability", "quorum", "causality"], inject(Sabotage::PullSkipped));
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_skipped_resync_is_detected_under_random_faults() {
-        assert_detected(300, &["durability", "quorum", "causality"], inject(Sabotage::PullSkipped));
+#[test]
+fn a_lost_disk_and_a_restored_backup_recover_without_losing_writes() {
+    let mut five = 0;
+    for seed in 0..80 {
+        let report = run(SimConfig::from_seed(seed).with_scenario(Scenario::LostDisk));
+        // This checks throughout the run that no single-replica read misses an acknowledged
+        // write.
+        assert_clean(&report);
+        let Stats { lost_disks, restored_disks, doubts, pulled, acknowledged, .. } = report.stats;
+        assert_eq!(
+            (lost_disks, restored_disks, doubts, pulled),
+            (1, 1, 2, 2),
+            "{}",
+            report.complaint()
+        );
+        assert!(acknowledged > 100, "{}", report.stats);
+        five += usize::from(report.config.nodes == 5);
     }
+    assert!((10..70).contains(&five), "{five} runs of five nodes");
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_lost_disk_and_a_restored_backup_recover_without_losing_writes() {
-        let mut five = 0;
-        for seed in 0..80 {
-            let report = run(SimConfig::from_seed(seed).with_scenario(Scenario::LostDisk));
-            // This checks throughout the run that no single-replica read misses an acknowledged
-            // write.
-            assert_clean(&report);
-            let Stats { lost_disks, restored_disks, doubts, pulled, acknowledged, .. } =
-                report.stats;
-            assert_eq!(
-                (lost_disks, restored_disks, doubts, pulled),
-                (1, 1, 2, 2),
-                "{}",
-                report.complaint()
-            );
-            assert!(acknowledged > 100, "{}", report.stats);
-            five += usize::from(report.config.nodes == 5);
-        }
-        assert!((10..70).contains(&five), "{five} runs of five nodes");
+#[test]
+fn siblings_survive_disks_that_are_lost_one_after_the_other() {
+    let mut total = Stats::default();
+    for seed in 0..40 {
+        let config = SimConfig::from_seed(seed)
+            .with_mode(Mode::Causal)
+            .with_consistency(Consistency::Strict);
+        let config = config.with_replication(3, 3).with_levels(Levels::QUORUM);
+        let losable_disks = LosableDisks { known: 1, unknown: 0 };
+        let faults = FaultRates {
+            mean_gap: Duration::from_millis(500),
+            lost_disk: 60,
+            crash: 20,
+            losable_disks,
+            ..FaultRates::NONE
+        };
+        let report = run(SimConfig { faults, ticks: 6000, ..config });
+        assert_clean(&report);
+        total.add(&report.stats);
     }
+    assert!(total.lost_disks > 80 && total.pulled > 50, "{total}");
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn siblings_survive_disks_that_are_lost_one_after_the_other() {
-        let mut total = Stats::default();
-        for seed in 0..40 {
-            let config = SimConfig::from_seed(seed)
-                .with_mode(Mode::Causal)
-                .with_consistency(Consistency::Strict);
-            let config = config.with_replication(3, 3).with_levels(Levels::QUORUM);
-            let losable_disks = LosableDisks { known: 1, unknown: 0 };
-            let faults = FaultRates {
-                mean_gap: Duration::from_millis(500),
-                lost_disk: 60,
-                crash: 20,
-                losable_disks,
-                ..FaultRates::NONE
-            };
-            let report = run(SimConfig { faults, ticks: 6000, ..config });
+#[test]
+fn blind_writes_follow_real_time_while_a_replica_recovers() {
+    let mut total = Stats::default();
+    for seed in 0..60 {
+        let config = SimConfig::from_seed(seed);
+        for config in
+            [one_disk_of_three_is_lost(config.clone()), config.with_scenario(Scenario::LostWitness)]
+        {
+            let report = run(config);
             assert_clean(&report);
             total.add(&report.stats);
         }
-        assert!(total.lost_disks > 80 && total.pulled > 50, "{total}");
     }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn blind_writes_follow_real_time_while_a_replica_recovers() {
-        let mut total = Stats::default();
-        for seed in 0..60 {
-            let config = SimConfig::from_seed(seed);
-            for config in [
-                one_disk_of_three_is_lost(config.clone()),
-                config.with_scenario(Scenario::LostWitness),
-            ] {
-                let report = run(config);
-                assert_clean(&report);
-                total.add(&report.stats);
-            }
-        }
-        assert!(total.lost_disks > 60 && total.pulled > 30, "{total}");
-    }
+    assert!(total.lost_disks > 60 && total.pulled > 30, "{total}");
 }

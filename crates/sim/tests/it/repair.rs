@@ -26,19 +26,13 @@ fn a_comparison_that_is_faked_is_detected() {
     });
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn the_same_seeds_fail_without_anti_entropy() {
-        let (mut missing, seeds) = (0, 40);
-        for seed in 0..seeds {
-            assert_clean(&run(config(seed)));
-            let report = run(SimConfig { repairs: false, ..config(seed) });
-            missing += u64::from(!report.violations.is_empty());
-        }
-        assert!(missing > seeds / 2, "only {missing} of {seeds} seeds failed without anti-entropy");
+#[test]
+fn the_same_seeds_fail_without_anti_entropy() {
+    let (mut missing, seeds) = (0, 40);
+    for seed in 0..seeds {
+        assert_clean(&run(config(seed)));
+        let report = run(SimConfig { repairs: false, ..config(seed) });
+        missing += u64::from(!report.violations.is_empty());
     }
+    assert!(missing > seeds / 2, "only {missing} of {seeds} seeds failed without anti-entropy");
 }

@@ -42,41 +42,34 @@ fn queued_writers_wait_for_a_chained_load() {
     assert_reaches(config, |it| it.chained_loads);
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_retried_write_takes_effect_once() {
-        for mode in [Mode::Lww, Mode::Causal] {
-            let mut total = Stats::default();
-            for seed in 0..60 {
-                let report = run(retried(mode)(SimConfig::from_seed(seed)));
-                assert_clean(&report);
-                total.add(&report.stats);
-            }
-            // Retries must also resolve some writes.
-            assert!(
-                total.asked_again > 3000 && total.confirmed > 500 && total.acknowledged > 10_000,
-                "{total}"
-            );
-        }
-    }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_copy_retried_through_any_node_is_stored_once() {
+#[test]
+fn a_retried_write_takes_effect_once() {
+    for mode in [Mode::Lww, Mode::Causal] {
         let mut total = Stats::default();
         for seed in 0..60 {
-            let report = run(copied(SimConfig::from_seed(seed)));
+            let report = run(retried(mode)(SimConfig::from_seed(seed)));
             assert_clean(&report);
             total.add(&report.stats);
         }
-        assert!(total.asked_again > 500 && total.acknowledged > 5_000, "{total}");
-        // If nodes ignore the copy marker, the attempts become siblings of each other.
-        assert_detected(100, &["repetition"], |config| {
-            inject(Sabotage::AttemptsForgotten)(copied(config))
-        });
+        // Retries must also resolve some writes.
+        assert!(
+            total.asked_again > 3000 && total.confirmed > 500 && total.acknowledged > 10_000,
+            "{total}"
+        );
     }
+}
+
+#[test]
+fn a_copy_retried_through_any_node_is_stored_once() {
+    let mut total = Stats::default();
+    for seed in 0..60 {
+        let report = run(copied(SimConfig::from_seed(seed)));
+        assert_clean(&report);
+        total.add(&report.stats);
+    }
+    assert!(total.asked_again > 500 && total.acknowledged > 5_000, "{total}");
+    // If nodes ignore the copy marker, the attempts become siblings of each other.
+    assert_detected(100, &["repetition"], |config| {
+        inject(Sabotage::AttemptsForgotten)(copied(config))
+    });
 }

@@ -262,112 +262,95 @@ fn faults_end_and_the_cluster_heals_even_after_a_rough_start() {
     }
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn ignored_limits_are_detected() {
-        let mut outgrown = BTreeSet::new();
-        for seed in 0..300 {
-            let report =
-                run(inject(Sabotage::Unlimited)(SimConfig::from_seed(seed).with_mode(Mode::Lww)));
-            outgrown.extend(report.violations.into_iter().filter_map(
-                |violation| match violation {
-                    Violation::Unbounded(exceeded) => Some(exceeded.what),
-                    _ => None,
-                },
-            ));
-            if outgrown.len() == 2 {
-                break;
-            }
+#[test]
+fn ignored_limits_are_detected() {
+    let mut outgrown = BTreeSet::new();
+    for seed in 0..300 {
+        let report =
+            run(inject(Sabotage::Unlimited)(SimConfig::from_seed(seed).with_mode(Mode::Lww)));
+        outgrown.extend(report.violations.into_iter().filter_map(|violation| match violation {
+            Violation::Unbounded(exceeded) => Some(exceeded.what),
+            _ => None,
+        }));
+        if outgrown.len() == 2 {
+            break;
         }
-        assert_eq!(outgrown, BTreeSet::from(["operations", "undurable bytes"]));
     }
+    assert_eq!(outgrown, BTreeSet::from(["operations", "undurable bytes"]));
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn seeds_100_to_250_have_no_violations() {
-        all_are_clean(100..250);
+#[test]
+fn seeds_100_to_250_have_no_violations() {
+    all_are_clean(100..250);
+}
+
+#[test]
+fn seeds_250_to_400_have_no_violations() {
+    all_are_clean(250..400);
+}
+
+#[test]
+fn clocks_at_the_skew_bound_cause_no_violations() {
+    let mut total = Stats::default();
+    for report in scenario(Scenario::ClocksAtTheBound) {
+        assert_clean(&report);
+        total.add(&report.stats);
     }
+    assert!(total.acknowledged > 10_000 && total.crashes > 100, "{total}");
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn seeds_250_to_400_have_no_violations() {
-        all_are_clean(250..400);
-    }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn clocks_at_the_skew_bound_cause_no_violations() {
-        let mut total = Stats::default();
-        for report in scenario(Scenario::ClocksAtTheBound) {
-            assert_clean(&report);
-            total.add(&report.stats);
+#[test]
+fn a_node_beyond_the_skew_bound_stops_coordinating_writes() {
+    let (mut refused, mut acknowledged) = (0, 0);
+    for report in scenario(Scenario::ClockBeyondTheBound) {
+        // This includes that the node coordinates again once its clock is corrected: the final
+        // writes go through all nodes.
+        assert_clean(&report);
+        let leaps = |trouble: &&Trouble| matches!(trouble.fault, Fault::ClockJump { .. });
+        let Some(leap) = report.schedule.iter().find(leaps) else {
+            panic!("no clock jumps: {}", report.complaint())
+        };
+        // A request sent at the very end may arrive after the clock is corrected.
+        let until = leap.at + leap.lasts - Duration::from_millis(100);
+        let from = leap.at + Duration::from_millis(600);
+        let meanwhile = |operation: &&Operation<Arc<str>>| {
+            let at = Duration::from_nanos(operation.invoked.0);
+            operation.is_write() && (from..until).contains(&at)
+        };
+        for write in report.history.operations().iter().filter(meanwhile) {
+            let (is_done, beyond) =
+                (matches!(write.outcome, Outcome::Written { .. }), report.asked[write.id.0] == 1);
+            // In a larger cluster, the node forwards writes of keys that it does not replicate.
+            assert!(
+                !(is_done && beyond) || report.config.nodes > 3,
+                "{write}: {}",
+                report.config.replay()
+            );
+            acknowledged += usize::from(is_done && !beyond);
+            refused += usize::from(!is_done && beyond);
         }
-        assert!(total.acknowledged > 10_000 && total.crashes > 100, "{total}");
     }
+    assert!(
+        refused > 1000 && acknowledged > 5000,
+        "{refused} rejected, {acknowledged} acknowledged elsewhere"
+    );
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_node_beyond_the_skew_bound_stops_coordinating_writes() {
-        let (mut refused, mut acknowledged) = (0, 0);
-        for report in scenario(Scenario::ClockBeyondTheBound) {
-            // This includes that the node coordinates again once its clock is corrected: the final
-            // writes go through all nodes.
-            assert_clean(&report);
-            let leaps = |trouble: &&Trouble| matches!(trouble.fault, Fault::ClockJump { .. });
-            let Some(leap) = report.schedule.iter().find(leaps) else {
-                panic!("no clock jumps: {}", report.complaint())
-            };
-            // A request sent at the very end may arrive after the clock is corrected.
-            let until = leap.at + leap.lasts - Duration::from_millis(100);
-            let from = leap.at + Duration::from_millis(600);
-            let meanwhile = |operation: &&Operation<Arc<str>>| {
-                let at = Duration::from_nanos(operation.invoked.0);
-                operation.is_write() && (from..until).contains(&at)
-            };
-            for write in report.history.operations().iter().filter(meanwhile) {
-                let (is_done, beyond) = (
-                    matches!(write.outcome, Outcome::Written { .. }),
-                    report.asked[write.id.0] == 1,
-                );
-                // In a larger cluster, the node forwards writes of keys that it does not replicate.
-                assert!(
-                    !(is_done && beyond) || report.config.nodes > 3,
-                    "{write}: {}",
-                    report.config.replay()
-                );
-                acknowledged += usize::from(is_done && !beyond);
-                refused += usize::from(!is_done && beyond);
-            }
-        }
-        assert!(
-            refused > 1000 && acknowledged > 5000,
-            "{refused} rejected, {acknowledged} acknowledged elsewhere"
-        );
-    }
+#[test]
+fn a_double_counted_acknowledgement_is_detected() {
+    // A short run leaves less time for repair to restore the lost copy.
+    assert_detected(500, &["durability"], |config| {
+        inject(Sabotage::CountTwice)(SimConfig { ticks: 1500, ..config })
+    });
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_double_counted_acknowledgement_is_detected() {
-        // A short run leaves less time for repair to restore the lost copy.
-        assert_detected(500, &["durability"], |config| {
-            inject(Sabotage::CountTwice)(SimConfig { ticks: 1500, ..config })
-        });
-    }
+#[test]
+fn a_store_that_drops_durable_records_is_detected() {
+    assert_detected(500, &["durability"], inject(Sabotage::ForgottenRecords));
+    assert_detected(500, &["convergence"], inject(Sabotage::ForgottenRecords));
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_store_that_drops_durable_records_is_detected() {
-        assert_detected(500, &["durability"], inject(Sabotage::ForgottenRecords));
-        assert_detected(500, &["convergence"], inject(Sabotage::ForgottenRecords));
-    }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn a_register_that_forgets_is_not_linearizable() {
-        assert_detected(500, &["linearizability"], inject(Sabotage::DurableTooEarly));
-    }
+#[test]
+fn a_register_that_forgets_is_not_linearizable() {
+    assert_detected(500, &["linearizability"], inject(Sabotage::DurableTooEarly));
 }

@@ -170,25 +170,18 @@ fn a_late_expiry_is_detected() {
     assert_detected("expiry", |seed| SimConfig { skews: Some(vec![-3000; 3]), ..calm(seed) });
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    use super::*;
+#[test]
+fn seeds_0_to_20_are_linearizable_in_the_scenarios_that_they_choose() {
+    clean_runs(0..20, with(StrongScenario::Any));
+}
 
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn seeds_0_to_20_are_linearizable_in_the_scenarios_that_they_choose() {
-        clean_runs(0..20, with(StrongScenario::Any));
-    }
-
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn keys_are_linearizable_across_purges() {
-        let mut simulation = simulation(1).with_gc_scenario(GcScenario::Mixed).with_strong();
-        // Receipts would keep the tombstones for ten minutes.
-        simulation.config.retries = None;
-        let outcome = run_clean(simulation);
-        assert!(outcome.coverage.versions_purged > 0, "{:?}", outcome.coverage);
-    }
+#[test]
+fn keys_are_linearizable_across_purges() {
+    let mut simulation = simulation(1).with_gc_scenario(GcScenario::Mixed).with_strong();
+    // Receipts would keep the tombstones for ten minutes.
+    simulation.config.retries = None;
+    let outcome = run_clean(simulation);
+    assert!(outcome.coverage.versions_purged > 0, "{:?}", outcome.coverage);
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
