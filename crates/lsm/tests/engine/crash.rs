@@ -4,7 +4,7 @@
 //!
 //! Two environment variables control the test:
 //!
-//! - `LSM_CRASHES`: the minimum number of crashes during normal operation (default 1,000).
+//! - `LSM_CRASHES`: the minimum number of crashes during normal operation (default 200).
 //! - `LSM_CRASH_SEED`: run only this trial and print its counts. A failure reports its seed.
 //!
 //! Long runs are faster with `--release`.
