@@ -20,6 +20,8 @@ pub(super) const OUTBOX_BYTES: usize = 1024 * 1024;
 pub(super) struct Outbox {
     requests: VecDeque<Queued>,
     bytes: usize,
+    /// Whether a message with requests has been taken.
+    has_sent: bool,
 }
 
 #[derive(Debug)]
@@ -54,9 +56,11 @@ impl Outbox {
                 break;
             }
             self.bytes -= weight;
-            // The node starts its clock at an unknown point of the handshake. A request that waited
-            // for it assumes the latest, or a slow handshake would extend its deadline.
-            let opened = if since < handshake.end { handshake.end } else { handshake.start };
+            // The node starts its clock at an unknown point of the handshake. The first writes
+            // assume the latest, or a slow handshake would extend their deadlines.
+            let is_read = matches!(request.operation, Some(Operation::Get(_) | Operation::Scan(_)));
+            let is_first = !self.has_sent || since < handshake.end;
+            let opened = if is_first && !is_read { handshake.end } else { handshake.start };
             let has_time = request
                 .operation
                 .as_mut()
@@ -70,6 +74,7 @@ impl Outbox {
             // Reset to the start of the buffer, which is still in the CPU cache.
             self.requests.clear();
         }
+        self.has_sent |= !taken.is_empty();
         taken
     }
 }

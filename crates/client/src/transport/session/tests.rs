@@ -88,14 +88,20 @@ fn requests_carry_their_start_time_and_expired_ones_are_dropped() {
     shared.accepted(Handshake::default());
     shared.lock().probe.handshake = Duration::from_millis(400);
     let _after = shared.push(put(60_000), after(700)).unwrap().unwrap();
-    let polled = Pin::new(&mut outgoing).poll_next(&mut Context::from_waker(Waker::noop()));
-    let Poll::Ready(Some(message)) = polled else { panic!("{polled:?}") };
-    let stamps = message.requests.into_iter().map(|request| match request.operation {
-        Some(Operation::Put(put)) => (put.timeout_ms, put.asked_ms),
-        other => panic!("{other:?}"),
-    });
-    let expected = [-500, -350, 600].map(|asked_ms| (60_000, Some(asked_ms)));
-    assert_eq!(stamps.collect::<Vec<_>>(), expected, "the handshake counts against the first two");
+    let _read = shared.push(Operation::Get(Default::default()), after(700)).unwrap().unwrap();
+    let mut stamps = || {
+        let polled = Pin::new(&mut outgoing).poll_next(&mut Context::from_waker(Waker::noop()));
+        let Poll::Ready(Some(message)) = polled else { panic!("{polled:?}") };
+        let stamps = message.requests.into_iter().map(|request| match request.operation {
+            Some(Operation::Put(PutRequest { timeout_ms: 60_000, asked_ms, .. })) => asked_ms,
+            Some(Operation::Get(get)) => get.asked_ms,
+            other => panic!("{other:?}"),
+        });
+        stamps.collect::<Vec<_>>()
+    };
+    assert_eq!(stamps(), [-500, -350, 200, 600].map(Some), "the handshake counts against writes");
+    let _later = shared.push(put(60_000), after(800)).unwrap().unwrap();
+    assert_eq!(stamps(), [Some(700)]);
 }
 
 #[tokio::test]
