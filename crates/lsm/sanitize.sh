@@ -15,4 +15,4 @@ exec cargo test -p kvorum-lsm --lib \
     --target "$(rustc --print host-tuple)" \
     --target-dir "${CARGO_TARGET_DIR:-$root/target}/sanitize-address" \
     --config profile.dev.package.kvorum-lsm.opt-level=0 \
-    -- memtable:: "$@"
+    -- memtable:: --include-ignored --skip measure_ "$@"

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use flate2::read::GzDecoder;
 use kvorum_client::{Client, WhyReplica};
@@ -30,9 +29,8 @@ impl Release {
 
     fn extract(&self, archive: &str) -> TempDir {
         let directory = tempfile::tempdir().unwrap();
-        let mut tar = Command::new("tar");
-        tar.arg("-xzf").arg(self.file(archive)).arg("-C").arg(directory.path());
-        assert!(tar.status().unwrap().success());
+        let archive = GzDecoder::new(File::open(self.file(archive)).unwrap());
+        tar::Archive::new(archive).unpack(directory.path()).unwrap();
         directory
     }
 
