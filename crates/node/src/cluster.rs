@@ -3,6 +3,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod catalog;
+pub(crate) mod conditions;
 pub(crate) mod fitness;
 pub(crate) mod layout;
 pub(crate) mod security;

@@ -20,3 +20,5 @@ pub use update::{Condition, Entry, Expiry, Update};
 
 /// The first peer protocol with strong keyspaces.
 pub const STRONG_PROTOCOL: u32 = 11;
+/// The first peer protocol in which every update can have an anchor.
+pub const ANCHOR_PROTOCOL: u32 = 14;

@@ -58,6 +58,14 @@ pub enum Mutant {
     NoVersionFloor,
     /// An earlier leader's update is acknowledged although its version is below the version floor.
     AcknowledgeBelowFloor,
+    /// A retry's age, instead of its anchor, decides whether a lost receipt can be its own.
+    RetryByAge,
+    /// A leader expires values by a clock that no quorum confirms.
+    UnconfirmedClock,
+    /// A replica whose disk is stalled goes on leading.
+    StalledDiskLeads,
+    /// Timeouts ignore the measured round trips.
+    FixedTimeouts,
 }
 
 impl Mutant {
@@ -88,6 +96,10 @@ impl Mutant {
         Self::NewcomerAsBase,
         Self::NoVersionFloor,
         Self::AcknowledgeBelowFloor,
+        Self::RetryByAge,
+        Self::UnconfirmedClock,
+        Self::StalledDiskLeads,
+        Self::FixedTimeouts,
     ];
 
     /// The group as a replica with this mutant sees it.

@@ -8,6 +8,7 @@ use kvorum_gossip::State;
 use kvorum_quorum::Level;
 use kvorum_ring::{PartitionId, Token};
 
+use crate::cluster::conditions::Conditions;
 use crate::cluster::layout::MemberIndex;
 use crate::{
     ActorId, Address, Catalog, ClusterId, Fitness, GcTimes, Keyspace, KeyspaceId, Layout, NodeId,
@@ -35,6 +36,7 @@ pub struct View {
     fitness: Fitness,
     gc: Option<GcTimes>,
     protocol: u32,
+    pub(crate) conditions: Conditions,
 }
 
 /// The member attributes that request handling needs.
@@ -150,6 +152,7 @@ impl View {
             fitness,
             gc: None,
             protocol: 0,
+            conditions: Conditions::default(),
         }
     }
 
@@ -164,6 +167,7 @@ impl View {
             && self.fitness == other.fitness
             && self.gc == other.gc
             && self.protocol == other.protocol
+            && self.conditions == other.conditions
     }
 
     /// Whether both views have the same layout.

@@ -1,0 +1,30 @@
+//! What the control plane has measured of the members: round trips, clocks and disks.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{NodeId, Now};
+
+/// The measurements in a view. They are coarse, because each change costs a new view.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Conditions {
+    pub(crate) round_trips: BTreeMap<NodeId, Duration>,
+    /// Each peer's wall clock at this node's monotonic time 0, as last heard. `None` in a view that
+    /// no control plane has built.
+    pub(crate) clocks_at_zero_ms: Option<BTreeMap<NodeId, i64>>,
+    /// The members whose disks are stalled, which may include this node.
+    pub(crate) stalled_disks: BTreeSet<NodeId>,
+}
+
+impl Conditions {
+    /// The round trip to a peer: at most one second, and zero on a LAN or if it is unknown.
+    pub(crate) fn round_trip(&self, peer: NodeId) -> Duration {
+        self.round_trips.get(&peer).copied().unwrap_or_default()
+    }
+
+    /// The time on a peer's wall clock, if this process has ever heard from it.
+    pub(crate) fn clock_ms(&self, peer: NodeId, now: Now) -> Option<u64> {
+        let Some(clocks) = &self.clocks_at_zero_ms else { return Some(now.unix_ms) };
+        Some(crate::gc::millis(now.elapsed).saturating_add_signed(*clocks.get(&peer)?))
+    }
+}
