@@ -59,6 +59,8 @@ pub struct Gossip<I, A> {
     me: I,
     pub(crate) roster: Roster<I, A>,
     watches: BTreeMap<I, Watch>,
+    /// The round trips that the caller has measured, in microseconds.
+    round_trips: BTreeMap<I, u64>,
     accusations: Accusations<I>,
     rumours: Rumours<I>,
     /// Members recently cleared of suspicion, with the number of times that their heartbeat is
@@ -127,6 +129,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
             me: id,
             roster,
             watches: BTreeMap::new(),
+            round_trips: BTreeMap::new(),
             accusations: Accusations::new(),
             rumours,
             recently_cleared: BTreeMap::new(),
@@ -244,6 +247,15 @@ impl<I: Id, A: Address> Gossip<I, A> {
     /// Replaces the set of members that are never forgotten, however long they are down.
     pub fn keep(&mut self, ids: BTreeSet<I>) {
         self.kept = ids;
+    }
+
+    /// Sets the measured round trip to a member, which extends its suspicion timeouts. Without it,
+    /// a distant member may be suspected before it can respond to a probe. Has no effect if the
+    /// member is unknown.
+    pub fn set_round_trip(&mut self, id: &I, round_trip: Duration) {
+        if self.roster.get(id).is_some() {
+            self.round_trips.insert(id.clone(), micros(round_trip));
+        }
     }
 
     /// This node's id.

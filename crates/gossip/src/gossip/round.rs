@@ -113,6 +113,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
             let (down, incarnation) = (slot.state == State::Down, slot.record.incarnation);
             self.accusations.replace(&id, slot.record.suspicions(), [].iter());
             self.watches.remove(&id);
+            self.round_trips.remove(&id);
             self.rumours.remove(&id);
             self.gone.remove(&id);
             self.to_reevaluate.remove(&id);

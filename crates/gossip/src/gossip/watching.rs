@@ -23,6 +23,10 @@ impl<I: Id, A: Address> Gossip<I, A> {
         Timeouts::new(&self.config, self.mean_interval, health)
     }
 
+    fn is_overdue(&self, id: &I, due: u64, now: u64) -> bool {
+        now >= due.saturating_add(self.round_trips.get(id).copied().unwrap_or(0))
+    }
+
     /// Updates the watches to match the rings.
     pub(super) fn renew_watches(&mut self, now: u64) {
         if let Some(indices) = self.roster.renew_rings(&self.me, self.config.watchers) {
@@ -51,7 +55,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         for (id, watch) in &self.watches {
             let Some(index) = self.roster.index_of(id) else { continue };
             // Only a sign of life ends a suspicion; a timeout that has grown since does not.
-            if !self.roster.slot(index).stalled && now >= watch.due(&timeouts) {
+            if !self.roster.slot(index).stalled && self.is_overdue(id, watch.due(&timeouts), now) {
                 changed.push(index);
             }
         }
@@ -216,8 +220,9 @@ impl<I: Id, A: Address> Gossip<I, A> {
                 let timeouts = self.timeouts();
                 let Some(watch) = self.watches.get_mut(id) else { return };
                 watch.answered();
+                let due = watch.due(&timeouts);
                 let Some(index) = self.roster.index_of(id) else { return };
-                if self.roster.slot(index).stalled && now < watch.due(&timeouts) {
+                if self.roster.slot(index).stalled && !self.is_overdue(id, due, now) {
                     self.roster.change(index, |slot| slot.stalled = false);
                     self.needs_judgement = true;
                 }
