@@ -7,7 +7,7 @@
 //! | module | owns |
 //! |---|---|
 //! | `context` | the time, random numbers and requested effects |
-//! | `membership` | gossip, member metadata and addresses, clock offsets |
+//! | `membership` | gossip, member metadata and addresses, clocks, round trips, disk stalls |
 //! | `agreed`, `topology` | the decided cluster state, and queries that join it with membership |
 //! | `identity` | incarnation, data loss, duplicate names, split brain |
 //! | `consensus` | proposer, acceptor, bootstrap, and the sources of proposals |
@@ -46,6 +46,7 @@ use identity::Identity;
 use identity::duplicate_name::NameAction;
 use identity::split_brain::locate;
 use membership::clock::PeerClocks;
+use membership::disk::StallDetector;
 use membership::transfer::Transfer;
 use membership::{GossipEffect, Membership};
 use publisher::Publisher;
@@ -76,6 +77,7 @@ pub struct Control {
     cx: Context,
     members: Membership,
     clock: PeerClocks,
+    disk: StallDetector,
     transfer: Transfer,
     identity: Identity,
     consensus: Consensus,
@@ -142,6 +144,7 @@ impl Control {
             cx,
             members,
             clock: PeerClocks::default(),
+            disk: StallDetector::default(),
             transfer: Transfer::default(),
             identity,
             consensus,
@@ -234,6 +237,16 @@ impl Control {
         self.cx.set_now(now);
         self.horizon.record(report);
         self.settle(out);
+    }
+
+    /// Takes the time, as in [`Now::elapsed`], since which the log or the store's reads have waited
+    /// for the disk without any progress; `None` if nothing waits. Call it before each
+    /// [`Control::handle_timeout`], which publishes the verdict.
+    pub fn observe_disk(&mut self, now: Now, waiting_since: Option<Duration>) {
+        // A failed store completes nothing either, and is reported as such.
+        let waiting_since = waiting_since.filter(|_| self.reports.store_failure().is_none());
+        let stall = self.disk.observe(now.elapsed, waiting_since);
+        self.members.announce_disk_stall(stall, &mut self.cx);
     }
 
     /// When [`Control::handle_timeout`] must be called next.
@@ -396,6 +409,7 @@ impl Control {
         }
         let Self { cx, members, identity, consensus, .. } = self;
         let ControlMessage { cluster, from, reply_to, clock_ms, body } = message;
+        members.measure(from, clock_ms, &body, cx);
         let topo = Topology::new(members, consensus.state(), cx);
         if from != topo.me {
             self.clock.record(from, clock_ms, cx.now());
@@ -442,6 +456,7 @@ impl Control {
     }
 
     fn query_peers(&mut self) {
+        self.members.probe(&mut self.cx);
         let topo = Topology::new(&self.members, self.consensus.state(), &self.cx);
         self.identity.incarnation().query_peers(topo, &mut self.cx);
     }

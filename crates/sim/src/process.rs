@@ -77,6 +77,8 @@ pub(crate) struct Process {
     shards: Vec<Shard>,
     /// Whether the WAL has failed. It accepts no more writes until a restart.
     log_failed: bool,
+    /// When the group commit in progress began.
+    flushing_since: Option<Duration>,
     /// Whether a step of engine background work is scheduled.
     engine_is_due: bool,
     /// The due time of each state machine's timer: the control plane first, then the shards.
@@ -187,6 +189,7 @@ impl Process {
             actor,
             limits: settings.limits,
             log_failed: false,
+            flushing_since: None,
             engine_is_due: false,
             control,
             published: view,
@@ -430,6 +433,7 @@ impl Process {
             self.run(shard, VecDeque::new(), effects, disk, env);
         } else {
             let mut effects = Vec::new();
+            self.control.observe_disk(now, self.flushing_since);
             self.control.handle_timeout(now, &mut effects);
             self.perform_control(effects, disk, env);
             self.set_timer(0, env);
@@ -442,6 +446,7 @@ impl Process {
         self.observer.end_turn();
         self.poll_gc(shard, env);
         if disk.begin_flush() {
+            self.flushing_since = Some(self.now(env).elapsed);
             let latency = env.flush_latency(disk.is_slow());
             env.local(self.host, latency, Local::LogFlushed);
         }

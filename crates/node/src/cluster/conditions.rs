@@ -5,6 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{NodeId, Now};
 
+/// The longest round trip that timeouts allow for.
+pub(crate) const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
+
 /// The measurements in a view. They are coarse, because each change costs a new view.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Conditions {

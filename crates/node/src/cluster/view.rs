@@ -1,6 +1,7 @@
 //! The view: a shard's snapshot of the cluster. The control plane publishes a new one after each
 //! change. A shard receives it as an input, so it never changes in the middle of a step.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -215,6 +216,19 @@ impl View {
     #[must_use]
     pub fn gc(&self) -> Option<GcTimes> {
         self.gc
+    }
+
+    /// A coarse measure of the round trip to a peer: at most one second, and zero on a LAN or if it
+    /// is unknown.
+    #[must_use]
+    pub fn round_trip(&self, peer: NodeId) -> Duration {
+        self.conditions.round_trip(peer)
+    }
+
+    /// Whether a member's disk has recently made no progress for a second.
+    #[must_use]
+    pub fn is_disk_stalled(&self, member: NodeId) -> bool {
+        self.conditions.stalled_disks.contains(&member)
     }
 
     /// The version of a partition's replica set, which messages about the partition carry.

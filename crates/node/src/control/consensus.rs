@@ -212,7 +212,7 @@ impl Consensus {
         identity: &mut Identity,
         cx: &mut Context,
     ) {
-        match self.proposer.voted(from, version, answer, cx) {
+        match self.proposer.voted(from, version, answer, members, cx) {
             None => {}
             Some(PhaseEnd::Prepared(earlier)) => {
                 let own = || {

@@ -107,7 +107,7 @@ impl Identity {
         match event {
             ProcessEvent::Updated(id) => {
                 if let Some((member, meta)) = members.get(&id).zip(members.meta_of(&id)) {
-                    self.incarnation.remember(id, member.address(), meta, cx.elapsed());
+                    self.incarnation.remember(id, member.address(), meta, members, cx.elapsed());
                 }
             }
             ProcessEvent::Forgotten(id) => self.incarnation.forget(id),

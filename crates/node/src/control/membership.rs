@@ -3,8 +3,10 @@
 
 pub(super) mod client_tls;
 pub(super) mod clock;
+pub(super) mod disk;
 pub(super) mod events;
 pub(super) mod gc;
+mod links;
 pub(super) mod meta;
 mod tls;
 pub(super) mod transfer;
@@ -27,7 +29,7 @@ pub const STATES: [State; 5] =
     [State::Up, State::Suspect, State::Unreachable, State::Down, State::Left];
 
 /// How long after the start a member that has not been heard from is assumed to be up.
-pub(super) const STARTUP_GRACE: Duration = Duration::from_secs(3);
+const STARTUP_GRACE: Duration = Duration::from_secs(3);
 
 /// An effect of gossip, for [`Membership::apply`].
 pub(super) type GossipEffect = gossip::Effect<NodeId, Address>;
@@ -56,6 +58,7 @@ pub(super) struct Membership {
     metas: BTreeMap<NodeId, MemberMeta>,
     /// The last address of each other member; saved across restarts.
     known: BTreeMap<NodeId, Address>,
+    links: BTreeMap<NodeId, links::Link>,
     events: EventLog,
     /// Whether this node's settings have been compared with its entry in the layout.
     has_compared_settings: bool,
@@ -80,6 +83,7 @@ impl Membership {
             own,
             metas: BTreeMap::new(),
             known,
+            links: BTreeMap::new(),
             events: EventLog::default(),
             has_compared_settings: false,
         };
@@ -161,7 +165,12 @@ impl Membership {
 
     /// Whether members that have not been heard from are still assumed to be up.
     pub(super) fn is_in_grace(&self, now: Duration) -> bool {
-        now.saturating_sub(self.started) < STARTUP_GRACE
+        now.saturating_sub(self.started) < self.startup_grace()
+    }
+
+    /// How long it may take to hear from a member, which includes connecting to it.
+    pub(super) fn startup_grace(&self) -> Duration {
+        STARTUP_GRACE + 4 * self.longest_round_trip()
     }
 
     /// Changes this node's metadata and announces it.
@@ -350,6 +359,7 @@ impl Membership {
             gossip::Event::Forgotten { id } => {
                 self.log(id, MemberChange::Forgotten, cx);
                 self.metas.remove(&id);
+                self.links.remove(&id);
                 if self.known.remove(&id).is_some() {
                     cx.request_save();
                 }

@@ -37,10 +37,11 @@ impl Publisher {
         if !cx.take_view_is_stale() && !grace_ended {
             return;
         }
-        let view = build_view(topo, cx.cluster(), identity)
+        let mut view = build_view(topo, cx.cluster(), identity)
             .with_fitness(identity.fitness(topo, clock))
             .with_gc(gc)
             .with_protocol(topo.current().map_or(0, |current| current.protocol));
+        view.conditions = topo.members.conditions();
         if self.published.as_deref().is_none_or(|published| !published.same_as(&view)) {
             let view = Arc::new(view);
             self.published = Some(Arc::clone(&view));

@@ -18,8 +18,8 @@ use super::consensus::quorum::why_undecidable_by;
 use super::context::Context;
 use super::horizon::Horizon;
 use super::identity::Identity;
+use super::membership::Member;
 use super::membership::clock::PeerClocks;
-use super::membership::{Member, STARTUP_GRACE};
 use super::publisher::Publisher;
 use super::reports::ShardReports;
 use super::topology::Topology;
@@ -181,12 +181,16 @@ impl Inspector<'_> {
             current.layout.is_none()
                 || has_losses && why_undecidable_by(self.topo, current).is_some()
         });
-        self.is_ready()
+        self.accepts_requests()
             || self.reports.store_failure().is_none()
                 && (waits || self.consensus.bootstrap().awaits_initial_nodes(self.topo, self.cx))
     }
 
     pub(super) fn is_ready(&self) -> bool {
+        self.accepts_requests() && self.hung_disk(self.topo.me).is_none()
+    }
+
+    fn accepts_requests(&self) -> bool {
         let is_healthy = self.reports.store_failure().is_none() && self.fitness().bar.is_none();
         is_healthy && self.topo.layout().is_some_and(|layout| self.knows_all_members(layout))
     }
@@ -195,7 +199,7 @@ impl Inspector<'_> {
     /// writes would fail. The wait ends after a grace period, in case a member is down.
     fn knows_all_members(&self, layout: &Layout) -> bool {
         let is_known = |id: &NodeId| *id == self.topo.me || self.topo.members.get(id).is_some();
-        let is_new = |at| self.topo.now.saturating_sub(at) < STARTUP_GRACE;
+        let is_new = |at| self.topo.now.saturating_sub(at) < self.topo.members.startup_grace();
         !self.topo.state.laid_out_at().is_some_and(is_new)
             || layout.members().iter().all(|member| is_known(&member.id))
     }
@@ -212,6 +216,7 @@ impl Inspector<'_> {
         Some(match self.reports.store_failure() {
             Some(StoreError::Io(why)) => format!("the node's store has failed: {why}"),
             Some(error) => format!("the node's store has failed: {error}"),
+            None if let Some(problem) = self.hung_disk(self.topo.me) => problem.message,
             None if self.cx.cluster().is_none()
                 && let Some(why) = self.consensus.bootstrap().error() =>
             {
@@ -321,6 +326,8 @@ impl Inspector<'_> {
         if let Some(fault) = self.fitness().clock {
             warnings.push(fault.account(&self.topo.own().name));
         }
+        let hung_disks = members.iter().filter_map(|member| self.hung_disk(member.id));
+        warnings.extend(hung_disks.chain(self.clock_disagreement()).map(|problem| problem.message));
         for (_, meta) in self.topo.remaining() {
             if let Some(why) = &meta.in_doubt {
                 let progress = match (meta.pulled, meta.to_pull) {

@@ -11,6 +11,7 @@ impl Process {
     /// Completes the current group commit, successfully or not.
     pub(super) fn log_flushed(&mut self, disk: &mut Disk, env: &mut Environment) {
         self.set_expiry_clock(disk, env);
+        self.flushing_since = None;
         match disk.end_flush(env.now) {
             Ok(durable) => {
                 for (shard, seq) in durable {

@@ -53,7 +53,8 @@ impl Maintenance {
         }
         // The first layout is urgent, because requests wait for it. Other changes are not.
         let turn = before.count() + usize::from(current.layout.is_some());
-        now >= since + PROPOSAL_STAGGER * u32::try_from(turn).unwrap_or(u32::MAX)
+        let stagger = PROPOSAL_STAGGER + 3 * topo.members.longest_round_trip();
+        now >= since + stagger * u32::try_from(turn).unwrap_or(u32::MAX)
     }
 
     fn is_needed(&self, topo: Topology<'_>, current: &Cluster) -> bool {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use kvorum_paxos::{Ballot, Step};
 
 use super::acceptor::exceeds_max_round_gap;
+use crate::cluster::conditions::MAX_ROUND_TRIP;
 use crate::control::agreed::AgreedState;
 use crate::control::context::Context;
 use crate::control::membership::Membership;
@@ -16,7 +17,7 @@ use crate::{
     ActorId, Address, Cluster, ClusterVersion, DirectoryId, NodeId, VoteAnswer, VoteRequest,
 };
 
-/// How long to wait for responses before resending a request.
+/// How long to wait for responses before resending a request. Late responses still count.
 const RESEND_INTERVAL: Duration = Duration::from_millis(300);
 /// Minimum back-off after a proposal is outbid, and how many times the random part can double.
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
@@ -70,6 +71,7 @@ struct Proposal {
     version: ClusterVersion,
     proposer: kvorum_paxos::Proposer<NodeId, Ballot<ActorId>, Arc<Cluster>>,
     voters: BTreeMap<NodeId, Elector>,
+    started_at: Duration,
     asked_at: Duration,
 }
 
@@ -120,7 +122,8 @@ impl Proposer {
         let ballot = Ballot::above(self.highest.as_ref(), actor);
         self.highest = Some(ballot);
         let proposer = kvorum_paxos::Proposer::new(voters.keys().copied(), needed, ballot);
-        self.proposal = Some(Proposal { version, proposer, voters, asked_at: now });
+        self.proposal =
+            Some(Proposal { version, proposer, voters, started_at: now, asked_at: now });
     }
 
     /// Starts the accept phase.
@@ -154,13 +157,19 @@ impl Proposer {
         from: NodeId,
         version: ClusterVersion,
         answer: VoteAnswer,
+        members: &Membership,
         cx: &mut Context,
     ) -> Option<PhaseEnd> {
         let proposal = self.proposal.as_mut().filter(|proposal| proposal.version == version)?;
         match proposal.proposer.answered(&from, answer) {
             Step::Wait => None,
             Step::Outbid(higher) => {
-                self.back_off(higher, cx);
+                let round_trip = match cx.cluster() {
+                    Some(_) => members.longest_round_trip(),
+                    // Only members are probed, so a bootstrap goes by its own duration.
+                    None => cx.elapsed().saturating_sub(proposal.started_at).min(MAX_ROUND_TRIP),
+                };
+                self.back_off(higher, round_trip, cx);
                 None
             }
             Step::Propose(earlier) => Some(PhaseEnd::Prepared(earlier)),
@@ -172,14 +181,17 @@ impl Proposer {
         }
     }
 
-    fn back_off(&mut self, higher: Ballot<ActorId>, cx: &mut Context) {
+    /// Pauses for long enough that the rival can finish both of its phases.
+    fn back_off(&mut self, higher: Ballot<ActorId>, round_trip: Duration, cx: &mut Context) {
         self.proposal = None;
         if !exceeds_max_round_gap(&higher, self.highest.as_ref()) {
             self.highest = self.highest.max(Some(higher));
         }
-        let longest = MIN_BACKOFF * (2 << self.outbid.min(MAX_DOUBLINGS));
+        let doublings = self.outbid.min(MAX_DOUBLINGS);
+        let longest = MIN_BACKOFF * (2 << doublings) + round_trip * 2 * (1 + doublings);
         self.outbid += 1;
         let jitter = cx.random_u64() % (longest.as_micros() as u64);
-        self.pause_until = cx.elapsed() + MIN_BACKOFF + Duration::from_micros(jitter);
+        self.pause_until =
+            cx.elapsed() + MIN_BACKOFF + 2 * round_trip + Duration::from_micros(jitter);
     }
 }

@@ -40,7 +40,7 @@ impl LostVotes {
             return None;
         };
         let since = *self.since.get_or_insert(topo.now);
-        let is_due = topo.now >= since + GOSSIP_SETTLE_TIME
+        let is_due = topo.now >= since + GOSSIP_SETTLE_TIME + 3 * topo.members.longest_round_trip()
             && !topo.state.is_changing()
             && identity.bar(topo).is_none();
         is_due.then(|| current.renewed(cx.random_u64().max(2), topo.own_voter()))

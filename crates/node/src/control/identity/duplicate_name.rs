@@ -84,11 +84,12 @@ impl DuplicateName {
             self.warn_of_name(name_owner, topo, cx);
             return None;
         }
+        let timeout = UNKNOWN_MEMBER_TIMEOUT + 8 * topo.members.longest_round_trip();
         let boot = match topo.members.get(&name_owner) {
             Some(member) if member.state() == State::Down => member.incarnation().0 >> 32,
             Some(_) => return self.probe(name_owner, topo),
             // After a restart of the whole cluster, gossip does not know a member that is down.
-            None if topo.now.saturating_sub(topo.members.started()) >= UNKNOWN_MEMBER_TIMEOUT => 0,
+            None if topo.now.saturating_sub(topo.members.started()) >= timeout => 0,
             None => return None,
         };
         self.has_taken_over = true;

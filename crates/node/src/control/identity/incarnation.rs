@@ -115,6 +115,12 @@ fn claim(boot: u64, actor: ActorId) -> Incarnation {
     Incarnation(boot << 32 | (actor.0 >> 33))
 }
 
+/// The time that slow links add to each timeout here: news travels to another process through a
+/// peer, and its reaction travels back.
+fn gossip_time(members: &Membership) -> Duration {
+    3 * members.longest_round_trip()
+}
+
 impl IncarnationGuard {
     /// A node's first process skips the startup check.
     pub(in crate::control) fn new(
@@ -172,6 +178,7 @@ impl IncarnationGuard {
         id: NodeId,
         address: &Address,
         meta: &MemberMeta,
+        members: &Membership,
         now: Duration,
     ) {
         // The member's metadata is still incomplete.
@@ -195,7 +202,8 @@ impl IncarnationGuard {
         let earlier = history.earlier.max(Some(history.ceiling));
         let before =
             history.previous.take().map_or_else(|| history.at.clone(), |(before, _)| before);
-        let previous = (before != new.at).then(|| (before, now.saturating_add(REFUTATION_TIMEOUT)));
+        let previous =
+            (before != new.at).then(|| (before, now + REFUTATION_TIMEOUT + gossip_time(members)));
         *history = ProcessHistory { earlier, previous, ..new };
     }
 
@@ -221,8 +229,13 @@ impl IncarnationGuard {
     }
 
     /// Whether the startup check is complete.
-    fn is_check_complete(&self, others: &[NodeId], is_clock_checked: bool, now: Duration) -> bool {
-        let waited = now.saturating_sub(self.started);
+    fn is_check_complete(
+        &self,
+        others: &[NodeId],
+        is_clock_checked: bool,
+        topo: Topology<'_>,
+    ) -> bool {
+        let waited = topo.now.saturating_sub(self.started + gossip_time(topo.members));
         let mut responses = self.responses.values();
         let responded = responses.any(|response| response.remembers)
             || others.iter().all(|id| self.responses.contains_key(id));
@@ -339,7 +352,7 @@ impl IncarnationGuard {
                 }
                 let next = if others.is_empty() {
                     Stage::Alone
-                } else if self.is_check_complete(&others, is_clock_checked, now) {
+                } else if self.is_check_complete(&others, is_clock_checked, topo) {
                     Stage::Active
                 } else {
                     Stage::Checking
@@ -367,8 +380,8 @@ impl IncarnationGuard {
     pub(in crate::control) fn awaits_versions(&self, topo: Topology<'_>) -> bool {
         let has_announced =
             |id: &NodeId| topo.members.meta_of(id).is_some_and(|meta| meta.version.number > 0);
-        self.responded()
-            .any(|(id, at)| topo.now < at + VERSION_GOSSIP_TIMEOUT && !has_announced(id))
+        let timeout = VERSION_GOSSIP_TIMEOUT + gossip_time(topo.members);
+        self.responded().any(|(id, at)| topo.now < at + timeout && !has_announced(id))
     }
 
     /// Handles another process, live or past, that uses this node's id. Gossip has already refuted
@@ -402,7 +415,8 @@ impl IncarnationGuard {
             self.boot += 1;
             self.claim = claim(self.boot, members.own().actor);
             members.raise_incarnation(self.claim);
-            self.stage = Stage::Claiming { until: cx.elapsed().saturating_add(CLAIM_TIMEOUT) };
+            let until = cx.elapsed() + CLAIM_TIMEOUT + gossip_time(members);
+            self.stage = Stage::Claiming { until };
             cx.invalidate_view();
             return true;
         } else {

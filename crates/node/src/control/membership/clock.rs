@@ -89,17 +89,30 @@ impl PeerClocks {
         Some(if lower.unsigned_abs() <= upper.unsigned_abs() { lower } else { upper })
     }
 
-    /// Whether at least one peer's clock is close to this node's.
-    fn agrees_with_one(&self, now: Now) -> bool {
+    /// Whether at least one peer's clock is within `bound_ms` of this node's.
+    fn agrees_with_one(&self, bound_ms: i64, now: Now) -> bool {
         let mine = now.wall_at_zero_ms();
-        self.samples.values().any(|sample| {
-            mine.saturating_sub(sample.at_zero_ms).saturating_abs() <= RESUME_OFFSET_MS
-        })
+        self.samples
+            .values()
+            .any(|sample| mine.saturating_sub(sample.at_zero_ms).saturating_abs() <= bound_ms)
     }
 
     /// Whether there are enough samples to judge this node's clock.
     pub(in crate::control) fn can_evaluate(&self, now: Now) -> bool {
-        self.offset_ms(now).is_some() || self.agrees_with_one(now)
+        self.offset_ms(now).is_some() || self.agrees_with_one(MAX_OFFSET_MS, now)
+    }
+
+    /// The only peer in contact and how far its clock is ahead, in milliseconds, if one of the two
+    /// clocks must be wrong and neither is known to be.
+    pub(in crate::control) fn disagreement(
+        &self,
+        members: &Membership,
+        now: Now,
+    ) -> Option<(NodeId, i64)> {
+        let peer = *self.samples.keys().next().filter(|_| self.samples.len() < MIN_PEERS)?;
+        let ahead_ms = members.clock_at_zero_ms(peer)?.saturating_sub(now.wall_at_zero_ms());
+        let is_explained = self.fault.is_some() || members.meta_of(&peer)?.clock_wrong;
+        (ahead_ms.saturating_abs() > MAX_OFFSET_MS && !is_explained).then_some((peer, ahead_ms))
     }
 
     /// Re-evaluates the clock, and returns the current fault.
@@ -109,7 +122,7 @@ impl PeerClocks {
         let bound = if was_off { RESUME_OFFSET_MS } else { MAX_OFFSET_MS };
         let fault = match self.offset_ms(now) {
             // With too few peers, a fault persists unless a remaining peer agrees with this clock.
-            None if was_off && self.agrees_with_one(now) => None,
+            None if was_off && self.agrees_with_one(bound, now) => None,
             None => self.fault,
             Some(by_ms) => (by_ms.saturating_abs() > bound).then_some(ClockFault::Off { by_ms }),
         };
@@ -139,7 +152,12 @@ impl PeerClocks {
     ) {
         let (before, previous) = ((self.wall_at_zero_ms, self.is_judged), self.fault);
         let fault = self.evaluate(cx.now());
-        self.is_judged = self.is_verifiable(layout, cx.now());
+        // Compaction drops values by a judged clock, so only a sole member may trust its own.
+        let is_sole_member = layout.is_some_and(|layout| {
+            let mut ids = layout.members().iter().map(|member| member.id);
+            ids.all(|id| id == members.me() || layout.is_removed(id))
+        });
+        self.is_judged = is_sole_member || self.can_evaluate(cx.now());
         if (self.wall_at_zero_ms, self.is_judged) != before {
             cx.invalidate_view();
         }

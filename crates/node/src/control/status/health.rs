@@ -10,9 +10,10 @@ use kvorum_gossip::State;
 use kvorum_ring::Replication;
 
 use super::Inspector;
-use crate::Layout;
 use crate::control::consensus::joining::why_centre_is_unknown;
+use crate::control::membership::disk::Stall;
 use crate::control::{MemberState, MemberStatus};
+use crate::{Layout, NodeId};
 
 /// The health of the cluster, as one node sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,6 +69,10 @@ pub enum ProblemKind {
     NotAdmitted,
     /// Rebalancing makes no progress.
     RebalanceStuck,
+    /// A member's disk has made no progress for several seconds.
+    DiskStalled,
+    /// Two members' clocks disagree, and no third is in contact to tell which is wrong.
+    ClocksDisagree,
 }
 
 impl ProblemKind {
@@ -87,6 +92,8 @@ impl ProblemKind {
             Self::UnusedNode => "unused_node",
             Self::NotAdmitted => "not_admitted",
             Self::RebalanceStuck => "rebalance_stuck",
+            Self::DiskStalled => "disk_stalled",
+            Self::ClocksDisagree => "clocks_disagree",
         }
     }
 }
@@ -103,6 +110,9 @@ impl Inspector<'_> {
         let mut problems = Vec::new();
         if let Some(layout) = self.topo.layout() {
             problems.extend(status.members.iter().filter_map(|it| member_problem(layout, it)));
+            let relied_on = layout.members().iter().filter(|member| !layout.is_removed(member.id));
+            problems.extend(relied_on.filter_map(|member| self.hung_disk(member.id)));
+            problems.extend(self.clock_disagreement());
             problems.extend(self.stalls(layout));
             problems.extend(lost_replicas(layout));
             problems.extend(missing_replicas(layout));
@@ -133,6 +143,32 @@ impl Inspector<'_> {
             partitions: status.partitions,
             moves: self.topo.layout().map_or(0, |layout| layout.moves().count()),
         }
+    }
+
+    pub(super) fn hung_disk(&self, id: NodeId) -> Option<Problem> {
+        let members = self.topo.members;
+        if members.disk_stall(id) != Some(Stall::Hung) || !members.is_live(id) {
+            return None;
+        }
+        let name = members.name_of(id);
+        let message = format!(
+            "{name}'s disk is stalled: a write or read has not finished for several seconds; check \
+             its volume and the kernel log, and stop {name} if the disk does not recover"
+        );
+        Some(Problem::new(ProblemKind::DiskStalled, Some(&name), message))
+    }
+
+    pub(super) fn clock_disagreement(&self) -> Option<Problem> {
+        let members = self.topo.members;
+        let (peer, ahead_ms) = self.clock.disagreement(members, self.cx.now())?;
+        let ids = if ahead_ms > 0 { [peer, self.topo.me] } else { [self.topo.me, peer] };
+        let [ahead, behind] = ids.map(|id| members.name_of(id));
+        let message = format!(
+            "{ahead}'s clock is {} s ahead of {behind}'s, and no third node is in contact to tell \
+             which is wrong: check the time (NTP) on both",
+            (ahead_ms.unsigned_abs() + 500) / 1000
+        );
+        Some(Problem::new(ProblemKind::ClocksDisagree, None, message))
     }
 
     fn waiting_nodes(&self) -> impl Iterator<Item = Problem> {

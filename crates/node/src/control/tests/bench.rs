@@ -1,5 +1,5 @@
-//! The test harness. Messages arrive immediately unless their link is partitioned, and saves
-//! succeed immediately unless they are held.
+//! The test harness. Messages arrive immediately unless their link is slow or partitioned, and
+//! saves succeed immediately unless they are held.
 
 pub(super) use std::collections::BTreeMap;
 use std::collections::{BTreeSet, VecDeque};
@@ -110,6 +110,7 @@ pub(super) struct Process {
     pub(super) strayed: Option<ClusterId>,
     /// The member that the node wants to take over, and that member's last boot number.
     pub(super) taken_over: Option<(NodeId, u64)>,
+    pub(super) disk_waits_since: Option<Duration>,
 }
 
 impl Process {
@@ -134,6 +135,12 @@ pub(super) struct Bench {
     processes: BTreeMap<Address, Process>,
     /// The blocked links, as (sender, receiver).
     blocked_links: BTreeSet<(Address, Address)>,
+    /// The one-way delay of all links.
+    pub(super) delay: Duration,
+    /// No message arrives before this time.
+    pub(super) held_until: Duration,
+    /// Delayed messages, by their time of arrival.
+    in_transit: BTreeMap<Duration, Vec<(Address, ControlInput)>>,
     /// Which messages are lost.
     pub(super) loses: Option<fn(&ControlBody) -> bool>,
     /// All sent messages, as (sender, receiver, message).
@@ -204,6 +211,7 @@ impl Bench {
             directory,
             strayed: None,
             taken_over: None,
+            disk_waits_since: None,
         };
         self.processes.insert(Address::clone(&peer), process);
         self.perform(peer, effects);
@@ -340,6 +348,10 @@ impl Bench {
         if !self.processes[&me].hold_saves {
             self.finish_saves_at(&me);
         }
+        let arrival = self.held_until.max(self.elapsed + self.delay);
+        if arrival > self.elapsed {
+            return self.in_transit.entry(arrival).or_default().extend(inputs);
+        }
         for (to, input) in inputs {
             self.give(to, input);
         }
@@ -376,14 +388,19 @@ impl Bench {
                 .processes
                 .iter()
                 .filter_map(|(me, it)| Some((it.control.next_timeout()?, Address::clone(me))));
-            let Some((at, me)) = next.min().filter(|(at, _)| *at <= end) else { break };
+            let next = next.min().filter(|(at, _)| *at <= end);
+            let until = next.as_ref().map_or(end, |(at, _)| *at);
+            if let Some(due) = self.in_transit.first_entry().filter(|due| *due.key() <= until) {
+                self.elapsed = *due.key();
+                due.remove().into_iter().for_each(|(to, input)| self.give(to, input));
+                continue;
+            }
+            let Some((at, me)) = next else { break };
             self.elapsed = self.elapsed.max(at);
             let (now, mut effects) = (self.clock_of(&me), Vec::new());
-            self.processes
-                .get_mut(&me)
-                .expect("the process is running")
-                .control
-                .handle_timeout(now, &mut effects);
+            let process = self.processes.get_mut(&me).expect("the process is running");
+            process.control.observe_disk(now, process.disk_waits_since);
+            process.control.handle_timeout(now, &mut effects);
             self.perform(me, effects);
         }
         self.elapsed = end;

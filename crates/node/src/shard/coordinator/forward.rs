@@ -81,8 +81,9 @@ impl Forward {
         let Some(asked) = up.iter().find(|position| *position >= from) else { return false };
         self.asked = asked;
         let left = self.deadline.saturating_sub(common.now.elapsed);
-        let request = Request { timeout: shorten_timeout(left), ..self.request.clone() };
         let (node, row) = self.preference.address(asked);
+        let travel = common.view.round_trip(node).min(left / 2);
+        let request = Request { timeout: shorten_timeout(left - travel), ..self.request.clone() };
         common.trace(Some(self.origin), TraceEvent::HandedOn, node);
         common.ask(node, row, self.deadline, Message::Forward { op: self.op, request });
         true

@@ -4,9 +4,10 @@
 //! newer view and restarts.
 //!
 //! A pending replica comes last. It receives writes, but is read from only if the others do not
-//! suffice.
+//! suffice. Before it come the other nodes whose disks are stalled.
 
 use core::num::NonZeroU8;
+use core::time::Duration;
 use std::sync::Arc;
 
 use kvorum_quorum::{self as quorum, Level, QuorumSet, ReplicaSet, Requirement};
@@ -65,13 +66,15 @@ impl Preference {
         let first = mine.unwrap_or(spread % len.max(1));
         let mut order = [0; ORDERED];
         if len <= ORDERED {
-            let mut ranked = [(false, false, false, 0, 0, 0); ORDERED];
+            let mut ranked = [(false, false, false, false, 0, 0, 0); ORDERED];
             for (index, replica) in view.replicas(partition).enumerate() {
                 let turn = (index + len - first) % len;
                 let (is_other, is_far) =
                     (!is_mine(&replica), replica.centre != view.local_centre());
                 let slow = if is_other { slowness(replica.id) } else { 0 };
-                ranked[index] = (is_other, replica.joins, is_far, slow, turn, index as u8);
+                let is_stalled = view.is_disk_stalled(replica.id);
+                ranked[index] =
+                    (is_other, replica.joins, is_stalled, is_far, slow, turn, index as u8);
             }
             ranked[..len].sort_unstable();
             for (slot, (.., index)) in order.iter_mut().zip(&ranked[..len]) {
@@ -198,7 +201,9 @@ impl Preference {
 
     fn candidates(&self) -> impl Iterator<Item = Replica> + '_ {
         let usable = |candidate: &Replica| {
-            candidate.up && (candidate.id != self.view.me || !self.contains_me)
+            candidate.up
+                && !self.view.is_disk_stalled(candidate.id)
+                && (candidate.id != self.view.me || !self.contains_me)
         };
         // A coordinator that is not a replica is the nearest fallback.
         let is_outside = !self.view.holds(self.partition);
@@ -206,6 +211,18 @@ impl Preference {
         let others =
             self.view.fallbacks(self.partition).filter(|candidate| candidate.id != self.view.me);
         me.into_iter().chain(others).filter(usable)
+    }
+
+    /// The longest round trip to one of these replicas.
+    pub(in crate::shard) fn round_trip(&self, replicas: ReplicaSet) -> Duration {
+        if self.view.conditions.round_trips.is_empty() {
+            return Duration::ZERO;
+        }
+        let up = replicas.difference(self.down);
+        up.iter()
+            .map(|position| self.view.round_trip(self.replica(position).id))
+            .max()
+            .unwrap_or_default()
     }
 
     /// The replicas of each remote data centre.

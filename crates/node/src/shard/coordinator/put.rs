@@ -292,14 +292,17 @@ impl Put {
         version: NewVersion,
     ) {
         let now = common.now;
+        let counted = requirement.sets().iter().map(|set| self.preference.round_trip(set.members));
+        let cover_after = FALLBACK_AFTER + counted.max().unwrap_or_default();
         let config = quorum::WriteConfig {
             requirement,
             replicas: self.preference.all(),
             down: self.preference.down(),
             stand_ins: self.preference.fallback_count(self.consistency),
             deadline: self.deadline,
-            cover_after: FALLBACK_AFTER,
-            settle_after: SETTLE_AFTER,
+            cover_after,
+            // A relay that fails costs a second round trip.
+            settle_after: SETTLE_AFTER + 2 * self.preference.round_trip(self.preference.all()),
         };
         let mut decisions = common.decisions();
         let tally = quorum::Write::start(now.elapsed, config, &mut decisions);

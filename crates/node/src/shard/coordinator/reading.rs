@@ -58,7 +58,10 @@ impl Reading {
         preference.enough_are_up(&requirement, fallbacks, min_replicas)?;
         let first = 0..requirement.minimum().min(preference.len());
         let others = first.filter(|position| !preference.is_me(*position));
-        let hedge = common.peers.hedge(others.map(|position| preference.replica(position).id));
+        let mut hedge = common.peers.hedge(others.map(|position| preference.replica(position).id));
+        // A distant replica is not late, or a nearby fallback would respond in its place.
+        let readable = preference.all().difference(preference.unreadable());
+        hedge.late += preference.round_trip(readable.iter().take(requirement.minimum()).collect());
         let config = quorum::ReadConfig {
             requirement,
             replicas: preference.all(),

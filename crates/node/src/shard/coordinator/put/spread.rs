@@ -28,7 +28,8 @@ impl Put {
             {
                 members.remove(relay);
                 self.relays.push((relay, members));
-                self.relays_until = common.now.elapsed.saturating_add(RELAY_TIMEOUT);
+                let timeout = RELAY_TIMEOUT + self.preference.round_trip(sent);
+                self.relays_until = common.now.elapsed.saturating_add(timeout);
             }
         }
     }

@@ -199,3 +199,15 @@ fn a_write_rejected_for_overload_can_be_retried() {
     bench.ask(operation);
     assert_eq!(bench.asked().0.len(), 1, "the write had certainly not started");
 }
+
+#[test]
+fn a_replica_with_a_stalled_disk_is_not_chosen_to_coordinate() {
+    let mut bench = Bench::node(4);
+    let mut view = crate::View::clone(bench.shard.view());
+    view.conditions.stalled_disks = [NodeId(1), NodeId(3)].into();
+    bench.handle(Input::View(view.into()));
+    for _ in 0..3 {
+        bench.ask(put("k", "v", Level::Quorum));
+        assert_eq!(bench.asked().0, [2]);
+    }
+}
