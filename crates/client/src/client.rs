@@ -402,7 +402,7 @@ impl Client {
 
 /// Returns the first attempt of a write that can be retried.
 pub(crate) fn new_attempt() -> Result<v1::Attempt, Error> {
-    Ok(v1::Attempt { id: random_id()?, retried_after_ms: None, first_asked: None })
+    Ok(v1::Attempt { id: random_id()?, ..Default::default() })
 }
 
 pub(crate) fn random_id() -> Result<u64, Error> {

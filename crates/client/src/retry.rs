@@ -1,5 +1,6 @@
 //! Runs one request to completion: which failures are retried, how soon, and within which budget.
 
+mod anchor;
 pub(crate) mod backoff;
 pub(crate) mod budget;
 pub(crate) mod failures;

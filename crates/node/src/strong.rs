@@ -4,6 +4,7 @@
 //! read-modify-write: submit [`Update::into_operation`], and pass the response to
 //! [`Updated::from_response`]. `docs/internals/strong.md` explains the protocol.
 
+pub(crate) mod anchor;
 mod call;
 pub(crate) mod command;
 mod quorums;
@@ -11,6 +12,9 @@ mod quorums;
 mod tests;
 pub(crate) mod update;
 
+pub use anchor::ANCHOR_PROTOCOL;
+#[doc(hidden)]
+pub use anchor::ClientAnchor;
 pub use call::{CALL_PROTOCOL, CallInput, Evaluation, Evaluator, MAX_CALL_BYTES, MAX_OUTPUT_BYTES};
 pub use command::{Updated, is_update};
 pub use kvorum_register::Ballot;
@@ -20,5 +24,3 @@ pub use update::{Condition, Entry, Expiry, Update};
 
 /// The first peer protocol with strong keyspaces.
 pub const STRONG_PROTOCOL: u32 = 11;
-/// The first peer protocol in which every update can have an anchor.
-pub const ANCHOR_PROTOCOL: u32 = 14;

@@ -68,7 +68,7 @@ pub fn wrong_cluster(actual: &str, expected: &str) -> String {
 }
 
 /// The supported peer protocol versions. A cluster uses the newest one that all members support.
-pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=13;
+pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=14;
 
 #[cfg(test)]
 mod tests {

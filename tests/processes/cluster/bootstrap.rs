@@ -233,7 +233,7 @@ fn the_earlier_of_two_duplicate_processes_serves() {
 }
 
 /// The peer protocol range of a future release.
-const NEXT: &str = "7-14";
+const NEXT: &str = "7-15";
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
@@ -260,12 +260,12 @@ fn a_rolling_upgrade_can_be_rolled_back_until_the_new_protocol_is_in_use() {
     };
     restart_as(&mut cluster, "n1", Some(NEXT));
     restart_as(&mut cluster, "n2", Some(NEXT));
-    assert_eq!(protocol(&cluster), 13, "n3 does not support the next protocol");
+    assert_eq!(protocol(&cluster), 14, "n3 does not support the next protocol");
     restart_as(&mut cluster, "n2", None);
     for name in ["n2", "n3"] {
         restart_as(&mut cluster, name, Some(NEXT));
     }
-    wait_for("the next protocol is in use", || (protocol(&cluster) == 14).then_some(()));
+    wait_for("the next protocol is in use", || (protocol(&cluster) == 15).then_some(()));
     assert_eq!(cluster.run("n2", &["count"]).trim(), written.to_string());
     // An older version logs why its peers reject it.
     let node = cluster.node_mut("n1");

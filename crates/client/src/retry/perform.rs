@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::client::Client;
 use crate::convert::{millis, timeout_ms};
+use crate::retry::anchor::Anchoring;
 use crate::retry::backoff::Backoff;
 use crate::retry::failures::{Failures, plain, unreachable};
 use crate::retry::opening::{Opened, Opening};
@@ -66,6 +67,8 @@ pub(crate) async fn perform(
     let mut left = timeout;
     let (mut first_asked, mut unresolved) = (None, 0);
     let mut opening = Opening::default();
+    let mut anchoring = Anchoring::Offered;
+    let mut anchor = None;
     core.budget.earn();
     loop {
         let has_next = candidates.has_next();
@@ -85,13 +88,17 @@ pub(crate) async fn perform(
         let (node_timeout, wait) =
             split_timeout(left, idempotency != Idempotency::Write && has_next);
         let age_ms = failures.has_indeterminate().then(|| millis(started.elapsed()));
-        let request = request(&operation, node_timeout, age_ms, first_asked);
+        let now = deadline - left;
+        if let (Idempotency::WriteWithId, None, Ok(session)) = (idempotency, age_ms, &session) {
+            anchor = anchoring.anchor(session, now, now + accept_timeout.unwrap_or(wait)).await;
+        }
+        let request = request(&operation, node_timeout, age_ms, first_asked, anchor);
         let on_stall = match idempotency {
             _ if !is_strong || !has_next => OnStall::Wait,
             Idempotency::Write => OnStall::Avoid,
             Idempotency::Read | Idempotency::WriteWithId => OnStall::Leave,
         };
-        let patience = Patience { started: deadline - left, accept_timeout, wait, on_stall };
+        let patience = Patience { started: now, accept_timeout, wait, on_stall };
         let (answer, process) =
             attempt(&node, session, request, patience, idempotency, &mut opening).await;
         let Failed { error, again } = match answer {
@@ -101,6 +108,17 @@ pub(crate) async fn perform(
             }
             Err(failed) => failed,
         };
+        left = deadline.saturating_duration_since(Instant::now());
+        if let RetryAction::WithNewAnchor(version) = again
+            && anchor.is_some()
+            && age_ms.is_none()
+            && !left.is_zero()
+        {
+            anchoring = anchoring.after_stale(version);
+            next = Some(node);
+            opening = Opening::default();
+            continue;
+        }
         // All writes to a key go to its preferred leader. While that node starts, their retries
         // would use up the budget.
         if matches!((target, &error), (Target::Leader(_), Error::Rejected { .. })) {
@@ -112,7 +130,6 @@ pub(crate) async fn perform(
             first_asked = process;
         }
         failures.add(error);
-        left = deadline.saturating_duration_since(Instant::now());
         let is_final = again == RetryAction::Never || unresolved == MAX_UNRESOLVED;
         if is_final || failures.is_denied() || left.is_zero() {
             return Err(failures.into_error());
@@ -205,6 +222,7 @@ fn request(
     timeout: Duration,
     age_ms: Option<u64>,
     first_asked: Option<u64>,
+    anchor: Option<v1::Anchor>,
 ) -> Operation {
     let mut operation = operation.clone();
     let (attempt, node_timeout) = match &mut operation {
@@ -218,6 +236,7 @@ fn request(
     *node_timeout = timeout_ms(timeout);
     if let Some(attempt) = attempt {
         attempt.retried_after_ms = age_ms;
+        attempt.anchor = anchor;
         attempt.first_asked = first_asked.filter(|_| age_ms.is_some());
     }
     operation
@@ -255,6 +274,8 @@ enum RetryAction {
     /// On the same node, once the user's rate limit allows it. The node sets the pace, so the
     /// budget is not charged.
     AfterWait(Duration),
+    /// On the same node, at once, with an anchor of this version.
+    WithNewAnchor(u64),
 }
 
 /// Sends one request to one node. For a write with an id, also returns the node's process id. A
@@ -402,7 +423,10 @@ fn refused(node: &Node, refusal: v1::Error, idempotency: Idempotency) -> Failed 
         ),
         Kind::Invalid => (Error::Invalid { endpoint, message }, RetryAction::Never),
         Kind::Precondition => (Error::Precondition { endpoint, message }, RetryAction::Never),
-        Kind::Rejected => (Error::Rejected { endpoint, message }, RetryAction::Elsewhere),
+        Kind::Rejected => (
+            Error::Rejected { endpoint, message },
+            refusal.anchor_version.map_or(RetryAction::Elsewhere, RetryAction::WithNewAnchor),
+        ),
         Kind::Overloaded => (Error::Overloaded { endpoint, message }, RetryAction::AfterBackoff),
         Kind::DataLoss if is_read => (
             Error::DataLoss { endpoint, message, outcome: Outcome::NotApplied },

@@ -25,7 +25,7 @@ use futures_core::Stream;
 use kvorum_wire::MAX_REQUEST_BYTES;
 use kvorum_wire::internal::v1::request::Operation;
 use kvorum_wire::internal::v1::response::Result as Answer;
-use kvorum_wire::internal::v1::{Request, SessionRequest, SessionResponse};
+use kvorum_wire::internal::v1::{Anchor, Request, SessionRequest, SessionResponse};
 use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
@@ -73,6 +73,8 @@ struct State {
     asked: Option<Instant>,
     open: bool,
     handshake: Handshake,
+    /// The last anchor that the node offered, and when it arrived.
+    anchor: Option<(Anchor, Instant)>,
     over: Option<Failure>,
     /// The waker of the outgoing stream, if it found nothing to send.
     sender: Option<Waker>,
@@ -189,6 +191,13 @@ impl Session {
         self.shared.lock().handshake.process
     }
 
+    /// The anchor for a write that starts at `now`, if the node has offered one.
+    pub(crate) fn anchor(&self, now: Instant) -> Option<Anchor> {
+        let (anchor, offered) = self.shared.lock().anchor?;
+        let elapsed = crate::convert::millis(now.saturating_duration_since(offered)) << 16;
+        Some(Anchor { version: anchor.version.saturating_add(elapsed), ..anchor })
+    }
+
     /// Whether the node has accepted the session. It may have ended since.
     pub(crate) fn is_accepted(&self) -> bool {
         self.shared.open.load(Ordering::Acquire)
@@ -259,6 +268,7 @@ impl Shared {
         let sender = {
             let mut state = self.lock();
             (state.open, state.handshake) = (true, handshake);
+            state.anchor = handshake.anchor.map(|anchor| (anchor, Instant::now()));
             state.probe.handshake = state.asked.map(|asked| asked.elapsed()).unwrap_or_default();
             state.sender.take()
         };
@@ -272,6 +282,9 @@ impl Shared {
         {
             let mut state = self.lock();
             state.probe.hear();
+            if let Some(anchor) = message.anchor {
+                state.anchor = Some((anchor, Instant::now()));
+            }
             for response in message.responses {
                 if let Some(answer) = response.result {
                     wakers.extend(state.calls.complete(response.id, answer));

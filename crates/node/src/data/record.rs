@@ -36,7 +36,7 @@ use cell::{Cell, EXPIRES};
 pub(crate) use attempts::Attempted;
 pub use causal::{CONTEXT_ENTRIES, MAX_SIBLINGS, Unwritable};
 pub use outline::Outline;
-pub(crate) use receipts::{Receipt, Receipts};
+pub(crate) use receipts::{Receipt, Receipts, UNPURGED_RECEIPTS_MS};
 pub(crate) use strong::History;
 
 const LWW: u8 = 1;

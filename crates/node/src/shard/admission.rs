@@ -54,6 +54,14 @@ impl Shard {
             let message = "the request's deadline passed before this node received it".to_owned();
             return reject(FailureKind::Rejected, message);
         }
+        if common.view.conditions.stalled_disks.contains(&common.me.node)
+            && (self.is_busy() || request.operation.is_write() && common.is_full())
+            && common.view.catalog.is_strong(request.keyspace)
+        {
+            // Clients would back off after `Overloaded`, and return to this node.
+            let message = format!("{}'s disk is stalled; use another node", common.my_name());
+            return reject(FailureKind::Rejected, message);
+        }
         if self.is_busy() {
             let message = format!(
                 "this node is at its limit of {} operations in flight; slow down and retry",

@@ -46,7 +46,7 @@ impl Shard {
         let before = core::mem::replace(&mut self.common.view, Arc::clone(&view));
         self.common.peers.retain_members(&view);
         self.common.adopt_gc_view();
-        self.common.adopt_strong_view(&before.catalog);
+        self.common.adopt_strong_view();
         if !before.has_same_layout(&view) {
             self.common.adopt_strong_layout();
         }

@@ -7,6 +7,7 @@
 //! | `route` | takes a command to the leader, and retries it where that is safe |
 //! | `leaders` | finds the leader, or has one elected |
 //! | `probe` | notices quickly that a node does not respond |
+//! | `conditions` | allows for slow links, stalled disks and wrong clocks |
 //! | `round` | on the leader: commits the queued commands of one key |
 //! | `batch`, `retries` | evaluates those commands; recognises retries |
 //! | `acceptor` | on every replica: promises, votes and accepts |
@@ -18,6 +19,7 @@
 
 mod acceptor;
 mod batch;
+mod conditions;
 mod leaders;
 mod message;
 mod partitions;
@@ -133,6 +135,11 @@ impl Strong {
 }
 
 impl Common {
+    /// Applies a new view to the state that all partitions share.
+    pub(super) fn adopt_strong_view(&mut self) {
+        self.strong.suspects.retain_members(&self.view);
+    }
+
     /// Checks that an operation fits the mode of its keyspace.
     pub(super) fn admit_mode(&self, request: &Request) -> Result<(), Failure> {
         let name = || self.view.keyspace(request.keyspace).map_or("NAME", |it| &it.name);

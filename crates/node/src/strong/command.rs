@@ -3,9 +3,10 @@
 //! further fields in place of the causal context.
 //!
 //! ```text
-//! command:    0xf5 | hops | kind | operand
+//! command:    an anchor, if any | 0xf5 | hops | kind | operand
+//! anchor:     0xf6 | storage id (4, BE) | version (8, BE); also on a plain put or delete
 //! condition:  0 always, 1 absent, 2 and the value, 3 and the version (8, BE)
-//! call:       flags (1 needs space, 2 anchored) | storage id (4, BE) | version (8, BE) | call
+//! call:       flags (1 needs space, 2 legacy anchor) | storage id (4, BE) | version (8, BE) | call
 //! outcome:    status | version (8, BE) | expiry (8, BE; 0 for none) | output
 //! ```
 
@@ -13,6 +14,7 @@ use bytes::{Buf, BufMut, Bytes};
 use kvorum_register::Ballot;
 use kvorum_vclock::{Dot, Timestamp};
 
+use super::anchor::{ANCHOR_BYTES, Anchor};
 use super::update::{Condition, Expiry, Status, Update};
 use crate::{
     ActorId, Attempt, Failure, FailureKind, KeyspaceId, Operation, Record, Replicas, Response,
@@ -30,7 +32,6 @@ pub(crate) enum Command {
     /// A read for which the replicas' votes did not suffice.
     ReadAtLeader,
     Update(Update),
-    /// A call, after the node that received it has anchored it.
     Anchored(Update, Anchor),
     /// Commits the key, to find out whether a deposed leader's proposal took effect. The status is
     /// `Applied` if it did, and `ConditionUnmet` if it never will.
@@ -40,21 +41,12 @@ pub(crate) enum Command {
     },
 }
 
-/// What was known of a key before a call's first attempt. It tells a leader where the receipt of an
-/// earlier attempt would be, without relying on clocks.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Anchor {
-    /// No attempt runs under another storage id, so no truncation hides a receipt.
-    pub(crate) storage_id: KeyspaceId,
-    /// A committed version of the key, or `Timestamp::MIN`. Any receipt has a higher one.
-    pub(crate) version: Timestamp,
-}
-
 /// The result of a command.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Outcome {
     pub(crate) status: Status,
-    /// The version that an applied update wrote. For [`Command::Resolve`], the version floor.
+    /// The version that an applied update wrote. For [`Command::Resolve`], the version floor;
+    /// for [`Status::StaleAnchor`], that of the new anchor.
     pub(crate) version: Timestamp,
     pub(crate) expires_at_ms: Option<u64>,
     pub(crate) output: Bytes,
@@ -86,7 +78,8 @@ pub struct Updated {
 /// Whether an operation comes from [`Update::into_operation`].
 #[must_use]
 pub fn is_update(operation: &Operation) -> bool {
-    matches!(operation, Operation::Put { context, .. } if context.first() == Some(&MARKER))
+    let Operation::Put { context, .. } = operation else { return false };
+    context.get(Anchor::decode(context).map_or(0, |_| ANCHOR_BYTES)) == Some(&MARKER)
 }
 
 impl Update {
@@ -125,6 +118,9 @@ impl Updated {
                 "cannot increment the key: its value is not a decimal 64-bit integer; set or \
                  delete it first",
             ),
+            Status::StaleAnchor => {
+                Err(Failure::new(FailureKind::Rejected, "the anchor is stale; renew it"))
+            }
             Status::Overflow => {
                 refuse("cannot increment the key: the sum does not fit in a signed 64-bit integer")
             }
@@ -139,7 +135,10 @@ impl Command {
             Some(Update::Call { call, .. }) => call.len(),
             _ => 0,
         };
-        let mut context = Vec::with_capacity(16 + call_bytes);
+        let mut context = Vec::with_capacity(ANCHOR_BYTES + 16 + call_bytes);
+        if let Some(anchor) = self.anchor().filter(|anchor| !anchor.is_legacy) {
+            anchor.encode(&mut context);
+        }
         context.extend([MARKER, hops]);
         let (mut value, mut lifetime) = (Bytes::new(), Expiry::Ttl(None));
         match self {
@@ -151,7 +150,8 @@ impl Command {
                 proposal.encode(&mut context);
             }
             Self::Update(update) | Self::Anchored(update, _) => {
-                (value, lifetime) = put_update(&mut context, update, self.anchor());
+                let legacy = self.anchor().filter(|anchor| anchor.is_legacy);
+                (value, lifetime) = put_update(&mut context, update, legacy);
             }
         }
         let (ttl_ms, expires_at_ms) = match lifetime {
@@ -174,18 +174,25 @@ impl Command {
 
     /// The command of a get, put or delete, and its number of hops; `None` if it is malformed.
     pub(crate) fn from_operation(operation: &Operation) -> Option<(Self, u8)> {
-        let (value, expiry, mut context) = match operation {
-            Operation::Get { .. } => return Some((Self::Read, 0)),
-            Operation::Delete { context, .. } if !context.is_empty() => return None,
-            Operation::Delete { .. } => {
-                return Some((Self::Update(Update::Delete { condition: Condition::Always }), 0));
-            }
-            Operation::Put { value, ttl_ms, expires_at_ms, context, .. } => {
-                let expiry = expires_at_ms.map_or(Expiry::Ttl(*ttl_ms), Expiry::At);
-                (value.clone(), expiry, context.clone())
-            }
-            Operation::Scan(_) | Operation::Why { .. } => return None,
+        let (Operation::Put { context, .. } | Operation::Delete { context, .. }) = operation else {
+            return matches!(operation, Operation::Get { .. }).then_some((Self::Read, 0));
         };
+        let Some(anchor) = Anchor::decode(context) else {
+            return Self::from_write(operation, context.clone());
+        };
+        match Self::from_write(operation, context.slice(ANCHOR_BYTES..))? {
+            (Self::Update(update), hops) => Some((Self::Anchored(update, anchor), hops)),
+            _ => None,
+        }
+    }
+
+    fn from_write(operation: &Operation, mut context: Bytes) -> Option<(Self, u8)> {
+        let Operation::Put { value, ttl_ms, expires_at_ms, .. } = operation else {
+            let delete = Self::Update(Update::Delete { condition: Condition::Always });
+            return context.is_empty().then_some((delete, 0));
+        };
+        let value = value.clone();
+        let expiry = expires_at_ms.map_or(Expiry::Ttl(*ttl_ms), Expiry::At);
         let set = |condition, value| Self::Update(Update::Set { condition, value, expiry });
         if context.is_empty() {
             return Some((set(Condition::Always, value), 0));
@@ -218,7 +225,7 @@ impl Command {
                 let call = Update::Call { call: context, needs_space: flags & NEEDS_SPACE != 0 };
                 match flags & ANCHORED {
                     0 => Self::Update(call),
-                    _ => Self::Anchored(call, Anchor { storage_id, version }),
+                    _ => Self::Anchored(call, Anchor { storage_id, version, is_legacy: true }),
                 }
             }
             _ => return None,
@@ -304,6 +311,10 @@ impl Outcome {
         Self { status, version, expires_at_ms: None, output, found, replicas }
     }
 
+    pub(crate) fn stale_anchor(version: Timestamp) -> Self {
+        Self { version, ..Self::unchanged(Status::StaleAnchor, None) }
+    }
+
     /// The response to a command.
     pub(crate) fn into_response(self) -> Response {
         let mut context = Vec::with_capacity(1 + 8 + 8 + self.output.len());
@@ -323,6 +334,9 @@ impl Outcome {
 
     /// The response to a put or a delete.
     pub(crate) fn into_written(self) -> Response {
+        if self.status == Status::StaleAnchor {
+            return self.into_response();
+        }
         let Self { version, expires_at_ms, replicas, .. } = self;
         Response::Written { dot: dot_of(version), expires_at_ms, replicas }
     }

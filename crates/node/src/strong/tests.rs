@@ -4,7 +4,8 @@ use bytes::Bytes;
 use kvorum_register::{Ballot, Term};
 use kvorum_vclock::Timestamp;
 
-use super::command::{Anchor, Command, Outcome, dot_of};
+use super::anchor::Anchor;
+use super::command::{Command, Outcome, dot_of};
 use super::update::{Decision, Entry, Environment, PLAIN, Status};
 use super::{Condition, Expiry, Update, Updated, is_update};
 use crate::{Attempt, FailureKind, KeyspaceId, Operation, Record, Response};
@@ -41,10 +42,14 @@ fn commands() -> Vec<Command> {
     }
     let call = |needs_space| Update::Call { call: "call".into(), needs_space };
     updates.extend([call(true), call(false)]);
-    let anchor = Anchor { storage_id: KeyspaceId(9), version: Timestamp::from_bits(7) };
+    let anchor =
+        Anchor { storage_id: KeyspaceId(9), version: Timestamp::from_bits(7), is_legacy: true };
     let others =
         [Command::Read, Command::ReadAtLeader, resolve, Command::Anchored(call(true), anchor)];
-    updates.into_iter().map(Command::Update).chain(others).collect()
+    let anchor = Anchor { is_legacy: false, ..anchor };
+    let both =
+        |update: Update| [Command::Anchored(update.clone(), anchor), Command::Update(update)];
+    updates.into_iter().flat_map(both).chain(others).collect()
 }
 
 #[test]

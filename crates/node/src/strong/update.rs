@@ -105,11 +105,19 @@ pub(crate) enum Status {
     ConditionUnmet = 1,
     NotAnInteger = 2,
     Overflow = 3,
+    /// The update has not run, and needs a new anchor. Never in a receipt.
+    StaleAnchor = 4,
 }
 
 impl Status {
     pub(crate) fn from_number(number: u8) -> Option<Self> {
-        let all = [Self::Applied, Self::ConditionUnmet, Self::NotAnInteger, Self::Overflow];
+        let all = [
+            Self::Applied,
+            Self::ConditionUnmet,
+            Self::NotAnInteger,
+            Self::Overflow,
+            Self::StaleAnchor,
+        ];
         all.get(usize::from(number)).copied()
     }
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvorum_node::strong::{Update, is_update};
+use kvorum_node::strong::{ClientAnchor, Update, is_update};
 use kvorum_node::{
     Attempt, Failure, FailureKind, Keyspace, KeyspaceId, Now, Operation, Request, View,
 };
@@ -36,6 +36,7 @@ pub(crate) struct ClientRequest {
     pub(crate) keyspace: String,
     pub(crate) timeout: Duration,
     pub(crate) operation: Operation,
+    pub(crate) anchor: Option<ClientAnchor>,
     /// The name of the action, if this is an update. An update's operation is a put with a special
     /// context, so only this tells it from a client's put that imitates one.
     update: Option<&'static str>,
@@ -48,7 +49,15 @@ pub(crate) struct ClientRequest {
 impl ClientRequest {
     /// A request that is not an update.
     pub(crate) fn new(keyspace: String, timeout: Duration, operation: Operation) -> Self {
-        Self { keyspace, timeout, operation, update: None, stored_in: None, acts_as: None }
+        Self {
+            keyspace,
+            timeout,
+            operation,
+            anchor: None,
+            update: None,
+            stored_in: None,
+            acts_as: None,
+        }
     }
 
     /// A read-modify-write in a strong keyspace.
@@ -65,7 +74,7 @@ impl ClientRequest {
             _ => "cas",
         };
         let operation = update.into_operation(key, attempt);
-        Self { keyspace, timeout, operation, update: Some(name), stored_in: None, acts_as: None }
+        Self { update: Some(name), ..Self::new(keyspace, timeout, operation) }
     }
 
     pub(super) fn is_update(&self) -> bool {
@@ -84,7 +93,7 @@ impl ClientRequest {
         Action { target: self.stored_in, ..Action::new(name, right).on_keyspace(&self.keyspace) }
     }
 
-    pub(super) fn resolve(self, view: &View) -> Result<Request, Failure> {
+    pub(super) fn resolve(mut self, view: &View) -> Result<Request, Failure> {
         let keyspace = keyspace(view, self.stored_in.unwrap_or(&self.keyspace))?.id;
         if let Operation::Put { context, .. } | Operation::Delete { context, .. } = &self.operation
             && !context.is_empty()
@@ -99,6 +108,9 @@ impl ClientRequest {
             if is_update(&self.operation) {
                 return invalid("the causal context is malformed; pass one that a get returned");
             }
+        }
+        if let Some(anchor) = self.anchor {
+            anchor.attach(&mut self.operation, keyspace, view);
         }
         Ok(Request { keyspace, timeout: self.timeout, operation: self.operation })
     }
@@ -339,6 +351,11 @@ pub(crate) fn with_view<T>(f: impl FnOnce(&View) -> T) -> T {
         shard.adopt_posted_view();
         f(shard.view())
     })
+}
+
+/// The anchor for a client's next writes, if the cluster supports anchors.
+pub(crate) fn anchor() -> Option<ClientAnchor> {
+    shard_loop::with(|shard| ClientAnchor::issue(shard.view(), shard.clock().now().unix_ms))
 }
 
 /// Whether the node is shutting down. Sessions end once they are idle.

@@ -49,13 +49,18 @@ pub(crate) fn delete_from_wire(delete: v1::DeleteRequest) -> Result<Operation, F
 }
 
 pub(crate) fn attempt_from_wire(attempt: v1::Attempt) -> Attempt {
-    let v1::Attempt { id, retried_after_ms, first_asked } = attempt;
+    let v1::Attempt { id, retried_after_ms, first_asked, .. } = attempt;
     Attempt { id, retried_after_ms, first_asked: first_asked.map(ActorId) }
 }
 
 pub(crate) fn attempt_to_wire(attempt: Attempt) -> v1::Attempt {
     let Attempt { id, retried_after_ms, first_asked } = attempt;
-    v1::Attempt { id, retried_after_ms, first_asked: first_asked.map(|process| process.0) }
+    v1::Attempt {
+        id,
+        retried_after_ms,
+        first_asked: first_asked.map(|process| process.0),
+        anchor: None,
+    }
 }
 
 pub(crate) fn consistency_from_wire(consistency: i32) -> Result<Option<Consistency>, Failure> {

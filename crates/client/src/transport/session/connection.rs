@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kvorum_tls::Protocol;
 use kvorum_wire::internal::v1::admin_client::AdminClient;
 use kvorum_wire::internal::v1::kv_client::KvClient;
-use kvorum_wire::internal::v1::{SessionResponse, StatusRequest};
+use kvorum_wire::internal::v1::{Anchor, SessionResponse, StatusRequest};
 use kvorum_wire::plain::{self, Call};
 use tokio::time::timeout;
 use tonic::transport::Endpoint;
@@ -19,6 +19,8 @@ use crate::transport::socket::Socket;
 
 /// The header in which a node reports its process id.
 const PROCESS_HEADER: &str = "kvorum-process";
+/// The header in which it offers an anchor.
+const ANCHOR_HEADER: &str = "kvorum-anchor";
 /// The maximum size of a message from a node.
 const RECEIVE_BYTES: usize = 64 * 1024 * 1024;
 
@@ -35,6 +37,7 @@ pub(crate) enum Transport {
 pub(super) struct Handshake {
     /// The node's process id, if reported.
     pub(super) process: Option<u64>,
+    pub(super) anchor: Option<Anchor>,
     /// Whether the node offers the raw TCP transport.
     pub(super) offers_plain: bool,
     /// Whether the node could not report its cluster yet.
@@ -64,9 +67,13 @@ impl Connection {
         let (headers, connection, _) = accepted.map_err(|_| Failure::Unaccepted)??.into_parts();
         let process =
             headers.get(PROCESS_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
+        let anchor = headers.get(ANCHOR_HEADER).and_then(|value| {
+            let (epoch, version) = value.to_str().ok()?.split_once('.')?;
+            Some(Anchor { epoch: epoch.parse().ok()?, version: version.parse().ok()? })
+        });
         let offers_plain = headers.contains_key(plain::OFFER_HEADER);
         let is_provisional = reported(&headers) == Some("");
-        Ok((connection, Handshake { process, offers_plain, is_provisional }))
+        Ok((connection, Handshake { process, anchor, offers_plain, is_provisional }))
     }
 
     /// Waits for the node's next message, sending requests meanwhile. Returns `None` when the node

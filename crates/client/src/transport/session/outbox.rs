@@ -105,7 +105,7 @@ fn stamp_start_time(
 
 /// Upper bound on a request's encoding overhead: tags, lengths, ids, options and the cursor's
 /// partition.
-pub(super) const FRAME_BYTES: usize = 96;
+pub(super) const FRAME_BYTES: usize = 116;
 
 /// Returns an upper bound on a request's size on the wire.
 pub(super) fn weight(operation: &Operation) -> usize {

@@ -85,6 +85,21 @@ impl Catalog {
         self.storage.by_keyspace.get(&id).copied().or_else(|| self.by_id(id).map(|it| it.id))
     }
 
+    /// Changes whenever a storage id is assigned, by a new keyspace or by a truncation.
+    pub(crate) fn storage_epoch(&self) -> u64 {
+        u64::from(self.next_id) << 32 | u64::from(self.storage.counter as u32)
+    }
+
+    /// The storage id of a keyspace, if this catalog shows that it had the same one at `epoch`.
+    pub(crate) fn storage_id_since(&self, keyspace: KeyspaceId, epoch: u64) -> Option<KeyspaceId> {
+        let id = self.storage_id(keyspace)?;
+        let assigned_since = u64::from((self.storage.counter as u32).wrapping_sub(epoch as u32));
+        let existed = (keyspace.0 + 1..=self.next_id).contains(&((epoch >> 32) as u32));
+        let is_past = assigned_since <= u64::from(u32::MAX / 2);
+        let is_older = id == keyspace || RING - self.storage.distance_to(id) > assigned_since;
+        (existed && is_past && is_older).then_some(id)
+    }
+
     /// Looks a keyspace up by its current storage id.
     #[must_use]
     pub fn by_storage_id(&self, id: KeyspaceId) -> Option<&Keyspace> {

@@ -6,7 +6,7 @@ use kvorum_vclock::Dot;
 
 use super::attempts::ATTEMPTS_KEPT_MS;
 use super::cell::{EXPIRES, TOMBSTONE};
-use super::{HEADER, Record, Version, causal};
+use super::{HEADER, Record, UNPURGED_RECEIPTS_MS, Version, causal};
 use crate::ActorId;
 
 impl Version {
@@ -39,7 +39,10 @@ impl Record {
             let end = if flags & EXPIRES == 0 { 0 } else { self.u64_at(HEADER) };
             end.max(self.time().millis())
         };
-        let grace_ms = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
+        let mut grace_ms = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
+        if self.is_strong() {
+            grace_ms = grace_ms.min(ATTEMPTS_KEPT_MS - UNPURGED_RECEIPTS_MS);
+        }
         let retries = self.retry_ids_until_ms().unwrap_or(0).saturating_sub(grace_ms);
         Some(garbage.max(retries))
     }

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! nothing, or: evicted (8, BE) | lost (8, BE) | receipts, oldest first
-//! receipt: id (8, BE) | version (8, BE) | status, + 0x80 for a retry | length (4, BE) | output
+//! receipt: id (8, BE) | version (8, BE) | status, + 0x80 if pinned | length (4, BE) | output
 //! ```
 
 use bytes::{Buf, BufMut, Bytes};
@@ -12,17 +12,17 @@ use kvorum_vclock::Timestamp;
 use super::attempts::{ATTEMPTS_KEPT_MS, MAX_ATTEMPTS};
 use crate::strong::update::Status;
 
-/// The maximum number of receipts of retries. They are never evicted early, because the first
-/// attempt may still be on its way.
-const MAX_RETRIES: usize = 128;
-/// A hot key keeps the receipts of this many proposals' calls, which covers those whose responses
+/// Whatever the grace period, a purge removes only receipts that are this far below the floor.
+pub(crate) const UNPURGED_RECEIPTS_MS: u64 = ATTEMPTS_KEPT_MS / 2;
+const MAX_PINNED: usize = 128;
+/// A hot key keeps the receipts of this many proposals, which covers those whose responses
 /// a failed leader may not have sent.
 const PROPOSALS_KEPT: usize = 6;
-const MAX_FIRST_ATTEMPTS: usize = 1024;
+const MAX_UNPINNED: usize = 1024;
 /// Larger outputs are kept only in records, the newest first, up to `LARGE_OUTPUTS_BYTES`.
 const SMALL_OUTPUT_BYTES: usize = 128;
 const LARGE_OUTPUTS_BYTES: usize = 16 << 10;
-const RETRY: u8 = 0x80;
+const PINNED: u8 = 0x80;
 const PREFIX: usize = 8 + 8;
 const RECEIPT_BYTES: usize = 8 + 8 + 1 + 4;
 
@@ -35,8 +35,9 @@ pub(crate) struct Receipt {
     pub(crate) status: Status,
     /// Empty if it was too large to keep.
     pub(crate) output: Bytes,
-    /// Whether a retry ran the update.
-    pub(crate) is_retry: bool,
+    /// Whether it is never evicted early. That holds for a retry with a legacy anchor, whose first
+    /// attempt may still be on its way, and would not be checked.
+    pub(crate) is_pinned: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -65,8 +66,8 @@ impl Receipts {
         self.kept.push(receipt);
     }
 
-    pub(crate) fn has_room_for_retry(&self) -> bool {
-        self.kept.iter().filter(|receipt| receipt.is_retry).count() < MAX_RETRIES
+    pub(crate) fn has_room_to_pin(&self) -> bool {
+        self.kept.iter().filter(|receipt| receipt.is_pinned).count() < MAX_PINNED
     }
 
     /// Drops the receipts that are too old for any retry at the time `now`.
@@ -78,19 +79,18 @@ impl Receipts {
         self.evicted = self.evicted.max(self.lost);
     }
 
-    /// The number of receipts of first attempts.
-    pub(crate) fn first_attempts(&self) -> usize {
-        self.kept.iter().filter(|receipt| !receipt.is_retry).count()
+    /// The number of unpinned receipts.
+    pub(crate) fn unpinned(&self) -> usize {
+        self.kept.iter().filter(|receipt| !receipt.is_pinned).count()
     }
 
-    /// Removes and returns the oldest receipts of first attempts beyond the limit, for a proposal
-    /// with this many `calls` on a record that had `before` of them. The limit rises with the size
+    /// Removes and returns the oldest unpinned receipts beyond the limit, for a proposal
+    /// with this many `updates` on a record that had `before` of them. The limit rises with the size
     /// of proposals, and falls slowly, because large and small ones alternate.
-    pub(crate) fn evict(&mut self, before: usize, calls: usize) -> Vec<Receipt> {
-        let limit = (PROPOSALS_KEPT * calls).max(before - before.div_ceil(16));
-        let excess =
-            self.first_attempts().saturating_sub(limit.clamp(MAX_ATTEMPTS, MAX_FIRST_ATTEMPTS));
-        let evicted: Vec<_> = self.kept.extract_if(.., |it| !it.is_retry).take(excess).collect();
+    pub(crate) fn evict(&mut self, before: usize, updates: usize) -> Vec<Receipt> {
+        let limit = (PROPOSALS_KEPT * updates).max(before - before.div_ceil(16));
+        let excess = self.unpinned().saturating_sub(limit.clamp(MAX_ATTEMPTS, MAX_UNPINNED));
+        let evicted: Vec<_> = self.kept.extract_if(.., |it| !it.is_pinned).take(excess).collect();
         self.evicted = evicted.iter().map(|it| it.version).fold(self.evicted, Timestamp::max);
         evicted
     }
@@ -118,10 +118,10 @@ impl Receipts {
         }
         out.put_u64(self.evicted.to_bits());
         out.put_u64(self.lost.to_bits());
-        for Receipt { id, version, status, output, is_retry } in &self.kept {
+        for Receipt { id, version, status, output, is_pinned } in &self.kept {
             out.put_u64(*id);
             out.put_u64(version.to_bits());
-            out.put_u8(*status as u8 | if *is_retry { RETRY } else { 0 });
+            out.put_u8(*status as u8 | if *is_pinned { PINNED } else { 0 });
             out.put_u32(u32::try_from(output.len()).expect("an output fits in a message"));
             out.put_slice(output);
         }
@@ -153,10 +153,12 @@ impl Receipts {
         true
     }
 
-    /// The version of the newest encoded receipt.
+    /// The version of the newest encoded receipt, or evicted one.
     pub(super) fn newest(bytes: &[u8]) -> Option<Timestamp> {
         let mut rest = bytes.get(PREFIX..)?;
-        core::iter::from_fn(|| take(&mut rest)).map(|(receipt, _)| receipt.version).max()
+        let evicted = Timestamp::from_bits(u64::from_be_bytes(*bytes.first_chunk()?));
+        let kept = core::iter::from_fn(|| take(&mut rest)).map(|(receipt, _)| receipt.version);
+        kept.chain([evicted]).max()
     }
 }
 
@@ -165,7 +167,7 @@ fn take<'a>(bytes: &mut &'a [u8]) -> Option<(Receipt, &'a [u8])> {
     let mut fixed = bytes.split_off(..RECEIPT_BYTES)?;
     let (id, version) = (fixed.get_u64(), Timestamp::from_bits(fixed.get_u64()));
     let flags = fixed.get_u8();
-    let (status, is_retry) = (Status::from_number(flags & !RETRY)?, flags & RETRY != 0);
+    let (status, is_pinned) = (Status::from_number(flags & !PINNED)?, flags & PINNED != 0);
     let output = bytes.split_off(..fixed.get_u32() as usize)?;
-    Some((Receipt { id, version, status, output: Bytes::new(), is_retry }, output))
+    Some((Receipt { id, version, status, output: Bytes::new(), is_pinned }, output))
 }

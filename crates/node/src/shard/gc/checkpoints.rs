@@ -37,7 +37,10 @@ impl State {
     fn needs_checkpoint(&self, times: GcTimes) -> bool {
         let floor = self.replica.marks().floor;
         self.is_complete
-            && self.index.earliest_ms().is_some_and(|due| floor < due && due <= times.horizon_ms)
+            && self
+                .index
+                .needed_floor_ms()
+                .is_some_and(|due| floor < due && due <= times.horizon_ms)
     }
 
     fn is_slow(&self, now: Duration) -> bool {

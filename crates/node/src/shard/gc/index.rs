@@ -15,25 +15,56 @@ const ENTRY_BYTES: usize = 96;
 /// The garbage in one record, which may not have expired yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::shard) struct Garbage {
-    /// See [`Record::purge_time_ms`].
-    pub(super) due_ms: u64,
+    /// See [`Record::purge_time_ms`]. For a strong value, its expiry.
+    due_ms: u64,
     is_tombstone: bool,
+    /// Its leader turns such a value into a tombstone, which takes a quorum, and no floor.
+    is_strong_value: bool,
+}
+
+/// The times up to which a partition's garbage is due.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Due {
+    pub(super) floor_ms: u64,
+    /// For strong values.
+    pub(super) expired_ms: u64,
 }
 
 impl Garbage {
     pub(in crate::shard) fn of(record: &Record, grace: Duration) -> Option<Self> {
+        if record.is_strong() && !record.has_tombstone() {
+            let due_ms = record.versions().next()?.expires_at_ms?;
+            return Some(Self { due_ms, is_tombstone: false, is_strong_value: true });
+        }
         let due_ms = record.purge_time_ms(grace)?;
-        Some(Self { due_ms, is_tombstone: record.has_tombstone() })
+        Some(Self { due_ms, is_tombstone: record.has_tombstone(), is_strong_value: false })
+    }
+
+    pub(super) fn is_due(self, due: Due) -> bool {
+        self.due_ms <= if self.is_strong_value { due.expired_ms } else { due.floor_ms }
+    }
+
+    pub(super) fn postponed_to(self, due: Due) -> Self {
+        Self { due_ms: if self.is_strong_value { due.expired_ms } else { due.floor_ms }, ..self }
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Index {
-    listed: BTreeSet<(u64, StoredKey)>,
-    listed_bytes: usize,
+    /// The garbage that waits for the floor.
+    purges: List,
+    strong_values: List,
     keyspaces: BTreeMap<KeyspaceId, Tally>,
     /// Whether the partition may hold garbage in any keyspace that the index does not know of.
     is_unknown: bool,
+}
+
+#[derive(Debug, Default)]
+struct List {
+    keys: BTreeSet<(u64, StoredKey)>,
+    bytes: usize,
+    /// In each keyspace, when the first key that is not listed is due.
+    unlisted_ms: BTreeMap<KeyspaceId, u64>,
 }
 
 /// The garbage of one keyspace. The counts are approximate, because scans race with writes.
@@ -41,13 +72,45 @@ pub(super) struct Index {
 struct Tally {
     tombstones: u64,
     expiring: u64,
-    /// The earliest purge time of a key that is not listed.
-    unlisted_ms: Option<u64>,
 }
 
 impl Tally {
     fn count(&mut self, garbage: Garbage) -> &mut u64 {
         if garbage.is_tombstone { &mut self.tombstones } else { &mut self.expiring }
+    }
+}
+
+impl List {
+    fn insert(&mut self, key: &StoredKey, due_ms: u64, limit_bytes: usize) {
+        if self.unlisted_ms.get(&key.keyspace()).is_some_and(|at| *at <= due_ms) {
+            return;
+        }
+        if self.keys.insert((due_ms, key.detached())) {
+            self.bytes += weight(key);
+        }
+        while self.bytes > limit_bytes
+            && let Some((due_ms, key)) = self.keys.pop_last()
+        {
+            self.bytes -= weight(&key);
+            let unlisted_ms = self.unlisted_ms.entry(key.keyspace()).or_insert(due_ms);
+            *unlisted_ms = due_ms.min(*unlisted_ms);
+        }
+    }
+
+    fn earliest_ms(&self) -> Option<u64> {
+        let listed = self.keys.first().map(|(due_ms, _)| due_ms);
+        self.unlisted_ms.values().chain(listed).min().copied()
+    }
+
+    fn pop(&mut self, until_ms: u64) -> Option<StoredKey> {
+        self.keys.first().filter(|(due_ms, _)| *due_ms <= until_ms)?;
+        let (_, key) = self.keys.pop_first()?;
+        self.bytes -= weight(&key);
+        Some(key)
+    }
+
+    fn keyspace_to_scan(&self, until_ms: u64) -> Option<KeyspaceId> {
+        self.unlisted_ms.iter().find(|(_, at)| **at <= until_ms).map(|(keyspace, _)| *keyspace)
     }
 }
 
@@ -59,23 +122,14 @@ impl Index {
 
     pub(super) fn add(&mut self, key: &StoredKey, garbage: Garbage, limit_bytes: usize) {
         self.count(key.keyspace(), garbage);
-        self.list(key, garbage.due_ms, limit_bytes);
+        self.list(key, garbage, limit_bytes);
     }
 
     /// Schedules the purge of a key that is already counted.
-    pub(super) fn list(&mut self, key: &StoredKey, due_ms: u64, limit_bytes: usize) {
-        let tally = self.keyspaces.entry(key.keyspace()).or_default();
-        if self.is_unknown || tally.unlisted_ms.is_some_and(|at| at <= due_ms) {
-            return;
-        }
-        if self.listed.insert((due_ms, key.detached())) {
-            self.listed_bytes += weight(key);
-        }
-        while self.listed_bytes > limit_bytes
-            && let Some((due_ms, key)) = self.listed.pop_last()
-        {
-            self.listed_bytes -= weight(&key);
-            self.scan_at(key.keyspace(), due_ms);
+    pub(super) fn list(&mut self, key: &StoredKey, garbage: Garbage, limit_bytes: usize) {
+        self.keyspaces.entry(key.keyspace()).or_default();
+        if !self.is_unknown {
+            self.list_of(garbage).insert(key, garbage.due_ms, limit_bytes);
         }
     }
 
@@ -84,9 +138,14 @@ impl Index {
             let count = tally.count(garbage);
             *count = count.saturating_sub(1);
         }
-        if self.listed.remove(&(garbage.due_ms, key.clone())) {
-            self.listed_bytes -= weight(key);
+        let list = self.list_of(garbage);
+        if list.keys.remove(&(garbage.due_ms, key.clone())) {
+            list.bytes -= weight(key);
         }
+    }
+
+    fn list_of(&mut self, garbage: Garbage) -> &mut List {
+        if garbage.is_strong_value { &mut self.strong_values } else { &mut self.purges }
     }
 
     /// Counts garbage without listing it, as when a scan is about to purge it.
@@ -94,25 +153,28 @@ impl Index {
         *self.keyspaces.entry(keyspace).or_default().count(garbage) += 1;
     }
 
-    /// Schedules a scan of a keyspace for when the floor reaches `due_ms`.
-    pub(super) fn scan_at(&mut self, keyspace: KeyspaceId, due_ms: u64) {
-        let unlisted = &mut self.keyspaces.entry(keyspace).or_default().unlisted_ms;
-        *unlisted = Some(unlisted.map_or(due_ms, |at| at.min(due_ms)));
+    pub(super) fn request_scan(&mut self, keyspace: KeyspaceId) {
+        self.purges.unlisted_ms.insert(keyspace, 0);
     }
 
-    /// The earliest purge time; 0 if a scan has to find it.
+    /// The lowest floor that makes garbage due; 0 if a scan has to find it.
+    pub(super) fn needed_floor_ms(&self) -> Option<u64> {
+        if self.is_unknown { Some(0) } else { self.purges.earliest_ms() }
+    }
+
+    /// The same, or the earliest expiry of a strong value.
     pub(super) fn earliest_ms(&self) -> Option<u64> {
-        let unlisted = self.keyspaces.values().filter_map(|tally| tally.unlisted_ms);
-        let listed = self.listed.first().map(|(due_ms, _)| *due_ms);
-        unlisted.chain(listed).chain(self.is_unknown.then_some(0)).min()
+        self.needed_floor_ms().into_iter().chain(self.strong_values.earliest_ms()).min()
+    }
+
+    pub(super) fn has_due(&self, due: Due) -> bool {
+        self.needed_floor_ms().is_some_and(|at| at <= due.floor_ms)
+            || self.strong_values.earliest_ms().is_some_and(|at| at <= due.expired_ms)
     }
 
     /// Removes the next listed key that is due.
-    pub(super) fn pop_due(&mut self, floor_ms: u64) -> Option<StoredKey> {
-        self.listed.first().filter(|(due_ms, _)| *due_ms <= floor_ms)?;
-        let (_, key) = self.listed.pop_first()?;
-        self.listed_bytes -= weight(&key);
-        Some(key)
+    pub(super) fn pop_due(&mut self, due: Due) -> Option<StoredKey> {
+        self.purges.pop(due.floor_ms).or_else(|| self.strong_values.pop(due.expired_ms))
     }
 
     /// Starts the scan of a keyspace with unlisted garbage that is due, if there is one. The caller
@@ -120,16 +182,17 @@ impl Index {
     /// data.
     pub(super) fn start_scan(
         &mut self,
-        floor_ms: u64,
+        due: Due,
         candidates: impl Iterator<Item = KeyspaceId>,
     ) -> Option<KeyspaceId> {
         if core::mem::take(&mut self.is_unknown) {
-            candidates.for_each(|keyspace| self.scan_at(keyspace, 0));
+            candidates.for_each(|keyspace| self.request_scan(keyspace));
         }
-        let is_due = |tally: &Tally| tally.unlisted_ms.is_some_and(|at| at <= floor_ms);
-        let (keyspace, _) = self.keyspaces.iter().find(|(_, tally)| is_due(tally))?;
-        let keyspace = *keyspace;
+        let keyspace = (self.purges.keyspace_to_scan(due.floor_ms))
+            .or_else(|| self.strong_values.keyspace_to_scan(due.expired_ms))?;
         self.keyspaces.remove(&keyspace);
+        self.purges.unlisted_ms.remove(&keyspace);
+        self.strong_values.unlisted_ms.remove(&keyspace);
         Some(keyspace)
     }
 
@@ -137,9 +200,12 @@ impl Index {
     pub(super) fn retain(&mut self, exists: impl Fn(KeyspaceId) -> bool) {
         let before = self.keyspaces.len();
         self.keyspaces.retain(|keyspace, _| exists(*keyspace));
-        if self.keyspaces.len() < before {
-            self.listed.retain(|(_, key)| exists(key.keyspace()));
-            self.listed_bytes = self.listed.iter().map(|(_, key)| weight(key)).sum();
+        for list in [&mut self.purges, &mut self.strong_values] {
+            list.unlisted_ms.retain(|keyspace, _| exists(*keyspace));
+            if self.keyspaces.len() < before {
+                list.keys.retain(|(_, key)| exists(key.keyspace()));
+                list.bytes = list.keys.iter().map(|(_, key)| weight(key)).sum();
+            }
         }
     }
 
@@ -169,7 +235,11 @@ mod tests {
     }
 
     fn garbage(due_ms: u64) -> Garbage {
-        Garbage { due_ms, is_tombstone: true }
+        Garbage { due_ms, is_tombstone: true, is_strong_value: false }
+    }
+
+    fn floor(floor_ms: u64) -> Due {
+        Due { floor_ms, expired_ms: 0 }
     }
 
     #[test]
@@ -179,11 +249,11 @@ mod tests {
             index.add(&key(due_ms), garbage(due_ms), 2 * weight(&key(0)));
         }
         assert_eq!((index.earliest_ms(), index.counts()), (Some(10), (4, 0)));
-        assert_eq!(index.pop_due(9), None);
-        let due = [(); 3].map(|()| index.pop_due(40));
+        assert_eq!(index.pop_due(floor(9)), None);
+        let due = [(); 3].map(|()| index.pop_due(floor(40)));
         assert_eq!(due, [Some(key(10)), Some(key(20)), None]);
-        assert_eq!(index.start_scan(29, empty()), None);
-        assert_eq!(index.start_scan(30, empty()), Some(KEYSPACE));
+        assert_eq!(index.start_scan(floor(29), empty()), None);
+        assert_eq!(index.start_scan(floor(30), empty()), Some(KEYSPACE));
         assert_eq!(index.earliest_ms(), None);
     }
 
@@ -201,7 +271,7 @@ mod tests {
     #[test]
     fn an_unknown_partition_is_scanned_once() {
         let mut index = Index::unknown();
-        assert_eq!(index.start_scan(0, once(KEYSPACE)), Some(KEYSPACE));
-        assert_eq!(index.start_scan(u64::MAX, once(KEYSPACE)), None);
+        assert_eq!(index.start_scan(floor(0), once(KEYSPACE)), Some(KEYSPACE));
+        assert_eq!(index.start_scan(floor(u64::MAX), once(KEYSPACE)), None);
     }
 }

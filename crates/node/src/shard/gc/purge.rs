@@ -7,7 +7,9 @@ use core::time::Duration;
 use kvorum_merkle::Tree;
 use kvorum_ring::PartitionId;
 
-use super::rules::Change;
+use super::index::Due;
+use super::rules::{Change, Rules};
+use crate::gc::millis;
 use crate::shard::common::Next;
 use crate::shard::coordinator::scan::PAGE_BYTES;
 use crate::shard::in_flight::{ChildResult, InFlight};
@@ -22,6 +24,9 @@ const MAX_KEYS: usize = 1024;
 /// each.
 const MAX_EXPIRING: usize = 64;
 const EXPIRY_TIMEOUT: Duration = Duration::from_secs(5);
+/// An expired strong value that nobody reads is deleted after this long, or after the grace period
+/// if that is shorter.
+const MAX_EXPIRY_DELAY: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(in crate::shard) struct Purge {
@@ -59,17 +64,16 @@ pub(in crate::shard) struct Purged {
 impl Purge {
     /// The next step. Listed keys come first, because they are cheaper.
     pub(super) fn next(common: &mut Common, may_scan: bool) -> Option<Self> {
-        let due = common.gc.iter().filter(|(_, state)| {
-            let floor = state.replica.marks().floor;
-            state.is_complete && state.index.earliest_ms().is_some_and(|due| due <= floor)
+        let due = common.gc.iter().filter(|(partition, state)| {
+            state.is_complete && state.index.has_due(common.due(*partition))
         });
         let due: Vec<PartitionId> = due.map(|(partition, _)| partition).collect();
         let mut keys = Vec::new();
         for partition in &due {
+            let due = common.due(*partition);
             let Some(state) = common.gc.get_mut(*partition) else { continue };
-            let floor = state.replica.marks().floor;
             keys.extend(
-                core::iter::from_fn(|| state.index.pop_due(floor)).take(MAX_KEYS - keys.len()),
+                core::iter::from_fn(|| state.index.pop_due(due)).take(MAX_KEYS - keys.len()),
             );
         }
         let scan = match keys.is_empty() {
@@ -132,7 +136,7 @@ impl Purge {
         }
         for (keyspace, partition) in places {
             match common.gc.get_mut(partition) {
-                Some(state) if self.result.has_failed => state.index.scan_at(keyspace, 0),
+                Some(state) if self.result.has_failed => state.index.request_scan(keyspace),
                 _ if common.log.failure().is_some() => {}
                 _ => common.note_if_clean(partition, self.result.scanned > 0),
             }
@@ -143,9 +147,14 @@ impl Purge {
 }
 
 impl Common {
+    fn due(&self, partition: PartitionId) -> Due {
+        let Rules { marks, grace, .. } = self.rules(partition);
+        let delay = grace.clamp(super::TICK, MAX_EXPIRY_DELAY);
+        Due { floor_ms: marks.floor, expired_ms: self.unix_ms().saturating_sub(millis(delay)) }
+    }
+
     /// Handles a strong record that a purge has kept. If it is due, it waits for its leader: a
-    /// value to be deleted, and a tombstone for a checkpoint. It is tried again once the floor has
-    /// risen.
+    /// value to be deleted, and a tombstone for a checkpoint. It is tried again later.
     pub(in crate::shard) fn postpone_purge(
         &mut self,
         key: &StoredKey,
@@ -153,10 +162,11 @@ impl Common {
         purge: Merged,
     ) {
         let (partition, limit_bytes) = (key.partition(), self.gc.index_bytes);
-        let floor = self.rules(partition).marks.floor;
-        let is_due = self.garbage_in(Some(kept)).is_some_and(|garbage| garbage.due_ms <= floor);
-        let Some(state) = self.gc.get_mut(partition).filter(|_| is_due) else { return };
-        state.index.list(key, floor + 1, limit_bytes);
+        let due = self.due(partition);
+        let later = Due { floor_ms: due.floor_ms + 1, expired_ms: self.unix_ms() };
+        let garbage = self.garbage_in(Some(kept)).filter(|garbage| garbage.is_due(due));
+        let (Some(garbage), Some(state)) = (garbage, self.gc.get_mut(partition)) else { return };
+        state.index.list(key, garbage.postponed_to(later), limit_bytes);
         if kept.has_tombstone() || !self.would_lead(partition) {
             // This also brings about an election, if each replica takes another for the leader.
             self.request_strong_checkpoint(partition);
@@ -177,8 +187,9 @@ fn next_scan(common: &mut Common, due: &[PartitionId]) -> Option<Scan> {
             is_shared && common.trees.tree((*keyspace, partition)).is_some_and(Tree::is_empty)
         };
         let candidates = common.view.catalog.storage_ids().filter(|it| !is_empty(it));
+        let due = common.due(partition);
         let state = common.gc.get_mut(partition)?;
-        let keyspace = state.index.start_scan(state.replica.marks().floor, candidates)?;
+        let keyspace = state.index.start_scan(due, candidates)?;
         state.is_scanning = true;
         Some(Scan { keyspace, partition, after: None })
     })
@@ -205,14 +216,15 @@ impl InFlight for Purge {
         let is_wanted =
             common.view.catalog.by_storage_id(keyspace).is_some() && common.holds(partition);
         let mut last = rows.last().filter(|_| more && is_wanted).map(|(key, _)| key.clone());
-        let (floor, limit_bytes) = (common.rules(partition).marks.floor, common.gc.index_bytes);
+        let due = common.due(partition);
+        let limit_bytes = common.gc.index_bytes;
         for (key, record) in rows.into_iter().filter(|_| is_wanted) {
             self.result.scanned += 1;
             let garbage = common.garbage_in(Some(&record));
             let (Some(garbage), Some(state)) = (garbage, common.gc.get_mut(partition)) else {
                 continue;
             };
-            if garbage.due_ms > floor {
+            if !garbage.is_due(due) {
                 state.index.add(&key, garbage, limit_bytes);
                 continue;
             }
@@ -243,7 +255,7 @@ impl InFlight for Purge {
             ChildResult::Settled(_, result) => {
                 self.expiring -= 1;
                 if result.is_err() {
-                    self.expired.clear(); // They are listed for the next checkpoint.
+                    self.expired.clear(); // They are listed for a later attempt.
                 }
                 self.expire(common);
             }

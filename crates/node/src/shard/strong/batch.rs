@@ -31,10 +31,12 @@ pub(super) struct Batch {
     /// A record with `entry` and `version`, if one is at hand.
     record: Option<Record>,
     must_write: bool,
-    /// Whether the base is from an earlier term, whose leader had some of its receipts.
-    takes_over: bool,
-    /// The number of receipts of first attempts in the base.
+    /// Whether a quorum confirms the time in `given`. If not, no expiry is set or acted on.
+    is_clock_confirmed: bool,
+    /// The number of unpinned receipts in the base.
     receipts_before: usize,
+    /// The number of updates with ids so far.
+    updates: usize,
     calls: usize,
     /// The size of the values that calls have worked on, and of their outputs.
     call_bytes: usize,
@@ -59,16 +61,21 @@ impl Batch {
     ) -> Self {
         let version = base.map_or(next_version, Record::time);
         let next_version = next_version.max(base.map_or(Timestamp::MIN, |_| version.next()));
-        let (mut history, mut takes_over) = (History::default(), false);
+        let is_clock_confirmed = common.is_clock_confirmed(key.partition());
+        let unix_ms = if is_clock_confirmed {
+            common.unix_ms()
+        } else {
+            common.earliest_clock_ms(key.partition())
+        };
+        let mut history = History::default();
         if let Some((ballot, known)) = base.and_then(|it| it.ballot().zip(it.history())) {
             history = History { lineage: known.lineage.extended(ballot, term), ..known };
             if ballot.term != term {
                 // The evicted receipts were in the memory of an earlier leader.
                 history.receipts.lost = history.receipts.evicted;
-                takes_over = history.receipts.lost > Timestamp::MIN;
             }
             // A version floor, even another keyspace's, can make the versions jump ahead.
-            history.receipts.expire(next_version.min(Timestamp::from_parts(common.unix_ms(), 0)));
+            history.receipts.expire(next_version.min(Timestamp::from_parts(unix_ms, 0)));
         } else if let Some(register) = common.register(key.partition()) {
             history.lineage = Lineage::first(register.floor());
         }
@@ -76,18 +83,19 @@ impl Batch {
         let mut batch = Self {
             key: key.clone(),
             term,
-            given: Environment { unix_ms: common.unix_ms(), default_ttl_ms },
+            given: Environment { unix_ms, default_ttl_ms },
             entry: base.and_then(Record::entry),
             version,
             next_version,
-            receipts_before: history.receipts.first_attempts(),
+            receipts_before: history.receipts.unpinned(),
+            updates: 0,
             calls: 0,
             call_bytes: 0,
             call_steps: 0,
             history,
             record: base.cloned(),
             must_write: false,
-            takes_over,
+            is_clock_confirmed,
         };
         batch.expire();
         batch
@@ -103,12 +111,10 @@ impl Batch {
         self.call_bytes >= FULL_BYTES || self.call_steps >= FULL_STEPS
     }
 
-    pub(super) fn run(&mut self, common: &mut Common, job: &Job) -> Evaluated {
+    /// Runs a command. A rejection means that this node cannot run it, but another one may.
+    pub(super) fn run(&mut self, common: &Common, job: &Job) -> Evaluated {
         let unchanged = |result| Evaluated { result, is_change: false };
         match &job.command {
-            Command::Read | Command::ReadAtLeader => {
-                unchanged(Ok(Outcome::unchanged(Status::Applied, self.found())))
-            }
             Command::Resolve { storage_id, proposal } => {
                 // Only a committed record of this term rules the proposal out.
                 self.must_write = true;
@@ -123,17 +129,27 @@ impl Batch {
                     _ => Err(indeterminate("the key's history does not reach back far enough")),
                 })
             }
+            _ if self.lacks_clock_for(self.entry.as_ref()) => {
+                unchanged(Err(common.unconfirmed_clock(self.key.partition())))
+            }
+            Command::Read | Command::ReadAtLeader => {
+                unchanged(Ok(Outcome::unchanged(Status::Applied, self.found())))
+            }
             Command::Update(update) | Command::Anchored(update, _) => {
                 if common.strong.omits(StrongMutant::BlindPut)
                     && matches!(update, Update::Set { .. })
                 {
                     self.history.receipts = Receipts::default();
                 }
-                if let Some(attempt) = job.attempt.filter(|it| it.retried_after_ms.is_some()) {
-                    common.remember_retry(&self.key, attempt.id);
-                }
-                match common.seen_before(job, &self.key, self.term, &self.history.receipts) {
+                self.updates += usize::from(job.attempt.is_some());
+                let receipts = &self.history.receipts;
+                match common.seen_before(job, &self.key, self.term, receipts, self.next_version) {
                     Seen::Never => match self.decide(common, update) {
+                        Ok(Decision::Change { next, .. })
+                            if self.lacks_clock_for(next.as_ref()) =>
+                        {
+                            unchanged(Err(common.unconfirmed_clock(self.key.partition())))
+                        }
                         Ok(decision) => self.update(decision, job),
                         Err(failure) => unchanged(Err(failure)),
                     },
@@ -145,6 +161,7 @@ impl Batch {
                     }
                     Seen::Before(receipt) => unchanged(Ok(self.replay(update, receipt))),
                     Seen::Unknown(why) => unchanged(Err(indeterminate(why))),
+                    Seen::StaleAnchor(version) => unchanged(Ok(Outcome::stale_anchor(version))),
                 }
             }
         }
@@ -152,10 +169,7 @@ impl Batch {
 
     /// The record to propose.
     pub(super) fn into_record(mut self, common: &mut Common, ballot: Ballot) -> Record {
-        if self.takes_over {
-            common.remember_takeover(&self.key, self.term);
-        }
-        let evicted = self.history.receipts.evict(self.receipts_before, self.calls);
+        let evicted = self.history.receipts.evict(self.receipts_before, self.updates);
         self.history.receipts.drop_large_outputs();
         common.remember_receipts(&self.key, self.term, evicted);
         Record::strong(ballot, &self.history, self.version, self.entry.as_ref())
@@ -206,6 +220,10 @@ impl Batch {
     }
 
     fn update(&mut self, decision: Decision, job: &Job) -> Evaluated {
+        let anchor = job.command.anchor();
+        if let Some(anchor) = anchor {
+            self.next_version = self.next_version.max(anchor.version.next());
+        }
         let version = self.next_version;
         let outcome = match decision {
             Decision::Return(output) => {
@@ -225,8 +243,13 @@ impl Batch {
         // uncommitted or late, which could take effect after the client was told otherwise.
         let is_retry = job.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some());
         if let Some(attempt) = job.attempt.filter(|_| is_change || is_retry) {
-            let (id, status, output) = (attempt.id, outcome.status, outcome.output.clone());
-            self.history.receipts.add(Receipt { id, version, status, output, is_retry });
+            self.history.receipts.add(Receipt {
+                id: attempt.id,
+                version,
+                status: outcome.status,
+                output: outcome.output.clone(),
+                is_pinned: is_retry && anchor.is_some_and(|anchor| anchor.is_legacy),
+            });
             self.must_write = true;
         }
         Evaluated { result: Ok(outcome), is_change }
@@ -250,10 +273,15 @@ impl Batch {
         (self.next_version, self.record, self.must_write) = (self.version.next(), None, true);
     }
 
+    fn lacks_clock_for(&self, entry: Option<&Entry>) -> bool {
+        !self.is_clock_confirmed && entry.is_some_and(|entry| entry.expires_at_ms.is_some())
+    }
+
     /// Deletes an expired value. Expiry is a write, so that a slower clock cannot undo it.
     fn expire(&mut self) {
         let expires_at_ms = self.entry.as_ref().and_then(|entry| entry.expires_at_ms);
-        if expires_at_ms.is_some_and(|at_ms| at_ms <= self.given.unix_ms) {
+        if self.is_clock_confirmed && expires_at_ms.is_some_and(|at_ms| at_ms <= self.given.unix_ms)
+        {
             self.change(None);
         }
     }

@@ -36,7 +36,7 @@ pub(super) struct Election {
     /// A replica that reaches the leader, and until when to rely on that.
     relay: Option<(NodeId, Duration)>,
     /// When the leader last changed, or was last challenged.
-    stable_since: Duration,
+    pub(super) stable_since: Duration,
     /// Until when the campaign is meant to depose a working leader.
     takes_back_until: Duration,
 }
@@ -79,7 +79,7 @@ impl Common {
                 true => state.is_some() && self.reaches_quorum(partition),
                 false => self.responds(it),
             };
-            it.is_complete() && !excluded(it.id) && responds
+            it.is_complete() && !excluded(it.id) && responds && !self.is_bypassed(partition, it.id)
         };
         let mut usable = self.view.replicas(partition).filter(is_usable).map(|it| it.id);
         let step = |node| if node == me { Destination::Campaign } else { Destination::Node(node) };
@@ -140,18 +140,26 @@ impl Common {
     /// Whether this node leads a partition, and can commit.
     pub(super) fn is_working_leader(&self, partition: PartitionId) -> bool {
         self.register(partition).is_some_and(|it| it.term().is_some())
-            && self.reaches_quorum(partition)
+            && self.is_fit_to_lead(partition)
+    }
+
+    /// Whether this node could commit any command, and do so promptly.
+    fn is_fit_to_lead(&self, partition: PartitionId) -> bool {
+        self.reaches_quorum(partition)
             && self.obstacle_to_leading(true).is_none()
+            && !self.is_bypassed(partition, self.me.node)
+            && self.is_clock_confirmed(partition)
     }
 
     /// Campaigns if it is time to. `waiter` is notified when the leader changes.
     pub(super) fn campaign(&mut self, partition: PartitionId, waiter: Option<Op>) {
         let (now, jitter) = (self.now.elapsed, (self.draw() % 256) as u32);
+        let interval = CAMPAIGN_INTERVAL + self.allowance(partition) / 4;
         let Some(state) = self.strong.partitions.get_mut(partition) else { return };
         let election = &mut state.election;
         election.waiting.extend(waiter);
         if now >= election.campaign_at {
-            election.campaign_at = now + CAMPAIGN_INTERVAL + CAMPAIGN_INTERVAL * jitter / 256;
+            election.campaign_at = now + interval + interval * jitter / 256;
             self.with_register(partition, kvorum_register::Replica::campaign);
         }
     }
@@ -169,13 +177,13 @@ impl Common {
         let is_due = |it: &Election| now >= it.stable_since.saturating_add(TAKE_BACK_AFTER);
         let preferred = self.view.replicas(partition).find(|it| it.up && it.is_complete());
         if preferred.is_some_and(|it| it.id == self.me.node)
-            && self.reaches_quorum(partition)
-            && self.obstacle_to_leading(true).is_none()
-            && let Some(state) = self.strong.partitions.get_mut(partition)
-            && is_due(&state.election)
+            && self.strong.partitions.get(partition).is_some_and(|state| is_due(&state.election))
+            && self.is_fit_to_lead(partition)
         {
+            let period = TAKE_BACK_PERIOD + self.allowance(partition);
+            let Some(state) = self.strong.partitions.get_mut(partition) else { return };
             state.election.stable_since = now;
-            state.election.takes_back_until = now.saturating_add(TAKE_BACK_PERIOD);
+            state.election.takes_back_until = now.saturating_add(period);
             self.campaign(partition, None);
         }
     }
@@ -192,6 +200,7 @@ impl Common {
         let Some(register) = self.register(partition) else { return };
         let leader = register.presumed_leader().filter(|_| term > register.promised());
         let leader = leader.and_then(|place| self.node_at(partition, place));
+        let leader = leader.filter(|leader| !self.is_bypassed(partition, leader.id));
         match leader.filter(|it| it.id != candidate && self.responds(it)) {
             Some(leader) if leader.id != self.me.node => {
                 self.spawn(Pending::Probe(Probe::new(leader.id, partition, Some(term))));
@@ -214,7 +223,7 @@ impl Common {
 
     /// Ends a campaign that `relay` has refused.
     pub(super) fn on_leader_alive(&mut self, relay: NodeId, partition: PartitionId, term: Term) {
-        let until = self.now.elapsed.saturating_add(RELAY_PERIOD);
+        let until = self.now.elapsed.saturating_add(RELAY_PERIOD + self.allowance_for(relay));
         let Some(state) = self.strong.partitions.get_mut(partition) else { return };
         if state.register.term().is_none() {
             state.register.withdraw(term);

@@ -37,6 +37,8 @@ pub(super) struct Partition {
     pub(super) queues: BTreeMap<StoredKey, Queue>,
     /// The storage ids from truncations that this node, as the leader, has prepared a key under.
     pub(super) confirmed: Vec<KeyspaceId>,
+    /// The version of the newest evicted receipt that this node no longer has in memory.
+    pub(super) forgotten_receipt: Timestamp,
     /// Whether a tombstone on some replica waits for a checkpoint.
     needs_checkpoint: bool,
     checkpoint_at: Option<Duration>,
@@ -96,6 +98,7 @@ impl Common {
             election: Election::new(self.now.elapsed),
             queues: BTreeMap::new(),
             confirmed: Vec::new(),
+            forgotten_receipt: Timestamp::MIN,
             needs_checkpoint: false,
             checkpoint_at: None,
             resent_at: Duration::ZERO,
@@ -208,7 +211,7 @@ impl Common {
             let is_blocked = self.view.replicas(partition).any(|it| it.prevents_checkpoints());
             let Some(state) = self.strong.partitions.get_mut(partition) else { continue };
             if state.register.term().is_none() {
-                if core::mem::take(&mut state.needs_checkpoint) && !is_blocked {
+                if core::mem::take(&mut state.needs_checkpoint) {
                     self.ask_leader_to_collect(partition);
                 }
                 continue;

@@ -15,6 +15,7 @@ use crate::{FailureKind, Message, NodeId, Op, Replica, View};
 
 /// How long an operation waits for a node before it probes it. Also the interval between probes.
 pub(super) const PROBE_AFTER: Duration = Duration::from_millis(100);
+/// The timeout on a LAN.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
 /// A suspicion ends after this long, unless another probe fails.
 const SUSPICION: Duration = Duration::from_secs(1);
@@ -47,7 +48,7 @@ impl Common {
 
     pub(in crate::shard) fn suspect(&mut self, node: NodeId) {
         if self.view.catalog.has_strong() && node != self.me.node {
-            let until = self.now.elapsed.saturating_add(SUSPICION);
+            let until = self.now.elapsed.saturating_add(SUSPICION + self.allowance_for(node));
             self.strong.suspects.0.entry(node).or_default().suspected_until = until;
         }
     }
@@ -85,6 +86,10 @@ impl Probe {
         Self { op: Op::UNNAMED, node, partition, campaign, sent_at: Duration::ZERO }
     }
 
+    fn deadline(&self, common: &Common) -> Duration {
+        self.sent_at.saturating_add(PROBE_TIMEOUT + common.allowance_for(self.node))
+    }
+
     fn on_alive(&self, common: &mut Common, is_working_leader: bool) {
         let contact = common.strong.suspects.0.entry(self.node).or_default();
         (contact.suspected_until, contact.heard_at) = (Duration::ZERO, common.now.elapsed);
@@ -110,7 +115,7 @@ impl Probe {
 impl InFlight for Probe {
     fn on_start(&mut self, common: &mut Common, op: Op) {
         (self.op, self.sent_at) = (op, common.now.elapsed);
-        let until = self.sent_at.saturating_add(PROBE_TIMEOUT);
+        let until = self.deadline(common);
         common.deadlines.add(self.sent_at, until, op);
         let message = Request::Probe.into_message(op, partition_key(self.partition));
         common.ask(self.node, common.view.row_version(self.partition), until, message);
@@ -134,7 +139,7 @@ impl InFlight for Probe {
     }
 
     fn on_timeout(&mut self, common: &mut Common) {
-        let until = self.sent_at.saturating_add(PROBE_TIMEOUT);
+        let until = self.deadline(common);
         match common.now.elapsed < until {
             true => common.deadlines.add(common.now.elapsed, until, self.op),
             false => self.on_silence(common),

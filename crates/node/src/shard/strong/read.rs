@@ -92,7 +92,8 @@ impl Poll {
             let best = voters.filter(|(_, it)| it.up).min_by_key(|(place, it)| {
                 let is_far = it.centre != common.view.local_centre();
                 let turn = place.wrapping_sub(self.group.me.unwrap_or(0));
-                (!common.responds(it), it.joins, is_far, common.peers.slowness(it.id), turn)
+                let is_impaired = !common.responds(it) || common.is_stalled(it.id);
+                (is_impaired, it.joins, is_far, common.peers.slowness(it.id), turn)
             });
             let Some((place, replica)) = best else { return };
             asked = asked.with(place);
@@ -202,7 +203,8 @@ impl InFlight for Read {
 
     fn on_timeout(&mut self, common: &mut Common) {
         let (now, Some(poll)) = (common.now.elapsed, &mut self.poll) else { return };
-        let until = self.call.deadline.min(poll.started_at.saturating_add(GIVE_UP_AFTER));
+        let patience = GIVE_UP_AFTER + common.allowance(self.call.partition);
+        let until = self.call.deadline.min(poll.started_at.saturating_add(patience));
         if now >= until {
             return self.ask_leader(common);
         }

@@ -47,9 +47,7 @@ pub(super) struct Job {
     pub(super) op: Op,
     pub(super) origin: Origin,
     pub(super) command: Command,
-    /// The attempt, as of `queued_at`.
     pub(super) attempt: Option<Attempt>,
-    pub(super) queued_at: Duration,
     pub(super) deadline: Duration,
 }
 
@@ -234,8 +232,12 @@ impl Round {
                 common.notify_job(&job, JobResult::NotRun);
                 continue;
             }
-            let evaluated = batch.run(common, &job);
-            self.batch.push((job, evaluated));
+            match batch.run(common, &job) {
+                Evaluated { result: Err(why), .. } if why.kind == FailureKind::Rejected => {
+                    common.notify_job(&job, JobResult::Declined(why));
+                }
+                evaluated => self.batch.push((job, evaluated)),
+            }
         }
         if self.batch.is_empty() {
             return common.restart();
@@ -458,8 +460,9 @@ impl InFlight for Round {
         let is_queue_empty = common.queue(&self.key).is_none_or(|queue| queue.jobs.is_empty());
         let is_awaited = self.batch.iter().any(|(job, _)| now < job.deadline);
         let Some(poll) = &mut self.poll else { return };
+        let due = poll.started_at.saturating_add(common.allowance(self.key.partition()));
         match poll.stage {
-            Stage::Verifying(_) => return self.write_instead(common),
+            Stage::Verifying(_) if now >= due => return self.write_instead(common),
             Stage::Preparing(_) if is_queue_empty => return self.end(common, None),
             // The commands have timed out. The next proposal is based on this one.
             Stage::Accepting(_) if !is_awaited => {
@@ -468,7 +471,7 @@ impl InFlight for Round {
             }
             _ => {}
         }
-        if now >= poll.started_at.saturating_add(poll.resend_after) {
+        if now >= due.saturating_add(poll.resend_after) {
             poll.resend_after *= 2;
             self.send(common);
         }

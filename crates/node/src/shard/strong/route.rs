@@ -6,6 +6,8 @@
 
 use core::time::Duration;
 
+use kvorum_vclock::Timestamp;
+
 use super::Call;
 use super::batch::below_floor;
 use super::leaders::Destination;
@@ -16,9 +18,10 @@ use crate::shard::coordinator::forward::shorten_timeout;
 use crate::shard::in_flight::{ChildResult, InFlight};
 use crate::shard::{READ_FIRST, TraceEvent};
 use crate::strong::Update;
+use crate::strong::anchor::{Anchor, NO_STORAGE_ID, version_before};
 use crate::strong::command::{Command, Outcome};
 use crate::strong::update::Status;
-use crate::{Attempt, Failure, FailureKind, KeyspaceId, Message, NodeId, Op, Request, StoredKey};
+use crate::{Attempt, Failure, FailureKind, Message, NodeId, Op, Request, StoredKey};
 
 /// A command is forwarded at most this often: to a replica, to a relay, and to the leader.
 const MAX_HOPS: u8 = 3;
@@ -26,6 +29,8 @@ const MAX_HOPS: u8 = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A command fails once all usable replicas have declined it this often.
 const MAX_ROUNDS: u8 = 5;
+/// After this many stale anchors, an update goes without one. It then runs, but no retry of it can.
+const MAX_ANCHORS: u8 = 2;
 
 #[derive(Debug)]
 pub(in crate::shard) struct Route {
@@ -42,8 +47,9 @@ pub(in crate::shard) struct Route {
     rejection: Option<String>,
     /// Whether an earlier attempt of this operation may take effect.
     may_be_applied: bool,
-    /// The keyspace's storage id at the first step.
-    first_storage_id: Option<KeyspaceId>,
+    /// How often this node may still give the update an anchor that a leader finds stale. Zero if
+    /// the anchor, or the lack of one, is the sender's.
+    anchors_left: u8,
     /// The proposal whose fate is being asked for, instead of running the command.
     unresolved: Option<Box<Unresolved>>,
 }
@@ -59,6 +65,9 @@ enum Stage {
 
 impl Route {
     pub(super) fn new(call: Call, now: Duration) -> Self {
+        let needs_anchor =
+            matches!((call.origin, &call.command), (Origin::Client(_), Command::Update(_)))
+                && call.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_none());
         Self {
             op: Op::UNNAMED,
             call,
@@ -70,7 +79,7 @@ impl Route {
             rounds: 0,
             rejection: None,
             may_be_applied: false,
-            first_storage_id: None,
+            anchors_left: if needs_anchor { MAX_ANCHORS } else { 0 },
             unresolved: None,
         }
     }
@@ -88,18 +97,47 @@ impl Route {
         (self.call.command.clone(), attempt)
     }
 
-    /// Anchors a client's call, and again after a truncation if no attempt may have run.
+    fn is_in_doubt(&self) -> bool {
+        self.may_be_applied || self.unresolved.is_some()
+    }
+
+    /// Anchors a client's update, and again after a truncation if no attempt may have run.
     fn anchor(&mut self, common: &Common, key: &StoredKey) {
-        let Call { origin, command, attempt, .. } = &self.call;
-        let is_first = attempt.is_some_and(|it| it.retried_after_ms.is_none())
-            && !matches!(origin, Origin::Peer(_))
-            && !self.may_be_applied
-            && self.unresolved.is_none();
-        if let Some(call @ Update::Call { .. }) = command.update()
-            && is_first
-            && command.anchor().is_none_or(|it| it.storage_id != key.keyspace())
+        if self.anchors_left > 0
+            && !self.is_in_doubt()
+            && self.call.command.anchor().is_none_or(|anchor| anchor.storage_id != key.keyspace())
+            && let Some(update) = self.call.command.update()
+            && let Some(anchor) = common.anchor(key, update)
         {
-            self.call.command = Command::Anchored(call.clone(), common.anchor(key));
+            self.call.command = Command::Anchored(update.clone(), anchor);
+        }
+    }
+
+    /// Handles a first attempt that has not run. Only whoever chose its anchor knows that there has
+    /// been no retry, and may choose another.
+    fn on_stale_anchor(&mut self, common: &mut Common, version: Timestamp) {
+        let (Command::Anchored(update, anchor), 1..) = (&self.call.command, self.anchors_left)
+        else {
+            return self.call.finish(common, Ok(Outcome::stale_anchor(version)));
+        };
+        self.anchors_left -= 1;
+        self.call.command = match self.anchors_left {
+            0 => Command::Update(update.clone()),
+            _ => Command::Anchored(update.clone(), Anchor { version, ..*anchor }),
+        };
+        common.restart();
+    }
+
+    /// Ends an update whose anchor has a storage id that is not in use any more.
+    fn on_truncated(&self, common: &mut Common) {
+        let is_retry = self.call.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some());
+        if is_retry || self.is_in_doubt() {
+            self.give_up(common, "the keyspace may have been truncated since the first attempt");
+        } else if let Origin::Client(_) = self.call.origin {
+            self.call.finish(common, Ok(Outcome::stale_anchor(version_before(common.unix_ms()))));
+        } else {
+            let why = "the keyspace was truncated meanwhile. Try again";
+            self.fail(common, Failure::new(FailureKind::Rejected, why));
         }
     }
 
@@ -138,8 +176,7 @@ impl Route {
 
     /// Fails with the error of the last attempt, unless an earlier one may take effect.
     fn fail(&self, common: &mut Common, mut failure: Failure) {
-        let is_in_doubt = self.may_be_applied || self.unresolved.is_some();
-        if is_in_doubt && failure.kind != FailureKind::Indeterminate {
+        if self.is_in_doubt() && failure.kind != FailureKind::Indeterminate {
             let why = crate::shard::coordinator::shortage::facts(&failure.message);
             let why = format!("indeterminate: the leader changed, and then: {why}. {READ_FIRST}");
             failure = Failure::new(FailureKind::Indeterminate, why);
@@ -177,6 +214,9 @@ impl Route {
 
     fn on_outcome(&mut self, common: &mut Common, result: Result<Outcome, Failure>) {
         match (self.unresolved.take(), result) {
+            (None, Ok(Outcome { status: Status::StaleAnchor, version, .. })) => {
+                self.on_stale_anchor(common, version);
+            }
             (None, Ok(outcome)) => self.call.finish(common, Ok(outcome)),
             (None, Err(failure)) => self.fail(common, failure),
             (Some(unresolved), Ok(Outcome { status: Status::Applied, version: floor, .. }))
@@ -210,19 +250,15 @@ impl InFlight for Route {
         };
         let key = StoredKey::new(storage_id, partition, &self.call.key);
         self.anchor(common, &key);
-        match self.call.command.anchor().map(|it| it.storage_id) {
-            Some(anchored) if anchored == storage_id => {}
-            Some(anchored) if common.view.catalog.is_retired(anchored) => {
-                let why = "the keyspace was truncated meanwhile. Try again";
-                return self.fail(common, Failure::new(FailureKind::Rejected, why));
+        if let Some(Anchor { storage_id: anchored, .. }) = self.call.command.anchor()
+            && anchored != storage_id
+        {
+            if anchored == NO_STORAGE_ID || common.view.catalog.is_retired(anchored) {
+                return self.on_truncated(common);
             }
-            Some(_) if common.now.elapsed >= deadline => {}
             // This node has yet to learn of a truncation.
-            Some(_) => return self.wake(common, POLL_INTERVAL),
-            None => {
-                // A retry may have overtaken this attempt, and a truncation removes its receipt.
-                let is_truncated = *self.first_storage_id.get_or_insert(storage_id) != storage_id;
-                self.may_be_applied |= is_truncated && self.call.attempt.is_some();
+            if common.now.elapsed < deadline {
+                return self.wake(common, POLL_INTERVAL);
             }
         }
         if common.now.elapsed >= deadline {
@@ -242,11 +278,8 @@ impl InFlight for Route {
         };
         match common.destination(partition, hops > 0, is_excluded) {
             Some(Destination::Here(term)) => {
-                let queued_at = common.now.elapsed;
-                let job = Job { op, origin, command, attempt, queued_at, deadline };
-                common.enqueue(&key, term, job);
-                // If this node is deposed, the next leader may be any other, even the sender.
-                (self.stage, self.call.hops) = (Stage::Queued(key), 0);
+                common.enqueue(&key, term, Job { op, origin, command, attempt, deadline });
+                self.stage = Stage::Queued(key);
                 self.wake(common, Duration::MAX);
             }
             Some(Destination::Campaign) => {
@@ -281,6 +314,10 @@ impl InFlight for Route {
     }
 
     fn on_child_result(&mut self, common: &mut Common, result: ChildResult) {
+        if let ChildResult::Job(JobResult::NotRun | JobResult::Unresolved(_)) = result {
+            // This node is deposed. The next leader may be any other, even the sender.
+            self.call.hops = 0;
+        }
         match result {
             ChildResult::LeaderChanged if matches!(self.stage, Stage::Searching) => {
                 common.restart();
@@ -313,7 +350,7 @@ impl InFlight for Route {
                 {
                     let key =
                         StoredKey::new(anchor.storage_id, self.call.partition, &self.call.key);
-                    common.remember_version(key, outcome.version);
+                    common.strong.retries.remember_version(key, outcome.version);
                 }
                 self.on_outcome(common, result);
             }
@@ -343,7 +380,14 @@ impl InFlight for Route {
                 common.stop_waiting(self.call.partition, self.op);
                 common.restart();
             }
-            Stage::Queued(_) if !is_late => self.wake(common, Duration::MAX),
+            Stage::Queued(key) if !is_late => {
+                if common.is_bypassed(self.call.partition, common.me.node)
+                    && common.withdraw(key, self.op)
+                {
+                    return common.restart();
+                }
+                self.wake(common, Duration::MAX);
+            }
             Stage::Queued(key) if common.withdraw(key, self.op) => {
                 let why =
                     "timed out behind earlier operations on that key, which wait for a quorum";
@@ -360,7 +404,9 @@ impl InFlight for Route {
             }
             &Stage::Forwarded(node) => {
                 common.probe(node, self.call.partition);
-                if !(common.is_suspected(node) && self.repeat(common)) {
+                let is_given_up =
+                    common.is_suspected(node) || common.is_bypassed(self.call.partition, node);
+                if !(is_given_up && self.repeat(common)) {
                     self.wake(common, POLL_INTERVAL);
                 }
             }

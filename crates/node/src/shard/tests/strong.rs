@@ -3,6 +3,7 @@
 
 mod calls;
 mod cluster;
+mod conditions;
 mod costs;
 mod leadership;
 mod load;

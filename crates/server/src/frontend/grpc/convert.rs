@@ -4,6 +4,7 @@ use std::mem;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{Failure, Operation, Record, Response, request};
 use kvorum_ring::PartitionId;
 use kvorum_wire::internal::v1;
@@ -94,6 +95,22 @@ pub(super) fn request_from_wire(
     operation: v1::request::Operation,
 ) -> Result<ClientRequest, Failure> {
     use v1::request::Operation as Wire;
+    let attempt = match &operation {
+        Wire::Get(_) | Wire::Scan(_) => None,
+        Wire::Put(put) => put.attempt,
+        Wire::Delete(delete) => delete.attempt,
+        Wire::CompareAndSet(request) => request.attempt,
+        Wire::Increment(request) => request.attempt,
+    };
+    let mut request = unanchored_from_wire(operation)?;
+    if let Some(v1::Anchor { epoch, version }) = attempt.and_then(|attempt| attempt.anchor) {
+        request.anchor = Some(ClientAnchor { epoch, version });
+    }
+    Ok(request)
+}
+
+fn unanchored_from_wire(operation: v1::request::Operation) -> Result<ClientRequest, Failure> {
+    use v1::request::Operation as Wire;
     let (keyspace, timeout_ms, operation) = match operation {
         Wire::Get(mut get) => (mem::take(&mut get.keyspace), get.timeout_ms, get_from_wire(get)?),
         Wire::Put(mut put) => (mem::take(&mut put.keyspace), put.timeout_ms, put_from_wire(put)?),
@@ -130,10 +147,12 @@ pub(super) fn request_from_wire(
 }
 
 pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
-    let Reply { id, kind, response, refusal, partitions, .. } = reply;
+    let Reply { id, kind, response, refusal, anchor_version, partitions, .. } = reply;
     use v1::response::Result as Wire;
     let result = match response {
-        Response::Failed(failure) => Wire::Error(failure_to_wire(failure, refusal)),
+        Response::Failed(failure) => {
+            Wire::Error(v1::Error { anchor_version, ..failure_to_wire(failure, refusal) })
+        }
         _ if kind == RequestKind::CompareAndSet => update::comparison_to_wire(response),
         _ if kind == RequestKind::Increment => update::increment_to_wire(response),
         Response::Value { record, context, as_of_ms, replicas } => Wire::Get(v1::GetResponse {

@@ -12,6 +12,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use futures_core::Stream;
+use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{ActorId, Failure, FailureKind};
 use kvorum_wire::internal::v1;
 use tonic::{Code, Response, Status};
@@ -57,6 +58,10 @@ impl Turns {
 /// The header that identifies the node's process to the client, in decimal; see `Attempt` in
 /// `kv.proto`.
 const PROCESS_HEADER: &str = "kvorum-process";
+/// The header with the session's first anchor; see `Anchor` in `kv.proto`.
+const ANCHOR_HEADER: &str = "kvorum-anchor";
+/// An anchor is offered again once the clock has moved this far, in versions: a second.
+const ANCHOR_INTERVAL: u64 = 1000 << 16;
 
 /// Encodes replies into the session's outbox.
 struct OutboxSink(Arc<Outbox<v1::Response>>);
@@ -89,6 +94,8 @@ pub(crate) struct SessionStream {
     /// sent.
     sending: usize,
     turns: Turns,
+    /// The last anchor that the client was offered.
+    anchor: Option<ClientAnchor>,
     /// The client will send no more.
     ended: bool,
     /// The error for an oversized message, or for credentials that are no longer valid. It ends the
@@ -104,6 +111,7 @@ impl SessionStream {
     ) -> Response<Self> {
         // Bounded by the requests in flight rather than by bytes, so a reply is never dropped.
         let outbox = Outbox::new(usize::MAX);
+        let anchor = data::anchor();
         let mut response = Response::new(Self {
             session: Session::open(principal, Port::Client, OutboxSink(Arc::clone(&outbox))),
             transit: Transit::accepted(data::now(), incoming.is_delayed()),
@@ -112,11 +120,29 @@ impl SessionStream {
             outbox,
             sending: 0,
             turns: Turns::default(),
+            anchor,
             ended: false,
             error: None,
         });
         response.metadata_mut().insert(PROCESS_HEADER, process.0.into());
+        if let Some(ClientAnchor { epoch, version }) = anchor {
+            let value = format!("{epoch}.{version}").parse().expect("digits are a valid header");
+            response.metadata_mut().insert(ANCHOR_HEADER, value);
+        }
         response
+    }
+
+    /// The current anchor, if the client's is out of date.
+    fn anchor_to_offer(&mut self) -> Option<v1::Anchor> {
+        let current @ ClientAnchor { epoch, version } = data::anchor()?;
+        if let Some(last) = self.anchor
+            && last.epoch == epoch
+            && last.version.abs_diff(version) < ANCHOR_INTERVAL
+        {
+            return None;
+        }
+        self.anchor = Some(current);
+        Some(v1::Anchor { epoch, version })
     }
 
     /// Admits received requests one message at a time, so that rejections are sent before more is
@@ -224,7 +250,8 @@ impl Stream for SessionStream {
             Poll::Ready(responses) => {
                 self.sending = waiting - self.outbox.bytes();
                 self.turns.has_responded = true;
-                Poll::Ready(Some(Ok(v1::SessionResponse { responses })))
+                let anchor = self.anchor_to_offer();
+                Poll::Ready(Some(Ok(v1::SessionResponse { responses, anchor })))
             }
             Poll::Pending if self.is_finished() => Poll::Ready(self.error.take().map(Err)),
             Poll::Pending => Poll::Pending,

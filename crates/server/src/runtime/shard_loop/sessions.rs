@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
     ClientRef, DEFAULT_PAIR_BYTES, Failure, FailureKind, Input, Now, Request, RequestPhase,
     Response, ShardIndex, TraceStep, View, partition_of_request,
@@ -90,6 +91,8 @@ pub(crate) struct Reply {
     pub(crate) kind: RequestKind,
     pub(crate) response: Response,
     pub(crate) refusal: Option<RefusalKind>,
+    /// If a write failed because its anchor is stale: the version for a new one.
+    pub(crate) anchor_version: Option<u64>,
     /// The number of partitions, used to detect the end of a scan.
     pub(crate) partitions: u32,
     /// The approximate size, which counts against the thread's memory until it is marked as sent.
@@ -252,7 +255,13 @@ impl Sessions {
         Some((ClientRef { session: id.0, request }, fits))
     }
 
-    fn reply(&mut self, to: ClientRef, response: Response, partitions: u32, steps: Vec<TraceStep>) {
+    fn reply(
+        &mut self,
+        to: ClientRef,
+        mut response: Response,
+        partitions: u32,
+        steps: Vec<TraceStep>,
+    ) {
         let sessions = self.open.len();
         let Some(session) = self.open.get_mut(&to.session) else {
             return self.counting.on_orphan_reply(to, &response);
@@ -261,14 +270,26 @@ impl Sessions {
         session.reserved_bytes -= pending.reserved_bytes;
         self.counting.in_flight -= 1;
         let Pending { id, kind, refusal, observer, counted, sampled, .. } = pending;
+        let anchor_version = ClientAnchor::renewal(&response).filter(|_| kind.is_write());
+        if anchor_version.is_some() {
+            let why = "the write's anchor is stale; send it again with a new one, or with none";
+            response = Response::Failed(Failure::new(FailureKind::Rejected, why));
+        }
         if let Some(sampled) = sampled {
             self.keys.count(&sampled, &response);
         }
         if let Some(observer) = observer {
             observer.on_reply(&response);
         }
-        let mut reply =
-            Reply { id, kind, weight: weight(&response), response, refusal, partitions };
+        let mut reply = Reply {
+            id,
+            kind,
+            weight: weight(&response),
+            response,
+            refusal,
+            anchor_version,
+            partitions,
+        };
         if let Destination::Stream(sink, _) = &mut session.destination {
             let has_data = matches!(reply.response, Response::Value { .. } | Response::Page { .. });
             let fits = || self.unread.session_fits(session.unread_bytes, sessions, reply.weight);

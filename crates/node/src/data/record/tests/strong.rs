@@ -12,8 +12,8 @@ fn at(ms: u64) -> Timestamp {
 }
 
 /// A receipt whose id is its time.
-fn receipt(id: u64, is_retry: bool) -> Receipt {
-    Receipt { id, version: at(id), status: Status::Applied, output: "out".into(), is_retry }
+fn receipt(id: u64, is_pinned: bool) -> Receipt {
+    Receipt { id, version: at(id), status: Status::Applied, output: "out".into(), is_pinned }
 }
 
 fn receipts(all: impl IntoIterator<Item = Receipt>) -> Receipts {
@@ -34,9 +34,9 @@ fn parts() -> impl Strategy<Value = (Ballot, History, Timestamp, Option<Entry>)>
         .prop_map(|(value, tag, expires_at_ms)| Entry { value: value.into(), tag, expires_at_ms });
     let kept = prop::collection::vec((0u64..99, any::<bool>(), 0u8..4), 0..3);
     let history = (ballot(), ballot(), kept, 0u64..2).prop_map(|(floor, base, kept, evicted)| {
-        let mut receipts = receipts(kept.into_iter().map(|(id, is_retry, status)| Receipt {
+        let mut receipts = receipts(kept.into_iter().map(|(id, is_pinned, status)| Receipt {
             status: Status::from_number(status).unwrap(),
-            ..receipt(id, is_retry)
+            ..receipt(id, is_pinned)
         }));
         receipts.evicted = at(evicted);
         History { lineage: Lineage::first(floor).extended(base, Term::default()), receipts }

@@ -89,8 +89,12 @@ fn all_calls_on_a_hot_key_survive_the_death_of_the_leader() {
 
 #[test]
 fn a_call_that_never_arrived_runs_if_no_receipt_since_its_anchor_is_lost() {
-    for (others, expected) in [(10, Some(111)), (40, None)] {
+    for (protocol, others, expected) in
+        [(13, 10, Some(111)), (13, 40, None), (14, 10, Some(111)), (14, 40, None)]
+    {
         let mut cluster = Cluster::led();
+        cluster.protocol = protocol;
+        cluster.publish();
         (0..100).for_each(|id| drop(cluster.call(D, call("add", id))));
         cluster.drop_if(|it| it.from == D);
         let ticket = cluster.ask(D, call("add", 100));
@@ -101,6 +105,23 @@ fn a_call_that_never_arrived_runs_if_no_receipt_since_its_anchor_is_lost() {
             (response, Some(expected)) => assert_eq!(sum(response), expected),
             (response, None) => assert_eq!(failure(&response).kind, FailureKind::Indeterminate),
         }
+    }
+}
+
+#[test]
+fn a_call_that_its_retry_has_overtaken_does_not_run_again() {
+    for protocol in [13, 14] {
+        let mut cluster = Cluster::led();
+        cluster.protocol = protocol;
+        cluster.publish();
+        cluster.hold_if(|packet| packet.from == D && packet.to == A);
+        assert_eq!(sum(cluster.call(D, call("add", 0))), 1);
+        (1..=40).for_each(|id| drop(cluster.call(A, call("add", id))));
+        cluster.restart(A);
+        cluster.wait(ms(1500));
+        cluster.release(|packet| packet.kind == Kind::Forward);
+        cluster.wait(ms(1000));
+        assert_eq!(cluster.get(B, "k").unwrap(), "41");
     }
 }
 

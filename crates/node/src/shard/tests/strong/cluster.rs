@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use kvorum_vclock::Timestamp;
 
+use crate::cluster::conditions::Conditions;
 pub(super) use crate::shard::tests::bench::{PARTITION, failure, ms};
 use crate::shard::tests::bench::{ROW, ViewSpec, WALL, catalog, layout, page};
 use crate::shard::{Effect, Input, Limits, LogSeq, Report, Shard, ShardConfig};
@@ -39,6 +40,8 @@ pub(super) struct Cluster {
     pub(super) elapsed: Duration,
     /// What the control plane has decided. Nodes learn it from [`Self::publish`].
     pub(super) spec: ViewSpec,
+    pub(super) conditions: Conditions,
+    pub(super) protocol: u32,
     pub(super) network: Network,
     replies: Vec<Option<Response>>,
     processes: u64,
@@ -109,6 +112,8 @@ impl Cluster {
             nodes: Vec::new(),
             elapsed: Duration::from_secs(1),
             spec,
+            conditions: Conditions::default(),
+            protocol: crate::strong::ANCHOR_PROTOCOL,
             network: Network::default(),
             replies: Vec::new(),
             processes: 0,

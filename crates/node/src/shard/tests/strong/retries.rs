@@ -1,7 +1,7 @@
 //! The rules for updates that are sent more than once.
 
 use super::cluster::*;
-use crate::strong::Condition;
+use crate::strong::{ClientAnchor, Condition, Updated};
 use crate::{FailureKind, Operation, Response};
 
 fn first(id: u64) -> Operation {
@@ -10,6 +10,17 @@ fn first(id: u64) -> Operation {
 
 fn retry(id: u64) -> Operation {
     attempt(increment("k"), id, Some(100))
+}
+
+/// The anchor that a client would get now, after all earlier writes.
+pub(super) fn anchor(cluster: &mut Cluster) -> ClientAnchor {
+    cluster.wait(ms(1));
+    ClientAnchor::issue(&cluster.spec.view(), cluster.now(D).unix_ms).unwrap()
+}
+
+fn send(cluster: &mut Cluster, anchor: ClientAnchor, mut write: Operation) -> Response {
+    anchor.attach(&mut write, LOCKS, &cluster.spec.view());
+    cluster.call(D, write)
 }
 
 /// Runs more increments than a record has receipts for.
@@ -50,77 +61,107 @@ fn a_receipt_is_returned_only_once_it_is_committed() {
 }
 
 #[test]
+fn a_retry_without_an_anchor_never_runs() {
+    let mut cluster = Cluster::led();
+    assert_indeterminate(&cluster.call(A, retry(1)), "may still be on its way");
+    assert_eq!(sum(cluster.call(A, first(1))), 1);
+}
+
+#[test]
 fn a_failed_retry_rules_out_a_late_first_attempt_even_on_a_hot_key() {
     let mut cluster = Cluster::led();
-    let swap = set_if("k", Condition::Value(bytes("40")), "swapped");
-    assert!(!cluster.update(A, attempt(swap.clone(), 1, Some(100))).unwrap().is_applied);
+    let anchor = anchor(&mut cluster);
+    let swap = |age| attempt(set_if("k", Condition::Value(bytes("40")), "swapped"), 1, age);
+    let response = send(&mut cluster, anchor, swap(Some(100)));
+    assert!(!Updated::from_response(response).unwrap().is_applied);
     crowd_out(&mut cluster, A);
     cluster.kill(A);
-    assert!(!cluster.update(B, attempt(swap, 1, None)).unwrap().is_applied);
+    assert!(ClientAnchor::renewal(&send(&mut cluster, anchor, swap(None))).is_some());
     assert_eq!(cluster.get(B, "k").unwrap(), "40");
 }
 
 #[test]
-fn the_leader_remembers_what_a_hot_key_evicts() {
+fn the_leader_remembers_what_a_hot_key_evicts_for_five_minutes() {
     let mut cluster = Cluster::led();
-    cluster.call(A, first(1));
+    let anchor = anchor(&mut cluster);
+    send(&mut cluster, anchor, first(1));
     crowd_out(&mut cluster, A);
     assert_eq!(sum(cluster.call(A, retry(1))), 1);
-    assert_eq!(sum(cluster.call(A, retry(2))), 42, "an unknown id has not run");
+    assert_eq!(sum(send(&mut cluster, anchor, retry(2))), 42, "an unknown id has not run");
+    cluster.wait(ms(301_000));
+    cluster.call(A, first(3));
+    assert_indeterminate(&send(&mut cluster, anchor, retry(1)), "too old");
 }
 
 #[test]
-fn a_retry_is_indeterminate_while_its_receipt_may_have_died_with_the_leader() {
-    let mut cluster = Cluster::led();
-    cluster.call(A, first(1));
-    crowd_out(&mut cluster, A);
-    cluster.kill(A);
-    assert_indeterminate(&cluster.call(B, retry(1)), "changed too often");
-    assert_eq!(sum(cluster.call(B, retry(1039))), 41);
-    assert_indeterminate(&cluster.call(B, retry(2)), "changed too often");
-    cluster.wait(ms(2000));
-    assert_eq!(sum(cluster.call(B, retry(2))), 42, "its first attempt was in the new term");
-    cluster.wait(ms(63_000));
-    assert_indeterminate(&cluster.call(B, attempt(increment("k"), 1, Some(65_000))), "too often");
+fn a_retry_whose_receipt_died_with_the_leader_never_runs_however_young_it_looks() {
+    // Whether the anchor is ahead of the leader's clock makes no difference.
+    for skew_ms in [0, 20_000] {
+        let mut cluster = Cluster::led();
+        cluster.node(D).skew_ms = skew_ms;
+        let early = anchor(&mut cluster);
+        send(&mut cluster, early, first(1));
+        crowd_out(&mut cluster, A);
+        let late = anchor(&mut cluster);
+        cluster.kill(A);
+        assert_eq!(sum(cluster.call(B, retry(1039))), 41);
+        assert_eq!(sum(send(&mut cluster, late, retry(2))), 42);
+        for delay_ms in [0, 2000, 120_000] {
+            cluster.wait(ms(delay_ms));
+            assert_indeterminate(&send(&mut cluster, early, retry(1)), "changed too often");
+        }
+    }
 }
 
 #[test]
-fn a_record_has_room_for_a_bounded_number_of_retries() {
+fn a_key_takes_any_number_of_retries() {
     let mut cluster = Cluster::led();
-    (1..=128).for_each(|id| assert_eq!(sum(cluster.call(A, retry(id))), id as i64));
-    assert_indeterminate(&cluster.call(A, retry(129)), "changed too often");
-    assert_eq!(sum(cluster.call(A, first(130))), 129);
-    cluster.wait(ms(11 * 60_000));
-    assert_eq!(sum(cluster.call(A, retry(131))), 130);
+    let anchor = anchor(&mut cluster);
+    (1..=300).for_each(|id| assert_eq!(sum(send(&mut cluster, anchor, retry(id))), id as i64));
 }
 
 #[test]
-fn a_retry_after_five_minutes_does_not_run() {
-    let mut cluster = Cluster::led();
-    assert_indeterminate(&cluster.call(B, attempt(increment("k"), 1, Some(300_000))), "too old");
-    assert_eq!(sum(cluster.call(B, attempt(increment("k"), 2, Some(290_000)))), 1);
+fn a_stale_anchor_is_renewed_by_whoever_chose_it() {
+    for skew_ms in [-60_000, 60_000] {
+        let mut cluster = Cluster::led();
+        crowd_out(&mut cluster, A);
+        cluster.kill(A);
+        cluster.node(D).skew_ms = skew_ms;
+        assert_eq!(sum(cluster.call(D, first(1))), 41);
+        let stale = anchor(&mut cluster);
+        let write = || attempt(delete("k"), 2, None);
+        let version = ClientAnchor::renewal(&send(&mut cluster, stale, write())).unwrap();
+        assert_eq!(cluster.get(B, "k").unwrap(), "41");
+        let response = send(&mut cluster, ClientAnchor { version, ..stale }, write());
+        assert!(matches!(response, Response::Written { .. }), "{response:?}");
+    }
 }
 
 #[test]
-fn a_retry_does_not_cross_a_truncation() {
+fn no_attempt_crosses_a_truncation() {
     let mut cluster = Cluster::led();
-    cluster.call(A, first(1));
-    cluster.truncate();
-    assert_indeterminate(&cluster.call(B, retry(1)), "truncated");
-    assert_eq!(sum(cluster.call(B, first(2))), 1);
-    assert_eq!(sum(cluster.call(B, retry(2))), 1);
-    cluster.wait(ms(12_000));
-    assert_indeterminate(&cluster.call(B, attempt(increment("k"), 1, Some(12_000))), "truncated");
-    assert_eq!(sum(cluster.call(B, retry(3))), 2);
+    for _ in 0..2 {
+        let anchor = anchor(&mut cluster);
+        assert_eq!(sum(send(&mut cluster, anchor, retry(1))), 1);
+        cluster.truncate();
+        cluster.restart(A);
+        cluster.wait(ms(12_000));
+        assert_indeterminate(&send(&mut cluster, anchor, retry(1)), "truncated");
+        assert!(ClientAnchor::renewal(&send(&mut cluster, anchor, first(1))).is_some());
+        assert_eq!(cluster.get(B, "k"), None);
+    }
 }
 
 #[test]
-fn a_late_first_attempt_does_not_run_again_after_a_truncation() {
+fn a_retry_does_not_run_after_its_receipt_is_purged() {
     let mut cluster = Cluster::led();
-    assert_eq!(sum(cluster.call(A, retry(1))), 1);
-    cluster.truncate();
-    assert_indeterminate(&cluster.call(B, first(1)), "overtaken");
-    assert_eq!(cluster.get(B, "k"), None);
+    let anchor = anchor(&mut cluster);
+    send(&mut cluster, anchor, first(1));
+    cluster.call(A, delete("k"));
+    cluster.wait(ms(600_000));
+    cluster.collect_for(3 * GRACE);
+    assert_eq!(cluster.stored(A, "k"), None);
+    assert_indeterminate(&send(&mut cluster, anchor, retry(1)), "too old");
 }
 
 #[test]

@@ -66,8 +66,9 @@ fn a_write_whose_leader_dies_applies_once() {
         (increment("k"), true, "2"),
         (increment("k"), false, "2"),
     ];
-    for (write, arrives, expected) in cases {
+    for (mut write, arrives, expected) in cases {
         let mut cluster = Cluster::led();
+        super::retries::anchor(&mut cluster).attach(&mut write, LOCKS, &cluster.spec.view());
         cluster.drop_if(move |it| it.to == A || it.from == A && !(arrives && it.to == C));
         let first = cluster.ask(A, attempt(write.clone(), 1, None));
         cluster.run();

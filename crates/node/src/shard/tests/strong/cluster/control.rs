@@ -21,7 +21,9 @@ impl Cluster {
 
     fn publish_with(&mut self, me: u64, gc: Option<GcTimes>) {
         let view = View::clone(&ViewSpec { me, ..self.spec.clone() }.view());
-        let view = view.with_fitness(self.at(me).fitness).with_gc(gc);
+        let mut view =
+            view.with_fitness(self.at(me).fitness).with_gc(gc).with_protocol(self.protocol);
+        view.conditions = self.conditions.clone();
         self.handle(me, Input::View(Arc::new(view)));
     }
 

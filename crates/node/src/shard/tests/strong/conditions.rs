@@ -1,0 +1,112 @@
+//! Slow links, stalled disks and wrong clocks.
+
+use super::cluster::*;
+use crate::strong::{Condition, Expiry, Update};
+use crate::{FailureKind, NodeId, Operation};
+
+const HOUR_MS: i64 = 3_600_000;
+
+fn expiring(key: &str, ttl_ms: u64) -> Operation {
+    let expiry = Expiry::Ttl(Some(ttl_ms));
+    Update::Set { condition: Condition::Always, value: bytes("v"), expiry }
+        .into_operation(bytes(key), None)
+}
+
+/// `C` is down, and the leader's clock is off. The nodes know the clocks of those in `heard`.
+fn with_wrong_clock(skew_ms: i64, heard: &[u64]) -> Cluster {
+    let mut cluster = Cluster::led();
+    cluster.update(A, expiring("session", 60_000)).unwrap();
+    cluster.kill(C);
+    cluster.spec.down = vec![C];
+    cluster.node(A).skew_ms = skew_ms;
+    let clocks = heard.iter().map(|node| (NodeId(*node), cluster.now(*node).wall_at_zero_ms()));
+    cluster.conditions.clocks_at_zero_ms = Some(clocks.collect());
+    cluster.publish();
+    cluster
+}
+
+#[test]
+fn a_leader_whose_clock_no_quorum_confirms_hands_expiries_over() {
+    for skew_ms in [HOUR_MS, -HOUR_MS] {
+        for node in [A, B, D] {
+            let mut cluster = with_wrong_clock(skew_ms, &NODES);
+            assert_eq!(cluster.get(node, "session").unwrap(), "v");
+            let written = cluster.update(node, attempt(expiring("lock", 5000), 1, None)).unwrap();
+            assert_eq!(written.expires_at_ms, Some(cluster.now(B).unix_ms + 5000));
+        }
+    }
+}
+
+#[test]
+fn without_any_confirmed_clock_only_expiries_are_rejected() {
+    let mut cluster = with_wrong_clock(HOUR_MS, &[A, B]);
+    for (node, operation) in [(A, get("session")), (B, expiring("lock", 5000))] {
+        let response = cluster.call(node, operation);
+        assert_eq!(failure(&response).kind, FailureKind::Rejected);
+        assert!(failure(&response).message.contains("agree on the time"), "{response:?}");
+    }
+    assert_eq!(sum(cluster.call(A, increment("k"))), 1);
+    assert!([A, B].iter().all(|node| !cluster.stored(*node, "session").unwrap().has_tombstone()));
+}
+
+#[test]
+fn a_leader_with_a_stalled_disk_hands_over_unless_a_quorum_needs_it() {
+    for (stalled, keeps_leading) in [(&[A][..], false), (&[A, B], true)] {
+        for node in [A, B, D] {
+            let mut cluster = Cluster::led();
+            cluster.node(A).holds_log = true;
+            cluster.conditions.stalled_disks = stalled.iter().copied().map(NodeId).collect();
+            cluster.publish();
+            assert_eq!(sum(cluster.call(node, increment("k"))), 1);
+            assert_eq!(cluster.leaders() == [A], keeps_leading);
+        }
+    }
+}
+
+#[test]
+fn a_write_that_waits_for_a_stalled_read_goes_to_the_next_leader() {
+    let mut cluster = Cluster::led();
+    cluster.node(A).holds_reads = true;
+    let write = cluster.ask(D, increment("k"));
+    cluster.wait(ms(1500));
+    cluster.conditions.stalled_disks.insert(NodeId(A));
+    cluster.publish();
+    assert_eq!(sum(cluster.finish(write)), 1);
+}
+
+#[test]
+fn slow_links_depose_no_leader() {
+    for round_trip in [ms(300), ms(1000)] {
+        let mut cluster = Cluster::led();
+        let term = cluster.register(A).promised();
+        cluster.network.latency = round_trip / 2;
+        cluster.conditions.round_trips = NODES.map(|node| (NodeId(node), round_trip)).into();
+        cluster.publish();
+        for node in NODES {
+            let start = cluster.elapsed;
+            assert_eq!(sum(cluster.call(node, attempt(increment("k"), node, None))), node as i64);
+            assert_eq!(cluster.get(node, "k"), Some(node.to_string()));
+            assert!(cluster.elapsed - start <= 4 * round_trip);
+        }
+        assert_eq!(cluster.register(B).promised(), term);
+    }
+}
+
+#[test]
+fn an_expired_value_is_deleted_unread_while_a_replica_is_down() {
+    for (down, left) in [(A, [B, C]), (C, [A, B])] {
+        let mut cluster = Cluster::led();
+        cluster.collect_for(ms(2000));
+        // More keys than the index can list.
+        let keys = || (0..300).map(|number| format!("session{number}"));
+        keys().for_each(|key| drop(cluster.update(A, expiring(&key, 1000)).unwrap()));
+        cluster.update(A, expiring("live", 600_000)).unwrap();
+        cluster.kill(down);
+        cluster.spec.down = vec![down];
+        cluster.collect_for(3 * GRACE);
+        for node in left {
+            assert!(keys().all(|key| cluster.stored(node, &key).unwrap().has_tombstone()));
+            assert_eq!(cluster.get(node, "live").unwrap(), "v");
+        }
+    }
+}
