@@ -37,6 +37,7 @@ mod sizes;
 mod tables;
 mod ticket;
 mod verify;
+mod watermark;
 
 pub use self::commit::GroupTimes;
 pub use self::ingest::IngestWriter;
@@ -121,6 +122,23 @@ impl Builder {
         self
     }
 
+    /// Sets a callback that decides whether to open a database that may have lost synced writes:
+    /// its WAL is corrupt, shortened or missing, or its manifest is shortened. No crash causes
+    /// that. Without a callback, or if it returns `false`, opening fails with the
+    /// [`Error::Corruption`] that it is given, and changes nothing.
+    ///
+    /// If it returns `true`, the database keeps the writes before the damage. Its WAL segments,
+    /// and any tables that the manifest does not list, are moved to the subdirectory `damaged`.
+    /// Record the loss durably before returning: even if this open fails, the next may not report
+    /// it again. The callback is called at most once.
+    pub fn on_lost_writes(
+        mut self,
+        callback: impl Fn(&Error) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.opening.on_lost_writes = Some(Box::new(callback));
+        self
+    }
+
     /// Sets a callback for the failed write, sync or compaction that makes the database reject
     /// further writes. It is called once, with the cause, on the thread that hit the failure.
     pub fn on_failure(mut self, callback: impl Fn(&Error) + Send + Sync + 'static) -> Self {
@@ -185,6 +203,7 @@ impl Db {
                 quarantine: Vec::new(),
                 on_failure: None,
                 on_group: None,
+                on_lost_writes: None,
             },
         }
     }
@@ -570,6 +589,7 @@ impl Owner {
         // segments.
         engine.jobs.wait_until_idle(|| engine.health.is_poisoned());
         let sealed = sealed.and_then(|()| engine.lock_manifest().seal());
+        let sealed = sealed.and_then(|()| engine.watermark.sync());
         if sealed.is_ok() {
             // Files that cannot be deleted now are deleted on the next open.
             let _ = engine.clean();

@@ -28,7 +28,8 @@
 //! If any frame after the bad one claims that it was durable, an acknowledged write is corrupt and
 //! recovery fails. Otherwise the bad frame and all later ones are discarded. The segment header
 //! makes the same claim, but it only counts once the segment has a frame. A cleanly closed log ends
-//! with an empty frame, which exists only to carry this claim.
+//! with an empty frame, which exists only to carry this claim. If the claims are lost along with the
+//! tail, only `db/watermark` reveals it.
 //!
 //! **Rotation.** A new segment is in use as soon as its header and name are durable, even if the
 //! previous segment is not synced. The next sync covers the previous segment first, unless its
@@ -125,6 +126,6 @@ fn u32_at(bytes: &[u8], at: usize) -> u32 {
     u32::from_le_bytes(bytes[at..at + 4].try_into().expect("the slice has four bytes"))
 }
 
-fn u64_at(bytes: &[u8], at: usize) -> u64 {
+pub(crate) fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + 8].try_into().expect("the slice has eight bytes"))
 }

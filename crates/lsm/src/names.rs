@@ -5,6 +5,7 @@
 //! MANIFEST-000007    lists the live tables and WAL segments
 //! 000012.log         a segment of the write-ahead log
 //! 000013.table       an SSTable
+//! SYNCED             how far the WAL and the manifest were synced
 //! LOCK               excludes other processes
 //! damaged/           quarantined corrupt files
 //! *.new              temporary; discarded after a crash
@@ -19,6 +20,7 @@ use std::path::{Path, PathBuf};
 pub(crate) enum FileName {
     Current,
     Lock,
+    Watermark,
     Manifest(u64),
     Log(u64),
     Table(u64),
@@ -34,6 +36,9 @@ impl FileName {
         }
         if name == "LOCK" {
             return Some(Self::Lock);
+        }
+        if name == "SYNCED" {
+            return Some(Self::Watermark);
         }
         if let Some(stem) = name.strip_suffix(".new") {
             return Self::parse(stem).map(|_| Self::Unfinished);
@@ -53,7 +58,7 @@ impl FileName {
     pub(crate) fn number(self) -> Option<u64> {
         match self {
             Self::Manifest(number) | Self::Log(number) | Self::Table(number) => Some(number),
-            Self::Current | Self::Lock | Self::Unfinished => None,
+            Self::Current | Self::Lock | Self::Watermark | Self::Unfinished => None,
         }
     }
 }
@@ -79,6 +84,10 @@ pub(crate) fn current_new(dir: &Path) -> PathBuf {
 
 pub(crate) fn lock(dir: &Path) -> PathBuf {
     dir.join("LOCK")
+}
+
+pub(crate) fn watermark(dir: &Path) -> PathBuf {
+    dir.join("SYNCED")
 }
 
 pub(crate) fn manifest(dir: &Path, number: u64) -> PathBuf {

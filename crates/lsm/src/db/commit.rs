@@ -101,8 +101,7 @@ impl Engine {
         let written = self.time();
         let is_synced = group.iter().any(|request| request.durability == Durability::Always);
         if is_synced {
-            log.writer.sync()?;
-            self.counters.log_syncs.add(1);
+            self.sync_locked(log)?;
         } else if group.iter().any(|request| request.durability == Durability::Interval) {
             self.sync_later();
         }
@@ -164,7 +163,12 @@ impl Engine {
     pub(crate) fn sync_log(&self) -> Result<()> {
         let mut log = self.lock_log();
         self.health.check()?;
-        log.writer.sync().inspect_err(|error| self.poison(error))?;
+        self.sync_locked(&mut log).inspect_err(|error| self.poison(error))
+    }
+
+    fn sync_locked(&self, log: &mut Log) -> Result<()> {
+        let synced = log.writer.sync()?;
+        self.watermark.advance(|watermark| watermark.synced = synced)?;
         self.counters.log_syncs.add(1);
         Ok(())
     }
@@ -244,7 +248,8 @@ impl Engine {
     pub(crate) fn seal_log(&self) -> Result<()> {
         let mut log = self.lock_log();
         self.health.check()?;
-        log.writer.seal().inspect_err(|error| self.poison(error))
+        log.writer.seal().inspect_err(|error| self.poison(error))?;
+        self.watermark.advance(|watermark| watermark.synced = log.writer.last_sequence())
     }
 
     /// Rotates to a new WAL segment.

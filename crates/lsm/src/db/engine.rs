@@ -14,6 +14,7 @@ use super::pressure::Pressures;
 use super::read::snapshots::Snapshots;
 use super::read::views::Views;
 use super::reclaim::Reclaimer;
+use super::watermark::WatermarkFile;
 use crate::compaction::filter::CompactionFilter;
 use crate::compaction::pick::Limits;
 use crate::disk::Disk;
@@ -45,6 +46,7 @@ pub(crate) struct Engine {
     /// Timings of the last group commit, until they are passed to `on_group`.
     pub(crate) group_times: Mutex<Option<GroupTimes>>,
     pub(crate) manifest: Mutex<Manifest>,
+    pub(crate) watermark: WatermarkFile,
     pub(crate) views: Views,
     pub(crate) snapshots: Snapshots,
     pub(crate) jobs: Arc<Jobs>,

@@ -51,6 +51,7 @@ impl Engine {
         } else {
             edit.next_file = self.next_file.load(Ordering::Relaxed);
             manifest.append(&edit)?;
+            self.advance_watermark(manifest)?;
         }
         self.counters.edits.add(1);
         let next = Arc::new(next);
@@ -96,7 +97,17 @@ impl Engine {
             Self::manifest_headroom(&self.options),
         )?;
         let old = std::mem::replace(manifest, next);
+        // The watermark on disk was revoked with the old manifest.
+        self.advance_watermark(manifest)?;
+        self.watermark.sync()?;
         self.delete(&names::manifest(&self.dir, old.number()))
+    }
+
+    fn advance_watermark(&self, manifest: &Manifest) -> Result<()> {
+        self.watermark.advance(|watermark| {
+            watermark.manifest = manifest.number();
+            watermark.last_edit = manifest.last_edit();
+        })
     }
 
     /// Deletes an obsolete file. If a crash undoes the deletion, the next open repeats it.

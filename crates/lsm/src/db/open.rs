@@ -2,6 +2,7 @@
 //! [`recovery`]). Existing files are never modified, so a crash during open is harmless. Obsolete
 //! files are only deleted once a new manifest that omits them is durable.
 
+mod loss;
 mod recovery;
 
 use std::collections::BTreeSet;
@@ -10,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use self::loss::{Loss, OnLostWrites};
 use self::recovery::{Recovered, Recovery};
 use super::commit::Log;
 use super::engine::{Engine, OnGroup};
@@ -17,6 +19,7 @@ use super::health::{Health, OnFailure};
 use super::read::snapshots::Snapshots;
 use super::read::views::{Sealed, View, Views};
 use super::repair::quarantine;
+use super::watermark::{Watermark, WatermarkFile};
 use crate::batch::BatchView;
 use crate::cache::{BlockCache, LruCache, QuickCache};
 use crate::compaction::filter::CompactionFilter;
@@ -42,6 +45,7 @@ pub(crate) struct Opening {
     pub(crate) quarantine: Vec<PathBuf>,
     pub(crate) on_failure: Option<OnFailure>,
     pub(crate) on_group: Option<OnGroup>,
+    pub(crate) on_lost_writes: Option<OnLostWrites>,
 }
 
 /// The state found in the directory.
@@ -50,13 +54,15 @@ struct Found {
     /// Greater than every file number in use.
     next_file: u64,
     names: Vec<(String, FileName)>,
+    watermark: Watermark,
 }
 
 impl Engine {
     /// Opens a database, creating it if it does not exist.
     pub(crate) fn open(opening: Opening) -> Result<Arc<Self>> {
-        let Opening { disk, dir, options, runner, filter, quarantine, on_failure, on_group } =
-            opening;
+        let Opening {
+            disk, dir, options, runner, filter, quarantine, on_failure, on_group, ..
+        } = opening;
         options.validate()?;
         let guard = lock_dir(&*disk, &dir)?;
         let cache: Arc<dyn BlockCache> = match runner {
@@ -65,11 +71,20 @@ impl Engine {
         };
         let env = TableEnv::new(disk.clone(), &dir, cache);
         let quarantine = quarantine::numbers(&quarantine);
-        let found = find(&env, &quarantine)?;
+        let mut loss = Loss::new(opening.on_lost_writes);
+        let found = find(&env, &quarantine, &mut loss)?;
         let first_new = found.next_file;
-        let renewed = renew(&env, &options, found, &quarantine);
+        let renewed = renew(&env, &options, found, &quarantine, &mut loss);
         let Renewed { version, next_file, memtable, sealed, writer, manifest, logs, last, torn } =
             renewed.inspect_err(|_| remove_created(&env, first_new))?;
+        let watermark = Watermark {
+            manifest: manifest.number(),
+            last_edit: manifest.last_edit(),
+            synced: last,
+            first_segment: writer.number(),
+            preallocate: Self::segment_preallocation(&options),
+        };
+        let watermark = WatermarkFile::create(&*disk, &dir, watermark)?;
         let view =
             View { memtable: memtable.clone(), sealed: sealed.into(), version: Arc::new(version) };
         let engine = Self {
@@ -85,6 +100,7 @@ impl Engine {
             on_group,
             group_times: Default::default(),
             manifest: manifest.into(),
+            watermark,
             views: Views::new(view.clone()),
             snapshots: Snapshots::new(last),
             jobs: Default::default(),
@@ -126,12 +142,17 @@ struct Renewed {
 fn renew(
     env: &Arc<TableEnv>,
     options: &Options,
-    Found { version, mut next_file, names }: Found,
+    Found { version, mut next_file, names, watermark }: Found,
     quarantine: &BTreeSet<u64>,
+    loss: &mut Loss,
 ) -> Result<Renewed> {
     let (disk, dir) = (&*env.disk, &*env.dir);
     let version = quarantine::set_aside(env, options, version, quarantine, &mut next_file)?;
-    let recovered = Recovery::new(env, options, &version, &mut next_file).run(&names)?;
+    let recovered =
+        Recovery::new(env, options, &version, watermark, loss, &mut next_file).run(&names)?;
+    if loss.is_accepted() {
+        keep_unrecovered(env, &names, &version)?;
+    }
 
     // The tables are durable, as are the writes that exist only in the WAL. Creating the new
     // segment syncs the directory, which also makes the tables' names durable. The segment must
@@ -153,6 +174,21 @@ fn renew(
     delete_leftovers(disk, dir, &names, &version, &logs)?;
     logs.push(log_number);
     Ok(Renewed { version, next_file, memtable, sealed, writer, manifest, logs, last, torn })
+}
+
+/// Quarantines the files that may hold writes from after the damage.
+fn keep_unrecovered(env: &TableEnv, names: &[(String, FileName)], version: &Version) -> Result<()> {
+    for (name, parsed) in names {
+        let is_kept = match *parsed {
+            FileName::Log(number) => number >= version.log_number,
+            FileName::Table(number) => version.files().all(|(_, file)| file.meta.number != number),
+            _ => false,
+        };
+        if is_kept {
+            quarantine::keep(env, &env.dir.join(name))?;
+        }
+    }
+    Ok(())
 }
 
 /// Deletes the files that a failed open created, numbered `first` or higher, unless its manifest
@@ -194,14 +230,14 @@ pub(super) fn our_files(disk: &dyn Disk, dir: &Path) -> Result<Vec<(String, File
 
 /// Reads the manifest and checks that all the files it lists exist, except for the tables in
 /// `quarantine`.
-fn find(env: &Arc<TableEnv>, quarantine: &BTreeSet<u64>) -> Result<Found> {
+fn find(env: &Arc<TableEnv>, quarantine: &BTreeSet<u64>, loss: &mut Loss) -> Result<Found> {
     let (disk, dir) = (&*env.disk, &*env.dir);
     let names = our_files(disk, dir)?;
     let mut next_file =
         names.iter().filter_map(|(_, name)| name.number()).max().map_or(1, |number| number + 1);
     let Some(edits) = manifest::read(disk, dir)? else {
-        // A new database writes its manifest before its first table or batch.
-        let data = |name: FileName| matches!(name, FileName::Table(_));
+        // A new database writes its manifest before its watermark, or any table or batch.
+        let data = |name: FileName| matches!(name, FileName::Table(_) | FileName::Watermark);
         if names.iter().any(|(_, name)| data(*name)) || has_batches(env, &names)? {
             return Err(Error::corruption(
                 &names::current(dir),
@@ -209,8 +245,15 @@ fn find(env: &Arc<TableEnv>, quarantine: &BTreeSet<u64>) -> Result<Found> {
                 "the file is missing, but the directory contains data",
             ));
         }
-        return Ok(Found { version: Version::empty(), next_file, names });
+        return Ok(Found {
+            version: Version::empty(),
+            next_file,
+            names,
+            watermark: Watermark::default(),
+        });
     };
+    let watermark = Watermark::read(disk, dir, &edits)?;
+    watermark.check_manifest(&edits).or_else(|error| loss.report(error))?;
     let mut version = Version::empty();
     for (offset, edit) in &edits.edits {
         let next = version.apply(edit, |meta| File::new(meta.clone(), env));
@@ -224,14 +267,13 @@ fn find(env: &Arc<TableEnv>, quarantine: &BTreeSet<u64>) -> Result<Found> {
             return Err(Error::corruption(&file.path(), 0, "the table is missing"));
         }
     }
-    if version.log_number > 0 && !there.contains(&FileName::Log(version.log_number)) {
-        return Err(Error::corruption(
-            &names::log(dir, version.log_number),
-            0,
-            "the WAL segment is missing",
-        ));
+    for number in [version.log_number, watermark.first_segment.max(version.log_number)] {
+        if number > 0 && !there.contains(&FileName::Log(number)) {
+            let path = names::log(dir, number);
+            loss.report(Error::corruption(&path, 0, "the WAL segment is missing"))?;
+        }
     }
-    Ok(Found { version, next_file, names })
+    Ok(Found { version, next_file, names, watermark })
 }
 
 /// Returns whether any WAL segment contains a batch.
@@ -267,7 +309,7 @@ fn delete_leftovers(
         let obsolete = match parsed {
             FileName::Current | FileName::Lock => false,
             // `names` was listed before the new manifest was created.
-            FileName::Manifest(_) => true,
+            FileName::Manifest(_) | FileName::Watermark => true,
             FileName::Log(number) => !logs.contains(number),
             FileName::Table(number) => !used.contains(number),
             // Any `CURRENT.new` has been renamed to `CURRENT` by now.

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use self::salvage::{Union, UntilCorruption, after_corruption};
 use super::open::{lock_dir, our_files};
 use super::tables::table_options;
+use super::watermark::Watermark;
 use crate::cache::LruCache;
 use crate::compaction::outputs::{Outputs, SplitLimits};
 use crate::compaction::{Rules, survivors};
@@ -78,6 +79,7 @@ pub fn repair_on(
         sources: Vec::new(),
         corrupt: Vec::new(),
         last: 0,
+        watermark: Watermark::default(),
         done: Repaired::default(),
     };
     salvage.run(&names)
@@ -91,6 +93,7 @@ struct Salvage<'a> {
     corrupt: Vec<PathBuf>,
     /// The highest sequence number found.
     last: Sequence,
+    watermark: Watermark,
     done: Repaired,
 }
 
@@ -136,6 +139,10 @@ impl Salvage<'_> {
             }
             whole &= self.read_log(*number, needed_from, &memtable);
         }
+        if whole {
+            let newest = names::log(&self.env.dir, logs.last().copied().unwrap_or(first_log));
+            self.done.problems.extend(self.watermark.check_log(self.last, &newest, 0).err());
+        }
         self.sources.push(Box::new(memtable.cursor()));
         self.write(version)?;
         self.quarantine_files(names)?;
@@ -152,6 +159,11 @@ impl Salvage<'_> {
                 return None;
             }
         };
+        self.watermark = Watermark::read(disk, &self.env.dir, &edits).unwrap_or_default();
+        if let Err(error) = self.watermark.check_manifest(&edits) {
+            self.done.problems.push(error);
+            return None;
+        }
         let mut version = Version::empty();
         for (offset, edit) in &edits.edits {
             self.next_file = self.next_file.max(edit.next_file);
@@ -301,7 +313,7 @@ impl Salvage<'_> {
                 self.done.quarantined.push(to);
             } else if matches!(
                 parsed,
-                FileName::Log(_) | FileName::Table(_) | FileName::Manifest(_)
+                FileName::Log(_) | FileName::Table(_) | FileName::Manifest(_) | FileName::Watermark
             ) {
                 disk.remove(&path).map_err(|error| Error::io("remove", &path, error))?;
             }

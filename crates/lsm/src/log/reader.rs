@@ -31,6 +31,10 @@ pub(crate) struct Recovered {
     pub(crate) durable: Sequence,
     /// End offset of the last complete frame.
     pub(crate) upto: u64,
+    /// The frames show that the segment was synced up to this offset. 0 if there are none.
+    pub(crate) synced_bytes: u64,
+    /// The length of the file, including preallocated space.
+    pub(crate) file_bytes: u64,
     /// How the segment ends.
     pub(crate) end: End,
 }
@@ -71,6 +75,7 @@ pub(crate) fn recover(
     };
     let (mut at, mut next) = (HEADER as u64, header.first);
     let mut claimed = header.synced_upto;
+    let mut synced_bytes = 0;
     while let Some(frame) = window.frame(at, number)? {
         if frame.first != next {
             return Err(window
@@ -81,6 +86,10 @@ pub(crate) fn recover(
                 at,
                 "a frame's durable sequence number is lower than the previous frame's",
             ));
+        }
+        // The header is synced before the first frame, and only a sync raises the claim.
+        if at == HEADER as u64 || frame.synced_upto > claimed {
+            synced_bytes = at;
         }
         let Some(operations) = window.operations(at, frame)? else { break };
         let batch = BatchView::decode(&operations[..frame.len as usize], frame.count).map_err(
@@ -117,6 +126,8 @@ pub(crate) fn recover(
         last_sequence: next - 1,
         durable,
         upto: at,
+        synced_bytes,
+        file_bytes: window.len,
         end,
     })
 }
@@ -275,6 +286,8 @@ impl<'a> Window<'a> {
             last_sequence: 0,
             durable: 0,
             upto: 0,
+            synced_bytes: 0,
+            file_bytes: self.len,
             end: End::Clean,
         })
     }

@@ -107,7 +107,8 @@ fn batches_of_every_size_are_read_back() {
                 last_sequence: next - 1,
                 durable,
                 upto,
-                end: End::Clean
+                end: End::Clean,
+                ..recovered
             }
         );
         let start = SegmentStart { first: 100, synced_upto: 99, is_used: true };
@@ -288,6 +289,8 @@ fn a_recycled_segment_yields_no_stale_frames() {
             last_sequence: 5,
             durable: 0,
             upto: HEADER as u64,
+            synced_bytes: 0,
+            file_bytes: disk.read(new).unwrap().len() as u64,
             end: End::Clean
         }
     );
@@ -305,11 +308,18 @@ fn a_partly_created_segment_is_empty() {
     let disk = SimDisk::new(1);
     let path = Path::new("log");
     disk.create(path).unwrap();
-    let empty =
-        Recovered { first_sequence: None, last_sequence: 0, durable: 0, upto: 0, end: End::Clean };
+    let empty = Recovered {
+        first_sequence: None,
+        last_sequence: 0,
+        durable: 0,
+        upto: 0,
+        synced_bytes: 0,
+        file_bytes: 0,
+        end: End::Clean,
+    };
     assert_eq!(read(&disk, path, 1, 0).unwrap().1, empty);
     disk.open(path).unwrap().allocate(5000).unwrap();
-    assert_eq!(read(&disk, path, 1, 0).unwrap().1, empty);
+    assert_eq!(read(&disk, path, 1, 0).unwrap().1, Recovered { file_bytes: 5000, ..empty });
     assert_eq!(segment_start(&disk, path, 1).unwrap(), None);
     assert!(read(&disk, path, 1, 1).is_err(), "the segment is known to have held a write");
     assert!(matches!(read(&disk, Path::new("none"), 1, 0), Err(Error::Io { action: "open", .. })));

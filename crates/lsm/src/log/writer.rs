@@ -116,8 +116,9 @@ impl Writer {
             failed: None,
             staged: Vec::new(),
         };
+        // Recovery expects a multiple of `preallocate`, even of a segment from a run with another.
         writer
-            .allocate_for(preallocate.max(HEADER as u64))
+            .allocate_for(len.max(HEADER as u64).next_multiple_of(writer.preallocate))
             .map_err(|error| Error::io("allocate", path, error))?;
         let header = Header { number, first, synced_upto: synced }.encode();
         writer.file.write_all_at(&[&header], 0).map_err(|error| Error::io("write", path, error))?;

@@ -33,6 +33,8 @@ pub(crate) struct Manifest {
     path: PathBuf,
     number: u64,
     end: u64,
+    /// The offset of the last edit.
+    last_edit: u64,
     /// The length above which the manifest is rewritten.
     limit: u64,
 }
@@ -67,7 +69,7 @@ impl Manifest {
         disk.sync_dir(dir).map_err(|error| Error::io("sync", dir, error))?;
         set_current(disk, dir, number)?;
         let end = (HEADER + first.len()) as u64;
-        Ok(Self { file, path, number, end, limit: 2 * end + headroom })
+        Ok(Self { file, path, number, end, last_edit: HEADER as u64, limit: 2 * end + headroom })
     }
 
     /// Durably appends an edit.
@@ -76,6 +78,7 @@ impl Manifest {
     /// After an error, the edit may or may not survive a reopen, so the caller must not rely on
     /// either outcome.
     pub(crate) fn append(&mut self, edit: &Edit) -> Result<()> {
+        self.last_edit = self.end;
         self.write(&edit.encode())?;
         self.file.sync().map_err(|error| Error::io("sync", &self.path, error))?;
         self.write(&[])
@@ -98,6 +101,10 @@ impl Manifest {
     /// Returns whether the manifest is due for a rewrite.
     pub(crate) fn is_large(&self) -> bool {
         self.end > self.limit
+    }
+
+    pub(crate) fn last_edit(&self) -> u64 {
+        self.last_edit
     }
 
     pub(crate) fn number(&self) -> u64 {

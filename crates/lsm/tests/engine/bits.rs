@@ -119,12 +119,8 @@ fn inspect(disk: &SimDisk, dir: &Path, random: &mut Random) -> Shown {
 }
 
 /// Flips bits in all files of a directory. Returns the number of detected and total flips for each
-/// file. `allowed` accepts other states that may result from an undetected flip.
-fn flip_bits(
-    disk: &SimDisk,
-    dir: &str,
-    allowed: impl Fn(&Path, &Model) -> bool,
-) -> Vec<(String, u64, u64)> {
+/// file.
+fn flip_bits(disk: &SimDisk, dir: &str) -> Vec<(String, u64, u64)> {
     let (dir, random) = (Path::new(dir), &mut Random(9));
     let all = std::env::var_os("LSM_ALL_BITS").is_some();
     let expected = everything(&open(&disk.crash(0), dir).unwrap()).unwrap();
@@ -146,8 +142,7 @@ fn flip_bits(
             let shown = inspect(&disk, dir, random);
             match shown.error {
                 None => {
-                    let right = shown.forward == expected || allowed(&path, &shown.forward);
-                    assert!(right, "{what} silently changes the data");
+                    assert!(shown.forward == expected, "{what} silently changes the data");
                 }
                 Some(Error::Corruption { file, offset: place, what: why }) => {
                     noticed += 1;
@@ -195,7 +190,7 @@ fn assert_most_are_noticed(noticed_of: &[(String, u64, u64)]) {
 #[test]
 fn a_bit_flip_in_a_closed_database_is_detected_or_harmless() {
     let (disk, _) = database(true);
-    let noticed = flip_bits(&disk, DIR, |_, _| false);
+    let noticed = flip_bits(&disk, DIR);
     assert_most_are_noticed(&noticed);
     let of_logs = noticed.iter().filter(|(path, ..)| path.ends_with(".log"));
     assert!(of_logs.map(|(_, noticed, _)| noticed).sum::<u64>() > 500, "the WAL has batches");
@@ -204,19 +199,15 @@ fn a_bit_flip_in_a_closed_database_is_detected_or_harmless() {
 #[test]
 fn a_bit_flip_in_a_checkpoint_is_detected_or_harmless() {
     let (disk, _) = database(true);
-    assert_most_are_noticed(&flip_bits(&disk, COPY, |_, _| false));
+    assert_most_are_noticed(&flip_bits(&disk, COPY));
 }
 
-/// The last batches may be durable, but no later frame records that. So corruption in them is
-/// indistinguishable from a torn write.
+/// No later frame records that the last batches are durable, but the watermark does.
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn a_bit_flip_after_an_unclean_stop_loses_at_most_the_last_batches() {
-    let (disk, states) = database(false);
-    let of_log = |path: &Path| path.extension().is_some_and(|kind| kind == "log");
-    assert_most_are_noticed(&flip_bits(&disk, DIR, |path, shown| {
-        of_log(path) && states.contains(shown)
-    }));
+fn a_bit_flip_after_a_kill_is_detected_or_harmless() {
+    let (disk, _) = database(false);
+    assert_most_are_noticed(&flip_bits(&disk, DIR));
 }
 
 #[test]

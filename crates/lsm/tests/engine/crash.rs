@@ -1,6 +1,6 @@
 //! Crashes at every mutating disk call, both during normal operation and during recovery. The
 //! recovered state must be a prefix of the written batches that includes every write acknowledged
-//! as durable.
+//! as durable. No crash may be reported as a loss of synced writes, which would fail the open.
 //!
 //! Two environment variables control the test:
 //!

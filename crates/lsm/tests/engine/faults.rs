@@ -164,10 +164,11 @@ fn a_missing_file_is_noticed() {
     fill(&db, &mut Random(9), 300, Durability::Never).1.unwrap();
     db.close().unwrap();
     drop(db);
-    // A missing last WAL segment is indistinguishable from one that was never created.
+    // A segment may be obsolete, and earlier versions write no watermark.
     for (path, _) in files(&disk)
         .into_iter()
         .filter(|(path, _)| path.extension().is_none_or(|kind| kind != "log"))
+        .filter(|(path, _)| !path.ends_with("SYNCED"))
     {
         let disk = disk.crash(1);
         disk.remove(&path).unwrap();

@@ -8,14 +8,17 @@
 //!
 //! They are also flushed if a segment starts after a gap, because a crash lost the unsynced tail of
 //! an earlier one. That segment and all later ones are discarded. Their sequence numbers will be
-//! reused, so no old segment may remain live.
+//! reused, so no old segment may remain live. The same holds after an accepted loss of synced
+//! writes, where the replay ends at the damage.
 
 use std::sync::Arc;
 
+use super::loss::Loss;
 use crate::batch::BatchView;
 use crate::compaction::outputs::file_meta;
 use crate::cursor::Cursor;
 use crate::db::read::views::Sealed;
+use crate::db::watermark::Watermark;
 use crate::error::{Error, Result};
 use crate::key::Sequence;
 use crate::log::{self, End, FrameSummary, SegmentStart};
@@ -30,6 +33,8 @@ pub(super) struct Recovery<'a> {
     env: &'a TableEnv,
     options: &'a Options,
     version: &'a Version,
+    watermark: Watermark,
+    loss: &'a mut Loss,
     next_file: &'a mut u64,
     /// The active memtable.
     memtable: Arc<Memtable>,
@@ -83,6 +88,8 @@ impl<'a> Recovery<'a> {
         env: &'a TableEnv,
         options: &'a Options,
         version: &'a Version,
+        watermark: Watermark,
+        loss: &'a mut Loss,
         next_file: &'a mut u64,
     ) -> Self {
         let memtable = Arc::new(Memtable::with_capacity(options.memtable_bytes));
@@ -92,6 +99,8 @@ impl<'a> Recovery<'a> {
             env,
             options,
             version,
+            watermark,
+            loss,
             next_file,
             memtable,
             full,
@@ -123,8 +132,10 @@ impl<'a> Recovery<'a> {
             .filter(|number| *number >= self.version.log_number)
             .collect();
         numbers.sort_unstable();
-        self.replay(&numbers)?;
-        if self.last > self.durable || self.dropped {
+        self.replay(&numbers)
+            .and_then(|()| self.check_end())
+            .or_else(|error| self.loss.report(error))?;
+        if self.last > self.durable || self.dropped || self.loss.is_accepted() {
             let memtable = self.next_memtable();
             if !memtable.is_empty() {
                 self.full.push(Sealed { memtable, last: self.last, next_log: u64::MAX });
@@ -160,6 +171,12 @@ impl<'a> Recovery<'a> {
         Ok(())
     }
 
+    /// Fails if the replay ended before the watermark.
+    fn check_end(&self) -> Result<()> {
+        let (number, offset) = self.end.unwrap_or((self.version.log_number, 0));
+        self.watermark.check_log(self.last, &names::log(&self.env.dir, number), offset)
+    }
+
     /// Replays one segment. `later` describes the segments that follow it.
     fn replay_log(
         &mut self,
@@ -169,7 +186,9 @@ impl<'a> Recovery<'a> {
     ) -> Result<()> {
         let path = names::log(&self.env.dir, number);
         let disk = self.env.disk.clone();
-        if start.is_none() && number == self.version.log_number {
+        // A crash may have interrupted the creation of any other segment.
+        let was_created = [self.version.log_number, self.watermark.first_segment].contains(&number);
+        if start.is_none() && was_created {
             return Err(Error::corruption(&path, 0, "the WAL segment has no valid header"));
         }
         let before = self.last;
@@ -183,6 +202,11 @@ impl<'a> Recovery<'a> {
             Some(claimed.min(before_next)).filter(|missing| *missing > before).unwrap_or(0);
         let each = |first, batch: BatchView<'_>| self.insert(number, first, batch);
         let recovered = log::recover(&*disk, &path, number, missing, each)?;
+        let synced_bytes = recovered.synced_bytes.max(u64::from(was_created));
+        if recovered.file_bytes < self.watermark.min_segment_bytes(number, synced_bytes) {
+            let what = "the WAL segment is shorter than when it was synced";
+            self.loss.report(Error::corruption(&path, recovered.file_bytes, what))?;
+        }
         if let End::TornTail { dropped_bytes, .. } = recovered.end {
             self.torn += dropped_bytes;
         }

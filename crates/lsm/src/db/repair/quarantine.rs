@@ -106,8 +106,8 @@ fn rest(
 }
 
 /// Hard-links a corrupt file into the quarantine directory. The original is deleted like any other
-/// table that the new manifest omits.
-fn keep(env: &TableEnv, path: &Path) -> Result<()> {
+/// file that the new manifest omits.
+pub(in crate::db) fn keep(env: &TableEnv, path: &Path) -> Result<()> {
     let (disk, quarantine) = (&*env.disk, names::quarantine_dir(&env.dir));
     disk.create_dir(&quarantine).map_err(|error| Error::io("create", &quarantine, error))?;
     let to = quarantine.join(path.file_name().unwrap_or_default());

@@ -214,10 +214,10 @@ fn check_no_stray_files(image: &SimDisk, db: &Db, max_logs: usize) -> Result<(),
     let logs = count(|name| name.ends_with(".log"));
     let others = count(|name| !name.ends_with(".log") && !name.ends_with(".table"));
     let manifests = count(|name| name.starts_with("MANIFEST-"));
-    if there != tables || !(1..=max_logs).contains(&logs) || (manifests, others) != (1, 3) {
+    if there != tables || !(1..=max_logs).contains(&logs) || (manifests, others) != (1, 4) {
         return Err(format!(
-            "expected {tables} tables, WAL segments, a manifest, CURRENT and LOCK, but found \
-             {names:?}"
+            "expected {tables} tables, WAL segments, a manifest, CURRENT, SYNCED and LOCK, but \
+             found {names:?}"
         ));
     }
     Ok(())
