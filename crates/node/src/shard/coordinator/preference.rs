@@ -186,12 +186,13 @@ impl Preference {
     }
 
     /// The live fallbacks for a replica: this node if it is not a replica, then the next nodes
-    /// clockwise on the ring. Those in the replica's data centre come first.
+    /// clockwise on the ring. Those in the replica's data centre come first, and those with
+    /// stalled disks last.
     pub(in crate::shard) fn fallbacks(&self, position: usize) -> impl Iterator<Item = NodeId> + '_ {
         let centre = self.replica(position).centre;
-        let near = self.candidates().filter(move |candidate| candidate.centre == centre);
-        near.chain(self.candidates().filter(move |candidate| candidate.centre != centre))
-            .map(|candidate| candidate.id)
+        let mut ranked: Vec<Replica> = self.candidates().collect();
+        ranked.sort_by_key(|node| (self.view.is_disk_stalled(node.id), node.centre != centre));
+        ranked.into_iter().map(|candidate| candidate.id)
     }
 
     /// Number of usable fallbacks, which is zero for a strict request.
@@ -201,9 +202,7 @@ impl Preference {
 
     fn candidates(&self) -> impl Iterator<Item = Replica> + '_ {
         let usable = |candidate: &Replica| {
-            candidate.up
-                && !self.view.is_disk_stalled(candidate.id)
-                && (candidate.id != self.view.me || !self.contains_me)
+            candidate.up && (candidate.id != self.view.me || !self.contains_me)
         };
         // A coordinator that is not a replica is the nearest fallback.
         let is_outside = !self.view.holds(self.partition);

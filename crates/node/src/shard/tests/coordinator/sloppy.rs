@@ -340,3 +340,20 @@ fn local_coordination_after_a_view_change_skips_nodes_that_went_down() {
     let asked: Vec<u64> = bench.sent().into_iter().map(|(node, _)| node).collect();
     assert!(asked.iter().all(|node| *node > 3), "{asked:?} were queried");
 }
+
+#[test]
+fn a_distant_replica_gets_its_round_trip_and_a_stalled_fallback_comes_last() {
+    for operation in [put("k", "v", Level::Quorum), get("k", Level::Quorum)] {
+        let mut bench = started(Setup { hedge_after: ms(50), ..fallbacks(&[]) });
+        let mut view = crate::View::clone(bench.shard.view());
+        view.conditions.round_trips = [2, 3].map(|node| (NodeId(node), ms(400))).into();
+        view.conditions.stalled_disks.insert(NodeId(4));
+        bench.handle(Input::View(view.into()));
+        bench.ask(operation);
+        bench.sync();
+        bench.wait(ms(400));
+        assert_eq!(fallback_requests(&mut bench), []);
+        bench.wait(ms(590));
+        assert!(matches!(fallback_requests(&mut bench)[..], [(5, ..)]));
+    }
+}
