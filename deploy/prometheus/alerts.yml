@@ -76,7 +76,7 @@ groups:
           runbook_url: docs/alerts.md#kvorumnodeisolated
 
       - alert: KvorumNodeNotReady
-        expr: kvorum_ready == 0 unless kvorum_store_failed == 1
+        expr: kvorum_ready == 0 unless kvorum_store_failed == 1 unless kvorum_disk_stalled == 1
         for: 15m
         labels:
           severity: warning
@@ -101,6 +101,15 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}."
           runbook_url: docs/alerts.md#kvorumclockskew
+
+      - alert: KvorumClocksDisagree
+        expr: kvorum_health_problems{kind="clocks_disagree"} > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The clocks of {{ $labels.instance }} and its only live peer disagree."
+          runbook_url: docs/alerts.md#kvorumclocksdisagree
 
   - name: kvorum-requests
     rules:
@@ -195,6 +204,15 @@ groups:
         annotations:
           summary: "The store of {{ $labels.instance }} has failed."
           runbook_url: docs/alerts.md#kvorumstorefailed
+
+      - alert: KvorumDiskStalled
+        expr: kvorum_disk_stalled == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The disk of {{ $labels.instance }} hangs, or is very slow."
+          runbook_url: docs/alerts.md#kvorumdiskstalled
 
       - alert: KvorumDiskFull
         expr: kvorum_disk_low == 1

@@ -4,6 +4,7 @@
 pub(crate) mod control_inbox;
 pub(crate) mod control_loop;
 pub(crate) mod disk_pool;
+pub(crate) mod disk_progress;
 pub(crate) mod disk_watch;
 pub(crate) mod duplicate;
 pub(crate) mod keyspace_sizes;

@@ -222,3 +222,18 @@ tests:
             exp_annotations:
               summary: "The clock of n1 is off by 6s."
               runbook_url: docs/alerts.md#kvorumclockskew
+
+  - name: two clocks disagree
+    interval: 1m
+    input_series:
+      - series: kvorum_health_problems{job="kvorum", instance="n1", kind="clocks_disagree"}
+        values: 1x9
+    alert_rule_test:
+      - {eval_time: 4m, alertname: KvorumClocksDisagree, exp_alerts: []}
+      - eval_time: 5m
+        alertname: KvorumClocksDisagree
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kvorum, instance: n1, kind: clocks_disagree}
+            exp_annotations:
+              summary: "The clocks of n1 and its only live peer disagree."
+              runbook_url: docs/alerts.md#kvorumclocksdisagree

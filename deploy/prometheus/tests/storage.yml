@@ -19,6 +19,25 @@ tests:
               summary: "The store of n1 has failed."
               runbook_url: docs/alerts.md#kvorumstorefailed
 
+  - name: one disk hangs, and another stalls briefly
+    interval: 1m
+    input_series:
+      - series: kvorum_disk_stalled{job="kvorum", instance="n1"}
+        values: 1x20
+      - series: kvorum_ready{job="kvorum", instance="n1"}
+        values: 0x20
+      - series: kvorum_disk_stalled{job="kvorum", instance="n2"}
+        values: 1 0 0 0 1 1 0
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: KvorumDiskStalled
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kvorum, instance: n1}
+            exp_annotations:
+              summary: "The disk of n1 hangs, or is very slow."
+              runbook_url: docs/alerts.md#kvorumdiskstalled
+      - {eval_time: 20m, alertname: KvorumNodeNotReady, exp_alerts: []}
+
   - name: a disk is full
     interval: 1m
     input_series:

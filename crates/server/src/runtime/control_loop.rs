@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvorum_node::control::Note;
+use kvorum_node::control::{Note, ProblemKind};
 use kvorum_node::{Control, ControlEffect, ControlInput, Input, NodeId};
 use tokio::sync::{mpsc, watch};
 
@@ -19,6 +19,7 @@ use crate::peer::control_lane::{ControlConnections, SeedWatch};
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::traffic::Traffic;
 use crate::runtime::control_inbox::{ControlInbox, Received};
+use crate::runtime::disk_progress::DiskProgress;
 use crate::runtime::load::LoadMeter;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::tickets::Tickets;
@@ -38,6 +39,7 @@ const SAVE_FAILURE_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct ControlLoop {
     pub(crate) me: NodeId,
     pub(crate) clock: Clock,
+    pub(crate) disk: Arc<DiskProgress>,
     pub(crate) saves: Run,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
@@ -97,6 +99,7 @@ impl ControlLoop {
                     Received::Operator(event) => self.answer(event, &mut control, &mut effects),
                 },
                 () = self.clock.sleep_until(control.next_timeout()) => {
+                    control.observe_disk(self.clock.now(), self.disk.waiting_since());
                     control.handle_timeout(self.clock.now(), &mut effects);
                 }
                 _ = store_size.tick() => {
@@ -236,6 +239,8 @@ impl ControlLoop {
                     self.post(|| Input::View(Arc::clone(&view)));
                     self.dropped_data.on_catalog(&view.catalog);
                     self.verified_clock.update(view.fitness());
+                    let previous = Arc::clone(&self.snapshot.borrow().view);
+                    log::disk_stalls(&previous, &view);
                     // A step of the horizon concerns only the shards.
                     self.snapshot.send_if_modified(|snapshot| {
                         let previous = std::mem::replace(&mut snapshot.view, view);
@@ -298,12 +303,16 @@ impl ControlLoop {
         write: impl FnOnce() -> std::io::Result<ControlInput> + Send + 'static,
     ) {
         let own = self.own.clone();
+        let disk = Arc::clone(&self.disk);
+        let clock = self.clock;
         tokio::task::spawn_blocking(move || {
             let failed = |error: std::io::Error| ControlInput::SaveFailed {
                 version,
                 error: error.to_string(),
             };
+            disk.saves.start(clock.elapsed());
             let input = write().unwrap_or_else(failed);
+            disk.saves.finish(clock.elapsed());
             // Sending fails only when the node has stopped.
             let _ = own.blocking_send(input);
         });
@@ -356,7 +365,16 @@ impl ControlLoop {
 
     /// Refreshes the snapshot's problems, without waking its watchers.
     fn publish_problems(&self, control: &Control) {
-        let problems = control.health().problems.iter().map(|problem| problem.kind).collect();
+        let problems = control.health().problems;
+        for problem in &problems {
+            // The control plane has no notes for these.
+            let is_logged =
+                matches!(problem.kind, ProblemKind::DiskStalled | ProblemKind::ClocksDisagree);
+            if is_logged && !self.snapshot.borrow().problems.contains(&problem.kind) {
+                tracing::error!("{}", problem.message);
+            }
+        }
+        let problems = problems.iter().map(|problem| problem.kind).collect();
         self.snapshot.send_if_modified(|snapshot| {
             snapshot.problems = problems;
             false

@@ -11,6 +11,7 @@ use kvorum_node::{Input, KeyRange, Op, Page, StoreError, StoredKey};
 
 use crate::engine::Engine;
 use crate::host::clock::Clock;
+use crate::runtime::disk_progress::DiskProgress;
 use crate::runtime::mailbox::{Mail, Mailbox};
 
 /// Disk work on behalf of an operation.
@@ -45,6 +46,8 @@ impl Queue {
 pub(crate) struct DiskPool {
     reads: Arc<Queue>,
     deletes: Arc<Queue>,
+    clock: Clock,
+    pub(crate) progress: Arc<DiskProgress>,
 }
 
 impl DiskPool {
@@ -53,18 +56,27 @@ impl DiskPool {
         clock: Clock,
         threads: usize,
     ) -> std::io::Result<Self> {
-        let pool = Self { reads: Arc::default(), deletes: Arc::default() };
+        let pool = Self {
+            reads: Arc::default(),
+            deletes: Arc::default(),
+            clock,
+            progress: Arc::default(),
+        };
         let queues = std::iter::repeat_n(&pool.reads, threads).chain([&pool.deletes]);
         for (number, queue) in queues.enumerate() {
             let (engine, queue) = (Arc::clone(engine), Arc::clone(queue));
+            let progress = Arc::clone(&pool.progress);
             std::thread::Builder::new()
                 .name(format!("kvorum-disk-{number}"))
-                .spawn(move || serve(&*engine, clock, &queue))?;
+                .spawn(move || serve(&*engine, clock, &queue, &progress))?;
         }
         Ok(pool)
     }
 
     pub(crate) fn submit(&self, job: Job) {
+        if matches!(job.work, Work::Get(_)) {
+            self.progress.reads.start(self.clock.elapsed());
+        }
         let queue = match job.work {
             Work::Get(_) | Work::Scan(..) => &self.reads,
             Work::DropRanges(_) => &self.deletes,
@@ -96,7 +108,7 @@ fn weight(input: &Input) -> usize {
     }
 }
 
-fn serve(engine: &dyn Engine, clock: Clock, queue: &Queue) {
+fn serve(engine: &dyn Engine, clock: Clock, queue: &Queue, progress: &DiskProgress) {
     loop {
         let job = {
             let mut jobs = queue.jobs();
@@ -129,6 +141,10 @@ fn serve(engine: &dyn Engine, clock: Clock, queue: &Queue) {
                 Input::Scanned { op, result: result.map(|_| Page::default()) }
             }
         };
+        match input {
+            Input::Loaded { .. } => progress.reads.finish(clock.elapsed()),
+            _ => progress.reads.advance(clock.elapsed()),
+        }
         let bytes = weight(&input);
         to.post_heavy(Mail::Input(input), bytes);
     }

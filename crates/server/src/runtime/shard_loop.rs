@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvorum_node::{
-    DEFAULT_PAIR_BYTES, Effect, Input, LogSeq, NodeId, Now, PeerShard, RequestPhase, Shard,
-    ShardIndex, View,
+    DEFAULT_PAIR_BYTES, Effect, Input, LogSeq, NodeId, Now, PeerShard, Record, RequestPhase, Shard,
+    ShardIndex, StoredKey, View,
 };
 use kvorum_ring::PartitionId;
 use tokio::sync::Notify;
@@ -274,8 +274,8 @@ impl ShardLoop {
                         self.inputs.push_back(Input::Unsent { to: to.node, op });
                     }
                 }
-                Effect::Append { seq, key, record } => self.next_batch.push(seq, key, Some(record)),
-                Effect::Erase { seq, key } => self.next_batch.push(seq, key, None),
+                Effect::Append { seq, key, record } => self.append(seq, key, Some(record)),
+                Effect::Erase { seq, key } => self.append(seq, key, None),
                 Effect::Load { op, key, until } => match self.shared.engine.try_get(&key) {
                     TryGet::Hit(record) => {
                         self.inputs.push_back(Input::Loaded { op, result: Ok(Some(record)) });
@@ -296,6 +296,13 @@ impl ShardLoop {
             }
         }
         self.effects = effects;
+    }
+
+    fn append(&mut self, seq: LogSeq, key: StoredKey, record: Option<Record>) {
+        if self.next_batch.is_idle() {
+            self.shared.disks.progress.log.start(self.shared.clock.elapsed());
+        }
+        self.next_batch.push(seq, key, record);
     }
 
     fn use_disk(&self, op: kvorum_node::Op, work: Work, until: Duration) {
@@ -319,7 +326,14 @@ impl ShardLoop {
     }
 
     fn durable(&mut self, seq: LogSeq) {
+        let was_idle = self.next_batch.is_idle();
         self.next_batch.durable(seq);
+        let log = &self.shared.disks.progress.log;
+        if self.next_batch.is_idle() && !was_idle {
+            log.finish(self.shared.clock.elapsed());
+        } else {
+            log.advance(self.shared.clock.elapsed());
+        }
         self.inputs.push_back(Input::Durable(seq));
     }
 

@@ -172,6 +172,7 @@ impl Running {
         let control_loop = ControlLoop {
             me,
             clock,
+            disk: Arc::clone(&store.disks.progress),
             saves: saves.clone(),
             engine: Arc::clone(&store.engine),
             mailboxes: Arc::clone(&mailboxes),

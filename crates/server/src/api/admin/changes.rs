@@ -163,7 +163,11 @@ impl NodeHandle {
                 && !view.members.values().any(|member| lagging(member.state, member.catalog))
         };
         let mut snapshot = self.snapshot.clone();
-        let until = deadline.min(Instant::now() + PROPAGATION_TIMEOUT);
+        let view = self.view();
+        let round_trip = view.members.keys().map(|id| view.round_trip(*id)).max();
+        // A member hears of the version, fetches the state, and announces that it has it.
+        let timeout = PROPAGATION_TIMEOUT + 3 * round_trip.unwrap_or_default();
+        let until = deadline.min(Instant::now() + timeout);
         // The change is committed regardless, and lagging members will catch up.
         let _ = timeout_at(until, snapshot.wait_for(|snapshot| known(&snapshot.view))).await;
     }

@@ -1,9 +1,22 @@
 //! The log messages of the control plane.
 
 use kvorum_gossip::State;
+use kvorum_node::View;
 use kvorum_node::control::{DoubtEnd, Note};
 
 use crate::storage::data_loss;
+
+/// Logs the disks that have stalled or recovered between two views.
+pub(super) fn disk_stalls(previous: &View, view: &View) {
+    for (id, member) in &view.members {
+        let member = &*member.name;
+        if view.is_disk_stalled(*id) && !previous.is_disk_stalled(*id) {
+            tracing::info!(member, "member's disk makes no progress: requests avoid it");
+        } else if previous.is_disk_stalled(*id) && !view.is_disk_stalled(*id) {
+            tracing::info!(member, "member's disk works again");
+        }
+    }
+}
 
 pub(super) fn log(note: &Note) {
     match note {

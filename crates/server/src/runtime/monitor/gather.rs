@@ -131,7 +131,9 @@ impl Gatherer {
         let (turns, began) = (Arc::new(Semaphore::new(CONCURRENCY)), Instant::now());
         let mut calls = JoinSet::new();
         for member in up.into_iter().chain(down) {
-            let deadline = began + if is_down(member) { TIMEOUT_IF_DOWN } else { TIMEOUT };
+            // One round trip each for TCP, TLS and the call.
+            let travel = 3 * self.local.view().round_trip(member.id);
+            let deadline = began + if is_down(member) { TIMEOUT_IF_DOWN } else { TIMEOUT + travel };
             let (id, turns) = (member.id, Arc::clone(&turns));
             let call = self.call(id, Arc::clone(&member.peer), topic);
             let call = async move {

@@ -9,7 +9,7 @@ use crate::engine::{Figure, Unit};
 use crate::runtime::control_loop::Snapshot;
 
 /// These have a series even while there is no such problem.
-const PROBLEMS: [ProblemKind; 12] = [
+const PROBLEMS: [ProblemKind; 14] = [
     ProblemKind::NodeDown,
     ProblemKind::StoreFailed,
     ProblemKind::Recovering,
@@ -22,6 +22,8 @@ const PROBLEMS: [ProblemKind; 12] = [
     ProblemKind::UnusedNode,
     ProblemKind::NotAdmitted,
     ProblemKind::RebalanceStuck,
+    ProblemKind::DiskStalled,
+    ProblemKind::ClocksDisagree,
 ];
 
 pub(super) fn figures(Snapshot { view, ready, problems, .. }: &Snapshot) -> Vec<Figure> {
@@ -32,6 +34,11 @@ pub(super) fn figures(Snapshot { view, ready, problems, .. }: &Snapshot) -> Vec<
     let layout = view.layout.as_deref();
     vec![
         Figure::gauge("kvorum_ready", "Whether this node serves data", (*ready).into()),
+        Figure::gauge(
+            "kvorum_disk_stalled",
+            "Whether this node's disk has recently made no progress for a second",
+            view.is_disk_stalled(view.me).into(),
+        ),
         Figure::gauge("kvorum_health_problems", "Number of problems that `kvctl health` lists", 0)
             .with_label("kind", by_kind),
         Figure::gauge(

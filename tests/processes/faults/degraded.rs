@@ -1,0 +1,113 @@
+//! Nodes that stay up while their disk hangs, their links are slow, or their clock is wrong.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::harness::{
+    Cluster, Network, PausedThreads, REDIS, assert_success, kvctl, skip_without_privilege, wait_for,
+};
+
+/// Runs a command on enough keys that each node leads some, and returns the outputs.
+fn on_keys(cluster: &Cluster, node: &str, keyspace: &str, command: &[&str]) -> Vec<String> {
+    let endpoint = &cluster.node(node).client;
+    let run = |number| {
+        let key = format!("key-{number}");
+        let start = ["-k", keyspace, "--timeout", "30s", command[0], &key];
+        let arguments = [&start, &command[1..]].concat();
+        let output = kvctl(endpoint, &arguments, b"");
+        assert_success(&output, arguments);
+        String::from_utf8(output.stdout).unwrap()
+    };
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..12).map(|number| scope.spawn(move || run(number))).collect();
+        threads.into_iter().map(|thread| thread.join().unwrap()).collect()
+    })
+}
+
+fn create_sessions(cluster: &Cluster) {
+    cluster.run("n1", &["keyspace", "create", "sessions", "--mode", "strong"]);
+    on_keys(cluster, "n1", "sessions", &["put", "first", "--ttl", "1h"]);
+}
+
+/// Waits until n1 reports a problem of this kind, and returns its message.
+fn problem(cluster: &Cluster, kind: &str) -> String {
+    wait_for(&format!("health reports {kind}"), || {
+        let output = cluster.kvctl("n1", &["-o", "json", "health"]);
+        let health: Value = serde_json::from_slice(&output.stdout).ok()?;
+        let problem = health["details"].as_array()?.iter().find(|found| found["kind"] == kind)?;
+        problem["message"].as_str().map(str::to_owned)
+    })
+}
+
+fn wait_until_healthy(cluster: &Cluster) {
+    wait_for("health passes", || cluster.kvctl("n1", &["health"]).status.success().then_some(()));
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_node_whose_log_hangs_is_named_and_writes_go_on() {
+    let mut cluster = Cluster::start(3, &[]);
+    create_sessions(&cluster);
+    let Some(hang) = PausedThreads::named(cluster.node_mut("n3").process().id(), "lsm-log") else {
+        return skip_without_privilege("pause a thread with ptrace");
+    };
+    for keyspace in ["default", "sessions"] {
+        on_keys(&cluster, "n1", keyspace, &["put", "second"]);
+    }
+    assert!(problem(&cluster, "disk_stalled").starts_with("n3's disk is stalled"));
+    assert_eq!(on_keys(&cluster, "n2", "sessions", &["get"]), ["second\n"; 12]);
+    let hung = cluster.node("n3");
+    assert!(!hung.returns_ok("/readyz") && hung.returns_ok("/livez"));
+    assert!(hung.metric("kvorum_disk_stalled") > 0.0);
+    wait_for("n3 logs the stall", || hung.log().contains("n3's disk is stalled").then_some(()));
+    drop(hang);
+    wait_until_healthy(&cluster);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn writes_succeed_over_slow_links() {
+    let network = Network::new();
+    let cluster = Cluster::behind(&network, 3, &REDIS);
+    // Unlike `kvctl`, a Redis client neither retries nor goes to the leader directly.
+    let set_keys = |node| {
+        let client = redis::Client::open(format!("redis://{}", cluster.node(node).redis)).unwrap();
+        let mut writes = redis::pipe();
+        for number in 0..12 {
+            writes.cmd("SET").arg(number).arg(node);
+        }
+        writes.exec(&mut client.get_connection().unwrap()).unwrap();
+    };
+    set_keys("n1");
+    // The proxy holds data for up to twice as long, so a round trip takes 300 to 600 ms.
+    network.delay(Duration::from_millis(150));
+    cluster.run("n1", &["--timeout", "30s", "keyspace", "create", "carts"]);
+    on_keys(&cluster, "n2", "carts", &["put", "full", "-w", "all"]);
+    ["n1", "n2", "n3"].into_iter().for_each(set_keys);
+    wait_until_healthy(&cluster);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_fast_clock_that_no_third_node_can_judge_is_reported_and_expires_nothing() {
+    let mut cluster = Cluster::start(3, &[]);
+    create_sessions(&cluster);
+    cluster.node_mut("n2").kill();
+    let fast = cluster.node_mut("n3");
+    fast.kill();
+    fast.variables = vec![("KVORUM_TEST_CLOCK_OFFSET_MS", "7200000".to_owned())];
+    fast.restart();
+    let message = problem(&cluster, "clocks_disagree");
+    assert!(message.starts_with("n3's clock is") && message.contains("ahead of n1's"), "{message}");
+    for number in 0..12 {
+        // These reads may fail, but must delete nothing.
+        let key = format!("key-{number}");
+        cluster.kvctl("n3", &["-k", "sessions", "--timeout", "500ms", "get", &key]);
+    }
+    let mended = cluster.node_mut("n3");
+    mended.kill();
+    mended.variables.clear();
+    mended.restart();
+    assert_eq!(on_keys(&cluster, "n1", "sessions", &["get"]), ["first\n"; 12]);
+}
