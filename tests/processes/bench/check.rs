@@ -224,3 +224,20 @@ fn help_shows_the_format() {
         &["Examples:", "\"type\":\"invoke\"", "swapped", "Exit codes: 0 linearizable"],
     );
 }
+
+/// Time bounds, which need an idle machine.
+mod acceptance {
+    use std::time::{Duration, Instant};
+
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn a_hundred_thousand_operations_take_seconds() {
+        crate::harness::binaries();
+        let start = Instant::now();
+        a_hundred_thousand_operations_on_many_keys_are_checked();
+        // The bound is for debug builds.
+        assert!(start.elapsed() < Duration::from_secs(30), "{:?}", start.elapsed());
+    }
+}

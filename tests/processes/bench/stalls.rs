@@ -46,6 +46,11 @@ fn number(report: &Value, path: &str) -> f64 {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_short_stall_shows_in_open_loop_latencies_only() {
+    check_short_stall();
+}
+
+/// Returns the report of the open loop.
+fn check_short_stall() -> Value {
     let mut cluster = loaded();
     let closed = Run::start(&cluster, "closed", "--clients 4 --timeout 1m");
     closed.wait_until_above("/ops", 1000.0);
@@ -67,11 +72,17 @@ fn a_short_stall_shows_in_open_loop_latencies_only() {
         number(&closed, "/latency_us/read/p95") < number(&open, "/latency_us/read/p95") / 2.0,
         "{closed:#}"
     );
+    open
 }
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn short_timeouts_do_not_hide_a_long_stall() {
+    check_long_stall();
+}
+
+/// Returns the reports with a short and a long timeout.
+fn check_long_stall() -> [Value; 2] {
     let mut cluster = loaded();
     let soon = Run::start(&cluster, "soon", "--clients 1000 --rate 100 --timeout 500ms");
     let late = Run::start(&cluster, "late", "--clients 1000 --rate 100 --timeout 1m");
@@ -91,6 +102,7 @@ fn short_timeouts_do_not_hide_a_long_stall() {
         let of = |report| number(report, &format!("/latency_us/read/{percentile}"));
         assert!(of(&soon) >= of(&late), "{percentile}: {} {}", of(&soon), of(&late));
     }
+    [soon, late]
 }
 
 #[test]
@@ -129,4 +141,17 @@ fn an_open_loop_retries_reads_around_a_paused_node_by_default() {
     let default = default.stop();
     assert_eq!(default["errors"], 0, "{default:#}");
     assert_eq!(default["config"]["retries"], true);
+}
+
+/// Time bounds, which need an idle machine.
+mod acceptance {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn a_stall_of_the_server_is_not_blamed_on_the_load_generator() {
+        for report in check_long_stall().into_iter().chain([check_short_stall()]) {
+            assert_eq!(report["generator"]["limit"], "none", "{report:#}");
+        }
+    }
 }

@@ -4,6 +4,7 @@
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use tokio::net::TcpSocket;
@@ -108,13 +109,19 @@ fn kvctl_on_a_dead_port_fails_fast_and_names_every_endpoint() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn kvctl_times_out_on_a_hung_node() {
+    assert_times_out_on_a_hung_node(Duration::MAX);
+}
+
+fn assert_times_out_on_a_hung_node(bound: Duration) {
     let mut cluster = Cluster::start(1, &["--engine", "memory"]);
     let endpoint = cluster.node("n1").client.clone();
     cluster.node_mut("n1").process().signal(Signal::STOP);
     for request in REQUESTS {
+        let start = Instant::now();
         let output = kvctl(&endpoint, &[request, &["--timeout", "700ms"]].concat(), b"");
         let when = if request == ["status"] { "within 0.7 s" } else { "" };
         assert_kvctl_fails(&output, UNAVAILABLE, &[&endpoint, "did not respond", when]);
+        assert!(start.elapsed() < bound, "{request:?} took {:?}", start.elapsed());
     }
     cluster.node_mut("n1").process().signal(Signal::CONT);
     cluster.run("n1", &["put", "k", "v"]);
@@ -308,5 +315,27 @@ fn a_full_disk_is_reported_at_startup() {
             let _ = std::fs::remove_dir_all(&directory);
         }
         drop(disk);
+    }
+}
+
+/// Time bounds, which need an idle machine.
+mod acceptance {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn kvctl_gives_up_at_the_given_timeout() {
+        // Below the default timeout, and that for connecting.
+        assert_times_out_on_a_hung_node(Duration::from_millis(1900));
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn kvctl_reports_a_wrong_or_dead_port_within_seconds() {
+        crate::harness::binaries();
+        let start = Instant::now();
+        kvctl_on_a_wrong_port_names_the_right_one();
+        kvctl_on_a_dead_port_fails_fast_and_names_every_endpoint();
+        assert!(start.elapsed() < Duration::from_secs(15), "{:?}", start.elapsed());
     }
 }

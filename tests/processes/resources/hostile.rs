@@ -1,6 +1,7 @@
 //! Misbehaving clients on a node's ports. Whatever they send, and however little they read, the
 //! node stays up, its memory stays bounded, and it serves other clients.
 
+use std::cell::Cell;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -28,6 +29,11 @@ const SESSIONS_GROWTH: u64 = 192 << 20;
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// A frame without content: SETTINGS of stream 0.
 const SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
+
+thread_local! {
+    /// How long the current test allows for serving another client. Acceptance tests set it.
+    static LATENCY_BOUND: Cell<Duration> = const { Cell::new(Duration::MAX) };
+}
 
 /// A node under attack.
 struct Victim {
@@ -63,6 +69,7 @@ impl Victim {
 
     fn assert_serves(&mut self, meanwhile: &str) {
         let node = self.cluster.node("n1");
+        let start = Instant::now();
         self.probes += 1;
         let key = format!("probe-{}", self.probes);
         for arguments in [&["put", &key, meanwhile][..], &["get", &key]] {
@@ -74,6 +81,7 @@ impl Victim {
             }
         }
         assert!(readyz(&node.http).starts_with("HTTP/1.1 200"), "{meanwhile}");
+        assert!(start.elapsed() < LATENCY_BOUND.get(), "{meanwhile}: {:?}", start.elapsed());
     }
 
     fn assert_unharmed(&mut self, by: &str) {
@@ -780,33 +788,46 @@ fn invalid_frames_from_a_member_are_harmless() {
 mod acceptance {
     use super::*;
 
-    /// The node must not serve others only because the idle connections have timed out.
-    fn assert_serves_promptly(victim: &mut Victim, meanwhile: &str) {
-        let start = Instant::now();
-        victim.assert_unharmed(meanwhile);
-        assert!(start.elapsed() < Duration::from_secs(3), "{meanwhile}: {:?}", start.elapsed());
+    /// Shorter than the timeouts after which the node drops a misbehaving client.
+    const PROMPTLY: Duration = Duration::from_secs(3);
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn other_clients_are_served_promptly() {
+        LATENCY_BOUND.set(PROMPTLY);
+        garbage_on_any_port_is_harmless();
+        a_partial_handshake_on_any_port_is_harmless();
+        pending_handshakes_use_little_cpu();
+        a_huge_frame_on_any_port_is_harmless();
+        a_flood_of_meaningless_bytes_on_any_port_is_harmless();
+        sessions_that_never_read_use_bounded_memory();
+        raw_tcp_sessions_that_never_read_or_finish_use_bounded_memory();
+        unread_batches_use_bounded_memory();
+        unread_scans_use_bounded_memory();
+        an_oversized_message_is_rejected();
+        the_peer_port_rejects_non_members();
+        invalid_frames_from_a_member_are_harmless();
     }
 
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]
     fn many_idle_connections_on_any_port_are_harmless() {
+        LATENCY_BOUND.set(PROMPTLY);
         let mut victim = Victim::start(&["--engine", "memory"]);
         for (port, address) in victim.ports() {
             // More than the HTTP port's connection limit. The server crate tests the limits of the
             // other ports.
             let silent: Vec<TcpStream> = (0..600).map(|_| connect(&address)).collect();
-            assert_serves_promptly(
-                &mut victim,
-                &format!("{} silent connections to the {port} port", silent.len()),
-            );
+            victim.assert_unharmed(&format!(
+                "{} silent connections to the {port} port",
+                silent.len()
+            ));
             let greeted: Vec<TcpStream> = (0..600).map(|_| connect(&address)).collect();
             for stream in &greeted {
                 send(stream, &greeting(port));
             }
-            assert_serves_promptly(
-                &mut victim,
-                &format!("{} idle connections to the {port} port", greeted.len()),
-            );
+            victim
+                .assert_unharmed(&format!("{} idle connections to the {port} port", greeted.len()));
         }
     }
 }

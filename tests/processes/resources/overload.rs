@@ -36,6 +36,11 @@ fn put(id: u64) -> v1::Request {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_overloaded_node_sheds_load_and_recovers() {
+    assert_sheds_load_and_recovers(Duration::MAX);
+}
+
+/// The rejections, and later the recovery, must each take less than `bound`.
+fn assert_sheds_load_and_recovers(bound: Duration) {
     let mut cluster = Cluster::start(3, &["--memory", "64MiB", "--partitions", "16"]);
     cluster.run("n1", &["put", "k", "v", "-w", "all"]);
     let address = format!("http://{}", cluster.node("n1").client);
@@ -91,6 +96,7 @@ fn an_overloaded_node_sheds_load_and_recovers() {
                 .filter(|kind| **kind == Some(v1::error::Kind::Overloaded))
                 .count();
             if is_held && refused as u64 > REQUESTS / 4 {
+                assert!(asked.elapsed() < bound, "the rejections took {:?}", asked.elapsed());
                 // These did not wait for room, since no admitted put can succeed without n3.
                 cluster.node_mut("n3").process().signal(Signal::CONT);
                 is_held = false;
@@ -104,9 +110,22 @@ fn an_overloaded_node_sheds_load_and_recovers() {
         assert!(!is_held, "the node rejected too few requests: {counts:?}");
     });
     // The overload has no lasting effect.
+    let began = Instant::now();
     cluster.wait_until_up(3);
     for node in ["n1", "n2", "n3"] {
         assert_eq!(cluster.run(node, &["get", "k", "--timeout", "1m"]), "v\n");
         cluster.run(node, &["put", "k", "v", "--timeout", "1m"]);
+    }
+    assert!(began.elapsed() < bound, "the recovery took {:?}", began.elapsed());
+}
+
+/// Time bounds, which need an idle machine.
+mod acceptance {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn rejections_and_the_recovery_take_under_ten_seconds() {
+        assert_sheds_load_and_recovers(Duration::from_secs(10));
     }
 }
