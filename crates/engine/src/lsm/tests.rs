@@ -296,6 +296,33 @@ fn compaction_drops_expired_values_but_keeps_versions() {
 }
 
 #[test]
+fn a_background_compaction_reports_a_corrupt_table() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, journal) = open(directory.path());
+    let add_table = |seq| {
+        let rows = (0..200).map(|n| (key(&format!("k{n}")), record(seq, &[7; 200], None)));
+        submit(&engine, seq, rows.collect());
+        journal.wait(seq);
+        engine.db.flush()
+    };
+    add_table(1).unwrap();
+    let table = files(directory.path(), ".table").pop().unwrap();
+    let mut bytes = std::fs::read(&table).unwrap();
+    bytes[100] ^= 1;
+    std::fs::write(&table, &bytes).unwrap();
+
+    // Nothing reads the table until the fourth one starts a compaction, which may fail its flush.
+    (2..=4).for_each(|seq| drop(add_table(seq)));
+    let start = std::time::Instant::now();
+    while journal.damaged.lock().unwrap().is_empty() {
+        assert!(start.elapsed() < Duration::from_secs(60), "the corruption is not reported");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    let reported = journal.damaged.lock().unwrap()[0].clone();
+    assert_eq!(reported.table.as_deref(), table.file_name().unwrap().to_str());
+}
+
+#[test]
 fn corruption_is_reported_with_file_offset_and_remedy() {
     let directory = tempfile::tempdir().unwrap();
     let (engine, journal) = open(directory.path());
