@@ -21,7 +21,6 @@ fn a_connection_follows_the_protocol() {
     a_transaction_queues_local_commands_and_aborts_after_an_error(&node.redis);
     only_the_configuration_channel_can_be_subscribed(&node.redis);
     malformed_input_ends_the_connection_after_the_earlier_replies(&node.redis);
-    commands_run_although_the_client_has_closed(&node.redis);
 
     let mut client = Raw::connect(&node.redis);
     let metric = "kvorum_redis_unsupported_commands_total";
@@ -167,23 +166,6 @@ fn malformed_input_ends_the_connection_after_the_earlier_replies(address: &str) 
     assert_eq!(client.run("GET inline"), Value::bulk("a b"));
 }
 
-/// The node promises this only while it does not stall for 50 ms, so both cases wait for that.
-fn commands_run_although_the_client_has_closed(address: &str) {
-    wait_for("a client that has closed its side gets its replies", || {
-        let mut client = Raw::connect(address);
-        client.send_bytes(b"SET half 1\r\nDEL other\r\nGET half\r\n");
-        client.socket().shutdown(Shutdown::Write).unwrap();
-        let replies: Vec<_> = (0..3).map_while(|_| client.try_read().ok()).collect();
-        assert!(client.is_closed());
-        (replies == [Value::ok(), Value::Integer(0), Value::bulk("1")]).then_some(())
-    });
-    let mut observer = Raw::connect(address);
-    wait_for("the commands of a client that has gone are run", || {
-        Raw::connect(address).send_bytes(b"PING\r\nDEL a\r\nDEL b\r\nDEL c\r\nSET gone 1\r\n");
-        (!observer.run("GET gone").is_null()).then_some(())
-    });
-}
-
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn after_a_stall_only_the_commands_of_open_connections_run() {
@@ -284,5 +266,30 @@ fn pause(cluster: &mut Cluster, nodes: &[&str]) {
 fn resume(cluster: &mut Cluster, nodes: &[&str]) {
     for name in nodes {
         cluster.node_mut(name).process().signal(Signal::CONT);
+    }
+}
+
+/// Time bounds, which need an idle machine.
+mod acceptance {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn commands_run_although_the_client_has_closed() {
+        // The node promises this only while it does not stall for 50 ms.
+        let cluster = start(1, &[]);
+        let address = &cluster.node("n1").redis;
+        let mut observer = ready(address);
+        let mut client = Raw::connect(address);
+        client.send_bytes(b"SET half 1\r\nDEL other\r\nGET half\r\n");
+        client.socket().shutdown(Shutdown::Write).unwrap();
+        let replies = [client.read(), client.read(), client.read()];
+        assert_eq!(replies, [Value::ok(), Value::Integer(0), Value::bulk("1")]);
+        assert!(client.is_closed());
+
+        Raw::connect(address).send_bytes(b"PING\r\nDEL a\r\nDEL b\r\nDEL c\r\nSET gone 1\r\n");
+        wait_for("the commands of a client that has gone are run", || {
+            (!observer.run("GET gone").is_null()).then_some(())
+        });
     }
 }

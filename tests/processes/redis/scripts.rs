@@ -22,18 +22,9 @@ const SLOW_INCREMENT: &str = "
 const STOPPED: &str = "was stopped; nothing was written";
 
 /// Sends a command until it has run. `TRYAGAIN` means that it certainly has not.
-fn persist(client: &mut Raw, command: &[&str]) -> Value {
+pub(super) fn persist(client: &mut Raw, command: &[&str]) -> Value {
     wait_for("the command has run", || {
         Some(client.call(command)).filter(|reply| !reply.is_retryable())
-    })
-}
-
-/// Runs a script that returns a number. A stall of the node can use up a script's time limit, and
-/// then the script writes nothing.
-pub(super) fn run_to_completion(client: &mut Raw, command: &[&str]) -> i64 {
-    wait_for("the script completes", || match persist(client, command) {
-        Value::Error(error) if error.contains(STOPPED) => None,
-        reply => Some(reply.integer()),
     })
 }
 
@@ -41,7 +32,7 @@ pub(super) fn run_to_completion(client: &mut Raw, command: &[&str]) -> i64 {
 fn race(addresses: &[&str], command: &[&str], count: usize) -> Vec<i64> {
     let send = |address: &str| {
         let mut client = Raw::connect(address);
-        (0..count).map(|_| run_to_completion(&mut client, command)).collect::<Vec<_>>()
+        (0..count).map(|_| persist(&mut client, command).integer()).collect::<Vec<_>>()
     };
     let mut replies: Vec<_> = thread::scope(|scope| {
         let clients: Vec<_> = addresses.iter().map(|it| scope.spawn(|| send(it))).collect();

@@ -2,7 +2,7 @@
 
 use super::harness::{Raw, Value, start};
 use super::pipelines::ready;
-use super::scripts::run_to_completion;
+use super::scripts::persist;
 
 /// Runs a transaction, and returns the reply to `EXEC`.
 fn exec(client: &mut Raw, commands: &[&str]) -> Value {
@@ -120,7 +120,7 @@ fn transactions_through_three_nodes_are_atomic_and_lose_no_update() {
             }
             // Too slow for the leader, so it is evaluated elsewhere and stored conditionally.
             let slow = "for i = 1, 200000 do end return redis.call('INCR', KEYS[1])";
-            run_to_completion(&mut client, &["EVAL", slow, "1", "slow"]);
+            persist(&mut client, &["EVAL", slow, "1", "slow"]).integer();
         }
     };
     std::thread::scope(|scope| {

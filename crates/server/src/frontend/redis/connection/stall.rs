@@ -82,3 +82,40 @@ impl StallGuard {
         Verdict::Proceed
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::Empty;
+
+    use super::*;
+    use crate::net::arrival::StallWatch;
+    use crate::net::socket::ByteStream;
+
+    impl ByteStream for Empty {
+        fn has_unread_bytes(&self) -> bool {
+            false
+        }
+
+        fn is_closed_by_peer(&self) -> bool {
+            true
+        }
+
+        fn detach(&mut self) {}
+    }
+
+    #[tokio::test]
+    async fn a_closed_connection_is_abandoned_only_after_a_delay() {
+        let now = Instant::now();
+        let socket: Socket = Box::new(tokio::io::empty());
+        let verdict = |delayed_since, waited| {
+            // A watch that starts in the future sees no stall of this test.
+            let watch = StallWatch::start_at(now + Duration::from_secs(3600));
+            let mut guard = StallGuard::new(Backlog::new(watch, delayed_since));
+            guard.record_read(10, &socket, true);
+            guard.judge(&socket, now, waited, false)
+        };
+        assert_eq!(verdict(None, LONG_DELAY / 2), Verdict::Proceed);
+        assert_eq!(verdict(None, LONG_DELAY), Verdict::Abandon { was_paused: false });
+        assert_eq!(verdict(Some(now), Duration::ZERO), Verdict::Abandon { was_paused: false });
+    }
+}
