@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 use flate2::read::GzDecoder;
 use kvorum_client::{Client, WhyReplica};
@@ -12,6 +13,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::harness::{Cluster, Node, block_on, client, config, wait_for, wait_until_no_hints};
+
+/// Two tests start the cluster of 2819341, whose ports are fixed. A poisoned lock excludes too.
+static PORTS_OF_2819341: Mutex<()> = Mutex::new(());
 
 /// The cluster that a released commit stored.
 struct Release {
@@ -131,6 +135,7 @@ fn data_directories_of_commit_632ad12_open_without_loss() {
 #[ignore = "cargo xtask ci runs it"]
 fn data_directories_of_commit_2819341_open_without_loss() {
     let flags = &["--memory", "64MiB"];
+    let _ports = PORTS_OF_2819341.lock();
     let release = Release { commit: "2819341", nodes: 5, first_port: 19_800, flags };
     let mut cluster = release.unpack();
 
@@ -290,6 +295,7 @@ mod acceptance {
     #[ignore = "cargo xtask acceptance runs it"]
     fn the_cluster_of_commit_2819341_collects_its_tombstones() {
         let flags = &["--memory", "64MiB", "--gc-grace", "10s"];
+        let _ports = PORTS_OF_2819341.lock();
         let release = Release { commit: "2819341", nodes: 5, first_port: 19_800, flags };
         let mut cluster = release.unpack();
         start_all_but(&mut cluster, &[]);
