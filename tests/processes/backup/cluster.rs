@@ -219,7 +219,8 @@ fn a_version_floor_needs_all_quorums_and_outlasts_truncations_and_restarts() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn fencing_tokens_rise_across_a_restore_into_a_cluster_whose_clock_is_behind() {
-    let (source, mut target) = (Cluster::start(1, &["--partitions", "16"]), an_hour_behind());
+    let source = Cluster::start(1, &["--partitions", "16"]);
+    let mut target = an_hour_behind();
     let place = super::harness::Place::directory();
     source.run("n1", &CREATE_LOCKS);
     next_token(&source, "saved");

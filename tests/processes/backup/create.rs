@@ -270,10 +270,10 @@ fn a_deletion_is_recorded_although_its_tombstone_was_purged() {
     }
     let before = content(&cluster, "default");
     let places = Place::both();
-    let firsts: Vec<_> = places.iter().map(|it| id_of(&it.create(&cluster, &[]))).collect();
+    let firsts: Vec<_> = places.iter().map(|place| id_of(&place.create(&cluster, &[]))).collect();
 
     let deleted: Vec<String> = (0..100).step_by(10).map(key).collect();
-    let each = || KEYSPACES.iter().flat_map(|it| deleted.iter().map(move |key| (*it, key)));
+    let each = || KEYSPACES.iter().flat_map(|name| deleted.iter().map(move |key| (*name, key)));
     for (keyspace, key) in each() {
         cluster.run("n1", &["-k", keyspace, "del", key]);
     }

@@ -84,7 +84,7 @@ fn a_small_unchanged_keyspace_does_not_keep_the_old_packs_of_a_large_one() {
 fn prune_spares_what_a_running_backup_needs() {
     let cluster = start();
     let places = Place::both();
-    let parents: Vec<_> = places.iter().map(|it| id_of(&it.create(&cluster, &[]))).collect();
+    let parents: Vec<_> = places.iter().map(|place| id_of(&place.create(&cluster, &[]))).collect();
     fill(&cluster, "default", (0..KEYS).step_by(3), VALUE_BYTES, 1);
     let expected = content(&cluster, "default");
     let mut backups = Place::start_and_pause(&places, &cluster, &SLOW, 2);
@@ -135,7 +135,8 @@ fn every_listed_backup_is_intact_after_backups_and_prunes_have_raced() {
         for round in 1..=4 {
             fill(&cluster, "default", (round..KEYS).step_by(4), VALUE_BYTES, round as u64);
             let flags: [&[&str]; 2] = [&[], if round % 2 == 0 { &["--full"] } else { &[] }];
-            let mut backups = flags.map(|it| place.spawn(Some(&cluster), "backup create", it));
+            let mut backups =
+                flags.map(|flags| place.spawn(Some(&cluster), "backup create", flags));
             while backups.iter_mut().any(Running::is_running) {
                 place.prune(&["--keep", "1"]);
             }

@@ -93,7 +93,8 @@ const KEYS: usize = 600;
 
 /// The numbers in "partitions 0-3, 7 of keyspace".
 fn named_partitions(message: &str) -> BTreeSet<u32> {
-    let list = message.split_once("partitions ").and_then(|it| it.1.split_once(" of keyspace"));
+    let list =
+        message.split_once("partitions ").and_then(|(_, rest)| rest.split_once(" of keyspace"));
     let ranges = list.unwrap_or_else(|| panic!("no partitions in: {message}")).0.split(", ");
     let bounds = ranges.map(|range| range.split_once('-').unwrap_or((range, range)));
     bounds.flat_map(|(first, last)| first.parse().unwrap()..=last.parse().unwrap()).collect()
@@ -128,11 +129,11 @@ fn a_backup_outlasts_a_joining_and_a_dying_node_but_needs_a_quorum() {
             assert_same(&place.export(&["--backup", &id]), &expected, place);
         }
     };
-    assert_complete(during_backups(&places, &mut cluster, |it| it.join(&PARTITIONS)));
+    assert_complete(during_backups(&places, &mut cluster, |cluster| cluster.join(&PARTITIONS)));
     cluster.wait_until_up(4);
     cluster.run("n1", &["layout", "show", "--watch"]);
     // This is the node that `kvctl` contacts first.
-    assert_complete(during_backups(&places, &mut cluster, |it| it.node_mut("n1").kill()));
+    assert_complete(during_backups(&places, &mut cluster, |cluster| cluster.node_mut("n1").kill()));
 
     let mut without_quorum = BTreeSet::new();
     block_on(async {
@@ -145,7 +146,7 @@ fn a_backup_outlasts_a_joining_and_a_dying_node_but_needs_a_quorum() {
         }
     });
     let complete: Vec<_> = places.iter().map(Place::ids).collect();
-    let failing = during_backups(&places, &mut cluster, |it| it.node_mut("n2").kill());
+    let failing = during_backups(&places, &mut cluster, |cluster| cluster.node_mut("n2").kill());
     for ((place, mut backup), complete) in places.iter().zip(failing).zip(complete) {
         let output = backup.finish();
         let message = stderr(&output);

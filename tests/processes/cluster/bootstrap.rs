@@ -245,7 +245,7 @@ fn a_rolling_upgrade_can_be_rolled_back_until_the_new_protocol_is_in_use() {
         let node = cluster.node_mut(name);
         node.kill();
         node.variables.retain(|(variable, _)| *variable != "KVORUM_TEST_PEER_PROTOCOLS");
-        let newer = protocols.map(|it| ("KVORUM_TEST_PEER_PROTOCOLS", it.to_owned()));
+        let newer = protocols.map(|range| ("KVORUM_TEST_PEER_PROTOCOLS", range.to_owned()));
         node.variables.extend(newer);
         node.launch();
         wait_for("the node is ready, while another takes writes", || {

@@ -200,7 +200,8 @@ fn data_centres_that_are_added_later_can_decide_without_the_first() {
         let state: Value = serde_json::from_str(&state).unwrap();
         let members = state["members"].as_array().unwrap().iter();
         let votes: Vec<bool> = members.map(|member| member["voter"] == true).collect();
-        (votes.iter().filter(|it| **it).count() == 3 && votes[3..] == [true; 2]).then_some(())
+        (votes.iter().filter(|is_voter| **is_voter).count() == 3 && votes[3..] == [true; 2])
+            .then_some(())
     });
     for name in ["n1", "n2", "n3"] {
         cluster.node_mut(name).kill();

@@ -164,7 +164,9 @@ fn two_pods_and_their_backups_are_secured_by_their_secrets() {
     assert!(pods.run_job(&job).is_err(), "the job needs no token");
     let token = pods.kvctl(0, &format!("{admin} user create backup --admin"));
     pods.set_secret("backup", "KVORUM_TOKEN", token);
-    wait_for("the job succeeds", || pods.run_job(&job).inspect_err(|it| println!("{it}")).ok());
+    wait_for("the job succeeds", || {
+        pods.run_job(&job).inspect_err(|error| println!("{error}")).ok()
+    });
     pods.run_job(&job).unwrap();
     let read = |action: &str| {
         let mut command = binary("kvctl");

@@ -72,7 +72,8 @@ impl Network {
             let listener = TcpListener::from_std(listener).unwrap();
             while let Ok((stream, from)) = listener.accept().await {
                 let Some(network) = network.upgrade() else { return };
-                let (faults, node) = (network.faults.subscribe(), node.clone());
+                let faults = network.faults.subscribe();
+                let node = node.clone();
                 let tap = (network.recorder.clone(), Port::Peer);
                 // The lookup is slow, and must not block the other connections.
                 let owner = tokio::task::spawn_blocking(move || network.owner(from, address));
@@ -91,7 +92,8 @@ impl Network {
     /// Starts a proxy for a node's client port, and returns its address. It is never cut.
     pub(crate) fn start_client_proxy(&self, client: &str) -> String {
         let (listener, address) = listen();
-        let (client, faults) = (client.parse().unwrap(), self.faults.subscribe());
+        let client = client.parse().unwrap();
+        let faults = self.faults.subscribe();
         let tap = (self.recorder.clone(), Port::Client);
         self.runtime.spawn(async move {
             let listener = TcpListener::from_std(listener).unwrap();

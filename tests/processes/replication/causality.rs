@@ -276,8 +276,10 @@ fn a_delete_removes_only_the_versions_in_its_context() {
 fn blind_writes_hit_the_sibling_limit_only_in_causal_keyspaces() {
     let cluster = cluster();
     in_runtime(async {
-        let (causal, lww) = (client(&cluster, "n1", "carts"), client(&cluster, "n1", "default"));
-        let (mut stored, mut refused) = (0, 0);
+        let causal = client(&cluster, "n1", "carts");
+        let lww = client(&cluster, "n1", "default");
+        let mut stored = 0;
+        let mut refused = 0;
         // Whichever replica coordinates a write, it has all earlier siblings.
         let all = PutOptions::new().level(Level::All);
         for n in 0..200 {

@@ -207,7 +207,8 @@ fn a_node_restored_from_an_old_backup_resyncs() {
     });
     let through_it = Readers::start(&cluster, &["n2"], "new");
     wait_until_recovered(&cluster, "n2");
-    let ((succeeded, errors), (through_it, _)) = (readers.end(), through_it.end());
+    let (succeeded, errors) = readers.end();
+    let (through_it, _) = through_it.end();
     eprintln!("{succeeded} reads through n1 and n3, {through_it} through n2, errors: {errors:?}");
     assert!(succeeded > 0 && through_it > 0 && errors.is_empty());
     cluster.wait_until_up(3);

@@ -135,7 +135,8 @@ fn the_objects_let_a_cluster_form_and_keep_it_available() {
     require_tools();
     let yaml = render(&["--set", "resources.memory=3Gi"]);
     let set = &of_kind(&yaml, "StatefulSet")[0]["spec"];
-    let (labels, pod) = (&set["template"]["metadata"]["labels"], &set["template"]["spec"]);
+    let labels = &set["template"]["metadata"]["labels"];
+    let pod = &set["template"]["spec"];
     let container = &pod["containers"][0];
     assert_eq!(set["podManagementPolicy"], "Parallel");
     assert_eq!(pod["enableServiceLinks"], false);
@@ -152,7 +153,8 @@ fn the_objects_let_a_cluster_form_and_keep_it_available() {
     let services = of_kind(&yaml, "Service");
     assert_eq!(services.len(), 4);
     for service in &services {
-        let (spec, port) = (&service["spec"], &service["spec"]["ports"][0]);
+        let spec = &service["spec"];
+        let port = &service["spec"]["ports"][0];
         assert_eq!(spec["selector"], *labels);
         let target = json!({"name": port["targetPort"], "containerPort": port["port"]});
         assert!(container["ports"].as_array().unwrap().contains(&target), "{service}");
@@ -210,6 +212,6 @@ fn mistakes_in_the_values_are_refused() {
     let help = String::from_utf8(finish(kvnode).stdout).unwrap();
     for key in schema["properties"]["settings"]["properties"].as_object().unwrap().keys() {
         let flag = format!("--{key}");
-        assert!(help.split([' ', '\n', '[']).any(|it| it == flag), "kvnode has no {flag}");
+        assert!(help.split([' ', '\n', '[']).any(|word| word == flag), "kvnode has no {flag}");
     }
 }
