@@ -2,6 +2,7 @@
 //! autoscaling.
 
 pub(crate) mod autoscale;
+pub(crate) mod centres;
 pub(crate) mod compact;
 pub(crate) mod keyspace;
 pub(crate) mod layout;

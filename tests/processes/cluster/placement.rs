@@ -97,6 +97,37 @@ fn changes_that_lose_replicas_and_their_plans_require_force() {
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
+fn a_data_centre_that_strong_keyspaces_cannot_lose_is_named_beforehand() {
+    let cluster = Cluster::of(
+        &[&["--dc", "paris"], &["--dc", "rome"], &["--dc", "oslo"]],
+        &["--partitions", "4", "--replication", "1"],
+        None,
+    );
+    let warns = |command: &str| {
+        let output = cluster.kvctl("n1", &Vec::from_iter(command.split(' ')));
+        assert_success(&output, command);
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        let unwrapped = Vec::from_iter(printed.split_whitespace()).join(" ");
+        unwrapped.contains("strong keyspaces and the Redis port stop if data centre paris or rome")
+    };
+    assert!(!warns("status") && !warns("keyspace create locks --mode strong"));
+    for command in [
+        "layout plan set n3 --dc rome --force",
+        "node set n3 --dc rome --force --wait",
+        "layout show",
+        "layout show -o json",
+        "status",
+        "status -o json",
+        "keyspace create bank --mode strong",
+    ] {
+        assert!(warns(command), "{command}");
+    }
+    assert!(!warns("keyspace create carts --mode causal"));
+    wait_until_healthy(&cluster);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
 fn a_node_alone_in_its_rack_is_reported_until_the_suggested_command_moves_it() {
     let (rack, first) = (["--rack", "a"], ["--partitions", "16", "--replication", "2"]);
     let mut cluster = Cluster::bootstrap(3, &first, &rack);

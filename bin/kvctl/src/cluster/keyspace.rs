@@ -9,6 +9,8 @@ use kvorum_client::{Error, KeyspaceDescription, KeyspaceDescriptions, Level};
 
 pub(crate) use args::KeyspaceCommand;
 
+use crate::KVCTL;
+use crate::cluster::centres::fetch_majority_warning;
 use crate::output::ask;
 use crate::output::{Align, Cell, Table, print, print_json, quoted};
 use crate::target::Target;
@@ -19,6 +21,11 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
             let name = create.name.clone();
             let made = target.client.create_and_describe_keyspace(&create.into_keyspace()).await;
             let made = made.map_err(|error| failure("create", &name, &error))?;
+            if made.keyspace.mode == "strong"
+                && let Some(warning) = fetch_majority_warning(target).await
+            {
+                KVCTL.complain(&format!("warning: {warning}"));
+            }
             print_one(target, made)
         }
         KeyspaceCommand::List { names } => {

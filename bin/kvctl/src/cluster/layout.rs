@@ -11,6 +11,7 @@ use kvorum_client::{
 
 use crate::KVCTL;
 use crate::args::parse_rate;
+use crate::cluster::centres::majority_warning;
 use crate::cluster::node::NodeCommand;
 use crate::output::{Align, Cell, Table, age, print, print_json, size, wrapped};
 use crate::target::Target;
@@ -134,7 +135,7 @@ async fn plan(target: &Target, planned: PlannedChange) -> Result<(), Failure> {
         Err(_) => None,
     };
     if let Some(layout) = layout {
-        print_report(target, &target.client.plan_report(layout).await)?;
+        print_report(target, target.client.plan_report(layout).await)?;
     }
     verdict.map_err(|error| Failure::of(&action, &error))?;
     check(target, &change, options, &action).await
@@ -234,12 +235,13 @@ fn progress(layout: &Layout, total: usize, elapsed: Duration) -> String {
 }
 
 async fn show(target: &Target, layout: Layout) -> Result<(), Failure> {
-    print_report(target, &target.client.layout_report(layout).await)
+    print_report(target, target.client.layout_report(layout).await)
 }
 
-fn print_report(target: &Target, report: &LayoutReport) -> Result<(), Failure> {
+fn print_report(target: &Target, mut report: LayoutReport) -> Result<(), Failure> {
+    report.layout.warnings.extend(majority_warning(&report.layout));
     if target.wants_json() {
-        return print_json(report);
+        return print_json(&report);
     }
     print(text(&report.layout, report.estimate.as_ref()))
 }

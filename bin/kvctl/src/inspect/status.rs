@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use kvorum_cli::{Failure, one_line};
 use kvorum_client::{Member, RedisStatus, Status};
 
+use crate::cluster::centres::fetch_majority_warning;
 use crate::inspect::states::meaning;
 use crate::output::{
     Align, Cell, Colour, Table, age, print, print_json, size, supports_colour, wrapped,
@@ -19,7 +20,10 @@ pub(crate) const WIDTH: usize = 80;
 
 pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
     let status = target.client.status_with_gc().await;
-    let status = status.map_err(|error| Failure::of("get the status", &error))?;
+    let mut status = status.map_err(|error| Failure::of("get the status", &error))?;
+    if status.status.members.windows(2).any(|pair| pair[0].dc != pair[1].dc) {
+        status.status.warnings.extend(fetch_majority_warning(target).await);
+    }
     let width = if wide { usize::MAX } else { WIDTH };
     if target.wants_json() {
         print_json(&status)
