@@ -24,6 +24,7 @@ struct Node {
     client: String,
     peer: String,
     http: String,
+    redis: String,
     process: Option<Process>,
 }
 
@@ -44,6 +45,7 @@ impl Cluster {
                 client: next()?,
                 peer: next()?,
                 http: next()?,
+                redis: next()?,
                 process: None,
             });
         }
@@ -61,6 +63,8 @@ impl Cluster {
         let mut command = programs.command("kvnode");
         command.args(["run", "--name", &name, "--memory", "256MiB", "--listen", &node.client]);
         command.args(["--peer-listen", &node.peer, "--http-listen", &node.http]);
+        // A version without a Redis port would refuse the flag.
+        command.env("KVORUM_REDIS_LISTEN", &node.redis);
         command.arg("--data-dir").arg(&data).args(self.flags);
         match index {
             0 => command.args(["--initial-nodes", &self.nodes.len().to_string()]),
@@ -84,6 +88,10 @@ impl Cluster {
     /// The client addresses, as `--endpoint` takes them.
     pub(crate) fn endpoints(&self) -> String {
         self.nodes.iter().map(|node| node.client.as_str()).collect::<Vec<_>>().join(",")
+    }
+
+    pub(crate) fn redis_addresses(&self) -> impl Iterator<Item = String> {
+        self.nodes.iter().map(|node| node.redis.clone())
     }
 
     /// The output of a `kvctl` command that must succeed, sent to the node at this index.

@@ -1,7 +1,11 @@
 //! A rolling upgrade from a released commit, as docs/upgrades.md describes it.
 //!
-//! The old and the new `kvbench verify` run throughout. Each node also misses writes and deletes
-//! while it is down, so that hints cross between the versions.
+//! The old and the new `kvbench verify` run throughout, until after the switch to the newest peer
+//! protocol. If the release has them, so do loads on strong keyspaces and the Redis port, which
+//! must be linearizable. Each node also misses writes and deletes while it is down, so that hints
+//! cross between the versions.
+
+mod redis;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,6 +18,7 @@ use serde_json::{Value, json};
 use super::Context;
 use crate::cluster::Cluster;
 use crate::process::{Process, Programs, retry};
+use redis::Increments;
 
 const NODES: usize = 3;
 /// The keyspaces for this check's own data, each named after its mode.
@@ -21,6 +26,8 @@ const KEYSPACES: [&str; 2] = ["lww", "causal"];
 const IMPORTED_KEYS: usize = 500;
 /// How many operations of each load must succeed in every stage of the upgrade.
 const OPERATIONS_PER_STAGE: usize = 500;
+/// The peer protocol of the first release with strong keyspaces and a Redis port.
+const STRONG_RELEASE_PROTOCOL: u64 = 13;
 
 /// The expected contents of each keyspace.
 type Entries = BTreeMap<String, String>;
@@ -39,11 +46,24 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path) -> Result<()> {
     println!("starting {NODES} nodes from {}", old.directory().display());
     let mut cluster = Cluster::start(old, NODES, directory, &[])?;
     let mut expected = import(&cluster, old, directory)?;
-    let mut loads = [
-        Load::start(&cluster, old, "register", &directory.join("old-kvbench"))?,
-        Load::start(&cluster, new, "set", &directory.join("new-kvbench"))?,
-    ];
-    loads.iter_mut().try_for_each(Load::wait_for_progress)?;
+    let before = retry("the release's peer protocol", || check_protocol(&cluster, new))?;
+    let start =
+        |programs, name, flags: &str| Load::start(&cluster, programs, flags, &directory.join(name));
+    let mut loads =
+        vec![start(old, "old-register", "--mode register")?, start(new, "new-set", "--mode set")?];
+    let mut increments = None;
+    if before >= STRONG_RELEASE_PROTOCOL {
+        for (programs, name, mode) in [
+            (old, "old-counter", "counter"),
+            (new, "new-counter", "counter"),
+            (new, "new-cas", "cas"),
+        ] {
+            cluster.kvctl(old, 0, &["keyspace", "create", name, "--mode", "strong"])?;
+            loads.push(start(programs, name, &format!("-k {name} --mode {mode} --retry"))?);
+        }
+        increments = Some(Increments::start(&cluster, directory.join("redis.jsonl"))?);
+    }
+    wait_for_progress(&mut loads, increments.as_ref())?;
 
     for node in 0..NODES {
         println!("upgrading n{}", node + 1);
@@ -55,16 +75,18 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path) -> Result<()> {
         }
         expected.insert(added, "value".to_owned());
         expected.remove(&deleted);
-        loads.iter_mut().try_for_each(Load::wait_for_progress)?;
+        wait_for_progress(&mut loads, increments.as_ref())?;
 
         cluster.start_node(node, new)?;
         cluster.wait_until_settled(new)?;
-        loads.iter_mut().try_for_each(Load::wait_for_progress)?;
+        wait_for_progress(&mut loads, increments.as_ref())?;
         check_data(&cluster, old, node, &expected)?;
     }
 
-    retry("the newest common peer protocol", || check_protocol(&cluster, new))?;
-    loads.iter_mut().try_for_each(Load::wait_for_progress)?;
+    let after = retry("the newest common peer protocol", || check_protocol(&cluster, new))?;
+    println!("the peer protocol was {before}, and is {after}");
+    wait_for_progress(&mut loads, increments.as_ref())?;
+    increments.map_or(Ok(()), |increments| increments.finish(new))?;
     loads.into_iter().try_for_each(Load::finish)?;
     cluster.wait_until_settled(old)?;
     cluster.kvctl(new, 0, &["verify"])?;
@@ -119,13 +141,34 @@ fn compare(export: &str, expected: &Entries) -> Result<()> {
     Ok(())
 }
 
-fn check_protocol(cluster: &Cluster, programs: &Programs) -> Result<()> {
+/// Returns the peer protocol in use, if it is the newest of every member.
+fn check_protocol(cluster: &Cluster, programs: &Programs) -> Result<u64> {
     let state: Value =
         serde_json::from_str(&cluster.kvctl(programs, 0, &["cluster", "show", "-o", "json"])?)?;
     let members = state["members"].as_array().context("`cluster show` lists no members")?;
     let in_use = &state["protocol"];
-    ensure!(in_use.is_u64() && members.iter().all(|m| m["protocol"] == *in_use), "{state}");
-    Ok(())
+    ensure!(members.iter().all(|member| member["protocol"] == *in_use), "{state}");
+    in_use.as_u64().context("`cluster show` names no protocol")
+}
+
+/// Waits for successful operations: a load that only gets errors would verify nothing.
+fn wait_for_progress(loads: &mut [Load], increments: Option<&Increments>) -> Result<()> {
+    let successes = |history: &PathBuf| {
+        let history = fs::read(history).unwrap_or_default();
+        String::from_utf8_lossy(&history).matches(r#""type":"ok""#).count()
+    };
+    let mut histories: Vec<PathBuf> = loads.iter().map(|load| load.history.clone()).collect();
+    histories.extend(increments.map(|increments| increments.history.clone()));
+    let before: Vec<usize> = histories.iter().map(successes).collect();
+    let mut ensure_running = || loads.iter_mut().try_for_each(|load| load.process.ensure_running());
+    for (history, before) in histories.iter().zip(before) {
+        retry(&format!("progress in {}", history.display()), || {
+            let has_progressed = successes(history) >= before + OPERATIONS_PER_STAGE;
+            ensure!(has_progressed || ensure_running().is_err(), "too few operations succeed");
+            Ok(())
+        })?;
+    }
+    ensure_running()
 }
 
 /// A running `kvbench verify`.
@@ -135,27 +178,12 @@ struct Load {
 }
 
 impl Load {
-    fn start(cluster: &Cluster, programs: &Programs, mode: &str, files: &Path) -> Result<Self> {
+    fn start(cluster: &Cluster, programs: &Programs, flags: &str, files: &Path) -> Result<Self> {
         let history = files.with_extension("jsonl");
         let mut command = programs.command("kvbench");
-        command.args(["verify", "--mode", mode, "--clients", "3", "--duration", "1h"]);
+        command.args(["verify", "--clients", "3", "--duration", "1h"]).args(flags.split(' '));
         command.args(["-o", "json", "-e", &cluster.endpoints(), "--record"]).arg(&history);
         Ok(Self { process: Process::start(&mut command, files)?, history })
-    }
-
-    /// Waits for successful operations: a load that only gets errors would verify nothing.
-    fn wait_for_progress(&mut self) -> Result<()> {
-        let successes = || {
-            let history = fs::read(&self.history).unwrap_or_default();
-            String::from_utf8_lossy(&history).matches(r#""type":"ok""#).count()
-        };
-        let target = successes() + OPERATIONS_PER_STAGE;
-        retry(&format!("progress in {}", self.history.display()), || {
-            let has_ended = self.process.ensure_running().is_err();
-            ensure!(has_ended || successes() >= target, "too few operations succeed");
-            Ok(())
-        })?;
-        self.process.ensure_running()
     }
 
     fn finish(self) -> Result<()> {
