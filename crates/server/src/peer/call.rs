@@ -34,10 +34,13 @@ impl Opened {
     }
 
     /// Runs this call and the successors that `reopen` provides, until the latest ends or its peer
-    /// is no longer trusted.
-    pub(super) async fn run<F: Future<Output = Result<Self, DialError>>>(
+    /// is no longer trusted. A call that fell back to plaintext is also replaced when the peer has
+    /// `returned`: the failed handshake may predate its process, and the call would be cut off once
+    /// the cluster requires TLS.
+    pub(super) async fn run<R: Future<Output = ()>, F: Future<Output = Result<Self, DialError>>>(
         self,
         credentials: &PeerCredentials,
+        returned: impl Fn() -> R,
         reopen: impl Fn() -> F,
     ) -> Result<(), Status> {
         // Sending has its own task, so that the futures below are not polled for every message.
@@ -45,7 +48,10 @@ impl Opened {
         let mut _finishing = None;
         loop {
             let successor = async {
-                credentials.wait_until(|trust| link.is_outdated(trust)).await;
+                tokio::select! {
+                    () = credentials.wait_until(|trust| link.is_outdated(trust)) => {}
+                    () = returned(), if link.chain().is_none() && credentials.offers_tls() => {}
+                }
                 loop {
                     match reopen().await {
                         Ok(opened) => return opened,

@@ -153,7 +153,7 @@ async fn keep_connected(dialer: Dialer, control: mpsc::Sender<ControlInput>) {
                 let _ = report(ControlInput::LaneUp).await;
                 last_used = tokio::time::Instant::now();
                 let reopen = || async { dialer.open().await.map(|(opened, _)| opened) };
-                let ended = opened.run(credentials, reopen).await;
+                let ended = opened.run(credentials, std::future::pending, reopen).await;
                 // Keep backing off if the peer rejects our messages or is not a node.
                 if is_node && !is_rejection(&ended) {
                     backoff.reset();

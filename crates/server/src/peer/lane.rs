@@ -8,10 +8,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_core::Stream;
-use kvorum_node::{Address, ClusterId, Lane, NodeId, ShardIndex};
+use kvorum_node::{ActorId, Address, ClusterId, Lane, NodeId, ShardIndex};
 use kvorum_wire::internal::v1;
 use kvorum_wire::plain::{self, Call};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Notify;
 use tonic::Request;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
@@ -133,8 +134,17 @@ pub(crate) type OnLost = fn(NodeId, Lane, Vec<Outgoing>);
 /// The connections from one shard thread to one peer. Dropping this closes them.
 pub(crate) struct PeerConnections {
     address: Address,
-    requests: (Arc<Outbox<Outgoing>>, Task<()>),
-    bulk: (Arc<Outbox<Outgoing>>, Task<()>),
+    /// The peer's process, while it is considered up.
+    process: Option<ActorId>,
+    requests: Connection,
+    bulk: Connection,
+}
+
+struct Connection {
+    outbox: Arc<Outbox<Outgoing>>,
+    /// Signals that the peer has restarted, or is up again.
+    returned: Arc<Notify>,
+    _task: Task<()>,
 }
 
 impl PeerConnections {
@@ -157,11 +167,26 @@ impl PeerConnections {
                 outbox: Arc::clone(&outbox),
                 clock,
             };
-            (outbox, Task::spawn(keep_connected(node, lane, dialer, on_lost)))
+            let returned = Arc::new(Notify::new());
+            let task = keep_connected(node, lane, dialer, Arc::clone(&returned), on_lost);
+            Connection { outbox, returned, _task: Task::spawn(task) }
         };
         let (requests, bulk) =
             (start(Lane::Requests, REQUESTS_LIMIT), start(Lane::Bulk, BULK_LIMIT));
-        Self { address, requests, bulk }
+        Self { address, process: None, requests, bulk }
+    }
+
+    /// Takes note of the peer's process, which is `None` while it is down. Once the peer is shown
+    /// as up, an operator may stop the next node. So from then on requests wait for a new attempt
+    /// to connect, instead of failing because of an earlier one.
+    pub(crate) fn follow(&mut self, process: Option<ActorId>) {
+        if process.is_some() && process != self.process {
+            for connection in [&self.requests, &self.bulk] {
+                connection.outbox.open();
+                connection.returned.notify_one();
+            }
+        }
+        self.process = process;
     }
 
     pub(crate) fn address(&self) -> &Address {
@@ -169,21 +194,36 @@ impl PeerConnections {
     }
 
     pub(crate) fn outbox(&self, lane: Lane) -> &Arc<Outbox<Outgoing>> {
-        if lane == Lane::Bulk { &self.bulk.0 } else { &self.requests.0 }
+        if lane == Lane::Bulk { &self.bulk.outbox } else { &self.requests.outbox }
     }
 }
 
 /// Keeps one connection open for as long as its peer is a member.
-async fn keep_connected(node: NodeId, lane: Lane, dialer: Dialer, on_lost: OnLost) {
+async fn keep_connected(
+    node: NodeId,
+    lane: Lane,
+    dialer: Dialer,
+    returned: Arc<Notify>,
+    on_lost: OnLost,
+) {
     let Dialer { address, credentials, outbox, .. } = &dialer;
     let mut backoff = Backoff::new();
     let mut logged = false;
     loop {
         let began = Instant::now();
-        let ended = match dialer.open().await {
+        let attempt = tokio::select! {
+            biased;
+            () = returned.notified() => {
+                backoff.reset();
+                continue;
+            }
+            attempt = dialer.open() => attempt,
+        };
+        let ended = match attempt {
             Ok(opened) => {
                 backoff.reset();
-                opened.run(credentials, || dialer.open()).await.map_err(DialError::Failed)
+                let running = opened.run(credentials, || returned.notified(), || dialer.open());
+                running.await.map_err(DialError::Failed)
             }
             Err(error) => Err(error),
         };
@@ -203,7 +243,10 @@ async fn keep_connected(node: NodeId, lane: Lane, dialer: Dialer, on_lost: OnLos
         }
         let unsent = outbox.close();
         on_lost(node, lane, unsent);
-        backoff.wait(began).await;
+        tokio::select! {
+            () = backoff.wait(began) => {}
+            () = returned.notified() => backoff.reset(),
+        }
     }
 }
 

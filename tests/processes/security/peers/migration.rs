@@ -1,8 +1,12 @@
 //! Rolling restarts that end with TLS required: from no key at all, and from the MAC of older
 //! versions.
 
-use kvorum_client::Level;
+use std::net::TcpListener;
+use std::time::{Duration, Instant};
+
+use kvorum_client::{Client, Level, Retry};
 use kvorum_wire::v1::{self, peer_client::PeerClient};
+use rustix::process::Signal;
 use tokio_stream::StreamExt;
 use tonic::transport::Channel;
 use tonic::{Code, Request};
@@ -11,7 +15,7 @@ use super::{
     outsider, refusal_to_start, requires_tls, under_traffic, wait_for_log, wait_until_connected,
     wait_until_tls_is_required,
 };
-use crate::harness::{Cluster, Node, Secrets, WAIT_TIMEOUT, block_on, wait_for};
+use crate::harness::{Cluster, Node, Secrets, WAIT_TIMEOUT, block_on, config, wait_for};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const KEY_FILE: &str = "KVORUM_CLUSTER_KEY_FILE";
@@ -30,7 +34,8 @@ fn restart_with(cluster: &mut Cluster, name: &str, variables: &[(&'static str, &
         stop(node);
         node.variables = variables.iter().map(|(key, value)| (*key, (*value).to_owned())).collect();
         node.restart();
-        wait_until_connected(cluster, &NODES);
+        // An operator waits for no more than this.
+        cluster.wait_until_up(3);
     });
 }
 
@@ -129,4 +134,35 @@ fn an_older_cluster_with_a_key_is_upgraded_to_tls_and_never_admits_a_keyless_nod
     under_traffic(&mut cluster, &NODES, Level::All, |cluster| wait_until_tls_is_required(cluster));
     assert!(!keyless.log().contains("joined the cluster"), "{}", keyless.log());
     assert_eq!(cluster.states("n1").unwrap().len(), 3);
+}
+
+/// Returns just after a node has failed to connect to `address`, with its longest backoff ahead.
+fn refuse_until_backed_off(address: &str) {
+    let listener = TcpListener::bind(address).unwrap();
+    loop {
+        let start = Instant::now();
+        drop(listener.accept().unwrap());
+        if start.elapsed() > Duration::from_millis(200) {
+            return;
+        }
+    }
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn the_next_node_may_stop_as_soon_as_a_restarted_one_is_up() {
+    let mut cluster = Cluster::start(3, &["--partitions", "4", "--shards", "1"]);
+    stop(cluster.node_mut("n2"));
+    // n1 is left in its backoff, while n3 connects to n2 as soon as it resumes.
+    cluster.node_mut("n3").process().signal(Signal::STOP);
+    std::thread::sleep(Duration::from_secs(1));
+    refuse_until_backed_off(&cluster.node("n2").peer);
+    cluster.node_mut("n2").launch();
+    wait_for("n2 listens", || cluster.node("n2").returns_ok("/livez").then_some(()));
+    cluster.node_mut("n3").process().signal(Signal::CONT);
+    cluster.wait_until_up(3);
+
+    cluster.node_mut("n3").kill();
+    let config = config(&cluster, &["n1"]).retry(Retry::OnceAround).retry_indeterminate(false);
+    block_on(async { Client::lazy(config).unwrap().put("k", "v").await }).unwrap();
 }

@@ -1,4 +1,5 @@
 use kvorum_tls::PeerTls;
+use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
@@ -78,7 +79,12 @@ fn push(dialer: &Dialer, op: u64) {
 }
 
 async fn run(dialer: &Dialer) -> Result<(), Status> {
-    dialer.open().await.unwrap().run(&dialer.credentials, || dialer.open()).await
+    dialer
+        .open()
+        .await
+        .unwrap()
+        .run(&dialer.credentials, std::future::pending, || dialer.open())
+        .await
 }
 
 #[tokio::test]
@@ -113,7 +119,7 @@ async fn recording_peer(tls: PeerTls) -> (String, mpsc::UnboundedReceiver<(usize
             let (socket, _) = listener.accept().await.unwrap();
             let (mut stream, record) = (tls.accept(socket).await.unwrap(), record.clone());
             let mut preface = plain::Preface::default();
-            tokio::io::AsyncReadExt::read_exact(&mut stream, &mut preface).await.unwrap();
+            stream.read_exact(&mut preface).await.unwrap();
             let open = move |_: &_, messages: plain::Incoming<v1::Frames, _>| {
                 Ok(Response::new(messages.filter_map(move |message| {
                     for frame in &message.ok()?.frames[1..] {
@@ -161,6 +167,68 @@ async fn a_change_of_keys_moves_the_lane_to_a_new_connection_without_losing_a_fr
         ended = run(&dialer) => panic!("the lane has ended: {ended:?}"),
         done = tokio::time::timeout(Duration::from_secs(60), traffic) => done.unwrap(),
     }
+}
+
+#[tokio::test]
+async fn requests_are_queued_as_soon_as_a_peer_has_returned() {
+    let (_listener, address) = listen().await;
+    let Dialer { address, introduction, credentials, clock, .. } =
+        dialer(&address, PeerCredentials::default());
+    let mut connections = PeerConnections::start(
+        NodeId(2),
+        address,
+        &introduction,
+        &credentials,
+        clock,
+        |_, _, _| {},
+    );
+    let message = Some(v1::frame::Message::Write(v1::Write::default()));
+    let frame = v1::Frame { message, ..Default::default() };
+    for (process, has_returned) in
+        [(Some(1), true), (Some(1), false), (Some(2), true), (None, false), (Some(2), true)]
+    {
+        // As after a failed attempt.
+        connections.outbox(Lane::Requests).close();
+        connections.follow(process.map(ActorId));
+        let request = Outgoing { until: Duration::MAX, frame: frame.clone() };
+        assert_eq!(connections.outbox(Lane::Requests).push(1, request), has_returned);
+    }
+}
+
+#[tokio::test]
+async fn a_lane_that_fell_back_to_plaintext_tries_tls_once_its_peer_has_returned() {
+    const TLS_HANDSHAKE: u8 = 22;
+    let (listener, address) = listen().await;
+    let returned = Arc::new(Notify::new());
+    let dialer = dialer(&address, with_keys(&[1]));
+    let on_lost = |_, _, _| panic!("the connection is lost");
+    let _lane = Task::spawn(keep_connected(
+        NodeId(2),
+        Lane::Requests,
+        dialer,
+        Arc::clone(&returned),
+        on_lost,
+    ));
+    let peer = async {
+        // The earlier process breaks off the handshake, and the later one accepts the fallback.
+        let (mut earlier, _) = listener.accept().await.unwrap();
+        assert_ne!(earlier.read(&mut [0; 4096]).await.unwrap(), 0);
+        drop(earlier);
+        let (mut later, _) = listener.accept().await.unwrap();
+        let mut preface = plain::Preface::default();
+        later.read_exact(&mut preface).await.unwrap();
+        assert_eq!(&preface, plain::LANE);
+        let open = move |_: &_, messages: plain::Incoming<v1::Frames, _>| {
+            Ok(Response::new(messages.filter_map(move |_| {
+                returned.notify_one();
+                None::<Result<v1::Nothing, Status>>
+            })))
+        };
+        tokio::spawn(plain::serve_stream(later, plain::LANE, MAX_MESSAGE, open));
+        let (mut successor, _) = listener.accept().await.unwrap();
+        assert_eq!(successor.read_u8().await.unwrap(), TLS_HANDSHAKE);
+    };
+    tokio::time::timeout(Duration::from_secs(60), peer).await.unwrap();
 }
 
 #[test]

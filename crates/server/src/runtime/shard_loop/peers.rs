@@ -62,6 +62,9 @@ impl Peers {
                 );
                 self.members.insert(*id, connections);
             }
+            if let Some(connections) = self.members.get_mut(id) {
+                connections.follow(member.is_usable().then_some(member.actor));
+            }
         }
     }
 
