@@ -55,7 +55,9 @@ pub async fn verify(options: VerifyOptions, observer: Arc<dyn Observer>) -> Resu
         None => None,
     };
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let keys = (format!("kvbench-verify/{:x}/", now.as_millis()), options.duration + KEY_RETENTION);
+    // Runs that start together must not share keys.
+    let prefix = format!("kvbench-verify/{:x}{:x}/", now.as_nanos(), std::process::id());
+    let keys = (prefix, options.duration + KEY_RETENTION);
     let (events, progress) = (history.as_ref().map(|file| file.events.clone()), observer.clone());
     if is_contended {
         let test = Contention::new(&options, clients, keys, events, progress);
