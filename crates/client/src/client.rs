@@ -3,6 +3,7 @@
 
 use core::time::Duration;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
 use kvorum_wire::internal::v1;
@@ -46,6 +47,8 @@ pub(crate) struct Core {
     pub(crate) config: Config,
     pub(crate) routes: Routes,
     pub(crate) budget: Budget,
+    /// See `retry/anchor.rs`.
+    pub(crate) newest_version: AtomicU64,
 }
 
 /// The keyspace that a client reads and writes.
@@ -66,7 +69,7 @@ impl Core {
         config.check()?;
         let routes = Routes::new(&config)?;
         let budget = Budget::full(config.retry_reserve);
-        Ok(Core { config, routes, budget })
+        Ok(Core { config, routes, budget, newest_version: AtomicU64::new(0) })
     }
 }
 

@@ -38,6 +38,32 @@ fn pause(cluster: &mut Cluster, load: &Load, node: &str) {
     load.wait_for_progress(&format!("{node} has resumed"));
 }
 
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn an_update_that_a_paused_leader_holds_runs_once_also_after_a_truncation() {
+    let mut cluster = Cluster::start(3, &FLAGS);
+    cluster.run("n1", &["keyspace", "create", KEYSPACE, "--mode", "strong"]);
+    let leader = replicas(&cluster, "n1").remove(0);
+    block_on(async {
+        let client = client(&cluster, &["n1", "n2", "n3"]).in_keyspace(KEYSPACE);
+        let increment = async || client.increment(COUNTER, 1).await.unwrap().value;
+        for round in 0..2 {
+            if round == 1 {
+                // The anchors of the open sessions are stale now.
+                client.truncate_keyspaces([KEYSPACE]).await.unwrap();
+            }
+            // The key has more updates than receipts.
+            for count in 1..=40 {
+                assert_eq!(increment().await, count);
+            }
+        }
+        cluster.node_mut(&leader).process().signal(Signal::STOP);
+        assert_eq!(increment().await, 41);
+        cluster.node_mut(&leader).process().signal(Signal::CONT);
+        assert_eq!(increment().await, 42);
+    });
+}
+
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;

@@ -67,7 +67,7 @@ pub(crate) async fn perform(
     let mut left = timeout;
     let (mut first_asked, mut unresolved) = (None, 0);
     let mut opening = Opening::default();
-    let mut anchoring = Anchoring::Offered;
+    let mut anchoring = Anchoring::new(&core.newest_version);
     let mut anchor = None;
     core.budget.earn();
     loop {
@@ -104,6 +104,7 @@ pub(crate) async fn perform(
         let Failed { error, again } = match answer {
             Ok(answer) => {
                 client.mode().learn(&answer);
+                anchoring.on_answer(&answer);
                 return Ok(answer);
             }
             Err(failed) => failed,
@@ -114,7 +115,7 @@ pub(crate) async fn perform(
             && age_ms.is_none()
             && !left.is_zero()
         {
-            anchoring = anchoring.after_stale(version);
+            anchoring.on_stale(version);
             next = Some(node);
             opening = Opening::default();
             continue;

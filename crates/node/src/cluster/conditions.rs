@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{NodeId, Now};
+use crate::{MAX_DRIFT, NodeId, Now};
 
 /// The longest round trip that timeouts allow for.
 pub(crate) const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
@@ -30,4 +30,8 @@ impl Conditions {
         let Some(clocks) = &self.clocks_at_zero_ms else { return Some(now.unix_ms) };
         Some(crate::gc::millis(now.elapsed).saturating_add_signed(*clocks.get(&peer)?))
     }
+}
+
+pub(crate) fn clocks_agree(one_ms: u64, other_ms: u64) -> bool {
+    u128::from(one_ms.abs_diff(other_ms)) <= MAX_DRIFT.as_millis() / 2
 }

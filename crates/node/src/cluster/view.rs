@@ -9,11 +9,11 @@ use kvorum_gossip::State;
 use kvorum_quorum::Level;
 use kvorum_ring::{PartitionId, Token};
 
-use crate::cluster::conditions::Conditions;
+use crate::cluster::conditions::{Conditions, clocks_agree};
 use crate::cluster::layout::MemberIndex;
 use crate::{
     ActorId, Address, Catalog, ClusterId, Fitness, GcTimes, Keyspace, KeyspaceId, Layout, NodeId,
-    RowVersion,
+    Now, RowVersion,
 };
 
 /// An immutable snapshot of the cluster.
@@ -223,6 +223,29 @@ impl View {
     #[must_use]
     pub fn round_trip(&self, peer: NodeId) -> Duration {
         self.conditions.round_trip(peer)
+    }
+
+    /// The time for a key's expiry: this node's if no peer disputes it, or else one that a majority
+    /// of the key's replicas agree with.
+    #[must_use]
+    pub fn agreed_time_ms(&self, key: &[u8], now: Now) -> Option<u64> {
+        let clock = |replica: Replica| {
+            if replica.id == self.me {
+                Some(now.unix_ms)
+            } else {
+                self.conditions.clock_ms(replica.id, now)
+            }
+        };
+        let mut all = self.member_states.iter().copied().filter_map(clock);
+        if all.all(|clock_ms| clocks_agree(clock_ms, now.unix_ms)) {
+            return Some(now.unix_ms);
+        }
+        let replicas = self.replicas(self.partition_of(key)?);
+        let clocks = replicas.clone().filter_map(clock);
+        core::iter::once(now.unix_ms).chain(clocks.clone()).find(|time_ms| {
+            let agreeing = clocks.clone().filter(|clock_ms| clocks_agree(*clock_ms, *time_ms));
+            2 * agreeing.count() > replicas.clone().count()
+        })
     }
 
     /// Whether a member's disk has recently made no progress for a second.

@@ -256,6 +256,7 @@ impl InFlight for Purge {
                 self.expiring -= 1;
                 if result.is_err() {
                     self.expired.clear(); // They are listed for a later attempt.
+                    self.result.found = 0; // The scan was in vain, so it is not free.
                 }
                 self.expire(common);
             }

@@ -35,8 +35,7 @@ pub(super) struct Batch {
     is_clock_confirmed: bool,
     /// The number of unpinned receipts in the base.
     receipts_before: usize,
-    /// The number of updates with ids so far.
-    updates: usize,
+    receipts_added: usize,
     calls: usize,
     /// The size of the values that calls have worked on, and of their outputs.
     call_bytes: usize,
@@ -88,7 +87,7 @@ impl Batch {
             version,
             next_version,
             receipts_before: history.receipts.unpinned(),
-            updates: 0,
+            receipts_added: 0,
             calls: 0,
             call_bytes: 0,
             call_steps: 0,
@@ -141,7 +140,6 @@ impl Batch {
                 {
                     self.history.receipts = Receipts::default();
                 }
-                self.updates += usize::from(job.attempt.is_some());
                 let receipts = &self.history.receipts;
                 match common.seen_before(job, &self.key, self.term, receipts, self.next_version) {
                     Seen::Never => match self.decide(common, update) {
@@ -169,7 +167,7 @@ impl Batch {
 
     /// The record to propose.
     pub(super) fn into_record(mut self, common: &mut Common, ballot: Ballot) -> Record {
-        let evicted = self.history.receipts.evict(self.receipts_before, self.updates);
+        let evicted = self.history.receipts.evict(self.receipts_before, self.receipts_added);
         self.history.receipts.drop_large_outputs();
         common.remember_receipts(&self.key, self.term, evicted);
         Record::strong(ballot, &self.history, self.version, self.entry.as_ref())
@@ -243,6 +241,7 @@ impl Batch {
         // uncommitted or late, which could take effect after the client was told otherwise.
         let is_retry = job.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some());
         if let Some(attempt) = job.attempt.filter(|_| is_change || is_retry) {
+            self.receipts_added += 1;
             self.history.receipts.add(Receipt {
                 id: attempt.id,
                 version,

@@ -5,12 +5,10 @@ use core::time::Duration;
 use kvorum_ring::PartitionId;
 
 use super::partitions::{group, places};
+use crate::cluster::conditions::clocks_agree;
 use crate::shard::Common;
 use crate::strong::StrongMutant;
-use crate::{Failure, FailureKind, MAX_DRIFT, NodeId, Replica};
-
-/// Two clocks agree if they are at most this far apart.
-const MAX_OFFSET_MS: u64 = MAX_DRIFT.as_millis() as u64 / 2;
+use crate::{Failure, FailureKind, NodeId, Replica};
 
 impl Common {
     /// What a timeout for a node's response needs on top of that for a LAN.
@@ -47,6 +45,17 @@ impl Common {
             || self.strong.omits(StrongMutant::UnconfirmedClock)
     }
 
+    /// Why this replica must not depose a leader that responds, if its own clock is no better.
+    pub(super) fn obstacle_to_deposing(&self, partition: PartitionId) -> Option<String> {
+        let leader = self.node_at(partition, self.register(partition)?.presumed_leader()?)?;
+        let defers = leader.id != self.me.node
+            && leader.is_complete()
+            && !self.is_clock_confirmed(partition)
+            && self.responds(&leader)
+            && !self.is_stalled(leader.id);
+        defers.then(|| self.unconfirmed_clock(partition).message)
+    }
+
     /// The time that the known clocks of all replicas have reached.
     pub(super) fn earliest_clock_ms(&self, partition: PartitionId) -> u64 {
         let clock = |replica: Replica| self.view.conditions.clock_ms(replica.id, self.now);
@@ -69,6 +78,6 @@ impl Common {
     fn has_my_time(&self, replica: &Replica) -> bool {
         replica.id == self.me.node
             || (self.view.conditions.clock_ms(replica.id, self.now))
-                .is_some_and(|clock_ms| clock_ms.abs_diff(self.now.unix_ms) <= MAX_OFFSET_MS)
+                .is_some_and(|clock_ms| clocks_agree(clock_ms, self.now.unix_ms))
     }
 }

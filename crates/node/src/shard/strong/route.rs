@@ -270,7 +270,10 @@ impl InFlight for Route {
         common.probe_suspects(partition);
         let (command, attempt) = self.command(common);
         let needs_space = command.update().is_some_and(Update::needs_space);
-        let obstacle = common.obstacle_to_leading(needs_space).filter(|_| common.holds(partition));
+        let obstacle = common
+            .obstacle_to_leading(needs_space)
+            .or_else(|| common.obstacle_to_deposing(partition))
+            .filter(|_| common.holds(partition));
         let is_excluded = |node| {
             self.declined.contains(&node)
                 || hops > 0 && matches!(origin, Origin::Peer(sender) if sender.shard.node == node)

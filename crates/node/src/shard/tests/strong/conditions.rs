@@ -25,11 +25,17 @@ fn with_wrong_clock(skew_ms: i64, heard: &[u64]) -> Cluster {
     cluster
 }
 
+fn agreed_time_ms(cluster: &mut Cluster, node: u64) -> Option<u64> {
+    let now = cluster.now(node);
+    cluster.node(node).shard.view().agreed_time_ms(b"session", now)
+}
+
 #[test]
 fn a_leader_whose_clock_no_quorum_confirms_hands_expiries_over() {
     for skew_ms in [HOUR_MS, -HOUR_MS] {
         for node in [A, B, D] {
             let mut cluster = with_wrong_clock(skew_ms, &NODES);
+            assert_eq!(agreed_time_ms(&mut cluster, node), Some(cluster.now(B).unix_ms));
             assert_eq!(cluster.get(node, "session").unwrap(), "v");
             let written = cluster.update(node, attempt(expiring("lock", 5000), 1, None)).unwrap();
             assert_eq!(written.expires_at_ms, Some(cluster.now(B).unix_ms + 5000));
@@ -40,12 +46,15 @@ fn a_leader_whose_clock_no_quorum_confirms_hands_expiries_over() {
 #[test]
 fn without_any_confirmed_clock_only_expiries_are_rejected() {
     let mut cluster = with_wrong_clock(HOUR_MS, &[A, B]);
+    let term = cluster.register(A).promised();
+    assert_eq!(agreed_time_ms(&mut cluster, A), None);
     for (node, operation) in [(A, get("session")), (B, expiring("lock", 5000))] {
         let response = cluster.call(node, operation);
         assert_eq!(failure(&response).kind, FailureKind::Rejected);
         assert!(failure(&response).message.contains("agree on the time"), "{response:?}");
     }
     assert_eq!(sum(cluster.call(A, increment("k"))), 1);
+    assert_eq!(cluster.register(A).promised(), term, "an election would not help");
     assert!([A, B].iter().all(|node| !cluster.stored(*node, "session").unwrap().has_tombstone()));
 }
 

@@ -105,8 +105,10 @@ impl<'a> Db<'a> {
 
     /// The inputs of commands that this node evaluates on `key`.
     pub(super) fn context(self, key: &[u8]) -> Context {
-        let mut context = Context::new(self.shared().node.clock.now().unix_ms, random());
+        let now = self.shared().node.clock.now();
+        let mut context = Context::new(now.unix_ms, random());
         let pair_bytes = data::with_view(|view| {
+            context.now_ms = view.agreed_time_ms(key, now).unwrap_or(now.unix_ms);
             let keyspace = view.catalog.by_name(self.database.keyspace())?;
             context.default_ttl_ms = keyspace.settings.ttl_ms;
             view.catalog.pair_bytes(keyspace.id).or(view.layout.as_ref().map(|it| it.pair_bytes()))

@@ -12,7 +12,7 @@ use super::db::{Db, Found, check_key};
 use super::evaluator::Tier;
 use super::fault::{Fault, Retry};
 use super::memory::weight;
-use crate::api::Right;
+use crate::api::{Right, data};
 
 /// How often a read checks whether its connection has room for the reply.
 const ROOM_INTERVAL: Duration = Duration::from_millis(2);
@@ -48,6 +48,12 @@ pub(super) async fn write_back(
     step: Step,
 ) -> Result<bool, Fault> {
     check_key(key)?;
+    // The step was computed here, where a wrong clock may have taken the key for expired.
+    let now = db.shared().node.clock.now();
+    if data::with_view(|view| view.agreed_time_ms(key, now)).is_none() {
+        let why = "the clocks of the key's replicas disagree; see `kvctl health`";
+        return Err(Fault::Unavailable(why.to_owned()));
+    }
     match call(db, key, &Program::conditional(version, vec![step])).await? {
         Outcome::Replies(mut replies) => match replies.pop() {
             Some(Reply::Error(error)) => Err(error.into()),
