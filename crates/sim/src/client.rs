@@ -448,7 +448,8 @@ impl Clients {
             return env.after(delay, Event::Disconnected { to });
         }
         let request = Request { keyspace: self.keyspace, timeout, operation };
-        env.after(delay, Event::Request { host, from: to, at: env.now, request });
+        let delay = delay + env.gray.request_delay(host, env.now);
+        env.after(delay, Event::Request { host, from: to, at: env.now, request, anchor: None });
         env.after(timeout + RESPONSE_GRACE, Event::GiveUp { to });
     }
 

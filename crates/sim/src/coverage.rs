@@ -62,6 +62,21 @@ pub struct Coverage {
     pub truncations: u64,
     /// Raises of a strong keyspace's version floor that were reported as complete.
     pub version_floors: u64,
+    /// Retries that clients sent with an anchor.
+    pub anchored_retries: u64,
+    /// Messages that were held back, or crossed a wide-area link.
+    pub delayed_messages: u64,
+    /// Reads and writes that waited for a hung or very slow disk.
+    pub stalled_io: u64,
+    /// WALs that lost their tail.
+    pub lost_log_tails: u64,
+    /// 1 if a clock was wrong by hours.
+    pub wrong_clocks: u64,
+    /// 1 if a rolling upgrade switched the cluster to the newest peer protocol during the faults.
+    pub protocol_switches: u64,
+    /// In the scenarios `hung-disk` and `wide-area`, the time from the start of the fault to the
+    /// deadline of the last update that failed at an intact node.
+    pub outage_ms: u64,
 }
 
 /// The state that one process needs to recognise those situations.

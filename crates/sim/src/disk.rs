@@ -397,6 +397,20 @@ impl Disk {
         }
     }
 
+    /// Cuts synced writes off the WAL while no process runs. Returns whether it had any.
+    pub(crate) fn lose_log_tail(&mut self) -> bool {
+        let is_cut = self.has_layout() && self.store.cut_log().is_some();
+        if is_cut {
+            self.data_loss.get_or_insert(DataLoss::Lost);
+        }
+        is_cut
+    }
+
+    /// Makes the next process recover, as if the store were another node's.
+    pub(crate) fn distrust_store(&mut self) {
+        self.marker = None;
+    }
+
     /// Erases the whole data directory, including the cluster state. The new directory gets the id
     /// `name`.
     pub(crate) fn lose_directory(&mut self, name: DirectoryId) {

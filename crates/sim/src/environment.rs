@@ -6,7 +6,6 @@ pub(crate) mod event;
 pub(crate) mod network;
 pub(crate) mod trace;
 
-use core::ops::Range;
 use core::time::Duration;
 use std::collections::VecDeque;
 
@@ -15,7 +14,6 @@ use kvorum_node::{
     Response, RowVersion,
 };
 
-use crate::config::SimConfig;
 use crate::config::sabotage::Sabotage;
 use crate::coverage::Coverage;
 use crate::environment::clock::WallClock;
@@ -23,15 +21,13 @@ use crate::environment::event::{Event, Generation, HostIndex, Local, Queue, Rout
 use crate::environment::network::{Fate, HostSet, Network};
 use crate::environment::trace::{Trace, TraceSink};
 use crate::gc::GcConfig;
+use crate::gray::GraySchedule;
 use crate::random::{Purpose, Random};
 use crate::report::Stats;
+use crate::simulation::Simulation;
 use crate::strong::StrongConfig;
 use crate::verdict::agreement::Agreement;
 use crate::verdict::watch::Watch;
-
-/// With these seeds, shards cache versions as real ones do, for 4 to 256 keys. With others they
-/// load every record, as on a miss. Tests pin such seeds, and a cache would change their paths.
-const SEEDS_WITH_VERSION_CACHE: Range<u64> = 1_000_000..10_000_000;
 
 pub(crate) struct Environment {
     pub(crate) now: Duration,
@@ -47,8 +43,9 @@ pub(crate) struct Environment {
     pub(crate) sabotage: Option<Sabotage>,
     pub(crate) gc: Option<GcConfig>,
     pub(crate) strong: Option<StrongConfig>,
-    /// The size of each shard's cache of versions, if it has one.
-    pub(crate) version_cache_bytes: Option<usize>,
+    pub(crate) gray: GraySchedule,
+    /// The size of each shard's cache of versions: 4 to 256 keys, so that it also misses.
+    pub(crate) version_cache_bytes: usize,
     /// Whether the fault phase has ended.
     pub(crate) faults_ended: bool,
     /// Per-mille failure rates of state file saves and (`failed_loads`) store reads.
@@ -73,7 +70,8 @@ struct Entry {
 }
 
 impl Environment {
-    pub(crate) fn new(config: &SimConfig, gc: Option<GcConfig>, sink: Option<TraceSink>) -> Self {
+    pub(crate) fn new(simulation: &Simulation, sink: Option<TraceSink>) -> Self {
+        let Simulation { ref config, gc, strong, .. } = *simulation;
         let mut identities = Random::stream(config.seed, Purpose::Identity);
         let mut shape = Random::stream(config.seed.rotate_left(32), Purpose::Shape);
         let skew = config.clocks.max_skew_ms;
@@ -102,7 +100,7 @@ impl Environment {
             trace: Trace::new(config.traced, sink),
             stats: Stats::default(),
             coverage: Coverage::default(),
-            watch: Watch::new(config),
+            watch: Watch::new(simulation),
             agreement: Agreement::default(),
             disk_random: Random::stream(config.seed, Purpose::Disk),
             identities,
@@ -111,10 +109,9 @@ impl Environment {
             slow_disks: config.slow_disks,
             sabotage: config.sabotage,
             gc,
-            strong: None,
-            version_cache_bytes: SEEDS_WITH_VERSION_CACHE
-                .contains(&config.seed)
-                .then_some(256 << (config.seed % 7)),
+            strong,
+            gray: GraySchedule::default(),
+            version_cache_bytes: 256 << shape.below(7),
             faults_ended: false,
             hosts,
         }
@@ -253,7 +250,9 @@ impl Environment {
     /// Schedules an event inside a process. It is discarded if the process dies first.
     pub(crate) fn local(&mut self, host: HostIndex, delay: Duration, local: Local) {
         let generation = self.generation(host);
-        self.after(delay, Event::Local { host, generation, local });
+        let stall = self.gray.disk_delay(host, &local, self.now);
+        self.coverage.stalled_io += u64::from(!stall.is_zero());
+        self.after(delay + stall, Event::Local { host, generation, local });
     }
 
     /// The time left until a message's deadline when it arrives.
@@ -310,7 +309,7 @@ impl Environment {
         let may_repeat = !is_forward || self.sabotage == Some(Sabotage::RepeatForwards);
         let fate = self.network.fate(route.from.0, route.to.0, may_repeat);
         let sent = Sent { at: self.now, timeout };
-        self.apply_fate(fate, || Event::Peer {
+        self.apply_fate(route, fate, || Event::Peer {
             route,
             from,
             to,
@@ -326,10 +325,10 @@ impl Environment {
         let Some(to) = self.hosts.iter().position(|host| host.address == *to) else { return };
         let route = self.route(from, to);
         let fate = self.network.fate(from, to, true);
-        self.apply_fate(fate, || Event::Control { route, message: round_trip(message) });
+        self.apply_fate(route, fate, || Event::Control { route, message: round_trip(message) });
     }
 
-    fn apply_fate(&mut self, fate: Fate, event: impl Fn() -> Event) -> bool {
+    fn apply_fate(&mut self, route: Route, fate: Fate, event: impl Fn() -> Event) -> bool {
         match fate {
             Fate::Unsent => {
                 self.stats.unsent += 1;
@@ -341,10 +340,12 @@ impl Environment {
             }
             Fate::Arrives { after, again } => {
                 self.stats.messages += 1;
-                self.after(after, event());
+                let delay = self.gray.message_delay(route.from.0, route.to.0, self.now);
+                self.coverage.delayed_messages += u64::from(!delay.is_zero());
+                self.after(after + delay, event());
                 if let Some(again) = again {
                     self.stats.repeated += 1;
-                    self.after(again, event());
+                    self.after(again + delay, event());
                 }
             }
         }

@@ -304,7 +304,7 @@ fn rack_of(host: HostIndex, config: &SimConfig) -> HostSet {
         .fold(HostSet::EMPTY, HostSet::with)
 }
 
-fn draw_cut(hosts: usize, random: &mut Random) -> Cut {
+pub(crate) fn draw_cut(hosts: usize, random: &mut Random) -> Cut {
     let (both_ways, reset) = (random.permille(500), random.permille(350));
     let all = HostSet::first(hosts);
     let victim: HostIndex = random.index(hosts);

@@ -7,6 +7,7 @@
 //!
 //! | topic | items |
 //! |---|---|
+//! | a run as on the command line | [`Simulation::standard`], [`Outcome`] |
 //! | the event loop and the phases of a run | [`World`] |
 //! | configuration | [`SimConfig`], [`Mix`], [`Levels`], [`Clocks`], [`Retries`] |
 //! | fault injection | [`FaultRates`], [`Fault`], [`Trouble`] |
@@ -14,7 +15,7 @@
 //! | injected bugs | [`Sabotage`] |
 //! | checking | [`Violation`]; most checkers are in `kvorum-history` |
 //! | results | [`Report`], [`Stats`], [`Coverage`] |
-//! | garbage collection | [`Simulation`], [`Outcome`], [`GcScenario`], [`GcSabotage`] |
+//! | garbage collection | [`GcScenario`], [`GcSabotage`] |
 //! | strong keyspaces | [`Simulation::with_strong`], [`StrongScenario`], [`StrongViolation`] |
 //! | minimising a failing run | [`shrink`] |
 //!
@@ -28,6 +29,7 @@ mod disk;
 mod environment;
 mod faults;
 mod gc;
+mod gray;
 mod process;
 mod random;
 mod report;
@@ -52,7 +54,7 @@ pub use gc::violation::{GcViolation, GcViolationKind};
 pub use gc::{GcConfig, GcSabotage, GcScenario};
 pub use report::{Report, Stats};
 pub use shrink::shrink;
-pub use simulation::{Outcome, Simulation};
+pub use simulation::{Outcome, PEER_PROTOCOLS, Simulation};
 pub use strong::script::StrongScript;
 pub use strong::violation::{StrongViolation, StrongViolationKind};
 pub use strong::{StrongConfig, StrongScenario};
@@ -61,7 +63,8 @@ pub use verdict::watch::Place;
 pub use workload::Mix;
 pub use world::World;
 
-/// Runs one simulation and checks its result.
+/// Runs one simulation and checks its result. It has no garbage collection and no gray faults,
+/// because a [`Report`] cannot describe them; [`Simulation::standard`] has both.
 #[must_use]
 pub fn run(config: SimConfig) -> Report {
     World::new(config, None).run()

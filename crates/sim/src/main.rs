@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use clap::Parser;
 use kvorum_node::strong::StrongMutant;
-use kvorum_node::{Consistency, Mode};
+use kvorum_node::{Consistency, GC_PROTOCOL, Mode};
 use kvorum_sim::{
-    Coverage, GcSabotage, GcScenario, MOST_NODES, Outcome, Sabotage, Scenario, SimConfig,
-    Simulation, Stats, StrongScenario, StrongScript, TraceSink,
+    Coverage, GcSabotage, GcScenario, MOST_NODES, Outcome, PEER_PROTOCOLS, Sabotage, Scenario,
+    SimConfig, Simulation, Stats, StrongScenario, StrongScript, TraceSink,
 };
 
 /// Simulates a Kvorum cluster under faults, and checks its guarantees.
@@ -31,6 +31,7 @@ use kvorum_sim::{
   kvorum-sim --seeds 0..500 --sabotage overwrite
   kvorum-sim --seeds 0..100 --gc-scenario mixed
   kvorum-sim --seeds 0..100 --strong-scenario any
+  kvorum-sim --seeds 0..100 --protocol 13 --upgrade
 
 Exit codes: 0 no violations, 1 a violation or a panic, 2 usage error."
 )]
@@ -84,10 +85,32 @@ struct Options {
     /// Add a scripted scenario to the run
     #[arg(long, value_name = "NAME", value_enum)]
     scenario: Option<Scenario>,
-    /// Switch garbage collection on, with a grace period of 10 s
+    /// Collect garbage, with a grace period of 10 s (the default)
     #[arg(long)]
     gc: bool,
-    /// Run a garbage collection scenario (implies --gc)
+    /// Switch garbage collection and range deletes off
+    #[arg(
+        long,
+        conflicts_with_all = [
+            "gc", "gc_scenario", "gc_sabotage",
+            "strong", "strong_scenario", "strong_script", "strong_sabotage",
+        ]
+    )]
+    no_gc: bool,
+    /// Draw no long delays, wide-area latency, hung or very slow disks, lost log tails, or clocks
+    /// that are wrong by hours
+    #[arg(long)]
+    no_gray_faults: bool,
+    /// Use this peer protocol, or a later one if the scenario needs it [default: the newest]
+    #[arg(long, value_name = "VERSION", value_parser = parse_protocol)]
+    protocol: Option<u32>,
+    /// Upgrade the nodes one by one during the faults, from --protocol to the newest
+    #[arg(long, requires = "protocol", conflicts_with = "strong_script")]
+    upgrade: bool,
+    /// Let nodes whose log has lost its tail start without recovery, to test the checkers
+    #[arg(long, conflicts_with = "no_gray_faults")]
+    ignore_lost_log_tails: bool,
+    /// Run a garbage collection scenario
     #[arg(
         long,
         value_name = "NAME",
@@ -95,10 +118,10 @@ struct Options {
         conflicts_with_all = ["scenario", "nodes", "replication", "consistency"]
     )]
     gc_scenario: Option<GcScenario>,
-    /// Switch off a rule of garbage collection, to test the checkers (implies --gc)
+    /// Switch off a rule of garbage collection, to test the checkers
     #[arg(long, value_name = "BUG", value_enum)]
     gc_sabotage: Option<GcSabotage>,
-    /// Use a strong keyspace, and check it for linearizability (implies --gc)
+    /// Use a strong keyspace, and check it for linearizability
     #[arg(long, conflicts_with_all = ["mode", "consistency"])]
     strong: bool,
     /// Run a scenario for strong keyspaces (implies --strong)
@@ -151,6 +174,11 @@ fn parse_consistency(text: &str) -> Result<Consistency, String> {
     named.ok_or_else(|| format!("`{text}` is neither strict nor sloppy"))
 }
 
+fn parse_protocol(text: &str) -> Result<u32, String> {
+    let protocol = text.parse().ok().filter(|protocol| PEER_PROTOCOLS.contains(protocol));
+    protocol.ok_or_else(|| format!("`{text}` is not one of the peer protocols {PEER_PROTOCOLS:?}"))
+}
+
 fn parse_range(text: &str) -> Result<Range<u64>, String> {
     let parsed =
         text.split_once("..").and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
@@ -182,9 +210,13 @@ impl Options {
         }
         config.sabotage = self.sabotage;
         config.traced = self.digest;
-        let mut simulation = Simulation::new(config);
-        if self.gc {
-            simulation = simulation.with_gc();
+        let mut simulation = Simulation::standard(config);
+        simulation.gray_faults = !self.no_gray_faults;
+        simulation.protocol = self.protocol.unwrap_or(simulation.protocol);
+        simulation.upgrades = self.upgrade;
+        simulation.ignores_lost_log_tails = self.ignore_lost_log_tails;
+        if self.no_gc || simulation.protocol < GC_PROTOCOL && !self.upgrade && !self.gc {
+            simulation.gc = None;
         }
         if let Some(scenario) = self.gc_scenario {
             simulation = simulation.with_gc_scenario(scenario);
@@ -259,6 +291,7 @@ fn replay(simulation: Simulation, options: &Options) -> bool {
     if collects_garbage {
         print_garbage(&outcome.coverage);
     }
+    print_outage(outcome.coverage.outage_ms);
     if report.trace_lines > 0 {
         print_line(format_args!(
             "trace     {} lines, digest {:016x}",
@@ -285,6 +318,7 @@ fn search(seeds: Range<u64>, options: &Options) -> bool {
     let (count, started) = (seeds.end - seeds.start, now());
     let (mut total, mut virtual_time, mut bad) = (Stats::default(), Duration::ZERO, Vec::new());
     let (mut last_progress, mut done) = (started, 0);
+    let mut outage_ms = 0;
     let ends = |started: std::time::Duration| {
         options.minutes.is_some_and(|minutes| started.as_secs() >= 60 * minutes)
     };
@@ -297,6 +331,7 @@ fn search(seeds: Range<u64>, options: &Options) -> bool {
         match catch_unwind(|| options.simulation(seed).run(None)) {
             Ok(outcome) => {
                 total.add(&outcome.report.stats);
+                outage_ms = outage_ms.max(outcome.coverage.outage_ms);
                 virtual_time += outcome.report.virtual_time;
                 if !outcome.is_clean() {
                     bad.push(seed);
@@ -316,6 +351,7 @@ fn search(seeds: Range<u64>, options: &Options) -> bool {
     }
     let seconds = started.elapsed().as_secs_f64();
     print_line(format_args!("{total}"));
+    print_outage(outage_ms);
     print_line(format_args!(
         "total     {done} seeds, {:.1} virtual minutes",
         virtual_time.as_secs_f64() / 60.0
@@ -346,6 +382,14 @@ fn print_garbage(coverage: &Coverage) {
         coverage.writes_in_closed_period,
         coverage.crashes_in_checkpoints
     ));
+}
+
+fn print_outage(outage_ms: u64) {
+    if outage_ms > 0 {
+        print_line(format_args!(
+            "progress  no update failed later than {outage_ms} ms into a fault"
+        ));
+    }
 }
 
 fn print_speed(stats: &Stats, virtual_time: Duration, seconds: f64) {

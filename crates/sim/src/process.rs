@@ -51,7 +51,7 @@ pub(crate) struct Settings {
     pub(crate) misconfiguration: Misconfiguration,
     /// Whether the node joins without an operator's command.
     pub(crate) joins: bool,
-    /// The only peer protocol version that the node supports.
+    /// The newest peer protocol version that the node supports.
     pub(crate) protocol: u32,
     pub(crate) limits: Limits,
     /// The limits that the node uses under [`Sabotage::Unlimited`].
@@ -140,7 +140,7 @@ impl Process {
             seeds: settings.seeds.clone(),
             saved: disk.state.clone(),
             directory: disk.directory,
-            protocols: settings.protocol..=settings.protocol,
+            protocols: *crate::PEER_PROTOCOLS.start()..=settings.protocol,
             clock_floor: disk.ceiling,
             founding: Some(settings.founding.clone()),
             gossip: gossip::Config::default(),
@@ -174,9 +174,7 @@ impl Process {
         let mut shards: Vec<Shard> =
             configs.into_iter().map(|config| Shard::new(config, Arc::clone(&view))).collect();
         shards.iter_mut().for_each(|shard| shard.set_evaluator(crate::strong::calls::evaluate));
-        if let Some(bytes) = env.version_cache_bytes {
-            shards.iter_mut().for_each(|shard| shard.cache_versions(bytes));
-        }
+        shards.iter_mut().for_each(|shard| shard.cache_versions(env.version_cache_bytes));
         if let Some(gc) = env.gc {
             shards.iter_mut().for_each(|shard| gc::prepare(shard, gc));
         }

@@ -41,6 +41,12 @@ pub(crate) enum Purpose {
     StrongWorkload,
     /// Its truncations and layout changes.
     StrongOperator,
+    /// The schedule of gray faults.
+    GrayFault,
+    /// The times of a rolling upgrade.
+    Upgrade,
+    /// How the clients of a strong keyspace behave.
+    StrongHabits,
 }
 
 impl Random {

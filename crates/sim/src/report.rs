@@ -327,6 +327,11 @@ impl SimConfig {
     /// exactly, the full configuration is appended.
     #[must_use]
     pub fn replay(&self) -> String {
+        crate::Simulation::new(self.clone()).replay()
+    }
+
+    /// Like `replay`, with the flags of the settings outside this configuration.
+    pub(crate) fn replay_with(&self, flags: &str) -> String {
         let drawn = Self::from_seed(self.seed);
         let mut command = format!("cargo run -p kvorum-sim -- --seed {}", self.seed);
         let mut expressed = drawn.clone();
@@ -360,6 +365,7 @@ impl SimConfig {
         if let Some(sabotage) = self.sabotage {
             command.push_str(&format!(" --sabotage {}", sabotage.name()));
         }
+        command.push_str(flags);
         command.push_str(" --trace");
         let Self { ticks, only_faults, sabotage, traced, .. } = self.clone();
         let expressed = Self { ticks, only_faults, sabotage, traced, ..expressed };

@@ -15,10 +15,15 @@ const SHORTEST_TICKS: u64 = 50;
 /// report of the smallest failing run found, which may be `report` itself.
 #[must_use]
 pub fn shrink(report: Report, tries: u32) -> Report {
-    let (coverage, gc_violations, gc_schedule) = (Coverage::default(), Vec::new(), Vec::new());
-    let (gc, strong, strong_violations) = (None, None, Vec::new());
-    let outcome =
-        Outcome { report, coverage, gc_violations, strong_violations, gc, strong, gc_schedule };
+    let outcome = Outcome {
+        simulation: Simulation::new(report.config.clone()),
+        report,
+        coverage: Coverage::default(),
+        gc_violations: Vec::new(),
+        strong_violations: Vec::new(),
+        gc_schedule: Vec::new(),
+        gray_schedule: Vec::new(),
+    };
     outcome.shrink(tries).report
 }
 

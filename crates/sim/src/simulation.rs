@@ -1,9 +1,12 @@
 //! A run's complete description and result. They wrap [`SimConfig`] and [`Report`], which cannot
 //! get new fields.
 
+use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
 use clap::ValueEnum;
+use kvorum_node::strong::{ANCHOR_PROTOCOL, CALL_PROTOCOL, STRONG_PROTOCOL};
+use kvorum_node::{BACKUP_PROTOCOL, GC_PROTOCOL};
 
 use crate::config::SimConfig;
 use crate::coverage::Coverage;
@@ -11,11 +14,17 @@ use crate::environment::trace::TraceSink;
 use crate::gc::faults::GcTrouble;
 use crate::gc::violation::GcViolation;
 use crate::gc::{GcConfig, GcSabotage, GcScenario};
+use crate::gray::GrayTrouble;
 use crate::report::Report;
 use crate::strong::StrongConfig;
 use crate::strong::violation::StrongViolation;
 use crate::verdict::Violation;
 use crate::world::World;
+
+/// The peer protocols that simulated nodes support, as real ones do.
+pub const PEER_PROTOCOLS: RangeInclusive<u32> = 7..=ANCHOR_PROTOCOL;
+/// The first peer protocol with all layout changes.
+const LAYOUT_PROTOCOL: u32 = 8;
 
 /// Everything that determines a run.
 ///
@@ -23,7 +32,7 @@ use crate::world::World;
 /// use kvorum_sim::{SimConfig, Simulation};
 ///
 /// let config = SimConfig { ticks: 500, ..SimConfig::from_seed(42) };
-/// let outcome = Simulation::new(config).with_gc().run(None);
+/// let outcome = Simulation::standard(config).run(None);
 /// assert!(outcome.is_clean(), "{}", outcome.complaint());
 /// ```
 #[derive(Clone, Debug)]
@@ -35,6 +44,16 @@ pub struct Simulation {
     pub gc: Option<GcConfig>,
     /// If set, clients use a strong keyspace.
     pub strong: Option<StrongConfig>,
+    /// Whether the random faults include gray ones: long delays, wide-area latency, hung and very
+    /// slow disks, lost log tails, and a clock that is wrong by hours while another node is down.
+    pub gray_faults: bool,
+    /// The newest of the [`PEER_PROTOCOLS`] that nodes support at the start. A run that needs a
+    /// later one, such as 11 for a strong keyspace, uses that.
+    pub protocol: u32,
+    /// Whether nodes restart one by one during the faults, and then support all protocols.
+    pub upgrades: bool,
+    /// A sabotage: a node whose WAL has lost synced writes starts without recovery.
+    pub ignores_lost_log_tails: bool,
 }
 
 /// The result of a [`Simulation`].
@@ -49,16 +68,30 @@ pub struct Outcome {
     pub gc_violations: Vec<GcViolation>,
     /// The violations of the checkers for strong keyspaces.
     pub strong_violations: Vec<StrongViolation>,
-    pub(crate) gc: Option<GcConfig>,
-    pub(crate) strong: Option<StrongConfig>,
+    pub(crate) simulation: Simulation,
+    pub(crate) gray_schedule: Vec<GrayTrouble>,
     pub(crate) gc_schedule: Vec<GcTrouble>,
 }
 
 impl Simulation {
-    /// A run without garbage collection.
+    /// A run as on the command line: nodes work as real ones do, and all faults can occur.
+    #[must_use]
+    pub fn standard(config: SimConfig) -> Self {
+        Self { gray_faults: true, ..Self::new(config).with_gc() }
+    }
+
+    /// A run without garbage collection, range deletes and gray faults.
     #[must_use]
     pub fn new(config: SimConfig) -> Self {
-        Self { config, gc: None, strong: None }
+        Self {
+            config,
+            gc: None,
+            strong: None,
+            gray_faults: false,
+            protocol: *PEER_PROTOCOLS.end(),
+            upgrades: false,
+            ignores_lost_log_tails: false,
+        }
     }
 
     /// Switches garbage collection on.
@@ -96,15 +129,13 @@ impl Simulation {
         if let Some(strong) = self.strong {
             return self.replay_strong(strong);
         }
-        let Some(GcConfig { scenario, sabotage }) = self.gc else { return self.config.replay() };
+        let GcConfig { scenario, sabotage } = self.gc.unwrap_or_default();
         let SimConfig { seed, mode, ticks, ref only_faults, .. } = self.config;
-        let mut flags = match scenario {
-            Some(scenario) => format!(" --gc-scenario {}", name(scenario)),
-            None => " --gc".to_owned(),
-        };
+        let mut flags = self.common_flags();
+        flags.extend(scenario.map(|scenario| format!(" --gc-scenario {}", name(scenario))));
         flags.extend(sabotage.map(|it| format!(" --gc-sabotage {}", name(it))));
         if scenario.is_none() {
-            return self.config.replay().replacen(" --trace", &format!("{flags} --trace"), 1);
+            return self.config.replay_with(&flags);
         }
         flags.extend(self.config.sabotage.map(|it| format!(" --sabotage {}", name(it))));
         if let Some(only) = only_faults {
@@ -114,6 +145,34 @@ impl Simulation {
         format!(
             "cargo run -p kvorum-sim -- --seed {seed} --mode {mode} --ticks {ticks}{flags} --trace"
         )
+    }
+
+    /// The newest peer protocol that nodes support at the start.
+    pub(crate) fn first_protocol(&self) -> u32 {
+        let needed = match self.strong {
+            Some(strong) if strong.raises_floors() => BACKUP_PROTOCOL,
+            Some(strong) if strong.habits(self.config.seed).has_calls => CALL_PROTOCOL,
+            Some(_) => STRONG_PROTOCOL,
+            None if self.gc.is_some_and(|gc| gc.scenario.is_some() || !self.upgrades) => {
+                GC_PROTOCOL
+            }
+            None if self.config.has_mistakes() => LAYOUT_PROTOCOL,
+            None => *PEER_PROTOCOLS.start(),
+        };
+        self.protocol.clamp(needed, *PEER_PROTOCOLS.end())
+    }
+
+    /// The flags that any kind of run can have, each after a space.
+    fn common_flags(&self) -> String {
+        let protocol = format!(" --protocol {}", self.protocol);
+        let flags = [
+            (self.gc.is_none(), " --no-gc"),
+            (!self.gray_faults, " --no-gray-faults"),
+            (self.upgrades || self.protocol != *PEER_PROTOCOLS.end(), &protocol),
+            (self.upgrades, " --upgrade"),
+            (self.ignores_lost_log_tails, " --ignore-lost-log-tails"),
+        ];
+        flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).collect()
     }
 
     fn replay_strong(&self, strong: StrongConfig) -> String {
@@ -142,7 +201,7 @@ impl Simulation {
             let ids: Vec<String> = only.iter().map(u32::to_string).collect();
             flags.push(format!("--only-faults={}", ids.join(",")));
         }
-        format!("cargo run -p kvorum-sim -- {} --trace", flags.join(" "))
+        format!("cargo run -p kvorum-sim -- {}{} --trace", flags.join(" "), self.common_flags())
     }
 }
 
@@ -150,7 +209,7 @@ impl Outcome {
     /// The run that had this outcome.
     #[must_use]
     pub fn simulation(&self) -> Simulation {
-        Simulation { config: self.report.config.clone(), gc: self.gc, strong: self.strong }
+        Simulation { config: self.report.config.clone(), ..self.simulation.clone() }
     }
 
     /// Whether no checker found a violation.
@@ -171,6 +230,7 @@ impl Outcome {
     #[must_use]
     pub fn complaint(&self) -> String {
         let mut text = self.report.describe(self.violation_kinds(), &self.simulation().replay());
+        text.extend(self.gray_schedule.iter().map(|trouble| format!("\n{trouble}")));
         text.extend(self.gc_schedule.iter().map(|trouble| format!("\n{trouble}")));
         let first: BTreeMap<_, _> =
             self.gc_violations.iter().rev().map(|it| (it.kind, it)).collect();
@@ -184,7 +244,8 @@ impl Outcome {
     /// The ids of all scheduled faults.
     pub(crate) fn fault_ids(&self) -> Vec<u32> {
         let general = self.report.schedule.iter().map(|trouble| trouble.id);
-        general.chain(self.gc_schedule.iter().map(|trouble| trouble.id)).collect()
+        let gray = self.gray_schedule.iter().map(|trouble| trouble.id);
+        general.chain(gray).chain(self.gc_schedule.iter().map(|trouble| trouble.id)).collect()
     }
 }
 

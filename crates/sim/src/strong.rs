@@ -67,9 +67,42 @@ pub enum StrongScenario {
     /// Operators raise the version floor by an hour every second or two. Even seeds have the
     /// faults of `elections`.
     VersionFloors,
+    /// Messages and requests are held for seconds, while leaders crash and clients with long
+    /// timeouts update a hot key.
+    Delays,
+    /// The only fault is a disk that hangs. Updates through the other nodes must succeed.
+    HungDisk,
+    /// The only fault is a round trip of up to one second. Updates must succeed.
+    WideArea,
+    /// Clocks are wrong by hours while another node is down, and many values have a TTL.
+    WrongClocks,
+}
+
+/// How the clients of a run behave.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Habits {
+    /// Whether increments are calls.
+    pub(crate) has_calls: bool,
+    /// Whether timeouts outlast the long delays. Each client then keeps to one node, or all would
+    /// soon wait for the slowest. All use ids and anchors if any does, because an indeterminate
+    /// update with a late deadline can explain away one that ran twice.
+    pub(crate) is_patient: bool,
 }
 
 impl StrongConfig {
+    pub(crate) fn habits(self, seed: u64) -> Habits {
+        let mut random = Random::stream(seed, Purpose::StrongHabits);
+        let has_calls = random.permille(300) && self.script.is_none();
+        let is_patient = random.permille(200);
+        match self.scenario {
+            Some(StrongScenario::Calls) => Habits { has_calls: true, is_patient },
+            Some(StrongScenario::Delays | StrongScenario::WideArea) => {
+                Habits { has_calls, is_patient: true }
+            }
+            _ => Habits { has_calls, is_patient },
+        }
+    }
+
     /// Whether an operator raises the keyspace's version floor.
     pub(crate) fn raises_floors(self) -> bool {
         self.scenario == Some(StrongScenario::VersionFloors)
@@ -101,6 +134,14 @@ impl Simulation {
             drawn.strong.get_or_insert_default().is_drawn = true;
             return drawn;
         }
+        // These consist of gray faults.
+        self.gray_faults |= matches!(
+            scenario,
+            StrongScenario::Delays
+                | StrongScenario::HungDisk
+                | StrongScenario::WideArea
+                | StrongScenario::WrongClocks
+        );
         self.config = scenario.configure(self.config);
         let mut simulation = self.with_strong();
         simulation.strong.get_or_insert_default().scenario = Some(scenario);
@@ -110,7 +151,7 @@ impl Simulation {
     fn with_drawn_scenario(self) -> Self {
         let mut random = Random::stream(self.config.seed, Purpose::StrongScenario);
         let general = |it| Self { config: self.config.clone().with_scenario(it), ..self.clone() };
-        match random.below(20) {
+        match random.below(28) {
             0..3 => self,
             3..6 => self.with_strong_scenario(StrongScenario::Elections),
             6 => self.with_strong_scenario(StrongScenario::HotKey),
@@ -125,6 +166,12 @@ impl Simulation {
             }
             17 => self.with_gc_scenario(GcScenario::Mixed),
             18 => self.with_gc_scenario(GcScenario::Moves),
+            19..21 => self.with_strong_scenario(StrongScenario::Calls),
+            21..23 => self.with_strong_scenario(StrongScenario::Delays),
+            23 => self.with_strong_scenario(StrongScenario::HungDisk),
+            24 => self.with_strong_scenario(StrongScenario::WideArea),
+            25 => self.with_strong_scenario(StrongScenario::VersionFloors),
+            26 => self.with_strong_scenario(StrongScenario::WrongClocks),
             _ => {
                 let all = GcScenario::value_variants();
                 self.with_gc_scenario(all[random.index(all.len())])
@@ -160,6 +207,32 @@ impl StrongScenario {
             Self::FromOneNode => {
                 SimConfig { centres: 1, ticks: 15_000, ..drawn.with_replication(1, 5) }
             }
+            Self::Delays => {
+                let faults = FaultRates { crash: 1, lost_clients_permille: 15, ..FaultRates::NONE };
+                let mix =
+                    Mix { get: 20, put: 80, delete: 0, expiring_put: 0, scan: 0, ..drawn.mix };
+                let config = Self::HotKey.configure(drawn);
+                SimConfig { faults, mix, clients: 20, ticks: 10_000, slow_disks: false, ..config }
+            }
+            Self::WrongClocks => {
+                let faults = FaultRates { mean_gap: Duration::from_secs(2), ..drawn.faults };
+                let mix = Mix { expiring_put: 60, ..Mix::ORDINARY };
+                SimConfig { faults, mix, ticks: 15_000, ..Self::WideArea.configure(drawn) }
+            }
+            Self::HungDisk => {
+                // Only the hung node has these. It reaches one at once, as under heavy load.
+                let limits =
+                    Limits { operations: 40, undurable_bytes: 4 << 10, ..Limits::default() };
+                SimConfig { limits, ticks: 12_000, ..Self::WideArea.configure(drawn) }
+            }
+            Self::WideArea => SimConfig {
+                faults: FaultRates::NONE,
+                limits: Limits::default(),
+                clients: 6,
+                slow_disks: false,
+                ticks: 28_000,
+                ..at_least_three(drawn)
+            },
             Self::Calls => Self::with_calls(drawn.seed).configure(drawn),
             Self::VersionFloors if drawn.seed.is_multiple_of(2) => Self::Elections.configure(drawn),
             Self::Truncations | Self::VersionFloors | Self::Any => drawn,

@@ -2,6 +2,7 @@
 //! reads, and checking.
 
 mod gc;
+mod gray;
 mod growth;
 mod heal;
 mod mistakes;
@@ -18,10 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvorum_node::control::Founding;
-use kvorum_node::strong::{CALL_PROTOCOL, STRONG_PROTOCOL};
 use kvorum_node::{
-    BACKUP_PROTOCOL, CatalogChange, ClusterId, ControlInput, DEFAULT_KEYSPACE, DirectoryId,
-    GC_PROTOCOL, KeyspaceId, Limits, NodeId, Plan, Secret,
+    CatalogChange, ClusterId, ControlInput, DEFAULT_KEYSPACE, DirectoryId, KeyspaceId, Limits,
+    NodeId, Plan, Secret,
 };
 use kvorum_ring::Partitions;
 
@@ -36,12 +36,13 @@ use crate::environment::event::{Event, HostIndex, Sent};
 use crate::environment::trace::TraceSink;
 use crate::faults::{self, Trouble};
 use crate::gc::SLOW_REPAIR;
+use crate::gray::HUNG_HOST;
 use crate::process::{Misconfiguration, Process, Settings};
 use crate::random::{Purpose, Random};
 use crate::report::Report;
-use crate::simulation::{Outcome, Simulation};
+use crate::simulation::{Outcome, PEER_PROTOCOLS, Simulation};
+use crate::strong::StrongScenario;
 use crate::strong::clients::StrongClients;
-use crate::strong::{StrongConfig, StrongScenario};
 use crate::verdict::watch::moment;
 use crate::verdict::{Violation, check_repetition, check_run};
 use gc::GcFaults;
@@ -55,6 +56,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A simulated cluster.
 pub struct World {
+    simulation: Simulation,
     config: SimConfig,
     env: Environment,
     hosts: Vec<Host>,
@@ -93,14 +95,12 @@ impl World {
     }
 
     pub(crate) fn of(simulation: Simulation, sink: Option<TraceSink>) -> Self {
-        let Simulation { config, gc, strong } = simulation;
+        let Simulation { config, gc, strong, .. } = simulation.clone();
         config.check();
         let partitions = Partitions::new(config.partitions).expect("the configuration was checked");
-        let mut env = Environment::new(&config, gc, sink);
-        env.strong = strong;
+        let mut env = Environment::new(&simulation, sink);
         let starts_alone =
             strong.is_some_and(|it| it.scenario == Some(StrongScenario::FromOneNode));
-        let has_calls = strong.is_some_and(|it| it.scenario == Some(StrongScenario::Calls));
         let plan = Plan {
             nodes: if starts_alone { 1 } else { config.nodes as u32 },
             partitions,
@@ -122,6 +122,8 @@ impl World {
                 0 => Vec::new(),
                 _ => vec![env.address(0)],
             };
+            let is_intact = host != HUNG_HOST
+                && strong.is_some_and(|strong| strong.scenario == Some(StrongScenario::HungDisk));
             let settings = Settings {
                 host,
                 id: env.id(host),
@@ -133,16 +135,8 @@ impl World {
                 rack: host % config.racks,
                 misconfiguration: Misconfiguration::None,
                 joins: config.has_mistakes(),
-                // The other runs cover clusters that have not finished a rolling upgrade.
-                protocol: match gc {
-                    _ if strong.is_some_and(StrongConfig::raises_floors) => BACKUP_PROTOCOL,
-                    _ if has_calls => CALL_PROTOCOL,
-                    _ if strong.is_some() => STRONG_PROTOCOL,
-                    Some(_) => GC_PROTOCOL,
-                    None if config.has_mistakes() => 8,
-                    None => 7,
-                },
-                limits: limits(config.limits),
+                protocol: simulation.first_protocol(),
+                limits: limits(if is_intact { Limits::default() } else { config.limits }),
                 unlimited: limits(Limits::default()),
             };
             let directory = DirectoryId(host as u64 + 1);
@@ -154,9 +148,11 @@ impl World {
         if is_churn {
             clients.use_churn();
         }
-        let strong_clients =
-            strong.map(|_| StrongClients::new(&config, partitions, is_churn, has_calls));
+        let strong_clients = strong.map(|strong| {
+            StrongClients::new(&config, partitions, is_churn, strong.habits(config.seed))
+        });
         Self {
+            simulation,
             strong: strong_clients.map(|clients| StrongRun::new(clients, config.seed)),
             gc_faults: GcFaults::new(config.seed),
             filters: Vec::new(),
@@ -187,8 +183,8 @@ impl World {
     }
 
     pub(crate) fn execute(mut self) -> Outcome {
-        let (gc, strong) = (self.env.gc, self.env.strong);
-        let _replay = Replay(Simulation { config: self.config.clone(), gc, strong }.replay());
+        let strong = self.env.strong;
+        let _replay = Replay(self.simulation.replay());
         self.start_all();
         if !self.config.rough_start {
             let ready = self.run_until(READY_TIMEOUT, |world| world.all_ready());
@@ -229,8 +225,8 @@ impl World {
             coverage: self.env.coverage,
             gc_violations: self.env.watch.purges.violations,
             strong_violations,
-            gc,
-            strong,
+            simulation: self.simulation,
+            gray_schedule: self.env.gray.troubles,
             gc_schedule: self.gc_faults.schedule,
         }
     }
@@ -304,6 +300,12 @@ impl World {
         if self.strong.is_some() {
             self.prepare_strong_faults();
         }
+        if self.simulation.gray_faults {
+            self.schedule_gray_faults(until);
+        }
+        if self.simulation.upgrades {
+            self.schedule_upgrade();
+        }
         for trouble in &self.schedule {
             self.env.queue.push(trouble.at, Event::Begins(*trouble));
             if trouble.at + trouble.lasts < until {
@@ -320,7 +322,11 @@ impl World {
         if self.env.gc.is_some() {
             self.env.queue.push(self.env.now, Event::Audit);
         }
+        self.expect_progress();
         self.run_to(until);
+        let protocol = self.env.agreement.newest().map(|state| state.protocol);
+        self.env.coverage.protocol_switches +=
+            u64::from(self.simulation.upgrades && protocol == Some(*PEER_PROTOCOLS.end()));
     }
 
     /// Whether operators add and remove nodes.
@@ -402,7 +408,7 @@ impl World {
                     process.peer_lost(lost, disk, env);
                 }
             }
-            Event::Request { host, from, at, mut request } => {
+            Event::Request { host, from, at, mut request, anchor } => {
                 if env.is_up(host) {
                     request.timeout = env.time_left(Sent { at, timeout: request.timeout });
                     let (process, disk) = self.hosts[host].running();
@@ -412,6 +418,12 @@ impl World {
                         &request,
                         moment(env.now),
                     );
+                    if let Some(anchor) = anchor {
+                        anchor.attach(&mut request.operation, request.keyspace, process.view());
+                    }
+                    if let Some(run) = &mut self.strong {
+                        run.clients.offer_anchor(host, process.view(), env);
+                    }
                     process.request(from, request, disk, env);
                 } else {
                     self.clients.on_bounce(from, env);
@@ -429,6 +441,8 @@ impl World {
             Event::Operator if self.grows() => self.submit_layout_change(),
             Event::Operator => self.submit_keyspace_changes(),
             Event::Decided { host } => self.crash_first_learner(host),
+            Event::GrayBegins(trouble) => self.begin_gray_fault(trouble),
+            Event::Upgrade { host } => self.upgrade(host),
             Event::GcBegins(trouble) => self.begin_gc_fault(trouble),
             Event::GcEnds(id) => self.end_gc_fault(id),
             Event::Released(event) => self.handle(*event),

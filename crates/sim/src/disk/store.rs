@@ -3,6 +3,8 @@
 
 use core::ops::Bound;
 use std::io::ErrorKind;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use kvorum_lsm::disk::sim::{Operation, SimDisk};
@@ -56,6 +58,10 @@ pub(crate) struct Store {
     fails_soon: bool,
     /// Whether the engine has failed, so that further errors are expected.
     has_failed: bool,
+    /// Whether a WAL was ever cut. Otherwise a report of lost writes is an unexpected error.
+    was_cut: bool,
+    /// Whether the engine has reported lost writes. This survives an open that fails afterwards.
+    has_lost_writes: Arc<AtomicBool>,
     unexpected_errors: Vec<String>,
     work: Work,
 }
@@ -76,6 +82,8 @@ impl Store {
             is_full: false,
             fails_soon: false,
             has_failed: false,
+            was_cut: false,
+            has_lost_writes: Arc::default(),
             unexpected_errors: Vec::new(),
             work: Work::default(),
         };
@@ -102,8 +110,19 @@ impl Store {
         opened.map(|db| self.db = Some(db))
     }
 
+    /// Whether the engine has reported lost writes since the last call.
+    pub(crate) fn take_lost_writes(&self) -> bool {
+        self.has_lost_writes.swap(false, Ordering::Relaxed)
+    }
+
     fn start(&self) -> Result<Db, Error> {
+        let was_cut = self.was_cut;
+        let has_lost_writes = Arc::clone(&self.has_lost_writes);
         Db::at(DATABASE)
+            .on_lost_writes(move |_| {
+                has_lost_writes.store(true, Ordering::Relaxed);
+                was_cut
+            })
             .disk(self.medium.clone())
             .options(self.options.clone())
             .runner(Runner::Manual)

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
     ClientRef, ControlInput, ControlMessage, GcReport, Input, KeyRange, Lane, Message, Op,
     PeerShard, RangeDelete, Request, Response, RowVersion, StoredKey,
@@ -11,6 +12,7 @@ use kvorum_node::{
 
 use crate::faults::Trouble;
 use crate::gc::faults::GcTrouble;
+use crate::gray::GrayTrouble;
 
 /// The index of a host in the cluster.
 pub(crate) type HostIndex = usize;
@@ -37,7 +39,13 @@ pub(crate) enum Event {
     /// A host notices that its connection to another broke.
     Broken { at: HostIndex, generation: Generation, of: HostIndex },
     /// A client request arrives. Its timeout counts from `at`, when it was sent.
-    Request { host: HostIndex, from: ClientRef, at: Duration, request: Request },
+    Request {
+        host: HostIndex,
+        from: ClientRef,
+        at: Duration,
+        request: Request,
+        anchor: Option<ClientAnchor>,
+    },
     /// A response reaches a client.
     Response { to: ClientRef, response: Response },
     /// A client's connection breaks: its node died, or the request or response was lost.
@@ -56,6 +64,10 @@ pub(crate) enum Event {
     Begins(Trouble),
     /// A fault ends.
     Ends(Trouble),
+    /// A gray fault starts.
+    GrayBegins(GrayTrouble),
+    /// An operator restarts a node with the newest version.
+    Upgrade { host: HostIndex },
     /// A fault of a garbage collection scenario starts.
     GcBegins(GcTrouble),
     /// The one with this id ends.
@@ -141,7 +153,7 @@ impl Event {
             | Self::Think { .. } => None,
             Self::Operator | Self::Decided { .. } | Self::Begins(_) | Self::Ends(_) => None,
             Self::GcBegins(_) | Self::GcEnds(_) | Self::Audit => None,
-            Self::Truncate | Self::RaiseFloor => None,
+            Self::Truncate | Self::RaiseFloor | Self::GrayBegins(_) | Self::Upgrade { .. } => None,
             Self::Released(event) => event.host(),
         }
     }

@@ -90,7 +90,7 @@ impl Cut {
         self.from.contains(from) && self.to.contains(to)
     }
 
-    fn blocks(&self, from: HostIndex, to: HostIndex) -> bool {
+    pub(crate) fn blocks(&self, from: HostIndex, to: HostIndex) -> bool {
         self.covers(from, to) || ((self.both_ways || self.reset) && self.covers(to, from))
     }
 }

@@ -8,9 +8,11 @@ use core::time::Duration;
 use bytes::Bytes;
 use kvorum_history::model::versioned::Command;
 use kvorum_node::request::Scan;
-use kvorum_node::{ClientRef, FailureKind, KeyspaceId, Operation, Request, Response};
+use kvorum_node::strong::ClientAnchor;
+use kvorum_node::{ClientRef, FailureKind, KeyspaceId, Operation, Request, Response, View};
 use kvorum_ring::{PartitionId, Partitions, Token};
 
+use super::Habits;
 use super::history::History;
 use super::script::step::Action;
 use super::workload::{Task, Workload, name};
@@ -22,8 +24,10 @@ use crate::environment::event::{Event, HostIndex};
 use crate::random::{Purpose, Random};
 use crate::workload::KeyIndex;
 
-/// The timeout of the requests after the faults.
-const FINAL_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a node offers a new anchor to its clients.
+const OFFER_INTERVAL: Duration = Duration::from_secs(1);
+/// One client in this many sends no anchors, like one that is generated from the `.proto` files.
+const STOCK_ONE_IN: usize = 4;
 
 pub(crate) struct StrongClients {
     pub(crate) history: History,
@@ -41,10 +45,13 @@ pub(crate) struct StrongClients {
     retries: Option<Retries>,
     /// The largest error of any wall clock.
     max_offset: Duration,
+    habits: Habits,
+    /// The last offer of each node.
+    offers: Vec<Offer>,
     is_running: bool,
 }
 
-/// A request that must succeed once the faults have ended.
+/// A request that must succeed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Final {
     Read(KeyIndex),
@@ -60,6 +67,12 @@ struct Session {
     has_succeeded: bool,
 }
 
+#[derive(Clone, Copy, Default)]
+struct Offer {
+    anchor: Option<ClientAnchor>,
+    next_at: Duration,
+}
+
 /// An operation in progress.
 struct Pending {
     query: Query,
@@ -72,6 +85,18 @@ struct Pending {
     retries: u8,
     /// Whether an earlier attempt may take effect.
     is_in_doubt: bool,
+    /// The anchor of the latest attempt. Retries of one that is in doubt repeat it.
+    anchor: Option<ClientAnchor>,
+    anchoring: Anchoring,
+}
+
+/// Where an update that is not in doubt gets its anchor.
+#[derive(Clone, Copy, PartialEq)]
+enum Anchoring {
+    None,
+    Offered,
+    /// A leader found the offered one stale, and named this version instead.
+    Renewed(u64),
 }
 
 enum Query {
@@ -84,12 +109,12 @@ impl StrongClients {
         config: &SimConfig,
         partitions: Partitions,
         is_churn: bool,
-        has_calls: bool,
+        habits: Habits,
     ) -> Self {
         Self {
             history: History::new(config.keys),
             keyspace: config.keyspace(),
-            workload: Workload::new(config, is_churn, has_calls),
+            workload: Workload::new(config, is_churn, habits),
             random: Random::stream(config.seed, Purpose::Client),
             sessions: (0..config.clients).map(|_| Session::default()).collect(),
             looping: config.clients,
@@ -98,6 +123,8 @@ impl StrongClients {
             redirects: config.mix.retries,
             retries: config.retries,
             max_offset: config.clocks.max_offset(),
+            habits,
+            offers: vec![Offer::default(); config.nodes],
             is_running: false,
         }
     }
@@ -128,14 +155,20 @@ impl StrongClients {
     }
 
     /// Sends a request from a new client, and returns its session.
-    pub(crate) fn ask(&mut self, host: HostIndex, what: Final, env: &mut Environment) -> usize {
+    pub(crate) fn ask(
+        &mut self,
+        host: HostIndex,
+        what: Final,
+        timeout: Duration,
+        env: &mut Environment,
+    ) -> usize {
         let query = match what {
             Final::Read(key) => Query::One(Workload::get(key)),
             Final::Write(key) => Query::One(self.workload.overwrite(key)),
             Final::Scan(partition) => Query::Page(scan(partition, 4096)),
         };
         self.sessions.push(Session::default());
-        self.begin(self.sessions.len() - 1, host, query, FINAL_TIMEOUT, env);
+        self.begin(self.sessions.len() - 1, host, query, timeout, env);
         self.sessions.len() - 1
     }
 
@@ -157,6 +190,14 @@ impl StrongClients {
     pub(crate) fn has_succeeded(&self, session: usize) -> Option<bool> {
         let session = &self.sessions[session];
         session.pending.is_none().then_some(session.has_succeeded)
+    }
+
+    /// Lets a node offer an anchor, if one is due.
+    pub(crate) fn offer_anchor(&mut self, host: HostIndex, view: &View, env: &Environment) {
+        if env.now >= self.offers[host].next_at {
+            let anchor = ClientAnchor::issue(view, env.unix_ms(host));
+            self.offers[host] = Offer { anchor, next_at: env.now + OFFER_INTERVAL };
+        }
     }
 
     /// Breaks the connections to a node that has died.
@@ -195,7 +236,12 @@ impl StrongClients {
             let after = self.random.permille(200).then(|| name(key));
             Query::Page(Scan { after, ..scan(self.partitions[key], self.random.below(400) as u32) })
         });
-        let (host, timeout) = (self.random.index(self.hosts), self.random.millis(50, 1500));
+        let mut host = self.random.index(self.hosts);
+        let mut timeout = self.random.millis(50, 1500);
+        if self.habits.is_patient {
+            host = session % self.hosts;
+            timeout += Duration::from_secs(5);
+        }
         self.begin(session, host, query, timeout, env);
     }
 
@@ -209,6 +255,7 @@ impl StrongClients {
     ) {
         let is_final = session >= self.looping;
         let has_id = matches!(&query, Query::One(task) if task.has_id() && !task.is_call);
+        let is_stock = is_final || session.is_multiple_of(STOCK_ONE_IN) && !self.habits.is_patient;
         let pending = Pending {
             query,
             host,
@@ -218,6 +265,8 @@ impl StrongClients {
             redirects: if is_final { 0 } else { self.redirects },
             retries: self.retries.filter(|_| has_id && !is_final).map_or(0, |it| it.most),
             is_in_doubt: false,
+            anchor: None,
+            anchoring: if has_id && !is_stock { Anchoring::Offered } else { Anchoring::None },
         };
         self.send(session, pending, env);
     }
@@ -233,7 +282,16 @@ impl StrongClients {
             let age_ms = (env.now - pending.invoked).as_millis() as u64;
             attempt.retried_after_ms = pending.is_in_doubt.then_some(age_ms);
         }
-        let Pending { host, timeout, .. } = pending;
+        if !pending.is_in_doubt {
+            pending.anchor = self.offers[pending.host].anchor.and_then(|mut anchor| {
+                if let Anchoring::Renewed(version) = pending.anchoring {
+                    anchor.version = version;
+                }
+                (pending.anchoring != Anchoring::None).then_some(anchor)
+            });
+        }
+        env.coverage.anchored_retries += u64::from(pending.is_in_doubt && pending.anchor.is_some());
+        let Pending { host, timeout, anchor, .. } = pending;
         pending.deadline = env.now + timeout;
         let client = &mut self.sessions[session];
         (client.requests, client.pending) = (client.requests + 1, Some(pending));
@@ -246,7 +304,8 @@ impl StrongClients {
             env.after(delay, Event::Disconnected { to });
         } else {
             let request = Request { keyspace: self.keyspace, timeout, operation };
-            env.after(delay, Event::Request { host, from: to, at: env.now, request });
+            let delay = delay + env.gray.request_delay(host, env.now);
+            env.after(delay, Event::Request { host, from: to, at: env.now, request, anchor });
             env.after(timeout + RESPONSE_GRACE, Event::GiveUp { to });
         }
     }
@@ -256,7 +315,16 @@ impl StrongClients {
         let session = to.session as usize;
         let Session { requests, pending, .. } = &mut self.sessions[session];
         let Some(mut pending) = pending.take_if(|_| *requests == to.request) else { return };
+        let renewal = pending.anchor.and(response.as_ref()).and_then(ClientAnchor::renewal);
+        if let Some(version) = renewal.filter(|_| !pending.is_in_doubt) {
+            pending.anchoring = match pending.anchoring {
+                Anchoring::Offered => Anchoring::Renewed(version),
+                _ => Anchoring::None,
+            };
+            return self.send(session, pending, env);
+        }
         let is_rejected = match (response, &pending.query) {
+            _ if renewal.is_some() => true,
             (None, _) => false,
             (Some(Response::Failed(failure)), _) => matches!(
                 failure.kind,

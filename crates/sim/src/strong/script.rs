@@ -93,7 +93,7 @@ impl Simulation {
             scenario: None,
             ..self.config
         };
-        let mut simulation = Self::new(config).with_strong();
+        let mut simulation = Self { config, gc: None, strong: None, ..self }.with_strong();
         simulation.config.keys = 2;
         simulation.config.faults.losable_disks = LosableDisks { known: 1, unknown: 1 };
         simulation.strong.get_or_insert_default().script = Some(script);

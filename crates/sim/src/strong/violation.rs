@@ -27,6 +27,8 @@ pub enum StrongViolationKind {
     WrongExpiry,
     /// An update began after the version floor was raised, and was acknowledged below it.
     BelowVersionFloor,
+    /// An update failed at an intact node, long after one disk hung or the links became slow.
+    NoProgress,
 }
 
 impl StrongViolationKind {
@@ -38,6 +40,7 @@ impl StrongViolationKind {
             Self::Undecided => "undecided",
             Self::WrongExpiry => "expiry",
             Self::BelowVersionFloor => "version-floor",
+            Self::NoProgress => "progress",
         }
     }
 }

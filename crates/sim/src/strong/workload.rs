@@ -8,6 +8,7 @@ use kvorum_history::model::versioned::{self, Command};
 use kvorum_node::strong::{Condition, Expiry, Update};
 use kvorum_node::{Attempt, Operation};
 
+use super::Habits;
 use super::script::step::Action;
 use crate::client::churn::{KEYS_PER_SECOND, MAX_THINK_MICROS};
 use crate::config::SimConfig;
@@ -18,6 +19,8 @@ use crate::workload::{KeyIndex, Mix, operation_of, value_of};
 const COUNTER_STRIDE: i64 = 1_000_000;
 /// The number of keys in the window of a garbage collection scenario.
 const WINDOW: usize = 8;
+/// A TTL that outlasts the run and the permitted drift, but not a clock that is wrong by hours.
+const LONG_TTL: Duration = Duration::from_secs(3000);
 
 /// A value that a client was told of, and may base a condition on.
 #[derive(Clone, Debug)]
@@ -46,7 +49,7 @@ pub(super) struct Workload {
     is_churn: bool,
     is_padded: bool,
     has_ids: bool,
-    has_calls: bool,
+    habits: Habits,
     /// The number of writes so far.
     writes: usize,
     next_expiring_increment: Duration,
@@ -68,7 +71,7 @@ impl Task {
 }
 
 impl Workload {
-    pub(super) fn new(config: &SimConfig, is_churn: bool, has_calls: bool) -> Self {
+    pub(super) fn new(config: &SimConfig, is_churn: bool, habits: Habits) -> Self {
         Self {
             random: Random::stream(config.seed, Purpose::StrongWorkload),
             seed: config.seed,
@@ -77,7 +80,7 @@ impl Workload {
             is_churn,
             is_padded: config.writes_long_values(),
             has_ids: config.retries.is_some(),
-            has_calls,
+            habits,
             writes: 0,
             next_expiring_increment: Duration::ZERO,
             seen: vec![None; config.keys],
@@ -98,7 +101,9 @@ impl Workload {
     }
 
     fn is_counter(&self, key: KeyIndex) -> bool {
-        (key as u64).wrapping_add(if self.has_calls { 0 } else { self.seed / 2 }).is_multiple_of(2)
+        (key as u64)
+            .wrapping_add(if self.habits.has_calls { 0 } else { self.seed / 2 })
+            .is_multiple_of(2)
     }
 
     /// Draws a key. Each is used about two thirds as often as the one before.
@@ -119,7 +124,8 @@ impl Workload {
         let Mix { get, put, delete, expiring_put, scan, .. } = self.mix;
         let kinds = [(0, get.max(10)), (1, put), (2, delete), (3, expiring_put), (4, scan)];
         let ttl = self.random.millis(1, if self.is_churn { 20_000 } else { 2000 });
-        let ttl = Duration::from_millis(ttl.as_millis() as u64);
+        let ttl =
+            if self.random.permille(200) { LONG_TTL } else { Duration::from_millis(millis(ttl)) };
         Some(match self.random.weighted(&kinds)? {
             0 => Self::get(key),
             1 if self.is_counter(key) && self.random.permille(900) => self.increment(key, None),
@@ -184,7 +190,7 @@ impl Workload {
         self.writes += 1;
         let amount = if self.random.permille(900) { 1 } else { -1000 };
         let command = Command::Increment { amount, lease: ttl.map(|_| self.writes as u64) };
-        if self.has_calls && ttl.is_none() {
+        if self.habits.has_calls && ttl.is_none() {
             let attempt =
                 Attempt { id: self.random.next(), retried_after_ms: None, first_asked: None };
             let operation =
@@ -260,7 +266,7 @@ impl Workload {
 
     /// In a run with retries, most updates have an id.
     fn attempt(&mut self) -> Option<Attempt> {
-        let has_id = self.has_ids && self.random.permille(900);
+        let has_id = self.has_ids && (self.random.permille(900) || self.habits.is_patient);
         has_id.then(|| Attempt {
             id: self.random.next(),
             retried_after_ms: None,

@@ -17,10 +17,11 @@ use kvorum_node::{
 };
 use kvorum_vclock::{Dot, Timestamp};
 
-use crate::config::{Levels, SimConfig};
+use crate::config::Levels;
 use crate::environment::clock::exact_unix_ms;
 use crate::environment::event::HostIndex;
 use crate::gc::watch::{PurgeWatch, has_seen};
+use crate::simulation::Simulation;
 use crate::workload::operation_of;
 
 use removed_nodes::RemovedNodes;
@@ -75,11 +76,12 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    pub(crate) fn new(config: &SimConfig) -> Self {
+    pub(crate) fn new(Simulation { config, strong, .. }: &Simulation) -> Self {
         // A causal record is written with all of its siblings.
         let pairs = if config.mode == Mode::Causal { MAX_SIBLINGS } else { 1 };
         // A record stores up to 32 write ids of 24 bytes each, plus their count.
-        let names = if config.retries.is_some() { 2 + 32 * 24 } else { 0 };
+        let has_calls = strong.is_some_and(|strong| strong.habits(config.seed).has_calls);
+        let names = if config.retries.is_some() || has_calls { 2 + 32 * 24 } else { 0 };
         // Hints for the replicas that miss a write are the same size again.
         let slack = 3 * config.clients * (config.max_entry_bytes() * pairs + names);
         let read = Levels::count(config.levels.read, &config.replicas(config.replication));
@@ -257,7 +259,7 @@ mod tests {
 
     #[test]
     fn only_pruned_versions_may_reappear() {
-        let mut watch = Watch::new(&SimConfig::from_seed(1));
+        let mut watch = Watch::new(&Simulation::new(crate::SimConfig::from_seed(1)));
         let dot = |millis, actor| Dot { time: Timestamp::from_parts(millis, 0), actor };
         let writes = [dot(1, ActorId(1)), dot(3, ActorId(1)), dot(1, ActorId(2))];
         for (write, dot) in writes.into_iter().enumerate() {

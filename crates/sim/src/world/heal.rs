@@ -24,7 +24,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time allowed for the final reads, and for the final writes, including retries.
 pub(super) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout of each final request.
-const TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(1);
 /// Longer than any request timeout, so that no request is in flight afterwards.
 pub(super) const QUIET: Duration = Duration::from_secs(4);
 

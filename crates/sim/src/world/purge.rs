@@ -102,19 +102,26 @@ impl World {
     }
 
     /// Waits until no replica stores a tombstone or a value with a TTL. Records with recent retry
-    /// ids are exempt; some seeds wait for those too. So are versions above a raised version floor.
+    /// ids are exempt; some seeds wait for those too. So are TTLs that outlast the run, and
+    /// versions that a version floor or a wrong clock has put in the future.
     pub(super) fn await_purge(&mut self) {
         let one_in = if self.strong.is_some() { 16 } else { 4 };
         if self.config.retries.is_some() && self.config.seed.is_multiple_of(one_in) {
             self.run_to(self.env.now + RETRY_IDS_KEPT);
         }
         let (since_ms, until) = (exact_unix_ms(self.env.now), self.env.now + PURGE_TIMEOUT);
-        let raises_floors = self.env.strong.is_some_and(StrongConfig::raises_floors);
+        let may_be_ahead = self.env.strong.is_some_and(StrongConfig::raises_floors)
+            || self.env.gray.has_wrong_clock();
+        let until_ms = exact_unix_ms(until);
+        let is_due = |record: &Record| {
+            let expires = record.versions().all(|version| version.expires_at_ms <= Some(until_ms));
+            expires && (!may_be_ahead || record.time().millis() <= until_ms)
+        };
         loop {
             let (exempt, left): (Vec<_>, Vec<_>) = self
                 .garbage()
                 .into_iter()
-                .filter(|(.., it)| !raises_floors || it.time().millis() <= exact_unix_ms(until))
+                .filter(|(.., record)| is_due(record))
                 .partition(|(.., record)| record.retry_ids_until_ms() > Some(since_ms));
             if left.is_empty() || self.env.now >= until {
                 self.env.coverage.garbage_kept_for_retries += exempt.len() as u64;

@@ -11,7 +11,7 @@ use kvorum_node::control::NodeChange;
 use kvorum_node::{KeyspaceChange, Limits};
 use kvorum_ring::PartitionId;
 
-use super::heal::{QUIET, RETRY_TIMEOUT};
+use super::heal::{QUIET, RETRY_TIMEOUT, TIMEOUT};
 use super::version_floor::Raises;
 use super::{Host, READY_TIMEOUT, World};
 use crate::environment::event::{Event, HostIndex};
@@ -88,9 +88,13 @@ impl World {
     /// Removes the excluded faults from the schedule, and starts the truncations. A fifth of the
     /// seeds have a few.
     pub(super) fn prepare_strong_faults(&mut self) {
+        if self.is_in(StrongScenario::HungDisk) || self.is_in(StrongScenario::WideArea) {
+            return;
+        }
         self.schedule
             .retain(|it| !matches!(it.fault, Fault::RestoredDisk(_)) || it.lasts >= DETECTABLE_AGE);
         if self.is_in(StrongScenario::Elections)
+            || self.is_in(StrongScenario::Delays)
             || self.is_in(StrongScenario::VersionFloors) && self.config.seed.is_multiple_of(2)
         {
             let brief = self.schedule.iter_mut();
@@ -212,8 +216,10 @@ impl World {
         while !missing.is_empty() && self.env.now < until {
             for chunk in core::mem::take(&mut missing).chunks(at_once) {
                 let clients = &mut self.strong.as_mut().expect("the keyspace is strong").clients;
-                let sessions: Vec<_> =
-                    chunk.iter().map(|(host, it)| clients.ask(*host, *it, &mut self.env)).collect();
+                let sessions: Vec<_> = chunk
+                    .iter()
+                    .map(|(host, what)| clients.ask(*host, *what, TIMEOUT, &mut self.env))
+                    .collect();
                 self.run_until(RETRY_TIMEOUT, |world| world.strong_run().clients.are_idle());
                 let clients = &self.strong_run().clients;
                 let failed = chunk.iter().zip(sessions);

@@ -1,6 +1,7 @@
 //! Executes the fault schedule from `faults`: crashes and restarts, broken connections, and disk
 //! and clock faults.
 
+use core::time::Duration;
 use std::collections::BTreeSet;
 
 use super::{Host, World};
@@ -10,7 +11,10 @@ use crate::disk::store::CrashKind;
 use crate::environment::event::{Event, HostIndex};
 use crate::environment::network::HostSet;
 use crate::faults::{Fault, Trouble};
+use crate::gray::GrayTrouble;
 use crate::process::Process;
+use crate::random::{Purpose, Random};
+use crate::simulation::PEER_PROTOCOLS;
 use crate::verdict::watch::moment;
 
 impl World {
@@ -110,6 +114,38 @@ impl World {
         }
     }
 
+    /// Kills a process and cuts its WAL short, if the cluster tolerates that.
+    pub(super) fn lose_log_tail(&mut self, host: HostIndex, trouble: GrayTrouble) {
+        let dying = HostSet::single(host);
+        let is_working =
+            self.hosts[host].process.as_ref().is_some_and(|process| !process.has_failed());
+        if !is_working || self.would_forget(dying) || !self.can_tolerate(host, DataLoss::Lost) {
+            return;
+        }
+        self.take_down(host, CrashKind::Killed);
+        self.env.coverage.lost_log_tails += u64::from(self.hosts[host].disk.lose_log_tail());
+        let GrayTrouble { id, at, until, .. } = trouble;
+        let crash = Trouble { id, at, lasts: until - at, fault: Fault::Crash(dying) };
+        self.env.queue.push(until, Event::Ends(crash));
+    }
+
+    /// Schedules a rolling upgrade in the first half of the fault phase.
+    pub(super) fn schedule_upgrade(&mut self) {
+        let mut random = Random::stream(self.config.seed, Purpose::Upgrade);
+        for host in 0..self.hosts.len() {
+            self.env.after(random.millis(0, self.config.ticks / 2), Event::Upgrade { host });
+        }
+    }
+
+    pub(super) fn upgrade(&mut self, host: HostIndex) {
+        if self.would_forget(HostSet::single(host)) && !self.env.faults_ended {
+            return self.env.after(Duration::from_millis(100), Event::Upgrade { host });
+        }
+        self.hosts[host].settings.protocol = *PEER_PROTOCOLS.end();
+        self.take_down(host, CrashKind::Killed);
+        self.release(host);
+    }
+
     /// Whether the cluster tolerates this data loss in addition to the current ones. A removed node
     /// counts as a lost disk until its replicas are rebuilt elsewhere.
     pub(super) fn can_tolerate(&mut self, host: HostIndex, data_loss: DataLoss) -> bool {
@@ -203,6 +239,10 @@ impl World {
         }
         self.env.next_generation(host);
         self.env.trace.record(self.env.now, format_args!("n{host} starts"));
+        if self.hosts[host].disk.store.take_lost_writes() && !self.simulation.ignores_lost_log_tails
+        {
+            self.hosts[host].disk.distrust_store();
+        }
         let down: HostSet = self.env.down();
         self.env.network.started(host, down);
         let Host { settings, disk, process } = &mut self.hosts[host];

@@ -1,9 +1,9 @@
 //! Consensus: operators change keyspaces while proposers and voters crash, are partitioned and lose
 //! their directories. Each version must have one value, and no acknowledged change may be lost.
 
-use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats, run};
+use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats};
 
-use crate::common::{assert_clean, assert_detected, inject};
+use crate::common::{assert_detected, inject, run_clean};
 
 fn agreement(config: SimConfig) -> SimConfig {
     config.with_scenario(Scenario::Agreement)
@@ -13,8 +13,7 @@ fn agreement(config: SimConfig) -> SimConfig {
 fn consensus_survives_proposer_and_voter_faults() {
     let mut total = Stats::default();
     for seed in 0..60 {
-        let report = run(agreement(SimConfig::from_seed(seed)));
-        assert_clean(&report);
+        let report = run_clean(agreement(SimConfig::from_seed(seed)));
         total.add(&report.stats);
     }
     assert!(total.changes > 200 && total.lost_disks > 10, "{total}");

@@ -7,7 +7,7 @@ use kvorum_node::{CONTEXT_ENTRIES, Consistency, Mode};
 use kvorum_quorum::Level;
 use kvorum_sim::{Clocks, FaultRates, Levels, Mix, Report, Sabotage, SimConfig, run};
 
-use crate::common::{assert_clean, assert_detected, inject};
+use crate::common::{assert_clean, assert_detected, inject, run_clean};
 
 /// Asserts that the causality checker detects an injected bug within `seeds` seeds.
 fn breaks_causality(seeds: u64, change: impl Fn(SimConfig) -> SimConfig) -> Report {
@@ -90,8 +90,7 @@ fn an_actor_that_outlives_its_process_loses_a_write() {
 
 #[test]
 fn a_thousand_restarts_lose_nothing_and_contexts_stay_within_their_bound() {
-    let report = run(crash_loop(1, 800));
-    assert_clean(&report);
+    let report = run_clean(crash_loop(1, 800));
     let stats = &report.stats;
     assert!(stats.crashes >= 1000 && stats.undurable_appends > 500, "{stats}");
     assert!(stats.acknowledged > 3000 && stats.reads > 3000, "{stats}");

@@ -2,16 +2,28 @@
 
 use core::ops::Range;
 
-use kvorum_sim::{Coverage, Report, Sabotage, Scenario, SimConfig, Stats, World, run};
+use kvorum_sim::{
+    Coverage, Outcome, Report, Sabotage, Scenario, SimConfig, Simulation, Stats, run,
+};
 
 pub(crate) fn assert_clean(report: &Report) {
     assert!(report.violations.is_empty(), "{}", report.complaint());
 }
 
+pub(crate) fn clean_outcome(simulation: Simulation) -> Outcome {
+    let outcome = simulation.run(None);
+    assert!(outcome.is_clean(), "{}", outcome.complaint());
+    outcome
+}
+
+/// Asserts that the standard run of a configuration is clean.
+pub(crate) fn run_clean(config: SimConfig) -> Report {
+    clean_outcome(Simulation::standard(config)).report
+}
+
 /// Asserts that a pinned run is clean and still reaches the situation that `count` selects.
 pub(crate) fn assert_reaches(config: SimConfig, count: fn(Coverage) -> u64) {
-    let (report, coverage) = World::new(config, None).run_with_coverage();
-    assert_clean(&report);
+    let Outcome { report, coverage, .. } = clean_outcome(Simulation::standard(config));
     let seed = report.config.seed;
     assert!(count(coverage) > 0, "seed {seed} misses its scenario; pin another: {coverage:?}");
 }
@@ -21,15 +33,15 @@ pub(crate) fn assert_reaches(config: SimConfig, count: fn(Coverage) -> u64) {
 pub(crate) fn clean_runs(seeds: Range<u64>, scenario: Scenario) -> Stats {
     let mut total = Stats::default();
     for seed in seeds {
-        let report = run(SimConfig::from_seed(seed).with_scenario(scenario));
-        assert_clean(&report);
+        let report = run_clean(SimConfig::from_seed(seed).with_scenario(scenario));
         total.add(&report.stats);
     }
     total
 }
 
 /// Asserts that one of the checkers in `by` detects an injected bug within `seeds` seeds, and
-/// returns the failing report.
+/// returns the failing report. Garbage collection is off, because its checkpoints would repair the
+/// damage of many bugs before the final reads.
 pub(crate) fn assert_detected(
     seeds: u64,
     by: &[&str],

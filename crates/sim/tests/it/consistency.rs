@@ -11,7 +11,7 @@ use kvorum_node::{Consistency, Mode};
 use kvorum_quorum::Level;
 use kvorum_sim::{Fault, Levels, Report, Sabotage, Scenario, SimConfig, Stats, run};
 
-use crate::common::{assert_clean, assert_detected, inject};
+use crate::common::{assert_detected, inject, run_clean};
 
 /// Every consistency level for three replicas.
 const THREE: [Level; 3] = [Level::One, Level::Two, Level::All];
@@ -72,12 +72,11 @@ impl Minority {
 fn bank(consistency: Consistency) -> (Minority, Stats) {
     let (mut minority, mut total) = (Minority::default(), Stats::default());
     for seed in 0..20 {
-        let report = run(SimConfig::from_seed(seed)
-            .with_consistency(consistency)
-            .with_scenario(Scenario::Bank));
         // This includes that all replicas are equal, with every acknowledged write, once hints are
         // delivered.
-        assert_clean(&report);
+        let report = run_clean(
+            SimConfig::from_seed(seed).with_consistency(consistency).with_scenario(Scenario::Bank),
+        );
         minority.count(&report);
         total.add(&report.stats);
     }

@@ -6,23 +6,19 @@ use kvorum_sim::{
     Simulation,
 };
 
+use crate::common::clean_outcome;
+
 /// The number of seeds that a test tries, starting at its pinned one. A change to the nodes can
 /// send that seed down another path.
 const SEEDS: u64 = 8;
 
 fn simulation(seed: u64, mode: Mode, scenario: GcScenario) -> Simulation {
-    Simulation::new(SimConfig::from_seed(seed).with_mode(mode)).with_gc_scenario(scenario)
-}
-
-fn run_clean(simulation: Simulation) -> Outcome {
-    let outcome = simulation.run(None);
-    assert!(outcome.is_clean(), "{}", outcome.complaint());
-    outcome
+    Simulation::standard(SimConfig::from_seed(seed).with_mode(mode)).with_gc_scenario(scenario)
 }
 
 /// Asserts that runs are clean, up to the first that purges garbage and reaches the situation.
 fn assert_reaches(seed: u64, mode: Mode, scenario: GcScenario, reaches: fn(Coverage) -> bool) {
-    let mut runs = (seed..seed + SEEDS).map(|seed| run_clean(simulation(seed, mode, scenario)));
+    let mut runs = (seed..seed + SEEDS).map(|seed| clean_outcome(simulation(seed, mode, scenario)));
     let is_reached = runs.any(|it| it.coverage.versions_purged > 0 && reaches(it.coverage));
     assert!(is_reached, "no seed from {seed} reaches the situation in {scenario:?}");
 }
@@ -40,7 +36,7 @@ fn assert_detected(
     };
     let found = (seed..seed + SEEDS).find(is_detected);
     let seed = found.unwrap_or_else(|| panic!("no seed from {seed} exposes {sabotage:?}"));
-    let coverage = run_clean(simulation(seed, mode, scenario)).coverage;
+    let coverage = clean_outcome(simulation(seed, mode, scenario)).coverage;
     assert!(coverage.versions_purged > 0, "{coverage:?}");
     coverage
 }
@@ -73,7 +69,7 @@ fn a_fallback_must_refuse_writes_below_its_fence() {
 /// the replicas then ignored.
 #[test]
 fn an_import_beside_a_newer_sibling_is_not_lost() {
-    let outcome = run_clean(simulation(1, Mode::Causal, GcScenario::LateFallbacks));
+    let outcome = clean_outcome(simulation(1, Mode::Causal, GcScenario::LateFallbacks));
     assert!(outcome.coverage.late_imports_beside_siblings > 0, "{:?}", outcome.coverage);
 }
 
@@ -116,13 +112,6 @@ fn no_deleted_value_returns_while_partitions_move() {
     assert_reaches(0, Mode::Lww, GcScenario::Moves, |it| it.range_deletes > 0);
 }
 
-/// With these seeds, shards cache versions. Purges and range deletes must invalidate them.
-#[test]
-fn cached_versions_follow_purges_and_moves() {
-    assert_reaches(1_000_005, Mode::Lww, GcScenario::Mixed, |it| it.writes_below_floor > 0);
-    assert_reaches(1_000_005, Mode::Lww, GcScenario::Moves, |it| it.range_deletes > 0);
-}
-
 /// Seeds that are multiples of four wait for ten minutes after the faults.
 #[test]
 fn garbage_with_retry_ids_stays_for_ten_minutes() {
@@ -130,7 +119,7 @@ fn garbage_with_retry_ids_stays_for_ten_minutes() {
         let config = SimConfig { ticks: 1000, ..SimConfig::from_seed(seed) };
         let config = config.with_nodes(3).with_scenario(Scenario::RetriedWrites);
         let mix = Mix { delete: 60, ..config.mix };
-        run_clean(Simulation::new(SimConfig { mix, ..config }).with_gc()).coverage
+        clean_outcome(Simulation::standard(SimConfig { mix, ..config })).coverage
     };
     let (early, late) = (run(1), run(4));
     assert!(early.garbage_kept_for_retries > 0 && early.retry_ids_purged == 0, "{early:?}");
@@ -142,7 +131,7 @@ fn garbage_with_retry_ids_stays_for_ten_minutes() {
 fn a_single_node_collects_garbage_after_a_restart() {
     let config = SimConfig::from_seed(43);
     assert_eq!(config.nodes, 1);
-    let outcome = run_clean(Simulation::new(config).with_gc());
+    let outcome = clean_outcome(Simulation::standard(config));
     assert!(outcome.report.stats.crashes > 0 && outcome.coverage.versions_purged > 0);
 }
 
@@ -150,7 +139,7 @@ fn a_single_node_collects_garbage_after_a_restart() {
 fn other_scenarios_run_with_garbage_collection() {
     let purged = [Scenario::HintedHandoff, Scenario::LostDisk].map(|scenario| {
         let config = SimConfig::from_seed(0).with_scenario(scenario);
-        run_clean(Simulation::new(config).with_gc()).coverage.versions_purged
+        clean_outcome(Simulation::standard(config)).coverage.versions_purged
     });
     assert!(purged.iter().any(|purged| *purged > 0));
 }

@@ -1,13 +1,13 @@
 //! Hinted handoff: hints alone deliver missed writes, even if their holder crashes during delivery.
 //! A store that drops hints is detected.
 
-use kvorum_sim::{Report, Sabotage, Scenario, SimConfig, Stats, run};
+use kvorum_sim::{Report, Sabotage, Scenario, SimConfig, Stats};
 
-use crate::common::{assert_clean, assert_detected, inject};
+use crate::common::{assert_detected, inject, run_clean};
 
 fn scenario(scenario: Scenario) -> impl Iterator<Item = Report> {
     (0..100).map(move |seed| {
-        run(SimConfig { ticks: 3000, ..SimConfig::from_seed(seed).with_scenario(scenario) })
+        run_clean(SimConfig { ticks: 3000, ..SimConfig::from_seed(seed).with_scenario(scenario) })
     })
 }
 
@@ -28,7 +28,6 @@ fn hints_alone_deliver_missed_writes() {
     let (mut total, mut five) = (Stats::default(), 0);
     for report in scenario(Scenario::HintedHandoff) {
         // The disks are compared before any read.
-        assert_clean(&report);
         five += u64::from(report.config.nodes == 5);
         assert_eq!(
             report.stats.crashes,
@@ -48,7 +47,6 @@ fn hints_alone_deliver_missed_writes() {
 fn hints_survive_a_crash_during_handoff() {
     let mut interrupted = 0;
     for report in scenario(Scenario::InterruptedHandoff) {
-        assert_clean(&report);
         let victims = if report.config.nodes == 5 { 2 } else { 1 };
         interrupted += report.stats.crashes - victims;
     }

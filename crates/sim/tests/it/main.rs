@@ -6,6 +6,7 @@ mod common;
 mod consistency;
 mod expiry;
 mod gc;
+mod gray;
 mod growth;
 mod handoff;
 mod mistakes;

@@ -3,7 +3,7 @@
 use kvorum_quorum::Level;
 use kvorum_sim::{Levels, Scenario, SimConfig, World, run};
 
-use crate::common::assert_clean;
+use crate::common::{assert_clean, run_clean};
 
 fn configs() -> impl Iterator<Item = SimConfig> {
     (2..).step_by(4).map(|seed| SimConfig::from_seed(seed).with_scenario(Scenario::Growth))
@@ -12,7 +12,7 @@ fn configs() -> impl Iterator<Item = SimConfig> {
 #[test]
 fn wrong_settings_and_mistyped_commands_cost_no_replica_and_no_write() {
     for config in configs().skip(4).take(6) {
-        assert_clean(&run(SimConfig { ticks: 20_000, ..config }));
+        run_clean(SimConfig { ticks: 20_000, ..config });
     }
 }
 

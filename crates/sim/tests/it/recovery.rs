@@ -5,11 +5,9 @@ use core::time::Duration;
 
 use kvorum_node::{Consistency, Mode};
 use kvorum_quorum::Level;
-use kvorum_sim::{
-    FaultRates, Levels, LosableDisks, Mix, Sabotage, Scenario, SimConfig, Stats, run,
-};
+use kvorum_sim::{FaultRates, Levels, LosableDisks, Mix, Sabotage, Scenario, SimConfig, Stats};
 
-use crate::common::{assert_clean, assert_detected, clean_runs, inject};
+use crate::common::{assert_detected, clean_runs, inject, run_clean};
 
 /// Three replicas, writes at `all` and reads at `one`. Two disks can be lost at a time, provided
 /// that their nodes serve no reads.
@@ -37,8 +35,7 @@ fn a_recovering_node_that_serves_reads_is_detected() {
 fn recovering_nodes_lose_no_acknowledged_write() {
     let mut total = Stats::default();
     for seed in 0..50 {
-        let report = run(two_disks_of_three_are_lost(SimConfig::from_seed(seed)));
-        assert_clean(&report);
+        let report = run_clean(two_disks_of_three_are_lost(SimConfig::from_seed(seed)));
         total.add(&report.stats);
     }
     assert!(total.lost_disks > 60 && total.pulled > 60, "{total}");
@@ -120,10 +117,9 @@ fn a_skipped_resync_is_detected_under_random_faults() {
 fn a_lost_disk_and_a_restored_backup_recover_without_losing_writes() {
     let mut five = 0;
     for seed in 0..80 {
-        let report = run(SimConfig::from_seed(seed).with_scenario(Scenario::LostDisk));
         // This checks throughout the run that no single-replica read misses an acknowledged
         // write.
-        assert_clean(&report);
+        let report = run_clean(SimConfig::from_seed(seed).with_scenario(Scenario::LostDisk));
         let Stats { lost_disks, restored_disks, doubts, pulled, acknowledged, .. } = report.stats;
         assert_eq!(
             (lost_disks, restored_disks, doubts, pulled),
@@ -153,8 +149,7 @@ fn siblings_survive_disks_that_are_lost_one_after_the_other() {
             losable_disks,
             ..FaultRates::NONE
         };
-        let report = run(SimConfig { faults, ticks: 6000, ..config });
-        assert_clean(&report);
+        let report = run_clean(SimConfig { faults, ticks: 6000, ..config });
         total.add(&report.stats);
     }
     assert!(total.lost_disks > 80 && total.pulled > 50, "{total}");
@@ -168,8 +163,7 @@ fn blind_writes_follow_real_time_while_a_replica_recovers() {
         for config in
             [one_disk_of_three_is_lost(config.clone()), config.with_scenario(Scenario::LostWitness)]
         {
-            let report = run(config);
-            assert_clean(&report);
+            let report = run_clean(config);
             total.add(&report.stats);
         }
     }

@@ -2,7 +2,7 @@
 
 use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats, run};
 
-use crate::common::{assert_clean, assert_detected, inject};
+use crate::common::{assert_clean, assert_detected, inject, run_clean};
 
 fn config(seed: u64) -> SimConfig {
     SimConfig { ticks: 5000, ..SimConfig::from_seed(seed).with_scenario(Scenario::Repair) }
@@ -12,8 +12,7 @@ fn config(seed: u64) -> SimConfig {
 fn anti_entropy_alone_makes_replicas_converge() {
     let mut total = Stats::default();
     for seed in 0..20 {
-        let report = run(config(seed));
-        assert_clean(&report);
+        let report = run_clean(config(seed));
         total.add(&report.stats);
     }
     assert!(total.crashes > 10 && total.acknowledged > 2500, "{total}");

@@ -2,9 +2,9 @@
 //! detected.
 
 use kvorum_node::Mode;
-use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats, run};
+use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats};
 
-use crate::common::{assert_clean, assert_detected, assert_reaches, inject};
+use crate::common::{assert_detected, assert_reaches, inject, run_clean};
 
 fn retried(mode: Mode) -> impl Fn(SimConfig) -> SimConfig {
     move |config| SimConfig {
@@ -47,8 +47,7 @@ fn a_retried_write_takes_effect_once() {
     for mode in [Mode::Lww, Mode::Causal] {
         let mut total = Stats::default();
         for seed in 0..60 {
-            let report = run(retried(mode)(SimConfig::from_seed(seed)));
-            assert_clean(&report);
+            let report = run_clean(retried(mode)(SimConfig::from_seed(seed)));
             total.add(&report.stats);
         }
         // Retries must also resolve some writes.
@@ -63,8 +62,7 @@ fn a_retried_write_takes_effect_once() {
 fn a_copy_retried_through_any_node_is_stored_once() {
     let mut total = Stats::default();
     for seed in 0..60 {
-        let report = run(copied(SimConfig::from_seed(seed)));
-        assert_clean(&report);
+        let report = run_clean(copied(SimConfig::from_seed(seed)));
         total.add(&report.stats);
     }
     assert!(total.asked_again > 500 && total.acknowledged > 5_000, "{total}");

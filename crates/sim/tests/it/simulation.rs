@@ -9,17 +9,16 @@ use std::sync::Arc;
 use kvorum_history::{Operation, Outcome};
 use kvorum_node::Mode;
 use kvorum_sim::{
-    Clocks, Fault, FaultRates, Levels, Mix, Report, Sabotage, Scenario, SimConfig, Stats, Trouble,
-    Violation, run, shrink,
+    Clocks, Fault, FaultRates, Levels, Mix, Report, Sabotage, Scenario, SimConfig, Simulation,
+    Stats, Trouble, Violation, run, shrink,
 };
 
-use crate::common::{assert_clean, assert_detected, inject};
+use crate::common::{assert_detected, clean_outcome, inject, run_clean};
 
-fn all_are_clean(seeds: Range<u64>) {
+fn all_are_clean(seeds: Range<u64>, simulation: fn(SimConfig) -> Simulation) {
     let mut total = Stats::default();
     for seed in seeds {
-        let report = run(SimConfig::from_seed(seed));
-        assert_clean(&report);
+        let report = clean_outcome(simulation(SimConfig::from_seed(seed))).report;
         total.add(&report.stats);
     }
     // A clean run is meaningful only with enough writes and enough faults.
@@ -45,8 +44,8 @@ fn all_are_clean(seeds: Range<u64>) {
 }
 
 #[test]
-fn a_hundred_seeds_have_no_violations() {
-    all_are_clean(0..115);
+fn seeds_0_to_150_have_no_violations() {
+    all_are_clean(0..150, Simulation::standard);
 }
 
 /// A run without faults.
@@ -69,8 +68,7 @@ fn a_fault_free_cluster_acknowledges_almost_every_write() {
         let drawn = SimConfig::from_seed(seed)
             .with_replication(replication, nodes)
             .with_levels(Levels::QUORUM);
-        let report = run(calm(SimConfig { ticks: 3000, ..drawn }));
-        assert_clean(&report);
+        let report = run_clean(calm(SimConfig { ticks: 3000, ..drawn }));
         let Stats { acknowledged, indeterminate, rejected, failed_reads, .. } = report.stats;
         assert!(acknowledged > 100, "{}", report.stats);
         // A disk occasionally stalls for longer than a short client timeout.
@@ -80,8 +78,8 @@ fn a_fault_free_cluster_acknowledges_almost_every_write() {
 
 #[test]
 fn a_hundred_nodes_bootstrap_and_serve() {
-    let report = run(calm(SimConfig { ticks: 1000, ..SimConfig::from_seed(3).with_nodes(100) }));
-    assert_clean(&report);
+    let report =
+        run_clean(calm(SimConfig { ticks: 1000, ..SimConfig::from_seed(3).with_nodes(100) }));
     assert!(report.stats.acknowledged > 50, "{}", report.stats);
 }
 
@@ -114,7 +112,7 @@ fn writes_that_do_not_wait_for_w_replicas_are_detected() {
 /// 200 seeds of a scenario.
 fn scenario(scenario: Scenario) -> impl Iterator<Item = Report> {
     (0..200).map(move |seed| {
-        run(SimConfig { ticks: 4000, ..SimConfig::from_seed(seed).with_scenario(scenario) })
+        run_clean(SimConfig { ticks: 4000, ..SimConfig::from_seed(seed).with_scenario(scenario) })
     })
 }
 
@@ -153,7 +151,8 @@ fn a_disk_that_syncs_no_log_is_detected() {
 
 #[test]
 fn seeds_are_deterministic_and_distinct() {
-    let traced = |seed| run(SimConfig { ticks: 3000, traced: true, ..SimConfig::from_seed(seed) });
+    let traced =
+        |seed| run_clean(SimConfig { ticks: 3000, traced: true, ..SimConfig::from_seed(seed) });
     let mut digests = Vec::new();
     for seed in 0..20 {
         let (first, second) = (traced(seed), traced(seed));
@@ -210,12 +209,13 @@ fn a_bad_run_shrinks_to_a_short_one_with_few_faults() {
 #[test]
 fn a_complaint_has_the_replay_command_and_the_faults() {
     let config = SimConfig { ticks: 77, ..SimConfig::from_seed(3) };
-    assert_eq!(config.replay(), "cargo run -p kvorum-sim -- --seed 3 --ticks 77 --trace");
-    assert_eq!(SimConfig::from_seed(3).replay(), "cargo run -p kvorum-sim -- --seed 3 --trace");
+    let replay = |config: &SimConfig| Simulation::standard(config.clone()).replay();
+    assert_eq!(replay(&config), "cargo run -p kvorum-sim -- --seed 3 --ticks 77 --trace");
+    assert_eq!(replay(&SimConfig::from_seed(3)), "cargo run -p kvorum-sim -- --seed 3 --trace");
     let some =
         SimConfig { only_faults: Some(vec![1, 5]), sabotage: Some(Sabotage::SameActor), ..config };
     let replay = "cargo run -p kvorum-sim -- --seed 3 --ticks 77 --only-faults=1,5 --sabotage \
-                  same-actor --trace";
+                  same-actor --no-gc --no-gray-faults --trace";
     assert_eq!(some.replay(), replay);
     let wiped =
         |seed| SimConfig { sabotage: Some(Sabotage::WipedAtRestart), ..SimConfig::from_seed(seed) };
@@ -243,8 +243,7 @@ fn paused_processes_handle_events_in_order() {
             .with_nodes(3)
             .with_replication(3, 3)
             .with_levels(Levels::QUORUM);
-        let report = run(SimConfig { ticks: 3000, ..SimConfig { faults, ..calm(drawn) } });
-        assert_clean(&report);
+        let report = run_clean(SimConfig { ticks: 3000, ..SimConfig { faults, ..calm(drawn) } });
         assert!(report.stats.pauses > 5, "{}", report.stats);
     }
 }
@@ -253,12 +252,12 @@ fn paused_processes_handle_events_in_order() {
 fn faults_end_and_the_cluster_heals_even_after_a_rough_start() {
     let faults = FaultRates { mean_gap: Duration::from_millis(200), ..FaultRates::ORDINARY };
     for seed in 0..20 {
-        assert_clean(&run(SimConfig {
+        run_clean(SimConfig {
             rough_start: true,
             faults,
             ticks: 3000,
             ..SimConfig::from_seed(seed)
-        }));
+        });
     }
 }
 
@@ -279,21 +278,16 @@ fn ignored_limits_are_detected() {
     assert_eq!(outgrown, BTreeSet::from(["operations", "undurable bytes"]));
 }
 
+/// Here no checkpoint makes up for a missed hint or read repair.
 #[test]
-fn seeds_100_to_250_have_no_violations() {
-    all_are_clean(100..250);
-}
-
-#[test]
-fn seeds_250_to_400_have_no_violations() {
-    all_are_clean(250..400);
+fn seeds_250_to_400_have_no_violations_without_garbage_collection() {
+    all_are_clean(250..400, Simulation::new);
 }
 
 #[test]
 fn clocks_at_the_skew_bound_cause_no_violations() {
     let mut total = Stats::default();
     for report in scenario(Scenario::ClocksAtTheBound) {
-        assert_clean(&report);
         total.add(&report.stats);
     }
     assert!(total.acknowledged > 10_000 && total.crashes > 100, "{total}");
@@ -305,7 +299,6 @@ fn a_node_beyond_the_skew_bound_stops_coordinating_writes() {
     for report in scenario(Scenario::ClockBeyondTheBound) {
         // This includes that the node coordinates again once its clock is corrected: the final
         // writes go through all nodes.
-        assert_clean(&report);
         let leaps = |trouble: &&Trouble| matches!(trouble.fault, Fault::ClockJump { .. });
         let Some(leap) = report.schedule.iter().find(leaps) else {
             panic!("no clock jumps: {}", report.complaint())

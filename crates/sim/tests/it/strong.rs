@@ -8,13 +8,11 @@ use kvorum_sim::{
 };
 
 fn simulation(seed: u64) -> Simulation {
-    Simulation::new(SimConfig::from_seed(seed))
+    Simulation::standard(SimConfig::from_seed(seed))
 }
 
 fn run_clean(simulation: Simulation) -> Outcome {
-    let outcome = simulation.with_strong().run(None);
-    assert!(outcome.is_clean(), "{}", outcome.complaint());
-    outcome
+    crate::common::clean_outcome(simulation.with_strong())
 }
 
 /// Asserts that all runs are clean, and returns their summed counters.
@@ -44,14 +42,15 @@ fn calm(seed: u64) -> SimConfig {
 
 /// Asserts that the checker `by` reports one of a few runs, and returns that run's outcome.
 fn assert_detected(by: &str, config: impl Fn(u64) -> SimConfig) -> Outcome {
-    let mut outcomes = (1..10).map(|seed| Simulation::new(config(seed)).with_strong().run(None));
+    let mut outcomes =
+        (1..10).map(|seed| Simulation::standard(config(seed)).with_strong().run(None));
     let found = outcomes.find(|outcome| outcome.violation_kinds().any(|kind| kind == by));
     found.unwrap_or_else(|| panic!("no run has a violation of {by}"))
 }
 
 #[test]
 fn a_run_has_every_operation_purges_its_garbage_and_replays() {
-    let run = || run_clean(Simulation::new(SimConfig { traced: true, ..calm(1) }));
+    let run = || run_clean(Simulation::standard(SimConfig { traced: true, ..calm(1) }));
     let Outcome { report, coverage, .. } = run();
     let counts = [
         coverage.increments,
@@ -68,7 +67,7 @@ fn a_run_has_every_operation_purges_its_garbage_and_replays() {
 fn keys_are_linearizable_with_1_2_3_and_5_replicas() {
     for (replication, nodes) in [(1, 1), (2, 2), (3, 4), (5, 5)] {
         let config = |seed| SimConfig::from_seed(seed).with_replication(replication, nodes);
-        assert!(clean_runs(1..5, |seed| Simulation::new(config(seed))).crashes > 0);
+        assert!(clean_runs(1..5, |seed| Simulation::standard(config(seed))).crashes > 0);
     }
 }
 
@@ -99,7 +98,8 @@ fn keys_are_linearizable_while_a_cluster_grows_from_one_node() {
 
 #[test]
 fn keys_are_linearizable_while_partitions_move() {
-    let growth = |seed| Simulation::new(SimConfig::from_seed(seed).with_scenario(Scenario::Growth));
+    let growth =
+        |seed| Simulation::standard(SimConfig::from_seed(seed).with_scenario(Scenario::Growth));
     assert!(clean_runs(1..4, growth).layouts > 0);
 }
 

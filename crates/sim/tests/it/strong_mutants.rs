@@ -11,7 +11,8 @@ const SEEDS: u64 = 8;
 fn check(script: StrongScript, mutants: &[StrongMutant]) {
     let mut unnoticed = mutants.to_vec();
     for seed in 0..SEEDS {
-        let simulation = Simulation::new(SimConfig::from_seed(seed)).with_strong_script(script);
+        let simulation =
+            Simulation::standard(SimConfig::from_seed(seed)).with_strong_script(script);
         let outcome = simulation.clone().run(None);
         assert!(outcome.is_clean(), "{}", outcome.complaint());
         unnoticed.retain(|mutant| {
@@ -36,7 +37,9 @@ macro_rules! scripts {
 
         #[test]
         fn every_mutant_has_a_script() {
-            let covered = [$($($mutant),+),+];
+            // The random search finds the first four, in `gray`.
+            let covered =
+                [RetryByAge, UnconfirmedClock, StalledDiskLeads, FixedTimeouts, $($($mutant),+),+];
             for mutant in StrongMutant::ALL {
                 assert!(covered.contains(mutant), "{mutant:?} has no script");
             }

@@ -1,5 +1,6 @@
 //! Fault injection for a store's disk. The fault schedule decides the timing.
 
+use core::ops::Range;
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -8,13 +9,16 @@ use std::sync::Mutex;
 use kvorum_lsm::disk::Disk as _;
 use kvorum_lsm::disk::sim::{Operation, SimDisk, SyncCall};
 
-use super::Store;
+use super::{DATABASE, Store};
 use crate::config::sabotage::Sabotage;
 
 /// A scratch file next to the database; see [`Store::cancel_failures`].
 const SCRATCH: &str = "scratch";
 /// A scheduled failure hits one of this many next calls of its kind.
 const FAILS_WITHIN: u64 = 4;
+/// A WAL segment's header and that of its first frame, and the segment's number in the latter.
+const HEADERS_BYTES: usize = 80;
+const FRAME_SEGMENT: Range<usize> = 48..56;
 
 impl Store {
     /// Schedules a machine crash during one of the next disk calls. Early calls are more likely,
@@ -57,6 +61,27 @@ impl Store {
         let made = medium.create(Path::new(SCRATCH)).and_then(|_| medium.sync_dir(Path::new("")));
         made.expect("a new disk has no faults");
         self.adopt(medium);
+    }
+
+    /// Truncates the newest WAL segment that has frames, if there is one, within those frames.
+    pub(crate) fn cut_log(&mut self) -> Option<()> {
+        let segment = |name: String| {
+            let number: u64 = name.strip_suffix(".log")?.parse().ok()?;
+            let path = Path::new(DATABASE).join(name);
+            let bytes = self.medium.read(&path).ok()?;
+            let end = bytes.iter().rposition(|byte| *byte != 0)?;
+            let has_frames = end > HEADERS_BYTES && bytes[FRAME_SEGMENT] == number.to_le_bytes();
+            has_frames.then_some((number, path, end))
+        };
+        let names = self.medium.list(Path::new(DATABASE)).ok()?;
+        let (_, path, end) = names.into_iter().filter_map(segment).max()?;
+        // A cut may be undetectable if a power loss also discards the record of the last sync.
+        self.medium.open(&Path::new(DATABASE).join("SYNCED")).ok()?.sync().ok()?;
+        let file = self.medium.open(&path).ok()?;
+        file.truncate((HEADERS_BYTES + self.random.index(end - HEADERS_BYTES)) as u64).ok()?;
+        file.sync().expect("no failure is scheduled after a crash");
+        self.was_cut = true;
+        Some(())
     }
 
     /// A copy of the disk as a power loss would leave it now.

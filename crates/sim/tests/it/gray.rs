@@ -1,0 +1,93 @@
+//! Gray faults and older protocols: the nodes tolerate them, and the random search finds each rule
+//! that this takes.
+
+use kvorum_node::strong::StrongMutant;
+use kvorum_sim::{Outcome, SimConfig, Simulation, StrongScenario};
+
+use crate::common::clean_outcome;
+
+/// The number of seeds that a search tries, so that it survives a change of their paths.
+const SEEDS: u64 = 200;
+
+fn standard(seed: u64) -> Simulation {
+    Simulation::standard(SimConfig::from_seed(seed))
+}
+
+/// Asserts that the checker `by` detects a sabotage, in a run that is clean without it. Returns the
+/// clean run.
+fn assert_found(
+    first_seed: u64,
+    scenario: StrongScenario,
+    by: &str,
+    sabotage: impl Fn(Simulation) -> Simulation,
+) -> Outcome {
+    let is_detected = |simulation: &Simulation| {
+        sabotage(simulation.clone()).run(None).violation_kinds().any(|kind| kind == by)
+    };
+    let seeds = first_seed..first_seed + SEEDS;
+    let found = seeds.map(|seed| standard(seed).with_strong_scenario(scenario)).find(is_detected);
+    clean_outcome(found.unwrap_or_else(|| panic!("no seed from {first_seed} exposes the sabotage")))
+}
+
+fn mutate(mutant: StrongMutant) -> impl Fn(Simulation) -> Simulation {
+    move |simulation| simulation.with_strong_sabotage(mutant)
+}
+
+#[test]
+fn a_delayed_retry_does_not_run_twice() {
+    let sabotage = mutate(StrongMutant::RetryByAge);
+    let coverage = assert_found(0, StrongScenario::Delays, "linearizability", sabotage).coverage;
+    assert!(coverage.delayed_messages > 0 && coverage.anchored_retries > 0, "{coverage:?}");
+}
+
+#[test]
+fn a_lone_wrong_clock_expires_nothing() {
+    let sabotage = mutate(StrongMutant::UnconfirmedClock);
+    let coverage =
+        assert_found(0, StrongScenario::WrongClocks, "linearizability", sabotage).coverage;
+    assert!(coverage.wrong_clocks > 0, "{coverage:?}");
+}
+
+#[test]
+fn updates_resume_while_a_disk_hangs() {
+    let sabotage = mutate(StrongMutant::StalledDiskLeads);
+    let coverage = assert_found(0, StrongScenario::HungDisk, "progress", sabotage).coverage;
+    assert!(coverage.stalled_io > 0, "{coverage:?}");
+}
+
+#[test]
+fn updates_succeed_over_slow_links() {
+    assert_found(0, StrongScenario::WideArea, "progress", mutate(StrongMutant::FixedTimeouts));
+}
+
+#[test]
+fn a_node_that_has_lost_its_log_tail_recovers_before_it_votes() {
+    let sabotage = |mut simulation: Simulation| {
+        simulation.ignores_lost_log_tails = true;
+        simulation
+    };
+    let coverage = assert_found(0, StrongScenario::Any, "linearizability", sabotage).coverage;
+    assert!(coverage.lost_log_tails > 0, "{coverage:?}");
+}
+
+#[test]
+fn the_oldest_protocol_survives_faults() {
+    for seed in 0..10 {
+        let mut simulation = standard(seed);
+        simulation.gc = None;
+        simulation.protocol = 7;
+        clean_outcome(simulation);
+    }
+}
+
+#[test]
+fn a_cluster_switches_to_the_newest_protocol_under_faults() {
+    let switches = |protocol, mut simulation: Simulation| {
+        simulation.protocol = protocol;
+        simulation.upgrades = true;
+        assert!(simulation.replay().contains(&format!(" --protocol {protocol} --upgrade ")));
+        clean_outcome(simulation).coverage.protocol_switches
+    };
+    assert!((0..5).map(|seed| switches(7, standard(seed))).sum::<u64>() > 0);
+    assert!((0..5).map(|seed| switches(13, standard(seed).with_strong())).sum::<u64>() > 0);
+}
