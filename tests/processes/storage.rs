@@ -4,5 +4,6 @@ mod corruption;
 mod data_loss;
 mod disk;
 mod engines;
+mod lost_writes;
 mod reclaim;
 mod released;

@@ -65,6 +65,12 @@ pub trait Completions: Send + Sync {
     fn failed(&self, error: &StoreError);
     /// A corrupt table was found. The same table may be reported repeatedly.
     fn damaged(&self, _: &Damage) {}
+    /// The store is being opened, and may have lost durable writes. Returns whether to open it
+    /// without them; by default, opening fails. Record the loss durably before returning `true`,
+    /// because it is not reported again.
+    fn accept_lost_writes(&self, _: &Damage) -> bool {
+        false
+    }
 }
 
 /// Corruption in stored data.

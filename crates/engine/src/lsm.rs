@@ -140,12 +140,13 @@ impl LsmEngine {
     /// The store is corrupt, in use, unreadable or unwritable. The message suggests a remedy.
     pub fn open(opening: Opening<'_>) -> Result<Self, StoreError> {
         let Opening { directory, durability, memory, expiry, completions, damaged } = opening;
-        let reports = Arc::new(Reports::new(completions));
+        let reports = Arc::new(Reports::new(Arc::clone(&completions)));
         let (failure_reports, group_reports) = (Arc::clone(&reports), Arc::clone(&reports));
         let db = Db::at(directory)
             .options(options(&memory))
             .compaction_filter(expiry)
             .set_aside(damaged.iter().map(|table| directory.join(table)))
+            .on_lost_writes(move |error| completions.accept_lost_writes(&damage(error)))
             .on_failure(move |error| failure_reports.background_failed(error))
             .on_group(move |times| group_reports.on_group_done(times))
             .open();

@@ -125,9 +125,14 @@ fn a_cut_is_noticed_although_a_power_failure_left_the_watermark_behind() {
     // The manifest names only the segment of the first run.
     let db = builder(&disk, SEGMENT).open().unwrap();
     let stale = disk.read(Path::new(WATERMARK)).unwrap();
-    put(&db, 1..10);
+    put(&db, 1..PUTS);
     let disk = changed(&disk, Path::new(WATERMARK), |bytes| *bytes = stale);
-    let log = files(&disk, ".log").pop().unwrap();
+    let logs = files(&disk, ".log");
+    assert!(is_refused(&changed(&disk, logs[2..].last().unwrap(), |bytes| bytes.truncate(100))));
+
+    // The watermark names the first segment of the run, so that one needs no frame as evidence.
+    let disk = logs[2..].iter().fold(disk, |disk, log| without(&disk, log));
+    let log = logs[1].clone();
     assert!(is_refused(&without(&disk, &log)));
     for len in [0, FIRST, 100, FIRST + 3 * FRAME, 1024] {
         assert!(is_refused(&changed(&disk, &log, |bytes| bytes.truncate(len as usize))), "{len}");

@@ -119,14 +119,13 @@ impl Running {
         peer_security.begin(config, saved.cluster.as_deref())?;
         let PeerSecurity { credentials, key_warning } = peer_security;
         let has_layout = saved.cluster.as_ref().is_some_and(|cluster| cluster.layout.is_some());
-        let process = Process::new(config, &ports, &data_dir, has_layout)?;
+        let mut process = Process::new(config, &ports, &data_dir, has_layout)?;
         let Process { clock, actor, .. } = process;
         let me = process.identity.node();
         let audit_log = security.audit_log.as_deref();
         let audit_log = audit_log.map(|path| audit::open(path, &config.name, clock)).transpose()?;
         let warnings: Vec<String> = config.warnings().into_iter().chain(key_warning).collect();
-        let in_doubt = process.identity.in_doubt.as_deref();
-        for warning in warnings.iter().cloned().chain(in_doubt.map(data_loss::account)) {
+        for warning in &warnings {
             tracing::warn!("{warning}");
         }
 
@@ -137,6 +136,11 @@ impl Running {
         if !damaged.is_empty() {
             data_dir.change_identity(|identity| identity.damaged.clear())?;
             store.corrupt_tables.on_set_aside(damaged);
+        }
+        // Opening the store may have revealed a loss.
+        process.identity.in_doubt = data_dir.identity()?.and_then(|identity| identity.in_doubt);
+        if let Some(why) = &process.identity.in_doubt {
+            tracing::warn!("{}", data_loss::account(why));
         }
         let disk_space = Arc::new(DiskSpace::for_store(&store.memory));
         let traffic = Arc::new(Traffic::default());

@@ -1,6 +1,6 @@
 //! Opens the store for one run of a node, and forwards its completions to the shards.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use kvorum_node::{Input, MAX_DRIFT, ShardIndex, StoreError};
@@ -14,6 +14,7 @@ use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::DataDir;
 use crate::storage::disk_space::{self, Reading};
+use crate::storage::lost_writes;
 use crate::storage::store_failure::StoreFailure;
 use crate::wiring::server::ServerError;
 
@@ -34,7 +35,7 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn open(
         config: &Config,
-        data_dir: &DataDir,
+        data_dir: &Arc<DataDir>,
         clock: Clock,
         mailboxes: &Arc<[Arc<Mailbox>]>,
         corrupt_tables: Arc<CorruptTables>,
@@ -58,9 +59,11 @@ impl Store {
                 mailboxes,
                 store_failure,
                 corrupt_tables: Arc::clone(&corrupt_tables),
+                data_dir: Arc::downgrade(data_dir),
             }),
             damaged,
         })?;
+        lost_writes::clear_consent(data_dir)?;
         let disks = DiskPool::start(&engine, clock, DISK_THREADS)
             .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
         Ok(Self {
@@ -80,6 +83,8 @@ struct PostCompletions {
     mailboxes: Arc<[Arc<Mailbox>]>,
     store_failure: Arc<StoreFailure>,
     corrupt_tables: Arc<CorruptTables>,
+    /// Weak, so that the engine does not keep the directory locked.
+    data_dir: Weak<DataDir>,
 }
 
 impl Completions for PostCompletions {
@@ -96,5 +101,9 @@ impl Completions for PostCompletions {
 
     fn damaged(&self, damage: &Damage) {
         self.corrupt_tables.note(damage);
+    }
+
+    fn accept_lost_writes(&self, damage: &Damage) -> bool {
+        self.data_dir.upgrade().is_some_and(|data_dir| lost_writes::accept(&data_dir, &damage.what))
     }
 }
