@@ -8,7 +8,7 @@ use super::partitions::{group, places};
 use crate::cluster::conditions::clocks_agree;
 use crate::shard::Common;
 use crate::strong::StrongMutant;
-use crate::{Failure, FailureKind, NodeId, Replica};
+use crate::{Failure, FailureKind, NodeId, Record, Replica};
 
 impl Common {
     /// What a timeout for a node's response needs on top of that for a LAN.
@@ -56,10 +56,23 @@ impl Common {
         defers.then(|| self.unconfirmed_clock(partition).message)
     }
 
+    /// Whether a record has a value that can be read without asking the leader about its expiry.
+    pub(super) fn is_surely_live(&self, partition: PartitionId, record: &Record) -> bool {
+        let never_expires = record.is_live(u64::MAX);
+        never_expires
+            || record.is_live(self.unix_ms())
+                && (self.is_clock_confirmed(partition)
+                    || self.peer_clocks_ms(partition).all(|clock_ms| record.is_live(clock_ms)))
+    }
+
     /// The time that the known clocks of all replicas have reached.
     pub(super) fn earliest_clock_ms(&self, partition: PartitionId) -> u64 {
+        self.peer_clocks_ms(partition).fold(self.unix_ms(), u64::min)
+    }
+
+    fn peer_clocks_ms(&self, partition: PartitionId) -> impl Iterator<Item = u64> {
         let clock = |replica: Replica| self.view.conditions.clock_ms(replica.id, self.now);
-        self.view.replicas(partition).filter_map(clock).fold(self.unix_ms(), u64::min)
+        self.view.replicas(partition).filter_map(clock)
     }
 
     pub(super) fn unconfirmed_clock(&self, partition: PartitionId) -> Failure {

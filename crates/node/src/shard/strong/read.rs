@@ -59,7 +59,8 @@ impl Read {
         let Some(own) = poll.own.take_if(|_| poll.group.is_quorum(poll.agreed)) else { return };
         let found = own.filter(|record| !record.has_tombstone());
         // A value is gone only once the leader has committed its end.
-        if found.as_ref().is_some_and(|record| !record.is_live(common.unix_ms())) {
+        if found.as_ref().is_some_and(|record| !common.is_surely_live(self.call.partition, record))
+        {
             return self.ask_leader(common);
         }
         let replicas = counted(&poll.group, poll.agreed);

@@ -58,7 +58,9 @@ impl SettlePage {
                 page.more = true;
                 break;
             }
-            if count < voters || !(record.has_tombstone() || record.is_live(common.unix_ms())) {
+            if count < voters
+                || !(record.has_tombstone() || common.is_surely_live(key.partition(), &record))
+            {
                 unsettled.push(key.clone());
             }
             page.rows.push((key, record));

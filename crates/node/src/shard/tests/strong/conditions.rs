@@ -39,6 +39,8 @@ fn a_leader_whose_clock_no_quorum_confirms_hands_expiries_over() {
             assert_eq!(cluster.get(node, "session").unwrap(), "v");
             let written = cluster.update(node, attempt(expiring("lock", 5000), 1, None)).unwrap();
             assert_eq!(written.expires_at_ms, Some(cluster.now(B).unix_ms + 5000));
+            cluster.wait(ms(5000));
+            assert_eq!(cluster.get(A, "lock"), None);
         }
     }
 }
