@@ -84,6 +84,8 @@ pub(in crate::control) struct Proposer {
     /// Number of times this node was outbid since its last success.
     outbid: u32,
     pause_until: Duration,
+    /// On slow links: the contested version, and until when a rival may need to decide it.
+    rival: Option<(ClusterVersion, Duration)>,
 }
 
 impl Proposer {
@@ -103,6 +105,7 @@ impl Proposer {
         let (now, next) = (cx.elapsed(), state.newest().next());
         let has_joined = state.current().is_none() && cx.cluster().is_some();
         self.proposal.take_if(|proposal| proposal.version < next || has_joined);
+        self.rival.take_if(|(version, until)| *version < next || now >= *until);
         if state.is_changing() {
             return Readiness::Wait;
         }
@@ -111,7 +114,7 @@ impl Proposer {
                 proposal.asked_at = now;
                 Readiness::Resend
             }
-            None if now >= self.pause_until => Readiness::Idle,
+            None if now >= self.pause_until && self.rival.is_none() => Readiness::Idle,
             _ => Readiness::Wait,
         }
     }
@@ -169,7 +172,12 @@ impl Proposer {
                     // Only members are probed, so a bootstrap goes by its own duration.
                     None => cx.elapsed().saturating_sub(proposal.started_at).min(MAX_ROUND_TRIP),
                 };
-                self.back_off(higher, round_trip, cx);
+                if !round_trip.is_zero() {
+                    let spread = 3 + 2 * self.outbid.min(MAX_DOUBLINGS);
+                    let round_trips = 2 + cx.random_u64() as u32 % spread;
+                    self.rival = Some((version, cx.elapsed() + round_trips * round_trip));
+                }
+                self.back_off(higher, cx);
                 None
             }
             Step::Propose(earlier) => Some(PhaseEnd::Prepared(earlier)),
@@ -181,17 +189,14 @@ impl Proposer {
         }
     }
 
-    /// Pauses for long enough that the rival can finish both of its phases.
-    fn back_off(&mut self, higher: Ballot<ActorId>, round_trip: Duration, cx: &mut Context) {
+    fn back_off(&mut self, higher: Ballot<ActorId>, cx: &mut Context) {
         self.proposal = None;
         if !exceeds_max_round_gap(&higher, self.highest.as_ref()) {
             self.highest = self.highest.max(Some(higher));
         }
-        let doublings = self.outbid.min(MAX_DOUBLINGS);
-        let longest = MIN_BACKOFF * (2 << doublings) + round_trip * 2 * (1 + doublings);
+        let longest = MIN_BACKOFF * (2 << self.outbid.min(MAX_DOUBLINGS));
         self.outbid += 1;
         let jitter = cx.random_u64() % (longest.as_micros() as u64);
-        self.pause_until =
-            cx.elapsed() + MIN_BACKOFF + 2 * round_trip + Duration::from_micros(jitter);
+        self.pause_until = cx.elapsed() + MIN_BACKOFF + Duration::from_micros(jitter);
     }
 }

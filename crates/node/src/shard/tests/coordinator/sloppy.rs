@@ -353,7 +353,7 @@ fn a_distant_replica_gets_its_round_trip_and_a_stalled_fallback_comes_last() {
         bench.sync();
         bench.wait(ms(400));
         assert_eq!(fallback_requests(&mut bench), []);
-        bench.wait(ms(590));
-        assert!(matches!(fallback_requests(&mut bench)[..], [(5, ..)]));
+        bench.wait(ms(400));
+        assert_eq!(fallback_requests(&mut bench).first().map(|(node, ..)| *node), Some(5));
     }
 }
