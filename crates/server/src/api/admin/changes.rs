@@ -116,7 +116,8 @@ impl NodeHandle {
         event: impl FnOnce(Duration, oneshot::Sender<ChangeOutcome>) -> ControlEvent,
         timeout: Duration,
     ) -> Result<Changed, AdminError> {
-        let deadline = Instant::now() + timeout.min(MAX_TIMEOUT);
+        // A slow member must not keep the outcome from reaching the caller in time.
+        let deadline = Instant::now() + timeout.min(MAX_TIMEOUT).saturating_sub(GRACE);
         let changed = self.decide(event, timeout).await?;
         self.wait_until_known(changed.version, deadline).await;
         Ok(changed)
