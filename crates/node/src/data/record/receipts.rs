@@ -84,9 +84,9 @@ impl Receipts {
         self.kept.iter().filter(|receipt| !receipt.is_pinned).count()
     }
 
-    /// Removes and returns the oldest unpinned receipts beyond the limit, for a proposal
-    /// with this many `updates` on a record that had `before` of them. The limit rises with the size
-    /// of proposals, and falls slowly, because large and small ones alternate.
+    /// Removes and returns the oldest unpinned receipts beyond the limit, for a proposal with this
+    /// many `updates` on a record that had `before` of them. The limit rises with the size of
+    /// proposals, and falls slowly, because large and small ones alternate.
     pub(crate) fn evict(&mut self, before: usize, updates: usize) -> Vec<Receipt> {
         let limit = (PROPOSALS_KEPT * updates).max(before - before.div_ceil(16));
         let excess = self.unpinned().saturating_sub(limit.clamp(MAX_ATTEMPTS, MAX_UNPINNED));
