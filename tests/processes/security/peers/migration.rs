@@ -15,7 +15,7 @@ use super::{
     outsider, refusal_to_start, requires_tls, under_traffic, wait_for_log, wait_until_connected,
     wait_until_tls_is_required,
 };
-use crate::harness::{Cluster, Node, Secrets, WAIT_TIMEOUT, block_on, config, wait_for};
+use crate::harness::{Cluster, Node, Secrets, block_on, config, wait_for};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const KEY_FILE: &str = "KVORUM_CLUSTER_KEY_FILE";
@@ -72,11 +72,13 @@ fn an_open_cluster_gets_a_key_node_by_node_and_then_refuses_plaintext() {
         let mut client = connect(&address).await;
         client.control(silent_call::<v1::ControlFrames>()).await.unwrap().into_inner()
     });
+    // The runtime must keep answering pings, or n1 closes the connection as dead.
+    let call = std::thread::spawn(move || runtime.block_on(plaintext.next()));
     restart_with(&mut cluster, "n3", &key);
     under_traffic(&mut cluster, &NODES, Level::All, |cluster| wait_until_tls_is_required(cluster));
     wait_for_log(cluster.node("n1"), "closing a peer connection: it has no TLS");
-    let ended =
-        runtime.block_on(async { tokio::time::timeout(WAIT_TIMEOUT, plaintext.next()).await });
+    wait_for("the plaintext call ends", || call.is_finished().then_some(()));
+    let ended = call.join();
     assert!(matches!(ended, Ok(Some(Err(_)))), "{ended:?}");
 
     // With all others down, only its own saved state can tell n1 of the requirement.
