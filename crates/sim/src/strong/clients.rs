@@ -28,6 +28,8 @@ use crate::workload::KeyIndex;
 const OFFER_INTERVAL: Duration = Duration::from_secs(1);
 /// One client in this many sends no anchors, like one that is generated from the `.proto` files.
 const STOCK_ONE_IN: usize = 4;
+/// Per-mille share of a patient client's retries that wait seconds for a new connection.
+const SLOW_RECONNECTS: u16 = 300;
 
 pub(crate) struct StrongClients {
     pub(crate) history: History,
@@ -291,7 +293,7 @@ impl StrongClients {
             });
         }
         env.coverage.anchored_retries += u64::from(pending.is_in_doubt && pending.anchor.is_some());
-        let Pending { host, timeout, anchor, .. } = pending;
+        let Pending { host, timeout, anchor, is_in_doubt, .. } = pending;
         pending.deadline = env.now + timeout;
         let client = &mut self.sessions[session];
         (client.requests, client.pending) = (client.requests + 1, Some(pending));
@@ -304,7 +306,10 @@ impl StrongClients {
             env.after(delay, Event::Disconnected { to });
         } else {
             let request = Request { keyspace: self.keyspace, timeout, operation };
-            let delay = delay + env.gray.request_delay(host, env.now);
+            let mut delay = delay + env.gray.request_delay(host, env.now);
+if is_in_doubt && self.habits.is_patient && self.random.permille(SLOW_RECONNECTS) {
+delay += self.random.millis(1000, 4000);
+}
             env.after(delay, Event::Request { host, from: to, at: env.now, request, anchor });
             env.after(timeout + RESPONSE_GRACE, Event::GiveUp { to });
         }

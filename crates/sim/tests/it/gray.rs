@@ -66,7 +66,7 @@ fn a_node_that_has_lost_its_log_tail_recovers_before_it_votes() {
         simulation.ignores_lost_log_tails = true;
         simulation
     };
-    let coverage = assert_found(0, StrongScenario::Any, "linearizability", sabotage).coverage;
+    let coverage = assert_found(0, StrongScenario::Elections, "linearizability", sabotage).coverage;
     assert!(coverage.lost_log_tails > 0, "{coverage:?}");
 }
 

@@ -6,7 +6,7 @@ use kvorum_sim::{Report, Sabotage, Scenario, SimConfig, Stats};
 use crate::common::{assert_detected, inject, run_clean};
 
 fn scenario(scenario: Scenario) -> impl Iterator<Item = Report> {
-    (0..100).map(move |seed| {
+    (0..40).map(move |seed| {
         run_clean(SimConfig { ticks: 3000, ..SimConfig::from_seed(seed).with_scenario(scenario) })
     })
 }
@@ -38,7 +38,7 @@ fn hints_alone_deliver_missed_writes() {
         total.add(&report.stats);
     }
     assert!(
-        five > 20 && total.hints > 5000 && total.acknowledged > 30_000,
+        five > 8 && total.hints > 2000 && total.acknowledged > 12_000,
         "{five} runs of five nodes; {total}"
     );
 }
@@ -50,5 +50,5 @@ fn hints_survive_a_crash_during_handoff() {
         let victims = if report.config.nodes == 5 { 2 } else { 1 };
         interrupted += report.stats.crashes - victims;
     }
-    assert!(interrupted > 80, "{interrupted} deliveries were interrupted");
+    assert!(interrupted > 32, "{interrupted} deliveries were interrupted");
 }

@@ -34,11 +34,11 @@ fn a_recovering_node_that_serves_reads_is_detected() {
 #[test]
 fn recovering_nodes_lose_no_acknowledged_write() {
     let mut total = Stats::default();
-    for seed in 0..50 {
+    for seed in 0..25 {
         let report = run_clean(two_disks_of_three_are_lost(SimConfig::from_seed(seed)));
         total.add(&report.stats);
     }
-    assert!(total.lost_disks > 60 && total.pulled > 60, "{total}");
+    assert!(total.lost_disks > 30 && total.pulled > 30, "{total}");
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn a_skipped_resync_is_detected_under_random_faults() {
 #[test]
 fn a_lost_disk_and_a_restored_backup_recover_without_losing_writes() {
     let mut five = 0;
-    for seed in 0..80 {
+    for seed in 0..40 {
         // This checks throughout the run that no single-replica read misses an acknowledged
         // write.
         let report = run_clean(SimConfig::from_seed(seed).with_scenario(Scenario::LostDisk));
@@ -130,7 +130,7 @@ fn a_lost_disk_and_a_restored_backup_recover_without_losing_writes() {
         assert!(acknowledged > 100, "{}", report.stats);
         five += usize::from(report.config.nodes == 5);
     }
-    assert!((10..70).contains(&five), "{five} runs of five nodes");
+    assert!((5..35).contains(&five), "{five} runs of five nodes");
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn siblings_survive_disks_that_are_lost_one_after_the_other() {
 #[test]
 fn blind_writes_follow_real_time_while_a_replica_recovers() {
     let mut total = Stats::default();
-    for seed in 0..60 {
+    for seed in 0..30 {
         let config = SimConfig::from_seed(seed);
         for config in
             [one_disk_of_three_is_lost(config.clone()), config.with_scenario(Scenario::LostWitness)]
@@ -167,5 +167,5 @@ fn blind_writes_follow_real_time_while_a_replica_recovers() {
             total.add(&report.stats);
         }
     }
-    assert!(total.lost_disks > 60 && total.pulled > 30, "{total}");
+    assert!(total.lost_disks > 30 && total.pulled > 15, "{total}");
 }

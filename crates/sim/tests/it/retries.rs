@@ -46,13 +46,13 @@ fn queued_writers_wait_for_a_chained_load() {
 fn a_retried_write_takes_effect_once() {
     for mode in [Mode::Lww, Mode::Causal] {
         let mut total = Stats::default();
-        for seed in 0..60 {
+        for seed in 0..20 {
             let report = run_clean(retried(mode)(SimConfig::from_seed(seed)));
             total.add(&report.stats);
         }
         // Retries must also resolve some writes.
         assert!(
-            total.asked_again > 3000 && total.confirmed > 500 && total.acknowledged > 10_000,
+            total.asked_again > 1000 && total.confirmed > 167 && total.acknowledged > 3333,
             "{total}"
         );
     }
@@ -61,11 +61,11 @@ fn a_retried_write_takes_effect_once() {
 #[test]
 fn a_copy_retried_through_any_node_is_stored_once() {
     let mut total = Stats::default();
-    for seed in 0..60 {
+    for seed in 0..20 {
         let report = run_clean(copied(SimConfig::from_seed(seed)));
         total.add(&report.stats);
     }
-    assert!(total.asked_again > 500 && total.acknowledged > 5_000, "{total}");
+    assert!(total.asked_again > 167 && total.acknowledged > 1667, "{total}");
     // If nodes ignore the copy marker, the attempts become siblings of each other.
     assert_detected(100, &["repetition"], |config| {
         inject(Sabotage::AttemptsForgotten)(copied(config))

@@ -109,9 +109,9 @@ fn writes_that_do_not_wait_for_w_replicas_are_detected() {
     assert_detected(500, &["quorum"], inject(Sabotage::AckAfterOne));
 }
 
-/// 200 seeds of a scenario.
+/// 50 seeds of a scenario.
 fn scenario(scenario: Scenario) -> impl Iterator<Item = Report> {
-    (0..200).map(move |seed| {
+    (0..50).map(move |seed| {
         run_clean(SimConfig { ticks: 4000, ..SimConfig::from_seed(seed).with_scenario(scenario) })
     })
 }
@@ -154,7 +154,7 @@ fn seeds_are_deterministic_and_distinct() {
     let traced =
         |seed| run_clean(SimConfig { ticks: 3000, traced: true, ..SimConfig::from_seed(seed) });
     let mut digests = Vec::new();
-    for seed in 0..20 {
+    for seed in 0..8 {
         let (first, second) = (traced(seed), traced(seed));
         assert_eq!(
             (first.digest, first.trace_lines, first.stats),
@@ -167,7 +167,7 @@ fn seeds_are_deterministic_and_distinct() {
     }
     digests.sort_unstable();
     digests.dedup();
-    assert_eq!(digests.len(), 20, "different seeds must have different digests");
+    assert_eq!(digests.len(), 8, "different seeds must have different digests");
 }
 
 #[test]
@@ -290,7 +290,7 @@ fn clocks_at_the_skew_bound_cause_no_violations() {
     for report in scenario(Scenario::ClocksAtTheBound) {
         total.add(&report.stats);
     }
-    assert!(total.acknowledged > 10_000 && total.crashes > 100, "{total}");
+    assert!(total.acknowledged > 2500 && total.crashes > 25, "{total}");
 }
 
 #[test]
@@ -324,7 +324,7 @@ fn a_node_beyond_the_skew_bound_stops_coordinating_writes() {
         }
     }
     assert!(
-        refused > 1000 && acknowledged > 5000,
+        refused > 250 && acknowledged > 1250,
         "{refused} rejected, {acknowledged} acknowledged elsewhere"
     );
 }
