@@ -224,8 +224,11 @@ fn swarm(config: &SimConfig, is_strong: bool, random: &mut Random) -> Vec<(Kind,
     if config.faults == calm || config.scenario == Some(Scenario::ClockBeyondTheBound) {
         return Vec::new();
     }
-    // Other keyspaces expire values by the coordinator's clock alone.
-    let tolerates_clock = config.replication >= 3 && (is_strong || config.mix.expiring_put == 0);
+    // Other keyspaces expire values by the coordinator's clock alone. A node with a skew near the
+    // bound does not resume writes once it has stopped.
+    let tolerates_clock = config.replication >= 3
+        && config.skews.is_none()
+        && (is_strong || config.mix.expiring_put == 0);
     let kinds = [
         (Kind::Delay, true),
         (Kind::WideArea, config.nodes > 1),

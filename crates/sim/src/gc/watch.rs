@@ -68,9 +68,17 @@ impl PurgeWatch {
         self.purged.get(key)
     }
 
-    pub(crate) fn observe(&mut self, now: Duration, change: Change<'_>, coverage: &mut Coverage) {
+    /// `is_pruned` selects the superseded versions that a context no longer shows.
+    pub(crate) fn observe(
+        &mut self,
+        now: Duration,
+        change: Change<'_>,
+        is_pruned: impl Fn(Dot<ActorId>) -> bool,
+        coverage: &mut Coverage,
+    ) {
         let Change { host, role, key, before, after } = change;
-        let removed = removed(before.as_ref(), after);
+        let mut removed = removed(before.as_ref(), after);
+        removed.retain(|version| !is_pruned(version.dot));
         let is_strong = before.iter().chain(after).any(Record::is_strong);
         match role {
             Role::None => return,
@@ -169,7 +177,7 @@ mod tests {
         for pair in records.windows(2) {
             let (before, after) = (pair[0].clone(), pair[1].as_ref());
             let change = Change { host: 0, role, key: &key, before, after };
-            watch.observe(Duration::from_secs(30), change, &mut Coverage::default());
+            watch.observe(Duration::from_secs(30), change, |_| false, &mut Coverage::default());
         }
         watch.violations.iter().map(|it| it.kind).collect()
     }

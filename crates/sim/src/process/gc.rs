@@ -132,7 +132,7 @@ impl Process {
                 None => Role::None,
             };
             let change = Change { host: self.host, role, key, before: disk.newest(key), after };
-            env.watch.purges.observe(env.now, change, &mut env.coverage);
+            env.watch.change(env.now, change, &mut env.coverage);
         }
     }
 }

@@ -26,6 +26,8 @@ use crate::workload::KeyIndex;
 
 /// How often a node offers a new anchor to its clients.
 const OFFER_INTERVAL: Duration = Duration::from_secs(1);
+/// How far an anchor follows the acknowledged versions ahead of the offered one: 20 s.
+const MAX_LEAD: u64 = 20_000 << 16;
 /// One client in this many sends no anchors, like one that is generated from the `.proto` files.
 const STOCK_ONE_IN: usize = 4;
 /// Per-mille share of a patient client's retries that wait seconds for a new connection.
@@ -50,6 +52,8 @@ pub(crate) struct StrongClients {
     habits: Habits,
     /// The last offer of each node.
     offers: Vec<Offer>,
+    /// The highest version that an update has got.
+    newest_version: u64,
     is_running: bool,
 }
 
@@ -126,6 +130,7 @@ impl StrongClients {
             retries: config.retries,
             max_offset: config.clocks.max_offset(),
             habits,
+            newest_version: 0,
             offers: vec![Offer::default(); config.nodes],
             is_running: false,
         }
@@ -288,6 +293,8 @@ impl StrongClients {
             pending.anchor = self.offers[pending.host].anchor.and_then(|mut anchor| {
                 if let Anchoring::Renewed(version) = pending.anchoring {
                     anchor.version = version;
+                } else if self.newest_version <= anchor.version + MAX_LEAD {
+                    anchor.version = anchor.version.max(self.newest_version);
                 }
                 (pending.anchoring != Anchoring::None).then_some(anchor)
             });
@@ -307,9 +314,9 @@ impl StrongClients {
         } else {
             let request = Request { keyspace: self.keyspace, timeout, operation };
             let mut delay = delay + env.gray.request_delay(host, env.now);
-if is_in_doubt && self.habits.is_patient && self.random.permille(SLOW_RECONNECTS) {
-delay += self.random.millis(1000, 4000);
-}
+            if is_in_doubt && self.habits.is_patient && self.random.permille(SLOW_RECONNECTS) {
+                delay += self.random.millis(1000, 4000);
+            }
             env.after(delay, Event::Request { host, from: to, at: env.now, request, anchor });
             env.after(timeout + RESPONSE_GRACE, Event::GiveUp { to });
         }

@@ -18,9 +18,10 @@ use kvorum_node::{
 use kvorum_vclock::{Dot, Timestamp};
 
 use crate::config::Levels;
+use crate::coverage::Coverage;
 use crate::environment::clock::exact_unix_ms;
 use crate::environment::event::HostIndex;
-use crate::gc::watch::{PurgeWatch, has_seen};
+use crate::gc::watch::{Change, PurgeWatch, has_seen};
 use crate::simulation::Simulation;
 use crate::workload::operation_of;
 
@@ -146,6 +147,12 @@ impl Watch {
             };
             self.tenures.minted(&actor, key, record.time(), absorbed);
         }
+    }
+
+    /// Shows a change of a stored record to the checker of purges.
+    pub(crate) fn change(&mut self, now: Duration, change: Change<'_>, coverage: &mut Coverage) {
+        let key = change.key;
+        self.purges.observe(now, change, |dot| is_pruned(&self.pruned, &key.key(), dot), coverage);
     }
 
     /// Records that entries were pruned from a key's context.

@@ -62,8 +62,11 @@ impl World {
         let ready = self.run_until(READY_TIMEOUT, |world| world.all_ready());
         self.expect_ready(ready);
         // The garbage collection scenarios and some strong clients use long request timeouts.
-        let idle_timeout =
-            if self.gc_scenario().is_some() || self.strong.is_some() { 8 * IDLE_TIMEOUT } else { IDLE_TIMEOUT };
+        let idle_timeout = if self.gc_scenario().is_some() || self.strong.is_some() {
+            8 * IDLE_TIMEOUT
+        } else {
+            IDLE_TIMEOUT
+        };
         let are_idle = |world: &mut Self| match &world.strong {
             Some(run) => run.clients.are_idle(),
             None => world.clients.are_idle(),

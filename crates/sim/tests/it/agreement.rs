@@ -12,11 +12,11 @@ fn agreement(config: SimConfig) -> SimConfig {
 #[test]
 fn consensus_survives_proposer_and_voter_faults() {
     let mut total = Stats::default();
-    for seed in 0..40 {
+    for seed in 0..80 {
         let report = run_clean(agreement(SimConfig::from_seed(seed)));
         total.add(&report.stats);
     }
-    assert!(total.changes > 133 && total.lost_disks > 7, "{total}");
+    assert!(total.changes > 200 && total.lost_disks > 10, "{total}");
 }
 
 #[test]

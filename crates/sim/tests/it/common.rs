@@ -21,11 +21,18 @@ pub(crate) fn run_clean(config: SimConfig) -> Report {
     clean_outcome(Simulation::standard(config)).report
 }
 
-/// Asserts that a pinned run is clean and still reaches the situation that `count` selects.
+/// A pinned run, and then the same cluster, workload and fault rates with other seeds. Any change to
+/// the nodes can send the first down another path.
+pub(crate) fn variations(config: SimConfig) -> impl Iterator<Item = SimConfig> {
+    // The seed modulo 4 selects some features.
+    (config.seed..).step_by(4).take(200).map(move |seed| SimConfig { seed, ..config.clone() })
+}
+
+/// Asserts that the variations of a run are clean, up to the first that reaches the situation that
+/// `count` selects.
 pub(crate) fn assert_reaches(config: SimConfig, count: fn(Coverage) -> u64) {
-    let Outcome { report, coverage, .. } = clean_outcome(Simulation::standard(config));
-    let seed = report.config.seed;
-    assert!(count(coverage) > 0, "seed {seed} misses its scenario; pin another: {coverage:?}");
+    let mut outcomes = variations(config).map(Simulation::standard).map(clean_outcome);
+    assert!(outcomes.any(|outcome| count(outcome.coverage) > 0), "no run reaches the situation");
 }
 
 /// Runs a scenario with each seed, asserts that all runs are clean, and returns the summed

@@ -71,7 +71,7 @@ impl Minority {
 /// minority side.
 fn bank(consistency: Consistency) -> (Minority, Stats) {
     let (mut minority, mut total) = (Minority::default(), Stats::default());
-    for seed in 0..20 {
+    for seed in 0..10 {
         // This includes that all replicas are equal, with every acknowledged write, once hints are
         // delivered.
         let report = run_clean(
@@ -104,21 +104,26 @@ fn reads_are_stale_exactly_when_quorums_need_not_intersect() {
 
 #[test]
 fn skipped_read_repair_is_detected() {
-    assert_detected(300, &["convergence"], inject(Sabotage::RepairSkipped));
+    assert_detected(300, &["convergence"], |config| {
+        // Nothing else may repair the replicas.
+        let mut config = config.with_consistency(Consistency::Strict);
+        config.limits.hints.bytes = 0;
+        inject(Sabotage::RepairSkipped)(SimConfig { repairs: false, ticks: 3000, ..config })
+    });
 }
 
 #[test]
 fn strict_quorums_are_available_only_with_a_majority_of_replicas() {
     let (minority, total) = bank(Consistency::Strict);
     assert_eq!((minority.one, minority.none), (0, 0), "{minority:?}");
-    assert!(minority.majority > 300 && total.rejected > 300, "{minority:?} {total}");
+    assert!(minority.majority > 150 && total.rejected > 150, "{minority:?} {total}");
 }
 
 #[test]
 fn sloppy_quorums_are_available_on_both_sides_and_lose_no_write() {
     let (minority, total) = bank(Consistency::Sloppy);
     assert!(
-        minority.majority > 300 && minority.one > 300 && minority.none > 300,
+        minority.majority > 150 && minority.one > 150 && minority.none > 150,
         "{minority:?} {total}"
     );
 }

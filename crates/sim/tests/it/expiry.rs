@@ -1,8 +1,8 @@
 //! The compaction filter removes expired values in a simulation, invisibly to clients.
 
-use kvorum_sim::{Mix, SimConfig};
+use kvorum_sim::{Mix, SimConfig, Simulation};
 
-use crate::common::assert_reaches;
+use crate::common::clean_outcome;
 
 /// The run outlasts the filter's grace period of 60 s. With many keys and few clients, some expired
 /// values are not overwritten in that time.
@@ -17,5 +17,6 @@ fn compaction_removes_expired_values() {
         mix: Mix { expiring_put: 60, ..Mix::ORDINARY },
         ..drawn
     };
-    assert_reaches(config, |it| it.expired_values_compacted);
+    // Garbage collection would remove them first.
+    assert!(clean_outcome(Simulation::new(config)).coverage.expired_values_compacted > 0);
 }

@@ -6,7 +6,7 @@ use kvorum_sim::{
     Simulation,
 };
 
-use crate::common::clean_outcome;
+use crate::common::{clean_outcome, variations};
 
 /// The number of seeds that a test tries, starting at its pinned one. A change to the nodes can
 /// send that seed down another path.
@@ -131,8 +131,8 @@ fn garbage_with_retry_ids_stays_for_ten_minutes() {
 fn a_single_node_collects_garbage_after_a_restart() {
     let config = SimConfig::from_seed(43);
     assert_eq!(config.nodes, 1);
-    let outcome = clean_outcome(Simulation::standard(config));
-    assert!(outcome.report.stats.crashes > 0 && outcome.coverage.versions_purged > 0);
+    let mut outcomes = variations(config).map(Simulation::standard).map(clean_outcome);
+    assert!(outcomes.any(|run| run.report.stats.crashes > 0 && run.coverage.versions_purged > 0));
 }
 
 #[test]

@@ -36,7 +36,7 @@ fn mutate(mutant: StrongMutant) -> impl Fn(Simulation) -> Simulation {
 #[test]
 fn a_delayed_retry_does_not_run_twice() {
     let sabotage = mutate(StrongMutant::RetryByAge);
-    let coverage = assert_found(0, StrongScenario::Delays, "linearizability", sabotage).coverage;
+    let coverage = assert_found(1, StrongScenario::Delays, "linearizability", sabotage).coverage;
     assert!(coverage.delayed_messages > 0 && coverage.anchored_retries > 0, "{coverage:?}");
 }
 

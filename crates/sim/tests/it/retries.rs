@@ -46,7 +46,7 @@ fn queued_writers_wait_for_a_chained_load() {
 fn a_retried_write_takes_effect_once() {
     for mode in [Mode::Lww, Mode::Causal] {
         let mut total = Stats::default();
-        for seed in 0..20 {
+        for seed in 0..26 {
             let report = run_clean(retried(mode)(SimConfig::from_seed(seed)));
             total.add(&report.stats);
         }

@@ -68,6 +68,7 @@ impl StrongClients {
             },
         };
         env.stats.acknowledged += 1;
+        self.newest_version = self.newest_version.max(version);
         let value = match (task.command, &task.operation) {
             (Command::Write { value: Some(_), .. }, Operation::Put { value, .. }) => {
                 self.check_ttl(pending, task, expires_at_ms, env.now);
