@@ -107,6 +107,15 @@ impl GraySchedule {
         self.general.iter().any(|trouble| matches!(trouble.fault, Fault::ClockJump { .. }))
     }
 
+    /// The most that such a clock is ahead.
+    pub(crate) fn max_clock_lead(&self) -> Duration {
+        let lead_ms = |trouble: &Trouble| match trouble.fault {
+            Fault::ClockJump { by_ms, .. } => u64::try_from(by_ms).ok(),
+            _ => None,
+        };
+        Duration::from_millis(self.general.iter().filter_map(lead_ms).max().unwrap_or(0))
+    }
+
     /// The extra delay of a message that is sent now.
     pub(crate) fn message_delay(&self, from: HostIndex, to: HostIndex, now: Duration) -> Duration {
         self.longest_delay(now, |fault, left| match fault {

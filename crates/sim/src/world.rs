@@ -322,7 +322,10 @@ impl World {
         if self.env.gc.is_some() {
             self.env.queue.push(self.env.now, Event::Audit);
         }
-        self.expect_progress();
+        // A restart would be a second fault.
+        if !self.simulation.upgrades {
+            self.expect_progress();
+        }
         self.run_to(until);
         let protocol = self.env.agreement.newest().map(|state| state.protocol);
         self.env.coverage.protocol_switches +=

@@ -74,6 +74,8 @@ pub(crate) struct Watch {
     pub(crate) late: BTreeMap<usize, Duration>,
     /// The writes whose version is so far ahead of the true time that other nodes reject it.
     pub(crate) ahead: BTreeMap<usize, Duration>,
+    /// How far a clock may be ahead while too few peers are up to tell its node.
+    pub(crate) unverifiable_lead: Duration,
 }
 
 impl Watch {
@@ -102,6 +104,7 @@ impl Watch {
             waited_for: BTreeMap::new(),
             late: BTreeMap::new(),
             ahead: BTreeMap::new(),
+            unverifiable_lead: Duration::ZERO,
         }
     }
 
@@ -196,7 +199,7 @@ impl Watch {
             }
             let ahead =
                 Duration::from_millis(version.dot.time.millis().saturating_sub(exact_unix_ms(now)));
-            if ahead > MAX_DRIFT {
+            if ahead > MAX_DRIFT + self.unverifiable_lead {
                 self.ahead.insert(write, ahead);
             }
         }

@@ -39,6 +39,7 @@ impl World {
     pub(super) fn schedule_gray_faults(&mut self, until: Duration) {
         let schedule = GraySchedule::new(&self.config, self.env.strong, self.env.now, until);
         self.schedule.extend(&schedule.general);
+        self.env.watch.unverifiable_lead = schedule.max_clock_lead();
         self.env.coverage.wrong_clocks += u64::from(schedule.has_wrong_clock());
         for trouble in &schedule.troubles {
             self.env.queue.push(trouble.at, Event::GrayBegins(*trouble));

@@ -13,7 +13,7 @@ use kvorum_sim::{
     Stats, Trouble, Violation, run, shrink,
 };
 
-use crate::common::{assert_detected, clean_outcome, inject, run_clean};
+use crate::common::{assert_clean, assert_detected, clean_outcome, inject, run_clean};
 
 fn all_are_clean(seeds: Range<u64>, simulation: fn(SimConfig) -> Simulation) {
     let mut total = Stats::default();
@@ -78,8 +78,9 @@ fn a_fault_free_cluster_acknowledges_almost_every_write() {
 
 #[test]
 fn a_hundred_nodes_bootstrap_and_serve() {
-    let report =
-        run_clean(calm(SimConfig { ticks: 1000, ..SimConfig::from_seed(3).with_nodes(100) }));
+    // Waiting for a purge is too slow at this size.
+    let report = run(calm(SimConfig { ticks: 1000, ..SimConfig::from_seed(3).with_nodes(100) }));
+    assert_clean(&report);
     assert!(report.stats.acknowledged > 50, "{}", report.stats);
 }
 
