@@ -148,6 +148,12 @@ fn expired_values_are_purged_without_a_leader() {
     assert!(run_clean(with(StrongScenario::Calls)(640)).coverage.versions_purged > 0);
 }
 
+/// The leader's clock stepped back while its purge loaded an expired value, which it then forgot.
+#[test]
+fn expired_values_are_purged_after_a_clock_steps_back() {
+    assert!(run_clean(with(StrongScenario::WrongClocks)(15)).report.stats.clock_jumps > 0);
+}
+
 /// A scan started more reads through the leader than the limit on operations had room for.
 #[test]
 fn a_scan_keeps_to_the_limit_on_operations() {

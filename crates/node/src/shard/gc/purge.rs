@@ -164,8 +164,12 @@ impl Common {
         let (partition, limit_bytes) = (key.partition(), self.gc.index_bytes);
         let due = self.due(partition);
         let later = Due { floor_ms: due.floor_ms + 1, expired_ms: self.unix_ms() };
-        let garbage = self.garbage_in(Some(kept)).filter(|garbage| garbage.is_due(due));
+        let garbage = self.garbage_in(Some(kept));
         let (Some(garbage), Some(state)) = (garbage, self.gc.get_mut(partition)) else { return };
+        if !garbage.is_due(due) {
+            // The clock may have stepped back since the key left the index.
+            return state.index.list(key, garbage, limit_bytes);
+        }
         state.index.list(key, garbage.postponed_to(later), limit_bytes);
         if kept.has_tombstone() || !self.would_lead(partition) {
             // This also brings about an election, if each replica takes another for the leader.
