@@ -11,6 +11,8 @@ mod purge;
 mod script;
 mod settle;
 mod strong;
+#[cfg(test)]
+mod tests;
 mod trouble;
 mod version_floor;
 

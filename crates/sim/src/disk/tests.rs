@@ -182,7 +182,8 @@ fn a_log_failure_is_permanent_until_restart() {
                 "the next process writes again"
             );
         }
-        assert!(held.contains(&false) && held.contains(&true) == is_sync, "{held:?}");
+        // The write that fails may be the record of a successful sync.
+        assert!(held.contains(&false) && held.contains(&true), "{held:?}");
     }
 }
 

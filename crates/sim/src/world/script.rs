@@ -106,7 +106,7 @@ impl World {
         self.end(trouble);
     }
 
-    fn command(&mut self, host: HostIndex, change: NodeChange) {
+    pub(super) fn command(&mut self, host: HostIndex, change: NodeChange) {
         let (ticket, request) = (self.env.identities.next(), LayoutRequest::from(change).forced());
         self.commands.insert(ticket);
         let (process, disk) = self.hosts[host].running();

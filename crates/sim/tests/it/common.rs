@@ -21,8 +21,8 @@ pub(crate) fn run_clean(config: SimConfig) -> Report {
     clean_outcome(Simulation::standard(config)).report
 }
 
-/// A pinned run, and then the same cluster, workload and fault rates with other seeds. Any change to
-/// the nodes can send the first down another path.
+/// A pinned run, and then the same cluster, workload and fault rates with other seeds. Any change
+/// to the nodes can send the first down another path.
 pub(crate) fn variations(config: SimConfig) -> impl Iterator<Item = SimConfig> {
     // The seed modulo 4 selects some features.
     (config.seed..).step_by(4).take(200).map(move |seed| SimConfig { seed, ..config.clone() })

@@ -1,15 +1,11 @@
 //! Adding and removing nodes under faults: no write is lost, no read is stale, and every partition
 //! reaches its target replicas. Sabotages show that each rule of the protocol is needed.
 
-use core::time::Duration;
-
 use kvorum_node::Consistency;
 use kvorum_quorum::Level;
 use kvorum_sim::{FaultRates, Levels, Mix, Sabotage, Scenario, SimConfig, run};
 
-use crate::common::{
-    assert_clean, assert_detected, assert_reaches, clean_runs, inject, variations,
-};
+use crate::common::{assert_clean, assert_detected, assert_reaches, clean_runs, inject};
 
 fn config(seed: u64) -> SimConfig {
     SimConfig::from_seed(seed).with_scenario(Scenario::Growth)
@@ -56,26 +52,6 @@ fn a_write_to_each_data_centre_leaves_none_out_while_partitions_move() {
     let config = SimConfig { keys: 23, clients: 14, ..config(97_000_336) };
     assert_eq!(config.levels.write, Level::EachQuorum);
     assert_reaches(config, |it| it.moves_in_several_centres);
-}
-
-/// In this run, a replica is removed as lost while it is running behind a network partition.
-#[test]
-fn a_removed_running_node_serves_stale_single_replica_reads() {
-    let has_stale_read = |config| {
-        let report = run(config);
-        assert_clean(&report);
-        !kvorum_history::causality::anomalies(&report.history, |_| true, 0).is_empty()
-    };
-    // The two racks are nearly always apart.
-    let levels = Levels { read: Level::One, write: Level::All };
-    let config = SimConfig { centres: 1, ticks: 30_000, ..config(97_000_336) }.with_levels(levels);
-    let faults = FaultRates {
-        mean_gap: Duration::from_millis(100),
-        rack_cut: 1,
-        losable_disks: config.faults.losable_disks,
-        ..FaultRates::NONE
-    };
-    assert!(variations(SimConfig { faults, ..config }).any(has_stale_read));
 }
 
 #[test]
