@@ -48,6 +48,13 @@ fn a_lone_wrong_clock_expires_nothing() {
     assert!(coverage.wrong_clocks > 0, "{coverage:?}");
 }
 
+/// A clock that was an hour ahead for some seconds postponed the delete by that hour.
+#[test]
+fn expired_values_are_deleted_once_a_wrong_clock_is_right_again() {
+    let outcome = clean_outcome(standard(2444).with_strong_scenario(StrongScenario::Any));
+    assert!(outcome.coverage.wrong_clocks > 0, "{:?}", outcome.coverage);
+}
+
 #[test]
 fn updates_resume_while_a_disk_hangs() {
     let sabotage = mutate(StrongMutant::StalledDiskLeads);

@@ -150,7 +150,10 @@ impl Common {
     fn due(&self, partition: PartitionId) -> Due {
         let Rules { marks, grace, .. } = self.rules(partition);
         let delay = grace.clamp(super::TICK, MAX_EXPIRY_DELAY);
-        Due { floor_ms: marks.floor, expired_ms: self.unix_ms().saturating_sub(millis(delay)) }
+        // A fast clock could delete nothing, and would postpone the values far into the future.
+        let may_expire = self.view.catalog.has_strong() && self.is_clock_confirmed(partition);
+        let now_ms = if may_expire { self.unix_ms() } else { 0 };
+        Due { floor_ms: marks.floor, expired_ms: now_ms.saturating_sub(millis(delay)) }
     }
 
     /// Handles a strong record that a purge has kept. If it is due, it waits for its leader: a

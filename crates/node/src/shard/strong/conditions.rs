@@ -39,7 +39,7 @@ impl Common {
     }
 
     /// Whether the clocks of a quorum, as last heard, agree with this replica's.
-    pub(super) fn is_clock_confirmed(&self, partition: PartitionId) -> bool {
+    pub(in crate::shard) fn is_clock_confirmed(&self, partition: PartitionId) -> bool {
         let agreeing = places(&self.view, partition, |replica| self.has_my_time(replica));
         self.register(partition).is_some_and(|register| register.group().is_quorum(agreeing))
             || self.strong.omits(StrongMutant::UnconfirmedClock)
