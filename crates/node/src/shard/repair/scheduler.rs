@@ -22,8 +22,11 @@ const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// A node with a longer backoff no longer counts as pending in progress reports.
 const MAX_PENDING_BACKOFF: Duration = Duration::from_secs(8);
-/// Maximum number of sessions awaiting a recheck. Further differences are found in a later round.
+/// Maximum number of sessions awaiting a recheck. Further differences are found in a later round,
+/// except in a requested repair.
 const MAX_RECHECKS: usize = 256;
+/// How often a requested repair repeats a session that ends with a difference.
+const MAX_REPEATS: u8 = 2;
 
 /// The sync state of one partition with one other replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +77,8 @@ pub(super) struct Scheduler {
     avoided: BTreeMap<NodeId, (Duration, Duration)>,
     /// Sessions awaiting a recheck, with their due times.
     later: VecDeque<(Duration, Session)>,
+    /// The repeats that are left for each pair in a requested repair.
+    repeats: BTreeMap<(PartitionId, NodeId), u8>,
     /// The current session, and whether it is a recheck.
     session: Option<(Session, bool)>,
     /// Round-robin index into the partitions. `next` is when the next one is due.
@@ -138,6 +143,7 @@ impl Scheduler {
         }
         self.wanted.retain(|_, partitions| !partitions.is_empty());
         self.agreements.retain(|pair, _| is_shared.contains(pair));
+        self.repeats.retain(|pair, _| is_shared.contains(pair));
         for ((_, node), agreement) in &mut self.agreements {
             if !live.contains_key(node) {
                 // A node that is down may accept or miss writes unobserved.
@@ -158,6 +164,7 @@ impl Scheduler {
         for partition in common.trees.partitions() {
             for replica in common.view.replicas(*partition).filter(|it| it.id != common.me.node) {
                 self.want(replica.id, *partition);
+                self.repeats.insert((*partition, replica.id), MAX_REPEATS);
             }
         }
     }
@@ -274,16 +281,23 @@ impl Scheduler {
     /// Records the result of the current session, which has finished or cannot continue.
     fn end_session(&mut self, common: &Common) {
         let Some((session, _)) = self.session.take() else { return };
+        let pair = (session.partition, session.node);
+        let repeats = self.repeats.remove(&pair).unwrap_or(0);
         match session.standing() {
             Finding::Same => self.agree(common, session.node, session.partition),
             Finding::InSync => {
-                if let Some(it) = self.agreements.get_mut(&(session.partition, session.node)) {
+                if let Some(it) = self.agreements.get_mut(&pair) {
                     it.seen_ms = common.now.unix_ms;
                     it.since_ms.get_or_insert(it.seen_ms);
                 }
             }
             Finding::Lacking if !common.view.is_up(session.node) => {
                 self.want(session.node, session.partition);
+            }
+            Finding::Lacking if repeats > 0 => {
+                self.repeats.insert(pair, repeats - 1);
+                let again = Session::new(common, session.node, session.partition, Purpose::Routine);
+                self.later.push_back((common.now.elapsed.saturating_add(RECHECK_DELAY), again));
             }
             Finding::Lacking => {}
         }
@@ -315,7 +329,8 @@ impl Scheduler {
                 }
                 session.recheck();
                 if let Some((session, _)) = self.session.take()
-                    && self.later.len() < MAX_RECHECKS
+                    && (self.later.len() < MAX_RECHECKS
+                        || self.repeats.contains_key(&(session.partition, session.node)))
                 {
                     self.later.push_back((now.saturating_add(RECHECK_DELAY), session));
                 }
