@@ -105,9 +105,9 @@ fn a_fast_clock_that_no_third_node_can_judge_is_reported_and_expires_nothing() {
         let key = format!("key-{number}");
         cluster.kvctl("n3", &["-k", "sessions", "--timeout", "500ms", "get", &key]);
     }
-    let mended = cluster.node_mut("n3");
-    mended.kill();
-    mended.variables.clear();
-    mended.restart();
+    let node = cluster.node_mut("n3");
+    node.kill();
+    node.variables.clear();
+    node.restart();
     assert_eq!(on_keys(&cluster, "n1", "sessions", &["get"]), ["first\n"; 12]);
 }

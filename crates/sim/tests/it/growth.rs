@@ -43,7 +43,7 @@ fn a_node_does_not_repair_a_partition_that_it_handed_off() {
 fn a_pending_removal_counts_as_a_lost_disk() {
     let mut config = SimConfig { retries: None, ..config(110_400_084) };
     config.faults.lost_disk = 200;
-    assert_reaches(config, |it| it.losses_skipped_for_pending_removal);
+    assert_reaches(config, |reached| reached.losses_skipped_for_pending_removal);
 }
 
 /// In this run, nodes join and leave in both data centres at the same time.

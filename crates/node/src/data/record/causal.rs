@@ -179,4 +179,40 @@ impl Record {
         }
         Ok((record, pruned))
     }
+
+    /// Puts back those `pruned` entries of the write `dot` that replace a version of `stored`. The
+    /// other replicas have that version too, and would keep it.
+    pub(crate) fn replacing(self, stored: &Self, dot: Dot<ActorId>, pruned: &Pruned) -> Self {
+        let replaces = |entry: &&Dot<ActorId>| {
+            stored.versions().any(|old| old.dot.actor == entry.actor && old.dot.time <= entry.time)
+        };
+        let context: Context<u64> =
+            pruned.iter().filter(replaces).map(|entry| (entry.actor.0, entry.time)).collect();
+        let mut entries = Siblings::new();
+        let dot = Dot { time: dot.time, actor: dot.actor.0 };
+        if context.is_empty() || entries.put(&context, dot, &[][..]).is_err() {
+            return self;
+        }
+        entries.retain(|_, _| false);
+        entries.merge(&siblings(&self));
+        encode(&entries, self.0.len())
+    }
+
+    /// The record as it is stored, with at most [`CONTEXT_ENTRIES`].
+    pub(crate) fn pruned(self) -> Self {
+        if self.is_causal() {
+            let mut siblings = siblings(&self);
+            if !prune(&mut siblings).is_empty() {
+                return encode(&siblings, self.0.len()).remembering(self.attempts());
+            }
+        }
+        self
+    }
+
+    /// The time up to which context entries may have been pruned, if the record is at the limit.
+    pub(crate) fn pruned_up_to(&self) -> Option<Timestamp> {
+        let siblings = self.is_causal().then(|| siblings(self))?;
+        let times = siblings.discards().map(|(_, time)| time);
+        times.clone().min().filter(|_| times.count() >= CONTEXT_ENTRIES)
+    }
 }

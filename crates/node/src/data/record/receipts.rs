@@ -90,7 +90,8 @@ impl Receipts {
     pub(crate) fn evict(&mut self, before: usize, updates: usize) -> Vec<Receipt> {
         let limit = (PROPOSALS_KEPT * updates).max(before - before.div_ceil(16));
         let excess = self.unpinned().saturating_sub(limit.clamp(MAX_ATTEMPTS, MAX_UNPINNED));
-        let evicted: Vec<_> = self.kept.extract_if(.., |it| !it.is_pinned).take(excess).collect();
+        let evicted: Vec<_> =
+            self.kept.extract_if(.., |kept| !kept.is_pinned).take(excess).collect();
         self.evicted = evicted.iter().map(|it| it.version).fold(self.evicted, Timestamp::max);
         evicted
     }
@@ -167,7 +168,8 @@ fn take<'a>(bytes: &mut &'a [u8]) -> Option<(Receipt, &'a [u8])> {
     let mut fixed = bytes.split_off(..RECEIPT_BYTES)?;
     let (id, version) = (fixed.get_u64(), Timestamp::from_bits(fixed.get_u64()));
     let flags = fixed.get_u8();
-    let (status, is_pinned) = (Status::from_number(flags & !PINNED)?, flags & PINNED != 0);
+    let status = Status::from_number(flags & !PINNED)?;
+    let is_pinned = flags & PINNED != 0;
     let output = bytes.split_off(..fixed.get_u32() as usize)?;
     Some((Receipt { id, version, status, output: Bytes::new(), is_pinned }, output))
 }

@@ -24,7 +24,7 @@ const MAX_KEYS: usize = 1024;
 /// each.
 const MAX_EXPIRING: usize = 64;
 const EXPIRY_TIMEOUT: Duration = Duration::from_secs(5);
-/// An expired strong value that nobody reads is deleted after this long, or after the grace period
+/// An expired strong value that is not read is deleted after this long, or after the grace period
 /// if that is shorter.
 const MAX_EXPIRY_DELAY: Duration = Duration::from_secs(60);
 

@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use kvorum_checkpoint::Marks;
 use kvorum_register::Ballot;
+use kvorum_vclock::Timestamp;
 
 use crate::data::record::{Pruned, merge_telling};
 use crate::{Record, Version, merge};
@@ -79,13 +80,14 @@ impl Rules {
         Ok(match change {
             Change::Write(record) => {
                 self.check(stored, &record)?;
-                self.merge(stored, record)
+                self.merge(stored, if stored.is_some() { record } else { record.pruned() }, None)
             }
             Change::Leftover(record) if self.check(stored, &record).is_err() => {
                 (stored.cloned(), Pruned::new())
             }
-            Change::Accept(record) | Change::Pull(record) | Change::Leftover(record) => {
-                self.merge(stored, record)
+            Change::Accept(record) | Change::Leftover(record) => self.merge(stored, record, None),
+            Change::Pull(record) => {
+                self.merge(stored, record, stored.and_then(Record::pruned_up_to))
             }
             Change::Mirror(theirs) => {
                 merge_telling(stored.and_then(|it| it.without(|it| self.is_settled(it))), theirs)
@@ -151,13 +153,19 @@ impl Rules {
     }
 
     /// Merges the versions that are not settled. A causal record can carry a purged sibling beside
-    /// a new one.
-    fn merge(&self, stored: Option<&Record>, record: Record) -> Applied {
+    /// a new one. A settled sibling up to `pruned` comes back, because the source can no longer be
+    /// told that it was replaced.
+    fn merge(&self, stored: Option<&Record>, record: Record, pruned: Option<Timestamp>) -> Applied {
         let record = match self.marks.floor {
             0 => Some(record),
             _ if self.is_recent(&record) => Some(record),
-            _ => record.without(|it| {
-                self.is_settled(it) || stored.is_none() && self.is_purged(it, stored)
+            _ => record.without(|version| {
+                let is_purged = self.is_purged(version, stored);
+                if self.is_settled(version) {
+                    is_purged || Some(version.dot.time) > pruned
+                } else {
+                    is_purged && stored.is_none()
+                }
             }),
         };
         merge_telling(stored.cloned(), record)

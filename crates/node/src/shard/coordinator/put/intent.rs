@@ -190,8 +190,11 @@ impl Intent {
                     copy::replace_earlier(&mut context, name);
                 }
                 let (value, expiry) = (self.value.as_deref(), self.expires_at_ms);
-                let (record, pruned) =
+                let (mut record, pruned) =
                     Record::causal(stored, &context, dot, value, expiry, max_bytes)?;
+                if let Some(stored) = stored {
+                    record = record.replacing(stored, dot, &pruned);
+                }
                 let own = record.versions().find(|version| version.dot == dot);
                 self.value = own.and_then(|version| version.value).or(self.value.take());
                 Ok((record, pruned))

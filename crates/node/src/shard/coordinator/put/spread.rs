@@ -53,7 +53,7 @@ impl Put {
             let held = common.overlay.newest(key).filter(|(held, _)| *held == Some(&record));
             match (held, before) {
                 (Some((_, seq)), Some(_)) if is_copy => common.log.wait(seq, then),
-                (_, Some(before)) => common.append(key, before, &record, then),
+                (_, Some(before)) => common.append(key, before, &record.pruned(), then),
                 (_, None) => common.merge(key, record, Merged::Notify(self.op)),
             }
         } else {

@@ -68,6 +68,18 @@ fn a_new_sibling_does_not_bring_back_a_settled_one() {
 }
 
 #[test]
+fn a_settled_sibling_is_pulled_only_if_its_context_entry_may_have_been_pruned() {
+    let theirs = siblings(&[(50, true), (300, true)]);
+    for (entries, versions) in [(60..92, 2), (60..91, 1), (10..42, 1)] {
+        let context = entries.map(|ms| (ms, dot(ms).time)).collect();
+        let (own, _) = Record::causal(None, &context, dot(300), Some(b"v"), None, 9999).unwrap();
+        let pulled = apply(rules(), Some(&own), Change::Pull(theirs.clone())).unwrap();
+        assert_eq!(pulled.versions().count(), versions);
+        assert_eq!(apply(rules(), Some(&own), Change::Leftover(theirs.clone())), Some(own));
+    }
+}
+
+#[test]
 fn mirroring_replaces_settled_versions_even_by_older_ones() {
     let rules = Rules { is_incomplete: true, ..rules() };
     assert_eq!(apply(rules, Some(&value(50)), Change::Mirror(None)), None);

@@ -184,6 +184,26 @@ fn a_repeated_import_is_stored_once_through_any_node() {
 }
 
 #[test]
+fn a_write_replaces_more_siblings_than_a_record_has_context_entries() {
+    let add = |stored: Option<Record>, actor: i64| {
+        let dot = Dot { actor: ActorId(1000 + actor.unsigned_abs()), ..dot(actor) };
+        let added = Record::causal(stored.as_ref(), &Context::new(), dot, Some(b"v"), None, 9999);
+        Some(added.unwrap().0)
+    };
+    let siblings = (0..40).fold(None, add);
+    let mut bench = Bench::node(1);
+    bench.store.insert(cart(), siblings.clone().unwrap());
+    let (_, context) = read(&mut bench);
+    bench.ask_in(CARTS, put_with("all", &context));
+    bench.sync();
+    let Some((_, Message::Write { record, .. })) = bench.sent().pop() else { panic!("no write") };
+
+    let on_replica = crate::merge(siblings, Some(record)).unwrap();
+    assert_eq!(texts(&on_replica, 0), ["all"]);
+    assert_eq!(bench.store[&cart()], on_replica);
+}
+
+#[test]
 fn a_replica_prunes_its_context_like_the_coordinator() {
     let mut bench = Bench::node(1);
     let mut theirs: Option<Record> = None;
