@@ -14,3 +14,4 @@ mod scripts;
 mod security;
 mod server;
 mod transactions;
+mod usage;

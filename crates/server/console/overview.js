@@ -82,8 +82,12 @@ function verdict(cluster) {
       ])),
     h("ul.problems", null,
       problems.map(problem),
-      otherWarnings(cluster).map((it) =>
+      [...otherWarnings(cluster), ...redisNotes(cluster)].map((it) =>
         h("li", { key: it }, icon("warn"), h("p", null, withCode(it))))));
+}
+
+function redisNotes({ node, redis_notes: notes = [] }) {
+  return notes.map((note) => `Redis port of ${node}: ${note}`);
 }
 
 /** The warnings of `kvctl status` that do not repeat a problem. */

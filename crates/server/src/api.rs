@@ -23,6 +23,6 @@ pub(crate) use gate::Gate;
 pub(crate) use identity::{Bearer, Credentials, Method, Origin};
 pub(crate) use observer::{Listeners, Observer, OpenClient};
 pub(crate) use principal::Principal;
-pub(crate) use redis_usage::RedisUsage;
+pub(crate) use redis_usage::{CommandStats, Incompatibility, Lookups, RedisCounters, RedisUsage};
 pub(crate) use refusal::{Refusal, RefusalKind};
 pub(crate) use server_access::ServerAccess;

@@ -66,7 +66,7 @@ fn a_node_describes_itself_and_its_connections() {
         assert_eq!(info[name], value, "{name}");
     }
     assert!(info["used_memory"].parse::<u64>().unwrap() > 1 << 20);
-    assert_eq!(fields(&raw.run("INFO commandstats"), ':')["cmdstat_info"], "calls=2");
+    assert!(fields(&raw.run("INFO commandstats"), ':')["cmdstat_info"].starts_with("calls=2,"));
     assert_eq!(raw.run("CONFIG GET appendfsync"), Value::bulks(&["appendfsync", "always"]));
     assert_eq!(raw.run("WAIT 2 0"), Value::Integer(1), "a majority of three has one more copy");
     let seconds: u64 = raw.run("TIME").items()[0].text().parse().unwrap();
@@ -104,7 +104,9 @@ fn unsupported_commands_are_counted_and_shown_by_status() {
     }
     raw.run("GET").assert_error("wrong number of arguments");
     let status = cluster.run("n1", &["-o", "json", "status"]);
-    let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+    let mut status: serde_json::Value = serde_json::from_str(&status).unwrap();
+    let kinds = status["redis"].as_object_mut().unwrap().remove("incompatibilities").unwrap();
+    assert_eq!(kinds[0]["count"], refused.len());
     let counts = json!({"blpop": 2, "subscribe": 1, "xadd": 1, "config|set": 1, "unknown": 1});
     let expected = json!({"address": node.redis, "connections": 1, "unsupported_commands": counts});
     assert_eq!(status["redis"], expected);

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use kvorum_cli::{Failure, one_line};
-use kvorum_client::{Member, RedisStatus, Status};
+use kvorum_client::{Member, RedisIncompatibility, RedisStatus, Status};
 
 use crate::cluster::centres::fetch_majority_warning;
 use crate::inspect::states::meaning;
@@ -44,15 +44,19 @@ pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
     }
 }
 
-/// Describes the Redis port of the responding node, and its most frequent unsupported commands.
+/// Describes the Redis port of the responding node, and what applications have missed on it.
 fn redis(node: &str, status: &RedisStatus) -> Vec<String> {
     const SHOWN: usize = 10;
     let RedisStatus { address, connections, unsupported_commands, .. } = status;
     let plural = if *connections == 1 { "" } else { "s" };
     let port = format!("redis: {node} listens on {address}, with {connections} connection{plural}");
+    let mut lines = vec![port];
+    for RedisIncompatibility { description, count, remedy, .. } in &status.incompatibilities {
+        lines.push(format!("redis: {description} ({count}); {remedy}"));
+    }
     let mut counts: Vec<_> = unsupported_commands.iter().collect();
     if counts.is_empty() {
-        return vec![port];
+        return lines;
     }
     counts.sort_by_key(|(_, count)| Reverse(**count));
     let entry = |(name, count): &(&String, &u64)| match name.as_str() {
@@ -64,7 +68,8 @@ fn redis(node: &str, status: &RedisStatus) -> Vec<String> {
         entries.push(format!("and {} more (see -o json)", counts.len() - SHOWN));
     }
     let list = entries.join(", ");
-    vec![port, format!("note: {node} has refused unsupported Redis commands: {list}")]
+    lines.push(format!("note: {node} has refused unsupported Redis commands: {list}"));
+    lines
 }
 
 type Column = (&'static str, Align, fn(&Member) -> Cell);

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use serde::{Serialize, Serializer};
 
 use crate::{
-    GcStatus, GcWait, LastBackup, RedisStatus, Status, StatusWithGc, ValueType, WhyBallot,
-    WhyWithGc,
+    GcStatus, GcWait, LastBackup, RedisIncompatibility, RedisStatus, Status, StatusWithGc,
+    ValueType, WhyBallot, WhyWithGc,
 };
 
 /// As [`why`](super::why), with the field `purge_waits_for`, and for a stored key of a `strong`
@@ -61,6 +61,14 @@ shape!(RedisStatus, |it| {
     address: it.address,
     connections: it.connections,
     unsupported_commands: it.unsupported_commands,
+    incompatibilities: it.incompatibilities,
+});
+
+shape!(RedisIncompatibility, |found| {
+    kind: found.kind,
+    count: found.count,
+    description: found.description,
+    remedy: found.remedy,
 });
 
 fn millis(duration: Duration) -> u64 {

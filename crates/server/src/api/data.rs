@@ -345,6 +345,11 @@ pub(crate) fn now() -> Duration {
     shard_loop::with(|shard| shard.clock().elapsed())
 }
 
+/// The index of this thread's shard.
+pub(crate) fn shard_index() -> usize {
+    shard_loop::with(|shard| shard.index().0.into())
+}
+
 /// Runs `f` with the newest view of this thread's shard.
 pub(crate) fn with_view<T>(f: impl FnOnce(&View) -> T) -> T {
     shard_loop::with(|shard| {

@@ -1,9 +1,14 @@
 //! How the Redis port is used: its connections and commands, for `status`, metrics and `INFO`.
 
+mod incompatibility;
+
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
-use kvorum_redis::Command;
+use kvorum_redis::{Command, Reply};
+
+pub(crate) use incompatibility::Incompatibility;
 
 /// The name under which all commands that are not in the table are counted, so that clients cannot
 /// create labels.
@@ -15,8 +20,38 @@ pub(crate) struct RedisUsage {
     open: AtomicU64,
     accepted: AtomicU64,
     /// Each shard thread has its own, so that counting a command contends with no other thread.
-    commands: Vec<Counts>,
+    shards: Vec<RedisCounters>,
+}
+
+/// The counters of one shard thread, aligned so that two threads share no cache line.
+#[derive(Debug, Default)]
+#[repr(align(128))]
+pub(crate) struct RedisCounters {
+    received: Counts,
     unsupported: Counts,
+    rejected: Counts,
+    failed: Counts,
+    /// Nanoseconds would overflow within a year, since the times of concurrent commands add up.
+    elapsed_us: Counts,
+    hits: AtomicU64,
+    misses: AtomicU64,
+    incompatibilities: [AtomicU64; incompatibility::ALL.len()],
+}
+
+/// A line of `INFO commandstats`.
+pub(crate) struct CommandStats {
+    pub(crate) name: &'static str,
+    pub(crate) calls: u64,
+    pub(crate) elapsed_us: u64,
+    pub(crate) rejected: u64,
+    pub(crate) failed: u64,
+}
+
+/// The numbers of reads that found something, and that found nothing.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Lookups {
+    pub(crate) hits: u64,
+    pub(crate) misses: u64,
 }
 
 /// A count for each command of the table, and a last one for unknown commands.
@@ -29,8 +64,7 @@ impl RedisUsage {
             address,
             open: AtomicU64::new(0),
             accepted: AtomicU64::new(0),
-            commands: (0..shards).map(|_| Counts::new()).collect(),
-            unsupported: Counts::new(),
+            shards: (0..shards).map(|_| RedisCounters::default()).collect(),
         }
     }
 
@@ -49,13 +83,8 @@ impl RedisUsage {
         self.open.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Counts a command that a shard thread has received; `None` is an unknown one.
-    pub(crate) fn count(&self, shard: usize, command: Option<&Command>) {
-        self.commands[shard].add(command);
-    }
-
-    pub(crate) fn count_unsupported(&self, command: Option<&Command>) {
-        self.unsupported.add(command);
+    pub(crate) fn of_shard(&self, shard: usize) -> &RedisCounters {
+        &self.shards[shard]
     }
 
     pub(crate) fn open_connections(&self) -> u64 {
@@ -68,31 +97,113 @@ impl RedisUsage {
 
     /// The commands that were received, the most frequent first.
     pub(crate) fn commands(&self) -> Vec<(&'static str, u64)> {
-        totals(&self.commands)
+        self.totals(|shard| &shard.received)
     }
 
     /// The commands that were refused as unsupported, the most frequent first.
     pub(crate) fn unsupported(&self) -> Vec<(&'static str, u64)> {
-        totals(std::slice::from_ref(&self.unsupported))
+        self.totals(|shard| &shard.unsupported)
+    }
+
+    pub(crate) fn command_stats(&self) -> impl Iterator<Item = CommandStats> {
+        self.commands().into_iter().map(|(name, calls)| {
+            let command = Command::find(name.as_bytes());
+            CommandStats {
+                name,
+                calls,
+                elapsed_us: self.sum(|shard| shard.elapsed_us.of(command)),
+                rejected: self.sum(|shard| shard.rejected.of(command)),
+                failed: self.sum(|shard| shard.failed.of(command)),
+            }
+        })
+    }
+
+    pub(crate) fn lookups(&self) -> Lookups {
+        Lookups { hits: self.sum(|shard| &shard.hits), misses: self.sum(|shard| &shard.misses) }
+    }
+
+    /// Every kind with its count, which may be 0.
+    pub(crate) fn incompatibilities(&self) -> impl Iterator<Item = (&Incompatibility, u64)> {
+        let kinds = incompatibility::ALL.iter().enumerate();
+        kinds.map(|(index, kind)| (kind, self.sum(|shard| &shard.incompatibilities[index])))
+    }
+
+    fn sum(&self, counter: impl Fn(&RedisCounters) -> &AtomicU64) -> u64 {
+        self.shards.iter().map(|shard| counter(shard).load(Ordering::Relaxed)).sum()
+    }
+
+    fn totals(&self, counts: fn(&RedisCounters) -> &Counts) -> Vec<(&'static str, u64)> {
+        let names = Command::all().iter().map(Command::name).chain([UNKNOWN]);
+        let sums = (0..).map(|index: usize| self.sum(|shard| &counts(shard).0[index]));
+        let mut totals: Vec<_> = names.zip(sums).filter(|(_, count)| *count > 0).collect();
+        totals.sort_by_key(|(name, count)| (std::cmp::Reverse(*count), *name));
+        totals
+    }
+}
+
+/// A command of `None` is an unknown one.
+impl RedisCounters {
+    pub(crate) fn count_received(&self, command: Option<&Command>) {
+        add(self.received.of(command), 1);
+    }
+
+    pub(crate) fn count_unsupported(&self, command: Option<&Command>) {
+        add(self.unsupported.of(command), 1);
+    }
+
+    /// Counts a command that gets an error instead of being started.
+    pub(crate) fn count_rejected(&self, command: Option<&Command>) {
+        add(self.rejected.of(command), 1);
+    }
+
+    pub(crate) fn count_run(&self, command: &Command, elapsed: Duration, has_failed: bool) {
+        let rounded = elapsed + Duration::from_nanos(500);
+        add(self.elapsed_us.of(Some(command)), rounded.as_micros() as u64);
+        add(self.failed.of(Some(command)), has_failed.into());
+    }
+
+    pub(crate) fn count_lookups(&self, lookups: Lookups) {
+        add(&self.hits, lookups.hits);
+        add(&self.misses, lookups.misses);
+    }
+
+    pub(crate) fn count_incompatibility(&self, found: &Incompatibility) {
+        let index = incompatibility::ALL.iter().position(|known| known.kind == found.kind);
+        add(&self.incompatibilities[index.expect("every kind is listed")], 1);
+    }
+
+    /// Counts the refusals in a reply, including those among the results of a transaction.
+    pub(crate) fn count_refusals(&self, reply: &Reply) {
+        match reply {
+            Reply::Array(replies) => replies.iter().for_each(|reply| self.count_refusals(reply)),
+            Reply::Error(error) => {
+                let Some(found) = Incompatibility::of(error.as_str()) else { return };
+                self.count_incompatibility(found);
+                if let Some(title) = incompatibility::unsupported_in_script(error.as_str()) {
+                    self.count_unsupported(Command::find(title.replace(' ', "|").as_bytes()));
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Default for Counts {
+    fn default() -> Self {
+        Self((0..=Command::all().len()).map(|_| AtomicU64::new(0)).collect())
     }
 }
 
 impl Counts {
-    fn new() -> Self {
-        Self((0..=Command::all().len()).map(|_| AtomicU64::new(0)).collect())
-    }
-
-    fn add(&self, command: Option<&Command>) {
-        self.0[command.map_or(self.0.len() - 1, Command::index)].fetch_add(1, Ordering::Relaxed);
+    fn of(&self, command: Option<&Command>) -> &AtomicU64 {
+        &self.0[command.map_or(self.0.len() - 1, Command::index)]
     }
 }
 
-fn totals(parts: &[Counts]) -> Vec<(&'static str, u64)> {
-    let names = Command::all().iter().map(Command::name).chain([UNKNOWN]);
-    let total = |index: usize| parts.iter().map(|it| it.0[index].load(Ordering::Relaxed)).sum();
-    let mut totals: Vec<_> = names.zip((0..).map(total)).filter(|(_, count)| *count > 0).collect();
-    totals.sort_by_key(|(name, count)| (std::cmp::Reverse(*count), *name));
-    totals
+fn add(counter: &AtomicU64, amount: u64) {
+    if amount > 0 {
+        counter.fetch_add(amount, Ordering::Relaxed);
+    }
 }
 
 #[cfg(test)]
@@ -103,7 +214,7 @@ mod tests {
     fn counts_are_summed_over_shards_and_sorted_by_frequency() {
         let usage = RedisUsage::new(([127, 0, 0, 1], 6379).into(), 2);
         for (shard, name) in [(0, "get"), (0, "set"), (1, "set"), (1, "no such command")] {
-            usage.count(shard, Command::find(name.as_bytes()));
+            usage.of_shard(shard).count_received(Command::find(name.as_bytes()));
         }
         assert_eq!(usage.commands(), [("set", 2), ("get", 1), ("unknown", 1)]);
         assert_eq!(usage.unsupported(), []);

@@ -2,10 +2,10 @@
 //! however many requests and retries it takes. Commands on the connection or server do not count.
 
 use bytes::Bytes;
-use kvorum_redis::{Command, Reply};
+use kvorum_redis::{Command, Group, Reply};
 
-use crate::api::data;
 use crate::api::database::Database;
+use crate::api::{Lookups, data};
 use crate::runtime::usage::{Operation, Outcome};
 
 /// `None` for a command that is not counted.
@@ -38,6 +38,34 @@ pub(super) fn outcome(reply: &Reply, unavailable: Outcome) -> Outcome {
         Some(("ERR", why)) if why.starts_with("indeterminate: ") => Outcome::Indeterminate,
         _ => Outcome::Invalid,
     }
+}
+
+/// The hits and misses of a command that has succeeded on this many keys. They are told from the
+/// reply, since a read may have run on another node.
+pub(super) fn lookups(command: &Command, keys: usize, reply: &Reply) -> Lookups {
+    let name = command.name();
+    let is_read = command.is_read() || matches!(name, "getdel" | "getex" | "getset");
+    if keys == 0 || !is_read || matches!(command.group(), Group::Scripting | Group::Transactions) {
+        return Lookups::default();
+    }
+    let is_value = |reply: &&Reply| !matches!(reply, Reply::Null | Reply::NullArray);
+    let of_keys = |hits: u64| Lookups { hits, misses: (keys as u64).saturating_sub(hits) };
+    let is_hit = match reply {
+        Reply::Array(values) if name == "mget" => {
+            return of_keys(values.iter().filter(is_value).count() as u64);
+        }
+        Reply::Integer(number) => match name {
+            "exists" | "touch" => return of_keys(number.unsigned_abs()),
+            "ttl" | "pttl" | "expiretime" | "pexpiretime" => *number != -2,
+            "zrank" | "zrevrank" | "lpos" | "bitpos" => *number >= 0,
+            _ => *number != 0,
+        },
+        Reply::Status(kind) => kind != "none",
+        Reply::Array(values) | Reply::Set(values) => values.iter().any(|value| is_value(&value)),
+        Reply::Map(pairs) | Reply::Pairs(pairs) => !pairs.is_empty(),
+        _ => is_value(&reply),
+    };
+    Lookups { hits: is_hit.into(), misses: (!is_hit).into() }
 }
 
 /// Counts a command that gets its reply without being run.

@@ -8,6 +8,7 @@ mod transaction;
 
 use std::sync::Arc;
 use std::task::Context;
+use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_redis::pipeline::{Access, Batch};
@@ -41,6 +42,10 @@ pub(super) enum Local {
 impl Step {
     fn reply(reply: impl Into<Reply>) -> Self {
         Self::Local(Local::Reply(reply.into()))
+    }
+
+    fn is_error(&self) -> bool {
+        matches!(self, Self::Local(Local::Reply(Reply::Error(_))))
     }
 }
 
@@ -99,7 +104,7 @@ impl Dispatcher {
                 return self.reject_command(command, error);
             }
         };
-        self.client.record(Some(command));
+        let since = self.client.record(Some(command));
         if !command.is_allowed_before_auth()
             && let Err(error) = self.require_login()
         {
@@ -116,10 +121,11 @@ impl Dispatcher {
                 if command.unsupported().is_none() {
                     self.client.record_unsupported(Some(command));
                 }
-                return self.refuse(operation(command), error);
+                return self.reject_command(Some(command), error);
             }
             Route::Reply(reply) if self.queueing.is_none() && !self.is_subscriber() => {
                 count_unstarted(operation(command), self.database, &reply);
+                self.count_run(command, since, matches!(reply, Reply::Error(_)));
                 return Step::reply(reply);
             }
             Route::Reply(_) => None,
@@ -128,7 +134,11 @@ impl Dispatcher {
         };
         match access {
             _ if self.queueing.is_some() && !transaction::is_immediate(command) => {
-                self.enqueue(command, &args, access.is_some(), has_room)
+                let step = self.enqueue(command, &args, access.is_some(), has_room);
+                if step.is_error() {
+                    self.server.counters().count_rejected(Some(command));
+                }
+                step
             }
             _ if self.queueing.is_some() => Step::Local(Local::Command(command, args)),
             Some(access) => Step::Data(access, args),
@@ -138,12 +148,15 @@ impl Dispatcher {
 
     /// Runs a local command. Only `EXEC` goes on to the pipeline.
     pub(super) fn run(&mut self, command: &'static Command, args: Args) -> Step {
-        match command.name() {
+        let since = self.server.node.clock.elapsed();
+        let step = match command.name() {
             "exec" => self.exec(args),
             "subscribe" => self.subscribe(&args[1..]),
             "unsubscribe" => self.unsubscribe(&args[1..]),
-            _ => Step::reply(self.answer(command, &args)),
-        }
+            _ => return Step::reply(self.answer(command, &args)),
+        };
+        self.count_run(command, since, step.is_error());
+        step
     }
 
     /// Hands a batch to the store, which submits it in the next [`poll`](Self::poll).
@@ -164,6 +177,11 @@ impl Dispatcher {
     /// Counts a command that gets `error` instead of being run, because the connection is ending.
     pub(super) fn count_rejected(&self, args: &[Bytes], error: &Error) {
         count_unstarted(operation_of(args), self.database, &error.clone().into());
+    }
+
+    /// Counts the refusals in a reply. Every reply passes here once, on its way to the client.
+    pub(super) fn count_refusals(&self, reply: &Reply) {
+        self.server.counters().count_refusals(reply);
     }
 
     /// Advances the running batches, and adds those that have finished to `finished`.
@@ -196,7 +214,13 @@ impl Dispatcher {
         self.has_quit || self.client.is_killed()
     }
 
+    fn count_run(&self, command: &Command, since: Duration, has_failed: bool) {
+        let elapsed = self.server.node.clock.elapsed().saturating_sub(since);
+        self.server.counters().count_run(command, elapsed, has_failed);
+    }
+
     fn reject_command(&mut self, command: Option<&Command>, error: Error) -> Step {
+        self.server.counters().count_rejected(command);
         count_unstarted(command.and_then(operation), self.database, &error.clone().into());
         match command {
             Some(command) if command.name() == "exec" => self.abort_exec(&error),

@@ -17,7 +17,7 @@ use kvorum_redis::{Command, Error, Reply};
 
 use super::store;
 use crate::api::admin::NodeHandle;
-use crate::api::{Principal, RedisUsage, ServerAccess};
+use crate::api::{Principal, RedisCounters, RedisUsage, ServerAccess};
 use crate::config::{Config, RedisSettings};
 use crate::engine::{Durability, EngineKind};
 use crate::net::accept::Rejections;
@@ -78,6 +78,10 @@ impl Server {
 
     pub(crate) fn rejections(&self) -> Arc<Rejections> {
         Arc::clone(&self.rejections)
+    }
+
+    pub(super) fn counters(&self) -> &RedisCounters {
+        self.usage.of_shard(self.shard)
     }
 
     /// Registers a connection until the result is dropped.

@@ -31,7 +31,7 @@ use slab::Slab;
 use crate::api::admin::{Databases, NodeHandle};
 use crate::api::data::{self, Session};
 pub(crate) use crate::api::database::DATABASES;
-use crate::api::{Principal, Refusal};
+use crate::api::{Incompatibility, Principal, RedisCounters, Refusal};
 use cursor::Cursors;
 use db::Db;
 pub(crate) use evaluator::evaluate;
@@ -104,6 +104,17 @@ impl Shared {
         let storage = script_cache::Storage::of(&self.node.snapshot.borrow().view);
         self.scripts.count(storage)
     }
+
+    /// Counts a transaction that is about to run.
+    fn count_transaction(&self, is_atomic: bool) {
+        if !is_atomic {
+            self.counters().count_incompatibility(&Incompatibility::NON_ATOMIC_TRANSACTION);
+        }
+    }
+
+    fn counters(&self) -> &RedisCounters {
+        self.node.redis.as_ref().expect("the node has a Redis port").of_shard(data::shard_index())
+    }
 }
 
 /// One connection's access to the data. Requests are submitted only during [`Self::poll`], so
@@ -158,7 +169,7 @@ impl Store {
             while let Poll::Ready(Some((index, outcome))) = self.jobs.poll_next_unpin(cx) {
                 let (id, running) = self.running.remove(index);
                 let unavailable = *unavailable.get_or_insert_with(|| self.link.unavailable());
-                running.finish(&self.session, &outcome, unavailable);
+                running.finish(&self.session, &self.link.shared, &outcome, unavailable);
                 done.push((id, outcome));
             }
             if !self.link.submit(&mut self.session) {

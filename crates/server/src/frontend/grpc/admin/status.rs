@@ -66,10 +66,18 @@ pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse
 
 fn redis_to_wire(usage: &RedisUsage) -> v1::RedisStatus {
     let count = |(name, count): (&str, u64)| v1::RedisCommandCount { command: name.into(), count };
+    let seen = usage.incompatibilities().filter(|(_, count)| *count > 0);
+    let incompatibilities = seen.map(|(found, count)| v1::RedisIncompatibility {
+        kind: found.kind.into(),
+        count,
+        description: found.description.into(),
+        remedy: found.remedy.into(),
+    });
     v1::RedisStatus {
         address: usage.address().to_string(),
         connections: usage.open_connections(),
         unsupported_commands: usage.unsupported().into_iter().map(count).collect(),
+        incompatibilities: incompatibilities.collect(),
     }
 }
 

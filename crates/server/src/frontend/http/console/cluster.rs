@@ -16,6 +16,7 @@ use super::hosts::without_port;
 use super::query::Query;
 use super::shared::Shared;
 use super::{render, statistics};
+use crate::api::RedisUsage;
 use crate::api::admin::{Admin, NodeHandle, StatusReport, Viewer};
 use crate::report::{KeyspaceStats, MemberStats};
 
@@ -74,7 +75,7 @@ async fn overview(
         tokio::try_join!(admin.status(), admin.health(), admin.cluster())?;
     let node = admin.node_name();
     let document = render(move || {
-        let StatusReport { status, snapshot, unix_ms, .. } = report;
+        let StatusReport { status, snapshot, unix_ms, redis } = report;
         let members = status.members.iter().map(|it| {
             let id = it.id.to_string();
             member(it, &cluster, stats.members.iter().find(|it| it.member.id == id), scheme)
@@ -92,6 +93,7 @@ async fn overview(
             "last_backup": snapshot.view.catalog.last_backup().map(|it| last_backup(it, unix_ms)),
             "health": verdict(&health),
             "warnings": status.warnings,
+            "redis_notes": redis.as_deref().map(redis_notes).unwrap_or_default(),
             "members": members.collect::<Value>(),
             "stats": statistics::total(&stats),
             "missing": statistics::missing(stats.members.iter().map(|it| &it.member)),
@@ -100,6 +102,21 @@ async fn overview(
         })
     });
     Ok(Overview { document: document.await?, keyspaces })
+}
+
+/// The requests that this node's Redis port has refused, or has run without atomicity.
+fn redis_notes(usage: &RedisUsage) -> Vec<String> {
+    let seen = usage.incompatibilities().filter(|(_, count)| *count > 0);
+    let mut notes: Vec<_> = seen
+        .map(|(found, count)| format!("{} ({count}); {}", found.description, found.remedy))
+        .collect();
+    let entry =
+        |(name, count): (&str, u64)| format!("{} ({count})", name.to_uppercase().replace('|', " "));
+    let commands: Vec<_> = usage.unsupported().into_iter().map(entry).collect();
+    if !commands.is_empty() {
+        notes.push(format!("unsupported commands: {}", commands.join(", ")));
+    }
+    notes
 }
 
 fn last_backup(backup: &BackupRecord, now_ms: u64) -> Value {

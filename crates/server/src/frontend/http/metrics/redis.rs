@@ -7,6 +7,7 @@ pub(super) fn figures(usage: &RedisUsage) -> Vec<Figure> {
     let series = |counts: Vec<(&str, u64)>| -> Vec<_> {
         counts.into_iter().map(|(name, count)| (name.to_owned(), count)).collect()
     };
+    let kinds = usage.incompatibilities().map(|(found, count)| (found.kind, count));
     vec![
         Figure::gauge(
             "kvorum_redis_connections",
@@ -21,5 +22,11 @@ pub(super) fn figures(usage: &RedisUsage) -> Vec<Figure> {
             0,
         )
         .with_label("command", series(usage.unsupported())),
+        Figure::counter(
+            "kvorum_redis_incompatibilities",
+            "Redis requests that were refused or not atomic; kvctl status shows the remedies",
+            0,
+        )
+        .with_label("kind", series(kinds.collect())),
     ]
 }

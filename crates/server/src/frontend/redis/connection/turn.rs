@@ -165,6 +165,7 @@ impl Connection {
 
     fn send(&mut self, reply: &Reply, turn: &mut Turn) {
         turn.has_replied = true;
+        self.dispatcher.count_refusals(reply);
         self.output.push(reply, self.dispatcher.protocol());
         if self.dispatcher.is_closing() {
             self.input.discard();

@@ -21,6 +21,13 @@ impl Dispatcher {
         command: &'static Command,
         args: &[Bytes],
     ) -> Result<Reply, Error> {
+        let since = self.server.node.clock.elapsed();
+        let result = self.evaluate(command, args);
+        self.count_run(command, since, matches!(result, Err(_) | Ok(Reply::Error(_))));
+        result
+    }
+
+    fn evaluate(&mut self, command: &'static Command, args: &[Bytes]) -> Result<Reply, Error> {
         match (command.name(), &args[1..]) {
             ("hello", options) => return self.hello(options),
             ("auth", [token]) => self.authenticate(None, token)?,

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kvorum_redis::Reply;
 
 use super::{MAX_CONNECTIONS, Server, VERSION};
-use crate::api::ServerAccess;
+use crate::api::{CommandStats, ServerAccess};
 use crate::host::resident::resident_bytes;
 
 /// Writes the fields of a section.
@@ -115,6 +115,9 @@ fn stats(report: &mut Report<'_>) {
         report.field("total_commands_processed", total(usage.commands()));
         report.field("kvorum_unsupported_commands", total(usage.unsupported()));
         report.field("rejected_connections", rejections.count());
+        let lookups = usage.lookups();
+        report.field("keyspace_hits", lookups.hits);
+        report.field("keyspace_misses", lookups.misses);
     }
     report.field("evicted_keys", 0);
 }
@@ -126,8 +129,13 @@ fn replication(report: &mut Report<'_>) {
 
 fn command_stats(report: &mut Report<'_>) {
     if report.has_figures {
-        for (name, calls) in report.server.usage.commands() {
-            report.line(format_args!("cmdstat_{name}:calls={calls}"));
+        for stats in report.server.usage.command_stats() {
+            let CommandStats { name, calls, elapsed_us, rejected, failed } = stats;
+            let mean_us = elapsed_us as f64 / calls as f64;
+            report.line(format_args!(
+                "cmdstat_{name}:calls={calls},usec={elapsed_us},usec_per_call={mean_us:.2},\
+                 rejected_calls={rejected},failed_calls={failed}"
+            ));
         }
     }
 }

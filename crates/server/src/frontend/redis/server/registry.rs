@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use kvorum_auth::ANONYMOUS;
 use kvorum_redis::resp::Protocol;
@@ -86,20 +87,22 @@ impl Client {
     }
 
     /// Counts a command as it is received; `None` is an unknown one. It is also counted as
-    /// unsupported if it is unknown, or the table says so.
-    pub(in crate::frontend::redis) fn record(&self, command: Option<&'static Command>) {
+    /// unsupported if it is unknown, or the table says so. Returns the time on the node's clock.
+    pub(in crate::frontend::redis) fn record(&self, command: Option<&'static Command>) -> Duration {
         let (server, peer) = (&self.server, &self.peer);
-        server.usage.count(server.shard, command);
+        server.counters().count_received(command);
         if command.is_none_or(|command| command.unsupported().is_some()) {
             self.record_unsupported(command);
         }
         peer.last_command.store(command.map_or(NO_COMMAND, Command::index), Ordering::Relaxed);
-        peer.active_at.store(server.node.clock.elapsed().as_secs(), Ordering::Relaxed);
+        let now = server.node.clock.elapsed();
+        peer.active_at.store(now.as_secs(), Ordering::Relaxed);
+        now
     }
 
     /// Counts a command that is supported, but not with these arguments.
     pub(in crate::frontend::redis) fn record_unsupported(&self, command: Option<&'static Command>) {
-        self.server.usage.count_unsupported(command);
+        self.server.counters().count_unsupported(command);
     }
 
     pub(in crate::frontend::redis) fn set_user(&self, principal: &Principal) {

@@ -85,6 +85,7 @@ pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, A
         Err(fault) => return Outcome::Aborted(fault.into()),
     };
     let (db, is_atomic) = (Db::new(link, 0), is_on_one_key(&parts));
+    link.shared.count_transaction(is_atomic);
     let mut run = Run {
         db: if is_atomic { db } else { db.patient() },
         replies: Vec::new(),
