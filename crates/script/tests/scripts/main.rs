@@ -1,5 +1,6 @@
 //! Scripts through the crate's public functions.
 
+mod advisories;
 mod isolation;
 mod keys;
 mod limits;
