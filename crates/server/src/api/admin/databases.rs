@@ -30,14 +30,14 @@ pub(crate) struct Databases {
     lease: Mutex<Option<(Instant, u64)>>,
     /// For each keyspace, the id under which this node may write to it.
     writable: [AtomicU64; KEYSPACES.len()],
-    /// Held during a creation, so that many first writes make one proposal.
-    creating: Mutex<()>,
+    /// For each keyspace, held during its creation, so that many first writes make one proposal.
+    creating: [Mutex<()>; KEYSPACES.len()],
 }
 
 impl Databases {
     pub(crate) fn new(node: Arc<NodeHandle>) -> Self {
         let writable = std::array::from_fn(|_| AtomicU64::new(u64::MAX));
-        Self { node, lease: Mutex::default(), writable, creating: Mutex::default() }
+        Self { node, lease: Mutex::default(), writable, creating: Default::default() }
     }
 
     /// Whether [`Self::create`] has completed for the keyspace with this id.
@@ -56,7 +56,7 @@ impl Databases {
         let (name, action) =
             (database.keyspace(), database.action("keyspace.create", Right::Write));
         admin.authorize(action)?;
-        let _creating = lock(&self.creating, deadline).await?;
+        let _creating = lock(&self.creating[database.index()], deadline).await?;
         let view = self.node.view();
         layout_of(&view)?;
         let (id, version, since) = match view.catalog.by_name(name) {
