@@ -4,6 +4,7 @@ mod compatibility;
 mod connections;
 mod differential;
 mod failover;
+mod flushes;
 mod haproxy;
 mod harness;
 mod import;

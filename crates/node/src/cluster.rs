@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// Number of recent change ids kept for deduplication.
-const RECENT_CHANGES: usize = 256;
+pub(crate) const RECENT_CHANGES: usize = 256;
 /// Minimum jump of the version number on recovery, to skip any versions that were decided but are
 /// unknown to the surviving nodes.
 const VERSION_JUMP: u64 = 1_000_000;
@@ -43,7 +43,7 @@ pub struct ClusterVersion {
     /// recoveries. It is 1 before any recovery, and 0 for states that the initial member decided
     /// alone, in builds that predate voters.
     pub line: u64,
-    /// Increases by one with every change.
+    /// Increases by one with every decision.
     pub number: u64,
 }
 
@@ -152,7 +152,7 @@ impl Cluster {
         self.at(self.version.next())
     }
 
-    fn at(&self, version: ClusterVersion) -> Self {
+    pub(crate) fn at(&self, version: ClusterVersion) -> Self {
         let catalog = Arc::new(self.catalog.at(version.number));
         Self { version, catalog, ..self.clone() }
     }

@@ -39,6 +39,7 @@ use kvorum_gossip::{Evidence, Input, Setup};
 
 use crate::{Address, ControlBody, ControlMessage, GcReport, NodeId, Now, Secret};
 use consensus::Consensus;
+use consensus::acceptor::Ask;
 use consensus::changes::ChangeKind;
 use context::Context;
 use horizon::Horizon;
@@ -423,7 +424,8 @@ impl Control {
             }
             ControlBody::AskVote { directory, .. } if directory != topo.own().directory => {}
             ControlBody::AskVote { version, request, .. } => {
-                consensus.vote(reply_to, version, &request, members, identity, cx);
+                let ask = Ask { node: from, reply_to, version, request };
+                consensus.vote(ask, members, identity, cx);
             }
             ControlBody::Vote { version, answer } => {
                 consensus.voted(from, version, answer, members, identity, cx);

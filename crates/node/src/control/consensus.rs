@@ -15,6 +15,7 @@ mod recovery;
 pub(super) mod requester;
 pub(super) mod security_requests;
 mod seed_names;
+mod turns;
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -28,10 +29,8 @@ use super::identity::Identity;
 use super::membership::Membership;
 use super::topology::Topology;
 use super::{ControlConfig, SavedState};
-use crate::{
-    Address, Cluster, ClusterVersion, ControlBody, NodeId, Secret, VoteAnswer, VoteRequest, Voter,
-};
-use acceptor::Acceptor;
+use crate::{Address, Cluster, ClusterVersion, ControlBody, NodeId, Secret, VoteAnswer, Voter};
+use acceptor::{Acceptor, Ask};
 use bootstrap::Bootstrap;
 use changes::{ChangeKind, Changes};
 use joining::Joining;
@@ -86,9 +85,9 @@ impl Consensus {
         self.maintenance.layout_error()
     }
 
-    /// When the proposer's back-off ends, if that is in the future.
+    /// When the proposer's back-off or another node's turn ends, if that is in the future.
     pub(super) fn next_timeout(&self, now: Duration) -> Option<Duration> {
-        self.proposer.paused_until(now)
+        self.proposer.paused_until(now).into_iter().chain(self.acceptor.next_timeout(now)).min()
     }
 
     /// The state to persist.
@@ -144,7 +143,7 @@ impl Consensus {
         self.changes.expire(Topology::new(members, &self.state, cx), &self.proposer, cx);
     }
 
-    /// Starts or continues a proposal, or replaces voters that have lost their votes.
+    /// Proposes, serves waiting proposers, and replaces voters that have lost their votes.
     pub(super) fn advance(
         &mut self,
         members: &mut Membership,
@@ -154,6 +153,7 @@ impl Consensus {
         self.joining.settle(members, &self.state, identity, cx);
         self.propose(members, identity, cx);
         let topo = Topology::new(members, &self.state, cx);
+        self.acceptor.serve_waiting(topo, identity, cx);
         if let Some(next) = self.lost_votes.renewed_state(topo, identity, cx) {
             self.adopt(Arc::new(next), members, identity, cx);
         }
@@ -191,15 +191,13 @@ impl Consensus {
     /// node's data directory.
     pub(super) fn vote(
         &mut self,
-        from: Address,
-        version: ClusterVersion,
-        request: &VoteRequest,
+        ask: Ask,
         members: &Membership,
         identity: &Identity,
         cx: &mut Context,
     ) {
         let topo = Topology::new(members, &self.state, cx);
-        self.acceptor.vote(from, version, request, topo, identity, cx);
+        self.acceptor.vote(ask, topo, identity, cx);
     }
 
     /// Handles a voter's response.
@@ -262,7 +260,7 @@ impl Consensus {
         let cluster = self.state.saved(save, members, cx)?;
         self.bootstrap.end();
         self.acceptor.advance(cluster.version.next());
-        self.changes.complete(members.me(), &cluster, cx);
+        self.changes.complete(&cluster, cx);
         confirmation::on_adopted(before.as_deref()?, &cluster, members, cx)
     }
 
@@ -286,6 +284,7 @@ impl Consensus {
             Readiness::Resend => {}
             Readiness::Idle => {
                 let Some(electorate) = self.electorate(members, identity, cx) else { return };
+                self.changes.on_prepare();
                 self.proposer.prepare(electorate, members.own().actor, cx.elapsed());
             }
         }
@@ -303,7 +302,8 @@ impl Consensus {
                     ControlBody::AskVote { version, directory, request: request.clone() },
                 );
             } else if directory == members.own().directory {
-                self.vote(address, version, &request, members, identity, cx);
+                let ask = Ask { node, reply_to: address, version, request: request.clone() };
+                self.vote(ask, members, identity, cx);
             }
         }
     }

@@ -17,3 +17,4 @@ mod restart;
 mod saving;
 mod security;
 mod status;
+mod turns;

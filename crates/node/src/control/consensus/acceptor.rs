@@ -2,16 +2,18 @@
 //! loses its data directory forgets them, so a vote belongs to a node *and* its directory: with a
 //! different directory, the node does not vote until it is re-elected.
 
+use core::time::Duration;
 use std::sync::Arc;
 
 use kvorum_gossip::State;
 use kvorum_paxos::{Ballot, Heard};
 
+use super::turns::Turns;
 use crate::control::context::Context;
 use crate::control::identity::Identity;
 use crate::control::identity::incarnation::IncarnationGuard;
 use crate::control::topology::Topology;
-use crate::{ActorId, Address, Cluster, ClusterVersion, ControlBody, VoteRequest};
+use crate::{ActorId, Address, Cluster, ClusterVersion, ControlBody, NodeId, VoteRequest};
 
 /// A node's promises and accepted value for the next cluster version.
 pub type Seat = kvorum_paxos::Seat<ClusterVersion, Ballot<ActorId>, Arc<Cluster>>;
@@ -28,6 +30,15 @@ pub(in crate::control) fn exceeds_max_round_gap(
     ballot.round > seen.map_or(0, |seen| seen.round).saturating_add(MAX_ROUND_GAP)
 }
 
+/// A proposer's prepare or accept request.
+#[derive(Debug)]
+pub(in crate::control) struct Ask {
+    pub(in crate::control) node: NodeId,
+    pub(in crate::control) reply_to: Address,
+    pub(in crate::control) version: ClusterVersion,
+    pub(in crate::control) request: VoteRequest,
+}
+
 /// A vote that is sent once the save with this number is durable.
 #[derive(Debug)]
 struct UnsavedVote {
@@ -41,6 +52,7 @@ struct UnsavedVote {
 pub(super) struct Acceptor {
     seat: Seat,
     votes: Vec<UnsavedVote>,
+    turns: Turns,
 }
 
 impl Acceptor {
@@ -48,7 +60,7 @@ impl Acceptor {
     pub(super) fn new(saved: Option<Seat>, next: ClusterVersion) -> Self {
         let mut seat = saved.unwrap_or_else(|| Seat::new(next));
         seat.go_on(next);
-        Self { seat, votes: Vec::new() }
+        Self { seat, votes: Vec::new(), turns: Turns::default() }
     }
 
     /// The state to persist.
@@ -61,16 +73,41 @@ impl Acceptor {
         self.seat.go_on(next);
     }
 
-    /// Handles a prepare or accept request for `version`.
+    /// When [`Self::serve_waiting`] may have work without a further input.
+    pub(super) fn next_timeout(&self, now: Duration) -> Option<Duration> {
+        self.turns.next_timeout(now)
+    }
+
+    /// Answers a request, unless it must wait for its turn.
     pub(super) fn vote(
         &mut self,
-        from: Address,
-        version: ClusterVersion,
-        request: &VoteRequest,
+        ask: Ask,
         topo: Topology<'_>,
         identity: &Identity,
         cx: &mut Context,
     ) {
+        let (VoteRequest::Prepare(ballot) | VoteRequest::Accept(ballot, _)) = &ask.request;
+        if !exceeds_max_round_gap(ballot, self.seat.acceptor().promised())
+            && !self.turns.hold(&ask, topo)
+        {
+            self.answer(ask, topo, identity, cx);
+        }
+    }
+
+    /// Answers the requests whose turn has come.
+    pub(super) fn serve_waiting(
+        &mut self,
+        topo: Topology<'_>,
+        identity: &Identity,
+        cx: &mut Context,
+    ) {
+        while let Some(ask) = self.turns.release(self.seat.acceptor().promised().copied(), topo) {
+            self.answer(ask, topo, identity, cx);
+        }
+    }
+
+    fn answer(&mut self, ask: Ask, topo: Topology<'_>, identity: &Identity, cx: &mut Context) {
+        let Ask { node, reply_to: from, version, request } = ask;
         let may_have_forgotten = topo
             .current()
             .is_some_and(|current| may_have_forgotten(topo, identity.incarnation(), current));
@@ -79,17 +116,17 @@ impl Acceptor {
         if may_have_forgotten || has_joined {
             return;
         }
-        let (VoteRequest::Prepare(ballot) | VoteRequest::Accept(ballot, _)) = request;
-        if exceeds_max_round_gap(ballot, self.seat.acceptor().promised()) {
-            return;
-        }
-        match self.seat.hear(&version, request) {
+        match self.seat.hear(&version, &request) {
             Heard::Vote(answer) => {
                 let vote = ControlBody::Vote { version, answer };
-                // A repeated request replaces the earlier one, and gets a single response.
+                // If each resent request needed a later save, a slow disk would never respond.
+                if self.votes.iter().any(|unsaved| unsaved.to == from && unsaved.vote == vote) {
+                    return;
+                }
                 self.votes.retain(|unsaved| unsaved.to != from);
                 self.votes.push(UnsavedVote { save: cx.request_save(), to: from, vote });
             }
+            Heard::Decided if node == topo.me => {}
             Heard::Decided => topo.state.send_if_newer(from, ClusterVersion::default(), cx),
             Heard::Behind => {
                 let have = topo.state.newest();

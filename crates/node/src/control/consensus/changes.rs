@@ -1,6 +1,6 @@
-//! Changes that operators have requested through this node. They are proposed one at a time, on top
-//! of the newest state. The state records the ids of the changes it contains, so no change is
-//! applied twice or reported as applied when it was not.
+//! Changes that operators have requested through this node. They are proposed in order, on top of
+//! the newest state, and consecutive keyspace changes share a proposal. The state records the ids
+//! of the changes it contains, so none is applied twice or reported as applied when it was not.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -10,16 +10,14 @@ use super::proposer::Proposer;
 use super::quorum::why_undecidable;
 use super::requester::Requester;
 use super::security_requests::{SecurityRequest, with_security_request};
+use crate::cluster::RECENT_CHANGES;
 use crate::cluster::catalog::check_version_floor;
 use crate::control::context::Context;
 use crate::control::topology::Topology;
 use crate::control::{
     ChangeError, ChangeErrorKind, ChangeOutcome, Changed, ControlEffect, LayoutRequest,
 };
-use crate::{
-    BACKUP_PROTOCOL, BackupRecord, ChangeId, Cluster, ClusterVersion, Keyspace, KeyspaceChange,
-    NodeId,
-};
+use crate::{BACKUP_PROTOCOL, BackupRecord, ChangeId, Cluster, Keyspace, KeyspaceChange};
 
 /// Maximum number of pending changes on this node.
 const MAX_PENDING: usize = 64;
@@ -33,6 +31,14 @@ pub(in crate::control) enum ChangeKind {
     Backup(BackupRecord),
 }
 
+impl ChangeKind {
+    /// Whether the change may share a version with others. Replica sets change once per version.
+    fn is_batchable(&self) -> bool {
+        let Self::Keyspace(change) = self else { return false };
+        !matches!(change, KeyspaceChange::RaiseVersionFloor { .. })
+    }
+}
+
 #[derive(Debug)]
 struct Change {
     ticket: u64,
@@ -40,17 +46,25 @@ struct Change {
     deadline: Duration,
     /// `None` if the change needs no right, as for a holder of the cluster key.
     requester: Option<Requester>,
-    /// The version in which the change was last proposed, and the resulting keyspace, if any.
-    proposed: Option<(ClusterVersion, Option<Keyspace>)>,
+    /// Whether the latest prepare phase began after the request. Earlier promises do not prove that
+    /// the state was still the newest at the time of the request.
+    precedes_prepare: bool,
+    /// Set while the change is part of the proposal: its result if that is chosen.
+    proposed: Option<Result<Option<Keyspace>, ChangeError>>,
 }
 
-/// The pending changes, oldest first.
+/// The pending changes.
 #[derive(Debug, Default)]
-pub(in crate::control) struct Changes(VecDeque<Change>);
+pub(in crate::control) struct Changes {
+    /// Oldest first.
+    queue: VecDeque<Change>,
+    /// The state in which changes were last proposed, until its version is decided.
+    proposal: Option<Cluster>,
+}
 
 impl Changes {
     pub(in crate::control) fn has_pending(&self) -> bool {
-        !self.0.is_empty()
+        !self.queue.is_empty()
     }
 
     /// Queues a change, or rejects it if the queue is full.
@@ -61,69 +75,101 @@ impl Changes {
         timeout: Duration,
         cx: &mut Context,
     ) {
-        if self.0.len() >= MAX_PENDING {
+        if self.queue.len() >= MAX_PENDING {
             let message =
                 format!("{MAX_PENDING} changes are already pending on this node; try again later");
             return complete(ticket, Err(ChangeError::rejected(message)), cx);
         }
         let deadline = cx.elapsed().saturating_add(timeout);
-        self.0.push_back(Change { ticket, kind, deadline, requester: None, proposed: None });
+        self.queue.push_back(Change {
+            ticket,
+            kind,
+            deadline,
+            requester: None,
+            precedes_prepare: false,
+            proposed: None,
+        });
     }
 
     pub(super) fn attribute(&mut self, ticket: u64, requester: Requester) {
-        if let Some(change) = self.0.iter_mut().find(|change| change.ticket == ticket) {
+        if let Some(change) = self.queue.iter_mut().find(|change| change.ticket == ticket) {
             change.requester = Some(requester);
         }
     }
 
-    /// The next state with the oldest pending change applied. No-ops and invalid changes complete
-    /// immediately.
+    /// Records that a prepare phase begins.
+    pub(super) fn on_prepare(&mut self) {
+        for change in &mut self.queue {
+            change.precedes_prepare = true;
+        }
+    }
+
+    /// The next state with the oldest pending changes applied. No-ops and invalid changes before
+    /// them complete immediately.
     pub(in crate::control) fn next_state(
         &mut self,
         topo: Topology<'_>,
         current: &Cluster,
         cx: &mut Context,
     ) -> Option<Cluster> {
-        while let Some(Change { ticket, kind, requester, proposed, .. }) = self.0.front() {
-            let (ticket, id) = (*ticket, ChangeId { node: topo.me, ticket: *ticket });
-            let now_ms = cx.now().unix_ms;
-            // A proposal that is under way was checked against this state, and may yet be chosen.
-            let requester = requester.as_ref().filter(|_| proposed.is_none());
-            let allowed =
-                requester.map_or(Ok(()), |it| it.check(current.catalog.security(), now_ms));
-            let outcome = match allowed.and_then(|()| changed(topo, current, id, kind, now_ms)) {
+        // The earlier proposal may yet be chosen, and another could give its changes other results.
+        if self.queue.iter().any(|change| change.proposed.is_some()) {
+            return self.proposal.clone();
+        }
+        let now_ms = cx.now().unix_ms;
+        let apply = |change: &Change, state: &Cluster| {
+            if let Some(requester) = &change.requester {
+                requester.check(state.catalog.security(), now_ms)?;
+            }
+            let id = ChangeId { node: topo.me, ticket: change.ticket };
+            changed(topo, state, id, &change.kind, now_ms)
+        };
+        let mut next = loop {
+            let first = self.queue.front_mut()?;
+            let outcome = match apply(first, current) {
                 Ok((next, keyspace)) if next.version > current.version => {
-                    let first = self.0.front_mut();
-                    first.into_iter().for_each(|first| {
-                        first.proposed = Some((next.version, keyspace.clone()));
-                    });
-                    return Some(next);
+                    first.proposed = Some(Ok(keyspace));
+                    break next;
                 }
+                _ if !first.precedes_prepare => return None,
                 Ok((same, keyspace)) => Ok(Changed { keyspace, version: same.version.number }),
                 Err(error) => Err(error),
             };
-            self.0.pop_front();
-            complete(ticket, outcome, cx);
+            complete(first.ticket, outcome, cx);
+            self.queue.pop_front();
+        };
+        for change in self.queue.iter_mut().take_while(|change| change.kind.is_batchable()).skip(1)
+        {
+            change.proposed = Some(apply(change, &next).map(|(state, keyspace)| {
+                next = state.at(next.version);
+                keyspace
+            }));
         }
-        None
+        self.proposal = Some(next.clone());
+        Some(next)
     }
 
     /// Completes the changes that a newly adopted state contains. Changes whose proposal lost are
     /// proposed again.
-    pub(in crate::control) fn complete(&mut self, me: NodeId, current: &Cluster, cx: &mut Context) {
-        self.0.retain_mut(|change| {
-            let Some((version, keyspace)) = &change.proposed else { return true };
-            let ticket = change.ticket;
-            if current.changes.contains(&ChangeId { node: me, ticket }) {
-                let changed =
-                    Changed { keyspace: keyspace.clone(), version: current.version.number };
-                complete(ticket, Ok(changed), cx);
-                return false;
-            }
-            if *version <= current.version {
-                change.proposed = None;
-            }
-            true
+    pub(in crate::control) fn complete(&mut self, current: &Cluster, cx: &mut Context) {
+        let decided = self.proposal.take_if(|proposal| proposal.version <= current.version);
+        let Some(Cluster { changes: ids, .. }) = decided else { return };
+        let is_recorded = |id| current.changes.contains(id);
+        let is_chosen = ids.last().is_some_and(is_recorded);
+        let is_forgotten = current.changes.len() >= RECENT_CHANGES && !ids.iter().any(is_recorded);
+        self.queue.retain_mut(|change| {
+            let outcome = match change.proposed.take() {
+                Some(result) if is_chosen => {
+                    result.map(|keyspace| Changed { keyspace, version: current.version.number })
+                }
+                Some(_) if is_forgotten => Err(ChangeError::indeterminate(format!(
+                    "this node fell {RECENT_CHANGES} changes behind the voters; the change may or \
+                     may not have been made"
+                ))),
+                _ => return true,
+            };
+            complete(change.ticket, outcome, cx);
+            false
         });
     }
 
@@ -144,8 +190,8 @@ impl Changes {
             };
             format!("no response from {unresponsive} in time")
         };
-        let late = self.0.iter().any(|change| change.deadline <= now).then(why_late);
-        self.0.retain(|change| {
+        let late = self.queue.iter().any(|change| change.deadline <= now).then(why_late);
+        self.queue.retain(|change| {
             let error = match (&change.proposed, &no_quorum, &late) {
                 (Some(_), _, Some(late)) if change.deadline <= now => ChangeError::indeterminate(
                     format!("{late}; the change may or may not have been made"),

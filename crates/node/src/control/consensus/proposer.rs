@@ -3,9 +3,10 @@
 //! only then computes its proposal. If a value may already have been chosen, it proposes that one.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use kvorum_gossip::State;
 use kvorum_paxos::{Ballot, Step};
 
 use super::acceptor::exceeds_max_round_gap;
@@ -73,6 +74,22 @@ struct Proposal {
     voters: BTreeMap<NodeId, Elector>,
     started_at: Duration,
     asked_at: Duration,
+    /// Whether the request of this phase has been sent more than once.
+    is_resent: bool,
+    needed: usize,
+    refused_by: BTreeSet<NodeId>,
+}
+
+impl Proposal {
+    /// Records a refusal. Returns whether to wait for the other voters, because one that keeps no
+    /// turns, or has another order, need not end the proposal.
+    fn survives_refusal(&mut self, by: NodeId, members: &Membership) -> bool {
+        self.refused_by.insert(by);
+        let others = self.voters.keys().filter(|node| !self.refused_by.contains(node));
+        let up =
+            others.filter_map(|node| members.get(node)).filter(|voter| voter.state() == State::Up);
+        !self.is_resent && up.count() >= self.needed
+    }
 }
 
 #[derive(Debug, Default)]
@@ -81,11 +98,10 @@ pub(in crate::control) struct Proposer {
     /// The highest ballot seen. Ballots carry the actor id of the process, because a restarted node
     /// does not remember which rounds it has used.
     highest: Option<Ballot<ActorId>>,
-    /// Number of times this node was outbid since its last success.
+    /// Number of times this node was outbid on the version `contested` since its last turn.
     outbid: u32,
+    contested: ClusterVersion,
     pause_until: Duration,
-    /// On slow links: the contested version, and until when a rival may need to decide it.
-    rival: Option<(ClusterVersion, Duration)>,
 }
 
 impl Proposer {
@@ -105,16 +121,21 @@ impl Proposer {
         let (now, next) = (cx.elapsed(), state.newest().next());
         let has_joined = state.current().is_none() && cx.cluster().is_some();
         self.proposal.take_if(|proposal| proposal.version < next || has_joined);
-        self.rival.take_if(|(version, until)| *version < next || now >= *until);
+        // A back-off that outlasted the decision would favour its winner.
+        if self.contested < next {
+            self.outbid = 0;
+            self.pause_until = Duration::ZERO;
+        }
         if state.is_changing() {
             return Readiness::Wait;
         }
         match &mut self.proposal {
             Some(proposal) if now >= proposal.asked_at + RESEND_INTERVAL => {
                 proposal.asked_at = now;
+                proposal.is_resent = true;
                 Readiness::Resend
             }
-            None if now >= self.pause_until && self.rival.is_none() => Readiness::Idle,
+            None if now >= self.pause_until => Readiness::Idle,
             _ => Readiness::Wait,
         }
     }
@@ -125,20 +146,30 @@ impl Proposer {
         let ballot = Ballot::above(self.highest.as_ref(), actor);
         self.highest = Some(ballot);
         let proposer = kvorum_paxos::Proposer::new(voters.keys().copied(), needed, ballot);
-        self.proposal =
-            Some(Proposal { version, proposer, voters, started_at: now, asked_at: now });
+        self.proposal = Some(Proposal {
+            version,
+            proposer,
+            voters,
+            started_at: now,
+            asked_at: now,
+            is_resent: false,
+            needed,
+            refused_by: BTreeSet::new(),
+        });
     }
 
     /// Starts the accept phase.
     pub(super) fn propose(&mut self, value: Arc<Cluster>, now: Duration) {
         if let Some(proposal) = &mut self.proposal {
             proposal.asked_at = now;
+            proposal.is_resent = false;
             proposal.proposer.propose(value);
         }
     }
 
     /// Ends a proposal for which there is no value.
     pub(super) fn abandon(&mut self) {
+        self.outbid = 0;
         self.proposal = None;
     }
 
@@ -164,6 +195,12 @@ impl Proposer {
         cx: &mut Context,
     ) -> Option<PhaseEnd> {
         let proposal = self.proposal.as_mut().filter(|proposal| proposal.version == version)?;
+        if let VoteAnswer::Refused { ballot, .. } = &answer
+            && ballot == proposal.proposer.ballot()
+            && proposal.survives_refusal(from, members)
+        {
+            return None;
+        }
         match proposal.proposer.answered(&from, answer) {
             Step::Wait => None,
             Step::Outbid(higher) => {
@@ -172,12 +209,8 @@ impl Proposer {
                     // Only members are probed, so a bootstrap goes by its own duration.
                     None => cx.elapsed().saturating_sub(proposal.started_at).min(MAX_ROUND_TRIP),
                 };
-                if !round_trip.is_zero() {
-                    let spread = 3 + 2 * self.outbid.min(MAX_DOUBLINGS);
-                    let round_trips = 2 + cx.random_u64() as u32 % spread;
-                    self.rival = Some((version, cx.elapsed() + round_trips * round_trip));
-                }
-                self.back_off(higher, cx);
+                self.contested = version;
+                self.back_off(higher, round_trip, cx);
                 None
             }
             Step::Propose(earlier) => Some(PhaseEnd::Prepared(earlier)),
@@ -189,14 +222,21 @@ impl Proposer {
         }
     }
 
-    fn back_off(&mut self, higher: Ballot<ActorId>, cx: &mut Context) {
+    fn back_off(&mut self, higher: Ballot<ActorId>, round_trip: Duration, cx: &mut Context) {
         self.proposal = None;
         if !exceeds_max_round_gap(&higher, self.highest.as_ref()) {
             self.highest = self.highest.max(Some(higher));
         }
-        let longest = MIN_BACKOFF * (2 << self.outbid.min(MAX_DOUBLINGS));
+        let doublings = self.outbid.min(MAX_DOUBLINGS);
         self.outbid += 1;
-        let jitter = cx.random_u64() % (longest.as_micros() as u64);
-        self.pause_until = cx.elapsed() + MIN_BACKOFF + Duration::from_micros(jitter);
+        // The promise is probably left from an earlier turn, and the voters now wait for this node.
+        if self.outbid == 1 && cx.cluster().is_some() {
+            return;
+        }
+        let longest = MIN_BACKOFF * (2 << doublings);
+        let jitter = Duration::from_micros(cx.random_u64() % (longest.as_micros() as u64));
+        // On slow links, the rival needs several round trips to decide.
+        let round_trips = 2 + cx.random_u64() as u32 % (3 + 2 * doublings);
+        self.pause_until = cx.elapsed() + (MIN_BACKOFF + jitter).max(round_trips * round_trip);
     }
 }

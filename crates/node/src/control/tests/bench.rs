@@ -1,5 +1,5 @@
 //! The test harness. Messages arrive immediately unless their link is slow or partitioned, and
-//! saves succeed immediately unless they are held.
+//! saves succeed immediately unless they are slow or held.
 
 pub(super) use std::collections::BTreeMap;
 use std::collections::{BTreeSet, VecDeque};
@@ -96,6 +96,8 @@ pub(super) struct Process {
     notes: Vec<Note>,
     /// Saves wait for [`Bench::finish_saves`].
     pub(super) hold_saves: bool,
+    /// How long a save of the cluster state takes to be reported.
+    pub(super) save_time: Duration,
     pub(super) saves: VecDeque<(u64, SavedState)>,
     pub(super) ceiling_saves: VecDeque<Timestamp>,
     /// The durable state.
@@ -202,6 +204,7 @@ impl Bench {
             outcomes: BTreeMap::new(),
             notes: Vec::new(),
             hold_saves,
+            save_time: Duration::ZERO,
             saves: VecDeque::new(),
             ceiling_saves: VecDeque::new(),
             disk,
@@ -328,6 +331,11 @@ impl Bench {
                     if !is_lost {
                         inputs.push((to, ControlInput::Message(message)));
                     }
+                }
+                ControlEffect::Save { version, state } if !process.save_time.is_zero() => {
+                    process.disk = state;
+                    let due = self.in_transit.entry(self.elapsed + process.save_time).or_default();
+                    due.push((Address::clone(&me), ControlInput::Saved { version }));
                 }
                 ControlEffect::Save { version, state } => process.saves.push_back((version, state)),
                 ControlEffect::SaveCeiling(ceiling) => process.ceiling_saves.push_back(ceiling),
