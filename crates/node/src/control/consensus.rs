@@ -248,7 +248,7 @@ impl Consensus {
         identity: &mut Identity,
         cx: &mut Context,
     ) -> Option<Address> {
-        for (to, vote) in self.acceptor.take_saved(save) {
+        for (to, vote) in self.acceptor.take_saved(save, cx.elapsed()) {
             match vote {
                 ControlBody::Vote { version, answer } if to == *members.own_address() => {
                     self.voted(members.me(), version, answer, members, identity, cx);

@@ -43,6 +43,7 @@ pub(in crate::control) struct Ask {
 #[derive(Debug)]
 struct UnsavedVote {
     save: u64,
+    since: Duration,
     to: Address,
     vote: ControlBody,
 }
@@ -124,7 +125,8 @@ impl Acceptor {
                     return;
                 }
                 self.votes.retain(|unsaved| unsaved.to != from);
-                self.votes.push(UnsavedVote { save: cx.request_save(), to: from, vote });
+                let save = cx.request_save();
+                self.votes.push(UnsavedVote { save, since: topo.now, to: from, vote });
             }
             Heard::Decided if node == topo.me => {}
             Heard::Decided => topo.state.send_if_newer(from, ClusterVersion::default(), cx),
@@ -136,7 +138,14 @@ impl Acceptor {
     }
 
     /// Removes and returns the votes that the save with this version has made durable.
-    pub(super) fn take_saved(&mut self, version: u64) -> Vec<(Address, ControlBody)> {
+    pub(super) fn take_saved(
+        &mut self,
+        version: u64,
+        now: Duration,
+    ) -> Vec<(Address, ControlBody)> {
+        if let Some(oldest) = self.votes.first() {
+            self.turns.record_phase(oldest.since, now);
+        }
         let saved = self.votes.extract_if(.., |vote| vote.save <= version);
         saved.map(|UnsavedVote { to, vote, .. }| (to, vote)).collect()
     }

@@ -23,6 +23,8 @@ const RESEND_INTERVAL: Duration = Duration::from_millis(300);
 /// Minimum back-off after a proposal is outbid, and how many times the random part can double.
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
 const MAX_DOUBLINGS: u32 = 6;
+/// How often a member retries on one version before it backs off.
+const PROMPT_RETRIES: u32 = 3;
 
 /// A node that can be asked for a vote.
 #[derive(Clone, Debug)]
@@ -84,11 +86,11 @@ impl Proposal {
     /// Records a refusal. Returns whether to wait for the other voters, because one that keeps no
     /// turns, or has another order, need not end the proposal.
     fn survives_refusal(&mut self, by: NodeId, members: &Membership) -> bool {
-        self.refused_by.insert(by);
+        let is_first = self.refused_by.insert(by);
         let others = self.voters.keys().filter(|node| !self.refused_by.contains(node));
         let up =
             others.filter_map(|node| members.get(node)).filter(|voter| voter.state() == State::Up);
-        !self.is_resent && up.count() >= self.needed
+        (is_first || !self.is_resent) && up.count() >= self.needed
     }
 }
 
@@ -230,7 +232,7 @@ impl Proposer {
         let doublings = self.outbid.min(MAX_DOUBLINGS);
         self.outbid += 1;
         // The promise is probably left from an earlier turn, and the voters now wait for this node.
-        if self.outbid == 1 && cx.cluster().is_some() {
+        if self.outbid <= PROMPT_RETRIES && cx.cluster().is_some() {
             return;
         }
         let longest = MIN_BACKOFF * (2 << doublings);

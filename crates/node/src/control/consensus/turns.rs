@@ -17,7 +17,7 @@ use crate::{ActorId, Address, ClusterVersion, NodeId, VoteRequest};
 const MAX_WAIT: Duration = Duration::from_secs(1);
 /// The shortest wait for a proposal. None follows if the proposer finds nothing to change.
 const MIN_WAIT: Duration = Duration::from_millis(30);
-/// How long a slow prepare phase lengthens the wait for proposals.
+/// How long a slow phase lengthens the wait for proposals.
 const SLOW_PHASE_MEMORY: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ struct Claim {
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     claims: BTreeMap<NodeId, Claim>,
-    /// The longest recent time from a promise to its proposal. It reflects disks and CPUs too.
+    /// The longest recent time to save a vote, or from a promise to its proposal.
     slowest_phase: Duration,
     slowest_phase_at: Duration,
 }
@@ -120,6 +120,14 @@ impl Turns {
         released.map(|claim| claim.until).filter(|until| *until > now).min()
     }
 
+    /// Records that a phase has taken at least from `start` until `now`.
+    pub(super) fn record_phase(&mut self, start: Duration, now: Duration) {
+        if now >= start + self.slowest_phase(now) {
+            self.slowest_phase = now.saturating_sub(start);
+            self.slowest_phase_at = now;
+        }
+    }
+
     fn rank(
         &self,
         node: NodeId,
@@ -144,19 +152,14 @@ impl Turns {
 
     /// Extends a turn until the decision.
     fn proposed(&mut self, node: NodeId, ballot: Ballot<ActorId>, topo: Topology<'_>) {
-        let slowest_phase = self.slowest_phase(topo.now);
         let Some(claim) = self.claims.get_mut(&node) else { return };
         if claim.ballot != ballot || claim.stage == Stage::Proposed {
             return;
         }
-        if let Stage::Promised { at } = claim.stage
-            && topo.now >= at + slowest_phase
-        {
-            self.slowest_phase = topo.now.saturating_sub(at);
-            self.slowest_phase_at = topo.now;
-        }
-        claim.stage = Stage::Proposed;
         claim.until = deadline(MAX_WAIT, topo);
+        if let Stage::Promised { at } = core::mem::replace(&mut claim.stage, Stage::Proposed) {
+            self.record_phase(at, topo.now);
+        }
     }
 
     fn slowest_phase(&self, now: Duration) -> Duration {

@@ -74,6 +74,13 @@ fn nodes_take_turns_whatever_their_disks() {
 }
 
 #[test]
+fn look_ups_alone_take_turns_on_very_slow_disks() {
+    let mut bench = cluster(3);
+    slow_down(&mut bench, &[300, 350, 400]);
+    compete(&mut bench, 3, 3);
+}
+
+#[test]
 fn voters_and_other_members_take_turns_over_fast_and_slow_links() {
     for delay_ms in [1, 50] {
         let mut bench = cluster(7);
