@@ -2,6 +2,7 @@
 
 mod compatibility;
 mod connections;
+mod conservation;
 mod differential;
 mod failover;
 mod flushes;
@@ -9,6 +10,7 @@ mod haproxy;
 mod harness;
 mod import;
 mod keys;
+mod memory;
 mod metrics;
 mod pipelines;
 mod scripts;

@@ -1,4 +1,4 @@
-//! A limit on work, counted in steps so that it does not depend on a clock.
+//! Limits on memory and on work, which is counted in steps so that it does not depend on a clock.
 
 use crate::Error;
 
@@ -9,7 +9,9 @@ const BYTES_PER_STEP: usize = 64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
     remaining: u64,
+    memory_bytes: usize,
     is_exhausted: bool,
+    lacks_memory: bool,
 }
 
 /// More work was asked for than the [`Budget`] allows.
@@ -26,7 +28,43 @@ impl Budget {
     /// A budget of this many steps.
     #[must_use]
     pub const fn new(steps: u64) -> Self {
-        Self { remaining: steps, is_exhausted: false }
+        let memory_bytes = usize::MAX;
+        Self { remaining: steps, memory_bytes, is_exhausted: false, lacks_memory: false }
+    }
+
+    /// The same budget, with a limit on the memory of replies and intermediate results.
+    #[must_use]
+    pub const fn with_memory(self, memory_bytes: usize) -> Self {
+        Self { memory_bytes, ..self }
+    }
+
+    /// The memory that is left.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes
+    }
+
+    /// Whether it is exhausted because memory has been refused.
+    #[must_use]
+    pub fn lacks_memory(&self) -> bool {
+        self.lacks_memory
+    }
+
+    /// Takes memory for a result.
+    ///
+    /// # Errors
+    /// As for [`spend`](Self::spend).
+    pub fn reserve(&mut self, bytes: usize) -> Result<(), Exhausted> {
+        self.fit::<u8>(bytes)?;
+        self.memory_bytes -= bytes;
+        Ok(())
+    }
+
+    /// Checks that a command has the memory for `count` values of `T`, before it builds them.
+    pub(crate) fn fit<T>(&mut self, count: usize) -> Result<(), Exhausted> {
+        self.lacks_memory |= count.saturating_mul(size_of::<T>()) > self.memory_bytes;
+        self.is_exhausted |= self.lacks_memory;
+        self.spend(0)
     }
 
     /// The steps that are left.

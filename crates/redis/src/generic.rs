@@ -12,8 +12,8 @@ use crate::{Error, Reply, Slot, Slots};
 
 const EACH_KEY: &str = "Atomic for each key. After an error, some keys may have been deleted.";
 const NO_SNAPSHOT: &str = "Each key is read separately.";
-const COPY_THEN_DELETE: &str = "A copy, and then a delete: both keys may exist for a moment, or \
-                                after a failure, but never neither.";
+const COPY_THEN_DELETE: &str = "A copy, and then a delete if the source is unchanged. Both keys \
+                                exist for a moment.";
 
 pub(crate) const COMMANDS: &[Command] = &[
     Command::write("del", -2, del, "Deletes keys.")

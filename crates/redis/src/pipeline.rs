@@ -1,12 +1,13 @@
 //! Decides when the pipelined commands of one connection run, and returns their replies in order.
 //!
 //! Commands on one key are merged into a *batch*, which runs as one atomic program. A key has one
-//! batch running at a time, and the batches of different keys run concurrently. A batch with a
-//! *barrier* command runs alone: after all earlier batches, and before all later ones. So in
-//! `SET data; DEL lock` the lock outlasts the write, while `HSET key; EXPIRE key` is one batch.
+//! batch running at a time. Neighbouring batches with the same kinds of commands form a *wave*, and
+//! run concurrently; the next wave waits for them. So in `SET data; DEL lock` the lock outlasts the
+//! write. Unless a wave has only reads and blind writes, its last batch waits for the others too,
+//! as `DEL cached; DEL lock` requires.
 //!
-//! Nothing is ever scanned. A command costs one lookup in the index of queued keys, and a constant
-//! amount of other work. The caller bounds the number of commands.
+//! A command costs one lookup in the index of queued keys, and a bounded amount of other work. The
+//! caller bounds the number of commands.
 
 #[cfg(test)]
 mod tests;
@@ -15,12 +16,22 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
-use crate::Reply;
+use crate::number::parse_integer;
+use crate::{Command, Reply};
 
 /// The maximum number of commands in a batch.
 pub const MAX_BATCH_COMMANDS: usize = 64;
 /// The maximum size of the commands in a batch, unless it has only one.
 pub const MAX_BATCH_BYTES: usize = 256 << 10;
+
+/// The kinds of commands in a batch, as a set of bits.
+type Kinds = u8;
+const PLAIN: Kinds = 1;
+const EXPIRY: Kinds = 2;
+const CONDITIONAL: Kinds = 4;
+const REMOVAL: Kinds = 8;
+const DELETION: Kinds = 16;
+const BARRIER: Kinds = 32;
 
 /// A database and a key in it.
 pub type Key = (u8, Bytes);
@@ -29,13 +40,37 @@ pub type Key = (u8, Bytes);
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Access {
-    /// A read or a blind write of one key. It waits only for earlier commands on that key, and for
-    /// barriers.
+    /// A read or a blind write of one key.
     Concurrent(Key),
-    /// Any other command on one key. It is a barrier.
+    /// A command on one key that runs after all earlier commands, and before all later ones.
     Barrier(Key),
     /// A barrier that is never merged, such as a command with no key or several.
     Alone,
+    /// A positive TTL. Directly behind another command on its key, it counts as a part of that.
+    Expiry(Key),
+    /// A write that depends on the old value or returns it, such as one that takes a lock.
+    Conditional(Key),
+    /// A command that removes elements of a collection.
+    Removal(Key),
+    /// A command that deletes the key, or may make it expire at once.
+    Deletion(Key),
+}
+
+impl Access {
+    /// The access of a command that touches only `key`.
+    #[must_use]
+    pub fn of(command: &Command, args: &[Bytes], key: Key) -> Self {
+        let is_positive = |ttl: &Bytes| parse_integer(ttl).is_ok_and(|ttl| ttl > 0);
+        match command.name() {
+            _ if !command.is_barrier(args) => Self::Concurrent(key),
+            "expire" | "pexpire" if args.get(2).is_some_and(is_positive) => Self::Expiry(key),
+            "del" | "unlink" | "getdel" | "expire" | "pexpire" | "expireat" | "pexpireat" => {
+                Self::Deletion(key)
+            }
+            _ if command.needs_space() => Self::Conditional(key),
+            _ => Self::Removal(key),
+        }
+    }
 }
 
 /// Commands that may run now, in this order.
@@ -60,13 +95,14 @@ pub struct Pipeline<C> {
     order: VecDeque<u64>,
     /// The latest unfinished batch of each key.
     latest: BTreeMap<Key, u64>,
-    /// The latest barrier. No command is merged into a batch before it.
+    /// All batches from this one on are plain.
     fence: u64,
-    /// No barrier holds back the batches before this one.
+    /// No earlier wave holds back the batches before this one.
     released: u64,
     /// The number of released batches that have not finished.
     unfinished: usize,
-    is_barrier_released: bool,
+    /// Their kinds, if more batches may join them.
+    wave: Option<Kinds>,
     /// The released batches that have not started, and whose key is free.
     ready: BTreeSet<u64>,
     running: usize,
@@ -77,7 +113,7 @@ pub struct Pipeline<C> {
 #[derive(Debug)]
 struct Queued<C> {
     key: Option<Key>,
-    is_barrier: bool,
+    kinds: Kinds,
     /// Whether an earlier batch of the same key has yet to finish.
     is_blocked: bool,
     /// The next batch of the same key.
@@ -85,13 +121,16 @@ struct Queued<C> {
     /// The size of the commands.
     bytes: usize,
     state: State<C>,
+    /// The replies that have not been taken.
+    replies: VecDeque<Reply>,
 }
 
 #[derive(Debug)]
 enum State<C> {
     Waiting(Vec<C>),
     Running { commands: usize },
-    Finished(std::vec::IntoIter<Reply>),
+    Suspended(Vec<C>),
+    Finished,
 }
 
 impl<C> Default for Pipeline<C> {
@@ -104,7 +143,7 @@ impl<C> Default for Pipeline<C> {
             fence: 0,
             released: 0,
             unfinished: 0,
-            is_barrier_released: false,
+            wave: None,
             ready: BTreeSet::new(),
             running: 0,
             command_bytes: 0,
@@ -116,17 +155,22 @@ impl<C> Default for Pipeline<C> {
 impl<C> Pipeline<C> {
     /// Adds a command that holds `bytes` of memory.
     pub fn push(&mut self, access: Access, command: C, bytes: usize) {
-        let (key, is_barrier) = match access {
-            Access::Concurrent(key) => (Some(key), false),
-            Access::Barrier(key) => (Some(key), true),
-            Access::Alone => (None, true),
+        let (key, mut kinds) = match access {
+            Access::Concurrent(key) => (Some(key), PLAIN),
+            Access::Expiry(key) => (Some(key), EXPIRY),
+            Access::Conditional(key) => (Some(key), CONDITIONAL),
+            Access::Removal(key) => (Some(key), REMOVAL),
+            Access::Deletion(key) => (Some(key), DELETION),
+            Access::Barrier(key) => (Some(key), BARRIER),
+            Access::Alone => (None, BARRIER),
         };
         self.command_bytes += bytes;
         let new = self.end();
         let previous = key.as_ref().and_then(|key| self.latest.get(key)).copied();
-        // A barrier must not overtake anything, and nothing may overtake a barrier.
-        let earliest = if is_barrier { new.saturating_sub(1) } else { self.fence };
-        if let Some(id) = previous.filter(|id| *id >= earliest)
+        if let Some(id) = previous.filter(|id| kinds == EXPIRY && self.order.back() == Some(id)) {
+            kinds = self.batch(id).kinds;
+        }
+        if let Some(id) = previous.filter(|id| self.may_join(*id, kinds))
             && let Queued { state: State::Waiting(commands), bytes: size, .. } = self.batch(id)
             && commands.len() < MAX_BATCH_COMMANDS
             && *size + bytes <= MAX_BATCH_BYTES
@@ -134,10 +178,7 @@ impl<C> Pipeline<C> {
             commands.push(command);
             *size += bytes;
             self.order.push_back(id);
-            if is_barrier {
-                self.make_barrier(id);
-            }
-            return;
+            return self.add_kinds(id, kinds);
         }
         if let Some(id) = previous {
             self.batch(id).successor = Some(new);
@@ -145,17 +186,17 @@ impl<C> Pipeline<C> {
         if let Some(key) = &key {
             self.latest.insert(key.clone(), new);
         }
-        if is_barrier {
-            self.fence = new;
+        if kinds != PLAIN {
+            self.fence = new + 1;
         }
-        let (is_blocked, state) = (previous.is_some(), State::Waiting(vec![command]));
         self.batches.push_back(Queued {
             key,
-            is_barrier,
-            is_blocked,
+            kinds,
+            is_blocked: previous.is_some(),
             successor: None,
             bytes,
-            state,
+            state: State::Waiting(vec![command]),
+            replies: VecDeque::new(),
         });
         self.order.push_back(new);
     }
@@ -164,11 +205,11 @@ impl<C> Pipeline<C> {
     /// next reply waits for.
     pub fn start(&mut self) -> Option<Batch<C>> {
         self.release();
-        let id = self.ready.pop_first()?;
+        let id = self.resumable().or_else(|| self.ready.pop_first())?;
         self.running += 1;
         let batch = self.batch(id);
-        let State::Waiting(commands) = &mut batch.state else {
-            unreachable!("a ready batch has not started");
+        let (State::Waiting(commands) | State::Suspended(commands)) = &mut batch.state else {
+            unreachable!("a ready batch is not running");
         };
         let commands = std::mem::take(commands);
         batch.state = State::Running { commands: commands.len() };
@@ -180,19 +221,32 @@ impl<C> Pipeline<C> {
     /// # Panics
     /// The batch is not running, or there is not one reply for each of its commands.
     pub fn finish(&mut self, id: u64, replies: Vec<Reply>) {
+        self.suspend(id, replies, Vec::new());
+    }
+
+    /// Like [`finish`](Self::finish), for a batch whose last commands have not run. They start
+    /// again once all earlier replies have been taken, which bounds the memory of replies.
+    ///
+    /// # Panics
+    /// The batch is not running, or a command is neither answered nor in `rest`.
+    pub fn suspend(&mut self, id: u64, replies: Vec<Reply>, rest: Vec<C>) {
         self.reply_bytes += replies.iter().map(reply_bytes).sum::<usize>();
+        self.running -= 1;
         let batch = self.batch(id);
+        let count = replies.len() + rest.len();
         assert!(
-            matches!(batch.state, State::Running { commands } if commands == replies.len()),
+            matches!(batch.state, State::Running { commands } if commands == count),
             "a running batch ends with one reply for each command"
         );
-        batch.state = State::Finished(replies.into_iter());
+        batch.replies = replies.into();
+        if !rest.is_empty() {
+            batch.state = State::Suspended(rest);
+            return;
+        }
+        batch.state = State::Finished;
         let (key, successor, bytes) = (batch.key.take(), batch.successor, batch.bytes);
         self.command_bytes -= bytes;
-        self.running -= 1;
         self.unfinished -= 1;
-        // A released barrier is the only batch that can finish.
-        self.is_barrier_released = false;
         if let Some(successor) = successor {
             self.batch(successor).is_blocked = false;
             if successor < self.released {
@@ -206,11 +260,12 @@ impl<C> Pipeline<C> {
     /// Takes the reply to the oldest command, if it has finished.
     pub fn pop_reply(&mut self) -> Option<Reply> {
         let id = *self.order.front()?;
-        let State::Finished(replies) = &mut self.batch(id).state else { return None };
-        let reply = replies.next()?;
+        let reply = self.batch(id).replies.pop_front()?;
         self.order.pop_front();
         self.reply_bytes -= reply_bytes(&reply);
-        let is_spent = |it: &mut Queued<C>| matches!(&it.state, State::Finished(r) if r.len() == 0);
+        let is_spent = |batch: &mut Queued<C>| {
+            matches!(batch.state, State::Finished) && batch.replies.is_empty()
+        };
         while self.batches.pop_front_if(is_spent).is_some() {
             self.first += 1;
         }
@@ -260,26 +315,47 @@ impl<C> Pipeline<C> {
         self.order.shrink_to(KEPT);
     }
 
-    /// Turns the last batch, which has not started, into a barrier.
-    fn make_barrier(&mut self, id: u64) {
-        self.fence = id;
-        let was_barrier = std::mem::replace(&mut self.batch(id).is_barrier, true);
-        if !was_barrier && id < self.released {
-            self.released = id;
-            self.unfinished -= 1;
-            self.ready.remove(&id);
+    /// Whether a command may join a batch. Only among plain commands may it overtake others.
+    fn may_join(&self, id: u64, kinds: Kinds) -> bool {
+        let State::Waiting(commands) = &self.batches[(id - self.first) as usize].state else {
+            return false;
+        };
+        kinds == PLAIN && id >= self.fence
+            || self.order.iter().rev().take(commands.len()).all(|batch| *batch == id)
+    }
+
+    fn add_kinds(&mut self, id: u64, kinds: Kinds) {
+        let was_plain = self.batch(id).kinds == PLAIN;
+        self.batch(id).kinds |= kinds;
+        if was_plain && kinds != PLAIN {
+            // It is the last batch, and leaves its wave.
+            self.fence = id + 1;
+            if id < self.released {
+                self.released = id;
+                self.unfinished -= 1;
+                self.ready.remove(&id);
+            }
         }
     }
 
-    /// Releases the batches up to the next barrier, or that barrier once all before it are done.
+    /// The suspended batch that the next reply waits for.
+    fn resumable(&mut self) -> Option<u64> {
+        let id = self.next_to_reply()?;
+        let Queued { state, replies, .. } = self.batch(id);
+        (matches!(state, State::Suspended(_)) && replies.is_empty()).then_some(id)
+    }
+
+    /// Releases the batches of the current wave, or the next wave once that is done.
     fn release(&mut self) {
-        while self.released < self.end() && !self.is_barrier_released {
+        while self.released < self.end() {
             let id = self.released;
-            let Queued { is_barrier, is_blocked, .. } = *self.batch(id);
-            if is_barrier && self.unfinished > 0 {
+            let Queued { kinds, is_blocked, .. } = *self.batch(id);
+            let is_last = id + 1 == self.end() || self.batch(id + 1).kinds != kinds;
+            let wave = (kinds == PLAIN || kinds & BARRIER == 0 && !is_last).then_some(kinds);
+            if self.unfinished > 0 && (wave.is_none() || wave != self.wave) {
                 return;
             }
-            self.is_barrier_released = is_barrier;
+            self.wave = wave;
             self.released += 1;
             self.unfinished += 1;
             if !is_blocked {

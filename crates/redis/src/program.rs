@@ -134,6 +134,9 @@ impl Program {
                     Ok(Reply::OK)
                 }
             };
+            let result = result.and_then(|reply| {
+                budget.reserve(crate::pipeline::reply_bytes(&reply)).map(|()| reply)
+            });
             reply_bytes += result.as_ref().map_or(0, size_of_reply);
             let (Ok(reply), ..=MAX_REPLY_BYTES) = (result, reply_bytes) else {
                 *slot = before;

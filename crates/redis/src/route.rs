@@ -152,14 +152,33 @@ impl Gather {
     /// the old one is deleted, so that a failure in between loses nothing.
     #[must_use]
     pub fn evaluate(&self, slots: Vec<Slot>) -> (Reply, Vec<(usize, Step)>) {
+        let mut budget = Budget::FULL;
+        self.evaluate_within(slots, &mut budget)
+    }
+
+    /// Like [`evaluate`](Self::evaluate), within `budget`. Beyond that, the reply is an error.
+    pub fn evaluate_within(
+        &self,
+        mut slots: Vec<Slot>,
+        budget: &mut Budget,
+    ) -> (Reply, Vec<(usize, Step)>) {
+        let granted = *budget;
+        slots.iter_mut().for_each(|slot| *slot.budget() = granted);
         let mut slots = Slots::new(self.keys.iter().cloned().zip(slots).collect());
         // A key is read once, but processed as often as it is named.
-        let mut budget = Budget::FULL;
         let paid = self.command.keys(&self.args).try_for_each(|key| {
             budget.spend_bytes(slots.get(key).entry().map_or(0, |entry| entry.bytes.len()))
         });
-        let result =
+        let mut result =
             paid.map_err(Error::from).and_then(|()| (self.handler)(&mut slots, &self.args));
+        for key in &self.keys {
+            let left = *slots.get(key).budget();
+            if left.is_exhausted() {
+                *budget = left;
+            } else if let Err(exhausted) = budget.spend(granted.remaining() - left.remaining()) {
+                result = Err(exhausted.into());
+            }
+        }
         let Ok(reply) = result else { return (result.into(), Vec::new()) };
         let changed = slots.into_slots().enumerate().filter(|(_, slot)| slot.is_changed());
         let mut writes: Vec<_> = changed

@@ -14,6 +14,8 @@ pub(crate) const MAX_REPLY_BYTES: usize = 256 << 20;
 const STEPS_PER_COMMAND: u64 = 20;
 /// What each argument and each element of a reply counts besides its contents.
 const BYTES_PER_ELEMENT: usize = 64;
+/// What a command needs to sort an argument, and to insert it or reply to it.
+const MEMORY_PER_ARGUMENT: usize = 128;
 
 /// Why a script cannot go on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,6 +85,7 @@ pub(crate) fn run(
     let stored = slot.entry().filter(|_| !command.is_fast).map_or(0, |entry| entry.bytes.len());
     let given: usize = args.iter().map(|arg| arg.len() + BYTES_PER_ELEMENT).sum();
     budget.spend(STEPS_PER_COMMAND)?;
+    budget.fit::<[u8; MEMORY_PER_ARGUMENT]>(args.len())?;
     budget.spend_bytes(given + stored.saturating_mul(command.keys(args).count()))?;
     if !command.accepts(args.len()) {
         return Ok(Error::arity(command.name).into());

@@ -109,6 +109,10 @@ impl Meter {
         self.limits.get().steps.saturating_sub(self.steps.get())
     }
 
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.limits.get().memory_bytes
+    }
+
     pub(crate) fn is_stopped(&self) -> bool {
         self.stop.borrow().is_some()
     }

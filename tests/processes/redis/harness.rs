@@ -4,6 +4,7 @@ mod raw;
 mod real;
 mod value;
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::process::Command;
 
 pub(crate) use raw::{Raw, request};
@@ -39,4 +40,9 @@ pub(crate) fn require_tool(name: &str) {
     if Command::new(name).arg("-v").output().is_err() {
         missing(name);
     }
+}
+
+/// A pseudo-random number that depends only on `seed`.
+pub(crate) fn random(seed: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(seed)
 }

@@ -135,7 +135,10 @@ fn a_cached_page_is_stored_and_what_exceeds_a_limit_is_refused_with_a_remedy() {
     assert!(replies[..3].iter().all(|reply| *reply == Value::bulk(&large)));
     assert_eq!(replies[3], Value::Integer(1_000_001));
     assert_eq!(client.run("STRLEN large"), Value::Integer(1_000_001));
-    client.run(&format!("MGET page{}", " large".repeat(70))).assert_error("64 MiB");
+    // This reply is sent in pieces.
+    let replies = client.pipeline(&[&format!("MGET{} page", " large".repeat(70)), "LLEN list"]);
+    assert!(replies[0].items()[69..] == [Value::bulk(large + "!"), Value::bulk(&page)]);
+    assert_eq!(replies[1], Value::Integer(2));
 
     for (key, why) in [(String::new(), "empty"), ("k".repeat(1025), "at most 1024")] {
         client.call(&["SET", &key, "v"]).assert_error(why);

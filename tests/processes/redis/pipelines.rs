@@ -119,6 +119,28 @@ fn a_client_may_write_a_huge_pipeline_before_it_reads() {
     }
 }
 
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn heavy_pipelines_and_transactions_finish_on_a_busy_key() {
+    let cluster = start(1, &[]);
+    let [mut client, mut rival] = [(); 2].map(|()| ready(&cluster.node("n1").redis));
+    // Sixty-four increments of this hash exceed what a leader does at first.
+    client.call(&["HSET", "busy", "padding", &"p".repeat(200_000)]);
+    let increments = ["HINCRBY busy count 1"; 100];
+    thread::scope(|scope| {
+        let heavy = scope.spawn(|| {
+            assert_eq!(client.pipeline(&increments), Vec::from_iter((1..=100).map(Value::Integer)));
+            let replies = client.pipeline(&[&["MULTI"][..], &increments, &["EXEC"]].concat());
+            assert_eq!(replies[101].items(), Vec::from_iter((101..=200).map(Value::Integer)));
+        });
+        // A queue of scripts, each in its own round, leaves no gap.
+        let script = "EVAL redis.call('hincrby',KEYS[1],'rival',1) 1 busy";
+        while !heavy.is_finished() {
+            rival.pipeline(&[script; 50]);
+        }
+    });
+}
+
 mod acceptance {
     use super::*;
 

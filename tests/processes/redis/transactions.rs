@@ -53,16 +53,9 @@ fn a_transaction_answers_in_order_whatever_its_commands_touch() {
     // A write that the store refuses does stop them, so that no lock is released without it.
     let refused = format!("SET {} v", "k".repeat(2000));
     exec(&mut client, &[&refused, "DEL k"]).assert_error("at most 1024");
-    let reply = exec(&mut client, &["DEL x", &refused, "DEL k"]);
+    let reply = exec(&mut client, &["SET x v", &refused, "DEL k"]);
     reply.items()[2].assert_error("ERR the transaction has run only in part");
     assert_eq!(client.run("GET k"), Value::bulk("2"));
-
-    // Scripts without a key run before the other commands, and share their limit on replies.
-    let reply = exec(&mut client, &["EVAL return(('x'):rep(1e4):rep(2300)) 0"; 3]);
-    let [Value::Bulk(_), Value::Bulk(_), Value::Error(error)] = reply.items() else {
-        panic!("only the last reply should be dropped");
-    };
-    assert!(error.contains("its reply is dropped"), "{error}");
 }
 
 #[test]

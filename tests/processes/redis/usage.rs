@@ -34,20 +34,18 @@ fn provocations() -> Vec<(&'static str, String)> {
         ("request_size", format!("CLIENT SETNAME {long_key}")),
         ("transaction_size", format!("MULTI|{}EXEC", "INFO|".repeat(1100))),
         ("reply_size", "SADD set a|SRANDMEMBER set -200000".into()),
-        ("reply_size", format!("SETRANGE big 1000000 x|MGET a{}", " big".repeat(300))),
+        ("memory", format!("SETRANGE big 1000000 x|MGET{}", " big".repeat(30))),
         ("script_limit", "EVAL string.rep('x',1e9) 0".into()),
         ("script_limit", format!("EVAL --{} 0", text(300_000))),
         ("script_limit", "EVAL string.find(('a'):rep(999),('a?'):rep(999)) 0".into()),
         ("work_limit", "SETRANGE long 5000 x|LCS long long".into()),
-        // These depend on other clients, so a script stands in for the node.
-        ("memory", "EVAL error('--memory') 0".into()),
-        ("multi_key_interrupted", r"EVAL error('not\32atomic\32across\32keys') 0".into()),
+        ("multi_key_interrupted", "MULTI|GET a|FLUSHDB|EXEC".into()),
     ]
 }
 
 #[test]
 fn each_incompatibility_is_counted_and_shown_with_its_remedy() {
-    let cluster = start(1, &[]);
+    let cluster = start(1, &["--memory", "128MiB"]);
     let node = cluster.node("n1");
     let mut expected = counts(node);
     let compatible = "MULTI|INCR a|INCR a|EXEC|LPOP a|GET|DEL a a|MGET a b|CLUSTER SLOTS|\

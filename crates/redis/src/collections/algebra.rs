@@ -43,6 +43,7 @@ pub(super) struct Member<'a> {
 /// Reads keys of this type. A set is accepted in place of a sorted set, with scores of 1.
 pub(super) fn read(slots: &mut Slots, keys: &[Bytes], kind: Kind) -> Result<Vec<Input>, Error> {
     let (mut seen, mut repeated, mut inputs) = (BTreeSet::new(), 0, Vec::new());
+    let mut members = 0;
     for key in keys {
         let slot = slots.get(key);
         let is_set = slot.entry().is_some_and(|entry| entry.kind == Kind::Set);
@@ -55,6 +56,8 @@ pub(super) fn read(slots: &mut Slots, keys: &[Bytes], kind: Kind) -> Result<Vec<
             )));
         }
         slot.budget().spend(set.len() as u64 * STEPS_PER_MEMBER)?;
+        members += set.len();
+        slot.budget().fit::<(Member<'_>, Reply, Reply)>(members)?;
         inputs.push(Input { set, weight: 1.0, has_scores: !is_set });
     }
     Ok(inputs)

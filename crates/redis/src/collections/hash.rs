@@ -48,6 +48,7 @@ fn hget(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
 
 fn hgetall(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
     let hash = read(slot)?;
+    slot.budget().fit::<(Reply, Reply)>(hash.len())?;
     Ok(Reply::Map(hash.items().map(|item| hash.pair(item)).collect()))
 }
 
@@ -84,6 +85,7 @@ fn hincrbyfloat(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
 
 fn hkeys(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
     let hash = read(slot)?;
+    slot.budget().fit::<Reply>(hash.len())?;
     Ok(hash.list(hash.items(), false))
 }
 
@@ -130,6 +132,7 @@ fn hstrlen(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
 
 fn hvals(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
     let hash = read(slot)?;
+    slot.budget().fit::<Reply>(hash.len())?;
     Ok(Reply::Array(hash.items().map(|item| hash.bulk(item.value)).collect()))
 }
 

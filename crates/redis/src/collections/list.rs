@@ -99,7 +99,11 @@ fn lpos(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     let end = if rank > 0 { End::Head } else { End::Tail };
     let searched = end.positions(zero_is_all(max_len), list.len());
     let indexed = list.range(searched.clone()).zip(searched);
-    let mut found: Vec<_> = indexed.filter(|it| it.0.item.name == args[2]).map(|it| it.1).collect();
+    let mut found = Vec::new();
+    for (_, index) in indexed.filter(|(element, _)| element.item.name == args[2]) {
+        slot.budget().fit::<(usize, Reply)>(found.len())?;
+        found.push(index);
+    }
     if end == End::Tail {
         found.reverse();
     }
@@ -121,7 +125,9 @@ fn lpushx(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
 fn lrange(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     let (first, last) = (parse_integer(&args[2])?, parse_integer(&args[3])?);
     let list = read(slot)?;
-    Ok(list.list(list.range(positions(first, last, list.len())).map(|it| it.item), false))
+    let range = positions(first, last, list.len());
+    slot.budget().fit::<Reply>(range.len())?;
+    Ok(list.list(list.range(range).map(|element| element.item), false))
 }
 
 fn lrem(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {

@@ -20,12 +20,12 @@ pub(super) const DIFFERENCE: &str =
 pub(super) fn random(slot: &mut Slot, args: &[Bytes], kind: Kind) -> Result<Reply, Error> {
     let Some((count, is_paired)) = parse(&args[2..], kind)? else {
         let stored = Stored::read(slot, kind)?;
-        let chosen = distinct(slot, &stored, 1);
+        let chosen = distinct(slot, &stored, 1)?;
         return Ok(chosen.first().map_or(Reply::Null, |it| stored.bulk(it.item.name)));
     };
     let stored = Stored::read(slot, kind)?;
     let chosen = match count {
-        0.. => distinct(slot, &stored, magnitude(count)),
+        0.. => distinct(slot, &stored, magnitude(count))?,
         _ => repeated(slot, &stored, magnitude(count))?,
     };
     let items = chosen.iter().map(|element| element.item);
@@ -47,12 +47,17 @@ pub(super) fn check_reply_size(sizes: impl Iterator<Item = usize>) -> Result<(),
 }
 
 /// Up to `count` distinct elements. They are in random order, unless they are all of them.
-pub(super) fn distinct<'a>(slot: &mut Slot, stored: &'a Stored, count: usize) -> Vec<Element<'a>> {
+pub(super) fn distinct<'a>(
+    slot: &mut Slot,
+    stored: &'a Stored,
+    count: usize,
+) -> Result<Vec<Element<'a>>, Error> {
+    slot.budget().fit::<(Element<'_>, Reply, Reply)>(count.min(stored.len()))?;
     if count >= stored.len() {
-        return stored.elements().collect();
+        return Ok(stored.elements().collect());
     }
     if count == 1 {
-        return Vec::from_iter(stored.elements().nth(slot.random_below(stored.len())));
+        return Ok(Vec::from_iter(stored.elements().nth(slot.random_below(stored.len()))));
     }
     // Selection sampling (Knuth, TAOCP volume 2, algorithm S), with an inside-out shuffle.
     let mut chosen = Vec::with_capacity(count);
@@ -63,7 +68,7 @@ pub(super) fn distinct<'a>(slot: &mut Slot, stored: &'a Stored, count: usize) ->
             chosen.swap(last, slot.random_below(last + 1));
         }
     }
-    chosen
+    Ok(chosen)
 }
 
 /// `count` elements that are chosen independently.
@@ -82,6 +87,7 @@ fn repeated<'a>(
         )));
     }
     slot.budget().spend(count as u64)?;
+    slot.budget().fit::<Element<'_>>(stored.len() + 3 * count)?;
     let all: Vec<_> = stored.elements().collect();
     Ok((0..count).filter_map(|_| all.get(slot.random_below(stored.len())).copied()).collect())
 }

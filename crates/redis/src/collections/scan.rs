@@ -22,6 +22,7 @@ pub(super) fn scan(slot: &mut Slot, args: &[Bytes], kind: Kind) -> Result<Reply,
         {
             continue;
         }
+        slot.budget().fit::<Reply>(found.len())?;
         found.push(stored.bulk(item.name));
         match kind {
             Kind::Hash => found.push(stored.bulk(item.value)),

@@ -82,6 +82,7 @@ fn sismember(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
 
 fn smembers(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
     let set = read(slot)?;
+    slot.budget().fit::<Reply>(set.len())?;
     Ok(Reply::Set(set.items().map(|item| set.bulk(item.name)).collect()))
 }
 
@@ -102,7 +103,7 @@ fn spop(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     }
     let count = pop_count(args.get(2))?;
     let set = read(slot)?;
-    let chosen = sample::distinct(slot, &set, count.unwrap_or(1));
+    let chosen = sample::distinct(slot, &set, count.unwrap_or(1))?;
     set.remove(slot, chosen.iter().copied())?;
     let mut members = chosen.iter().map(|element| set.bulk(element.item.name));
     Ok(match count {

@@ -124,6 +124,7 @@ impl Stored {
             while let Some(neighbour) = elements.next_if(|next| next.start == end) {
                 (end, count) = (neighbour.end, count + 1);
             }
+            slot.budget().fit::<(Range<usize>, Item<'_>)>(splice.edits.len())?;
             splice.cut(start..end, count);
         }
         Ok(self.len - splice.apply(slot)?)
@@ -136,6 +137,7 @@ impl Stored {
         end: End,
         count: usize,
     ) -> Result<Vec<Item<'_>>, Error> {
+        slot.budget().fit::<(Item<'_>, Reply)>(count.min(self.len))?;
         let mut taken = Vec::new();
         let elements = self.range(end.positions(count, self.len));
         self.remove(slot, elements.inspect(|element| taken.push(element.item)))?;
@@ -231,6 +233,8 @@ impl<'a> Splice<'a> {
 
 /// Replaces a key of any type, and its expiry, by ordered items. Returns their number.
 pub(super) fn store(slot: &mut Slot, kind: Kind, items: &[Item<'_>]) -> Result<Reply, Error> {
+    let bytes: usize = items.iter().map(|item| item.size(kind)).sum();
+    slot.check_size(header_size(items.len()) + bytes)?;
     slot.set(Entry::new(kind, encode(kind, items), slot.default_expiry()))?;
     Ok(Reply::count(items.len()))
 }

@@ -68,6 +68,32 @@ fn a_write_and_the_expiry_behind_it_share_a_batch() {
     assert_eq!(rounds(pipeline), [[vec![0]], [vec![1, 2]], [vec![3, 4]]]);
 }
 
+/// The rounds of commands that are separated by semicolons, each as the keys of its batches.
+fn waves(lines: &'static str) -> Vec<String> {
+    let commands: Vec<Vec<Bytes>> =
+        lines.split("; ").map(|line| line.split(' ').map(Bytes::from).collect()).collect();
+    let access =
+        |args: &Vec<Bytes>| Access::of(Command::resolve(args).unwrap(), args, (0, args[1].clone()));
+    let key = |batch: &Vec<usize>| char::from(commands[batch[0]][1][0]);
+    let rounds = rounds(pipeline(commands.iter().map(access)));
+    rounds.iter().map(|round| round.iter().map(key).collect()).collect()
+}
+
+#[test]
+fn commands_of_one_kind_run_concurrently_and_a_lock_encloses_the_others() {
+    for (commands, expected) in [
+        ("HSET a f 1; EXPIRE a 9; SADD i a; HSET b f 1; EXPIRE b 9; SADD i b", &["aib"][..]),
+        ("SETNX a 1; SET b 1 NX; SETNX c 1; GET d", &["ab", "c", "d"]),
+        ("SET l 1 NX; GET a; SET b 1; DEL c; DEL d; DEL l; GET e", &["l", "ab", "cd", "l", "e"]),
+        ("DEL a; SADD a 1; DEL b; SADD b 1; DEL c; SADD c 1; DEL l", &["ab", "c", "l"]),
+        ("HDEL a f; DEL l; SREM b m", &["a", "l", "b"]),
+        ("SET a 1; GET l; EXPIRE l 0", &["a", "l"]),
+        ("SET a 1; EXPIRE b 9; EXPIRE c 9; PEXPIRE l 1", &["a", "bc", "l"]),
+    ] {
+        assert_eq!(waves(commands), expected, "{commands}");
+    }
+}
+
 #[test]
 fn a_batch_that_was_free_to_start_waits_once_a_barrier_joins_it() {
     let mut pipeline = pipeline([blind("data"), blind("lock")]);
@@ -128,7 +154,12 @@ struct Model {
 impl Model {
     fn key(&self, command: usize) -> Option<&Key> {
         match &self.accesses[command] {
-            Access::Concurrent(key) | Access::Barrier(key) => Some(key),
+            Access::Concurrent(key)
+            | Access::Barrier(key)
+            | Access::Expiry(key)
+            | Access::Conditional(key)
+            | Access::Removal(key)
+            | Access::Deletion(key) => Some(key),
             Access::Alone => None,
         }
     }
@@ -203,5 +234,24 @@ proptest! {
         }
         let Pipeline { batches, latest, command_bytes, reply_bytes, .. } = model.pipeline;
         prop_assert_eq!((batches.len(), latest.len(), command_bytes, reply_bytes), (0, 0, 0, 0));
+    }
+}
+
+proptest! {
+    /// A connection without memory runs only the batch of the next reply, one command at a time.
+    #[test]
+    fn suspended_batches_never_block_the_next_reply(
+        commands in prop::collection::vec((0..8usize, 0..3u8), 0..30),
+    ) {
+        let kinds = [Access::Removal, Access::Expiry, Access::Conditional, Access::Concurrent];
+        let access = |(kind, name): &(usize, u8)| kinds[3.min(*kind)]((0, vec![*name].into()));
+        let mut pipeline = pipeline(commands.iter().map(access));
+        for position in 0..commands.len() {
+            while let Some(Batch { id, mut commands, .. }) = pipeline.start() {
+                let rest = commands.split_off(usize::from(pipeline.next_to_reply() == Some(id)));
+                pipeline.suspend(id, commands.into_iter().map(Reply::count).collect(), rest);
+            }
+            prop_assert_eq!(pipeline.pop_reply(), Some(Reply::count(position)));
+        }
     }
 }

@@ -17,7 +17,7 @@ applies to all commands: the limits on keys and values, the order within a pipel
 
 A command marked † can run concurrently with the connection's commands on other keys, if it names
 one key. With ‡, it can unless an option makes it conditional or returns the old value, as `NX`,
-`XX` and `GET` do for `SET`. Every other command waits for the earlier ones, and later ones for it.
+`XX` and `GET` do for `SET`. Other commands keep [their order](redis.md#pipelines).
 ";
 
 const ONE_KEY_ONLY: &str = "All keys must be the same, because Kvorum cannot write several keys \

@@ -59,13 +59,14 @@ fn execute(args: &Arguments<'_>) -> Result<Reply, Fault> {
     };
     let (meter, session) = (args.meter(), &mut *args.host.session.borrow_mut());
     let (key, granted) = (session.key.as_deref(), meter.remaining());
-    let mut budget = Budget::new(granted);
+    let mut budget = Budget::new(granted).with_memory(meter.memory_bytes());
     let result =
         call_from_script(key, &mut session.slot, &words, session.is_read_only, &mut budget);
     meter.charge(granted - budget.remaining())?;
     result.map_err(|interruption| match interruption {
         Interruption::OtherKey(other) if key.is_none() => meter.stop(Outcome::NeedsKey(other)),
         Interruption::OtherKey(other) => meter.stop(Outcome::SecondKey(other)),
+        _ if budget.lacks_memory() => meter.exceed(Limit::Memory),
         _ => meter.exceed(Limit::Steps),
     })
 }

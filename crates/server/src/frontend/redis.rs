@@ -6,12 +6,14 @@
 //! | `connection` | moves requests and replies, with back-pressure |
 //! | `dispatch` | keeps a connection's login, database and transaction, and routes its commands |
 //! | `store` | runs the commands on data against the cluster |
+//! | `memory` | keeps all of them within the port's part of `--memory` |
 //! | `server` | runs the commands about the node and its clients |
 
 mod connection;
 mod counting;
 mod dispatch;
 pub(crate) mod listener;
+pub(crate) mod memory;
 pub(crate) mod server;
 mod store;
 

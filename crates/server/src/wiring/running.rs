@@ -21,6 +21,7 @@ use crate::engine::EngineKind;
 use crate::frontend::http::console::Console;
 use crate::frontend::http::metrics::{Format, Metrics, Sources};
 use crate::frontend::peer::PeerService;
+use crate::frontend::redis::memory::store_budget;
 use crate::frontend::redis::server::Server;
 use crate::net::accept::Rejections;
 use crate::net::certificate::ServerCertificate;
@@ -132,7 +133,9 @@ impl Running {
         let mailboxes: Arc<[Arc<Mailbox>]> = (0..config.shards).map(|_| Arc::default()).collect();
         let shard_stats: Shards = (0..config.shards).map(|_| Arc::default()).collect();
         let damaged = &process.identity.damaged;
-        let store = Store::open(config, &data_dir, clock, &mailboxes, corrupt_tables, damaged)?;
+        let budget = ports.redis.as_ref().map_or(config.memory, |_| store_budget(config.memory));
+        let store =
+            Store::open(config, budget, &data_dir, clock, &mailboxes, corrupt_tables, damaged)?;
         if !damaged.is_empty() {
             data_dir.change_identity(|identity| identity.damaged.clear())?;
             store.corrupt_tables.on_set_aside(damaged);

@@ -145,9 +145,11 @@ fn count(slot: &Slot, args: &[Bytes], by: By) -> Result<Reply, Error> {
     Ok(Reply::count(bounds.ranks(&read(slot)?).len()))
 }
 
-fn list(slot: &Slot, query: &Query<'_>) -> Result<Reply, Error> {
+fn list(slot: &mut Slot, query: &Query<'_>) -> Result<Reply, Error> {
     let set = read(slot)?;
-    let items = set.range(query.ranks(&set)).map(|element| element.item);
+    let ranks = query.ranks(&set);
+    slot.budget().fit::<[Reply; 3]>(ranks.len())?;
+    let items = set.range(ranks).map(|element| element.item);
     Ok(match query.from {
         End::Head => set.list(items, query.has_scores),
         End::Tail => set.list(Vec::from_iter(items).into_iter().rev(), query.has_scores),

@@ -1,7 +1,8 @@
 //! The kinds of requests that Redis serves, and that Kvorum refuses or runs without atomicity.
 //!
 //! A refusal is recognised by its text, because that is all that comes back from a key's leader or
-//! from a script. The process tests `redis::usage` hold these phrases to the real errors.
+//! from a script. The process tests `redis::usage` hold these phrases to the real errors. A
+//! refusal also stops its transaction, whereas an error that Redis would return does not.
 
 /// A longer error is a script's own, and is not searched.
 const MAX_ERROR_BYTES: usize = 2048;
@@ -45,7 +46,7 @@ impl Incompatibility {
     };
 
     /// The kind of an error reply; `None` for a client's mistake, or a failure of the cluster.
-    pub(super) fn of(error: &str) -> Option<&'static Self> {
+    pub(crate) fn of(error: &str) -> Option<&'static Self> {
         if error.len() > MAX_ERROR_BYTES {
             return None;
         }
@@ -98,14 +99,9 @@ pub(super) const ALL: &[Incompatibility] = &[
     },
     Incompatibility {
         kind: "multi_key_interrupted",
-        description: "multi-key requests that lost a race or ran in part",
+        description: "multi-key requests that were refused, lost a race or ran in part",
         remedy: "the error says what was applied; keep values that change together in one key",
-        phrases: &[
-            "not atomic across keys",
-            "has run only in part",
-            "only some of its keys",
-            "the source may still exist",
-        ],
+        phrases: &["not atomic across keys", "has run only in part"],
     },
     Incompatibility {
         kind: "key_size",
@@ -136,7 +132,7 @@ pub(super) const ALL: &[Incompatibility] = &[
         kind: "reply_size",
         description: "commands that read or returned too much",
         remedy: "ask for fewer keys or elements at a time",
-        phrases: &["the reply would ", "its reply exceeds", "reads more than the limit"],
+        phrases: &["the reply would "],
     },
     Incompatibility {
         kind: "script_limit",
@@ -167,6 +163,6 @@ pub(super) const ALL: &[Incompatibility] = &[
         kind: "memory",
         description: "requests refused for lack of memory",
         remedy: "send smaller requests and shorter pipelines, or raise `--memory`",
-        phrases: &["--memory", "at its memory limit", "unread replies of", "replies are waiting"],
+        phrases: &["--memory"],
     },
 ];

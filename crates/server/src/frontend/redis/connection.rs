@@ -21,13 +21,14 @@ use kvorum_redis::pipeline::Pipeline;
 use tokio::time::Sleep;
 
 use super::dispatch::{Dispatcher, Local};
+use super::memory::Grant;
 use super::server::Server;
 use super::store::{Args, Outcome};
 use crate::net::arrival::Backlog;
 use crate::net::remote::Remote;
 use crate::net::socket::Socket;
 use input::Input;
-use memory::{Account, Usage};
+use memory::Usage;
 use output::Output;
 use stall::{StallGuard, Verdict};
 use turn::Turn;
@@ -78,7 +79,10 @@ struct Connection {
     /// The reply to every command that has not started, once the connection is ending.
     rejection: Option<Error>,
     finished: Vec<(u64, Outcome)>,
-    account: Account,
+    grant: Grant,
+    /// When the output last shrank or was empty, and whether that is a [`TICK`] ago.
+    written_at: Instant,
+    is_unread: bool,
     guard: StallGuard,
     /// When a byte or a command last moved.
     active_at: Instant,
@@ -93,12 +97,14 @@ impl Connection {
             socket,
             input: Input::default(),
             output: Output::default(),
+            grant: dispatcher.account.grant(),
             dispatcher,
             pipeline: Pipeline::default(),
             local: None,
             rejection: None,
             finished: Vec::new(),
-            account: Account::default(),
+            written_at: Instant::now(),
+            is_unread: false,
             guard: StallGuard::new(backlog),
             active_at: Instant::now(),
             waiting_since: None,
@@ -109,6 +115,11 @@ impl Connection {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let now = Instant::now();
         let mut turn = Turn::default();
+        self.grant = self.dispatcher.account.grant();
+        if self.output.len() == 0 {
+            self.written_at = now;
+        }
+        self.is_unread = now - self.written_at >= TICK;
         let has_read = self.read(cx, &self.usage());
         let unparsed = self.input.ahead_bytes();
         if let Some(error) = self.dispatcher.revocation() {
@@ -127,6 +138,9 @@ impl Connection {
             }
         }
         let has_written = self.output.write(&mut self.socket, cx);
+        if has_written {
+            self.written_at = now;
+        }
         // Parsing a part of a request makes room to read, although it is not a step.
         let has_parsed = self.input.ahead_bytes() < unparsed;
         if has_read || has_parsed || has_written || turn.steps > 0 {
@@ -168,23 +182,33 @@ impl Connection {
     /// then closes the connection.
     fn reject_rest(&mut self, error: Error) {
         self.rejection.get_or_insert(error);
+        self.dispatcher.account.end();
         self.input.close();
     }
 
     /// Accounts for the connection's memory, and ends a connection that only sits on it.
     fn watch_memory(&mut self, cx: &mut Context<'_>, now: Instant) -> Poll<()> {
         let usage = self.usage();
-        self.account.set(usage.total());
+        let account = &self.dispatcher.account;
+        account.settle(usage.total(), usage.needs_overdraft(), cx.waker());
+        let is_queued = account.awaits_overdraft();
         let has_quit = self.input.is_closed() && !self.input.is_at_end();
         let is_closing = has_quit || self.rejection.is_some();
-        if !is_closing && !usage.is_large() {
+        if !is_closing && !is_queued && !usage.is_large() {
             return Poll::Pending;
         }
-        let idle = if self.pipeline.running() > 0 { Duration::ZERO } else { now - self.active_at };
-        if is_closing && idle >= CLOSE_TIMEOUT {
+        if is_queued || self.pipeline.running() > 0 && usage.output == 0 {
+            self.active_at = now;
+        }
+        let idle = now - self.active_at;
+        let is_in_the_way = idle >= if is_closing { 2 * LINGER } else { STUCK_TIMEOUT }
+            && (usage.grant.has_overdraft || usage.total() >= usage.grant.room)
+            && account.is_contended();
+        if is_closing && (idle >= CLOSE_TIMEOUT || is_in_the_way) {
             return Poll::Ready(());
         }
-        if !is_closing && idle >= STUCK_TIMEOUT && !usage.has_room() {
+        let is_full = idle >= STUCK_TIMEOUT && usage.total() >= usage.grant.limit;
+        if !is_closing && (is_full || is_in_the_way) {
             let error = usage.error();
             self.input.discard();
             self.local = Some(Local::Reply(error.clone().into()));
@@ -197,7 +221,7 @@ impl Connection {
     }
 
     fn poll_close(&mut self, cx: &mut Context<'_>, now: Instant) -> Poll<()> {
-        self.account.set(0);
+        self.dispatcher.account.settle(0, false, cx.waker());
         if now - self.active_at >= LINGER {
             let _ = self.output.poll_shutdown(&mut self.socket, cx);
             return Poll::Ready(());
@@ -215,11 +239,12 @@ impl Connection {
         Usage {
             ahead: self.input.ahead_bytes(),
             request: self.input.request_bytes(),
-            commands: self.pipeline.command_bytes(),
+            commands: self.pipeline.command_bytes() + self.local.as_ref().map_or(0, Local::bytes),
             transaction: self.dispatcher.transaction_bytes(),
             replies: self.pipeline.reply_bytes(),
             output: self.output.len(),
-            others: self.account.others(),
+            is_unread: self.is_unread,
+            grant: self.grant,
         }
     }
 

@@ -11,17 +11,20 @@ use std::task::Context;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_redis::pipeline::{Access, Batch};
+use kvorum_redis::pipeline::{Access, Batch, reply_bytes};
 use kvorum_redis::resp::{Protocol, Request};
 use kvorum_redis::{Command, Error, Reply, Route};
 
 use super::counting::{count_unstarted, operation, operation_of};
+use super::memory::Account;
 use super::server::{Client, Server};
-use super::store::{Args, Job, Outcome, Room};
+use super::store::{Args, Job, Outcome, Piece};
 use crate::net::remote::Remote;
 use crate::runtime::usage::Operation;
 use auth::Login;
 use transaction::Transaction;
+
+const MANY_KEYS: usize = 1024;
 
 /// What a request needs next.
 pub(super) enum Step {
@@ -39,6 +42,16 @@ pub(super) enum Local {
     Command(&'static Command, Args),
 }
 
+impl Local {
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Self::Reply(reply) => reply_bytes(reply),
+            Self::Replies(replies) => replies.iter().map(reply_bytes).sum(),
+            Self::Command(_, args) => weight(args),
+        }
+    }
+}
+
 impl Step {
     fn reply(reply: impl Into<Reply>) -> Self {
         Self::Local(Local::Reply(reply.into()))
@@ -54,6 +67,7 @@ impl Step {
 pub(super) struct Dispatcher {
     server: Arc<Server>,
     client: Client,
+    pub(super) account: Account,
     remote: Remote,
     login: Option<Login>,
     /// The client has sent a wrong token, so it does not count as anonymous.
@@ -72,8 +86,10 @@ pub(super) struct Dispatcher {
 
 impl Dispatcher {
     pub(super) fn new(server: Arc<Server>, remote: Remote) -> Self {
+        let client = server.connect(&remote);
         Self {
-            client: server.connect(&remote),
+            account: Account::open(&server.store.memory, client.id()),
+            client,
             server,
             remote,
             login: None,
@@ -89,8 +105,7 @@ impl Dispatcher {
     }
 
     /// Checks a request in the order that Redis does, and queues it if a transaction is open.
-    /// `has_room` is whether the connection may take more memory.
-    pub(super) fn classify(&mut self, request: Request, has_room: bool) -> Step {
+    pub(super) fn classify(&mut self, request: Request) -> Step {
         let args = match request {
             Request::Command(args) => args,
             Request::TooLarge(error) => return self.refuse(Some(Operation::Update), error),
@@ -113,10 +128,13 @@ impl Dispatcher {
         if let Err(error) = self.check_subscription(command, &args) {
             return self.reject_command(Some(command), error);
         }
-        let is_barrier = || self.server.settings.is_ordered || command.is_barrier(&args);
-        let access = match command.route(&args) {
-            Route::Key(key) if is_barrier() => Some(Access::Barrier((self.database, key))),
-            Route::Key(key) => Some(Access::Concurrent((self.database, key))),
+        // The plan for many keys takes memory, which the store waits for.
+        let has_many_keys = args.len() > MANY_KEYS && command.keys(&args).count() > MANY_KEYS;
+        let access = match if has_many_keys { Route::FrontEnd } else { command.route(&args) } {
+            Route::Key(key) if self.server.settings.is_ordered => {
+                Some(Access::Barrier((self.database, key)))
+            }
+            Route::Key(key) => Some(Access::of(command, &args, (self.database, key))),
             Route::Refused(error) => {
                 if command.unsupported().is_none() {
                     self.client.record_unsupported(Some(command));
@@ -129,12 +147,12 @@ impl Dispatcher {
                 return Step::reply(reply);
             }
             Route::Reply(_) => None,
-            Route::FrontEnd if !needs_store(command) => None,
+            Route::FrontEnd if !has_many_keys && !needs_store(command) => None,
             _ => Some(Access::Alone),
         };
         match access {
             _ if self.queueing.is_some() && !transaction::is_immediate(command) => {
-                let step = self.enqueue(command, &args, access.is_some(), has_room);
+                let step = self.enqueue(command, &args, access.is_some());
                 if step.is_error() {
                     self.server.counters().count_rejected(Some(command));
                 }
@@ -185,24 +203,25 @@ impl Dispatcher {
     }
 
     /// Advances the running batches, and adds those that have finished to `finished`.
-    pub(super) fn poll(
-        &mut self,
-        cx: &mut Context<'_>,
-        room: Room,
-        finished: &mut Vec<(u64, Outcome)>,
-    ) {
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, finished: &mut Vec<(u64, Outcome)>) {
         if let Some(login) = &mut self.login {
-            login.store.poll(cx, room, finished);
+            login.store.poll(cx, finished);
         }
     }
 
-    /// The replies to the commands of a finished batch.
-    pub(super) fn replies(&mut self, outcome: Outcome) -> Vec<Reply> {
-        match (outcome, self.executing.take()) {
+    pub(super) fn take_piece(&self) -> Option<Piece> {
+        self.login.as_ref()?.store.take_piece()
+    }
+
+    /// The replies to the commands of a batch, and the commands that have yet to run.
+    pub(super) fn replies(&mut self, outcome: Outcome) -> (Vec<Reply>, Vec<Args>) {
+        let replies = match (outcome, self.executing.take()) {
+            (Outcome::Suspended(replies, rest), _) => return (replies, rest),
             (Outcome::Aborted(reply), _) => vec![reply],
             (Outcome::Replies(replies), Some(queued)) => vec![self.complete(queued, replies)],
             (Outcome::Replies(replies), None) => replies,
-        }
+        };
+        (replies, Vec::new())
     }
 
     pub(super) fn protocol(&self) -> Protocol {

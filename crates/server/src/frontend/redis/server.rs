@@ -60,6 +60,7 @@ impl Server {
             settings,
             store: store::Shared::new(
                 Arc::clone(node),
+                config.memory,
                 settings.is_ordered,
                 settings.has_single_key_transactions,
             ),

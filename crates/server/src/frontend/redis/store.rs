@@ -4,21 +4,23 @@
 mod command;
 mod cursor;
 mod db;
+mod envelope;
 mod evaluator;
 mod fault;
 mod keyspace;
 mod link;
-mod memory;
+mod linked;
 mod program;
 mod running;
 mod scan;
 mod script_cache;
 mod scripts;
 mod several;
+mod task;
 mod transaction;
 mod workers;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -28,6 +30,7 @@ use futures_util::stream::FuturesUnordered;
 use kvorum_redis::Reply;
 use slab::Slab;
 
+use super::memory::{Account, Allowance, lock};
 use crate::api::admin::{Databases, NodeHandle};
 use crate::api::data::{self, Session};
 pub(crate) use crate::api::database::DATABASES;
@@ -37,9 +40,9 @@ use db::Db;
 pub(crate) use evaluator::evaluate;
 pub(crate) use fault::refusal_error;
 use link::Link;
-use memory::Memory;
 use running::Running;
 use script_cache::ScriptCache;
+pub(crate) use task::parse_database;
 use workers::Workers;
 
 /// A command's name and arguments. The command exists, and has a valid number of them.
@@ -59,14 +62,24 @@ pub(crate) enum Outcome {
     Replies(Vec<Reply>),
     /// The reply to a transaction that has no results.
     Aborted(Reply),
+    /// The replies to the first commands of a [`Job::Key`], and the others, which have not run.
+    Suspended(Vec<Reply>, Vec<Args>),
 }
 
-/// The memory that a connection has left for replies.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Room {
-    pub(crate) bytes: usize,
-    /// The job that the next reply comes from. It needs no room, since all others wait for it.
-    pub(crate) next: Option<u64>,
+impl Outcome {
+    fn replies(&self) -> &[Reply] {
+        match self {
+            Self::Replies(replies) | Self::Suspended(replies, _) => replies,
+            Self::Aborted(reply) => std::slice::from_ref(reply),
+        }
+    }
+}
+
+/// A part of an array that is sent while its job runs. The job's reply is the last element.
+pub(crate) struct Piece {
+    /// In the first piece, the length of the array.
+    pub(crate) header: Option<usize>,
+    pub(crate) elements: Vec<Reply>,
 }
 
 /// What the connections of a node share.
@@ -74,7 +87,7 @@ pub(crate) struct Shared {
     node: Arc<NodeHandle>,
     databases: Databases,
     workers: Workers,
-    memory: Memory,
+    pub(super) memory: Arc<Allowance>,
     scripts: ScriptCache,
     cursors: Cursors,
     is_ordered: bool,
@@ -84,15 +97,17 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn new(
         node: Arc<NodeHandle>,
+        memory_budget: u64,
         is_ordered: bool,
         has_single_key_transactions: bool,
     ) -> Arc<Self> {
+        let memory = Allowance::new(memory_budget);
         Arc::new(Self {
             databases: Databases::new(Arc::clone(&node)),
             node,
             workers: Workers::default(),
-            memory: Memory::default(),
-            scripts: ScriptCache::default(),
+            scripts: ScriptCache::new(memory.limits.cached_scripts),
+            memory,
             cursors: Cursors::default(),
             is_ordered,
             has_single_key_transactions,
@@ -128,8 +143,8 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    pub(crate) fn open(principal: Principal, shared: Arc<Shared>) -> Self {
-        let (link, session) = Link::open(principal, shared);
+    pub(crate) fn open(principal: Principal, shared: Arc<Shared>, account: Account) -> Self {
+        let (link, session) = Link::open(principal, shared, account);
         Self { session, link, jobs: FuturesUnordered::new(), running: Slab::new() }
     }
 
@@ -139,9 +154,7 @@ impl Store {
         let link = Arc::clone(&self.link);
         self.jobs.push(match job {
             Job::Key { db, key, commands } => Box::pin(async move {
-                let replies =
-                    command::run_on_key(Db::new(&link, db).in_job(id), &key, commands).await;
-                (index, Outcome::Replies(replies))
+                (index, command::run_on_key(Db::new(&link, db).in_job(id), &key, commands).await)
             }),
             Job::Command { db, args } => Box::pin(async move {
                 let reply = command::run(Db::new(&link, db), args).await;
@@ -156,13 +169,7 @@ impl Store {
 
     /// Advances the jobs, and appends those that end to `done`. The task is woken when a job can
     /// advance, when the node starts to drain, and when [`Self::refusal`] changes.
-    pub(crate) fn poll(
-        &mut self,
-        cx: &mut Context<'_>,
-        room: Room,
-        done: &mut Vec<(u64, Outcome)>,
-    ) {
-        *self.link.room() = room;
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>, done: &mut Vec<(u64, Outcome)>) {
         self.link.register(cx.waker());
         loop {
             let mut unavailable = None;
@@ -170,12 +177,19 @@ impl Store {
                 let (id, running) = self.running.remove(index);
                 let unavailable = *unavailable.get_or_insert_with(|| self.link.unavailable());
                 running.finish(&self.session, &self.link.shared, &outcome, unavailable);
+                if !outcome.replies().is_empty() {
+                    self.link.account.on_replies(program::weight(outcome.replies()));
+                }
                 done.push((id, outcome));
             }
             if !self.link.submit(&mut self.session) {
                 return data::flush_counts();
             }
         }
+    }
+
+    pub(crate) fn take_piece(&self) -> Option<Piece> {
+        self.link.take_piece()
     }
 
     /// Why the connection must end, once its credentials are no longer accepted.
@@ -196,10 +210,6 @@ impl Drop for Store {
     fn drop(&mut self) {
         self.running.iter().for_each(|(_, (_, running))| running.abandon(&self.session));
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// An unpredictable number, for attempt ids and seeds. Every `RandomState` has new keys.

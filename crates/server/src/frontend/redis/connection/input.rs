@@ -56,7 +56,7 @@ impl Input {
                 cx.waker().wake_by_ref();
                 break;
             }
-            let mut chunk = ReadBuf::uninit(&mut chunk);
+            let mut chunk = ReadBuf::uninit(&mut chunk[..CHUNK_BYTES.min(wanted - total)]);
             match Pin::new(&mut *socket).poll_read(cx, &mut chunk) {
                 Poll::Pending => break,
                 Poll::Ready(Ok(())) if !chunk.filled().is_empty() => {

@@ -1,19 +1,14 @@
-//! Back-pressure: how much a connection may read, queue and start, given the memory that it and the
-//! other connections of its thread hold.
+//! Back-pressure: how much a connection may read, queue and start, given the memory that it holds
+//! and is granted.
 //!
 //! Many clients write a whole pipeline before they read a reply. To stop reading from them would be
 //! a deadlock, so the node must hold either their requests or their replies. It cannot know which
 //! are smaller, and lets both grow equally, which takes at most twice the least that would do.
 
-use std::cell::Cell;
-
 use kvorum_redis::Error;
 
-/// The memory of one connection, and of all connections of a thread. Past either, a connection gets
-/// only [`FLOOR_BYTES`] for each purpose, and runs one batch at a time.
-const CONNECTION_BYTES: usize = 128 << 20;
-const THREAD_BYTES: usize = 256 << 20;
-const FLOOR_BYTES: usize = 64 << 10;
+use crate::frontend::redis::memory::Grant;
+
 /// The input that is read ahead of the parser while the client reads its replies.
 const AHEAD_BYTES: usize = 128 << 10;
 /// The same after a stall: more than the socket buffers of both sides hold.
@@ -25,32 +20,6 @@ const COMMAND_BYTES: usize = 4 << 20;
 const BATCHES: usize = 128;
 /// The replies that wait for earlier ones, and separately those that wait for the client.
 const REPLY_BYTES: usize = 1 << 20;
-
-thread_local! {
-    static THREAD_TOTAL: Cell<usize> = const { Cell::new(0) };
-}
-
-/// One connection's part of its thread's total.
-#[derive(Default)]
-pub(super) struct Account(usize);
-
-impl Account {
-    pub(super) fn set(&mut self, bytes: usize) {
-        THREAD_TOTAL.set(self.others() + bytes);
-        self.0 = bytes;
-    }
-
-    /// The memory of the thread's other connections.
-    pub(super) fn others(&self) -> usize {
-        THREAD_TOTAL.get() - self.0
-    }
-}
-
-impl Drop for Account {
-    fn drop(&mut self) {
-        self.set(0);
-    }
-}
 
 /// The bytes that a connection holds, from its socket's input to its output.
 #[derive(Clone, Copy, Debug, Default)]
@@ -64,8 +33,9 @@ pub(super) struct Usage {
     /// Replies that are not encoded yet.
     pub(super) replies: usize,
     pub(super) output: usize,
-    /// The total of the thread's other connections.
-    pub(super) others: usize,
+    /// Whether the client has stopped taking its output.
+    pub(super) is_unread: bool,
+    pub(super) grant: Grant,
 }
 
 impl Usage {
@@ -73,23 +43,34 @@ impl Usage {
         self.ahead + self.request + self.commands + self.transaction + self.replies + self.output
     }
 
+    /// Without room, a connection gets only its floor for each purpose, and runs one batch at a
+    /// time. It uses the overdraft only where it could not go on otherwise, so as to pass it on.
     pub(super) fn has_room(&self) -> bool {
-        self.room() > 0
-    }
-
-    /// The memory that the connection may still take.
-    pub(super) fn room(&self) -> usize {
-        CONNECTION_BYTES.min(THREAD_BYTES.saturating_sub(self.others)).saturating_sub(self.total())
+        let Grant { room, limit, has_overdraft, .. } = self.grant;
+        self.total() < if has_overdraft && self.is_unread { limit } else { room }
     }
 
     /// Whether a lack of room would hold the connection back.
     pub(super) fn is_large(&self) -> bool {
-        self.total() >= FLOOR_BYTES
+        self.total() >= self.grant.floor
+    }
+
+    pub(super) fn needs_overdraft(&self) -> bool {
+        let Grant { floor, room, limit, .. } = self.grant;
+        let is_blocked =
+            self.is_unread && self.ahead + self.request >= floor && self.total() < limit;
+        self.total() >= room
+            && (is_blocked || self.awaits_large_request() || self.transaction >= floor)
+    }
+
+    /// Whether nothing can move until more of a request has been read. The parser bounds it.
+    fn awaits_large_request(&self) -> bool {
+        self.request >= self.grant.floor && self.commands + self.replies + self.output == 0
     }
 
     pub(super) fn readable_bytes(&self, is_catching_up: bool) -> usize {
-        if !self.has_room() {
-            return FLOOR_BYTES.saturating_sub(self.ahead + self.request);
+        if !(self.has_room() || self.grant.has_overdraft && self.awaits_large_request()) {
+            return self.grant.floor.saturating_sub(self.ahead + self.request);
         }
         let usual = if is_catching_up { CATCH_UP_BYTES } else { AHEAD_BYTES };
         let in_step = if self.output >= REPLY_BYTES { self.output + 1 } else { 0 };
@@ -97,7 +78,8 @@ impl Usage {
     }
 
     pub(super) fn may_parse(&self, queued: usize) -> bool {
-        queued < COMMANDS && self.commands < self.allowance(COMMAND_BYTES)
+        let may_queue = self.grant.has_overdraft || self.transaction < self.allowance(usize::MAX);
+        may_queue && queued < COMMANDS && self.commands < self.allowance(COMMAND_BYTES)
     }
 
     /// Whether another reply may be encoded.
@@ -113,20 +95,16 @@ impl Usage {
 
     /// The last reply on a connection that has no room, and makes no progress.
     pub(super) fn error(&self) -> Error {
-        let (holder, bytes) = match self.total() >= CONNECTION_BYTES {
-            true => ("this connection", CONNECTION_BYTES),
-            false => ("the connections of this thread", THREAD_BYTES),
-        };
         Error::new(format!(
-            "ERR the waiting requests and unread replies of {holder} exceed {} MiB, so this \
-             command and all later ones were not run; send shorter pipelines, or read replies \
-             while sending",
-            bytes >> 20
+            "ERR the waiting requests and unread replies of this connection hold {} KiB, which the \
+             node's --memory cannot spare, so this command and all later ones were not run; send \
+             shorter pipelines, or read replies while sending",
+            self.total() >> 10
         ))
     }
 
     fn allowance(&self, usual: usize) -> usize {
-        if self.has_room() { usual } else { FLOOR_BYTES }
+        if self.has_room() { usual } else { self.grant.floor }
     }
 }
 
@@ -134,10 +112,13 @@ impl Usage {
 mod tests {
     use super::*;
 
+    const FLOOR: Grant = Grant { floor: 64 << 10, room: 0, limit: 128 << 20, has_overdraft: false };
+    const POOL: Grant = Grant { room: FLOOR.limit, ..FLOOR };
+
     /// Plays a client that writes `commands` before it reads. Returns the peak memory, or `None` if
     /// the connection gets stuck.
-    fn peak(mut commands: usize, request: usize, reply: usize, others: usize) -> Option<usize> {
-        let mut usage = Usage { others, ..Usage::default() };
+    fn peak(mut commands: usize, request: usize, reply: usize, grant: Grant) -> Option<usize> {
+        let mut usage = Usage { grant, is_unread: true, ..Usage::default() };
         let mut peak = 0;
         while commands > 0 {
             if usage.ahead > 0 && usage.may_reply() {
@@ -158,33 +139,24 @@ mod tests {
     fn a_pipeline_fits_if_its_requests_or_its_replies_do() {
         for (request, reply) in [(30, 10_000), (10_000, 5), (500, 500)] {
             let least = 100_000 * request.min(reply);
-            let peak = peak(100_000, request, reply, 0).unwrap();
+            let peak = peak(100_000, request, reply, POOL).unwrap();
             assert!(peak <= 2 * least + 2 * REPLY_BYTES, "{request} {reply}: {peak}");
         }
-        assert_eq!(peak(100_000, 10_000, 10_000, 0), None);
+        assert_eq!(peak(100_000, 10_000, 10_000, POOL), None);
     }
 
     #[test]
-    fn on_a_full_thread_only_small_pipelines_run_and_one_batch_at_a_time() {
-        assert!(peak(1000, 50, 50, THREAD_BYTES).is_some());
-        assert_eq!(peak(100_000, 50, 50, THREAD_BYTES), None);
-        let usage = Usage { others: THREAD_BYTES, ..Usage::default() };
+    fn without_the_pool_or_the_overdraft_only_small_pipelines_run_and_one_batch_at_a_time() {
+        assert!(peak(1000, 50, 50, FLOOR).is_some());
+        assert_eq!(peak(100_000, 50, 50, FLOOR), None);
+        assert!(peak(100_000, 50, 50, Grant { has_overdraft: true, ..FLOOR }).is_some());
+        let usage = Usage { grant: FLOOR, ..Usage::default() };
         assert!(usage.may_start(0) && !usage.may_start(1));
     }
 
     #[test]
     fn held_replies_never_block_the_batch_that_they_wait_for() {
-        let usage = Usage { replies: CONNECTION_BYTES, ..Usage::default() };
+        let usage = Usage { replies: POOL.limit, grant: POOL, ..Usage::default() };
         assert!(usage.may_start(0) && !usage.may_start(1));
-    }
-
-    #[test]
-    fn a_connection_returns_its_memory_to_the_thread() {
-        let (mut first, second) = (Account::default(), Account::default());
-        first.set(10);
-        first.set(7);
-        assert_eq!((first.others(), second.others()), (0, 7));
-        drop(first);
-        assert_eq!(second.others(), 0);
     }
 }

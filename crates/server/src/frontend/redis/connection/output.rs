@@ -4,11 +4,12 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use kvorum_redis::Reply;
 use kvorum_redis::pipeline::reply_bytes;
 use kvorum_redis::resp::{Protocol, encode};
-use kvorum_redis::{Error, Reply};
 use tokio::io::AsyncWrite;
 
+use crate::frontend::redis::store::Piece;
 use crate::net::socket::Socket;
 
 /// A chunk of this size takes no more replies, so that a large backlog is never moved.
@@ -17,8 +18,6 @@ const CHUNK_BYTES: usize = 128 << 10;
 const FIRST_BYTES: usize = 512;
 /// How much one poll writes before other tasks get their turn.
 const BYTES_PER_POLL: usize = 1 << 20;
-/// The maximum size of a reply. Its elements can share memory, which encoding would multiply.
-const MAX_REPLY_BYTES: usize = 256 << 20;
 
 #[derive(Default)]
 pub(super) struct Output {
@@ -33,24 +32,34 @@ pub(super) struct Output {
 }
 
 impl Output {
-    pub(super) fn push(&mut self, reply: &Reply, protocol: Protocol) {
+    pub(super) fn push(&mut self, reply: Reply, protocol: Protocol) {
+        let bytes = reply_bytes(&reply);
+        match reply {
+            // Each element is freed once it is encoded, so the reply is not held twice.
+            Reply::Array(elements) if bytes > CHUNK_BYTES => {
+                self.push_piece(Piece { header: Some(elements.len()), elements }, protocol);
+            }
+            reply => self.append(bytes, |chunk| encode(&reply, protocol, chunk)),
+        }
+    }
+
+    pub(super) fn push_piece(&mut self, Piece { header, elements }: Piece, protocol: Protocol) {
+        if let Some(length) = header {
+            self.append(0, |chunk| chunk.extend(format!("*{length}\r\n").bytes()));
+        }
+        elements.into_iter().for_each(|element| self.push(element, protocol));
+    }
+
+    fn append(&mut self, bytes: usize, encode: impl FnOnce(&mut Vec<u8>)) {
         if self.is_closed {
             return;
-        }
-        let bytes = reply_bytes(reply);
-        if bytes > MAX_REPLY_BYTES {
-            let error = Error::new(format!(
-                "ERR the command has run, but its reply exceeds the limit of {MAX_REPLY_BYTES} \
-                 bytes; ask for less at a time"
-            ));
-            return self.push(&error.into(), protocol);
         }
         if self.chunks.back().is_none_or(|chunk| chunk.len() >= CHUNK_BYTES) {
             self.chunks.push_back(Vec::with_capacity(bytes.max(FIRST_BYTES)));
         }
         let chunk = self.chunks.back_mut().expect("there is a chunk with room");
         let before = chunk.len();
-        encode(reply, protocol, chunk);
+        encode(chunk);
         self.len += chunk.len() - before;
     }
 
@@ -109,18 +118,5 @@ impl Output {
             self.needs_flush = false;
         }
         Poll::Ready(Ok(()))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_reply_that_repeats_a_value_beyond_the_limit_becomes_an_error() {
-        let value = Reply::bulk(vec![0; 1 << 20]);
-        let mut output = Output::default();
-        output.push(&Reply::Array(vec![value; MAX_REPLY_BYTES >> 20]), Protocol::Resp2);
-        assert!(output.chunks[0].starts_with(b"-ERR the command has run"));
     }
 }

@@ -7,7 +7,6 @@ use kvorum_redis::{Error, Reply};
 
 use super::Connection;
 use crate::frontend::redis::dispatch::{Local, Step, weight};
-use crate::frontend::redis::store::Room;
 
 /// The number of requests and replies that one poll handles before other tasks get their turn.
 const STEPS_PER_POLL: usize = 256;
@@ -60,11 +59,10 @@ impl Connection {
             if self.input.is_starved() || self.dispatcher.is_executing() {
                 return;
             }
-            let usage = self.usage();
-            if !turn.allows(usage.may_parse(self.pipeline.len())) {
+            if !turn.allows(self.usage().may_parse(self.pipeline.len())) {
                 return;
             }
-            let step = match self.input.next(self.dispatcher.limits()) {
+            let step = match self.input.next(&self.dispatcher.limits()) {
                 Ok(None) => return,
                 Ok(Some(request)) => match &self.rejection {
                     Some(error) => {
@@ -73,7 +71,7 @@ impl Connection {
                         }
                         Step::Local(Local::Reply(error.clone().into()))
                     }
-                    None => self.dispatcher.classify(request, usage.has_room()),
+                    None => self.dispatcher.classify(request),
                 },
                 Err(error) => {
                     self.input.discard();
@@ -99,9 +97,11 @@ impl Connection {
         let Some(local) = self.local.take() else { return };
         turn.steps += 1;
         match (local, &self.rejection) {
-            (Local::Reply(reply), _) => self.send(&reply, turn),
-            (Local::Replies(replies), _) => replies.iter().for_each(|it| self.send(it, turn)),
-            (Local::Command(..), Some(error)) => self.send(&error.clone().into(), turn),
+            (Local::Reply(reply), _) => self.send(reply, turn),
+            (Local::Replies(replies), _) => {
+                replies.into_iter().for_each(|reply| self.send(reply, turn))
+            }
+            (Local::Command(..), Some(error)) => self.send(error.clone().into(), turn),
             (Local::Command(command, args), None) => {
                 let step = self.dispatcher.run(command, args);
                 self.queue(step);
@@ -133,19 +133,31 @@ impl Connection {
     }
 
     fn collect(&mut self, cx: &mut Context<'_>, turn: &mut Turn) {
-        let room = Room { bytes: self.usage().room(), next: self.pipeline.next_to_reply() };
-        self.dispatcher.poll(cx, room, &mut self.finished);
+        let usage = self.usage();
+        let next = self.pipeline.next_to_reply().filter(|_| usage.may_reply());
+        self.dispatcher.account.prepare(usage.total(), self.pipeline.running(), next);
+        self.dispatcher.poll(cx, &mut self.finished);
         for (id, outcome) in self.finished.drain(..) {
             turn.steps += 1;
-            self.pipeline.finish(id, self.dispatcher.replies(outcome));
+            let (replies, rest) = self.dispatcher.replies(outcome);
+            self.pipeline.suspend(id, replies, rest);
         }
     }
 
     fn reply(&mut self, turn: &mut Turn) {
+        if self.pipeline.reply_bytes() == 0
+            && self.pipeline.running() == 1
+            && turn.allows(self.usage().may_reply())
+            && let Some(piece) = self.dispatcher.take_piece()
+        {
+            turn.steps += 1;
+            turn.has_replied = true;
+            self.output.push_piece(piece, self.dispatcher.protocol());
+        }
         while self.pipeline.reply_bytes() > 0 && turn.allows(self.usage().may_reply()) {
             let Some(reply) = self.pipeline.pop_reply() else { return };
             turn.steps += 1;
-            self.send(&self.without_retry(reply), turn);
+            self.send(self.without_retry(reply), turn);
         }
     }
 
@@ -163,9 +175,9 @@ impl Connection {
         }
     }
 
-    fn send(&mut self, reply: &Reply, turn: &mut Turn) {
+    fn send(&mut self, reply: Reply, turn: &mut Turn) {
         turn.has_replied = true;
-        self.dispatcher.count_refusals(reply);
+        self.dispatcher.count_refusals(&reply);
         self.output.push(reply, self.dispatcher.protocol());
         if self.dispatcher.is_closing() {
             self.input.discard();

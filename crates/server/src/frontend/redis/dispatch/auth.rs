@@ -42,14 +42,15 @@ impl Dispatcher {
     }
 
     /// The limits of the next request.
-    pub(in crate::frontend::redis) fn limits(&self) -> &'static Limits {
+    pub(in crate::frontend::redis) fn limits(&self) -> Limits {
         let needs_no_token = || {
             let credentials = self.credentials(Bearer::Absent);
             !self.has_failed_login && self.server.node.gate.accepts(credentials, SESSION)
         };
-        match self.is_logged_in() || needs_no_token() {
-            true => &Limits::DEFAULT,
-            false => &Limits::UNAUTHENTICATED,
+        if self.is_logged_in() || needs_no_token() {
+            self.server.store.memory.limits.request()
+        } else {
+            Limits::UNAUTHENTICATED
         }
     }
 
@@ -110,7 +111,8 @@ impl Dispatcher {
             self.remote.mark_authenticated();
         }
         self.client.set_user(&principal);
-        let store = Store::open(principal.clone(), Arc::clone(&self.server.store));
+        let store =
+            Store::open(principal.clone(), Arc::clone(&self.server.store), self.account.clone());
         self.login = Some(Login { principal, store, is_new: true });
     }
 

@@ -7,7 +7,7 @@ use kvorum_redis::{Command, Error, Reply, Route};
 
 use super::Dispatcher;
 use crate::frontend::redis::server;
-use crate::frontend::redis::store::DATABASES;
+use crate::frontend::redis::store::parse_database;
 
 const HELLO_NEEDS_AUTH: Error = Error::fixed(
     "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH \
@@ -114,13 +114,4 @@ impl Dispatcher {
         self.protocol = protocol;
         self.client.set_protocol(protocol);
     }
-}
-
-/// Parses the argument of `SELECT`.
-pub(super) fn parse_database(index: &[u8]) -> Result<u8, Error> {
-    let index = i32::try_from(parse_integer(index)?).map_err(|_| {
-        Error::fixed("ERR value is out of range, value must between -2147483648 and 2147483647")
-    })?;
-    let database = u8::try_from(index).ok().filter(|database| *database < DATABASES);
-    database.ok_or(Error::fixed("ERR DB index is out of range"))
 }

@@ -5,14 +5,11 @@ use bytes::Bytes;
 use kvorum_redis::pipeline::Access;
 use kvorum_redis::{Command, Error, Reply};
 
-use super::local::parse_database;
 use super::{Dispatcher, Step, weight};
-use crate::frontend::redis::store::{Args, Job};
+use crate::frontend::redis::store::{Args, Job, parse_database};
 
-/// The maximum memory of a transaction's commands.
+/// The maximum memory of a transaction's commands, unless a connection may buffer less.
 const MAX_BYTES: usize = 64 << 20;
-/// The same while the connection's thread is short of memory.
-const FLOOR_BYTES: usize = 32 << 10;
 /// What a command such as `INFO` counts for. `EXEC` runs these without a pause, and their replies
 /// are large.
 const SERVER_COMMAND_BYTES: usize = 64 << 10;
@@ -90,7 +87,6 @@ impl Dispatcher {
         command: &'static Command,
         args: &[Bytes],
         needs_store: bool,
-        has_room: bool,
     ) -> Step {
         let transaction = self.queueing.as_mut().expect("a transaction is open");
         let extra = match command.name() {
@@ -104,18 +100,13 @@ impl Dispatcher {
         };
         if !transaction.has_failed {
             transaction.bytes += weight(args) + extra;
-            if transaction.bytes > MAX_BYTES {
+            let limit = MAX_BYTES.min(self.server.store.memory.limits.buffers);
+            if transaction.bytes > limit {
                 return self.reject(Error::new(format!(
                     "ERR the transaction exceeds the limit of {} MiB; split it, or send a pipeline \
                      without MULTI",
-                    MAX_BYTES >> 20
+                    limit >> 20
                 )));
-            }
-            if transaction.bytes > FLOOR_BYTES && !has_room {
-                return self.reject(Error::fixed(
-                    "TRYAGAIN too many requests and replies are waiting on this node to queue a \
-                     large transaction; retry, or split it",
-                ));
             }
             // A slice would keep all the input that arrived with it.
             let args: Args = args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();

@@ -1,60 +1,76 @@
 //! Chooses how a data command runs.
 
 use bytes::Bytes;
-use kvorum_redis::{Command, Program, Reply, Route, Step};
+use kvorum_redis::{Command, Program, Reply, Step};
 
 use super::db::Db;
 use super::fault::Fault;
-use super::scripts::{self, Prepared};
-use super::{Args, keyspace, program, scan, several, transaction};
+use super::task::Task;
+use super::{Args, Outcome, keyspace, linked, program, scan, scripts, several, transaction};
 
-/// Runs the consecutive commands of a pipeline that touch only `key`.
-pub(super) async fn run_on_key(db: Db<'_>, key: &Bytes, commands: Vec<Args>) -> Vec<Reply> {
+/// Runs the consecutive commands of a pipeline that touch only `key`, or the first of them. They
+/// are independent, so those that are too much for one program wait for the next.
+pub(super) async fn run_on_key(db: Db<'_>, key: &Bytes, commands: Vec<Args>) -> Outcome {
     let count = commands.len();
     let step = |args: Args| Command::resolve(&args).map(|command| Step::Command(command, args));
-    let program = match commands.into_iter().map(step).collect() {
+    let mut program = match commands.into_iter().map(step).collect() {
         Ok(steps) => Program::new(steps),
-        Err(error) => return vec![error.into(); count],
+        Err(error) => return Outcome::Replies(vec![error.into(); count]),
     };
-    match program::run(db, key, &program).await {
-        Ok(replies) => replies.expect("a program without a version always runs"),
-        // The commands are independent: a refused write must not fail the reads around it.
-        Err(Fault::Refused(_)) if count > 1 => Box::pin(run_each(db, key, program.steps)).await,
-        Err(fault) => vec![fault.into(); count],
-    }
+    let mut rest = Vec::new();
+    let replies = loop {
+        let count = program.steps.len();
+        let result = match count {
+            0 => break Vec::new(),
+            1 => program::run(db, key, &program).await,
+            _ => program::run_quickly(db, key, &program).await.map(Option::flatten),
+        };
+        let kept = match result {
+            Ok(Some(replies)) => break replies,
+            Ok(None) => count.div_ceil(4),
+            // A refused write must not fail the reads around it.
+            Err(Fault::Refused(_)) if count > 1 => 1,
+            Err(Fault::NotNext) => 0,
+            Err(fault) => break vec![fault.into(); count],
+        };
+        let postponed = program.steps.drain(kept..).filter_map(|step| match step {
+            Step::Command(_, args) => Some(args),
+            _ => None,
+        });
+        rest.splice(..0, postponed);
+    };
+    if rest.is_empty() { Outcome::Replies(replies) } else { Outcome::Suspended(replies, rest) }
 }
 
-async fn run_each(db: Db<'_>, key: &Bytes, steps: Vec<Step>) -> Vec<Reply> {
-    let mut replies = Vec::with_capacity(steps.len());
-    let mut memory = db.shared().memory.reserve("read the key less often in one pipeline");
-    for step in steps {
-        let reply = program::run_step(db, key, step).await.unwrap_or_else(Reply::from);
-        replies.push(transaction::keep(&mut memory, reply));
-    }
-    replies
-}
-
-/// Runs any data command.
+/// Runs any data command outside a transaction.
 pub(super) async fn run(db: Db<'_>, args: Args) -> Result<Reply, Fault> {
     let command = Command::resolve(&args)?;
-    match command.route(&args) {
-        Route::Key(key) => program::run_step(db, &key, Step::Command(command, args)).await,
-        Route::Split(split) => Box::pin(several::split(db, command, split)).await,
-        Route::Gather(gather) => Box::pin(several::gather(db, command, &args, gather)).await,
-        Route::Reply(reply) => Ok(reply),
-        Route::Refused(error) => Err(error.into()),
-        _ if scripts::is_eval(command) => match scripts::prepare(db, command, args).await? {
-            Prepared::Done(reply) => Ok(reply),
-            Prepared::OnKey(key, step) => program::run_step(db, &key, step).await,
+    match command.name() {
+        "mget" => return Box::pin(several::get(db, &args[1..])).await,
+        "del" | "unlink" | "exists" | "touch" | "mset" => {
+            return Box::pin(several::each(db, command, &args)).await;
+        }
+        _ => {}
+    }
+    let _memory = several::reserve(db, command.keys(&args).count()).await?;
+    match Task::of(db, command, args).await? {
+        Task::Done(reply) => Ok(reply),
+        Task::OnKey((_, key), step) => program::run_step(db, &key, step).await,
+        Task::Other(_, command, args) => Box::pin(run_other(db, command, &args)).await,
+        task => match Box::pin(linked::run(db, vec![task], &mut linked::Versions::new())).await {
+            Ok(mut replies) => Ok(replies.swap_remove(0)),
+            Err(stopped) => Err(stopped.fault),
         },
-        _ => Box::pin(run_by_name(db, command, &args)).await,
     }
 }
 
-async fn run_by_name(db: Db<'_>, command: &Command, args: &[Bytes]) -> Result<Reply, Fault> {
+pub(super) async fn run_other(
+    db: Db<'_>,
+    command: &Command,
+    args: &[Bytes],
+) -> Result<Reply, Fault> {
     match command.name() {
         "watch" => transaction::watch(db, &args[1..]).await,
-        "copy" => several::copy(db, args).await,
         "scan" => scan::scan(db, args).await,
         "keys" => keyspace::keys(db, &args[1]).await,
         "dbsize" => keyspace::size(db).await,

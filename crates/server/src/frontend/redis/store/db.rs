@@ -1,7 +1,10 @@
 //! Requests to one database, with their retries. A database that does not exist is read as empty,
 //! and is created by the first write.
 
+use std::time::Duration;
+
 use bytes::Bytes;
+use futures_util::FutureExt;
 use kvorum_node::strong::{Update, Updated};
 use kvorum_node::{
     Attempt, KeyspaceId, Limits, Operation, PAIR_BYTES_RANGE, Record, Response, View, request,
@@ -12,11 +15,15 @@ use tokio::time::Instant;
 
 use super::evaluator::decode_entry;
 use super::fault::{Fault, Retry};
-use super::link::Link;
+use super::link::{Dropped, Link};
 use super::{Shared, random};
 use crate::api::Right;
-use crate::api::data::{self, ClientRequest, RequestKind};
+use crate::api::data::{self, RequestKind};
 use crate::api::database::Database;
+use crate::frontend::redis::memory::{Cost, Permit, Reservation, Shortage, Ticket};
+
+/// How long a request waits for memory.
+const MEMORY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A connection's access to a database.
 #[derive(Clone, Copy)]
@@ -29,19 +36,19 @@ pub(super) struct Db<'a> {
 }
 
 /// A key as it was read.
-#[derive(Clone)]
 pub(super) struct Found {
     pub(super) slot: Slot,
     /// 0 for an absent key.
     pub(super) version: u64,
+    pub(super) memory: Reservation,
 }
 
 /// Keys of one partition, in order, each with the tag of its type.
-#[derive(Default)]
 pub(super) struct Page {
     pub(super) rows: Vec<(Bytes, u8)>,
     /// The key after which the partition goes on.
     pub(super) next: Option<Bytes>,
+    pub(super) memory: Reservation,
 }
 
 enum Presence {
@@ -78,12 +85,23 @@ impl<'a> Db<'a> {
         Self { job: Some(id), ..self }
     }
 
-    /// Takes memory for a reply, unless the connection has none left.
-    pub(super) fn take_room(self, bytes: usize) -> bool {
-        let mut room = self.link.room();
-        let fits = room.bytes > 0 || self.job.is_none() || self.job == room.next;
-        room.bytes = room.bytes.saturating_sub(bytes);
-        fits
+    /// For work that may need much memory, and so only for the job of the next reply.
+    pub(super) fn as_next(self) -> Result<Self, Fault> {
+        let is_next = self.link.account.is_next(self.job);
+        is_next.then_some(Self { job: None, ..self }).ok_or(Fault::NotNext)
+    }
+
+    /// Waits for the memory of a request or a worker task.
+    pub(super) async fn acquire(self, cost: Cost) -> Result<Permit, Fault> {
+        self.acquire_with(&self.link.account.ticket(), cost).await
+    }
+
+    async fn acquire_with(self, ticket: &Ticket<'_>, cost: Cost) -> Result<Permit, Fault> {
+        if let Some(permit) = ticket.acquire(cost, self.job).now_or_never() {
+            return Ok(permit?);
+        }
+        let permit = Box::pin(tokio::time::timeout(MEMORY_TIMEOUT, ticket.acquire(cost, self.job)));
+        Ok(permit.await.unwrap_or(Err(Shortage::GivenUp))?)
     }
 
     pub(super) fn with(self, database: Database) -> Self {
@@ -120,9 +138,9 @@ impl<'a> Db<'a> {
 
     pub(super) async fn read(self, key: &Bytes) -> Result<Found, Fault> {
         let get = || Operation::Get { key: key.clone(), level: None, consistency: None };
-        let response = match check_key(key) {
+        let (response, memory) = match check_key(key) {
             Ok(()) => self.fetch(RequestKind::Get, get).await?,
-            Err(_) => self.admit(Right::Read).map(|()| None)?,
+            Err(_) => self.nothing()?,
         };
         let record = match response {
             Some(Response::Value { record, .. }) => record,
@@ -132,7 +150,7 @@ impl<'a> Db<'a> {
         let entry = record.as_ref().and_then(Record::entry);
         let version = record.filter(|_| entry.is_some()).map_or(0, |record| record.version());
         let entry = entry.as_ref().map(decode_entry).transpose()?;
-        Ok(Found { slot: Slot::new(entry, self.context(key)), version })
+        Ok(Found { slot: Slot::new(entry, self.context(key)), version, memory })
     }
 
     /// Up to `rows` keys that start with `prefix`.
@@ -154,15 +172,16 @@ impl<'a> Db<'a> {
                 level: None,
             })
         };
-        match self.fetch(RequestKind::Scan, scan).await? {
+        let (response, memory) = self.fetch(RequestKind::Scan, scan).await?;
+        match response {
             Some(Response::Page { rows, next, .. }) => {
                 // A key may share its buffer with the values of its page.
                 let row =
                     |(key, record): &(Bytes, Record)| (Bytes::copy_from_slice(key), record.tag());
-                Ok(Page { rows: rows.iter().map(row).collect(), next })
+                Ok(Page { rows: rows.iter().map(row).collect(), next, memory })
             }
             Some(_) => Err(unexpected()),
-            None => Ok(Page::default()),
+            None => Ok(Page { rows: Vec::new(), next: None, memory }),
         }
     }
 
@@ -197,7 +216,8 @@ impl<'a> Db<'a> {
                 let attempt = Attempt { id: random(), retried_after_ms: None, first_asked: None };
                 let (key, update) = (key.clone(), update.clone());
                 let request = self.database.update(retry.timeout(), key, update, attempt);
-                let response = self.send(RequestKind::CompareAndSet, bytes, request).await?;
+                let answer = self.link.send(RequestKind::CompareAndSet, bytes, usize::MAX, request);
+                let (response, _) = answer.await?.expect("the reply to a write is always kept");
                 Ok(Updated::from_response(response)?)
             };
             match attempt.await {
@@ -253,34 +273,39 @@ impl<'a> Db<'a> {
         self,
         kind: RequestKind,
         operation: impl Fn() -> Operation,
-    ) -> Result<Option<Response>, Fault> {
-        let mut retry = Retry::new(self.waits_for_rate_limit);
+    ) -> Result<(Option<Response>, Reservation), Fault> {
+        // A read that is repeated for lack of memory keeps its place.
+        let ticket = self.link.account.ticket();
+        let mut cost = Cost::Request(0);
         loop {
-            let attempt = async {
-                if !self.exists(&retry).await? {
-                    return self.admit(Right::Read).map(|()| None);
+            let permit = self.acquire_with(&ticket, cost).await?;
+            let mut retry = Retry::new(self.waits_for_rate_limit);
+            let bytes = loop {
+                let answer = match self.exists(&retry).await {
+                    Ok(true) => {
+                        let request = self.database.request(retry.timeout(), operation());
+                        self.link.send(kind, 0, permit.bytes, request).await
+                    }
+                    Ok(false) => match self.nothing() {
+                        Err(fault) => Err(fault),
+                        nothing => return nothing,
+                    },
+                    Err(fault) => Err(fault),
+                };
+                match answer {
+                    Ok(Ok((response, memory))) => return Ok((Some(response), memory)),
+                    Ok(Err(Dropped { bytes })) => break bytes,
+                    Err(fault) => retry.after(fault.in_preparation()).await?,
                 }
-                let request = self.database.request(retry.timeout(), operation());
-                self.send(kind, 0, request).await.map(Some).map_err(Fault::in_preparation)
             };
-            match attempt.await {
-                Err(fault) => retry.after(fault).await?,
-                response => return response,
-            }
+            // The value may be growing.
+            cost = Cost::Known(bytes + bytes / 4);
         }
     }
 
-    async fn send(
-        self,
-        kind: RequestKind,
-        bytes: usize,
-        request: ClientRequest,
-    ) -> Result<Response, Fault> {
-        let reply = self.link.send(kind, bytes, request).await;
-        match reply.response {
-            Response::Failed(failure) => Err(Fault::of_reply(failure, reply.refusal)),
-            response => Ok(response),
-        }
+    /// The result of a read that needs no request.
+    fn nothing(self) -> Result<(Option<Response>, Reservation), Fault> {
+        self.admit(Right::Read).map(|()| (None, self.link.account.hold(0)))
     }
 
     fn presence(self) -> Presence {

@@ -11,12 +11,15 @@ use super::random;
 use crate::api::admin::AdminError;
 use crate::api::data::{self, DEFAULT_TIMEOUT};
 use crate::api::{Refusal, RefusalKind};
+use crate::frontend::redis::memory::Shortage;
 
 const FIRST_BACKOFF: Duration = Duration::from_millis(4);
 const MAX_BACKOFF: Duration = Duration::from_millis(250);
 /// The timeout of an attempt just before the deadline. With less, it could become indeterminate
 /// although the cluster has recovered.
 const MIN_TIMEOUT: Duration = Duration::from_secs(2);
+const NO_MEMORY: &str = "other clients' requests and replies use this node's memory; retry, or \
+                         raise its --memory";
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Fault {
@@ -28,6 +31,8 @@ pub(super) enum Fault {
     Refused(Error),
     /// Possibly applied, in whole or in part.
     Indeterminate(String),
+    /// Not applied for lack of memory. It runs again once the earlier replies have been sent.
+    NotNext,
 }
 
 impl Fault {
@@ -55,6 +60,7 @@ impl Fault {
         match self {
             Self::Unavailable(why) | Self::Limited { why, .. } | Self::Indeterminate(why) => why,
             Self::Refused(error) => error.as_str().strip_prefix("ERR ").unwrap_or(error.as_str()),
+            Self::NotNext => NO_MEMORY,
         }
     }
 }
@@ -116,6 +122,16 @@ impl From<AdminError> for Fault {
     }
 }
 
+impl From<Shortage> for Fault {
+    fn from(shortage: Shortage) -> Self {
+        match shortage {
+            Shortage::NotNext => Self::NotNext,
+            Shortage::TooLarge(error) => Self::Refused(error),
+            Shortage::GivenUp => Self::Unavailable(NO_MEMORY.to_owned()),
+        }
+    }
+}
+
 impl From<Error> for Fault {
     fn from(error: Error) -> Self {
         Self::Refused(error)
@@ -129,6 +145,7 @@ impl From<Fault> for Error {
             Fault::Unavailable(why) | Fault::Limited { why, .. } => {
                 Self::new(format!("TRYAGAIN {why}"))
             }
+            Fault::NotNext => Self::new(format!("TRYAGAIN {NO_MEMORY}")),
             Fault::Refused(error) => error,
             Fault::Indeterminate(why) => Self::new(format!("ERR indeterminate: {why}")),
         }

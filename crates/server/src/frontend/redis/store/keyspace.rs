@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::db::{Db, Page, out_of_date};
 use super::fault::{Fault, Retry};
-use super::memory::weight;
+use super::program::weight;
 use super::random;
 use super::scan::{CONCURRENT_PARTITIONS, Pattern, TimeLimit};
 use crate::api::database::Database;
@@ -20,11 +20,12 @@ const USE_SCAN: &str = "use SCAN";
 
 pub(super) async fn keys(db: Db<'_>, glob: &Bytes) -> Result<Reply, Fault> {
     let (db, pattern) = (db.patient(), Pattern::new(Some(glob)));
-    let (mut keys, mut memory) = (Vec::new(), db.shared().memory.reserve(USE_SCAN));
+    let mut keys = Vec::new();
+    let mut memory = db.link.account.hold(0);
     let mut pages = Pages::start(db, &pattern.prefix).await?;
     while let Some(page) = pages.next().await? {
         let selected = pattern.select(db, page.rows).await?;
-        memory.grow(selected.iter().map(weight).sum())?;
+        memory.grow(weight(&selected), USE_SCAN)?;
         keys.extend(selected);
     }
     Ok(Reply::Array(keys))
@@ -42,13 +43,14 @@ pub(super) async fn size(db: Db<'_>) -> Result<Reply, Fault> {
 pub(super) async fn random_key(db: Db<'_>) -> Result<Reply, Fault> {
     let (db, time) = (db.patient(), TimeLimit::start());
     let partitions = db.partitions().await?;
-    let first_keys = |partition: u32| async move {
+    let choose = |partition: u32| async move {
         let mut after = None;
         loop {
             time.check(USE_SCAN)?;
             let page = db.page(partition, &Bytes::new(), after, None).await?;
             if !page.rows.is_empty() || page.next.is_none() {
-                return Ok::<_, Fault>(page.rows);
+                let index = (random() as usize).checked_rem(page.rows.len());
+                return Ok::<_, Fault>(index.map(|index| page.rows[index].0.clone()));
             }
             after = page.next;
         }
@@ -56,11 +58,10 @@ pub(super) async fn random_key(db: Db<'_>) -> Result<Reply, Fault> {
     let (start, mut read, mut width) = (random() as u16, 0, 1);
     while read < partitions {
         let wave = read..partitions.min(read + width);
-        let wave: Vec<_> =
-            wave.map(|it| first_keys((u32::from(start) + it) % partitions)).collect();
-        let rows = try_join_all(wave).await?.concat();
-        if let Some(index) = (random() as usize).checked_rem(rows.len()) {
-            return Ok(Reply::Bulk(rows[index].0.clone()));
+        let wave: Vec<_> = wave.map(|it| choose((u32::from(start) + it) % partitions)).collect();
+        let keys: Vec<_> = try_join_all(wave).await?.into_iter().flatten().collect();
+        if let Some(index) = (random() as usize).checked_rem(keys.len()) {
+            return Ok(Reply::Bulk(keys[index].clone()));
         }
         (read, width) = (read + width, CONCURRENT_PARTITIONS.min(4 * width));
     }

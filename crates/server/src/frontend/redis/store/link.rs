@@ -8,24 +8,25 @@ use std::task::{Context, Poll, Waker};
 use futures_util::task::AtomicWaker;
 use kvorum_node::Response;
 use slab::Slab;
-use tokio::sync::Semaphore;
+use tokio::sync::oneshot;
 
+use super::fault::Fault;
 use super::transaction::Watch;
-use super::{Room, Shared, lock};
+use super::{Piece, Shared, lock};
 use crate::api::Principal;
 use crate::api::data::{ClientRequest, Counted, Reply, ReplySink, RequestKind, Session};
+use crate::frontend::redis::memory::{Account, Reservation};
 use crate::runtime::usage::{Outcome, Port};
-
-/// The programs of one connection that workers evaluate at a time.
-const WORKER_TASKS: usize = 2;
 
 pub(super) struct Link {
     pub(super) shared: Arc<Shared>,
-    /// Keeps one pipeline from filling the queue of the workers.
-    pub(super) worker_permits: Semaphore,
+    pub(super) account: Account,
+    /// Held by a program that may need a worker, and all the memory of a command.
+    pub(super) slow_program: tokio::sync::Mutex<()>,
     principal: Mutex<Principal>,
     watch: Mutex<Option<Watch>>,
-    room: Mutex<Room>,
+    /// Its sender waits until the second field is dropped.
+    piece: Mutex<Option<(Piece, oneshot::Sender<()>)>>,
     exchange: Mutex<Exchange>,
     connection: AtomicWaker,
 }
@@ -49,10 +50,21 @@ struct Queued {
 }
 
 enum Awaited {
-    Pending(Option<Waker>),
-    Arrived(Reply),
+    Pending {
+        waker: Option<Waker>,
+        permit_bytes: usize,
+    },
+    Arrived(Answered),
     /// The future was dropped, but the id is in use until the reply arrives.
     Abandoned,
+}
+
+type Answered = Result<Result<(Response, Reservation), Dropped>, Fault>;
+
+/// The response to a read had this size, and there was no memory for it.
+#[derive(Debug)]
+pub(super) struct Dropped {
+    pub(super) bytes: usize,
 }
 
 /// The future reply to a request.
@@ -64,13 +76,18 @@ pub(super) struct Answer<'a> {
 struct Sink(Arc<Link>);
 
 impl Link {
-    pub(super) fn open(principal: Principal, shared: Arc<Shared>) -> (Arc<Self>, Session) {
+    pub(super) fn open(
+        principal: Principal,
+        shared: Arc<Shared>,
+        account: Account,
+    ) -> (Arc<Self>, Session) {
         let link = Arc::new(Self {
             shared,
-            worker_permits: Semaphore::new(WORKER_TASKS),
+            account,
+            slow_program: tokio::sync::Mutex::default(),
             principal: Mutex::new(principal.clone()),
             watch: Mutex::default(),
-            room: Mutex::default(),
+            piece: Mutex::default(),
             exchange: Mutex::default(),
             connection: AtomicWaker::new(),
         });
@@ -86,23 +103,31 @@ impl Link {
         lock(&self.watch)
     }
 
-    pub(super) fn room(&self) -> MutexGuard<'_, Room> {
-        lock(&self.room)
+    /// Waits until the connection has taken a part of a reply.
+    pub(super) async fn send_piece(&self, piece: Piece) {
+        let (sender, taken) = oneshot::channel();
+        *lock(&self.piece) = Some((piece, sender));
+        let _ = taken.await;
+    }
+
+    pub(super) fn take_piece(&self) -> Option<Piece> {
+        lock(&self.piece).take().map(|(piece, _)| piece)
     }
 
     pub(super) fn register(&self, connection: &Waker) {
         self.connection.register(connection);
     }
 
-    /// Queues a request that carries `bytes`.
+    /// Queues a request that carries `bytes`. A response of up to `permit_bytes` is never dropped.
     pub(super) fn send(
         &self,
         kind: RequestKind,
         bytes: usize,
+        permit_bytes: usize,
         request: ClientRequest,
     ) -> Answer<'_> {
         let mut exchange = lock(&self.exchange);
-        let id = exchange.awaited.insert(Awaited::Pending(None));
+        let id = exchange.awaited.insert(Awaited::Pending { waker: None, permit_bytes });
         exchange.queued.push(Queued { id, kind, bytes, request });
         Answer { link: self, id: Some(id) }
     }
@@ -148,23 +173,25 @@ impl Link {
 
 impl ReplySink for Sink {
     fn send(&mut self, reply: Reply) {
-        let (id, weight) = (reply.id as usize, reply.weight);
-        let mut exchange = lock(&self.0.exchange);
-        if let Response::Failed(failure) = &reply.response {
-            exchange.failure = Some(failure.kind.into());
-        }
-        match std::mem::replace(&mut exchange.awaited[id], Awaited::Arrived(reply)) {
-            Awaited::Pending(waker) => {
-                drop(exchange);
-                waker.into_iter().for_each(Waker::wake);
+        let id = reply.id as usize;
+        let exchange = &mut *lock(&self.0.exchange);
+        exchange.taken_bytes += reply.weight;
+        let Awaited::Pending { waker, permit_bytes } = &mut exchange.awaited[id] else {
+            exchange.awaited.remove(id);
+            return self.wake();
+        };
+        let answered = match reply.response {
+            Response::Failed(failure) => {
+                exchange.failure = Some(failure.kind.into());
+                Err(Fault::of_reply(failure, reply.refusal))
             }
-            Awaited::Abandoned => {
-                exchange.awaited.remove(id);
-                exchange.taken_bytes += weight;
-                self.wake();
+            response => {
+                let memory = self.0.account.receive(reply.weight, *permit_bytes);
+                Ok(memory.map(|memory| (response, memory)).ok_or(Dropped { bytes: reply.weight }))
             }
-            Awaited::Arrived(_) => unreachable!("a request has one reply"),
-        }
+        };
+        waker.take().into_iter().for_each(Waker::wake);
+        exchange.awaited[id] = Awaited::Arrived(answered);
     }
 
     fn wake(&self) {
@@ -173,19 +200,18 @@ impl ReplySink for Sink {
 }
 
 impl Future for Answer<'_> {
-    type Output = Reply;
+    type Output = Answered;
 
-    fn poll(mut self: std::pin::Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Reply> {
+    fn poll(mut self: std::pin::Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Answered> {
         let (link, id) = (self.link, self.id.expect("a future is not polled after its end"));
         let mut exchange = lock(&link.exchange);
-        if let Awaited::Pending(waker) = &mut exchange.awaited[id] {
+        if let Awaited::Pending { waker, .. } = &mut exchange.awaited[id] {
             *waker = Some(cx.waker().clone());
             return Poll::Pending;
         }
         let Awaited::Arrived(reply) = exchange.awaited.remove(id) else {
             unreachable!("only a dropped answer is abandoned");
         };
-        exchange.taken_bytes += reply.weight;
         self.id = None;
         Poll::Ready(reply)
     }
@@ -195,11 +221,10 @@ impl Drop for Answer<'_> {
     fn drop(&mut self) {
         let Some(id) = self.id else { return };
         let mut exchange = lock(&self.link.exchange);
-        if let Awaited::Arrived(reply) =
+        if let Awaited::Arrived(_) =
             std::mem::replace(&mut exchange.awaited[id], Awaited::Abandoned)
         {
             exchange.awaited.remove(id);
-            exchange.taken_bytes += reply.weight;
         }
     }
 }

@@ -1,37 +1,27 @@
 //! Runs a program on one key, atomically. One that only reads is evaluated here, and any other at
 //! the key's leader. If it is too slow or too large for that, it is evaluated here after all, and
-//! its result is stored on condition that the key has not changed.
+//! its result is stored on condition that the key has not changed. If the key has, the leader is
+//! asked again, with a larger budget.
 
-use std::time::Duration;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_node::strong::{MAX_CALL_BYTES, Update};
-use kvorum_redis::{Error, Exhausted, Outcome, Program, Reply, Slot, Step};
+use kvorum_redis::pipeline::reply_bytes;
+use kvorum_redis::{Entry, Error, Exhausted, Outcome, Program, Reply, Step};
 
-use super::db::{Db, Found, check_key};
-use super::evaluator::Tier;
+use super::db::{Db, check_key};
+use super::envelope::{self, Envelope};
+use super::evaluator::{Replies, Tier, escalate};
 use super::fault::{Fault, Retry};
-use super::memory::weight;
 use crate::api::{Right, data};
-
-/// How often a read checks whether its connection has room for the reply.
-const ROOM_INTERVAL: Duration = Duration::from_millis(2);
-
-/// One reply for each step; `None` if the key does not have the program's version.
-pub(super) type Replies = Option<Vec<Reply>>;
+use crate::frontend::redis::memory::Cost;
 
 pub(super) async fn run(db: Db<'_>, key: &Bytes, program: &Program) -> Result<Replies, Fault> {
-    if program.is_read_only() {
-        return run_read_only(db, key, program).await;
+    match run_quickly(db, key, program).await? {
+        Some(replies) => Ok(replies),
+        None => Box::pin(run_slowly(db, key, program)).await,
     }
-    if check_key(key).is_ok() {
-        match call(db, key, program).await? {
-            Outcome::Replies(replies) => return Ok(Some(replies)),
-            Outcome::VersionDiffers => return Ok(None),
-            _ => {}
-        }
-    }
-    Box::pin(run_optimistically(db, key, program)).await
 }
 
 /// Runs one unconditional step.
@@ -40,111 +30,154 @@ pub(super) async fn run_step(db: Db<'_>, key: &Bytes, step: Step) -> Result<Repl
     replies.and_then(|mut replies| replies.pop()).ok_or_else(malformed)
 }
 
-/// Stores or deletes a key if it still has `version`, and returns whether it had.
+/// Runs a program, unless it needs more than a shard thread's budget.
+pub(super) async fn run_quickly(
+    db: Db<'_>,
+    key: &Bytes,
+    program: &Program,
+) -> Result<Option<Replies>, Fault> {
+    if !program.is_read_only() {
+        return Ok(call(db, key, program, false).await?.map(|(replies, _)| replies));
+    }
+    let mut found = db.read(key).await?;
+    let Ok(replies) = Tier::shard().run(program, key, &mut found.slot, found.version) else {
+        return Ok(None);
+    };
+    let Some(replies) = replies else { return Ok(Some(None)) };
+    // Decoding can multiply a value, and the reads of a pipeline arrive together.
+    let fits = db.link.account.can_spare(weight(&replies).saturating_sub(found.memory.bytes()));
+    Ok(fits.then(|| Some(detach(replies, found.memory.bytes()))))
+}
+
+/// Stores or deletes a key if it still has `version`, and returns its new version if so.
 pub(super) async fn write_back(
     db: Db<'_>,
     key: &Bytes,
     version: u64,
-    step: Step,
-) -> Result<bool, Fault> {
+    entry: Option<Entry>,
+) -> Result<Option<u64>, Fault> {
     check_key(key)?;
-    // The step was computed here, where a wrong clock may have taken the key for expired.
+    // The entry was computed here, where a wrong clock may have taken the key for expired.
     let now = db.shared().node.clock.now();
     if data::with_view(|view| view.agreed_time_ms(key, now)).is_none() {
         let why = "the clocks of the key's replicas disagree; see `kvctl health`";
         return Err(Fault::Unavailable(why.to_owned()));
     }
-    match call(db, key, &Program::conditional(version, vec![step])).await? {
-        Outcome::Replies(mut replies) => match replies.pop() {
-            Some(Reply::Error(error)) => Err(error.into()),
-            _ => Ok(true),
-        },
-        Outcome::VersionDiffers => Ok(false),
-        _ => Err(Error::from(Exhausted).into()),
+    let is_delete = entry.is_none();
+    let program = Program::conditional(version, vec![entry.map_or(Step::Delete, Step::Store)]);
+    let (replies, version) = call(db, key, &program, false).await?.ok_or(Error::from(Exhausted))?;
+    match replies.as_deref() {
+        Some([Reply::Error(error)]) => Err(error.clone().into()),
+        Some(_) => Ok(Some(if is_delete { 0 } else { version })),
+        None => Ok(None),
     }
 }
 
-/// The fault of a command whose key is written by others faster than it can finish.
-pub(super) fn contended() -> Fault {
-    let why = "other clients keep changing the key while this command runs; nothing was written";
-    Fault::Unavailable(why.to_owned())
+pub(super) fn weight(replies: &[Reply]) -> usize {
+    replies.iter().map(reply_bytes).sum()
 }
 
-/// A reply can be far larger than its value, so none is kept that the connection has no room for.
-async fn run_read_only(db: Db<'_>, key: &Bytes, program: &Program) -> Result<Replies, Fault> {
-    let found = db.read(key).await?;
-    loop {
-        while !db.take_room(0) {
-            Box::pin(tokio::time::sleep(ROOM_INTERVAL)).await;
+/// Copies replies that would keep much larger values in memory, whose size is `shared_bytes`.
+pub(super) fn detach(replies: Vec<Reply>, shared_bytes: usize) -> Vec<Reply> {
+    if shared_bytes <= 1024 + 2 * weight(&replies) {
+        return replies;
+    }
+    let shared = Outcome::Replies(replies);
+    match (Outcome::decode(&shared.encode()), shared) {
+        (Ok(Outcome::Replies(replies)), _) | (_, Outcome::Replies(replies)) => replies,
+        _ => unreachable!("the outcome was made from replies"),
+    }
+}
+
+/// The replies of the key's leader, and the version that it has written; `None` if it declines.
+async fn call(
+    db: Db<'_>,
+    key: &Bytes,
+    program: &Program,
+    is_contended: bool,
+) -> Result<Option<(Replies, u64)>, Fault> {
+    let bytes = Program::HEADER_BYTES + program.steps.iter().map(Step::encoded_len).sum::<usize>();
+    if Envelope::BYTES + bytes > MAX_CALL_BYTES || check_key(key).is_err() {
+        return Ok(None);
+    }
+    // A value is copied into the call, the request, the record, the log and the messages.
+    let copies = 5 * bytes;
+    let mut cost = Cost::Request(copies + program.steps.len() * size_of::<Reply>());
+    let updated = loop {
+        let permit = db.acquire(cost).await?;
+        let mut call = program.encode();
+        if data::with_view(|view| view.protocol() >= envelope::PROTOCOL) {
+            let reply_bytes = permit.bytes.saturating_sub(copies) + permit.slack;
+            call = Envelope { is_contended, reply_bytes }.wrap(&call);
         }
-        let (replies, _) = evaluate(db, key, program, found.clone()).await?;
-        if db.take_room(replies.iter().flatten().map(weight).sum()) {
-            return Ok(replies);
+        let bytes = key.len() + call.len();
+        let update = Update::Call { call, needs_space: program.needs_space() };
+        let mut updated = db.update(key, update, bytes).await?;
+        let Some(needed) = envelope::take_needed_bytes(&mut updated.output) else { break updated };
+        db.link.account.expect(needed.saturating_sub(bytes));
+        if !updated.output.is_empty() {
+            break updated;
         }
-    }
-}
-
-async fn call(db: Db<'_>, key: &Bytes, program: &Program) -> Result<Outcome, Fault> {
-    let steps = program.steps.iter();
-    if Program::HEADER_BYTES + steps.map(Step::encoded_len).sum::<usize>() > MAX_CALL_BYTES {
-        return Ok(Outcome::TooSlow);
-    }
-    let call = program.encode();
-    let bytes = key.len() + call.len();
-    let update = Update::Call { call, needs_space: program.needs_space() };
-    let output = db.update(key, update, bytes).await?.output;
-    if output.is_empty() {
+        cost = Cost::Known(copies + needed + needed / 4);
+    };
+    if updated.output.is_empty() {
         let why = "the command has run, but its reply was lost when the key's leader changed";
         return Err(Fault::Indeterminate(why.to_owned()));
     }
-    match Outcome::decode(&output).map_err(|_| malformed())? {
+    match Outcome::decode(&updated.output).map_err(|_| malformed())? {
         Outcome::Replies(mut replies) if replies.len() != program.steps.len() => {
             Err(match replies.pop() {
                 Some(Reply::Error(error)) => error.into(),
                 _ => malformed(),
             })
         }
-        outcome => Ok(outcome),
+        Outcome::Replies(replies) => Ok(Some((Some(replies), updated.version))),
+        Outcome::VersionDiffers => Ok(Some((None, 0))),
+        _ => Ok(None),
     }
 }
 
-async fn run_optimistically(db: Db<'_>, key: &Bytes, program: &Program) -> Result<Replies, Fault> {
-    db.authorize(Right::Write)?;
-    let (db, mut retry) = (db.patient(), Retry::new(true));
+async fn run_slowly(db: Db<'_>, key: &Bytes, program: &Program) -> Result<Replies, Fault> {
+    if !program.is_read_only() {
+        db.authorize(Right::Write)?;
+    }
+    let db = db.as_next()?.patient();
+    let _alone = db.link.slow_program.lock().await;
+    let program = Arc::new(program.clone());
+    let mut may_ask_leader = true;
+    let mut retry = Retry::new(true);
     loop {
-        let found = db.read(key).await?;
-        let version = found.version;
-        let (replies, slot) = evaluate(db, key, program, found).await?;
-        if !slot.is_changed() {
+        if let Some(replies) = run_here(db, key, Arc::clone(&program)).await? {
             return Ok(replies);
         }
-        let step = slot.into_entry().map_or(Step::Delete, Step::Store);
-        if write_back(db, key, version, step).await? {
+        if std::mem::take(&mut may_ask_leader)
+            && let Some((replies, _)) = call(db, key, &program, true).await?
+        {
             return Ok(replies);
         }
-        retry.after(contended()).await?;
+        let why = "other clients keep changing the key while this command runs; nothing was \
+                   written. Do less in one transaction or script";
+        retry.after(Fault::Unavailable(why.to_owned())).await?;
     }
 }
 
-/// Evaluates a program on this thread, or on a worker if it is too slow for that.
-async fn evaluate(
+/// Evaluates a program on this node; `None` if the key has changed meanwhile.
+async fn run_here(
     db: Db<'_>,
     key: &Bytes,
-    program: &Program,
-    Found { mut slot, version }: Found,
-) -> Result<(Replies, Slot), Fault> {
-    let mut outcome = Tier::Shard.run(program, key, &mut slot, version);
-    if matches!(outcome, Outcome::TooSlow) {
-        let _permit = Box::pin(db.link.worker_permits.acquire()).await;
-        let (key, program) = (key.clone(), program.clone());
-        let task = move || (Tier::worker().run(&program, &key, &mut slot, version), slot);
-        (outcome, slot) = Box::pin(db.shared().workers.run(task)).await?;
+    program: Arc<Program>,
+) -> Result<Option<Replies>, Fault> {
+    let found = db.read(key).await?;
+    let name = key.clone();
+    let mut slot = found.slot;
+    let task =
+        move |tier: &mut Tier| Ok((tier.run(&program, &name, &mut slot, found.version)?, slot));
+    let ((replies, slot), _memory) = escalate(db, task).await?;
+    let replies = replies.map(|replies| detach(replies, found.memory.bytes()));
+    if slot.is_changed() && write_back(db, key, found.version, slot.into_entry()).await?.is_none() {
+        return Ok(None);
     }
-    match outcome {
-        Outcome::Replies(replies) => Ok((Some(replies), slot)),
-        Outcome::VersionDiffers => Ok((None, slot)),
-        _ => Err(Error::from(Exhausted).into()),
-    }
+    Ok(Some(replies))
 }
 
 fn malformed() -> Fault {

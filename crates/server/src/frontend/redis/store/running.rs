@@ -61,10 +61,7 @@ impl Running {
         result: &JobOutcome,
         unavailable: Outcome,
     ) {
-        let replies = match result {
-            JobOutcome::Replies(replies) => &replies[..],
-            JobOutcome::Aborted(reply) => std::slice::from_ref(reply),
-        };
+        let replies = result.replies();
         let outcomes = replies.iter().map(|reply| outcome(reply, unavailable));
         if self.is_transaction {
             self.count(session, [outcomes.max().unwrap_or(Outcome::Ok)]);

@@ -5,13 +5,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use kvorum_node::Limits;
-use kvorum_redis::{Error, Exhausted, Kind, Reply, glob, number};
+use kvorum_redis::{Budget, Error, Exhausted, Kind, Reply, glob, number};
 use tokio::time::Instant;
 
 use super::cursor::Cursor;
 use super::db::{Db, Page};
-use super::evaluator::Tier;
 use super::fault::Fault;
+use crate::frontend::redis::memory::Reservation;
 
 /// The partitions that a command reads together. Their pages fit in a session's memory.
 pub(super) const CONCURRENT_PARTITIONS: u32 = 32;
@@ -45,8 +45,8 @@ impl Pattern {
 
     /// The matching keys.
     pub(super) async fn select(&self, db: Db<'_>, rows: Rows) -> Result<Vec<Reply>, Fault> {
-        let select = |tier: Tier, glob: Option<&Bytes>, rows: &Rows| {
-            let (mut budget, mut keys) = (tier.budget(), Vec::new());
+        let select = |mut budget: Budget, glob: Option<&Bytes>, rows: &Rows| {
+            let mut keys = Vec::new();
             for (key, _) in rows {
                 if glob.map_or(Ok(true), |glob| glob::matches_within(glob, key, &mut budget))? {
                     keys.push(Reply::Bulk(key.clone()));
@@ -54,11 +54,11 @@ impl Pattern {
             }
             Ok::<_, Exhausted>(keys)
         };
-        if let Ok(keys) = select(Tier::Shard, self.glob.as_ref(), &rows) {
+        if let Ok(keys) = select(Budget::SHARD, self.glob.as_ref(), &rows) {
             return Ok(keys);
         }
         let glob = self.glob.clone();
-        let keys = db.shared().workers.run(move || select(Tier::worker(), glob.as_ref(), &rows));
+        let keys = db.shared().workers.run(move || select(Budget::FULL, glob.as_ref(), &rows));
         keys.await?.map_err(|_| Fault::refused("the pattern takes too long to match; simplify it"))
     }
 }
@@ -124,6 +124,7 @@ impl Scan<'_> {
             return self.read_again(first, partitions).await;
         }
         let (mut next, mut width, mut rows) = (first, 1, Rows::new());
+        let mut memory = self.db.link.account.hold(0);
         while next < end && rows.len() < self.count {
             let wave = next..end.min(next + width);
             let pages = wave.clone().map(|partition| self.page(partition, after.take()));
@@ -131,7 +132,7 @@ impl Scan<'_> {
                 if rows.len() >= self.count.max(MIN_PART) {
                     break;
                 }
-                if let Some(cursor) = self.read_on(partition, page, &mut rows).await? {
+                if let Some(cursor) = self.read_on(partition, page, &mut rows, &mut memory).await? {
                     return Ok((cursor, rows));
                 }
                 next += 1;
@@ -145,16 +146,18 @@ impl Scan<'_> {
     /// changes nodes could start the partition again and again.
     async fn read_again(&self, partition: u32, partitions: u32) -> Result<(Cursor, Rows), Fault> {
         let (shared, mut rows, mut after) = (self.db.shared(), Rows::new(), None);
-        let mut memory = shared.memory.reserve(SAME_NODE);
+        let mut memory = self.db.link.account.hold(0);
         loop {
             self.time.check(SAME_NODE)?;
             let mut page = self.db.page(partition, &self.pattern.prefix, after, None).await?;
-            let bytes = page.rows.iter().map(|row| size_of_val(row) + row.0.len()).sum();
+            memory.add(page.memory.bytes());
             rows.append(&mut page.rows);
             if page.next.is_none() {
                 return Ok((Cursor::at_start_of((partition + 1) % partitions), rows));
             }
-            if let (Err(_), Some((last, _))) = (memory.grow(bytes), rows.last()) {
+            if memory.bytes() > shared.memory.limits.command / 2
+                && let Some((last, _)) = rows.last()
+            {
                 return Ok((shared.cursors.remember(self.db.database, partition, last), rows));
             }
             after = page.next;
@@ -167,10 +170,12 @@ impl Scan<'_> {
         partition: u32,
         mut page: Page,
         rows: &mut Rows,
+        memory: &mut Reservation,
     ) -> Result<Option<Cursor>, Fault> {
         let (before, mut pages) = (rows.len(), 1);
         loop {
             rows.append(&mut page.rows);
+            memory.add(page.memory.bytes());
             let Some(next) = page.next else { return Ok(None) };
             let is_enough = rows.len() - before >= self.count.max(MIN_PART) || pages >= MAX_PAGES;
             // A page may end at a deleted key, which another node could not find.

@@ -7,8 +7,8 @@ use moka::sync::Cache;
 
 use crate::api::database::Database;
 
-const MAX_SCRIPTS: usize = 4096;
-const MAX_BYTES: usize = 16 << 20;
+/// What a script counts for at least.
+const MIN_SCRIPT_BYTES: usize = 4 << 10;
 
 /// The state of the keyspace of the scripts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,18 +36,16 @@ struct Cached {
     storage: Storage,
 }
 
-impl Default for ScriptCache {
-    fn default() -> Self {
+impl ScriptCache {
+    pub(super) fn new(bytes: usize) -> Self {
         let weight = |_: &String, cached: &Cached| {
-            u32::try_from(cached.source.len().max(MAX_BYTES / MAX_SCRIPTS)).unwrap_or(u32::MAX)
+            u32::try_from(cached.source.len().max(MIN_SCRIPT_BYTES)).unwrap_or(u32::MAX)
         };
         // The default policy may reject a new script, and `EVALSHA` would fail right after `EVAL`.
         let builder = Cache::builder().eviction_policy(EvictionPolicy::lru());
-        Self(builder.max_capacity(MAX_BYTES as u64).weigher(weight).build())
+        Self(builder.max_capacity(bytes as u64).weigher(weight).build())
     }
-}
 
-impl ScriptCache {
     /// The source of a script, unless it has been flushed.
     pub(super) fn get(&self, digest: &str, storage: Storage) -> Option<Bytes> {
         self.0.get(digest).filter(|cached| cached.storage == storage).map(|cached| cached.source)
@@ -71,7 +69,7 @@ mod tests {
 
     #[test]
     fn a_flush_invalidates_scripts() {
-        let (cache, missing) = (ScriptCache::default(), Storage::default());
+        let (cache, missing) = (ScriptCache::new(1 << 20), Storage::default());
         let flushed = Storage { flushed: Some(KeyspaceId(9)) };
         cache.insert("a", b"return 1", missing);
         assert!(cache.get("a", missing).is_some());
@@ -80,8 +78,8 @@ mod tests {
 
     #[test]
     fn the_least_recently_used_scripts_make_room() {
-        for (size, fit) in [(1, MAX_SCRIPTS), (MAX_BYTES / 4, 4)] {
-            let (cache, storage) = (ScriptCache::default(), Storage::default());
+        for (size, fit) in [(1, 256), (1 << 18, 4)] {
+            let (cache, storage) = (ScriptCache::new(1 << 20), Storage::default());
             for number in 0..=fit {
                 cache.insert(&number.to_string(), &vec![0; size], storage);
                 assert!(cache.get("0", storage).is_some());

@@ -8,9 +8,10 @@ use kvorum_redis::{Command, Error, Reply, Script, Slot, Step, number};
 use kvorum_script::sha1_hex;
 
 use super::db::Db;
-use super::evaluator::{Ending, Tier};
+use super::evaluator::{Ending, Tier, escalate};
 use super::fault::{Fault, Retry};
 use super::script_cache::Storage;
+use super::task::Task;
 use super::{Args, keyspace};
 use crate::api::{Right, data};
 
@@ -22,22 +23,12 @@ const DIGEST_BYTES: usize = 40;
 const INLINE_SOURCE_BYTES: usize = 8 << 10;
 const CONCURRENT_LOOKUPS: usize = 16;
 
-pub(super) enum Prepared {
-    /// The script touches no key, and has run.
-    Done(Reply),
-    OnKey(Bytes, Step),
-}
-
 pub(super) fn is_eval(command: &Command) -> bool {
     matches!(command.name(), "eval" | "evalsha" | "eval_ro" | "evalsha_ro")
 }
 
 /// Does everything for `EVAL` and its relatives that comes before the script's key is touched.
-pub(super) async fn prepare(
-    db: Db<'_>,
-    command: &Command,
-    mut args: Args,
-) -> Result<Prepared, Fault> {
+pub(super) async fn prepare(db: Db<'_>, command: &Command, mut args: Args) -> Result<Task, Fault> {
     db.authorize(Right::Write)?;
     let is_digest = command.name().starts_with("evalsha");
     if is_digest && args[1].len() != DIGEST_BYTES {
@@ -62,8 +53,8 @@ pub(super) async fn prepare(
         None => Box::pin(run_without_key(db, &script)).await?,
     };
     Ok(match ending {
-        Ending::Reply(reply) => Prepared::Done(reply),
-        Ending::NeedsKey(key) => Prepared::OnKey(key, Step::Script(script)),
+        Ending::Reply(reply) => Task::Done(reply),
+        Ending::NeedsKey(key) => Task::OnKey((db.database, key), Step::Script(script)),
     })
 }
 
@@ -148,15 +139,10 @@ async fn find(db: Db<'_>, digest: &[u8]) -> Result<Option<Bytes>, Fault> {
 async fn run_without_key(db: Db<'_>, script: &Script) -> Result<Ending, Fault> {
     db.admit(Right::Write)?;
     let context = db.context(&[]);
-    let run = move |tier: Tier, script: &Script| {
-        tier.run_script(script, None, &mut Slot::new(None, context), &mut tier.budget())
-    };
-    if let Ok(ending) = run(Tier::Shard, script) {
-        // Nothing else here waits, so a pipeline of such scripts would keep the thread.
-        tokio::task::yield_now().await;
-        return Ok(ending);
-    }
-    let script = script.clone();
-    let ending = db.shared().workers.run(move || run(Tier::worker(), &script)).await?;
-    Ok(ending.map_err(Error::from)?)
+    let script = std::sync::Arc::new(script.clone());
+    let run =
+        move |tier: &mut Tier| Ok(tier.run_script(&script, None, &mut Slot::new(None, context))?);
+    // Perhaps nothing else here waits, and a transaction of such scripts would keep the thread.
+    tokio::task::yield_now().await;
+    Ok(escalate(db, run).await?.0)
 }

@@ -1,165 +1,140 @@
-//! Commands over several keys. Each key is read or written atomically, but not all at one instant.
+//! Commands that treat each of their keys separately, such as `MGET` and `DEL`.
 
-use std::sync::Arc;
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use kvorum_redis::{Command, Error, Gather, Reply, Split, Step, number};
+use kvorum_redis::pipeline::reply_bytes;
+use kvorum_redis::{Command, Entry, Kind, Reply, Slot, Step};
 
-use super::DATABASES;
 use super::db::{Db, check_key};
-use super::fault::{Fault, Retry};
-use super::memory::weight;
-use super::program::{self, contended, write_back};
+use super::fault::Fault;
+use super::{Piece, program};
 use crate::api::Right;
-use crate::api::database::Database;
+use crate::frontend::redis::memory::{Cost, Reservation};
 
 /// The keys of one command that are in flight together.
 pub(super) const CONCURRENT_KEYS: usize = 64;
-/// Larger inputs are combined on a worker.
-const INLINE_BYTES: usize = 16 << 10;
-/// The same for `LCS`, which takes quadratic time.
-const INLINE_LCS_BYTES: usize = 512;
-const FEWER_KEYS: &str = "name fewer keys at a time";
+/// The memory that it takes to plan and track the work on a key.
+const BYTES_PER_KEY: usize = 640;
+pub(super) const FEWER_KEYS: &str = "name fewer keys at a time";
 
 pub(super) fn right(command: &Command) -> Right {
     if command.is_write() { Right::Write } else { Right::Read }
 }
 
-/// Runs one command per key. After a failure, it starts no more of them.
-pub(super) async fn split(db: Db<'_>, command: &Command, split: Split) -> Result<Reply, Fault> {
-    db.authorize(right(command))?;
-    let (db, parts, has_failed) = (db.patient(), split.parts(), &AtomicBool::new(false));
-    if command.needs_space() {
-        parts.iter().try_for_each(|(key, _)| check_key(key))?;
+/// Waits for the memory to plan the work on so many keys.
+pub(super) async fn reserve(db: Db<'_>, keys: usize) -> Result<Reservation, Fault> {
+    let limits = db.link.account.limits();
+    if keys * BYTES_PER_KEY > limits.command / 4 * 3 {
+        return Err(limits.too_large(FEWER_KEYS).into());
     }
-    let run = |index: usize| async move {
-        let (key, step) = &parts[index];
-        match has_failed.load(Ordering::Relaxed) {
-            true => None,
-            false => Some(program::run_step(db, key, step.clone()).await),
+    let _permit = db.acquire(Cost::Known(keys * BYTES_PER_KEY)).await?;
+    Ok(db.link.account.hold(keys * BYTES_PER_KEY))
+}
+
+/// `MGET`. A reply that is too large to hold is sent as it is read, except for its last element,
+/// which is returned. After a failure, the remaining elements of such a reply are errors.
+pub(super) async fn get(db: Db<'_>, keys: &[Bytes]) -> Result<Reply, Fault> {
+    let account = &db.link.account;
+    let read = |index: usize| db.patient().read(&keys[index]);
+    let mut reads = stream::iter(0..keys.len()).map(read).buffered(CONCURRENT_KEYS);
+    let mut limit = account.limits().command / 4;
+    let mut header = Some(keys.len());
+    let mut elements = Vec::new();
+    let mut memory = account.hold(0);
+    let mut failure: Option<Reply> = None;
+    for _ in keys {
+        if memory.bytes() > limit {
+            let elements = std::mem::take(&mut elements);
+            db.link.send_piece(Piece { header: header.take(), elements }).await;
+            memory = account.hold(0);
+            limit = 1 << 20;
         }
+        let element = match &failure {
+            Some(failure) => failure.clone(),
+            None => match reads.next().await.expect("there is a read for each key") {
+                Ok(found) => found.slot.get(Kind::String).unwrap_or(None).into(),
+                Err(fault) if header.is_some() => return Err(fault),
+                Err(fault) => failure.insert(fault.into()).clone(),
+            },
+        };
+        memory.add(reply_bytes(&element));
+        elements.push(element);
+    }
+    let Some(last) = elements.pop_if(|_| header.is_none()) else {
+        return Ok(Reply::Array(elements));
     };
-    let mut results = stream::iter(0..parts.len()).map(run).buffered(CONCURRENT_KEYS);
-    let mut memory = db.shared().memory.reserve(FEWER_KEYS);
-    let (mut replies, mut first_fault, mut may_be_applied) = (Vec::new(), None, false);
-    while let Some(Some(result)) = results.next().await {
-        may_be_applied |= matches!(result, Ok(_) | Err(Fault::Indeterminate(_)));
-        match result.and_then(|reply| memory.grow(weight(&reply)).map(|()| reply)) {
-            Ok(reply) => replies.push(reply),
+    db.link.send_piece(Piece { header, elements }).await;
+    Ok(last)
+}
+
+/// `DEL`, `EXISTS`, `MSET` and their like, as one command per key. After a failure, no more start.
+pub(super) async fn each(
+    db: Db<'_>,
+    command: &'static Command,
+    args: &[Bytes],
+) -> Result<Reply, Fault> {
+    db.authorize(right(command))?;
+    check_sizes(db, command, args)?;
+    let width = if command.needs_space() { 2 } else { 1 };
+    let count = (args.len() - 1) / width;
+    let of_key = |index: usize| &args[1 + index * width..][..width];
+    // The last value of a key wins. This takes less memory than the arguments.
+    let pairs = if width == 2 { 0..count } else { 0..0 };
+    let last: &HashMap<_, _> = &pairs.map(|index| (&of_key(index)[0], index)).collect();
+    let has_failed = &AtomicBool::new(false);
+    let run = |index: usize| async move {
+        let key = &of_key(index)[0];
+        if has_failed.load(Ordering::Relaxed) {
+            return None;
+        }
+        if last.get(key).is_some_and(|last| *last != index) {
+            return Some(Ok(Reply::OK));
+        }
+        let step = Step::Command(command, [&args[..1], of_key(index)].concat());
+        Some(match program::run_step(db.patient(), key, step).await {
+            Ok(Reply::Error(error)) => Err(error.into()),
+            result => result,
+        })
+    };
+    let mut results = stream::iter(0..count).map(run).buffered(CONCURRENT_KEYS).enumerate();
+    let mut sum = None;
+    let mut first_fault = None;
+    let mut touched = 0;
+    while let Some((index, Some(result))) = results.next().await {
+        if matches!(result, Ok(_) | Err(Fault::Indeterminate(_))) {
+            touched = index + 1;
+        }
+        match result {
+            Ok(Reply::Integer(keys)) => *sum.get_or_insert(0) += keys,
+            Ok(_) => {}
             Err(fault) => {
                 has_failed.store(true, Ordering::Relaxed);
-                first_fault.get_or_insert(fault);
+                first_fault.get_or_insert((index, fault));
             }
         }
     }
     match first_fault {
-        None => {
-            // A key that is named twice is read once, but sent twice.
-            let reply = split.combine(replies);
-            memory.grow(weight(&reply).saturating_sub(memory.bytes()))?;
-            Ok(reply)
+        None => Ok(sum.map_or(Reply::OK, Reply::Integer)),
+        Some((done, fault)) if touched > 0 && command.is_write() => {
+            Err(Fault::Indeterminate(format!(
+                "the command is not atomic across keys, and has run on the first {done} of its \
+                 {count} keys, and perhaps on the next {}: {}",
+                touched - done,
+                fault.why()
+            )))
         }
-        Some(fault) if may_be_applied && command.is_write() => Err(Fault::Indeterminate(format!(
-            "the command may have changed only some of its keys: {}",
-            fault.why()
-        ))),
-        Some(fault) => Err(fault),
+        Some((_, fault)) => Err(fault),
     }
 }
 
-/// Reads all keys, evaluates the command, and writes the changed ones back.
-pub(super) async fn gather(
-    db: Db<'_>,
-    command: &Command,
-    args: &[Bytes],
-    gather: Gather,
-) -> Result<Reply, Fault> {
-    db.authorize(right(command))?;
-    let (db, gather, mut retry) = (db.patient(), Arc::new(gather), Retry::new(true));
-    let keys = gather.keys();
-    let inline_bytes = match command.name() {
-        "rename" | "renamenx" | "copy" => usize::MAX,
-        "lcs" => INLINE_LCS_BYTES,
-        // A key is processed as often as it is named.
-        _ => INLINE_BYTES / (1 + command.keys(args).count() - keys.len()),
-    };
-    loop {
-        let mut memory = db.shared().memory.reserve(FEWER_KEYS);
-        let (mut slots, mut versions) = (Vec::new(), Vec::new());
-        let read = |index: usize| db.read(&keys[index]);
-        let mut reads = stream::iter(0..keys.len()).map(read).buffered(CONCURRENT_KEYS);
-        while let Some(found) = reads.next().await.transpose()? {
-            let bytes = found.slot.entry().map_or(0, |entry| entry.bytes.len());
-            memory.grow(size_of_val(&found) + bytes)?;
-            versions.push(found.version);
-            slots.push(found.slot);
-        }
-        let (reply, writes) = if memory.bytes() <= inline_bytes {
-            gather.evaluate(slots)
-        } else {
-            let gather = Arc::clone(&gather);
-            db.shared().workers.run(move || gather.evaluate(slots)).await?
-        };
-        let mut writes = writes.into_iter();
-        if let Some((index, step)) = writes.next()
-            && !write_back(db, &keys[index], versions[index], step).await?
-        {
-            retry.after(contended()).await?;
-            continue;
-        }
-        // A source that has changed meanwhile stays, as if that write had come after the command.
-        for (index, step) in writes {
-            write_back(db, &keys[index], versions[index], step).await.map_err(|fault| {
-                let why = fault.why();
-                Fault::Indeterminate(format!(
-                    "the destination is written, but the source may still exist: {why}"
-                ))
-            })?;
-        }
-        return Ok(reply);
+/// Checks the keys and values of an `MSET`, before any is written.
+pub(super) fn check_sizes(db: Db<'_>, command: &Command, args: &[Bytes]) -> Result<(), Fault> {
+    for [key, value] in args[1..].as_chunks().0.iter().filter(|_| command.needs_space()) {
+        check_key(key)?;
+        Slot::new(None, db.context(key)).set(Entry::new(Kind::String, value.clone(), None))?;
     }
-}
-
-/// `COPY`, whose destination may be in another database.
-pub(super) async fn copy(db: Db<'_>, args: &[Bytes]) -> Result<Reply, Fault> {
-    let (source, destination) = (&args[1], &args[2]);
-    let (mut target, mut replaces) = (db.patient(), false);
-    let mut options = args[3..].iter();
-    while let Some(option) = options.next() {
-        if option.eq_ignore_ascii_case(b"replace") {
-            replaces = true;
-        } else if option.eq_ignore_ascii_case(b"db") {
-            target = target.with(parse_database(options.next().ok_or(Error::SYNTAX)?)?);
-        } else {
-            return Err(Error::SYNTAX.into());
-        }
-    }
-    if (db.database, source) == (target.database, destination) {
-        return Err(Fault::refused("source and destination objects are the same"));
-    }
-    target.authorize(Right::Write)?;
-    let mut retry = Retry::new(true);
-    loop {
-        let entry = db.patient().read(source).await?.slot.into_entry();
-        let version = target.read(destination).await?.version;
-        let Some(entry) = entry.filter(|_| replaces || version == 0) else {
-            return Ok(Reply::Integer(0));
-        };
-        if write_back(target, destination, version, Step::Store(entry)).await? {
-            return Ok(Reply::Integer(1));
-        }
-        retry.after(contended()).await?;
-    }
-}
-
-fn parse_database(text: &[u8]) -> Result<Database, Fault> {
-    let Ok(number) = i32::try_from(number::parse_integer(text)?) else {
-        let (min, max) = (i32::MIN, i32::MAX);
-        let why = format_args!("value is out of range, value must between {min} and {max}");
-        return Err(Fault::refused(why));
-    };
-    let number = u8::try_from(number).ok().filter(|number| *number < DATABASES);
-    number.map(Database::new).ok_or_else(|| Fault::refused("DB index is out of range"))
+    Ok(())
 }

@@ -1,20 +1,27 @@
 //! `WATCH` and `EXEC`. A transaction's commands on one key are one program, and so atomic. A
-//! command that reads several keys together, or a whole database, divides it into stages.
+//! command that reads several keys together, or a whole database, divides it into stages. If a
+//! stage may discard what an earlier one has touched, the commands run [`linked`] instead.
 
 mod stage;
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use kvorum_redis::{Command, Error, Reply, Route, Step};
+use kvorum_redis::pipeline::reply_bytes;
+use kvorum_redis::{Command, Error, Reply};
 
 use super::db::Db;
+use super::evaluator::{is_limit, within_limits};
 use super::fault::Fault;
 use super::link::Link;
-use super::memory::{Reservation, weight};
-use super::scripts::{self, Prepared};
-use super::several::{CONCURRENT_KEYS, right};
-use super::{Args, Outcome, command, program};
+use super::linked::{self, Stopped, Versions};
+use super::program::{self, weight};
+use super::several::{self, CONCURRENT_KEYS, right};
+use super::task::Task;
+use super::{Args, Outcome, command, scripts};
 use crate::api::database::Database;
+use crate::frontend::redis::memory::{Cost, Reservation};
 use stage::{Batch, Stage};
 
 const ONE_WATCHED_KEY: &str = "WATCH supports one key at a time, because transactions are atomic \
@@ -24,6 +31,8 @@ const OTHER_THAN_WATCHED: &str = "after WATCH, a transaction can touch only the 
     because transactions are atomic for each key only; keep the values in one key, such as a hash";
 const SEVERAL_KEYS: &str = "it touches more than one key, and this node accepts only transactions \
     that are atomic as a whole (--redis-single-key-transactions); use one transaction for each key";
+const FLUSH_AFTER_READ: &str = "it is not atomic across keys, so its flush could delete writes \
+    that its reads have missed; delete the keys with DEL, or flush outside the transaction";
 
 pub(super) struct Watch {
     database: Database,
@@ -36,14 +45,17 @@ pub(super) struct Watch {
 /// A part of a transaction that starts when the one before it has ended.
 enum Part {
     Stage(Stage),
-    Alone(Database, Args),
+    Linked(Vec<Task>),
+    Alone(Database, &'static Command, Args),
 }
 
 /// The progress of a transaction.
 struct Run<'a> {
     db: Db<'a>,
     replies: Vec<Reply>,
-    memory: Reservation<'a>,
+    memory: Reservation,
+    /// `None` if no part relies on what an earlier one has read.
+    versions: Option<Versions>,
     /// The first failure, after which nothing else starts.
     fault: Option<Fault>,
     may_be_applied: bool,
@@ -73,10 +85,12 @@ pub(super) async fn watch(db: Db<'_>, keys: &[Bytes]) -> Result<Reply, Fault> {
 }
 
 pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, Args)>) -> Outcome {
-    let mut memory = link.shared.memory.reserve("read less in one transaction");
-    let planned = plan(link, commands, &mut memory).await;
-    let parts = match planned.and_then(|parts| check(link, watch, parts)) {
-        Ok(parts) => parts,
+    let planned = plan(link, commands).await.and_then(|(tasks, memory)| {
+        let is_linked = discards_across_stages(&tasks)?;
+        Ok((check(link, watch, divide(tasks, is_linked))?, is_linked, memory))
+    });
+    let (parts, is_linked, memory) = match planned {
+        Ok(planned) => planned,
         Err(Fault::Refused(error)) => {
             let why = error.as_str().strip_prefix("ERR ").unwrap_or(error.as_str());
             let error = Error::new(format!("EXECABORT Transaction discarded because of: {why}"));
@@ -90,6 +104,7 @@ pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, A
         db: if is_atomic { db } else { db.patient() },
         replies: Vec::new(),
         memory,
+        versions: is_linked.then(Versions::new),
         fault: None,
         may_be_applied: false,
         is_watch_broken: false,
@@ -97,59 +112,105 @@ pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, A
     for part in parts {
         match part {
             Part::Stage(stage) => run.stage(stage).await,
-            Part::Alone(database, args) => run.alone(database, args).await,
+            Part::Linked(tasks) => Box::pin(run.linked(tasks)).await,
+            Part::Alone(database, command, args) => {
+                Box::pin(run.alone(database, command, &args)).await
+            }
         }
     }
     match run.fault {
         _ if run.is_watch_broken => Outcome::Aborted(Reply::NullArray),
-        Some(fault) if is_atomic || !run.may_be_applied => Outcome::Aborted(fault.into()),
+        Some(fault @ Fault::Indeterminate(_)) if is_atomic => Outcome::Aborted(fault.into()),
+        Some(fault) if !run.may_be_applied => Outcome::Aborted(fault.into()),
         _ => Outcome::Replies(run.replies),
     }
 }
 
 /// Authorises all commands and finds their keys, without changing any.
-async fn plan(
-    link: &Link,
-    commands: Vec<(u8, Args)>,
-    memory: &mut Reservation<'_>,
-) -> Result<Vec<Part>, Fault> {
+async fn plan(link: &Link, commands: Vec<(u8, Args)>) -> Result<(Vec<Task>, Reservation), Fault> {
+    let mut keys = 0;
     for (number, args) in &commands {
-        Db::new(link, *number).authorize(right(Command::resolve(args)?))?;
+        let command = Command::resolve(args)?;
+        Db::new(link, *number).authorize(right(command))?;
+        keys += command.keys(args).count().max(1);
     }
-    let (mut parts, mut stage) = (Vec::new(), Stage::default());
+    let mut memory = several::reserve(Db::new(link, 0), keys).await?;
+    let mut tasks = Vec::with_capacity(commands.len());
     for (number, args) in commands {
-        let (db, command) = (Db::new(link, number).patient(), Command::resolve(&args)?);
-        let is_barrier = link.shared.is_ordered || command.is_barrier(&args);
-        let prepared = match command.route(&args) {
-            Route::Key(key) => Ok(Prepared::OnKey(key, Step::Command(command, args))),
-            Route::Split(split) => {
-                stage.push_split(db.database, split);
-                continue;
+        let db = Db::new(link, number).patient();
+        let command = Command::resolve(&args)?;
+        // A later command of the transaction may need the script.
+        let is_script = command.base_name() == "script";
+        let task = match Task::of(db, command, args).await {
+            Ok(Task::Other(.., args)) if is_script => {
+                Box::pin(command::run_other(db, command, &args)).await.map(Task::Done)
             }
-            Route::Reply(reply) => Ok(Prepared::Done(reply)),
-            Route::Refused(error) => return Err(error.into()),
-            _ if scripts::is_eval(command) => scripts::prepare(db, command, args).await,
-            // A later command of the transaction may need the script.
-            _ if command.base_name() == "script" => {
-                command::run(db, args).await.map(Prepared::Done)
-            }
-            _ => {
-                parts.extend([
-                    Part::Stage(std::mem::take(&mut stage)),
-                    Part::Alone(db.database, args),
-                ]);
-                continue;
-            }
+            task => task,
         };
-        match prepared {
-            Ok(Prepared::OnKey(key, step)) => stage.push(db.database, key, step, is_barrier),
-            Ok(Prepared::Done(reply)) => stage.push_reply(keep(memory, reply)),
-            Err(Fault::Refused(error)) => stage.push_reply(error.into()),
-            Err(fault) => return Err(fault.in_preparation()),
+        let task = match task {
+            Err(Fault::Refused(error)) if is_script || scripts::is_eval(command) => {
+                Task::Done(error.into())
+            }
+            task => task.map_err(Fault::in_preparation)?,
+        };
+        if let Task::Done(reply) = &task {
+            within_limits(std::slice::from_ref(reply))?;
+            memory.grow(reply_bytes(reply), "return less from one transaction")?;
+            db.acquire(Cost::Known(0)).await?;
+        }
+        tasks.push(task);
+    }
+    Ok((tasks, memory))
+}
+
+/// Whether a command may remove or overwrite data in a key that an earlier stage has touched.
+/// Another client could write to the key in between.
+fn discards_across_stages(tasks: &[Task]) -> Result<bool, Fault> {
+    if tasks.iter().all(Task::is_per_key) {
+        return Ok(false);
+    }
+    let mut read = BTreeSet::new();
+    for task in tasks {
+        if task.reads_keys() {
+            read.extend(task.keys().into_iter().map(|((database, _), _)| database));
+        } else if let Task::Other(flushed, command, _) = task
+            && read.iter().any(|database| flushes(command, *flushed, *database))
+        {
+            return Err(Fault::refused(FLUSH_AFTER_READ));
         }
     }
-    parts.push(Part::Stage(stage));
-    Ok(parts)
+    let mut touched = BTreeSet::new();
+    Ok(tasks.chunk_by(|left, right| left.is_per_key() && right.is_per_key()).any(|stage| {
+        let keys: Vec<_> = stage.iter().flat_map(Task::keys).collect();
+        let discards = keys.iter().any(|(key, discards)| *discards && touched.contains(key));
+        touched.extend(keys.into_iter().map(|(key, _)| key));
+        discards
+    }))
+}
+
+/// Whether a command on the database `selected` empties `database`.
+fn flushes(command: &Command, selected: Database, database: Database) -> bool {
+    command.name() == "flushall" || command.name() == "flushdb" && selected == database
+}
+
+fn divide(tasks: Vec<Task>, is_linked: bool) -> Vec<Part> {
+    let mut parts = vec![Part::Stage(Stage::default())];
+    for task in tasks {
+        match (task, parts.last_mut()) {
+            (Task::Other(database, command, args), _) => {
+                parts.push(Part::Alone(database, command, args));
+            }
+            (task, Some(Part::Linked(tasks))) if is_linked => tasks.push(task),
+            (task, _) if is_linked || !task.is_per_key() => parts.push(Part::Linked(vec![task])),
+            (task, Some(Part::Stage(stage))) => stage.push(task),
+            (task, _) => {
+                let mut stage = Stage::default();
+                stage.push(task);
+                parts.push(Part::Stage(stage));
+            }
+        }
+    }
+    parts
 }
 
 /// Refuses a transaction that must be atomic and cannot be, and adds the condition of `WATCH`.
@@ -177,7 +238,7 @@ impl Run<'_> {
     async fn stage(&mut self, stage: Stage) {
         let (db, batches) = (self.db, stage.batches());
         let mut results = vec![None; batches.len()];
-        for wave in stage.waves() {
+        for wave in stage.waves(db.shared().is_ordered) {
             if self.fault.is_some() {
                 break;
             }
@@ -191,8 +252,12 @@ impl Run<'_> {
                     Ok(replies) => {
                         self.is_watch_broken |= replies.is_none();
                         self.may_be_applied |= !batches[index].program.is_read_only();
-                        let replies = replies.into_iter().flatten();
-                        Ok(replies.map(|it| keep(&mut self.memory, it)).collect())
+                        let replies = replies.unwrap_or_default();
+                        self.memory.add(weight(&replies));
+                        if let Err(error) = within_limits(&replies) {
+                            self.fail(error.into());
+                        }
+                        Ok(replies)
                     }
                     Err(fault) => Err(self.fail(fault)),
                 });
@@ -203,17 +268,38 @@ impl Run<'_> {
         self.replies.extend(replies);
     }
 
-    async fn alone(&mut self, database: Database, args: Args) {
+    async fn linked(&mut self, tasks: Vec<Task>) {
+        let end = self.replies.len() + tasks.len();
+        let mut error = self.skipped();
+        if self.fault.is_none() {
+            let mut unrelated = Versions::new();
+            let versions = self.versions.as_mut().unwrap_or(&mut unrelated);
+            let result = linked::run(self.db, tasks, versions).await;
+            let replies = result.unwrap_or_else(|Stopped { replies, fault }| {
+                error = self.fail(fault);
+                replies
+            });
+            self.may_be_applied |= !replies.is_empty();
+            self.memory.add(weight(&replies));
+            self.replies.extend(replies);
+        }
+        self.replies.resize(end, error.into());
+    }
+
+    async fn alone(&mut self, database: Database, command: &Command, args: &[Bytes]) {
         if self.fault.is_some() {
             return self.replies.push(self.skipped().into());
         }
-        let is_write = Command::resolve(&args).is_ok_and(Command::is_write);
-        let reply = match command::run(self.db.with(database), args).await {
+        let reply = match command::run_other(self.db.with(database), command, args).await {
             Ok(reply) => {
-                self.may_be_applied |= is_write;
-                keep(&mut self.memory, reply)
+                self.may_be_applied |= command.is_write();
+                if let Some(versions) = &mut self.versions {
+                    versions.retain(|key, _| !flushes(command, database, key.0));
+                }
+                self.memory.add(reply_bytes(&reply));
+                reply
             }
-            Err(Fault::Refused(error)) => error.into(),
+            Err(Fault::Refused(error)) if !is_limit(&error) => error.into(),
             Err(fault) => self.fail(fault).into(),
         };
         self.replies.push(reply);
@@ -226,25 +312,12 @@ impl Run<'_> {
         self.fault.get_or_insert_with(|| fault.clone());
         match fault {
             Fault::Refused(_) | Fault::Indeterminate(_) => fault.into(),
-            Fault::Unavailable(why) | Fault::Limited { why, .. } => not_applied(&why),
+            _ => not_applied(fault.why()),
         }
     }
 
     fn skipped(&self) -> Error {
         not_applied(self.fault.as_ref().map_or("", Fault::why))
-    }
-}
-
-/// Counts a reply against the memory limit, or replaces it with an error.
-pub(super) fn keep(memory: &mut Reservation<'_>, reply: Reply) -> Reply {
-    let is_small = |bytes: usize| bytes <= 2 * size_of::<Reply>();
-    let bytes = weight(&reply);
-    match memory.grow(bytes) {
-        Err(fault) if !is_small(bytes) => {
-            let why = fault.why();
-            Error::new(format!("ERR the command has run, but its reply is dropped: {why}")).into()
-        }
-        _ => reply,
     }
 }
 

@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use kvorum_redis::pipeline::{Access, Pipeline};
 use kvorum_redis::{Error, Program, Reply, Split, Step};
 
 use crate::api::database::Database;
+use crate::frontend::redis::store::task::Task;
 
 #[derive(Default)]
 pub(super) struct Stage {
@@ -25,7 +27,36 @@ pub(super) struct Batch {
     /// read. So a lock is not released before a write that precedes the release.
     place: usize,
     has_write: bool,
-    is_barrier: bool,
+}
+
+impl Batch {
+    /// The kinds of its steps, with `name` in place of its key.
+    fn accesses(&self, name: &Bytes) -> impl Iterator<Item = Access> {
+        self.program.steps.iter().map(|step| match step {
+            Step::Command(command, args) => Access::of(command, args, (0, name.clone())),
+            _ => Access::Barrier((0, name.clone())),
+        })
+    }
+
+    fn effect(&self) -> Effect {
+        let name = Bytes::new();
+        let steps = self.program.steps.iter().zip(self.accesses(&name));
+        steps.fold(Effect::Other, |effect, (step, access)| match access {
+            Access::Concurrent(_) | Access::Conditional(_) if step.needs_space() => Effect::Stores,
+            Access::Removal(_) | Access::Deletion(_) if effect == Effect::Other => Effect::Removes,
+            Access::Removal(_) | Access::Deletion(_) => effect.max(Effect::StoresThenRemoves),
+            _ => effect,
+        })
+    }
+}
+
+/// What the commands of a batch do to data, in the order in which that is safe.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Effect {
+    Other,
+    Stores,
+    StoresThenRemoves,
+    Removes,
 }
 
 /// Where a command's reply comes from. The numbers are those of batches.
@@ -40,20 +71,21 @@ impl Stage {
         &self.batches
     }
 
-    pub(super) fn push_reply(&mut self, reply: Reply) {
-        self.sources.push(Source::Known(reply));
-    }
-
-    pub(super) fn push(&mut self, database: Database, key: Bytes, step: Step, is_barrier: bool) {
-        let batch = self.add_step(database, key, step, is_barrier);
-        self.sources.push(Source::Batch(batch));
-    }
-
-    pub(super) fn push_split(&mut self, database: Database, split: Split) {
-        let add =
-            |(key, step): &(Bytes, Step)| self.add_step(database, key.clone(), step.clone(), true);
-        let batches = split.parts().iter().map(add).collect();
-        self.sources.push(Source::Split(split, batches));
+    /// Adds a task that is [per key](Task::is_per_key).
+    pub(super) fn push(&mut self, task: Task) {
+        let source = match task {
+            Task::Done(reply) => Source::Known(reply),
+            Task::OnKey((database, key), step) => Source::Batch(self.add_step(database, key, step)),
+            Task::Split(database, split) => {
+                let add = |(key, step): &(Bytes, Step)| {
+                    self.add_step(database, key.clone(), step.clone())
+                };
+                let batches = split.parts().iter().map(add).collect();
+                Source::Split(split, batches)
+            }
+            _ => unreachable!("other tasks divide stages"),
+        };
+        self.sources.push(source);
     }
 
     /// Makes the steps on a key, which may be none, conditional on its version.
@@ -62,16 +94,49 @@ impl Stage {
         self.batches[batch].program.version = Some(version);
     }
 
-    /// The batches that run concurrently, in order. The rule is that of pipelines: a barrier waits
-    /// for earlier commands, and later ones for it.
-    pub(super) fn waves(&self) -> Vec<Vec<usize>> {
+    /// The batches that run concurrently, in order, by the rules of a pipeline.
+    pub(super) fn waves(&self, is_ordered: bool) -> Vec<Vec<usize>> {
         let mut order: Vec<usize> = (0..self.batches.len()).collect();
         order.sort_by_key(|index| self.batches[*index].place);
-        let is_together = |left: &usize, right: &usize| {
-            let (left, right) = (&self.batches[*left], &self.batches[*right]);
-            left.place == right.place || !(left.is_barrier || right.is_barrier)
+        if is_ordered || order.len() == 1 {
+            return order.into_iter().map(|index| vec![index]).collect();
+        }
+        self.postpone_removals(&mut order, Effect::Stores);
+        self.postpone_removals(&mut order, Effect::StoresThenRemoves);
+        let mut pipeline = Pipeline::default();
+        for index in order {
+            let mut accesses = Vec::new();
+            for access in self.batches[index].accesses(&index.to_be_bytes().to_vec().into()) {
+                if !accesses.contains(&access) {
+                    accesses.push(access.clone());
+                    pipeline.push(access, index, 0);
+                }
+            }
+        }
+        let next_wave = || {
+            let started: Vec<_> = std::iter::from_fn(|| pipeline.start()).collect();
+            for batch in &started {
+                pipeline.finish(batch.id, vec![Reply::Null; batch.commands.len()]);
+            }
+            (!started.is_empty()).then(|| started.iter().map(|batch| batch.commands[0]).collect())
         };
-        order.chunk_by(is_together).map(<[usize]>::to_vec).collect()
+        std::iter::from_fn(next_wave).collect()
+    }
+
+    /// Moves the batches that remove more than `first` behind the last with that effect. A script
+    /// behind one of them may release a lock, so it moves too.
+    fn postpone_removals(&self, order: &mut Vec<usize>, first: Effect) {
+        let last = order.iter().rposition(|index| self.batches[*index].effect() == first);
+        let end = last.map_or(0, |last| last + 1);
+        let mut has_removed = false;
+        let is_postponed = |index: &mut usize| {
+            let batch = &self.batches[*index];
+            has_removed |= batch.effect() > first;
+            batch.effect() > first || has_removed && batch.program.has_script()
+        };
+        let postponed: Vec<usize> = order.extract_if(..end, is_postponed).collect();
+        let end = end - postponed.len();
+        order.splice(end..end, postponed);
     }
 
     /// One reply for each command, from the result of each batch.
@@ -91,7 +156,7 @@ impl Stage {
         self.sources.into_iter().map(reply).collect()
     }
 
-    fn add_step(&mut self, database: Database, key: Bytes, step: Step, is_barrier: bool) -> usize {
+    fn add_step(&mut self, database: Database, key: Bytes, step: Step) -> usize {
         let index = self.batch_of(database, key);
         let batch = &mut self.batches[index];
         let may_delete = match &step {
@@ -103,21 +168,13 @@ impl Stage {
         }
         batch.has_write |= !step.is_read_only();
         batch.program.steps.push(step);
-        batch.is_barrier |= is_barrier;
         index
     }
 
     fn batch_of(&mut self, database: Database, key: Bytes) -> usize {
         *self.by_key.entry((database, key.clone())).or_insert_with(|| {
             let program = Program::default();
-            self.batches.push(Batch {
-                database,
-                key,
-                program,
-                place: 0,
-                has_write: false,
-                is_barrier: false,
-            });
+            self.batches.push(Batch { database, key, program, place: 0, has_write: false });
             self.batches.len() - 1
         })
     }
@@ -135,29 +192,28 @@ mod tests {
         for line in commands {
             let args: Vec<Bytes> = line.split(' ').map(Bytes::from).collect();
             let command = Command::resolve(&args).unwrap();
-            let is_barrier = command.is_barrier(&args);
-            match command.route(&args) {
-                Route::Key(key) => {
-                    stage.push(database, key, Step::Command(command, args), is_barrier);
-                }
-                Route::Split(split) => stage.push_split(database, split),
+            stage.push(match command.route(&args) {
+                Route::Key(key) => Task::OnKey((database, key), Step::Command(command, args)),
+                Route::Split(split) => Task::Split(database, split),
                 _ => panic!("{line}"),
-            }
+            });
         }
         let key = |index: usize| char::from(stage.batches[index].key[0]);
-        stage.waves().into_iter().map(|wave| wave.into_iter().map(key).collect()).collect()
+        stage.waves(false).into_iter().map(|wave| wave.into_iter().map(key).collect()).collect()
     }
 
     #[test]
     fn a_lock_is_released_after_the_writes_before_it() {
-        assert_eq!(waves(&["GET l", "SET a 1", "SET b 1", "DEL l", "SET c 1"]), ["ab", "l", "c"]);
+        assert_eq!(waves(&["GET l", "SET a 1", "SET b 1", "DEL l", "GET c"]), ["ab", "l", "c"]);
         for later in ["GET a", "EXPIRE a 9"] {
             assert_eq!(waves(&["SET l 1 NX", "SET a 1", "DEL l", later]), ["a", "l"]);
         }
     }
 
     #[test]
-    fn the_keys_of_one_command_run_together() {
-        assert_eq!(waves(&["SET a 1", "DEL b c", "MSET d 1 e 1"]), ["a", "bc", "de"]);
+    fn data_is_removed_only_after_all_has_been_stored() {
+        assert_eq!(waves(&["SET a 1", "DEL b c l", "MSET d 1 e 1"]), ["ade", "bc", "l"]);
+        assert_eq!(waves(&["HINCRBY a n -1", "HSET b f v", "HDEL a f"]), ["b", "a"]);
+        assert_eq!(waves(&["LREM a 1 x", "LPUSH b x", "LTRIM b 0 9"]), ["b", "a"]);
     }
 }

@@ -1,0 +1,141 @@
+//! The Redis port stays within `--memory`: large requests take turns, or are refused.
+
+use std::thread;
+
+use super::harness::{Raw, Value, random, start};
+use super::pipelines::ready;
+use crate::harness::Cluster;
+
+const BUDGET_MIB: u64 = 128;
+const PAGES: usize = 60;
+const TOO_LARGE: &str = "--memory";
+
+/// A node with full caches, and values of 1 MB, called `page0` and so on.
+fn node_with_pages() -> Cluster {
+    let cluster = start(1, &["--memory", &format!("{BUDGET_MIB}MiB"), "--shards", "2"]);
+    let mut client = ready(&cluster.node("n1").redis);
+    let page: Vec<u8> = (0..125_000).flat_map(|seed| random(seed).to_be_bytes()).collect();
+    for key in each(PAGES, "page#") {
+        assert_eq!(client.call(&[b"SET", key.as_bytes(), &page]), Value::ok());
+    }
+    // The caches do not take such large values.
+    let small = each(2000, "small#");
+    for (key, value) in small.iter().zip(page.chunks(20_000).cycle()) {
+        client.send(&[b"SET", key.as_bytes(), value]);
+    }
+    assert!(small.iter().all(|_| client.read() == Value::ok()));
+    assert_eq!(client.pipeline(&command("EXISTS", 2000, "small#")), [Value::Integer(2000)]);
+    cluster
+}
+
+/// Copies of `text`, with a number in place of `#`.
+fn each(count: usize, text: &str) -> Vec<String> {
+    (0..count).map(|number| text.replace('#', &number.to_string())).collect()
+}
+
+/// One command with many arguments.
+fn command(start: &str, count: usize, arguments: &str) -> Vec<String> {
+    vec![format!("{start} {}", each(count, arguments).join(" "))]
+}
+
+fn transaction(commands: Vec<String>) -> Vec<String> {
+    [vec!["MULTI".into()], commands, vec!["EXEC".into()]].concat()
+}
+
+fn first_error(reply: &Value) -> Option<&Value> {
+    match reply {
+        Value::Array(replies) => replies.iter().find_map(first_error),
+        Value::Error(_) => Some(reply),
+        _ => None,
+    }
+}
+
+/// Sends a pipeline from eight clients at once, each with its number in place of `@`.
+#[track_caller]
+fn check(cluster: &Cluster, commands: &[String], error: Option<&str>) {
+    let node = cluster.node("n1");
+    let run = |client: &String| {
+        let commands = Vec::from_iter(commands.iter().map(|command| command.replace('@', client)));
+        Raw::connect(&node.redis).pipeline(&commands).iter().find_map(first_error).cloned()
+    };
+    let clients = each(8, "#");
+    let errors: Vec<_> = thread::scope(|scope| {
+        let running = Vec::from_iter(clients.iter().map(|client| scope.spawn(|| run(client))));
+        running.into_iter().map(|client| client.join().unwrap()).collect()
+    });
+    let peak = node.process.as_ref().unwrap().memory("VmHWM") >> 20;
+    println!("{peak} MiB after {:.40}", commands[commands.len() / 2]);
+    for found in errors {
+        match error {
+            Some(error) => found.unwrap().assert_error(error),
+            None => assert_eq!(found, None),
+        }
+    }
+    assert!(peak <= BUDGET_MIB * 5 / 4, "the node has used {peak} MiB");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn large_reads_take_turns_or_are_refused() {
+        let cluster = node_with_pages();
+        check(&cluster, &command("MGET", PAGES, "page#"), None);
+        check(&cluster, &[each(50, "GET none#"), each(PAGES, "GET page#")].concat(), None);
+        check(&cluster, &transaction(each(30, "GET page#")), Some(TOO_LARGE));
+        let scripts = each(9, "EVAL return(('x'):rep(1e4):rep(300)) 0");
+        check(&cluster, &transaction(scripts), Some("EXECABORT"));
+    }
+}
+
+mod acceptance {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn the_largest_request_of_each_family_stays_within_the_budget() {
+        let cluster = node_with_pages();
+        let ok = |commands: Vec<String>| check(&cluster, &commands, None);
+        let refused = |commands: Vec<String>, error| check(&cluster, &commands, Some(error));
+        let value = "v".repeat(1_000_000);
+        ok(command("MGET", PAGES, "page#"));
+        ok(each(100, "GET page@"));
+        ok(each(PAGES, "GETRANGE page# 0 9"));
+        ok(each(PAGES, "APPEND page# x"));
+        ok(command("MSET", 16, &format!("@:# {value}")));
+        ok(each(16, "GETDEL @:#"));
+        ok(each(40, &format!("SET @:# {value}")));
+        ok(each(1, &format!("ECHO {}", value.repeat(16))));
+        ok(command("BITOP OR bits@", 20, "page#"));
+        refused(command("BITOP OR bits@", PAGES, "page#"), TOO_LARGE);
+        ok(each(40, "SETBIT bits@:# 8000000 1"));
+
+        ok(transaction(each(16, &format!("SET @:# {value}"))));
+        refused(transaction(each(50, &format!("SET @:# {value}"))), "exceeds the limit");
+        ok(transaction(each(20, "GET page#")));
+        ok(transaction(each(29_000, "EXISTS none#")));
+        refused(transaction(command("DEL", 262_000, "none#")), TOO_LARGE);
+        ok(command("DEL", 262_000, "none#"));
+        ok(command("MGET", 262_000, "none#"));
+
+        ok([(); 3].map(|()| command("RPUSH list@", 170_000, "x")).concat());
+        ok(each(3, "LRANGE list@ 0 -1"));
+        refused(transaction(each(3, "LRANGE list@ 0 -1")), TOO_LARGE);
+        ok(each(1, "LPOP list@ 250000"));
+        ok([command("HSET hash@", 90_000, "# v"), each(3, "HGETALL hash@")].concat());
+        ok([command("SADD set@", 160_000, "#"), each(3, "SMEMBERS set@")].concat());
+        ok(each(3, "SRANDMEMBER set@ -50000"));
+        ok(each(1, "SUNIONSTORE copy@ set@ none"));
+        refused(command("SUNION", 8, "set#"), TOO_LARGE);
+        ok([command("ZADD z@", 70_000, "# #"), each(3, "ZREVRANGE z@ 0 -1 WITHSCORES")].concat());
+        ok(each(1, "ZUNION 2 z0 z1 WITHSCORES"));
+
+        ok(each(2, "EVAL return(('x'):rep(1e4):rep(400)) 0"));
+        let greedy = "EVAL local/t={}for/i=1,1e9/do/t[i]=('x'):rep(1e4)..i/end 0";
+        refused(vec![greedy.replace('/', "--[[]]")], "memory limit");
+        ok(each(20, &format!("EVAL return(@#)--{} 0", &value[..250_000])));
+        ok(each(2000, &format!("SET @:#{} v", &value[..1000])));
+        ok(["KEYS *", "SCAN 0 COUNT 10000", "DBSIZE", "RANDOMKEY"].map(String::from).into());
+    }
+}
