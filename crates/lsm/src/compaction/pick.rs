@@ -62,6 +62,11 @@ impl Limits {
         // disk space.
         64 * self.table_bytes
     }
+
+    /// Maximum memory for the inputs of one L0 compaction, which holds an entry of each table.
+    fn memory(&self) -> u64 {
+        (2 * self.table_bytes).max(8 << 20)
+    }
 }
 
 /// The kind of compaction.
@@ -177,8 +182,11 @@ pub(crate) fn debt(version: &Version, limits: &Limits) -> u64 {
 /// level.
 fn pick_flushed(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick> {
     let mut bytes = 0;
+    let mut memory = 0;
     let oldest = version.levels[0].iter().rev().take_while(|file| {
-        let fits = bytes == 0 || bytes + file.meta.size <= limits.batch();
+        memory += file.meta.size / file.meta.entries.max(1);
+        let fits =
+            bytes == 0 || bytes + file.meta.size <= limits.batch() && memory <= limits.memory();
         bytes += file.meta.size;
         fits
     });

@@ -107,6 +107,16 @@ fn l0_is_compacted_into_the_base_level() {
 }
 
 #[test]
+fn fewer_l0_tables_are_merged_at_once_if_their_entries_are_large() {
+    for (entries, merged) in [(5, 10), (5000, 30)] {
+        let table = |number| (0, FileMeta { entries, ..meta(number, 0, 9, 5 << 20) });
+        let version = version(&Vec::from_iter((1..=30).map(table)));
+        let limits = Limits::new(&options().target_file_bytes(5 << 20), &version);
+        assert_eq!(pick(&version, &limits, &Busy::default()).unwrap().inputs.len(), merged);
+    }
+}
+
+#[test]
 fn the_table_with_the_smallest_overlap_ratio_is_picked() {
     let files = [
         (5, meta(1, 0, 9, 5_000)),

@@ -254,6 +254,11 @@ impl Readahead {
     fn read(&mut self, table: &Table, handle: Handle) -> Result<Vec<u8>> {
         let layout = &table.0.layout;
         let wanted = handle.offset..handle.end();
+        if handle.frame_bytes() >= MAX_READAHEAD {
+            // The buffer would only keep a second copy.
+            let frame = layout.source.read(handle.offset, handle.frame_bytes())?;
+            return layout.source.unframe(frame, handle.offset);
+        }
         if !self.holds(&wanted) {
             let left = (layout.data_end - handle.offset).min(usize::MAX as u64) as usize;
             let len = self.window.max(handle.frame_bytes()).min(left);
