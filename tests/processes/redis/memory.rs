@@ -7,6 +7,8 @@ use super::pipelines::ready;
 use crate::harness::Cluster;
 
 const BUDGET_MIB: u64 = 128;
+/// The resident code of an optimised node. What an unoptimised one has on top is not counted.
+const CODE_MIB: u64 = 20;
 const PAGES: usize = 60;
 const TOO_LARGE: &str = "--memory";
 
@@ -63,7 +65,8 @@ fn check(cluster: &Cluster, commands: &[String], error: Option<&str>) {
         let running = Vec::from_iter(clients.iter().map(|client| scope.spawn(|| run(client))));
         running.into_iter().map(|client| client.join().unwrap()).collect()
     });
-    let peak = node.process.as_ref().unwrap().memory("VmHWM") >> 20;
+    let mib = |counter| node.process.as_ref().unwrap().memory(counter) >> 20;
+    let peak = mib("VmHWM") - mib("RssFile").saturating_sub(CODE_MIB);
     println!("{peak} MiB after {:.40}", commands[commands.len() / 2]);
     for found in errors {
         match error {

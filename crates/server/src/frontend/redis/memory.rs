@@ -65,7 +65,7 @@ impl Limits {
 /// The `--memory` that remains for the store. In a small budget, the process's own share cannot
 /// cover the allowance, so the caches give way.
 pub(crate) fn store_budget(budget: u64) -> u64 {
-    budget - allowance(budget).saturating_sub(budget / 5)
+    budget - allowance(budget).saturating_sub(budget / 8)
 }
 
 fn allowance(budget: u64) -> u64 {

@@ -99,7 +99,7 @@ impl Connection {
         match (local, &self.rejection) {
             (Local::Reply(reply), _) => self.send(reply, turn),
             (Local::Replies(replies), _) => {
-                replies.into_iter().for_each(|reply| self.send(reply, turn))
+                replies.into_iter().for_each(|reply| self.send(reply, turn));
             }
             (Local::Command(..), Some(error)) => self.send(error.clone().into(), turn),
             (Local::Command(command, args), None) => {

@@ -10,7 +10,7 @@ fn accounts<const N: usize>() -> [Account; N] {
 }
 
 /// Polls a connection twice, which is enough to ask for the overdraft and to get it.
-fn poll(account: &Account, ticket: &Ticket, bytes: usize) -> Option<Result<Permit, Shortage>> {
+fn poll(account: &Account, ticket: &Ticket<'_>, bytes: usize) -> Option<Result<Permit, Shortage>> {
     (0..2).find_map(|_| {
         account.grant();
         let result = ticket.acquire(Cost::Known(bytes), None).now_or_never();

@@ -114,7 +114,7 @@ pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, A
             Part::Stage(stage) => run.stage(stage).await,
             Part::Linked(tasks) => Box::pin(run.linked(tasks)).await,
             Part::Alone(database, command, args) => {
-                Box::pin(run.alone(database, command, &args)).await
+                Box::pin(run.alone(database, command, &args)).await;
             }
         }
     }
