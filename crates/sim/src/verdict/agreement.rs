@@ -70,6 +70,17 @@ impl Agreement {
         self.made.len() as u64
     }
 
+    /// Whether an id has left a full list of recent changes, which continues the one that had it.
+    fn has_aged_out(&self, id: &ChangeId) -> bool {
+        const RECENT_CHANGES: usize = 256;
+        let lists = self.states.values().map(|state| &state.changes);
+        lists.clone().zip(lists.skip(1)).any(|(before, after)| {
+            let Some(position) = before.iter().position(|other| other == id) else { return false };
+            after.len() == RECENT_CHANGES
+                && (position + 1..before.len()).any(|first| after.starts_with(&before[first..]))
+        })
+    }
+
     /// Describes each violation.
     pub(crate) fn wrong(&self) -> Vec<String> {
         let split = self
@@ -80,7 +91,9 @@ impl Agreement {
         let lost = self.made.iter().filter(|(id, version)| {
             // A no-op change creates no version and is not recorded.
             let mut states = self.states.values().filter(|state| state.version.number == *version);
-            states.any(|state| state.changes.contains(id)) && !newest.changes.contains(id)
+            states.any(|state| state.changes.contains(id))
+                && !newest.changes.contains(id)
+                && !self.has_aged_out(id)
         });
         let lost = lost.map(|(id, version)| {
             format!(
