@@ -530,10 +530,10 @@ impl Db {
 
     /// Estimates the bytes that each range `start..end` takes in tables and memtables, including
     /// old versions and deleted entries that are not compacted yet. The ranges must be disjoint and
-    /// ascending. Reads no data blocks, and is accurate to a block per table.
+    /// ascending. It is accurate to a block per table, and reads one only for a smaller range.
     ///
     /// # Errors
-    /// Fails if the index of a table is unreadable or corrupt.
+    /// Fails if a table is unreadable or corrupt.
     pub fn approximate_sizes<K: AsRef<[u8]>>(&self, ranges: &[(K, K)]) -> Result<Vec<u64>> {
         let ranges = ranges.iter().map(|(start, end)| (start.as_ref(), end.as_ref()));
         self.engine().approximate_sizes(&ranges.collect::<Vec<_>>())

@@ -1,7 +1,9 @@
-//! Estimates the sizes of key ranges without reading their data.
+//! Estimates the sizes of key ranges from the indexes of the tables.
 
 use super::engine::Engine;
+use crate::cursor::Cursor;
 use crate::error::Result;
+use crate::key::{self, Kind, LAST_SEQUENCE};
 use crate::memtable::Memtable;
 use crate::version::File;
 
@@ -46,5 +48,18 @@ fn bytes_in_table(file: &File, (start, end): (&[u8], &[u8])) -> Result<u64> {
     let all = table.data_bytes();
     let from = if start <= meta.first() { 0 } else { table.approximate_offset(start)? };
     let to = if meta.last() < end { all } else { table.approximate_offset(end)? };
+    if from == to {
+        // The range lies within one block, so the index cannot tell it from an empty one.
+        let mut first = Vec::new();
+        key::encode(start, LAST_SEQUENCE, Kind::Put, &mut first);
+        let mut cursor = table.cursor();
+        cursor.seek(&first)?;
+        let mut bytes = 0;
+        while let Some((key, value)) = cursor.entry().filter(|(key, _)| key::split(key).0 < end) {
+            bytes += (key.len() + value.len()) as u64;
+            cursor.next()?;
+        }
+        return Ok(bytes);
+    }
     Ok((to.saturating_sub(from) as f64 / all.max(1) as f64 * meta.size as f64) as u64)
 }

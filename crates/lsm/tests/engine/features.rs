@@ -459,6 +459,8 @@ fn range_sizes_are_estimated_in_memtables_and_in_tables() {
     db.put("a1", "12345678").unwrap();
     db.put("other", "12345678").unwrap();
     assert_eq!(sizes(), [10, 0, 0]);
+    db.flush().unwrap();
+    assert_eq!(sizes(), [18, 0, 0], "a range within one block");
 
     put_many(&db, "a", 500, "value");
     put_many(&db, "c", 1500, "value");
