@@ -1,6 +1,8 @@
 //! Adding and removing nodes under faults: no write is lost, no read is stale, and every partition
 //! reaches its target replicas. Sabotages show that each rule of the protocol is needed.
 
+use std::time::Duration;
+
 use kvorum_node::Consistency;
 use kvorum_quorum::Level;
 use kvorum_sim::{FaultRates, Levels, Mix, Sabotage, Scenario, SimConfig, run};
@@ -41,8 +43,10 @@ fn a_node_does_not_repair_a_partition_that_it_handed_off() {
 /// must keep its disk.
 #[test]
 fn a_pending_removal_counts_as_a_lost_disk() {
-    let mut config = SimConfig { retries: None, ..config(110_400_084) };
-    config.faults.lost_disk = 200;
+    let mut config = SimConfig { retries: None, clients: 2, ticks: 20_000, ..config(110_400_084) };
+    // Removals are pending only briefly, so a disk loss is drawn again and again.
+    config.faults.lost_disk = 2000;
+    config.faults.mean_gap = Duration::from_millis(30);
     assert_reaches(config, |reached| reached.losses_skipped_for_pending_removal);
 }
 
