@@ -4,7 +4,7 @@ use std::thread;
 
 use super::harness::{Raw, Value, random, start};
 use super::pipelines::ready;
-use crate::harness::Cluster;
+use crate::harness::{Cluster, wait_for};
 
 const BUDGET_MIB: u64 = 128;
 /// The resident code of an optimised node. What an unoptimised one has on top is not counted.
@@ -99,7 +99,14 @@ mod acceptance {
     #[ignore = "cargo xtask acceptance runs it"]
     fn the_largest_request_of_each_family_stays_within_the_budget() {
         let cluster = node_with_pages();
-        let ok = |commands: Vec<String>| check(&cluster, &commands, None);
+        let ok = |commands: Vec<String>| {
+            // Together, the cases write faster than the store compacts, until writes time out.
+            wait_for("compaction has caught up", || {
+                let tables = cluster.node("n1").metric_with("kvorum_lsm_level_tables", "\"0\"");
+                tables.filter(|tables| *tables <= 4.0)
+            });
+            check(&cluster, &commands, None);
+        };
         let refused = |commands: Vec<String>, error| check(&cluster, &commands, Some(error));
         let value = "v".repeat(1_000_000);
         ok(command("MGET", PAGES, "page#"));
