@@ -104,6 +104,11 @@ impl World {
             // The final reads then show what the purge has lost or brought back.
             self.await_purge();
         }
+        // A node that was removed behind a network partition serves old data until it hears so.
+        self.run_until(READY_TIMEOUT, |world| {
+            let mut processes = world.hosts.iter().filter_map(|host| host.process.as_ref());
+            processes.all(|process| world.env.watch.removed_nodes.are_known_to(process.view()))
+        });
         let calm = moment(self.env.now);
         self.read_everything();
         if !self.env.watch.purges.violations.is_empty() {

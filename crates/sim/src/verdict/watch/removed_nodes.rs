@@ -48,6 +48,11 @@ impl RemovedNodes {
         }
     }
 
+    /// Whether a view includes all removals.
+    pub(crate) fn are_known_to(&self, view: &View) -> bool {
+        self.epochs.values().max().copied() <= view.layout.as_ref().map(|layout| layout.epoch())
+    }
+
     /// Whether removed nodes alone may have served this read.
     pub(crate) fn may_have_served<K>(&self, read: &Operation<K>) -> bool {
         let until = read.completed.unwrap_or(read.invoked);
