@@ -125,10 +125,14 @@ fn heavy_pipelines_and_transactions_finish_on_a_busy_key() {
     let cluster = start(1, &[]);
     let [mut client, mut rival] = [(); 2].map(|()| ready(&cluster.node("n1").redis));
     // Sixty-four increments of this hash exceed what a leader does at first.
-    client.call(&["HSET", "busy", "padding", &"p".repeat(200_000)]);
+    let fields = Vec::from_iter((0..5000).map(|field| format!("{field:030} v")));
+    client.run(&format!("HSET busy {}", fields.join(" ")));
     let increments = ["HINCRBY busy count 1"; 100];
     thread::scope(|scope| {
         let heavy = scope.spawn(|| {
+            wait_for("the key is busy", || {
+                (!client.run("HGET busy rival").is_null()).then_some(())
+            });
             assert_eq!(client.pipeline(&increments), Vec::from_iter((1..=100).map(Value::Integer)));
             let replies = client.pipeline(&[&["MULTI"][..], &increments, &["EXEC"]].concat());
             assert_eq!(replies[101].items(), Vec::from_iter((101..=200).map(Value::Integer)));
