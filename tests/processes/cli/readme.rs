@@ -20,16 +20,6 @@ fn follow(directory: &Path, pages: &[&str]) -> Output {
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn the_commands_in_the_docs_work() {
-    let directory = tempfile::tempdir().unwrap();
-    let Output { status, stdout, stderr } = follow(directory.path(), &[]);
-    let (printed, errors) = (String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
-    assert!(status.success(), "{printed}{errors}");
-    println!("{}", printed.lines().last().unwrap());
-}
-
-#[test]
-#[ignore = "cargo xtask ci runs it"]
 fn a_wrong_command_in_the_docs_is_detected() {
     let directory = tempfile::tempdir().unwrap();
     let follow_text = |text: &str| {
@@ -52,5 +42,20 @@ fn a_wrong_command_in_the_docs_is_detected() {
         "Try `kvctl frob`.\n",
     ] {
         assert_eq!(follow_text(bad).status.code(), Some(1), "{bad}");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn the_commands_in_the_docs_work() {
+        let directory = tempfile::tempdir().unwrap();
+        let Output { status, stdout, stderr } = follow(directory.path(), &[]);
+        let (printed, errors) =
+            (String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
+        assert!(status.success(), "{printed}{errors}");
+        println!("{}", printed.lines().last().unwrap());
     }
 }

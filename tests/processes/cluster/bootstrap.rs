@@ -149,6 +149,7 @@ fn all_seeds_recover_from_disk_loss() {
         node.variables.push(("KVORUM_SEEDS", seeds.clone()));
         node.variables.push(("KVORUM_INITIAL_NODES", "4".to_owned()));
         node.variables.push(("KVORUM_REPLICATION", "4".to_owned()));
+        node.variables.push(("KVORUM_PARTITIONS", "16".to_owned()));
     }
     nodes.iter_mut().for_each(Node::launch);
     nodes.iter_mut().for_each(Node::wait_until_ready);
