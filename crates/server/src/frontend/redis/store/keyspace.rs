@@ -58,7 +58,8 @@ pub(super) async fn random_key(db: Db<'_>) -> Result<Reply, Fault> {
     let (start, mut read, mut width) = (random() as u16, 0, 1);
     while read < partitions {
         let wave = read..partitions.min(read + width);
-        let wave: Vec<_> = wave.map(|it| choose((u32::from(start) + it) % partitions)).collect();
+        let wave: Vec<_> =
+            wave.map(|offset| choose((u32::from(start) + offset) % partitions)).collect();
         let keys: Vec<_> = try_join_all(wave).await?.into_iter().flatten().collect();
         if let Some(index) = (random() as usize).checked_rem(keys.len()) {
             return Ok(Reply::Bulk(keys[index].clone()));

@@ -69,7 +69,8 @@ mod tests {
 
     #[test]
     fn a_flush_invalidates_scripts() {
-        let (cache, missing) = (ScriptCache::new(1 << 20), Storage::default());
+        let cache = ScriptCache::new(1 << 20);
+        let missing = Storage::default();
         let flushed = Storage { flushed: Some(KeyspaceId(9)) };
         cache.insert("a", b"return 1", missing);
         assert!(cache.get("a", missing).is_some());
@@ -79,7 +80,8 @@ mod tests {
     #[test]
     fn the_least_recently_used_scripts_make_room() {
         for (size, fit) in [(1, 256), (1 << 18, 4)] {
-            let (cache, storage) = (ScriptCache::new(1 << 20), Storage::default());
+            let cache = ScriptCache::new(1 << 20);
+            let storage = Storage::default();
             for number in 0..=fit {
                 cache.insert(&number.to_string(), &vec![0; size], storage);
                 assert!(cache.get("0", storage).is_some());
