@@ -123,7 +123,7 @@ pub(super) static SETTINGS: [Setting; 42] = [
         kind: Kind::Switch,
         placeholder: "BOOL",
         meaning: "Apply the pipelined commands of a Redis connection strictly in order, instead of \
-                  running plain reads and writes of different keys concurrently",
+                  running similar commands on different keys concurrently",
         allowed: BOOLEAN,
         fallback: Fallback::Value("false"),
     },
