@@ -29,7 +29,7 @@ use crate::routing::node::Node;
 use crate::routing::route::{Routes, Target};
 use crate::transport::channel::Channel;
 use crate::transport::identity::{is_wrong_cluster, reported};
-use crate::transport::session::{CONNECT_TIMEOUT, Failure, wrong_port};
+use crate::transport::session::{Failure, OPEN_TIMEOUT, wrong_port};
 
 /// The message of the [`Error::Protocol`] for a call that the endpoint does not have.
 pub(crate) const UNKNOWN_CALL: &str =
@@ -75,7 +75,7 @@ pub(crate) async fn topology_with_cluster(
 pub(crate) async fn topology_after(node: &Node, epoch: u64) -> Option<TopologyResponse> {
     let mut request = tonic::Request::new(TopologyRequest {});
     request.metadata_mut().insert(kvorum_wire::AFTER_EPOCH_HEADER, epoch.into());
-    let mut admin = connect(node, Instant::now() + CONNECT_TIMEOUT).await.ok()?;
+    let mut admin = connect(node, Instant::now() + OPEN_TIMEOUT).await.ok()?;
     let topology = admin.topology(request).await.ok()?.into_inner();
     (topology.epoch > epoch).then_some(topology)
 }
@@ -102,7 +102,9 @@ pub(crate) async fn trace(
     let (deadline, mut failures) = (Instant::now() + timeout, Failures::default());
     let mut candidates = routes.candidates(Target::Anything);
     while let Some(node) = candidates.next() {
-        match channel(&node, deadline.min(Instant::now() + CONNECT_TIMEOUT)).await {
+        let left = deadline.saturating_duration_since(Instant::now());
+        let by = if candidates.has_next() { deadline - left / 2 } else { deadline };
+        match channel(&node, by).await {
             Ok(channel) => {
                 let mut client = MaintenanceClient::new(channel);
                 let left = deadline.saturating_duration_since(Instant::now());
@@ -204,7 +206,7 @@ pub(crate) async fn recover(
     deadline: Instant,
 ) -> Result<ShowClusterResponse, Error> {
     let now = Instant::now();
-    let channel = channel(node, deadline.min(now + CONNECT_TIMEOUT)).await?;
+    let channel = channel(node, deadline).await?;
     let mut client = ClusterClient::new(channel);
     let request = RecoverClusterRequest { force };
     let answer = timeout_at(deadline, client.recover_cluster(request)).await;
@@ -214,7 +216,7 @@ pub(crate) async fn recover(
 /// Fetches the hint queues of one node.
 pub(crate) async fn hints(node: &Node, deadline: Instant) -> Result<HintsResponse, Error> {
     let now = Instant::now();
-    let mut client = connect(node, deadline.min(now + CONNECT_TIMEOUT)).await?;
+    let mut client = connect(node, deadline).await?;
     let answer = timeout_at(deadline, client.hints(HintsRequest {})).await;
     convert_result(node, deadline.saturating_duration_since(now), answer)
 }
@@ -226,7 +228,7 @@ pub(crate) async fn repair(
     deadline: Instant,
 ) -> Result<RepairResponse, Error> {
     let now = Instant::now();
-    let channel = channel(node, deadline.min(now + CONNECT_TIMEOUT)).await?;
+    let channel = channel(node, deadline).await?;
     let mut client = MaintenanceClient::new(channel);
     let answer = timeout_at(deadline, client.repair(request)).await;
     convert_result(node, deadline.saturating_duration_since(now), answer)
@@ -266,7 +268,7 @@ pub(crate) async fn ask_on<C, T>(
             break;
         }
         let wait = if candidates.has_next() { left / 2 } else { left };
-        let response = match channel(&node, now + wait.min(CONNECT_TIMEOUT)).await {
+        let response = match channel(&node, now + wait).await {
             Ok(channel) => {
                 let answer = timeout_at(now + wait, call(open(channel))).await;
                 convert_result(&node, wait, answer)

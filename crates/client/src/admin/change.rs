@@ -16,7 +16,6 @@ use crate::routing::node::Node;
 use crate::routing::route::{Routes, Target};
 use crate::transport::channel::Channel;
 use crate::transport::identity::is_wrong_cluster;
-use crate::transport::session::CONNECT_TIMEOUT;
 use crate::transport::socket::TlsFailure;
 
 /// Extra time to wait for a response beyond the request's own timeout.
@@ -40,7 +39,7 @@ pub(crate) async fn change<C, T>(
             break;
         }
         let wait = if candidates.has_next() { left / 2 } else { left };
-        let client = match calls::channel(&node, now + wait.min(CONNECT_TIMEOUT)).await {
+        let client = match calls::channel(&node, now + wait).await {
             Ok(channel) => open(channel),
             Err(error) => {
                 failures.add(error);

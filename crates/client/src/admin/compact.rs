@@ -10,7 +10,7 @@ use tonic::Status;
 
 use crate::admin::calls;
 use crate::routing::node::Node;
-use crate::transport::session::CONNECT_TIMEOUT;
+use crate::transport::session::OPEN_TIMEOUT;
 use crate::{Client, Error, Unanswered};
 
 /// Nodes report every second. One that reports nothing for this long, or for the client's timeout
@@ -65,7 +65,7 @@ impl Client {
 
 /// Compacts the member named `name`.
 async fn ask(node: &Node, name: String, silence: Duration) -> Result<CompactedNode, Error> {
-    let channel = calls::channel(node, Instant::now() + CONNECT_TIMEOUT).await?;
+    let channel = calls::channel(node, Instant::now() + OPEN_TIMEOUT).await?;
     let mut client = MaintenanceClient::new(channel);
     let no_response = || calls::no_response(node, silence);
     let refused = |status: Status| calls::refused(node.address(), status);

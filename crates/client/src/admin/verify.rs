@@ -10,7 +10,7 @@ use tonic::Status;
 
 use crate::admin::calls;
 use crate::routing::node::Node;
-use crate::transport::session::CONNECT_TIMEOUT;
+use crate::transport::session::OPEN_TIMEOUT;
 use crate::{Client, Error, Unanswered};
 
 /// Nodes report progress every second. One that reports nothing for this long, or for the client's
@@ -83,7 +83,7 @@ async fn ask(
     silence: Duration,
     report: impl Fn(u64, u64),
 ) -> Result<VerifiedNode, Error> {
-    let channel = calls::channel(node, Instant::now() + CONNECT_TIMEOUT).await?;
+    let channel = calls::channel(node, Instant::now() + OPEN_TIMEOUT).await?;
     let mut client = MaintenanceClient::new(channel);
     let no_response = || calls::no_response(node, silence);
     let started = timeout(silence, client.verify(v1::VerifyRequest {})).await;

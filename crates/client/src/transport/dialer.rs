@@ -1,6 +1,8 @@
 //! Opens the byte streams of a client, with or without TLS, and supplies the metadata that every
 //! call carries. gRPC channels and raw streams both start here.
 
+use core::time::Duration;
+
 use kvorum_tls::{HandshakeErrorKind, Protocol};
 use kvorum_wire::{CLUSTER_HEADER, plain};
 use tonic::codegen::StdError;
@@ -8,8 +10,10 @@ use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 
 use crate::Credentials;
 use crate::transport::identity::ClusterPin;
-use crate::transport::session::CONNECT_TIMEOUT;
 use crate::transport::socket::{Socket, TlsFailure};
+
+/// Timeout for name lookup and the TCP handshake, which need no work from the node's process.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What all connections of a client share.
 #[derive(Debug, Clone, Default)]

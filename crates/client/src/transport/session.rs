@@ -40,8 +40,9 @@ use probe::Probe;
 
 use crate::transport::dialer::Dialer;
 
-/// Timeout for a node to accept a session, including name lookup and connecting.
-pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for a node to accept a session, including name lookup and connecting. It is long enough
+/// for a busy node. A call that has another node to try does not wait for it.
+pub(crate) const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A session. Dropping it ends the session.
 #[derive(Debug)]

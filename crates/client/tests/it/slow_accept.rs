@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use kvorum_client::{Client, Config, Route};
+use kvorum_client::{Client, Config, Retry, Route};
 use kvorum_wire::v1::error::Kind;
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::fake::{Fake, Gate, error};
 
-/// The call's timeout is shorter than the connect timeout, so a second round cannot help.
+/// The call's timeout is shorter than that of opening a session, so a second round cannot help.
 fn client(endpoints: [&str; 2]) -> Client {
     let config = Config::new(endpoints).route(Route::Endpoints);
-    Client::lazy(config.timeout(Duration::from_millis(1900))).unwrap()
+    Client::lazy(config.timeout(Duration::from_secs(9))).unwrap()
 }
 
 /// Starts a proxy to `target`, or one that never responds. Connecting to it lets `slow` accept
@@ -48,4 +48,16 @@ async fn the_second_node_to_accept_is_tried_if_the_first_rejects() {
     let way = way(Some(&healthy), &slow).await;
     client([&slow.address, &way]).put("key", "value").await.unwrap();
     assert_eq!((slow.log().count(), healthy.log().count()), (1, 1));
+}
+
+#[tokio::test]
+async fn the_only_node_may_take_seconds_to_accept() {
+    let slow = Fake::healthy().await;
+    slow.gate(Gate::Shut);
+    let config = Config::new([&slow.address]).route(Route::Endpoints).retry(Retry::OnceAround);
+    let client = Client::lazy(config.timeout(Duration::from_secs(60))).unwrap();
+    let put = tokio::spawn(async move { client.put("key", "value").await });
+    tokio::time::sleep(Duration::from_millis(2500)).await;
+    slow.gate(Gate::Open);
+    put.await.unwrap().unwrap();
 }

@@ -11,7 +11,6 @@ use tokio::time::{Instant, timeout_at};
 use super::{Service, nonzero, service};
 use crate::admin::calls;
 use crate::routing::node::Node;
-use crate::transport::session::CONNECT_TIMEOUT;
 use crate::{Client, Error, Rights, Unanswered};
 
 /// What the cluster requires of connections, and what it audits.
@@ -133,7 +132,7 @@ async fn ask(
     deadline: Instant,
 ) -> Result<NodeSecurity, Error> {
     let (node, now) = (node?, Instant::now());
-    let mut client = service(calls::channel(&node, deadline.min(now + CONNECT_TIMEOUT)).await?);
+    let mut client = service(calls::channel(&node, deadline).await?);
     let answer = timeout_at(deadline, client.status(v1::SecurityStatusRequest {})).await;
     let status = calls::convert_result(&node, deadline.saturating_duration_since(now), answer)?;
     calls::expect_name(&node, name, &status.node)?;

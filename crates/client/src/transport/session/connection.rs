@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use tonic::transport::Endpoint;
 use tonic::{Response, Status, Streaming};
 
-use super::{CONNECT_TIMEOUT, Failure, Outgoing, Shared};
+use super::{Failure, OPEN_TIMEOUT, Outgoing, Shared};
 use crate::transport::channel::Channel;
 use crate::transport::dialer::Dialer;
 use crate::transport::identity::reported;
@@ -58,10 +58,10 @@ impl Connection {
     ) -> Result<(Self, Handshake), Failure> {
         let accepted = match transport {
             Transport::Grpc(endpoint) => {
-                timeout(CONNECT_TIMEOUT, Self::grpc(session, &endpoint, dialer)).await
+                timeout(OPEN_TIMEOUT, Self::grpc(session, &endpoint, dialer)).await
             }
             Transport::Plain(address) => {
-                timeout(CONNECT_TIMEOUT, Self::plain(session, &address, dialer)).await
+                timeout(OPEN_TIMEOUT, Self::plain(session, &address, dialer)).await
             }
         };
         let (headers, connection, _) = accepted.map_err(|_| Failure::Unaccepted)??.into_parts();
