@@ -30,6 +30,7 @@ fn with_shared_seeds(directory: &std::path::Path, nodes: usize) -> Vec<Node> {
     let seeds: Vec<String> = nodes.iter().map(|node| node.peer.clone()).collect();
     for node in &mut nodes {
         node.variables.push(("KVORUM_SEEDS", seeds.join(",")));
+        node.variables.push(("KVORUM_PARTITIONS", "16".to_owned()));
     }
     nodes
 }
@@ -149,7 +150,6 @@ fn all_seeds_recover_from_disk_loss() {
         node.variables.push(("KVORUM_SEEDS", seeds.clone()));
         node.variables.push(("KVORUM_INITIAL_NODES", "4".to_owned()));
         node.variables.push(("KVORUM_REPLICATION", "4".to_owned()));
-        node.variables.push(("KVORUM_PARTITIONS", "16".to_owned()));
     }
     nodes.iter_mut().for_each(Node::launch);
     nodes.iter_mut().for_each(Node::wait_until_ready);

@@ -4,7 +4,7 @@ use crate::harness::{Cluster, wait_for};
 
 #[test]
 fn a_node_without_replicas_forwards_requests() {
-    let mut cluster = Cluster::start(3, &["--engine", "memory"]);
+    let mut cluster = Cluster::bootstrap(3, &["--partitions", "16"], &["--engine", "memory"]);
     cluster.join(&["--engine", "memory"]);
     // The node serves requests as soon as it prints its ready line.
     cluster.run("n4", &["put", "k", "v"]);

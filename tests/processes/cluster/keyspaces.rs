@@ -35,7 +35,7 @@ fn refused(output: &Output, code: i32, words: &str) {
 
 #[test]
 fn keyspace_changes_need_any_majority_of_voters() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "16"]);
     cluster.run("n2", &["keyspace", "create", "carts"]);
     cluster.node_mut("n1").kill();
     cluster.run("n2", &["keyspace", "create", "later"]);
