@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::harness::{Cluster, Node, block_on, client, config, wait_for, wait_until_no_hints};
-use crate::replication::gc::wait_until_absent;
 
 /// Two tests start the cluster of 2819341, whose ports are fixed. A poisoned lock excludes too.
 static PORTS_OF_2819341: Mutex<()> = Mutex::new(());
@@ -239,10 +238,6 @@ fn data_directories_of_commit_b6c8fef_open_without_loss() {
 
     // n3 had the deleted values on disk, and repair must not spread them.
     block_on(async { wait_until_no_hints(&client(&cluster, &["n1"])).await });
-    // Until all replicas have purged the tombstones, repair reports them as a difference.
-    for keyspace in ["default", "bank"] {
-        (1..=30).for_each(|n| wait_until_absent(&cluster, keyspace, &format!("deleted{n}")));
-    }
     cluster.run("n1", &["repair", "--watch"]);
     wait_until_replicas_agree(&cluster, "missed", 30);
     block_on(async {
@@ -294,6 +289,7 @@ fn backups_of_commit_b6c8fef_restore_without_loss() {
 /// Tests that are too slow for CI.
 mod acceptance {
     use super::*;
+    use crate::replication::gc::wait_until_absent;
 
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]

@@ -296,7 +296,9 @@ impl Scheduler {
             }
             Finding::Lacking if repeats > 0 => {
                 self.repeats.insert(pair, repeats - 1);
-                let again = Session::new(common, session.node, session.partition, Purpose::Routine);
+                let mut again =
+                    Session::new(common, session.node, session.partition, Purpose::Routine);
+                again.is_last_repeat = repeats == 1;
                 self.later.push_back((common.now.elapsed.saturating_add(RECHECK_DELAY), again));
             }
             Finding::Lacking => {}

@@ -34,6 +34,9 @@ pub(super) struct Session {
     /// Number of entries fetched since the last comparison.
     rows: u64,
     standing: Finding,
+    /// Set after other sessions have fetched what they found. If the peer then has nothing to give,
+    /// the difference is its own gap, or a tombstone that only one side has purged.
+    pub(super) is_last_repeat: bool,
 }
 
 /// Why a session runs. All but a routine one are *thorough*: they repeat until no difference can
@@ -99,6 +102,7 @@ impl Session {
             rounds: 0,
             rows: 0,
             standing: Finding::Lacking,
+            is_last_repeat: false,
         };
         if common.trees.are_kept() { session } else { session.everything() }
     }
@@ -214,7 +218,8 @@ impl Session {
     /// Schedules another comparison of the remaining keyspaces.
     fn end_round(&mut self) {
         self.rounds += 1;
-        if self.rounds < MAX_ROUNDS {
+        let is_settled = self.is_last_repeat && self.standing == Finding::InSync;
+        if self.rounds < MAX_ROUNDS && !is_settled {
             self.compare = self.left.iter().map(|keyspace| (*keyspace, Part::WHOLE)).collect();
         }
     }

@@ -401,15 +401,13 @@ fn a_node_whose_store_has_failed_has_nothing_to_compare() {
     assert_eq!(reported.last(), Some(0));
 }
 
-/// Node 1 has nothing to fetch, as when its peers have purged a tombstone a moment earlier.
+/// Node 1 has nothing to fetch, as when its peers have purged a tombstone earlier.
 #[test]
-fn a_requested_repair_outlasts_a_passing_difference() {
+fn a_requested_repair_finds_a_node_in_sync_whose_peers_have_nothing_to_give() {
     let mut trio = Trio::new([rows(501), rows(500), rows(500)], &[]);
     trio.nodes[0].handle(Input::Repair { run: 1 });
-    for (rate, seconds) in [(Some(1), 5), (None, 15)] {
-        trio.nodes[1..].iter_mut().for_each(|node| node.handle(Input::RepairRate(rate)));
-        trio.wait(seconds);
-    }
+    trio.nodes[1..].iter_mut().for_each(|node| node.handle(Input::RepairRate(Some(1))));
+    trio.wait(20);
     let at_end = trio.reports.iter().find_map(|report| match report {
         Report::Repair { progress, agreements, .. } if progress.run == 1 => {
             (progress.waiting == 0).then_some(agreements)
