@@ -8,12 +8,13 @@ use kvorum_cli::{Exit, Failure, duration, one_line};
 use kvorum_tls::{CertificateDir, Error, Issued};
 use serde::Serialize;
 
+use crate::KVCTL;
 use crate::args::Output;
 use crate::output::{print, print_json};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertCommand {
-    /// Create or renew certificates, with a CA and a cluster key if there are none
+    /// Create or renew certificates, with a CA and a cluster key if there is no CA
     #[command(after_help = "Examples:
   kvctl cert create --dir certs db1.example db2.example 10.0.0.5
   kvctl cert create --dir certs '*.db.example' --valid-for 90d
@@ -43,6 +44,9 @@ pub(crate) struct CreateArgs {
     /// Write client-NAME.crt and client-NAME.key for this user; may be repeated
     #[arg(long = "user", value_name = "NAME")]
     users: Vec<String>,
+    /// Create a missing cluster.key even though the CA exists; for a cluster that has no key yet
+    #[arg(long)]
+    new_cluster_key: bool,
     /// How long the certificates are valid, at most as long as the CA
     #[arg(
         long,
@@ -59,6 +63,8 @@ struct Report {
     dir: String,
     ca: Kept,
     cluster_key: Kept,
+    /// False if the key is kept elsewhere.
+    has_cluster_key: bool,
     /// Null without hosts.
     server: Option<Certificate>,
     clients: Vec<Certificate>,
@@ -87,6 +93,14 @@ pub(crate) fn run(command: CertCommand, output: Output) -> Result<(), Failure> {
         let is_ours = matches!(error, Error::Write { .. } | Error::Library(_));
         Failure::new(if is_ours { Exit::Other } else { Exit::Usage }, error.to_string())
     })?;
+    for name in report.server.iter().flat_map(|server| &server.names) {
+        if name.strip_prefix("*.").is_some_and(|domain| !domain.contains('.')) {
+            KVCTL.complain(&format!(
+                "warning: most clients match no host with {name}; put at least two labels after \
+                 the *, or list the hosts"
+            ));
+        }
+    }
     match output {
         Output::Json => print_json(&report),
         Output::Text => print(text(&report)),
@@ -95,7 +109,11 @@ pub(crate) fn run(command: CertCommand, output: Output) -> Result<(), Failure> {
 
 fn create(args: &CreateArgs) -> Result<Report, Error> {
     CertificateDir::check_names(&args.hosts, &args.users)?;
-    let dir = CertificateDir::open(&args.dir)?;
+    let dir = if args.new_cluster_key {
+        CertificateDir::open(&args.dir)?
+    } else {
+        CertificateDir::open_ca(&args.dir)?
+    };
     let kept = |path: PathBuf| Kept { created: dir.created().contains(&path), path: shown(&path) };
     let server = (!args.hosts.is_empty()).then(|| dir.issue_server(&args.hosts, args.valid_for));
     let clients = args.users.iter().map(|user| dir.issue_client(user, args.valid_for));
@@ -103,6 +121,7 @@ fn create(args: &CreateArgs) -> Result<Report, Error> {
         dir: shown(&args.dir),
         ca: kept(dir.ca_file()),
         cluster_key: kept(dir.cluster_key_file()),
+        has_cluster_key: dir.cluster_key_file().exists(),
         server: server.transpose()?.map(Certificate::from),
         clients: clients.map(|issued| issued.map(Certificate::from)).collect::<Result<_, _>>()?,
     })
@@ -125,7 +144,10 @@ fn text(report: &Report) -> String {
     let kept = |what: &str, file: &Kept| {
         format!("{} the {what} {}", if file.created { "created" } else { "kept" }, file.path)
     };
-    let mut lines = vec![kept("CA", &report.ca), kept("cluster key", &report.cluster_key)];
+    let mut lines = vec![kept("CA", &report.ca)];
+    if report.has_cluster_key {
+        lines.push(kept("cluster key", &report.cluster_key));
+    }
     for Certificate { cert, key, names, expires_at } in report.server.iter().chain(&report.clients)
     {
         let expiry = UNIX_EPOCH + Duration::from_millis(*expires_at);
@@ -133,7 +155,13 @@ fn text(report: &Report) -> String {
         lines.push(format!("wrote {cert} and {key} for {names}, valid until {expiry}"));
     }
     let (dir, ca, key) = (&report.dir, &report.ca.path, &report.cluster_key.path);
-    if report.server.is_some() {
+    if report.server.is_some() && !report.cluster_key.created {
+        lines.push(String::new());
+        lines.push("To renew, copy only tls.crt and tls.key to each node.".into());
+        if !report.has_cluster_key {
+            lines.push("If the nodes have no cluster key yet, add --new-cluster-key.".into());
+        }
+    } else if report.server.is_some() {
         lines.extend([
             String::new(),
             "Copy tls.crt, tls.key and cluster.key to each node, and ca.crt to each client:".into(),

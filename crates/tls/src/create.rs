@@ -8,6 +8,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rcgen::{CertificateParams, Issuer, KeyPair};
+use rustls::RootCertStore;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
 
 use crate::identity::Identity;
 use crate::pem::PemFile;
@@ -44,9 +47,22 @@ impl CertificateDir {
     /// If a file cannot be written, the existing CA is unusable, or the directory holds a
     /// certificate from elsewhere, which issuing would overwrite.
     pub fn open(dir: impl Into<PathBuf>) -> Result<Self, Error> {
+        let mut opened = Self::open_ca(dir)?;
+        let _lock = files::lock(&opened.dir)?;
+        opened.create_cluster_key()?;
+        Ok(opened)
+    }
+
+    /// Like [`Self::open`], but creates a cluster key only along with a new CA. The cluster of an
+    /// existing CA may have its key elsewhere, and a node that gets another one is cut off.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::open`].
+    pub fn open_ca(dir: impl Into<PathBuf>) -> Result<Self, Error> {
         let dir = dir.into();
         let _lock = files::lock(&dir)?;
-        let mut created = create_ca(&dir)?;
+        let created = create_ca(&dir)?;
         let (cert, key) =
             (PemFile::read(&dir.join("ca.crt"))?, PemFile::read(&dir.join("ca.key"))?);
         let ca = Identity::parse(&cert, &key)?;
@@ -57,12 +73,12 @@ impl CertificateDir {
         let issuer = Issuer::from_ca_cert_der(&ca.leaf.der, key_pair(&key)?).map_err(|error| {
             cert.unusable(format!("cannot issue certificates ({error}); use another directory"))
         })?;
-        let cluster_key = dir.join("cluster.key");
-        if !files::exists(&cluster_key) {
-            files::create(&cluster_key, &new_cluster_key()?, files::SECRET)?;
-            created.push(cluster_key);
+        let is_new = created.contains(&dir.join("ca.key"));
+        let mut opened = Self { dir, issuer, ca, created };
+        if is_new {
+            opened.create_cluster_key()?;
         }
-        Ok(Self { dir, issuer, ca, created })
+        Ok(opened)
     }
 
     /// Checks names as [`Self::issue_server`] and [`Self::issue_client`] do, without writing.
@@ -95,7 +111,8 @@ impl CertificateDir {
     ///
     /// # Errors
     ///
-    /// If there is no host, a host is not valid, or a file cannot be written.
+    /// If there is no host, a host is not valid, the certificate would not chain to the CA, or a
+    /// file cannot be written.
     pub fn issue_server(
         &self,
         hosts: &[impl AsRef<str>],
@@ -118,9 +135,37 @@ impl CertificateDir {
     ///
     /// # Errors
     ///
-    /// If the name is not valid, or a file cannot be written.
+    /// If the name is not valid, and otherwise as [`Self::issue_server`].
     pub fn issue_client(&self, user: &str, valid_for: Duration) -> Result<Issued, Error> {
         self.issue(&format!("client-{user}"), params::client(user)?, valid_for)
+    }
+
+    fn create_cluster_key(&mut self) -> Result<(), Error> {
+        let path = self.cluster_key_file();
+        if !files::exists(&path) {
+            files::create(&path, &new_cluster_key()?, files::SECRET)?;
+            self.created.push(path);
+        }
+        Ok(())
+    }
+
+    /// A CA may constrain names, and rcgen alters an issuer's name that repeats an attribute.
+    fn check_chain(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
+        let mut roots = RootCertStore::empty();
+        roots.add(self.ca.leaf.der.clone()).map_err(Error::library)?;
+        // Certificates of nodes allow client use too.
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), PROVIDER.clone());
+        let verifier = verifier.build().map_err(Error::library)?;
+        // Even the shortest validity includes this time.
+        let time = UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(BACKDATING / 2);
+        let time = UnixTime::since_unix_epoch(time);
+        let Err(error) = verifier.verify_client_cert(certificate, &[], time) else { return Ok(()) };
+        let problem = format!(
+            "would not verify the new certificate ({error}), as when a CA constrains names, or its \
+             own name repeats a part such as DC or OU; issue with the CA's own tools, or use \
+             another directory for a new CA"
+        );
+        Err(Error::unusable(&self.ca_file(), problem))
     }
 
     fn issue(
@@ -133,6 +178,7 @@ impl CertificateDir {
         set_validity(&mut params, valid_for.min(remaining.unwrap_or_default()));
         let key = KeyPair::generate().map_err(Error::library)?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(Error::library)?;
+        self.check_chain(certificate.der())?;
         let [cert_path, key_path] =
             ["crt", "key"].map(|end| self.dir.join(format!("{stem}.{end}")));
         let _lock = files::lock(&self.dir)?;

@@ -98,3 +98,34 @@ fn files_from_openssl_work_or_are_explained() {
     assert!(log.contains("own.crt has no subject alternative name"), "{log}");
     assert!(log.contains("advertised address 127.0.0.1"), "{log}");
 }
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_renewal_makes_no_cluster_key_unasked() {
+    let dir = tempfile::tempdir().unwrap();
+    let key = dir.path().join("certs/cluster.key");
+    create(dir.path(), &["db1"]);
+    fs::remove_file(&key).unwrap();
+    let renewed = String::from_utf8(create(dir.path(), &["db1"]).stdout).unwrap();
+    assert!(renewed.contains("copy only tls.crt") && !key.exists(), "{renewed}");
+    create(dir.path(), &["db1", "--new-cluster-key"]);
+    assert!(key.exists());
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_certificate_that_clients_would_reject_is_not_issued_silently() {
+    let dir = tempfile::tempdir().unwrap();
+    let said = String::from_utf8(create(dir.path(), &["*.peers", "*.db.example"]).stderr).unwrap();
+    assert!(said.contains("*.peers") && !said.contains("*.db"), "{said}");
+    let issued = || fs::read(dir.path().join("certs/tls.key")).unwrap();
+    let before = issued();
+    for ca in ["/OU=a/OU=b/CN=Root", "/CN=Root -addext nameConstraints=permitted;DNS:other"] {
+        let mut openssl = Command::new("openssl");
+        openssl.args(format!("req -x509 -key ca.key -out ca.crt -subj {ca}").split(' '));
+        openssl.current_dir(dir.path().join("certs"));
+        assert_success(&finish(openssl), ca);
+        assert_fails(&create(dir.path(), &["db1"]), &["would not verify"]);
+        assert_eq!(issued(), before);
+    }
+}
