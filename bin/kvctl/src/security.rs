@@ -1,6 +1,7 @@
 //! Commands that manage users, tokens and the security policy, and the output that they share.
 
 pub(crate) mod args;
+mod last_admin;
 pub(crate) mod policy;
 mod status;
 pub(crate) mod token;
@@ -32,7 +33,7 @@ fn note_unconfirmed(members: &[String]) {
 }
 
 /// Formats a Unix time: `2026-01-31T12:00:00Z`.
-fn date(unix_ms: u64) -> String {
+pub(crate) fn date(unix_ms: u64) -> String {
     /// The end of the year 9999, after which RFC 3339 has no form.
     const LATEST_MS: u64 = 253_402_300_799_000;
     let time = UNIX_EPOCH + Duration::from_millis(unix_ms.min(LATEST_MS));

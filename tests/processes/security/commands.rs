@@ -4,7 +4,7 @@ use std::process::{Command, Output};
 
 use serde_json::{Value, json};
 
-use crate::harness::{Cluster, Secrets, assert_success, binary, finish, wait_for};
+use crate::harness::{Cluster, Secrets, assert_success, binary, finish, on_terminal, wait_for};
 
 /// A program that connects to the first node. `line` has no quoting.
 pub(super) fn program(name: &str, cluster: &Cluster, line: &str) -> Command {
@@ -123,4 +123,24 @@ fn the_status_names_each_step_until_security_is_required() {
     wait_for_get(4, "KVORUM_TOKEN");
     admin("security relax");
     assert_eq!(wait_for_get(0, ""), b"v\n");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn the_last_admin_is_warned_before_it_is_locked_out() {
+    let secrets = Secrets::new();
+    let cluster = Cluster::start(1, &[&secrets.node_flags()[..], &["--engine", "memory"]].concat());
+    let token = stdout(program("kvctl", &cluster, "user create root --admin"));
+    let as_root = |line: &str| {
+        let mut command = program("kvctl", &cluster, line);
+        command.args(secrets.with_tls(&[])).env("KVORUM_TOKEN", token.trim());
+        command
+    };
+    let harmless = finish(as_root("user revoke anonymous --admin"));
+    assert!(harmless.status.success() && harmless.stderr.is_empty(), "{harmless:?}");
+    for line in ["user drop root", "user revoke root --admin", &format!("token revoke {token}")] {
+        let shown = on_terminal(as_root(line), "n\n").0;
+        assert!(shown.contains("last admin") && shown.contains("nothing was"), "{shown}");
+    }
+    assert_fails(&finish(as_root("user drop root")), 0, "last admin");
 }

@@ -66,6 +66,9 @@ keep the right through a wider one.")]
         name: String,
         #[command(flatten)]
         rights: RightsArgs,
+        /// Do not ask before locking out the last admin
+        #[arg(long)]
+        yes: bool,
     },
     /// Remove a user and its tokens
     #[command(after_help = "Examples:
@@ -130,6 +133,9 @@ its underscores.")]
     Revoke {
         /// Id of the token, or the token itself
         id: String,
+        /// Do not ask before locking out the last admin
+        #[arg(long)]
+        yes: bool,
     },
 }
 

@@ -6,6 +6,7 @@ use kvorum_cli::Failure;
 use kvorum_client::IssuedToken;
 
 use super::args::TokenCommand;
+use super::last_admin::{self, Loss};
 use super::{date, note_unconfirmed, print_change};
 use crate::KVCTL;
 use crate::output::{amended, print, print_json, quoted};
@@ -18,9 +19,10 @@ pub(crate) async fn run(target: &Target, command: TokenCommand) -> Result<(), Fa
             let issued = target.client.create_token(&user, ttl).await;
             print_issued(target, &issued.map_err(|error| Failure::of(&action, &error))?)
         }
-        TokenCommand::Revoke { id } => {
+        TokenCommand::Revoke { id, yes } => {
             // Of a whole token, only the id is sent and shown.
             let id = id.split('_').nth(1).unwrap_or(&id).trim();
+            last_admin::confirm(target, Loss::Token(id), yes).await?;
             let change = target.client.revoke_token(id).await;
             let change = change.map_err(|error| Failure::of("revoke the token", &error))?;
             let owner = change.user.as_ref().map(|user| format!(" of {}", user.name));

@@ -4,6 +4,7 @@ use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Error, LimitChange, NewUser, RateLimits, Rights, SecurityChange, User};
 
 use super::args::{RightsArgs, UserCommand};
+use super::last_admin::{self, Loss};
 use super::token::print_issued;
 use super::{date, fields, print_change};
 use crate::KVCTL;
@@ -35,11 +36,16 @@ pub(crate) async fn run(target: &Target, command: UserCommand) -> Result<(), Fai
             let change = client.grant_rights(&name, &some_rights(rights)?).await;
             print_rights(target, &change.map_err(|it| failure("grant rights to", &name, &it))?)
         }
-        UserCommand::Revoke { name, rights } => {
-            let change = client.revoke_rights(&name, &some_rights(rights)?).await;
+        UserCommand::Revoke { name, rights, yes } => {
+            let rights = some_rights(rights)?;
+            if rights.admin {
+                last_admin::confirm(target, Loss::Admin(&name), yes).await?;
+            }
+            let change = client.revoke_rights(&name, &rights).await;
             print_rights(target, &change.map_err(|it| failure("revoke rights of", &name, &it))?)
         }
         UserCommand::Drop { name, yes } => {
+            last_admin::warn(target, Loss::Admin(&name)).await;
             let question = format!("drop user {} and its tokens?", quoted(name.as_bytes()));
             if !yes && ask::is_possible() && !ask::confirmed(question).await? {
                 return Err(Failure::new(Exit::Refused, "nothing was dropped"));
