@@ -1,5 +1,6 @@
 //! `kvctl` and `kvnode` on the command line: commands, messages, exit codes, import and export.
 
+mod advice;
 mod autoscale;
 mod backup;
 mod conventions;

@@ -1,5 +1,6 @@
 //! Formatting shared by the commands: keys, sizes, durations, tables and JSON.
 
+pub(crate) mod advice;
 pub(crate) mod ask;
 mod table;
 pub(crate) mod terminal;

@@ -4,7 +4,7 @@ use kvorum_cli::{Exit, Failure, ProgressLine};
 use kvorum_client::{Compaction, Error, Unanswered};
 
 use crate::KVCTL;
-use crate::output::{Align, Cell, Table, print, print_json, quoted, size};
+use crate::output::{Align, Cell, Table, advice, print, print_json, quoted, size};
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target, nodes: &[String]) -> Result<(), Failure> {
@@ -56,7 +56,7 @@ fn failure(members: &[Unanswered]) -> Option<Failure> {
     } else if any(|error| matches!(error, Error::Protocol { .. })) {
         (Exit::Other, "upgrade the nodes that are too old for this command")
     } else {
-        (Exit::Unavailable, "see kvctl status, and try again")
+        (Exit::Unavailable, advice::for_unanswered(members))
     };
     let names: Vec<String> = members.iter().map(|it| quoted(it.name.as_bytes())).collect();
     let message = format!("cannot compact {}; {advice}", names.join(", "));

@@ -7,7 +7,7 @@ use kvorum_client::{NodeRepair, RepairOptions, Repairs, SyncSummary, Unanswered}
 
 use crate::KVCTL;
 use crate::args::Repair;
-use crate::output::{Align, Cell, Table, age, print, print_json, quoted, size};
+use crate::output::{Align, Cell, Table, advice, age, print, print_json, quoted, size};
 use crate::target::Target;
 
 /// Time that nodes need to count their pending comparisons.
@@ -119,8 +119,8 @@ fn failure(report: &Repairs, is_finished: bool) -> Option<Failure> {
     let up = report.unanswered.iter().filter(|member| member.is_live());
     let names: Vec<String> = up.map(|member| quoted(member.name.as_bytes())).collect();
     if !names.is_empty() {
-        let message =
-            format!("{} did not respond; see kvctl status, and try again", names.join(", "));
+        let advice = advice::for_unanswered(&report.unanswered);
+        let message = format!("{} did not respond; {advice}", names.join(", "));
         return Some(Failure::new(Exit::Unavailable, message));
     }
     let differs = |node: &&NodeRepair| {

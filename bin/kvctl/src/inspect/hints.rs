@@ -4,12 +4,15 @@ use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Hints, Unanswered};
 
 use crate::KVCTL;
-use crate::output::{Align, Cell, Table, age, print, print_json, quoted, size};
+use crate::output::{Align, Cell, Table, advice, age, print, print_json, quoted, size};
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     let hints = target.client.hints().await;
-    let hints = hints.map_err(|error| Failure::of("get the hints", &error))?;
+    let mut hints = hints.map_err(|error| Failure::of("get the hints", &error))?;
+    if hints.unanswered.iter().any(advice::is_out_of_reach) {
+        add_totals(target, &mut hints).await;
+    }
     for member in &hints.unanswered {
         KVCTL.complain(&unresponsive_note(member));
     }
@@ -17,6 +20,25 @@ pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     let shown =
         if target.wants_json() { print_json(&hints) } else { print(text(&hints).as_bytes()) };
     shown.and(failure.map_or(Ok(()), Err))
+}
+
+/// Asks the endpoint about the members that are out of reach. Its statistics have only totals,
+/// which are the whole answer for a member without hints.
+async fn add_totals(target: &Target, hints: &mut Hints) {
+    let Ok(stats) = target.client.stats(std::time::Duration::ZERO).await else { return };
+    for node in stats.members {
+        let name = node.member.name;
+        let is_missing = |other: &Unanswered| other.name == name && advice::is_out_of_reach(other);
+        let Some(index) = hints.unanswered.iter().position(is_missing) else { continue };
+        let Some(gauges) = node.gauges else { continue };
+        if gauges.hints == 0 {
+            hints.unanswered.remove(index);
+            hints.answered += 1;
+        } else {
+            let total = format!("{} ({})", gauges.hints, size(gauges.hint_bytes));
+            KVCTL.complain(&format!("note: hints on {}: {total}", quoted(name.as_bytes())));
+        }
+    }
 }
 
 fn age_ms(age: std::time::Duration) -> u64 {
@@ -64,8 +86,8 @@ fn unresponsive_note(member: &Unanswered) -> String {
 fn unresponsive_failure(unanswered: &[Unanswered]) -> Option<Failure> {
     let up = unanswered.iter().filter(|member| member.is_live());
     let names: Vec<String> = up.map(|member| quoted(member.name.as_bytes())).collect();
-    let message =
-        || format!("cannot get the hints of {}; see kvctl status, and try again", names.join(", "));
+    let advice = advice::for_unanswered(unanswered);
+    let message = || format!("cannot get the hints of {}; {advice}", names.join(", "));
     (!names.is_empty()).then(|| Failure::new(Exit::Unavailable, message()))
 }
 

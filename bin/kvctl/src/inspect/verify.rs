@@ -4,7 +4,7 @@ use kvorum_cli::{Exit, Failure, ProgressLine};
 use kvorum_client::{Unanswered, Verification, VerifiedNode};
 
 use crate::KVCTL;
-use crate::output::{Align, Cell, Table, print, print_json, quoted, size};
+use crate::output::{Align, Cell, Table, advice, print, print_json, quoted, size};
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
@@ -71,8 +71,8 @@ fn failure(report: &Verification) -> Option<Failure> {
         return Some(Failure::new(Exit::Other, message));
     }
     let unresponsive: Vec<&String> = report.unanswered.iter().map(|member| &member.name).collect();
-    let message =
-        || format!("cannot check {}; see kvctl status, and try again", names(unresponsive));
+    let advice = advice::for_unanswered(&report.unanswered);
+    let message = || format!("cannot check {}; {advice}", names(unresponsive));
     (!report.unanswered.is_empty()).then(|| Failure::new(Exit::Unavailable, message()))
 }
 

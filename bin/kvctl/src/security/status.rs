@@ -5,7 +5,7 @@ use kvorum_client::{NodeSecurity, SecurityPolicy, SecurityStatus, Unanswered};
 
 use super::{date, fields};
 use crate::KVCTL;
-use crate::output::{Align, Cell, Table, age, print, print_json, quoted};
+use crate::output::{Align, Cell, Table, advice, age, print, print_json, quoted};
 use crate::target::Target;
 
 pub(super) async fn run(target: &Target) -> Result<(), Failure> {
@@ -21,7 +21,8 @@ pub(super) async fn run(target: &Target) -> Result<(), Failure> {
     if names.is_empty() {
         return Ok(());
     }
-    let message = format!("cannot get the security status of {}", names.join(", "));
+    let advice = advice::for_unanswered(&status.unanswered);
+    let message = format!("cannot get the security status of {}; {advice}", names.join(", "));
     Err(Failure::new(Exit::Unavailable, message))
 }
 

@@ -98,7 +98,8 @@ fn failure(target: &Target, name: &str, error: ExportError) -> Failure {
         }
         ExportError::Scan { source, partial } => {
             let failure =
-                Failure::of(&format!("export from {} to {name}", target.endpoints), &source);
+                Failure::of(&format!("export from {} to {name}", target.endpoints), &source)
+                    .offering("-r");
             let Some(path) = partial else { return failure };
             amended(failure, |message| format!("{message}; {}", resume(&path)))
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 use crate::routing::node::Node;
-use crate::{Client, Error, Member};
+use crate::{Attempt, Cause, Client, Error, Member};
 
 /// A member that did not respond.
 #[derive(Debug, Clone)]
@@ -41,6 +41,17 @@ impl Client {
         Ok(members)
     }
 
+    /// Returns the node at a member's client address. A node that has not heard from the member
+    /// since starting reports `?` or nothing instead.
+    pub(crate) fn member_node(&self, name: &str, address: &str) -> Result<Arc<Node>, Error> {
+        if !matches!(address, "" | "?") {
+            return self.core().routes.node(address);
+        }
+        let cause: Cause = Arc::new(std::io::Error::other("its address is unknown until it is up"));
+        let attempt = Attempt { endpoint: name.to_owned(), cause: cause.clone() };
+        Err(Error::Connect { attempts: vec![attempt], source: cause })
+    }
+
     /// Queries the members concurrently, each at its client address. Returns the responses and the
     /// failures, both in member order. `ask` receives each member's index, node and name. Fails
     /// if no member responds and one refuses the user.
@@ -55,7 +66,7 @@ impl Client {
     {
         let mut asked = JoinSet::new();
         for (index, member) in members.iter().enumerate() {
-            let node = self.core().routes.node(&member.client);
+            let node = self.member_node(&member.name, &member.client);
             let response = node.map(|node| ask(index, node, member.name.clone()));
             asked.spawn(async move {
                 match response {

@@ -97,7 +97,7 @@ impl Client {
         let deadline = Instant::now() + core.config.timeout;
         let mut asked = JoinSet::new();
         for member in members.into_iter().filter(|member| member.name != first.node) {
-            let node = core.routes.node(&member.client);
+            let node = self.member_node(&member.name, &member.client);
             asked.spawn(async move {
                 let state = if member.up { "up" } else { "down" }.to_owned();
                 let answer = ask(node, &member.name, deadline).await;

@@ -68,8 +68,9 @@ impl Scan {
             keyspace_level,
             min_replicas,
         });
-        let (reading, decided) =
-            Reading::new(common, preference, (need, Some(min_replicas)), 0, deadline)?;
+        // A strong keyspace has no lower level to suggest.
+        let lowest = (!common.view.catalog.is_strong(keyspace)).then_some(min_replicas);
+        let (reading, decided) = Reading::new(common, preference, (need, lowest), 0, deadline)?;
         let after = scan.after.as_deref();
         Ok(Self {
             op: Op::UNNAMED,

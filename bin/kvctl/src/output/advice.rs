@@ -1,0 +1,30 @@
+//! Advice in errors that depends on the command, or on where it runs.
+
+use kvorum_cli::Failure;
+use kvorum_client::{Error, Unanswered};
+
+use super::amended;
+
+/// The advice of a command that asks every member.
+pub(crate) fn for_unanswered(members: &[Unanswered]) -> &'static str {
+    if members.iter().any(is_out_of_reach) {
+        "this command connects to each member: see kvctl status, and run kvctl where their \
+         advertised addresses can be reached"
+    } else {
+        "see kvctl status, and try again"
+    }
+}
+
+/// Whether the cluster reaches a member and kvctl does not, as in another node's container.
+pub(crate) fn is_out_of_reach(member: &Unanswered) -> bool {
+    let error = &member.error;
+    member.is_live() && matches!(error, Error::Connect { .. }) && !error.is_tls_failure()
+}
+
+/// Removes a node's suggestion of another consistency level, for a command that cannot set one.
+pub(crate) fn without_level(failure: Failure) -> Failure {
+    amended(failure, |mut message| {
+        message.truncate(message.rfind(", or use level `").unwrap_or(message.len()));
+        message
+    })
+}
