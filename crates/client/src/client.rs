@@ -113,7 +113,8 @@ impl Client {
 
     fn of(core: Core) -> Client {
         let core = Arc::new(core);
-        let refreshing = (core.config.route == Route::Replicas).then(|| {
+        let needs_topology = core.config.route == Route::Replicas || core.config.member_failover;
+        let refreshing = needs_topology.then(|| {
             let task = tokio::spawn(refresh_loop(Arc::downgrade(&core)));
             Arc::new(Refreshing(task.abort_handle()))
         });

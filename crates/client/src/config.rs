@@ -27,6 +27,7 @@ pub(crate) const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 pub struct Config {
     pub(crate) endpoints: Vec<String>,
     pub(crate) route: Route,
+    pub(crate) member_failover: bool,
     pub(crate) retry: Retry,
     pub(crate) retry_indeterminate: bool,
     pub(crate) retry_reserve: u16,
@@ -79,6 +80,7 @@ impl Config {
         Config {
             endpoints: endpoints.into_iter().map(Into::into).collect(),
             route: Route::default(),
+            member_failover: false,
             retry: Retry::default(),
             retry_indeterminate: false,
             retry_reserve: DEFAULT_RETRY_RESERVE,
@@ -95,6 +97,14 @@ impl Config {
     #[must_use]
     pub fn route(mut self, route: Route) -> Config {
         self.route = route;
+        self
+    }
+
+    /// Lets [`Route::Endpoints`] and [`Route::InOrder`] try the other members when all endpoints
+    /// fail. The client follows the topology in the background to know them. Off by default.
+    #[must_use]
+    pub fn member_failover(mut self, member_failover: bool) -> Config {
+        self.member_failover = member_failover;
         self
     }
 

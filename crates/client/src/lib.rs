@@ -68,7 +68,7 @@ pub use monitor::stats::{
 };
 pub use monitor::{ClusterEvent, Respondent};
 pub use strong::atomic::{Compared, Expected, Incremented, UpdateOptions};
-pub use strong::lock::{Lock, LockLost, LockOptions};
+pub use strong::lock::{Lock, LockHolder, LockLost, LockOptions};
 pub use strong::update::{Change, Updated};
 
 pub use kvorum_ring::Token;

@@ -22,8 +22,7 @@ pub(crate) struct Routes {
     /// `None` until there is a topology, and always if only the endpoints are used.
     table: RwLock<Option<Arc<Table>>>,
     turn: AtomicUsize,
-    /// Whether calls always start at the first endpoint, instead of round-robin.
-    in_order: bool,
+    route: Route,
     /// Notified whenever a session with any node ends.
     pub(crate) ended: Arc<Notify>,
     pub(crate) dialer: Dialer,
@@ -72,7 +71,7 @@ impl Routes {
             endpoints,
             table: RwLock::default(),
             turn: AtomicUsize::new(0),
-            in_order: config.route == Route::InOrder,
+            route: config.route,
             ended,
             dialer,
             connections: config.connections,
@@ -82,12 +81,13 @@ impl Routes {
     pub(crate) fn candidates(&self, target: Target<'_>) -> Candidates<'_> {
         let table = self.table();
         let partition = table.as_ref().and_then(|table| match target {
+            _ if self.route != Route::Replicas => None,
             Target::Key(key) | Target::Leader(key) => Some(table.partition_of(key)),
             Target::Partition(partition) => Some(partition),
             Target::Anything => None,
         });
         // Requests that are routed by partition do not advance the round-robin.
-        let has_turn = partition.is_none() && !self.in_order;
+        let has_turn = partition.is_none() && self.route != Route::InOrder;
         let turn = if !has_turn { 0 } else { self.turn.fetch_add(1, Ordering::Relaxed) };
         let order =
             if matches!(target, Target::Leader(_)) { Order::Leader } else { Order::Nearest };
@@ -176,7 +176,11 @@ impl Candidates<'_> {
         } else {
             nodes.extend(in_turn);
             let listed = self.table.iter().flat_map(|table| &table.nodes);
-            nodes.extend(listed.filter(|it| it.up).take(MAX_EXTRA_NODES).map(|it| &it.node));
+            let up = listed.clone().filter(|member| member.up);
+            nodes.extend(up.take(MAX_EXTRA_NODES).map(|member| &member.node));
+            if self.routes.route != Route::Replicas {
+                nodes.extend(listed.map(|member| &member.node));
+            }
         }
         let mut once: Vec<Arc<Node>> = Vec::with_capacity(nodes.len());
         for node in nodes {
@@ -253,6 +257,15 @@ mod tests {
         assert_eq!(order, ["c:1", "d:1", "a:1", "e:1", "z:1", "b:1"]);
         assert_eq!(candidates(&routes, Target::Partition(0)), order);
         assert_eq!(candidates(&routes, Target::Anything)[..2], ["e:1", "z:1"]);
+    }
+
+    #[tokio::test]
+    async fn member_failover_tries_the_endpoints_and_then_every_member() {
+        let config = Config::new(["z:1"]).route(Route::Endpoints).member_failover(true);
+        let routes = Routes::new(&config).unwrap();
+        install(&routes);
+        let order = candidates(&routes, Target::Leader(b"k"));
+        assert_eq!(order, ["z:1", "a:1", "c:1", "d:1", "b:1", "e:1"]);
     }
 
     #[tokio::test]

@@ -3,10 +3,12 @@
 //! Each attempt to acquire writes a value that no other attempt uses, and renewing and releasing
 //! compare that value. So a key that still has it has been held without a break, even if an
 //! indeterminate attempt takes effect late. The values of one caller share a random prefix, by
-//! which it recognises such an attempt and takes the lock over from it.
+//! which it recognises such an attempt and takes the lock over from it. The rest of the value,
+//! ` since MILLISECONDS by NAME`, only informs waiters.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
+use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -45,6 +47,25 @@ pub struct Lock {
     ttl: Duration,
     /// When the last successful request was started. The TTL began no earlier.
     renewed: Instant,
+}
+
+/// The holder of a lock, by its own account.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LockHolder {
+    /// The name given to [`Client::lock_as`]. [`Client::lock`] gives `process PID`.
+    pub name: String,
+    /// When it acquired the lock, in milliseconds since the Unix epoch by its clock.
+    pub since_ms: u64,
+}
+
+impl LockHolder {
+    fn parse(value: &[u8]) -> Option<LockHolder> {
+        let text = str::from_utf8(value).ok()?.strip_prefix("lock-")?;
+        let words: Vec<&str> = text.splitn(5, ' ').collect();
+        let [_id, "since", since_ms, "by", name] = words[..] else { return None };
+        Some(LockHolder { name: name.to_owned(), since_ms: since_ms.parse().ok()? })
+    }
 }
 
 /// The reason why [`Lock::keep_alive`] returned.
@@ -110,6 +131,22 @@ impl Client {
         name: impl Into<Bytes>,
         options: &LockOptions,
     ) -> Result<Option<Lock>, Error> {
+        let holder_name = format!("process {}", std::process::id());
+        self.lock_as(name, &holder_name, options, drop).await
+    }
+
+    /// Like [`Client::lock`], and shows `holder_name` to waiters. Each attempt that finds the lock
+    /// taken calls `on_taken` with its holder, or with `None` if the key's value names nobody.
+    ///
+    /// # Errors
+    /// As [`Client::lock`].
+    pub async fn lock_as(
+        &self,
+        name: impl Into<Bytes>,
+        holder_name: &str,
+        options: &LockOptions,
+        mut on_taken: impl FnMut(Option<LockHolder>),
+    ) -> Result<Option<Lock>, Error> {
         let (name, ttl) = (name.into(), options.ttl.unwrap_or(DEFAULT_TTL));
         if !TTLS.contains(&ttl) {
             let why = format!("the TTL of a lock must be from 100 ms to a day, not {ttl:?}");
@@ -125,7 +162,8 @@ impl Client {
         let mut attempt = 0_u64;
         loop {
             attempt += 1;
-            let holder = Bytes::from(format!("{prefix}{attempt}"));
+            let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+            let holder = Bytes::from(format!("{prefix}{attempt} since {now_ms} by {holder_name}"));
             let renewed = Instant::now();
             let expected_now = core::mem::replace(&mut expected, Expected::Absent);
             let result = self.compare(name.clone(), expected_now, Some(holder.clone()), &write);
@@ -143,10 +181,12 @@ impl Client {
                 }
                 Ok(compared) => {
                     outage = None;
-                    if compared.current.is_some_and(|it| it.starts_with(prefix.as_bytes())) {
+                    let current = compared.current.unwrap_or_default();
+                    if current.starts_with(prefix.as_bytes()) {
                         expected = Expected::Version(compared.version);
                         continue;
                     }
+                    on_taken(LockHolder::parse(&current));
                     if is_over {
                         return Ok(None);
                     }
@@ -175,6 +215,12 @@ impl Lock {
         self.token
     }
 
+    /// How long the lock lasts after each renewal.
+    #[must_use]
+    pub fn ttl(&self) -> Duration {
+        self.ttl
+    }
+
     /// The time until which the lock is held without a renewal. It leaves a tenth of the TTL for
     /// clock differences between the nodes, and for the holder to stop.
     #[must_use]
@@ -194,13 +240,20 @@ impl Lock {
     /// Renews the lock after each third of its TTL, and returns only when it is lost, at
     /// [`Lock::valid_until`] at the latest. It is safe to cancel.
     pub async fn keep_alive(&mut self) -> LockLost {
+        self.keep_alive_with_margin(Duration::ZERO).await
+    }
+
+    /// Like [`Lock::keep_alive`], but gives up `margin` before [`Lock::valid_until`], for work that
+    /// takes time to stop. The margin is capped at a third of the TTL.
+    pub async fn keep_alive_with_margin(&mut self, margin: Duration) -> LockLost {
+        let margin = margin.min(self.ttl / 3);
         // A renewal that hangs must leave time for another.
         let timeout = self.client.timeout().min(self.ttl / 3);
         loop {
             sleep_until(self.renewed + self.ttl / 3).await;
             let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
             let mut failure = None;
-            let renewed = timeout_at(self.valid_until(), async {
+            let renewed = timeout_at(self.valid_until() - margin, async {
                 loop {
                     match self.renew_within(timeout).await {
                         Ok(is_held) => return is_held,
