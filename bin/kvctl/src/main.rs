@@ -51,6 +51,9 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
     if let Command::Backup { command } = args.command {
         return backup::run(args.global, command).await.map(|()| ExitCode::SUCCESS);
     }
+    if let Command::Lock(lock) = args.command {
+        return data::lock::run(args.global, lock).await;
+    }
     let target =
         Target::new(args.global, args.command.retry(), args.command.retry_indeterminate()).await?;
     let done = match args.command {
@@ -59,7 +62,6 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Del(del) => data::del::run(&target, del).await,
         Command::Cas(cas) => data::atomic::compare_and_set(&target, cas).await,
         Command::Incr(incr) => data::atomic::increment(&target, incr).await,
-        Command::Lock(lock) => return data::lock::run(&target, lock).await,
         Command::Scan(scan) => data::scan::run(&target, scan).await,
         Command::Count(count) => data::count::run(&target, count).await,
         Command::Import(import) => transfer::import::run(&target, import).await,
@@ -88,7 +90,10 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Repair(repair) => cluster::repair::run(&target, repair).await,
         Command::Compact { nodes } => cluster::compact::run(&target, &nodes).await,
         Command::Verify => inspect::verify::run(&target).await,
-        Command::Backup { .. } | Command::Cert { .. } | Command::Completions { .. } => {
+        Command::Backup { .. }
+        | Command::Cert { .. }
+        | Command::Completions { .. }
+        | Command::Lock(_) => {
             unreachable!("they are dispatched without a client")
         }
     };

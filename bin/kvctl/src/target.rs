@@ -35,17 +35,27 @@ impl Target {
         retry: Retry,
         retry_indeterminate: bool,
     ) -> Result<Target, Failure> {
+        let adjust = |config: Config| config.retry(retry).retry_indeterminate(retry_indeterminate);
+        Target::build(global, &adjust).await
+    }
+
+    /// Like [`Target::new`], but the client uses the other members when the endpoints fail.
+    pub(crate) async fn with_failover(global: Global) -> Result<Target, Failure> {
+        Target::build(global, &|config| config.retry(Retry::OnceAround).member_failover(true)).await
+    }
+
+    async fn build(global: Global, adjust: &dyn Fn(Config) -> Config) -> Result<Target, Failure> {
         let Global { endpoints, keyspace, output, timeout, credentials } = global;
         let credentials = credentials.load()?;
         let (cluster, mut endpoints) = split_cluster_id(endpoints)?;
         let client = |endpoints: &[String], cluster: Option<&str>| {
-            let mut config = Config::new(endpoints).route(Route::Endpoints).retry(retry);
+            let mut config = Config::new(endpoints).route(Route::Endpoints);
             if let Some(cluster) = cluster {
                 config = config.cluster(cluster);
             }
             let config = config.timeout(timeout).keyspace(keyspace.clone());
             let config = config.credentials(credentials.clone());
-            Client::lazy(config.retry_indeterminate(retry_indeterminate)).map_err(|error| {
+            Client::lazy(adjust(config)).map_err(|error| {
                 Failure::of(&format!("use endpoint `{}`", endpoints.join(",")), &error)
             })
         };

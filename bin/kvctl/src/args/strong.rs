@@ -77,15 +77,17 @@ pub(crate) struct IncrArgs {
   kvctl -k locks lock report --wait 0s -- make report     skip if it is taken
   kvctl -k locks lock db -- sh -c 'migrate --token $KVORUM_FENCING_TOKEN'
 
-Waits for the lock, runs the command, and releases the lock. The lock is the key
-NAME, and is renewed while the command runs. KVORUM_FENCING_TOKEN holds a number
-that is higher for each new holder. A paused holder can outlive its lock, so the
-protected resource should refuse tokens below the highest that it has seen.
+Waits for the lock, runs the command, and releases the lock once the command and
+all its descendants have ended. The lock is the key NAME, and is renewed through
+any node. KVORUM_FENCING_TOKEN holds a number that is higher for each new
+holder. A paused machine can outlive its lock, so the protected resource should
+refuse tokens below the highest that it has seen.
 
-If the lock is lost, the command gets SIGTERM, and SIGKILL two seconds later.
-SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1 and SIGUSR2 are forwarded. Unless
-kvctl runs on a terminal, these signals go to the command's children too. If
-kvctl is killed with SIGKILL, the command keeps running and the lock expires.
+If the lock is lost or kvctl is killed, these processes get SIGTERM, and SIGKILL
+within two seconds, before the lock expires. SIGINT, SIGTERM, SIGHUP, SIGQUIT,
+SIGUSR1 and SIGUSR2 are forwarded.
+
+To break a lock, overwrite it for its TTL: kvctl put NAME broken --ttl 10s
 
 Exits with the command's status (128 + N after signal N), with 1 if --wait runs
 out, with 3 if the lock was lost, and with 126 or 127 if the command cannot be

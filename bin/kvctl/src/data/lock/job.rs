@@ -1,107 +1,183 @@
-//! The command that runs under a lock: starting it, forwarding signals to it, and stopping it.
+//! The job under a lock: the command and all its descendants.
 //!
 //! The command gets its own process group, so that signals reach its children. On a terminal it
-//! stays in this one, because only the foreground group may use the terminal.
+//! stays in the guard's, because only the foreground group may use the terminal. The holder leaves
+//! that group, so that a signal for the group cannot stop or kill it along with the guard.
 
 use std::ffi::OsString;
-use std::future::poll_fn;
 use std::io::{self, IsTerminal};
-use std::os::unix::process::ExitStatusExt;
-use std::task::Poll;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
-use tokio::process::{Child, Command};
-use tokio::signal::unix::{self, SignalKind};
+use rustix::process::{Pid, Signal, kill_process_group, setpgid, setsid, test_kill_process_group};
+use tokio::time::{Instant, timeout_at};
 
-use crate::transfer::interrupt::is_hangup_ignored;
+use super::guard::{self, Guard};
+use super::process::{self, POLL, Signals};
+use crate::KVCTL;
 
-const FORWARDED: [Signal; 6] =
-    [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2];
-/// The time between SIGTERM and SIGKILL.
-const GRACE: Duration = Duration::from_secs(2);
+/// The longest time between SIGTERM and SIGKILL.
+pub(super) const GRACE: Duration = Duration::from_secs(2);
+/// Processes that outlive the command by this long get a note.
+const NOTE_AFTER: Duration = Duration::from_secs(1);
 
 pub(super) struct Job {
-    child: Child,
-    recipient: Recipient,
-    signals: Vec<(Signal, unix::Signal)>,
-}
-
-#[derive(Clone, Copy)]
-enum Recipient {
-    Process(Pid),
-    Group(Pid),
+    guard: Guard,
+    signals: Signals,
+    command: Pid,
+    /// The command's own process group, while it has members.
+    group: Option<Pid>,
+    /// The command's exit code, once it has ended.
+    code: Option<u8>,
+    /// Whether the processes that outlive the command are due a SIGTERM. Shells make their
+    /// background processes ignore SIGINT and SIGQUIT.
+    is_interrupted: bool,
+    note_at: Option<Instant>,
+    kill_at: Option<Instant>,
 }
 
 impl Job {
-    /// Starts `command`, which is not empty. From then on, signals no longer terminate kvctl.
-    pub(super) fn start(command: &[OsString], token: u64) -> io::Result<Job> {
-        let mut signals = Vec::new();
-        for signal in FORWARDED {
-            if signal != Signal::HUP || !is_hangup_ignored() {
-                signals.push((signal, unix::signal(SignalKind::from_raw(signal.as_raw()))?));
-            }
-        }
+    /// Starts `command`, which is not empty. From then on, signals no longer terminate the holder.
+    pub(super) fn start(command: &[OsString], token: u64, guard: Guard) -> io::Result<Job> {
+        let signals = Signals::install()?;
+        process::adopt_orphans();
         let has_terminal =
             io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal();
         let mut builder = Command::new(&command[0]);
         builder.args(&command[1..]).env("KVORUM_FENCING_TOKEN", token.to_string());
         if !has_terminal {
             builder.process_group(0);
+            setpgid(None, None)?;
         }
-        let child = builder.kill_on_drop(true).spawn()?;
-        let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-        let pid = pid.ok_or_else(|| io::Error::other("the process has no id"))?;
-        let recipient = if has_terminal { Recipient::Process(pid) } else { Recipient::Group(pid) };
-        Ok(Job { child, recipient, signals })
-    }
-
-    /// Forwards signals until the command ends, and returns its exit code as a shell would. It is
-    /// safe to cancel.
-    pub(super) async fn wait(&mut self) -> io::Result<u8> {
-        let status = loop {
-            let signal = poll_fn(|context| {
-                let mut signals = self.signals.iter_mut();
-                let received = signals.find_map(|(signal, stream)| {
-                    stream.poll_recv(context).is_ready().then_some(*signal)
-                });
-                received.map_or(Poll::Pending, Poll::Ready)
-            });
-            tokio::select! {
-                status = self.child.wait() => break status?,
-                signal = signal => self.recipient.forward(signal),
-            }
+        let command = Pid::from_child(&builder.env_remove(guard::VARIABLE).spawn()?);
+        let job = Job {
+            guard,
+            signals,
+            command,
+            group: (!has_terminal).then_some(command),
+            code: None,
+            is_interrupted: false,
+            note_at: None,
+            kill_at: None,
         };
-        let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal));
-        Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX))
-    }
-
-    /// Terminates the command, and returns its exit code.
-    pub(super) async fn stop(&mut self) -> io::Result<u8> {
-        self.recipient.send(Signal::TERM);
-        let ended = tokio::time::timeout(GRACE, self.wait()).await;
-        // Children can outlive the command.
-        if ended.is_err() || matches!(self.recipient, Recipient::Group(_)) {
-            self.recipient.send(Signal::KILL);
+        if has_terminal {
+            // Unlike a background group, another session is never stopped for its output.
+            setsid()?;
         }
-        self.wait().await
+        Ok(job)
     }
-}
 
-impl Recipient {
-    fn forward(self, signal: Signal) {
+    /// Forwards signals until no process of the job is left, and returns the command's exit code.
+    /// It is safe to cancel.
+    pub(super) async fn wait(&mut self) -> u8 {
+        loop {
+            if let Some(code) = self.reap() {
+                return code;
+            }
+            let now = Instant::now();
+            if !self.guard.is_alive() {
+                self.stop_by(now + GRACE);
+            }
+            if self.code.is_some() && std::mem::take(&mut self.is_interrupted) {
+                self.terminate();
+            }
+            let mut wake = now + POLL;
+            match self.kill_at {
+                // Repeated, because a process can fork between being listed and being killed.
+                Some(kill_at) if kill_at <= now => self.send_to_all(&[Signal::KILL]),
+                Some(kill_at) => wake = wake.min(kill_at),
+                None => (),
+            }
+            if self.note_at.take_if(|note_at| *note_at <= now).is_some() {
+                // A blocked standard error must not hold up renewals.
+                tokio::task::spawn_blocking(note_remaining);
+            }
+            if let Ok(Some(signal)) = timeout_at(wake, self.signals.next()).await {
+                self.forward(signal);
+            }
+        }
+    }
+
+    /// Sends SIGTERM once, and makes [`Job::wait`] send SIGKILL at `deadline` at the latest.
+    pub(super) fn stop_by(&mut self, deadline: Instant) {
+        if self.kill_at.is_none() {
+            self.terminate();
+        }
+        self.kill_at = Some(deadline.min(self.kill_at.unwrap_or_else(|| Instant::now() + GRACE)));
+    }
+
+    /// Returns the command's exit code if no process is left. The holder adopts orphans, so
+    /// without a child it has no descendant.
+    fn reap(&mut self) -> Option<u8> {
+        let has_children = process::reap(|pid, status| {
+            if pid == self.command && self.code.is_none() {
+                self.code = process::exit_code(status);
+                self.note_at = self.code.map(|_| Instant::now() + NOTE_AFTER);
+            }
+        });
+        self.group.take_if(|group| test_kill_process_group(*group).is_err());
+        self.code.filter(|_| !has_children && self.group.is_none())
+    }
+
+    fn forward(&mut self, signal: Signal) {
+        if signal == Signal::TERM {
+            return self.terminate();
+        }
+        let has_key = signal == Signal::INT || signal == Signal::QUIT;
+        self.is_interrupted |= has_key || signal == Signal::HUP;
         // The terminal has already sent these to its whole foreground group.
-        let is_from_keyboard = signal == Signal::INT || signal == Signal::QUIT;
-        if !is_from_keyboard || matches!(self, Recipient::Group(_)) {
+        let is_delivered = has_key && self.group.is_none() && self.guard.is_foreground();
+        if !is_delivered {
             self.send(signal);
         }
     }
 
-    fn send(self, signal: Signal) {
-        // This fails if the recipient has just ended.
-        let _ = match self {
-            Recipient::Process(pid) => kill_process(pid, signal),
-            Recipient::Group(pid) => kill_process_group(pid, signal),
-        };
+    fn terminate(&self) {
+        // A stopped process handles a signal only once it continues.
+        self.send_to_all(&[Signal::TERM, Signal::CONT]);
     }
+
+    /// Signals the command's group, or else the command.
+    fn send(&self, signal: Signal) {
+        if let Some(group) = self.group {
+            // This fails if its last member has just ended.
+            let _ = kill_process_group(group, signal);
+        } else if self.code.is_none() {
+            process::send(self.command, signal);
+        }
+    }
+
+    fn send_to_all(&self, signals: &[Signal]) {
+        // Listed first, to spare the processes that a handler starts for its cleanup.
+        let mut others = process::descendants(&[]);
+        others.retain(|other| match self.group {
+            Some(group) => other.group != Some(group),
+            None => other.pid != self.command || self.code.is_some(),
+        });
+        for &signal in signals {
+            self.send(signal);
+            for other in &others {
+                process::send(other.pid, signal);
+            }
+        }
+    }
+}
+
+impl Drop for Job {
+    /// After a panic, nothing renews the lock.
+    fn drop(&mut self) {
+        while self.reap().is_none() {
+            self.send_to_all(&[Signal::KILL]);
+            std::thread::sleep(POLL);
+        }
+    }
+}
+
+fn note_remaining() {
+    let first = process::descendants(&[]).first().map(|first| format!(", such as {}", first.pid));
+    KVCTL.complain(&format!(
+        "note: the command has ended; waiting for the processes that it left{}",
+        first.unwrap_or_default()
+    ));
 }
