@@ -14,7 +14,9 @@ pub(crate) use header::Columns;
 use header::{Header, Layout};
 use rows::Rows;
 
-use crate::format::content::{LEGACY_TEXT_NOTE, looks_like_legacy_text};
+use crate::format::content::{
+    LEGACY_TEXT_NOTE, TOTAL_NOTE, looks_like_legacy_text, looks_like_total,
+};
 use crate::limits::MAX_HEADER;
 use crate::read::Parser;
 use crate::{BadLine, Entry, Expiry, Record, Value, expiry};
@@ -30,6 +32,7 @@ pub(crate) struct CsvReader<R> {
     read: Vec<(u64, ByteRecord)>,
     note: Option<String>,
     has_noted_legacy_text: bool,
+    has_noted_total: bool,
 }
 
 impl<R: BufRead> CsvReader<R> {
@@ -51,10 +54,22 @@ impl<R: BufRead> CsvReader<R> {
             .map_err(|message| io::Error::new(io::ErrorKind::InvalidData, message))?;
         let note = header.note(&first, above);
         let read = first.split_off(above).into_iter().rev().collect();
-        Ok(CsvReader { rows, header, read, note, has_noted_legacy_text: false })
+        Ok(CsvReader {
+            rows,
+            header,
+            read,
+            note,
+            has_noted_legacy_text: false,
+            has_noted_total: false,
+        })
     }
 
     fn note(&mut self, row: &ByteRecord) -> Option<String> {
+        let mut labels = [0, self.header.key].into_iter().filter_map(|column| row.get(column));
+        if self.note.is_none() && !self.has_noted_total && labels.any(looks_like_total) {
+            self.has_noted_total = true;
+            return Some(TOTAL_NOTE.into());
+        }
         let is_first = self.note.is_none()
             && !self.has_noted_legacy_text
             && row.iter().any(looks_like_legacy_text);

@@ -258,6 +258,20 @@ mod tests {
     }
 
     #[test]
+    fn a_title_the_header_below_it_and_a_total_are_noted() {
+        let notes = |file: &str| -> Vec<_> {
+            let entries = crate::testing::read(Format::Tsv, file.as_bytes(), Columns::default());
+            entries.unwrap().into_iter().filter_map(|entry| entry.note).collect()
+        };
+        let found = notes("Stock 2026\t\n\t\nsku\tcount\na\t1\nb\t\nTotal\t1\n");
+        assert_eq!(found.len(), 3, "{found:?}");
+        for (note, part) in found.iter().zip(["a title", "--key sku", "totals"]) {
+            assert!(note.contains(part), "{note}");
+        }
+        assert!(notes("a\t\nb\t\n").is_empty(), "a list of keys has no title");
+    }
+
+    #[test]
     fn dropped_expiries_and_siblings_are_reported() {
         let mut line = Vec::new();
         let loss = write(&row(b"k", &[(b"new", Some(1)), (b"old", None)]), &mut line);

@@ -120,3 +120,14 @@ fn a_column_error_lists_the_available_columns() {
     assert!(error_of("id,a,a\n1,2,3", by("id", None)).contains("two columns are called `a`"));
     assert_eq!(csv(""), []);
 }
+
+#[test]
+fn a_row_of_totals_is_noted_once_and_stored() {
+    for total in ["Total,3", "\"GRAND TOTAL:\",3", "3,Sum"] {
+        let file = format!("name,id\na,1\ntotal:7,2\n{total}\n{total}\n");
+        let entries = read(Format::Csv, file.as_bytes(), by("id", None)).unwrap();
+        let notes: Vec<_> = entries.iter().map(|entry| entry.note.as_deref()).collect();
+        assert_eq!(notes, [None, None, Some(super::TOTAL_NOTE), None], "{total}");
+        assert!(entries[2].record.is_ok());
+    }
+}

@@ -50,6 +50,19 @@ pub(crate) const LEGACY_TEXT_NOTE: &str = "\
     the line is not UTF-8 and looks like a legacy code page; it is stored unchanged, \
     --encoding windows-1252 would convert it";
 
+pub(crate) const TOTAL_NOTE: &str = "\
+    this looks like a row of totals, but is read like any other; if it is not data, remove it \
+    from the file and delete its key";
+
+/// Whether a cell is the label that spreadsheets give to a row of totals.
+pub(crate) fn looks_like_total(cell: &[u8]) -> bool {
+    let label = cell.trim_ascii();
+    let label = label.strip_suffix(b":").unwrap_or(label);
+    ["total", "totals", "grand total", "subtotal", "sum", "summe", "gesamt", "totale", "totaal"]
+        .iter()
+        .any(|usual| label.eq_ignore_ascii_case(usual.as_bytes()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

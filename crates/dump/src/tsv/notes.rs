@@ -1,8 +1,10 @@
 //! Warns about TSV lines that are probably misinterpreted, such as the output of spreadsheets and
 //! other programs. It never changes a record, because an export may contain the same bytes.
 
-use super::{TsvOptions, unescaped};
-use crate::format::content::{LEGACY_TEXT_NOTE, looks_like_legacy_text};
+use super::{TsvOptions, is_blank, unescaped};
+use crate::format::content::{
+    LEGACY_TEXT_NOTE, TOTAL_NOTE, looks_like_legacy_text, looks_like_total,
+};
 
 pub(super) const HEADER: &str = "\
     this line names columns, but is stored as an entry; tsv has no header, \
@@ -36,6 +38,8 @@ const SAMPLE: usize = 20;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Kind {
+    Title,
+    Total,
     Columns,
     EmptyColumns,
     Quotes,
@@ -47,24 +51,31 @@ enum Kind {
 #[derive(Debug)]
 pub(super) struct Notes {
     options: TsvOptions,
-    /// The first cell of the file as a shell argument, if it may name a column.
+    /// The first cell of the table as a shell argument, if it may name a column.
     key: Option<String>,
     has_header: bool,
+    /// The number of lines without a value that are still to come above the table.
+    titles: usize,
     given: Vec<Kind>,
 }
 
 impl Notes {
     pub(super) fn new(head: &[u8], options: TsvOptions) -> Notes {
         let lines = head.split(|byte| matches!(byte, b'\n' | b'\r'));
-        let lines: Vec<_> = lines.filter(|line| !line.is_empty()).take(SAMPLE).collect();
+        let lines: Vec<_> = lines.filter(|line| !is_blank(line)).take(SAMPLE).collect();
+        let has_value = |line: &&[u8]| cells(line).skip(1).any(|cell| !cell.is_empty());
+        let titles = lines.iter().position(has_value).unwrap_or(0);
+        let lines = &lines[titles..];
         let key = lines.first().and_then(|line| name(cells(line).next()?));
         let key = key.map(|key| if key.contains(' ') { format!("'{key}'") } else { key.into() });
-        Notes { options, key, has_header: has_header(&lines), given: Vec::new() }
+        Notes { options, key, has_header: has_header(lines), titles, given: Vec::new() }
     }
 
     /// Returns the note for a non-blank line, if any.
     pub(super) fn of(&mut self, line: u64, text: &[u8]) -> Option<String> {
-        let is_header = std::mem::take(&mut self.has_header);
+        let is_title = self.titles > 0;
+        self.titles = self.titles.saturating_sub(1);
+        let is_header = !is_title && std::mem::take(&mut self.has_header);
         if line < self.options.from_line {
             return None;
         }
@@ -80,13 +91,26 @@ impl Notes {
                 line + 1
             ));
         }
-        for kind in
-            [Kind::Columns, Kind::EmptyColumns, Kind::Quotes, Kind::Escapes, Kind::LegacyText]
-        {
+        for kind in [
+            Kind::Title,
+            Kind::Total,
+            Kind::Columns,
+            Kind::EmptyColumns,
+            Kind::Quotes,
+            Kind::Escapes,
+            Kind::LegacyText,
+        ] {
             if self.given.contains(&kind) {
                 continue;
             }
             notes.push(match kind {
+                // Without a tab, it is a bad line.
+                Kind::Title if is_title && text.contains(&b'\t') => format!(
+                    "the line is stored as a key without a value; if it is a title, delete that \
+                     key, and skip the line with --from-line {}",
+                    line + 1
+                ),
+                Kind::Total if cells(text).take(1).any(looks_like_total) => TOTAL_NOTE.into(),
                 Kind::Columns if is_wide => format!(
                     "the line has {} columns, and everything after the first tab is stored as the \
                      value; for a table with a header, use {as_csv}",
