@@ -84,9 +84,7 @@ pub async fn import_redis(
     let mut copy = Copying { writes, on_event, summary: RedisImportSummary::default() };
     let limit = keyspace.max_pair_bytes.unwrap_or(MAX_PAIR_BYTES) as usize;
     let (sender, receiver) = mpsc::channel(QUEUE);
-    let reading = async {
-        walk::walk(source.connection, limit, sender).await.map_err(RedisImportError::Source)
-    };
+    let reading = async { source.read(limit, sender).await.map_err(RedisImportError::Source) };
     tokio::select! {
         done = async { tokio::try_join!(reading, copy.run(receiver)) } => done?,
         () = stop.requested() => return Err(RedisImportError::Stopped),

@@ -125,6 +125,11 @@ fn unreadable(url: &RedisUrl, error: &RedisError) -> Failure {
         RedisError::Redirected => {
             (Exit::Refused, "import from each of its primaries, while no slots are moving".into())
         }
+        RedisError::StaleReplica => {
+            let advice = "import from the primary, or wait for the link; if the primary is lost, \
+                          promote the replica with `REPLICAOF NO ONE`";
+            (Exit::Refused, advice.into())
+        }
         RedisError::Sentinel => (Exit::Refused, "use the address of the primary".into()),
         RedisError::Refused { command: "SELECT", .. } => {
             (Exit::Refused, "check the database number at the end of the URL".into())

@@ -162,7 +162,8 @@ impl Replies {
         })
     }
 
-    async fn body(&mut self, length: usize, keep: usize) -> Result<Bytes, RedisError> {
+    /// Reads the string that a header has announced, and returns its first `keep` bytes.
+    pub(super) async fn body(&mut self, length: usize, keep: usize) -> Result<Bytes, RedisError> {
         let keep = keep.min(length);
         let (mut kept, mut left) = (Vec::with_capacity(keep), length);
         while left > 0 {

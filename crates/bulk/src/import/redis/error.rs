@@ -46,6 +46,9 @@ pub enum RedisError {
         /// The server's error.
         message: String,
     },
+    /// The server is a replica whose link to its primary is down.
+    #[error("the server is a replica without a link to its primary, so its data may be stale")]
+    StaleReplica,
 }
 
 /// Why an import from Redis ended early. Some keys may have been stored.

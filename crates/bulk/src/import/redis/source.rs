@@ -5,20 +5,25 @@ use std::time::Duration;
 
 use kvorum_tls::{ClientTls, Protocol};
 use tokio::net::TcpStream;
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::connection::{Connection, Reply, silence};
+use super::connection::{Commands, Connection, Header, Reply, silence};
+use super::walk::{Found, walk};
 use super::{RedisError, RedisUrl};
 
 const MAX_INFO_BYTES: usize = 1 << 20;
+const MAX_HELLO_ELEMENTS: usize = 1 << 16;
+const MAX_HELLO_WORD_BYTES: usize = 16;
 
 /// A connection to the database that [`import_redis`](crate::import_redis) copies.
 pub struct RedisSource {
-    pub(super) connection: Connection,
+    connection: Connection,
+    database: u32,
     info: RedisInfo,
 }
 
-/// What a source reports about itself. All is absent if its user may not run `INFO`.
+/// What a source reports about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RedisInfo {
@@ -28,6 +33,11 @@ pub struct RedisInfo {
     pub other_databases: Vec<u32>,
     /// Whether the server is a node of a Redis Cluster, and has only a part of that cluster's keys.
     pub is_cluster_node: bool,
+    /// The number of hashes in which a field has a TTL of its own, which is not copied.
+    pub hashes_with_field_ttls: u64,
+    /// Whether the server refuses `INFO`. Then only `is_cluster_node` is known, and a stale replica
+    /// goes unnoticed.
+    pub is_incomplete: bool,
 }
 
 impl RedisSource {
@@ -35,7 +45,8 @@ impl RedisSource {
     /// later.
     ///
     /// # Errors
-    /// If the server cannot be reached, is not Redis, or refuses the login or the database.
+    /// If the server cannot be reached, is not Redis, is a stale replica, or refuses the login or
+    /// the database.
     pub async fn connect(
         url: &RedisUrl,
         tls: Option<&ClientTls>,
@@ -73,11 +84,21 @@ impl RedisSource {
                 other => return Err(other.unexpected("SELECT")),
             }
         }
-        let info = match connection.call(&[b"INFO"], MAX_INFO_BYTES).await? {
-            Reply::String(text) => parse_info(&String::from_utf8_lossy(&text), url.database())?,
-            _ => RedisInfo::default(),
+        let info = match read_info(&mut connection, url.database()).await? {
+            Some(info) => info,
+            None => read_hello(&mut connection).await?,
         };
-        Ok(RedisSource { connection, info })
+        Ok(RedisSource { connection, database: url.database(), info })
+    }
+
+    /// Sends an outcome for each key. Fails if a replica has lost its primary meanwhile.
+    pub(super) async fn read(
+        mut self,
+        limit: usize,
+        found: mpsc::Sender<Found>,
+    ) -> Result<(), RedisError> {
+        walk(&mut self.connection, limit, found).await?;
+        read_info(&mut self.connection, self.database).await.map(drop)
     }
 }
 
@@ -109,6 +130,47 @@ async fn log_in(connection: &mut Connection, credentials: &[&[u8]]) -> Result<()
     }
 }
 
+/// `None` if the server refuses `INFO`.
+async fn read_info(
+    connection: &mut Connection,
+    database: u32,
+) -> Result<Option<RedisInfo>, RedisError> {
+    match connection.call(&[b"INFO"], MAX_INFO_BYTES).await? {
+        Reply::String(text) => parse_info(&String::from_utf8_lossy(&text), database).map(Some),
+        _ => Ok(None),
+    }
+}
+
+/// Finds the server's mode with `HELLO`, which needs no permission. Redis 5 replies with an error.
+async fn read_hello(connection: &mut Connection) -> Result<RedisInfo, RedisError> {
+    let mut commands = Commands::default();
+    commands.push(&[b"HELLO", b"2"]);
+    let (sending, replies) = connection.send(commands);
+    sending.await?;
+    let mut words = Vec::new();
+    // The reply has nested arrays, which are read as one list.
+    let mut elements: usize = 1;
+    let mut read = 0;
+    while read < elements {
+        match replies.header().await? {
+            Header::Array(count) if count <= MAX_HELLO_ELEMENTS - elements => elements += count,
+            Header::Array(_) => return Err(RedisError::Protocol),
+            Header::String(length) => words.push(replies.body(length, MAX_HELLO_WORD_BYTES).await?),
+            Header::Complete(_) => {}
+        }
+        read += 1;
+    }
+    let has_mode = |mode: &str| words.windows(2).any(|pair| pair[0] == "mode" && pair[1] == mode);
+    if has_mode("sentinel") {
+        return Err(RedisError::Sentinel);
+    }
+    Ok(RedisInfo {
+        is_cluster_node: has_mode("cluster"),
+        is_incomplete: true,
+        ..RedisInfo::default()
+    })
+}
+
 fn parse_info(text: &str, database: u32) -> Result<RedisInfo, RedisError> {
     let mut info = RedisInfo::default();
     for (name, value) in text.lines().filter_map(|line| line.split_once(':')) {
@@ -116,10 +178,16 @@ fn parse_info(text: &str, database: u32) -> Result<RedisInfo, RedisError> {
             ("redis_mode" | "server_mode", _) if value == "sentinel" => {
                 return Err(RedisError::Sentinel);
             }
+            ("master_link_status", _) if value != "up" => return Err(RedisError::StaleReplica),
             ("cluster_enabled", _) => info.is_cluster_node = value == "1",
             (_, Some(number)) if number == database => {
-                let keys = value.split(',').find_map(|field| field.strip_prefix("keys="));
-                info.keys = keys.and_then(|keys| keys.parse().ok());
+                let count = |name: &str| {
+                    value.split(',').find_map(|field| field.strip_prefix(name)?.parse::<u64>().ok())
+                };
+                info.keys = count("keys=");
+                // Redis and Valkey name this count differently.
+                info.hashes_with_field_ttls =
+                    count("subexpiry=").or_else(|| count("keys_with_volatile_items=")).unwrap_or(0);
             }
             (_, Some(number)) => info.other_databases.push(number),
             _ => {}

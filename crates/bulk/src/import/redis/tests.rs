@@ -23,8 +23,16 @@ fn scripted(lines: &[&str]) -> Connection {
 
 async fn walked(lines: &[&str]) -> Result<Vec<Found>, RedisError> {
     let (sender, mut receiver) = mpsc::channel(QUEUE);
-    walk::walk(scripted(lines), LIMIT, sender).await?;
+    walk::walk(&mut scripted(lines), LIMIT, sender).await?;
     Ok(std::iter::from_fn(|| receiver.try_recv().ok()).collect())
+}
+
+fn info(text: &str) -> String {
+    format!("${}|{text}", text.replace('|', "\r\n").len())
+}
+
+async fn opened(lines: &[&str]) -> Result<RedisSource, RedisError> {
+    RedisSource::open(scripted(lines), &"redis://host".parse().unwrap()).await
 }
 
 fn skipped(reason: SkipReason) -> [Found; 1] {
@@ -117,15 +125,51 @@ async fn a_source_reports_its_kind_and_never_the_password() {
         let opened = RedisSource::open(scripted(lines), &url.parse().unwrap()).await;
         opened.map(|it| it.info().clone()).map_err(|error| error.to_string())
     };
-    let info = |text: &str| format!("${}|{text}", text.replace('|', "\r\n").len());
     let node = info("# Cluster|cluster_enabled:1|db0:keys=1,expires=0|db2:keys=70,expires=3");
     assert_eq!(
         open("redis://host/2", &["+PONG|+OK", &node]).await,
-        Ok(RedisInfo { keys: Some(70), other_databases: vec![0], is_cluster_node: true })
+        Ok(RedisInfo {
+            keys: Some(70),
+            other_databases: vec![0],
+            is_cluster_node: true,
+            ..RedisInfo::default()
+        })
     );
-    assert_eq!(open("redis://host", &["+PONG|-NOPERM"]).await, Ok(RedisInfo::default()));
+    let unknown = RedisInfo { is_incomplete: true, ..RedisInfo::default() };
+    assert_eq!(open("redis://host", &["+PONG|-NOPERM|-ERR unknown command"]).await, Ok(unknown));
     let sentinel = open("redis://host", &["+PONG", &info("redis_mode:sentinel")]).await;
     assert!(sentinel.unwrap_err().contains("Sentinel"));
     let echoed = open("redis://:secret@host", &["+PONG|-ERR unknown command AUTH secret"]).await;
     assert_eq!(echoed.unwrap_err(), "a password was given, but the server has none");
+}
+
+#[tokio::test]
+async fn a_replica_needs_its_primary_at_the_start_and_at_the_end() {
+    let up = info("master_link_status:up");
+    let down = info("master_link_status:down");
+    assert!(matches!(opened(&["+PONG", &down]).await, Err(RedisError::StaleReplica)));
+    let read = async |end: &str| {
+        let source = opened(&["+PONG", &up, "*2|$1|0|*0", end]).await.unwrap();
+        source.read(LIMIT, mpsc::channel(QUEUE).0).await
+    };
+    read(&up).await.unwrap();
+    assert!(matches!(read(&down).await, Err(RedisError::StaleReplica)));
+}
+
+#[tokio::test]
+async fn hashes_with_field_ttls_are_counted_in_redis_and_valkey() {
+    for name in ["subexpiry", "keys_with_volatile_items"] {
+        let databases = info(&format!("db0:keys=9,{name}=2|db1:keys=9,{name}=3"));
+        assert_eq!(opened(&["+PONG", &databases]).await.unwrap().info().hashes_with_field_ttls, 2);
+    }
+}
+
+#[tokio::test]
+async fn without_info_the_mode_comes_from_hello() {
+    let hello = "*6|$2|id|:7|$4|mode|$7|cluster|$7|modules|*1|*2|$4|args|*0";
+    let node = opened(&["+PONG|-NOPERM", hello, "*2|$1|0|*0|-NOPERM"]).await.unwrap();
+    assert!(node.info().is_cluster_node);
+    node.read(LIMIT, mpsc::channel(QUEUE).0).await.unwrap();
+    let sentinel = opened(&["+PONG|-NOPERM|*2|$4|mode|$8|sentinel"]).await;
+    assert!(matches!(sentinel, Err(RedisError::Sentinel)));
 }

@@ -52,7 +52,7 @@ struct Output {
 
 /// Sends an outcome for each key, and waits while the channel is full.
 pub(super) async fn walk(
-    mut connection: Connection,
+    connection: &mut Connection,
     limit: usize,
     found: mpsc::Sender<Found>,
 ) -> Result<(), RedisError> {
@@ -60,13 +60,13 @@ pub(super) async fn walk(
     let mut cursor = Bytes::from_static(b"0");
     loop {
         let mut keys;
-        (cursor, keys) = scan(&mut connection, &cursor, &output).await?;
+        (cursor, keys) = scan(connection, &cursor, &output).await?;
         for _ in 0..ROUNDS {
-            let candidates = read_types(&mut connection, keys, &mut output).await?;
-            let candidates = read_lengths(&mut connection, candidates, &mut output).await?;
-            let candidates = read_memory(&mut connection, candidates, &output).await?;
+            let candidates = read_types(connection, keys, &mut output).await?;
+            let candidates = read_lengths(connection, candidates, &mut output).await?;
+            let candidates = read_memory(connection, candidates, &output).await?;
             for group in groups(&candidates) {
-                read_values(&mut connection, group, &mut output).await?;
+                read_values(connection, group, &mut output).await?;
             }
             keys = mem::take(&mut output.changed);
         }

@@ -61,6 +61,19 @@ impl<'a> Report<'a> {
                 numbers.join(", ")
             ));
         }
+        if info.hashes_with_field_ttls > 0 {
+            progress.complain(&format!(
+                "note: hash fields in {} have TTLs of their own, which are not copied; these \
+                 fields stay as long as their key",
+                number_of_keys(info.hashes_with_field_ttls)
+            ));
+        }
+        if info.is_incomplete {
+            progress.complain(&format!(
+                "note: {url} refuses INFO, so a stale replica, TTLs of hash fields and other \
+                 databases go unnoticed; give its user +info"
+            ));
+        }
         let (reasons, skipped) = Default::default();
         Report { progress, url, keyspace, is_cluster_node: info.is_cluster_node, reasons, skipped }
     }
