@@ -46,12 +46,12 @@ impl Profile {
             {
                 let section = section.trim();
                 let section = section.strip_prefix("profile ").unwrap_or(section);
-                is_selected = section.trim().trim_matches('"') == name;
+                is_selected = section.trim().trim_matches(['"', '\'']) == name;
                 group = None;
                 if is_selected {
                     profile.get_or_insert_default();
                 }
-            } else if is_selected && let Some((key, value)) = line.split_once('=') {
+            } else if is_selected && let Some((key, value)) = line.split_once(['=', ':']) {
                 let (mut key, value) = (key.trim().to_ascii_lowercase(), value.trim());
                 match &group {
                     Some((parent, outer)) if indent > *outer => key = format!("{parent}.{key}"),

@@ -52,10 +52,6 @@ impl Settings {
         };
         let first = |names: &[&str]| names.iter().find_map(|name| variable(name));
         let profiles = Profiles::read(variable)?;
-        let credentials = match options.credentials {
-            Credentials::Auto => Source::Keys(keys(variable, &profiles)?),
-            Credentials::Instance => Source::Instance(instance(variable)?),
-        };
         let region = (options.region.clone())
             .or_else(|| first(&["AWS_REGION", "AWS_DEFAULT_REGION"]))
             .or_else(|| profiles.get("region"))
@@ -67,7 +63,10 @@ impl Settings {
                 "{region:?} is not a region; give one such as eu-west-1 with --s3-region"
             )));
         }
-        let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
+        let credentials = match options.credentials {
+            Credentials::Auto => Source::Keys(keys(variable, &profiles)?),
+            Credentials::Instance => Source::Instance(instance(variable, &region)?),
+        };
         let endpoint = (options.endpoint.clone())
             .or_else(|| first(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]))
             .or_else(|| profiles.get("s3.endpoint_url"))
@@ -77,7 +76,7 @@ impl Settings {
                 "the AWS profile's setting `services` is not supported; give --s3-endpoint",
             ));
         }
-        let endpoint = endpoint.unwrap_or_else(|| format!("https://s3.{region}.{domain}"));
+        let endpoint = endpoint.unwrap_or_else(|| aws_endpoint("s3", &region));
         let ca_file = options.ca_file.clone().or_else(|| {
             variable("AWS_CA_BUNDLE").or_else(|| profiles.get("ca_bundle")).map(PathBuf::from)
         });
@@ -106,7 +105,7 @@ struct Profiles {
 
 impl Profiles {
     fn read(variable: Variables<'_>) -> Result<Self, StorageError> {
-        let chosen = variable("AWS_PROFILE");
+        let chosen = variable("AWS_PROFILE").or_else(|| variable("AWS_DEFAULT_PROFILE"));
         let name = chosen.clone().unwrap_or_else(|| "default".to_owned());
         let mut profiles = Self { name, found: Vec::new(), unreadable: None };
         for (setting, file) in
@@ -128,8 +127,8 @@ impl Profiles {
         }
         if chosen.is_some() && profiles.found.is_empty() {
             return Err(StorageError::usage(format!(
-                "the AWS profile {:?} does not exist; check AWS_PROFILE, ~/.aws/credentials and \
-                 ~/.aws/config",
+                "the AWS profile {:?} does not exist; check AWS_PROFILE, AWS_DEFAULT_PROFILE, \
+                 ~/.aws/credentials and ~/.aws/config",
                 profiles.name
             )));
         }
@@ -189,7 +188,7 @@ fn keys_in(setting: Variables<'_>, origin: String) -> Result<Option<Keys>, Stora
 
 /// Picks one provider. An incomplete one is an error, where `object_store` would go on to the
 /// instance metadata service.
-fn instance(variable: Variables<'_>) -> Result<Vec<(Config, String)>, StorageError> {
+fn instance(variable: Variables<'_>, region: &str) -> Result<Vec<(Config, String)>, StorageError> {
     let required = |name: &str, by: &str| {
         variable(name).ok_or_else(|| StorageError::usage(format!("{by} is set, but {name} is not")))
     };
@@ -200,7 +199,8 @@ fn instance(variable: Variables<'_>) -> Result<Vec<(Config, String)>, StorageErr
         config.push((Config::RoleArn, required("AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE")?));
         config
             .extend(variable("AWS_ROLE_SESSION_NAME").map(|name| (Config::RoleSessionName, name)));
-        config.extend(url_in("AWS_ENDPOINT_URL_STS")?.map(|url| (Config::StsEndpoint, url)));
+        let sts = url_in("AWS_ENDPOINT_URL_STS")?.unwrap_or_else(|| aws_endpoint("sts", region));
+        config.push((Config::StsEndpoint, sts));
     } else if let Some(path) = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") {
         if !path.starts_with('/') || path.parse::<Uri>().is_err() {
             return Err(StorageError::usage(
@@ -226,6 +226,16 @@ fn instance(variable: Variables<'_>) -> Result<Vec<(Config, String)>, StorageErr
         config.extend(endpoint.map(|url| (Config::MetadataEndpoint, url)));
     }
     Ok(config)
+}
+
+/// The default endpoint of a service. Its domain depends on the region's AWS partition.
+fn aws_endpoint(service: &str, region: &str) -> String {
+    let domain = match region.split_once('-') {
+        Some(("cn", _)) => "amazonaws.com.cn",
+        Some(("eusc", _)) => "amazonaws.eu",
+        _ => "amazonaws.com",
+    };
+    format!("https://{service}.{region}.{domain}")
 }
 
 /// Validates a URL, on which `object_store` would panic. The error does not repeat the text,

@@ -25,6 +25,7 @@ fn home() -> (tempfile::TempDir, String) {
                   [profile work] # note\ns3 =\n  endpoint_url = http://work\n  region = nested\n\
                   region = eu-west-1\nca_bundle = work.pem\naws_access_key_id = config\n\
                   aws_secret_access_key = s\naws_session_token = t\n\
+                  [profile 'colon']\nregion: eu-north-1\nendpoint_url : http://colon:1\n\
                   [profile sso]\nsso_session = company\n";
     std::fs::write(folder.join("credentials"), credentials).unwrap();
     std::fs::write(folder.join("config"), config).unwrap();
@@ -122,5 +123,30 @@ fn wrong_settings_are_named_without_secrets() {
         assert_eq!(error.kind(), kind, "{error}");
         assert!(error.to_string().contains(hint), "{error}");
         assert!(!format!("{error:?}").contains("hidden"), "{error}");
+    }
+}
+
+#[test]
+fn a_profile_is_chosen_and_read_as_by_the_aws_cli() {
+    let (_folder, home) = home();
+    let variables = format!("{home} {KEYS} AWS_DEFAULT_PROFILE=colon");
+    let settings = auto(&variables).unwrap();
+    assert_eq!([settings.region, settings.endpoint], ["eu-north-1", "http://colon:1"]);
+    assert_eq!(auto(&format!("{variables} AWS_PROFILE=work")).unwrap().region, "eu-west-1");
+}
+
+#[test]
+fn s3_and_sts_default_to_the_domain_of_the_region() {
+    let options =
+        StorageOptions { credentials: Credentials::Instance, ..StorageOptions::default() };
+    for (region, suffix) in
+        [("eu-west-1", "com"), ("cn-north-1", "com.cn"), ("eusc-de-east-1", "eu")]
+    {
+        let variables = format!("AWS_WEB_IDENTITY_TOKEN_FILE=t AWS_ROLE_ARN=r AWS_REGION={region}");
+        let settings = resolve(&options, &variables).unwrap();
+        assert_eq!(settings.endpoint, format!("https://s3.{region}.amazonaws.{suffix}"));
+        let Source::Instance(config) = settings.credentials else { panic!("keys were used") };
+        let sts = format!("https://sts.{region}.amazonaws.{suffix}");
+        assert_eq!(config.last(), Some(&(Config::StsEndpoint, sts)));
     }
 }
