@@ -134,7 +134,7 @@ pub enum Error {
     /// A stop was requested.
     #[error("stopped; run the backup again to resume it")]
     Stopped,
-    /// The operating system provides no random numbers, or zstd failed.
+    /// The operating system provides no random numbers, zstd failed, or the manifest is too large.
     #[error("cannot encode the backup: {0}")]
     Encoding(#[source] io::Error),
 }

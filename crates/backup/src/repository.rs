@@ -118,7 +118,7 @@ impl Repository {
     }
 
     pub(crate) async fn read_document<T: DeserializeOwned>(&self, name: &str) -> Result<T, Error> {
-        let stored = self.storage.get(name).await?;
+        let stored = self.read(name).await?;
         let location = self.storage.to_string();
         document::decode(&self.seal, name, &stored).map_err(|why| match why {
             Unreadable::Corrupt => self.corrupt(name),
@@ -140,6 +140,7 @@ impl Repository {
         match self.storage.get_range(&name, block.range()).await {
             Ok(stored) => block.decode(&self.seal, &stored).ok_or_else(|| self.corrupt(&name)),
             Err(error) if error.is_not_found() => Err(self.missing(&name)),
+            Err(error) if error.is_too_large() => Err(self.corrupt(&name)),
             Err(error) => Err(error.into()),
         }
     }
@@ -175,7 +176,7 @@ impl Repository {
         needed: &BTreeMap<PackId, u64>,
     ) -> Result<(), Error> {
         for id in self.packs_in("damaged").await?.into_keys().filter(|id| needed.contains_key(id)) {
-            if !pack::is_intact(&self.seal, id, &self.storage.get(&id.object()).await?) {
+            if !pack::is_intact(&self.seal, id, &self.read(&id.object()).await?) {
                 return Err(self.corrupt(&id.object()));
             }
         }
@@ -196,6 +197,13 @@ impl Repository {
             Selector::Id(id) => format!(" {id}"),
         };
         Error::NoBackup { location: self.storage.to_string(), wanted }
+    }
+
+    async fn read(&self, name: &str) -> Result<Bytes, Error> {
+        match self.storage.get(name).await {
+            Err(error) if error.is_too_large() => Err(self.corrupt(name)),
+            stored => Ok(stored?),
+        }
     }
 
     fn missing(&self, name: &str) -> Error {

@@ -81,6 +81,8 @@ impl Repository {
         while let Some((id, Use { backups, size }, stored)) = downloads.next().await {
             let stored = match stored {
                 Err(error) if error.is_not_found() => None,
+                // Corrupt, as an empty pack is.
+                Err(error) if error.is_too_large() => Some(Bytes::new()),
                 stored => Some(stored?),
             };
             verified.bytes += stored.as_ref().map_or(0, |it| it.len() as u64);

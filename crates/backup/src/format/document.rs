@@ -1,16 +1,21 @@
 //! Manifests as stored: a plain header with the format and the key's id, then sealed, compressed
 //! JSON. The header has its own checksum, so that corruption does not pass for a wrong key.
 
-use std::io::{self, BufReader, BufWriter};
+use std::io::{self, BufReader, BufWriter, Read};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::seal::{KeyId, Seal};
 use super::{COMPRESSION_LEVEL, FORMAT};
+use crate::storage::MAX_OBJECT_BYTES;
 
 const MAGIC: &[u8; 4] = b"KVBK";
 const HEADER_BYTES: usize = 18;
+/// The JSON may have this size, or [`MAX_EXPANSION`] times its compressed size. A fixed limit would
+/// also limit the data of a backup.
+const SMALL_JSON_BYTES: u64 = 32 << 20;
+const MAX_EXPANSION: u64 = 100;
 
 /// Why a document cannot be read.
 #[derive(Debug, PartialEq, Eq)]
@@ -26,7 +31,9 @@ pub(crate) fn encode(seal: &Seal, name: &str, content: &impl Serialize) -> io::R
     let mut json = BufWriter::new(zstd::Encoder::new(Vec::new(), COMPRESSION_LEVEL)?);
     serde_json::to_writer(&mut json, content)?;
     let compressed = json.into_inner().map_err(io::IntoInnerError::into_error)?.finish()?;
-    Ok([header(FORMAT, seal.key_id()), seal.close(name, compressed)?].concat())
+    check_expansion(&compressed)?;
+    let stored = [header(FORMAT, seal.key_id()), seal.close(name, compressed)?].concat();
+    if stored.len() > MAX_OBJECT_BYTES { Err(too_large()) } else { Ok(stored) }
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(
@@ -51,8 +58,20 @@ pub(crate) fn decode<T: DeserializeOwned>(
         Some(_) => return Err(Unreadable::WrongKey),
     }
     let compressed = seal.open(name, sealed).ok_or(Unreadable::Corrupt)?;
+    check_expansion(&compressed).map_err(|_| Unreadable::Corrupt)?;
     let json = zstd::Decoder::with_buffer(&compressed[..]).map_err(|_| Unreadable::Corrupt)?;
     serde_json::from_reader(BufReader::new(json)).map_err(|_| Unreadable::Corrupt)
+}
+
+/// Measures the JSON without keeping it.
+fn check_expansion(compressed: &[u8]) -> io::Result<()> {
+    let limit = SMALL_JSON_BYTES.max(MAX_EXPANSION * compressed.len() as u64);
+    let mut json = zstd::Decoder::with_buffer(compressed)?.take(limit + 1);
+    if io::copy(&mut json, &mut io::sink())? > limit { Err(too_large()) } else { Ok(()) }
+}
+
+fn too_large() -> io::Error {
+    io::Error::other("its manifest would be too large to read")
 }
 
 fn header(format: u16, key: KeyId) -> Vec<u8> {
@@ -69,6 +88,14 @@ mod tests {
 
     fn keyed(byte: u8) -> Seal {
         Seal(Some(Key::from_secret(&[byte; 32]).unwrap()))
+    }
+
+    #[test]
+    fn a_small_document_that_expands_beyond_the_limit_is_corrupt() {
+        let json = io::repeat(b' ').take(SMALL_JSON_BYTES).chain(&b"7"[..]);
+        let sealed = Seal(None).close("name", zstd::encode_all(json, 1).unwrap()).unwrap();
+        let stored = [header(FORMAT, KeyId::default()), sealed].concat();
+        assert_eq!(decode::<u32>(&Seal(None), "name", &stored), Err(Unreadable::Corrupt));
     }
 
     #[test]

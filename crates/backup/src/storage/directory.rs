@@ -4,14 +4,14 @@
 use std::fs::{self, DirBuilder, File, Metadata};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, fchown, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{Object, StorageError, StorageErrorKind, unix_ms};
+use super::{MAX_OBJECT_BYTES, Object, StorageError, StorageErrorKind, unix_ms};
 
 /// Starts the name of a file that is being written.
 const TEMPORARY: &str = ".kvorum-tmp-";
@@ -43,11 +43,13 @@ impl Directory {
     }
 
     pub(super) async fn put(&self, name: &str, data: Bytes) -> Result<(), StorageError> {
+        let root = Arc::clone(&self.0);
         blocking("write", self.0.join(name), move |path| {
             let folder = parent(path);
-            create_folder(folder)?;
+            create_folder(folder, &root)?;
             // The file has mode 0600, and is removed if a step fails.
             let mut file = tempfile::Builder::new().prefix(TEMPORARY).tempfile_in(folder)?;
+            inherit_owner(folder, |user, group| fchown(file.as_file(), user, group))?;
             file.as_file_mut().write_all(&data)?;
             file.as_file().sync_all()?;
             file.persist(path)?;
@@ -65,6 +67,9 @@ impl Directory {
             let mut file = File::open(path)?;
             let end = range.end.min(file.metadata()?.len());
             let start = range.start.min(end);
+            if end - start > MAX_OBJECT_BYTES as u64 {
+                return Err(ErrorKind::FileTooLarge.into());
+            }
             let mut data = Vec::new();
             data.try_reserve_exact((end - start) as usize)?;
             file.seek(SeekFrom::Start(start))?;
@@ -137,8 +142,9 @@ fn explain(action: &str, path: &Path, error: &io::Error) -> StorageError {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
             (Kind::Other, "the disk is full; free some space or prune old backups".into())
         }
-        ErrorKind::PermissionDenied => {
-            (Kind::Denied, "permission denied; run as the directory's owner".into())
+        ErrorKind::PermissionDenied => (Kind::Denied, denial(path)),
+        ErrorKind::FileTooLarge if action == "read" => {
+            (Kind::TooLarge, format!("it exceeds {} MiB", MAX_OBJECT_BYTES >> 20))
         }
         ErrorKind::NotADirectory => (Kind::Usage, "a part of the path is not a directory".into()),
         _ => (Kind::Other, error.to_string()),
@@ -146,20 +152,53 @@ fn explain(action: &str, path: &Path, error: &io::Error) -> StorageError {
     StorageError::new(kind, format!("cannot {action} {}: {reason}", path.display()))
 }
 
+/// Names the owner of the innermost visible part of `path`, which may not be the location's.
+fn denial(path: &Path) -> String {
+    let visible = path.ancestors().find_map(|part| Some((part, part.metadata().ok()?)));
+    let Some((part, metadata)) = visible else {
+        return "permission denied; run as the directory's owner".to_owned();
+    };
+    format!(
+        "permission denied; {} has the owner {} and mode {:o}. Run as that user, or correct the \
+         location with `chown -R` or `chmod`",
+        part.display(),
+        metadata.uid(),
+        metadata.mode() & 0o777
+    )
+}
+
+/// Gives a new entry the owner of its folder, whom a run as root would otherwise lock out.
+fn inherit_owner(
+    folder: &Path,
+    chown: impl FnOnce(Option<u32>, Option<u32>) -> io::Result<()>,
+) -> io::Result<()> {
+    let folder = folder.metadata()?;
+    if folder.uid() != 0 {
+        // Only root may give files away, and not on every file system. The backup is valid anyway.
+        let _ = chown(Some(folder.uid()), Some(folder.gid()));
+    }
+    Ok(())
+}
+
 fn parent(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Creates `folder` and its missing parents, durably and for the owner only.
-fn create_folder(folder: &Path) -> io::Result<()> {
+/// Creates `folder` and its missing parents, durably and for the owner only. A new location
+/// belongs to its creator, because the owner of its parent may have no right to the data.
+fn create_folder(folder: &Path, root: &Path) -> io::Result<()> {
     if folder.try_exists()? {
         return Ok(());
     }
-    create_folder(parent(folder))?;
+    create_folder(parent(folder), root)?;
     match DirBuilder::new().mode(0o700).create(folder) {
-        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
-        _ => sync_folder(parent(folder)),
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
+        Ok(()) if parent(folder).starts_with(root) => {
+            inherit_owner(parent(folder), |user, group| lchown(folder, user, group))?;
+        }
+        _ => {}
     }
+    sync_folder(parent(folder))
 }
 
 fn sync_folder(folder: &Path) -> io::Result<()> {

@@ -22,6 +22,8 @@ pub enum StorageErrorKind {
     NotFound,
     /// Anything else, such as a full disk.
     Other,
+    /// The object is larger than any that a backup writes.
+    TooLarge,
 }
 
 impl StorageError {
@@ -33,6 +35,10 @@ impl StorageError {
     /// Whether the object does not exist. `false` for a missing bucket.
     pub fn is_not_found(&self) -> bool {
         self.kind == StorageErrorKind::NotFound
+    }
+
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.kind == StorageErrorKind::TooLarge
     }
 
     pub(super) fn new(kind: StorageErrorKind, message: impl AsRef<str>) -> Self {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use bytes::Bytes;
-use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredential};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredential, Checksum};
 use object_store::path::Path;
 use object_store::{
     ObjectStore, ObjectStoreExt, PutPayload, RetryConfig, StaticCredentialProvider,
@@ -39,6 +39,10 @@ const CHUNK_BYTES: usize = 64 << 10;
 
 pub(super) struct Bucket {
     store: AmazonS3,
+    /// Adds a checksum header to uploads. Object Lock requires it, but not all servers accept it.
+    checksum_store: AmazonS3,
+    /// Whether the server has refused an upload without that header, and accepted it with one.
+    needs_checksum: AtomicBool,
     path: BucketPath,
     settings: Settings,
     /// Whether a request has succeeded. Until then a failure is probably a wrong setting.
@@ -76,18 +80,25 @@ impl Bucket {
                 })
             }
         };
-        let store = builder
+        let builder = builder
             .with_bucket_name(&path.bucket)
             .with_region(&settings.region)
             .with_endpoint(&settings.endpoint)
             .with_virtual_hosted_style_request(false)
             .with_disable_bulk_delete(true)
             .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
-            .with_http_connector(transport)
+            .with_http_connector(transport);
+        let invalid = |error| StorageError::usage(format!("cannot open {path}: {error}"));
+        let store = builder.clone().build().map_err(invalid)?;
+        let checksum_store = builder
+            .with_credentials(Arc::clone(store.credentials()))
+            .with_checksum_algorithm(Checksum::SHA256)
             .build()
-            .map_err(|error| StorageError::usage(format!("cannot open {path}: {error}")))?;
+            .map_err(invalid)?;
         Ok(Self {
             store,
+            checksum_store,
+            needs_checksum: AtomicBool::new(false),
             path: path.clone(),
             settings,
             has_worked,
@@ -105,10 +116,9 @@ impl Bucket {
         let key = &self.key(name)?;
         let chunks = data.chunks(CHUNK_BYTES).map(|chunk| data.slice_ref(chunk));
         let payload: PutPayload = chunks.collect();
-        let put = || async { Ok(self.store.put(key, payload.clone()).await?) };
-        let outcome = self.request("write", name, put).await;
+        let outcome = self.request("write", name, || self.upload(key, &payload)).await;
         self.cache.remove(name);
-        outcome.map(drop)
+        outcome
     }
 
     pub(super) async fn get(&self, name: &str) -> Result<Bytes, StorageError> {
@@ -178,6 +188,18 @@ impl Bucket {
         let outcome = self.request("delete", name, delete).await;
         self.cache.remove(name);
         outcome.or_else(|error| if error.is_not_found() { Ok(()) } else { Err(error) })
+    }
+
+    async fn upload(&self, key: &Path, payload: &PutPayload) -> Result<(), Failure> {
+        if !self.needs_checksum.load(Relaxed) {
+            match self.store.put(key, payload.clone()).await.map_err(Failure::from) {
+                Err(failure) if failure.may_need_checksum() => {}
+                outcome => return outcome.map(drop),
+            }
+        }
+        self.checksum_store.put(key, payload.clone()).await?;
+        self.needs_checksum.store(true, Relaxed);
+        Ok(())
     }
 
     /// `None` if the read failed in a way that a server without ranges would cause.

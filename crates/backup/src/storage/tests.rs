@@ -77,3 +77,13 @@ async fn a_name_cannot_lead_out_of_the_location() {
     }
     assert!(!outside.exists());
 }
+
+#[tokio::test]
+async fn an_oversized_file_is_not_read() {
+    let root = tempfile::tempdir().unwrap();
+    let file = std::fs::File::create(root.path().join("x")).unwrap();
+    file.set_len(MAX_OBJECT_BYTES as u64 + 1).unwrap();
+    let storage = directory(root.path());
+    assert!(storage.get("x").await.is_err_and(|error| error.is_too_large()));
+    assert_eq!(storage.get_range("x", 0..1).await.unwrap(), "\0");
+}

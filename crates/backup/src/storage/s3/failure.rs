@@ -1,5 +1,5 @@
-//! Why one request failed: whether to repeat it, and what to tell the operator. Of an error
-//! response only the code is kept, because the rest may repeat the request's credentials.
+//! Why one request failed: whether to repeat it, and what to tell the operator. An error response
+//! may quote the request's credentials, so only its code is kept, and the message of some codes.
 
 use std::error::Error;
 
@@ -7,15 +7,31 @@ use http::StatusCode;
 use kvorum_tls::{HandshakeError, HandshakeErrorKind as Tls};
 
 use super::settings::{Settings, Source};
-use crate::storage::StorageErrorKind as Kind;
+use crate::storage::{MAX_OBJECT_BYTES, StorageErrorKind as Kind};
+
+/// Prefixes of the error codes whose message is about policies or the bucket, not authentication.
+const CODES_WITH_SAFE_MESSAGE: [&str; 8] = [
+    "AccessDenied",
+    "AccountProblem",
+    "AllAccessDisabled",
+    "EntityTooLarge",
+    "InvalidRequest",
+    "KMS.",
+    "MissingContentMD5",
+    "NotImplemented",
+];
+/// Enough for a denial that names a role, an action and a resource.
+const MAX_MESSAGE_CHARS: usize = 600;
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub(super) enum Failure {
-    #[error("{status}{}", if code.is_empty() { String::new() } else { format!(" ({code})") })]
+    #[error("{status}{}", details(code, message.as_deref()))]
     Status {
         status: StatusCode,
         /// The S3 error code, such as `NoSuchKey`. Empty if the response has none.
         code: String,
+        /// The server's explanation, if it is safe to print.
+        message: Option<String>,
         /// The bucket's region, if the response names it.
         region: Option<String>,
     },
@@ -30,6 +46,8 @@ pub(super) enum Failure {
     /// A successful response that is not what S3 would send.
     #[error("{0}")]
     Malformed(String),
+    #[error("it exceeds {} MiB", MAX_OBJECT_BYTES >> 20)]
+    TooLarge,
     /// Fetching instance credentials failed.
     #[error("{0}")]
     Credentials(Box<Failure>),
@@ -40,14 +58,17 @@ impl Failure {
         let body = String::from_utf8_lossy(body);
         let element = |name: &str| {
             let (_, rest) = body.split_once(&format!("<{name}>"))?;
-            word(rest.split_once('<')?.0)
+            rest.split_once('<').map(|(text, _)| text)
         };
         let header = head.headers.get("x-amz-bucket-region");
         let region = header.and_then(|value| word(value.to_str().ok()?));
+        let code = element("Code").and_then(word).unwrap_or_default();
+        let is_safe = CODES_WITH_SAFE_MESSAGE.iter().any(|safe| code.starts_with(safe));
         Self::Status {
             status: head.status,
-            code: element("Code").unwrap_or_default(),
-            region: region.or_else(|| element("Region")),
+            code,
+            message: element("Message").filter(|text| is_safe && !text.is_empty()).map(plain_text),
+            region: region.or_else(|| element("Region").and_then(word)),
         }
     }
 
@@ -64,7 +85,7 @@ impl Failure {
             Self::Connect(_) | Self::Timeout | Self::Broken(_) => true,
             // A server that is shutting down closes the connection as one without TLS does.
             Self::Tls(error) => matches!(error.kind(), Tls::Io | Tls::NotTls),
-            Self::Malformed(_) => false,
+            Self::Malformed(_) | Self::TooLarge => false,
             Self::Credentials(cause) => cause.is_transient(),
         }
     }
@@ -81,6 +102,12 @@ impl Failure {
         }
     }
 
+    /// Whether an upload may have failed only because it had no checksum header.
+    pub(super) fn may_need_checksum(&self) -> bool {
+        let Self::Status { code, .. } = self else { return false };
+        matches!(&**code, "InvalidRequest" | "InvalidArgument" | "MissingContentMD5")
+    }
+
     /// The kind of error, and the reason with its remedy.
     pub(super) fn explain(
         &self,
@@ -91,7 +118,7 @@ impl Failure {
         let endpoint = &settings.endpoint;
         let unavailable = |reason| (Kind::Unavailable, reason);
         match self {
-            Self::Status { status, code, region } => {
+            Self::Status { status, code, region, .. } => {
                 let region = region.as_ref().filter(|region| **region != settings.region);
                 match region {
                     Some(region) if matches!(status.as_u16(), 301 | 307 | 400) => (
@@ -122,6 +149,7 @@ impl Failure {
                 Kind::Other,
                 format!("the response of {endpoint} is not valid S3: {self}; check the endpoint"),
             ),
+            Self::TooLarge => (Kind::TooLarge, self.to_string()),
             Self::Credentials(_) => (
                 if self.is_transient() { Kind::Unavailable } else { Kind::Denied },
                 format!(
@@ -151,6 +179,7 @@ impl Failure {
             "delete" => "s3:DeleteObject",
             _ => "s3:GetObject",
         };
+        let has_message = matches!(self, Self::Status { message: Some(_), .. });
         let (kind, remedy) = match (status, code) {
             (_, "NoSuchBucket" | "InvalidBucketName") => {
                 let reason = format!("the bucket {bucket} does not exist at {endpoint}");
@@ -167,6 +196,10 @@ impl Failure {
             (_, "InvalidObjectState") => (Kind::Other, "restore it from the archive tier".into()),
             (_, "AuthorizationHeaderMalformed") => (Kind::Usage, "check --s3-region".into()),
             (507, _) | (_, "QuotaExceeded") => (Kind::Other, "free some space there".into()),
+            (401 | 403, _) if has_message => (
+                Kind::Denied,
+                format!("check that {credentials} allow any action named there, and {permission}"),
+            ),
             (401 | 403, _) => {
                 (Kind::Denied, format!("check {credentials}, and that they allow {permission}"))
             }
@@ -174,6 +207,7 @@ impl Failure {
             (300..=399 | 404, _) | (400..=499, "") => {
                 (Kind::Usage, "check the endpoint, the bucket and the region".into())
             }
+            _ if has_message => (Kind::Other, "check the bucket's settings".into()),
             _ => (Kind::Other, "see the server's log".into()),
         };
         (kind, format!("{endpoint} answered {self}; {remedy}"))
@@ -197,6 +231,20 @@ pub(super) fn root_cause(error: &(dyn Error + 'static)) -> String {
 
 fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
     std::iter::successors(Some(error), |&error| error.source())
+}
+
+fn details(code: &str, message: Option<&str>) -> String {
+    match message {
+        Some(message) => format!(" ({code}: {message})"),
+        None if code.is_empty() => String::new(),
+        None => format!(" ({code})"),
+    }
+}
+
+/// Shortens the text of an XML element, and decodes its quotes.
+fn plain_text(xml: &str) -> String {
+    let text: String = xml.trim().chars().take(MAX_MESSAGE_CHARS).collect();
+    ["&quot;", "&#34;", "&apos;", "&#39;"].iter().fold(text, |text, quote| text.replace(quote, "'"))
 }
 
 /// `text`, if it is safe to print as a code or a region.

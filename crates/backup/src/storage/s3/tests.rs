@@ -74,9 +74,17 @@ fn error(status: &str, code: &str) -> String {
 #[tokio::test]
 async fn a_refusal_is_one_line_and_is_not_retried() {
     let moved = "301 Moved\r\nx-amz-bucket-region: eu-west-1";
+    let explained = |status, code: &str, message: &str| {
+        response(status, &format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>"))
+    };
+    let huge = "HTTP/1.1 200 OK\r\nContent-Length: 100000000\r\n\r\n";
     for (answer, kind, hint) in [
         (error("403 No", "SignatureDoesNotMatch"), Kind::Denied, "credentials in the environment"),
         (error("403 No", "AccessDenied"), Kind::Denied, "s3:GetObject"),
+        (explained("403 No", "AccessDenied", "no\n&quot;kms:X&quot;"), Kind::Denied, "no 'kms:X'"),
+        (explained("400 No", "KMS.DisabledException", "key is off"), Kind::Other, "key is off"),
+        (explained("400 No", "InvalidToken", "hidden"), Kind::Denied, "(InvalidToken)"),
+        (huge.to_owned(), Kind::TooLarge, "64 MiB"),
         (error("400 No", "ExpiredToken"), Kind::Denied, "renew"),
         (error("404 No", "NoSuchBucket"), Kind::Usage, "the bucket b does not exist"),
         (error("404 No", "NoSuchKey"), Kind::NotFound, "s3://b/p/f/x: it does not exist"),
@@ -90,6 +98,25 @@ async fn a_refusal_is_one_line_and_is_not_retried() {
         assert!(error.to_string().contains(hint), "{error}");
         let shown = format!("{error:?} {storage:?}");
         assert!(!shown.contains("hidden") && !shown.contains('<'), "{shown}");
+    }
+}
+
+#[tokio::test]
+async fn uploads_have_a_checksum_only_if_the_bucket_requires_one() {
+    for (is_required, requests) in [(true, 3), (false, 2)] {
+        let mock = Mock::start(move |head| {
+            if head.contains("\nx-amz-checksum-sha256:") == is_required {
+                response("200 OK\r\nETag: 1", "")
+            } else {
+                error("400 No", "InvalidRequest")
+            }
+        })
+        .await;
+        let storage = mock.storage(Credentials::Auto, 1);
+        for name in ["x", "y"] {
+            storage.put(name, Bytes::new()).await.unwrap();
+        }
+        assert_eq!(mock.count("put /"), requests);
     }
 }
 

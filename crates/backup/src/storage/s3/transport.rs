@@ -20,6 +20,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::connect::Connector;
 use super::failure::{Failure, root_cause};
+use crate::storage::MAX_OBJECT_BYTES;
 
 /// How long a server may be silent.
 const SILENCE: Duration = Duration::from_secs(30);
@@ -30,7 +31,6 @@ const BUFFERED_BYTES: u64 = 1 << 20;
 const SLOW_LINK_BYTES_PER_SECOND: u64 = 8 << 10;
 /// Shorter than the 20 seconds after which AWS closes an idle connection.
 const IDLE_CONNECTION: Duration = Duration::from_secs(15);
-const MAX_RESPONSE_BYTES: usize = 256 << 20;
 const MAX_ERROR_BYTES: usize = 16 << 10;
 
 #[derive(Clone)]
@@ -75,10 +75,13 @@ impl Transport {
             }
         };
         let (mut head, mut body) = response.into_parts();
-        let limit = if head.status.is_success() { MAX_RESPONSE_BYTES } else { MAX_ERROR_BYTES };
+        let limit = if head.status.is_success() { MAX_OBJECT_BYTES } else { MAX_ERROR_BYTES };
         let length = head.headers.get(CONTENT_LENGTH).filter(|_| !is_head);
-        let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-        let mut data = Vec::with_capacity(length.unwrap_or(0).min(limit));
+        let length = length.and_then(|length| length.to_str().ok()?.parse().ok()).unwrap_or(0);
+        if head.status.is_success() && length > limit {
+            return Err(Failure::TooLarge);
+        }
+        let mut data = Vec::with_capacity(limit.min(length));
         while data.len() <= limit
             && let Some(frame) =
                 timeout(silence, body.frame()).await.map_err(|_| Failure::Timeout)?
@@ -90,7 +93,7 @@ impl Transport {
             return Err(Failure::from_response(&head, &data));
         }
         if data.len() > limit {
-            return Err(Failure::Malformed(format!("it exceeds {} MiB", limit >> 20)));
+            return Err(Failure::TooLarge);
         }
         // `object_store` would take a web page for an empty listing.
         if is_list && !String::from_utf8_lossy(&data).contains("ListBucketResult") {
