@@ -21,6 +21,7 @@ mod write;
 
 use std::ops::AddAssign;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kvorum_client::{Bytes, Client, ImportedUsers};
 
@@ -46,6 +47,9 @@ pub struct RestoreOptions {
     pub users: bool,
     /// The most bytes of keys and values to write per second; unlimited by default.
     pub rate: Option<u64>,
+    /// Restores the values that have expired since the backup, with this TTL. By default they are
+    /// skipped.
+    pub revive_expired: Option<Duration>,
 }
 
 /// How a restore treats the keys that the target already has.
@@ -154,6 +158,8 @@ pub struct RestoreCounts {
     pub written: u64,
     /// Those of them that lose another value.
     pub overwritten: u64,
+    /// Written keys in which an expired value gets a new TTL.
+    pub revived: u64,
     /// Keys that are already as in the backup.
     pub unchanged: u64,
     /// Keys that differ from the backup, and are left alone.
@@ -226,6 +232,7 @@ impl AddAssign for RestoreCounts {
     fn add_assign(&mut self, other: RestoreCounts) {
         self.written += other.written;
         self.overwritten += other.overwritten;
+        self.revived += other.revived;
         self.unchanged += other.unchanged;
         self.kept += other.kept;
         self.deleted += other.deleted;

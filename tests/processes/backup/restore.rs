@@ -250,3 +250,36 @@ fn users_are_restored_only_on_request() {
     assert!(added.contains("with their tokens: shop") && !added.contains("clerk"), "{added}");
     assert!(replaced.contains("valid again for: clerk") && replaced.contains("shop"), "{replaced}");
 }
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn expired_values_are_revived_on_request_and_only_once() {
+    const MODES: [&str; 3] = ["lww", "causal", "strong"];
+    const DAY_MS: u64 = 86_400_000;
+    let source = an_hour_behind();
+    let expiring = PutOptions::new().expires_at_ms(now_ms() - 60_000);
+    for mode in MODES {
+        run(&source, &format!("keyspace create {mode} --mode {mode}"));
+        put_all(&source, mode, "gone", &["milk", "eggs", "milk"], &expiring);
+        put_all(&source, mode, "permanent", &["salt"], &PutOptions::new());
+    }
+    let place = Place::directory();
+    place.create(&source, &[]);
+    let target = Cluster::start(1, &["--partitions", "4"]);
+    let note = stderr(&place.run(Some(&target), "restore", &[]));
+    assert!(note.contains("skipping 3 keys") && note.contains("--revive-expired"), "{note}");
+
+    for (days, flags) in [(1, "--revive-expired=1d"), (2, "--revive-expired=2d --replace --yes")] {
+        let started_ms = now_ms();
+        let restored = place.restore(&target, &Vec::from_iter(flags.split(' ')));
+        assert_eq!(counts(&restored), [3, 3, 0, 0]);
+        assert_eq!(restored["revived"], 3);
+        assert_eq!(counts(&place.restore(&target, &["--revive-expired=9d"])), [0, 6, 0, 0]);
+        for mode in MODES {
+            assert_eq!(values(&target, mode, "gone"), values(&source, mode, "gone"));
+            let got = with_client(&target, mode, async |client| client.get("gone").await.unwrap());
+            let revived_ms = got.versions[0].expires_at_ms.unwrap() - days * DAY_MS;
+            assert!((started_ms..=now_ms()).contains(&revived_ms), "{mode}");
+        }
+    }
+}

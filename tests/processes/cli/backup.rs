@@ -1,13 +1,17 @@
 //! The command line of backups: choosing one, confirmation, progress, signals and exit codes. The
 //! module `backup` tests what is stored and restored.
 
+use std::fs::{File, create_dir, read_dir};
 use std::net::TcpListener;
+use std::os::unix::fs::{MetadataExt, chown};
 use std::process::Command;
 
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::{Cluster, Terminal, binary, finish, on_terminal, wait_for};
+use crate::harness::{
+    Cluster, Terminal, binary, finish, on_terminal, skip_without_privilege, wait_for,
+};
 
 struct Shell {
     cluster: Cluster,
@@ -119,7 +123,7 @@ fn a_backup_shows_its_progress_and_a_signal_stops_it() {
         slow.shown().split_once("backing up")?.1.contains(" left").then_some(())
     });
     wait_for("it stores a pack", || {
-        let mut packs = std::fs::read_dir(shell.cluster.path("here/packs")).ok()?.flatten();
+        let mut packs = read_dir(shell.cluster.path("here/packs")).ok()?.flatten();
         packs.any(|pack| !pack.file_name().to_string_lossy().starts_with('.')).then_some(())
     });
     slow.signal(Signal::TERM);
@@ -127,4 +131,65 @@ fn a_backup_shows_its_progress_and_a_signal_stops_it() {
     wait_for("it says how to go on", || slow.shown().contains("resume").then_some(()));
     assert!(shell.ok("backup list here").contains("is unfinished"));
     assert_eq!(shell.json("backup create here --rate unlimited")["keys"], 2000);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_retention_of_minutes_needs_confirmation_on_a_terminal() {
+    let shell = Shell::new();
+    shell.ok("backup create here");
+    shell.ok("backup create here");
+    let prune = |flags: &str, typed, code| {
+        let command = shell.command(&format!("backup prune here --keep-within {flags}"));
+        let (shown, status) = on_terminal(command, typed);
+        assert_eq!(status.code(), Some(code), "{shown}");
+        shown
+    };
+    assert!(prune("1ms", "n\n", 4).contains("keeps only the backups since 2"));
+    assert!(prune("6months", "", 0).contains("kept 2 backups"));
+    assert!(prune("1h", "", 0).contains("keeping the backups since 2"));
+    assert!(prune("59m", "y\n", 0).contains("[y/N]"));
+    prune("6m --yes", "", 0);
+    prune("6m --dry-run", "", 0);
+    let scripted = shell.json("backup prune here --keep-within 6m");
+    assert!(scripted["warnings"][0].as_str().unwrap().contains("minutes"));
+    assert!(scripted["cutoff_at"].is_u64());
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_backup_by_root_belongs_to_the_owner_of_the_location() {
+    const OWNER: u32 = 65534;
+    let shell = Shell::new();
+    let location = shell.cluster.path("here");
+    create_dir(&location).unwrap();
+    if chown(&location, Some(OWNER), None).is_err() {
+        return skip_without_privilege("change the owner of a file");
+    }
+    shell.ok("put a 1");
+    shell.ok("backup create here");
+    for folder in ["backups", "packs"].map(|name| location.join(name)) {
+        let files = read_dir(&folder).unwrap().map(|file| file.unwrap().path());
+        for path in files.chain([folder]) {
+            assert_eq!(path.metadata().unwrap().uid(), OWNER, "{path:?}");
+        }
+    }
+    shell.ok("backup create here/new");
+    assert_ne!(location.join("new/packs").metadata().unwrap().uid(), OWNER);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn oversized_packs_and_manifests_count_as_corrupt() {
+    let shell = Shell::new();
+    shell.ok("put a 1");
+    let backup = shell.json("backup create here");
+    let id = backup["id"].as_str().unwrap();
+    for name in [format!("packs/{id}-1"), format!("backups/{id}.manifest")] {
+        let file = File::options().write(true).open(shell.cluster.path("here").join(&name));
+        file.unwrap().set_len(65 << 20).unwrap();
+        let verified = shell.json("backup verify here");
+        assert!(verified["problems"].to_string().contains(&name), "{verified}");
+        assert!(verified["bytes"].as_u64().unwrap() < 1 << 20, "{verified}");
+    }
 }

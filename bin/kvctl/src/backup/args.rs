@@ -165,7 +165,7 @@ pub(crate) struct PruneArgs {
     /// Keep the N newest backups
     #[arg(long, value_name = "N", env = "KVORUM_BACKUP_KEEP", value_parser = parse_count)]
     pub(crate) keep: Option<usize>,
-    /// Keep the backups that are younger than this, such as 2d
+    /// Keep the backups that are younger than this, such as 2d or 6months (6m is minutes)
     #[arg(
         long,
         value_name = "DURATION",
@@ -182,6 +182,9 @@ pub(crate) struct PruneArgs {
     /// Remove unfinished backups that have been inactive for this long [default: 24h]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) abandon_after: Option<Duration>,
+    /// Do not ask for confirmation if --keep-within is under an hour
+    #[arg(long)]
+    pub(crate) yes: bool,
     /// Show what would be removed, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -219,6 +222,7 @@ pub(crate) struct ExportArgs {
   kvctl restore /mnt/backups -k carts          a keyspace that was dropped
   kvctl restore /mnt/backups -k carts --into carts-old --at '2h ago'
   kvctl restore /mnt/backups -k carts --missing
+  kvctl restore /mnt/backups -k carts --missing --revive-expired 1d
   kvctl restore /mnt/backups -k carts --prefix user:7 --replace --dry-run
 
 Restores the latest backup unless another is chosen, and all of its keyspaces
@@ -244,6 +248,9 @@ pub(crate) struct RestoreArgs {
     /// Rewind: overwrite keys that differ, and delete keys that the backup does not have
     #[arg(long)]
     pub(crate) replace: bool,
+    /// Also restore the values that have expired since the backup, with this TTL, such as 1d
+    #[arg(long, value_name = "TTL", value_parser = duration::parse_positive)]
+    pub(crate) revive_expired: Option<Duration>,
     /// Also restore the users, with their rights and tokens
     #[arg(long)]
     pub(crate) users: bool,

@@ -55,6 +55,13 @@ pub(crate) async fn run(target: &Target, args: RestoreArgs) -> Result<(), Failur
     warn(plan.warnings());
     let mut report = Report::of_plan(&plan);
     let counts = plan.counts();
+    if counts.expired > 0 {
+        KVCTL.complain(&format!(
+            "note: skipping {} that expired since the backup; --revive-expired TTL restores \
+             expired values with a new TTL",
+            number_of_keys(counts.expired)
+        ));
+    }
     if args.choice.backup.is_none() && counts.written + counts.deleted == 0 {
         let noting = async {
             note_earlier_backups(&repository, backup.info()).await;
@@ -94,6 +101,7 @@ fn options(args: &RestoreArgs) -> RestoreOptions {
         (false, false) => RestoreMode::Empty,
     };
     options.users = args.users;
+    options.revive_expired = args.revive_expired;
     options.rate = args.rate.and_then(|Rate(limit)| limit);
     options
 }

@@ -1,5 +1,7 @@
 //! Decides what a restore does with one key, from its values in the backup and in the target.
 
+use std::time::Duration;
+
 use kvorum_client::{Bytes, ValueType, Version};
 
 use super::RestoreMode;
@@ -65,6 +67,34 @@ pub(super) fn drop_expired(wanted: &mut Wanted, held: &mut Held, now_ms: u64) {
     for expired in wanted.values.extract_if(.., |value| !is_live(value.expires_at_ms, now_ms)) {
         held.versions.retain(|version| !expired.matches(version));
     }
+}
+
+/// Gives the backup's expired values a new TTL, and returns whether there are any.
+///
+/// An interrupted run has chosen other expiry times. Its copies must not count as conflicts, so an
+/// equal value in the target keeps its expiry, unless the mode overwrites it.
+pub(super) fn revive(
+    mode: RestoreMode,
+    wanted: &mut Wanted,
+    held: &mut Held,
+    now_ms: u64,
+    ttl: Duration,
+) -> bool {
+    let saved = wanted.values.clone();
+    drop_expired(wanted, held, now_ms);
+    if wanted.values.len() == saved.len() {
+        return false;
+    }
+    let live = std::mem::replace(&mut wanted.values, saved);
+    let new_expiry = now_ms.saturating_add(ttl.as_millis().try_into().unwrap_or(u64::MAX));
+    for value in wanted.values.iter_mut().filter(|value| !is_live(value.expires_at_ms, now_ms)) {
+        let held_expiry = (held.versions.iter())
+            .filter(|version| mode != RestoreMode::Replace && version.value == value.bytes)
+            .filter(|version| !live.iter().any(|sibling| sibling.matches(version)))
+            .find_map(|version| version.expires_at_ms);
+        value.expires_at_ms = held_expiry.or(Some(new_expiry));
+    }
+    true
 }
 
 /// The bytes of `wanted` matter only if the key exists in the target.

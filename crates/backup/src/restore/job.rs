@@ -1,5 +1,7 @@
 //! The restore of one keyspace: its source, its target, and how to read that target.
 
+use std::time::Duration;
+
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvorum_client::{Bytes, Client, Cursor, Level, ScanOptions, TypedRow};
 use kvorum_ring::Partitions;
@@ -25,6 +27,7 @@ pub(super) struct Job {
     pub(super) keyspace_mode: String,
     pub(super) prefix: Bytes,
     pub(super) mode: RestoreMode,
+    pub(super) revive_expired: Option<Duration>,
     pub(super) read: Level,
     pub(super) write: Level,
 }

@@ -184,6 +184,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             keyspace_mode: keyspace_mode.to_owned(),
             prefix: self.options.prefix.clone(),
             mode: self.options.mode,
+            revive_expired: self.options.revive_expired,
             read: at_least_quorum(settings.read, replicas),
             write: at_least_quorum(settings.write, replicas),
         }))

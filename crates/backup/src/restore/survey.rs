@@ -47,7 +47,14 @@ mod tests {
             let (size, pair_size) = (1 + siblings * bytes, 1 + bytes);
             let mut survey = Survey::default();
             let decision = Decision::Create;
-            survey.add(&Change { key: "k".into(), decision, wanted, size, pair_size });
+            survey.add(&Change {
+                key: "k".into(),
+                decision,
+                wanted,
+                size,
+                pair_size,
+                is_revived: false,
+            });
             (survey.pair_bytes, survey.crowded_keys)
         };
         assert_eq!(survey(1, 200_000), (200_001, 0));

@@ -8,7 +8,7 @@ use kvorum_client::Bytes;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::decide::{Decision, Value, Wanted, decide, drop_expired, is_live};
+use super::decide::{Decision, Value, Wanted, decide, drop_expired, is_live, revive};
 use super::job::Job;
 use super::join::{Join, Pair};
 use super::slices::Slices;
@@ -57,6 +57,8 @@ pub(super) struct Change {
     pub(super) size: usize,
     /// The size of the key and its largest value.
     pub(super) pair_size: usize,
+    /// Whether an expired value gets a new TTL.
+    pub(super) is_revived: bool,
 }
 
 /// One task of a walk.
@@ -132,6 +134,7 @@ impl Worker {
         batch: &mut Batch,
     ) -> Result<(), RestoreError> {
         let now_ms = unix_ms();
+        let new_ttl = self.job.revive_expired;
         // The keyspace that was backed up must not pass as an interrupted restore, or the keys that
         // were deleted from it would return.
         let is_refused_original = self.job.mode == RestoreMode::Empty
@@ -139,7 +142,8 @@ impl Worker {
         let mut wanted = Wanted::default();
         let (mut size, mut pair_size) = (key.len(), key.len());
         if let Some(entry) = entry {
-            let live = || entry.values.iter().filter(|it| is_live(it.expires_at_ms, now_ms));
+            let is_restored = |expiry| new_ttl.is_some() || is_live(expiry, now_ms);
+            let live = || entry.values.iter().filter(|value| is_restored(value.expires_at_ms));
             let lengths = || live().map(|value| value.len as usize);
             size += lengths().sum::<usize>();
             pair_size += lengths().max().unwrap_or(0);
@@ -156,6 +160,8 @@ impl Worker {
             });
             wanted = Wanted { value_type: entry.value_type, values: values.collect() };
         }
+        let is_revived =
+            new_ttl.is_some_and(|ttl| revive(self.job.mode, &mut wanted, &mut held, now_ms, ttl));
         drop_expired(&mut wanted, &mut held, now_ms);
         let decision = match is_refused_original {
             true => Decision::Conflict,
@@ -178,7 +184,7 @@ impl Worker {
                     };
                 }
                 let key = Bytes::copy_from_slice(&key);
-                batch.changes.push(Change { key, decision, wanted, size, pair_size });
+                batch.changes.push(Change { key, decision, wanted, size, pair_size, is_revived });
             }
         }
         Ok(())
@@ -201,6 +207,7 @@ impl Change {
             return RestoreCounts { deleted: 1, ..none };
         }
         let overwritten = u64::from(self.decision == Decision::Overwrite);
-        RestoreCounts { written: 1, overwritten, bytes: self.size as u64, ..none }
+        let revived = u64::from(self.is_revived);
+        RestoreCounts { written: 1, overwritten, revived, bytes: self.size as u64, ..none }
     }
 }

@@ -70,6 +70,9 @@ impl Report {
                 notes.push('\n');
             }
         }
+        if let revived @ 1.. = self.counts().revived {
+            notes += &format!("revived with a new TTL: {}\n", number_of_keys(revived));
+        }
         if let Some(users) = &self.users {
             notes += &format!("users: {}\n", one_line(&user_changes(users)));
         }
@@ -133,6 +136,7 @@ fn counts_as_json(counts: RestoreCounts) -> Value {
     json!({
         "written": counts.written,
         "overwritten": counts.overwritten,
+        "revived": counts.revived,
         "unchanged": counts.unchanged + counts.kept,
         "kept": counts.kept,
         "deleted": counts.deleted,

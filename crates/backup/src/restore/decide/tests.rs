@@ -88,3 +88,23 @@ fn a_foreign_write_is_a_new_version_that_the_backup_does_not_have() {
     assert!(!has_foreign_write(&wanted, &before, &held(&["old", "b"]).versions));
     assert!(has_foreign_write(&wanted, &before, &held(&["new", "b"]).versions));
 }
+
+#[test]
+fn expired_values_are_revived_and_a_repeated_restore_accepts_its_copies() {
+    use RestoreMode::{Empty, Missing, Replace};
+    let check = |mode, backup, target, expected, decision| {
+        let mut revived = wanted(backup);
+        let mut held = held(target);
+        revive(mode, &mut revived, &mut held, 5, Duration::from_millis(10));
+        assert_eq!(revived.values, wanted(expected).values);
+        assert_eq!(decide(mode, &revived, &held), decision, "{backup:?} {target:?}");
+    };
+    check(Empty, &["a@5", "b@6", "c"], &[], &["a@15", "b@6", "c"], Create);
+    check(Empty, &["a@5"], &["a@5"], &["a@15"], Create);
+    check(Empty, &["a@1"], &["a@12"], &["a@12"], Unchanged);
+    check(Empty, &["a@1", "a@2"], &["a@12"], &["a@12", "a@12"], Complete);
+    check(Empty, &["a@1", "a@9"], &["a@9"], &["a@15", "a@9"], Complete);
+    check(Empty, &["a@1"], &["a"], &["a@15"], Conflict);
+    check(Missing, &["a@1"], &["b@12"], &["a@15"], Keep);
+    check(Replace, &["a@1"], &["a@12"], &["a@15"], Overwrite);
+}
