@@ -6,7 +6,7 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use kvorum_history::quorum::stale_reads;
-use kvorum_history::{Operation, Outcome};
+use kvorum_history::{Action, Operation, Outcome};
 use kvorum_node::{Consistency, Mode};
 use kvorum_quorum::Level;
 use kvorum_sim::{Fault, Levels, Report, Sabotage, Scenario, SimConfig, Stats, run};
@@ -37,6 +37,8 @@ struct Minority {
     majority: usize,
     one: usize,
     none: usize,
+    /// Those of `one` that read a key for which no fallback on this side can have a hint.
+    without_hint: usize,
 }
 
 impl Minority {
@@ -62,6 +64,16 @@ impl Minority {
                     report.replicas[&operation.key].iter().filter(|host| **host >= 3).count();
                 let count = [&mut self.none, &mut self.one, &mut self.majority];
                 *count.into_iter().nth(here).expect("two nodes hold at most two replicas") += 1;
+                let may_leave_hint = |write: &Operation<Arc<str>>| {
+                    write.action != Action::Get
+                        && write.key == operation.key
+                        && report.asked[write.id.0] >= 3
+                        && Some(write.invoked) <= operation.completed
+                        && write.completed.is_none_or(|end| Duration::from_nanos(end.0) >= cut.at)
+                };
+                self.without_hint += usize::from(
+                    here == 1 && !report.history.operations().iter().any(may_leave_hint),
+                );
             }
         }
     }
@@ -126,4 +138,18 @@ fn sloppy_quorums_are_available_on_both_sides_and_lose_no_write() {
         minority.majority > 150 && minority.one > 150 && minority.none > 150,
         "{minority:?} {total}"
     );
+}
+
+/// Strict quorums are the sabotage: they refuse these reads.
+#[test]
+fn sloppy_reads_need_only_one_replica_and_a_fallback() {
+    let served = |consistency| {
+        let config = SimConfig::from_seed(0).with_consistency(consistency);
+        let config = SimConfig { keys: 400, ..config.with_scenario(Scenario::Bank) };
+        let mut minority = Minority::default();
+        minority.count(&run_clean(config));
+        minority.without_hint
+    };
+    assert!(served(Consistency::Sloppy) > 5);
+    assert_eq!(served(Consistency::Strict), 0);
 }

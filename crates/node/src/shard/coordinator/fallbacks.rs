@@ -24,6 +24,10 @@ impl Fallbacks {
         self.open.contains(&node)
     }
 
+    pub(in crate::shard) fn any_is_open(&self) -> bool {
+        !self.open.is_empty()
+    }
+
     /// Marks `node` as having responded and returns the replica that it substitutes for. Returns
     /// `None` for a duplicate response.
     pub(in crate::shard) fn close(&mut self, node: NodeId) -> Option<usize> {

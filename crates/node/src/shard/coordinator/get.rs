@@ -50,6 +50,10 @@ pub(in crate::shard) struct Get {
     /// Replicas to query once it is clear whether the local record is available for a digest.
     deferred: ReplicaSet,
     fallbacks: Fallbacks,
+    /// The number of fallbacks that have responded without a hint, and stand in for no replica.
+    empty_fallbacks: usize,
+    /// The replicas for which such a fallback stands in, and has not been counted yet.
+    without_hint: ReplicaSet,
     /// For a strict read, the write quorum that must hold the result.
     strict: Option<Box<Need>>,
     repair: Option<Box<quorum::Repair>>,
@@ -157,6 +161,8 @@ impl Get {
             own: Own::Unknown,
             deferred: ReplicaSet::EMPTY,
             fallbacks: Fallbacks::default(),
+            empty_fallbacks: 0,
+            without_hint: ReplicaSet::EMPTY,
             strict: strict.map(Box::new),
             repair: None,
             is_repeated: false,
@@ -247,7 +253,12 @@ impl Get {
         let preference = &self.reading.preference;
         let next = preference.fallbacks(replica).find(|node| !self.fallbacks.was_asked(*node));
         let Some(node) = next else {
-            return self.vote(common, quorum::Input::NoStandIn { replica });
+            if self.empty_fallbacks == 0 {
+                return self.vote(common, quorum::Input::NoStandIn { replica });
+            }
+            self.empty_fallbacks -= 1;
+            self.without_hint.insert(replica);
+            return;
         };
         let (target, row) = preference.address(replica);
         self.fallbacks.ask(node, replica);
@@ -264,6 +275,23 @@ impl Get {
             self.vote(common, quorum::Input::StoodIn { replica });
         } else {
             self.ask_fallback(common, replica);
+            self.count_empty_fallback(common);
+        }
+    }
+
+    /// A fallback without a hint adds nothing to the result. So it counts only beside a complete
+    /// replica, and only once no other node can still respond.
+    fn count_empty_fallback(&mut self, common: &mut Common) {
+        let Some(replica) = self.without_hint.iter().next() else { return };
+        let Reading { tally, preference, .. } = &self.reading;
+        if tally.outcome().is_some() || !tally.open().is_empty() || self.fallbacks.any_is_open() {
+            return;
+        }
+        self.without_hint.remove(replica);
+        if tally.answered().iter().any(|position| preference.replica(position).is_complete()) {
+            self.vote(common, quorum::Input::StoodIn { replica });
+        } else {
+            self.vote(common, quorum::Input::NoStandIn { replica });
         }
     }
 
@@ -295,6 +323,7 @@ impl Get {
         if self.repair.is_none() {
             let decisions = self.reading.vote(common, vote);
             self.execute(common, decisions);
+            self.count_empty_fallback(common);
         }
     }
 
@@ -480,7 +509,11 @@ impl InFlight for Get {
                 common.trace(Some(self.origin), TraceEvent::Answered, from);
                 self.replica_answered(common, replica, record);
             }
-            None => self.on_fallback_response(common, from, record),
+            None => {
+                self.empty_fallbacks +=
+                    usize::from(record.is_none() && self.fallbacks.is_open(from));
+                self.on_fallback_response(common, from, record);
+            }
         }
     }
 

@@ -168,14 +168,12 @@ fn a_pending_replica_rejects_its_own_read_of_a_write_that_its_failed_log_never_s
     bench.handle(Input::Unsent { to: NodeId(first[0]), op });
     let (second, op) = bench.asked();
     bench.handle(Input::Unsent { to: NodeId(second[0]), op });
-    // Node 4 rejects its own request, so the read tries fallback 5, and finally node 2.
-    for expected in [&[1, 3, 5][..], &[2]] {
-        let (mut nodes, op) = bench.asked();
-        nodes.sort_unstable();
-        assert_eq!(nodes, expected);
-        for node in nodes {
-            bench.peer(node, Message::ReadReply { op, record: None });
-        }
+    // Node 4 rejects its own request, so the read needs fallback 5.
+    let (mut nodes, op) = bench.asked();
+    nodes.sort_unstable();
+    assert_eq!(nodes, [1, 3, 5]);
+    for node in nodes {
+        bench.peer(node, Message::ReadReply { op, record: None });
     }
     assert_eq!(value(&bench.reply()).0, None, "the write that is not durable stays invisible");
     assert_eq!(bench.shard.operations(), 0);

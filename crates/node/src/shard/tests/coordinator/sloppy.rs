@@ -244,14 +244,14 @@ fn a_fallback_with_full_hint_storage_rejects_writes() {
 }
 
 #[test]
-fn a_read_counts_a_fallback_only_if_it_has_the_key() {
+fn a_read_prefers_a_fallback_that_has_the_key() {
     let mut bench = started(fallbacks(&[2, 3]));
     bench.store.insert(key("k"), record(-50, "old"));
     bench.ask(get("k", Level::Quorum));
     let asked = fallback_requests(&mut bench);
     let [(4, target, op)] = asked[..] else { panic!("{asked:?}") };
     bench.peer(4, holds(op, None));
-    assert_eq!(bench.replies(), [], "a fallback without a hint does not count");
+    assert_eq!(bench.replies(), [], "another fallback may have a hint");
     assert_eq!(fallback_requests(&mut bench), [(5, target, op)]);
     let new = record(0, "new");
     bench.peer(5, holds(op, Some(new.clone())));
@@ -261,6 +261,33 @@ fn a_read_counts_a_fallback_only_if_it_has_the_key() {
     bench.sync();
     assert_eq!(bench.store[&key("k")], new, "this node's own copy was behind");
     bench.assert_idle();
+}
+
+#[test]
+fn one_replica_and_a_fallback_without_a_hint_are_a_sloppy_quorum() {
+    for stored in [Some("v"), None] {
+        let mut bench = started(fallbacks(&[2, 3, 5]));
+        bench.store.extend(stored.map(|value| (key("k"), record(-50, value))));
+        bench.ask(get("k", Level::Quorum));
+        let (node, _, op) = fallback_requests(&mut bench)[0];
+        bench.peer(node, holds(op, None));
+        assert_eq!(value(&bench.reply()), (stored.map(Into::into), sloppy(2, 2, 1)));
+        bench.assert_idle();
+    }
+}
+
+#[test]
+fn a_fallback_without_a_hint_does_not_overtake_a_slow_replica() {
+    let mut bench = started(Setup { hedge_after: ms(200), ..fallbacks(&[3, 5]) });
+    bench.store.insert(key("k"), record(-50, "old"));
+    bench.ask(get("k", Level::Quorum));
+    bench.wait(ms(400));
+    let (node, _, op) = fallback_requests(&mut bench)[0];
+    bench.peer(node, holds(op, None));
+    assert_eq!(bench.replies(), []);
+    bench.peer(2, holds(op, Some(record(0, "new"))));
+    let (found, replicas) = value(&bench.reply());
+    assert_eq!((found, replicas.sloppy), (Some("new".into()), false));
 }
 
 #[test]
