@@ -287,7 +287,7 @@ cluster show). Reads and writes do not depend on the voters.")]
         #[command(subcommand)]
         command: KeyspaceCommand,
     },
-    /// Show the cluster metadata, and recover from loss of the metadata quorum
+    /// Show the cluster metadata, hold upgrades, and recover the metadata quorum
     Cluster {
         #[command(subcommand)]
         command: ClusterCommand,

@@ -9,3 +9,4 @@ pub(crate) mod layout;
 pub(crate) mod metadata;
 pub(crate) mod node;
 pub(crate) mod repair;
+mod upgrade;

@@ -32,6 +32,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod topology;
+mod upgrade;
 
 use core::time::Duration;
 
@@ -65,6 +66,7 @@ pub use identity::incarnation::Remembered;
 pub use io::{ControlConfig, ControlEffect, ControlInput, Load, MemberMeta, SavedState};
 pub use membership::STATES;
 pub use membership::events::{EVENT_KINDS, EventLog, MemberChange, MemberEvent};
+pub use membership::upgrade::UpgradeHold;
 pub use note::Note;
 pub use reports::MergedReports;
 pub use status::figures::Figures;
@@ -126,6 +128,7 @@ impl Control {
         (meta.pulled, meta.to_pull) = (0, 0);
         (meta.directory, meta.protocol) = (config.directory, *config.protocols.end());
         meta.version = consensus.state().newest();
+        let consent = saved.cluster.as_ref().map_or(meta.protocol, |current| current.protocol);
         let cluster = saved.cluster.map(|current| current.id);
         let mut cx = Context::new(me, Address::clone(&peer), cluster, config.seed, now);
         let setup = Setup {
@@ -137,7 +140,7 @@ impl Control {
             known: saved.known.into_iter().collect(),
             random_seed: config.seed,
         };
-        let mut members = Membership::new(config.gossip, setup, meta, &mut cx);
+        let mut members = Membership::new(config.gossip, setup, meta, consent, &mut cx);
         if let Some(layout) = consensus.state().layout() {
             members.keep(layout);
         }
@@ -154,7 +157,8 @@ impl Control {
             publisher: Publisher::default(),
         };
         control.query_peers();
-        control.settle(out);
+        // Consent waits for the first input, because a hold may still be restored.
+        control.settle_components(out);
         control
     }
 
@@ -486,6 +490,11 @@ impl Control {
     /// Ends every step: lets each component act on the new state, then saves it, publishes the
     /// view and returns the effects.
     fn settle(&mut self, out: &mut impl Extend<ControlEffect>) {
+        self.settle_consent();
+        self.settle_components(out);
+    }
+
+    fn settle_components(&mut self, out: &mut impl Extend<ControlEffect>) {
         let Self { cx, members, identity, consensus, clock, reports, .. } = self;
         consensus.catch_up(members, identity, cx);
         identity.settle_data_loss(members, consensus.state(), cx);

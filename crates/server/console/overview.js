@@ -17,6 +17,7 @@ const RANGES = [[120, "2 min"], [600, "10 min"], [1800, "30 min"], [3600, "1 h"]
 
 /** For each kind of problem: what to do, and the command that helps. */
 const REMEDIES = new Map(Object.entries({
+  no_quorum: () => ["Bring back the nodes that it names, then check:", kvctl("health")],
   node_down: nodeDownRemedy,
   store_failed: () => ["Check its log and its disk, then look for corruption:", kvctl("verify")],
   recovering: () => ["It resyncs from the other replicas. Follow it:", kvctl("status --watch")],

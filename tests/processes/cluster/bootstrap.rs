@@ -262,11 +262,16 @@ fn a_rolling_upgrade_can_be_rolled_back_until_the_new_protocol_is_in_use() {
     restart_as(&mut cluster, "n1", Some(NEXT));
     restart_as(&mut cluster, "n2", Some(NEXT));
     assert_eq!(protocol(&cluster), 14, "n3 does not support the next protocol");
+    cluster.run("n1", &["cluster", "upgrade", "hold"]);
+    assert!(cluster.node("n1").data().join("upgrade-hold").exists());
+    restart_as(&mut cluster, "n3", Some(NEXT));
+    // Without the hold, a change would switch first.
+    cluster.run("n3", &["keyspace", "create", "carts"]);
     restart_as(&mut cluster, "n2", None);
-    for name in ["n2", "n3"] {
-        restart_as(&mut cluster, name, Some(NEXT));
-    }
-    wait_for("the next protocol is in use", || (protocol(&cluster) == 15).then_some(()));
+    restart_as(&mut cluster, "n2", Some(NEXT));
+    assert!(cluster.run("n1", &["status"]).contains("held at peer protocol 14"));
+    let finished = cluster.run("n3", &["cluster", "upgrade", "finish"]);
+    assert_eq!(finished, "finished: the cluster uses peer protocol 15\n");
     assert_eq!(cluster.run("n2", &["count"]).trim(), written.to_string());
     // An older version logs why its peers reject it.
     let node = cluster.node_mut("n1");

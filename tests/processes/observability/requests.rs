@@ -220,4 +220,6 @@ fn the_counters_match_the_totals_of_kvbench_while_a_node_is_killed() {
     wait_for("no partition has a quorum", || {
         (cluster.node("n1").metric("kvorum_partitions_without_quorum") == 8.0).then_some(())
     });
+    let status = cluster.run("n1", &["status"]);
+    assert!(status.starts_with("8 of 8 partitions have no quorum for reads or writes"), "{status}");
 }

@@ -3,7 +3,8 @@
 //! The old and the new `kvbench verify` run throughout, until after the switch to the newest peer
 //! protocol. If the release has them, so do loads on strong keyspaces and the Redis port, which
 //! must be linearizable. Each node also misses writes and deletes while it is down, so that hints
-//! cross between the versions.
+//! cross between the versions. The latest release is upgraded under a hold, rolled back, and
+//! upgraded again.
 
 mod redis;
 
@@ -65,10 +66,16 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path) -> Result<()> {
     }
     wait_for_progress(&mut loads, increments.as_ref())?;
 
-    for node in 0..NODES {
-        println!("upgrading n{}", node + 1);
+    let is_held = before >= STRONG_RELEASE_PROTOCOL;
+    let rounds = if is_held { vec![new, old, new] } else { vec![new] };
+    for step in 0..rounds.len() * NODES {
+        let programs = rounds[step / NODES];
+        let node = step % NODES;
+        println!("restarting n{} from {}", node + 1, programs.directory().display());
         cluster.stop_node(node)?;
-        let (other, added, deleted) = ((node + 1) % NODES, format!("missed{node}"), key(node));
+        let other = (node + 1) % NODES;
+        let added = format!("missed{step}");
+        let deleted = key(step);
         for keyspace in KEYSPACES {
             cluster.kvctl(old, other, &["-k", keyspace, "put", &added, "value"])?;
             cluster.kvctl(new, other, &["-k", keyspace, "del", &deleted])?;
@@ -77,10 +84,23 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path) -> Result<()> {
         expected.remove(&deleted);
         wait_for_progress(&mut loads, increments.as_ref())?;
 
-        cluster.start_node(node, new)?;
+        cluster.start_node(node, programs)?;
         cluster.wait_until_settled(new)?;
         wait_for_progress(&mut loads, increments.as_ref())?;
         check_data(&cluster, old, node, &expected)?;
+        if is_held && step == 0 {
+            // Through a node that is too old for it.
+            cluster.kvctl(new, other, &["cluster", "upgrade", "hold"])?;
+        }
+        // Each version rewrites the cluster state and the tables, which the other must then read.
+        cluster.kvctl(new, node, &["keyspace", "create", &format!("step{step}")])?;
+        if is_held {
+            cluster.kvctl(new, node, &["compact"])?;
+        }
+    }
+    if is_held {
+        ensure!(check_protocol(&cluster, new).is_err(), "the cluster has switched under a hold");
+        cluster.kvctl(new, NODES - 1, &["cluster", "upgrade", "finish"])?;
     }
 
     let after = retry("the newest common peer protocol", || check_protocol(&cluster, new))?;

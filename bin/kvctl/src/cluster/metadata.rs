@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use kvorum_cli::Failure;
 use kvorum_client::ClusterState;
 
+use super::upgrade::{self, UpgradeCommand};
 use crate::output::{Align, Cell, Table, print, print_json};
 use crate::target::Target;
 
@@ -28,6 +29,14 @@ keyspace changes, which require a majority of the voters. Restart the missing
 nodes first, if you can. Otherwise run it on the node with the highest VERSION:
 changes that only the lost voters had are lost.")]
     Recover(RecoverArgs),
+    /// Keep an upgrade reversible until you commit to it
+    #[command(after_help = "Examples:
+  kvctl cluster upgrade hold       before the last node is upgraded
+  kvctl cluster upgrade finish     once the new version has proved itself")]
+    Upgrade {
+        #[command(subcommand)]
+        command: UpgradeCommand,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -39,6 +48,7 @@ pub(crate) struct RecoverArgs {
 
 pub(crate) async fn run(target: &Target, command: ClusterCommand) -> Result<(), Failure> {
     let state = match command {
+        ClusterCommand::Upgrade { command } => return upgrade::run(target, command).await,
         ClusterCommand::Show => {
             let state = target.client.cluster_state().await;
             state.map_err(|error| Failure::of("show the cluster", &error))?

@@ -25,10 +25,13 @@ pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
         status.status.warnings.extend(fetch_majority_warning(target).await);
     }
     let width = if wide { usize::MAX } else { WIDTH };
+    let impact = fetch_impact(target, &status.status).await;
     if target.wants_json() {
+        status.status.warnings.splice(..0, impact);
         print_json(&status)
     } else {
-        let mut text = text(&status.status, width, supports_colour());
+        let impact = impact.map(|impact| wrapped(&one_line(&impact), width));
+        let mut text = impact.unwrap_or_default() + &text(&status.status, width, supports_colour());
         for holdup in status.gc.iter().flat_map(|gc| &gc.held_back_by) {
             text += &wrapped(&format!("note: {}", one_line(&holdup.message)), width);
         }
@@ -42,6 +45,15 @@ pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
         }
         print(text.as_bytes())
     }
+}
+
+/// Says how many partitions have no quorum, if any.
+async fn fetch_impact(target: &Target, status: &Status) -> Option<String> {
+    if status.warnings.is_empty() && status.members.iter().all(|member| member.state == "up") {
+        return None;
+    }
+    let mut problems = target.client.health().await.ok()??.problems.into_iter();
+    problems.find(|problem| problem.kind == "no_quorum").map(|problem| problem.message)
 }
 
 /// Describes the Redis port of the responding node, and what applications have missed on it.
@@ -119,7 +131,9 @@ pub(crate) fn text(status: &Status, width: usize, in_colour: bool) -> String {
     let states: BTreeSet<&str> =
         status.members.iter().map(|member| member.state.as_str()).collect();
     for (state, meaning) in states.iter().filter_map(|state| Some((state, meaning(state)?))) {
-        text += &wrapped(&format!("{state}: {meaning}"), width);
+        let members = status.members.iter().filter(|member| member.state == *state);
+        let names: Vec<String> = members.map(|member| one_line(&member.name)).collect();
+        text += &wrapped(&format!("{state} ({}): {meaning}", names.join(", ")), width);
     }
     if let Some(note) = scale_down::note(&status.members) {
         text += &wrapped(&one_line(&note), width);
@@ -222,7 +236,7 @@ mod tests {
             "NAME  STATE  DC   PARTITIONS     DATA  HEARTBEAT  CLIENT\n",
             "n1    up     dc1         256  13.6 MB     120 ms  127.0.0.1:7400\n",
             "n2    down   dc1         256  13.6 MB      never  127.0.0.1:7400\n",
-            "down: at least two nodes cannot reach it; restart it, and it will catch up\n",
+            "down (n2): at least two nodes cannot reach it; restart it, and it will catch up\n",
             "warning: partition 3 has 1 replica of 2\n",
         );
         assert_eq!(text, expected);
@@ -242,7 +256,7 @@ mod tests {
                 let text = text(&status, WIDTH, false);
                 assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
                 assert!(
-                    text.contains(&format!("\n{state}: ")),
+                    text.contains(&format!("\n{state} (n")),
                     "the state is not explained: {text}"
                 );
             }

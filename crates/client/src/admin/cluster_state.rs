@@ -1,5 +1,7 @@
 //! The cluster metadata as operators see it, and recovery from loss of the metadata quorum.
 
+mod upgrade;
+
 use kvorum_wire::internal::v1;
 use tokio::time::Instant;
 

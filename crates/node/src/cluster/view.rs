@@ -283,6 +283,16 @@ impl View {
         (0..self.row(partition).len()).filter_map(move |slot| self.replica(partition, slot))
     }
 
+    /// Whether a majority of a partition's replicas serve. During a move, a request needs a
+    /// majority of the old replicas and one of the new.
+    pub fn has_quorum(&self, partition: PartitionId, serves: impl Fn(&Replica) -> bool) -> bool {
+        let has_majority = |is_member: fn(&Replica) -> bool| {
+            let members = self.replicas(partition).filter(is_member);
+            2 * members.clone().filter(&serves).count() > members.count()
+        };
+        has_majority(|replica| !replica.joins) && has_majority(|replica| !replica.leaves)
+    }
+
     /// The replica at a position in the partition's replica set.
     pub(crate) fn replica(&self, partition: PartitionId, slot: usize) -> Option<Replica> {
         let index = *self.row(partition).get(slot)?;

@@ -10,6 +10,7 @@ mod links;
 pub(super) mod meta;
 mod tls;
 pub(super) mod transfer;
+pub(super) mod upgrade;
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -62,6 +63,9 @@ pub(super) struct Membership {
     events: EventLog,
     /// Whether this node's settings have been compared with its entry in the layout.
     has_compared_settings: bool,
+    /// The newest peer protocol that this node lets the cluster switch to.
+    consent: u32,
+    hold: upgrade::UpgradeHold,
 }
 
 impl Membership {
@@ -69,6 +73,7 @@ impl Membership {
         config: gossip::Config,
         setup: Setup<NodeId, Address>,
         own: MemberMeta,
+        consent: u32,
         cx: &mut Context,
     ) -> Self {
         let (me, peer, started) = (setup.id, Address::clone(&setup.address), cx.elapsed());
@@ -86,6 +91,8 @@ impl Membership {
             links: BTreeMap::new(),
             events: EventLog::default(),
             has_compared_settings: false,
+            consent,
+            hold: upgrade::UpgradeHold::default(),
         };
         members.announce(cx);
         members
@@ -197,7 +204,7 @@ impl Membership {
     /// Publishes this node's metadata through gossip.
     fn announce(&mut self, cx: &mut Context) {
         cx.invalidate_view();
-        for (key, value) in meta::entries(&self.own) {
+        for (key, value) in meta::entries(&self.own, self.consent) {
             match value {
                 Some(value) => drop(
                     self.gossip.set(key, value).expect("the entry is within gossip's size limits"),
@@ -324,6 +331,7 @@ impl Membership {
                 && let Some(member) = self.gossip.member(id).filter(|_| *id != self.me)
             {
                 self.metas.insert(*id, meta::read(*id, member.record()));
+                self.merge_hold_of(*id);
             }
         }
     }

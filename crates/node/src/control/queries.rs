@@ -155,7 +155,7 @@ impl Control {
         self.reports.in_step()
     }
 
-    fn topology(&self) -> Topology<'_> {
+    pub(super) fn topology(&self) -> Topology<'_> {
         Topology::new(&self.members, self.consensus.state(), &self.cx)
     }
 

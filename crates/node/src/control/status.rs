@@ -4,7 +4,9 @@ mod addresses;
 pub(super) mod figures;
 mod gc;
 pub(super) mod health;
+mod impact;
 mod stalls;
+mod upgrade;
 pub(super) mod voters;
 
 use core::time::Duration;
@@ -379,15 +381,7 @@ impl Inspector<'_> {
                 self.topo.own().name
             ));
         }
-        let announced = || self.topo.remaining().filter(|(_, meta)| meta.protocol > 0);
-        let newest = announced().map(|(_, meta)| meta.protocol).max().unwrap_or(0);
-        for (_, meta) in announced().filter(|(_, meta)| meta.protocol < newest) {
-            warnings.push(format!(
-                "{} does not support peer protocol {newest} yet; upgrade it so that the cluster \
-                 can switch to that protocol",
-                meta.name
-            ));
-        }
+        warnings.extend(self.upgrade_warnings());
         match self.topo.layout() {
             None => {
                 let why = self.not_ready_because();

@@ -18,3 +18,4 @@ mod saving;
 mod security;
 mod status;
 mod turns;
+mod upgrade;

@@ -105,8 +105,14 @@ impl<'a> Topology<'a> {
         }
     }
 
-    /// The newest protocol that all members support; 0 while a layout member is unknown to gossip.
+    /// The newest protocol that all members support and consent to.
     pub(super) fn common_protocol(&self, current: &Cluster) -> u32 {
+        let consents = self.staying().map(|(member, _)| self.members.consent_of(*member.id()));
+        consents.fold(self.supported_protocol(current), u32::min)
+    }
+
+    /// The newest protocol that all members support; 0 while a layout member is unknown to gossip.
+    pub(super) fn supported_protocol(&self, current: &Cluster) -> u32 {
         let all_are_known =
             current.members().iter().all(|member| self.members.get(&member.id).is_some());
         let protocols = self.staying().map(|(_, meta)| meta.protocol);

@@ -35,7 +35,7 @@ const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// The words with which every version of a node without a key rejects a MAC.
 const NO_KEY_THERE: &str = "the receiver has none";
 const MIGRATION_ADVICE: &str = ". To add a key to a running cluster, first upgrade all its nodes \
-    without one, and then restart them with the key, one by one";
+    without one, wait for `kvctl health`, and then restart them with the key, one by one";
 
 /// The control connections, keyed by address because a seed's id is unknown until it responds.
 pub(crate) struct ControlConnections {

@@ -4,6 +4,7 @@
 
 mod log;
 mod messages;
+mod upgrade;
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -31,6 +32,7 @@ use crate::storage::split_brain;
 
 use log::log;
 pub(crate) use messages::{ControlEvent, RepairChange, RepairStatus, Snapshot};
+pub(crate) use upgrade::HoldSaver;
 
 const STORE_SIZE_INTERVAL: Duration = Duration::from_secs(2);
 /// The minimum interval between logged save failures. Saves are retried many times per second.
@@ -41,6 +43,7 @@ pub(crate) struct ControlLoop {
     pub(crate) clock: Clock,
     pub(crate) disk: Arc<DiskProgress>,
     pub(crate) saves: Run,
+    pub(crate) hold: HoldSaver,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
     pub(crate) inbox: ControlInbox,
@@ -191,6 +194,10 @@ impl ControlLoop {
                 let now = self.clock.now();
                 let recovered = control.recover(now, is_forced, secret, effects);
                 drop(reply.send(recovered));
+            }
+            ControlEvent::HoldUpgrade { is_held, reply } => {
+                let held = control.hold_upgrade(self.clock.now(), is_held, effects);
+                drop(reply.send(held.map(|()| self.hold.pending(control.upgrade_hold()))));
             }
             ControlEvent::Status(reply) => {
                 self.publish_gc_status(control);
@@ -383,6 +390,7 @@ impl ControlLoop {
 
     fn publish_snapshot(&mut self, control: &Control) {
         self.credentials.follow(control.cluster_state().as_deref());
+        self.hold.save(control.upgrade_hold());
         let not_admitted = control.not_admitted_because();
         if not_admitted != self.admission_logged {
             not_admitted.iter().for_each(|why| tracing::warn!("{why}"));

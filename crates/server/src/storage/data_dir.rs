@@ -24,7 +24,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use kvorum_node::control::SavedState;
+use kvorum_node::control::{SavedState, UpgradeHold};
 use kvorum_node::strong::STRONG_PROTOCOL;
 use kvorum_node::{BACKUP_PROTOCOL, DirectoryId, GC_PROTOCOL, NodeId, SECURITY_PROTOCOL};
 use kvorum_vclock::Timestamp;
@@ -42,6 +42,7 @@ const MAX_FILE_BYTES: u64 = 64 << 20;
 const IDENTITY: &str = "identity.toml";
 const STATE: &str = "cluster.state";
 const DUPLICATE_OF: &str = "duplicate-of";
+const UPGRADE_HOLD: &str = "upgrade-hold";
 /// Files that an interrupted first start can leave behind. The identity is written before any other
 /// node state, so other files without it are foreign or belong to a node that lost its identity.
 const BEFORE_IDENTITY: [&str; 2] = ["LOCK", "identity.toml.new"];
@@ -413,6 +414,12 @@ impl DataDir {
         let id = u64::from_str_radix(String::from_utf8_lossy(&bytes).trim(), 16);
         let id = id.map_err(|_| self.corrupt_file(DUPLICATE_OF, "it is not a hexadecimal id"))?;
         Ok(Some(NodeId(id)))
+    }
+
+    pub(crate) fn upgrade_hold(&self) -> Result<UpgradeHold, DataDirError> {
+        let Some(bytes) = self.read(UPGRADE_HOLD)? else { return Ok(UpgradeHold::default()) };
+        // Anything but a number holds, such as the empty file that an operator has created.
+        Ok(UpgradeHold::from_bits(String::from_utf8_lossy(&bytes).trim().parse().unwrap_or(1)))
     }
 
     /// Reads a file and verifies its checksum.

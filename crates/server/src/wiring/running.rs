@@ -31,7 +31,7 @@ use crate::peer::control_lane::SeedWatch;
 use crate::peer::seeds::{SeedNotice, Seeds};
 use crate::peer::traffic::Traffic;
 use crate::runtime::control_inbox::ControlInbox;
-use crate::runtime::control_loop::{ControlLoop, Snapshot};
+use crate::runtime::control_loop::{ControlLoop, HoldSaver, Snapshot};
 use crate::runtime::disk_watch::DiskWatch;
 use crate::runtime::duplicate;
 use crate::runtime::keyspace_sizes;
@@ -173,6 +173,7 @@ impl Running {
         if let Some(member) = duplicate_of {
             control.restore_duplicate_of(member);
         }
+        control.restore_upgrade_hold(data_dir.upgrade_hold()?);
         for name in &names {
             control.expect_seed_addresses(Address::clone(name));
         }
@@ -181,6 +182,7 @@ impl Running {
             clock,
             disk: Arc::clone(&store.disks.progress),
             saves: saves.clone(),
+            hold: HoldSaver::start(saves.clone(), control.upgrade_hold()),
             engine: Arc::clone(&store.engine),
             mailboxes: Arc::clone(&mailboxes),
             inbox,

@@ -21,7 +21,8 @@ const ABOUT: &str = "about";
 const CEILING: &str = "ceiling";
 /// The adopted cluster version.
 const VERSION: &str = "version";
-/// The data directory's id, and the newest supported peer protocol.
+/// The data directory's id, the newest supported peer protocol, and the one that the node consents
+/// to if that is older. They share an entry so that no peer learns one without the other.
 const DIRECTORY: &str = "dir";
 const RECOVERING: &str = "doubt";
 const PULL: &str = "pull";
@@ -64,7 +65,10 @@ pub(in crate::control) fn load_has_changed(announced: Load, load: Load) -> bool 
 }
 
 /// All gossip entries. A `None` value means that the key is absent.
-pub(in crate::control) fn entries(meta: &MemberMeta) -> [(&'static str, Option<Vec<u8>>); 16] {
+pub(in crate::control) fn entries(
+    meta: &MemberMeta,
+    consent: u32,
+) -> [(&'static str, Option<Vec<u8>>); 16] {
     let load = meta.load;
     let (disk, memory) = (load.disk_permille.into(), load.memory_permille.into());
     let load_values = [load.operations, load.queue_us, disk, memory, load.disk_bytes];
@@ -73,6 +77,9 @@ pub(in crate::control) fn entries(meta: &MemberMeta) -> [(&'static str, Option<V
     let version = (number > 0).then(|| numbers([recoveries.into(), line, number]));
     let mut directory = meta.directory.0.to_be_bytes().to_vec();
     u64::from(meta.protocol).encode(&mut directory);
+    if consent < meta.protocol {
+        u64::from(consent).encode(&mut directory);
+    }
     let mut about = numbers([meta.weight.into()]);
     meta.actor.0.to_be_bytes().encode(&mut about);
     meta.since_ms.encode(&mut about);
@@ -210,6 +217,12 @@ fn directory(value: &[u8]) -> Option<(DirectoryId, u32)> {
     Some((directory, u32::try_from(reader.number().ok()?).ok()?))
 }
 
+pub(super) fn consent(record: &Record<NodeId, Address>) -> Option<u32> {
+    let mut reader = Reader::new(record.get(DIRECTORY)?.get(size_of::<DirectoryId>()..)?);
+    let supported = reader.number().ok()?;
+    u32::try_from(reader.number().unwrap_or(supported)).ok()
+}
+
 fn pull(value: &[u8]) -> Option<(u32, u32)> {
     let mut reader = Reader::new(value);
     let mut next = || u32::try_from(reader.number().ok()?).ok();
@@ -289,7 +302,7 @@ mod tests {
     }
 
     fn present(meta: &MemberMeta) -> impl Iterator<Item = (&'static str, Vec<u8>)> + use<> {
-        entries(meta).into_iter().filter_map(|(key, value)| Some((key, value?)))
+        entries(meta, meta.protocol).into_iter().filter_map(|(key, value)| Some((key, value?)))
     }
 
     #[test]

@@ -59,7 +59,7 @@ pub enum ProblemKind {
     DuplicateName,
     /// Two live nodes advertise the same peer address.
     DuplicateAddress,
-    /// There is no layout yet, or the responding node serves no data.
+    /// The bootstrap has not finished, or the responding node serves no data.
     NotReady,
     /// Partitions have fewer replicas than the replication factor.
     UnderReplicated,
@@ -73,6 +73,8 @@ pub enum ProblemKind {
     DiskStalled,
     /// Two members' clocks disagree, and no third is in contact to tell which is wrong.
     ClocksDisagree,
+    /// Partitions lack a majority of working replicas. It comes before its causes.
+    NoQuorum,
 }
 
 impl ProblemKind {
@@ -94,6 +96,7 @@ impl ProblemKind {
             Self::RebalanceStuck => "rebalance_stuck",
             Self::DiskStalled => "disk_stalled",
             Self::ClocksDisagree => "clocks_disagree",
+            Self::NoQuorum => "no_quorum",
         }
     }
 }
@@ -107,7 +110,7 @@ impl Problem {
 impl Inspector<'_> {
     pub(in crate::control) fn health(&self) -> Health {
         let status = self.status(self.topo.now);
-        let mut problems = Vec::new();
+        let mut problems = Vec::from_iter(self.impact(&status.members));
         if let Some(layout) = self.topo.layout() {
             problems.extend(status.members.iter().filter_map(|it| member_problem(layout, it)));
             let relied_on = layout.members().iter().filter(|member| !layout.is_removed(member.id));
@@ -131,6 +134,9 @@ impl Inspector<'_> {
             let name = &*self.topo.own().name;
             let message = format!("{name} serves no data: {why}");
             problems.push(Problem::new(ProblemKind::NotReady, Some(name), message));
+        }
+        if problems.is_empty() {
+            problems.extend(self.unfinished_bootstrap());
         }
         Health {
             problems,

@@ -306,6 +306,14 @@ impl Bench {
         recovered
     }
 
+    pub(super) fn hold_upgrade(&mut self, n: u64, is_held: bool) -> Result<(), ChangeError> {
+        let now = self.clock_of(&address(n));
+        let mut effects = Vec::new();
+        let held = self.at(n).control.hold_upgrade(now, is_held, &mut effects);
+        self.perform(address(n), effects);
+        held
+    }
+
     pub(super) fn report_gc(&mut self, n: u64, report: GcReport) {
         let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
         self.at(n).control.handle_gc_report(now, report, &mut effects);

@@ -220,3 +220,19 @@ fn a_shared_client_address_is_a_warning_and_a_shared_peer_address_a_problem() {
     assert!(is_reported);
     assert!(warnings(&mut bench).contains("n3 and n5 advertise the same peer address host3:1"));
 }
+
+#[test]
+fn lost_quorums_come_before_their_causes() {
+    let first_problem = |bench: &mut Bench| {
+        bench.run(seconds(8));
+        bench.at(1).control.health().problems.remove(0).message
+    };
+    let mut bench = bootstrapped();
+    bench.kill(3);
+    assert_eq!(first_problem(&mut bench), "n3 is down");
+    let impact = |of| format!("8 of 8 partitions have no quorum for {of}, because of n2, n3");
+    bench.input(2, ControlInput::DiskLow(true));
+    assert_eq!(first_problem(&mut bench), impact("writes"));
+    bench.kill(2);
+    assert_eq!(first_problem(&mut bench), impact("reads or writes"));
+}

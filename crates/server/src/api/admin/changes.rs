@@ -22,7 +22,7 @@ pub(super) const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Extra time for the control plane to respond after its own timeout for the voters.
 const GRACE: Duration = Duration::from_millis(250);
-/// The timeout for saving a recovered state.
+/// The timeout for saving a recovered state, or a hold.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Admin {
@@ -86,9 +86,25 @@ impl Admin {
         let action = Action::new("cluster.recover", Right::Admin);
         self.administer(action, async |node| node.recover(is_forced).await).await
     }
+
+    /// Keeps the cluster at its peer protocol, or lets it switch again.
+    pub(crate) async fn hold_upgrade(&self, is_held: bool) -> Result<ClusterStatus, AdminError> {
+        let name = if is_held { "upgrade.hold" } else { "upgrade.finish" };
+        let action = Action::new(name, Right::Admin);
+        self.administer(action, async |node| node.hold_upgrade(is_held).await).await
+    }
 }
 
 impl NodeHandle {
+    async fn hold_upgrade(&self, is_held: bool) -> Result<ClusterStatus, AdminError> {
+        let pending = self.ask(|reply| ControlEvent::HoldUpgrade { is_held, reply }).await??;
+        if !pending.is_saved_within(SAVE_TIMEOUT).await {
+            let message = "the node has not saved the change yet; check its log, and try again";
+            return Err(AdminError::change(ChangeErrorKind::Indeterminate, message));
+        }
+        self.ask(ControlEvent::ClusterStatus).await
+    }
+
     async fn recover(&self, is_forced: bool) -> Result<ClusterStatus, AdminError> {
         let secret = random::secret().map_err(|error| {
             AdminError::Internal(format!(

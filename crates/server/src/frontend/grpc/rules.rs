@@ -67,6 +67,8 @@ fn rule(path: &str) -> Option<Rule> {
         "/kvorum.v1.Monitor/HotKeys" => ("hotkeys", Monitor),
 
         "/kvorum.v1.Cluster/RecoverCluster" => ("cluster.recover", Admin),
+        "/kvorum.v1.Cluster/HoldUpgrade" => ("upgrade.hold", Admin),
+        "/kvorum.v1.Cluster/FinishUpgrade" => ("upgrade.finish", Admin),
         "/kvorum.v1.Maintenance/Verify" => ("verify", Admin),
         "/kvorum.v1.Maintenance/Compact" => ("compact", Admin),
         "/kvorum.v1.Monitor/Diagnostics" => ("diagnostics", Admin),

@@ -15,6 +15,7 @@ use kvorum_node::{
 use kvorum_ring::PartitionId;
 use tokio::sync::{oneshot, watch};
 
+use super::upgrade::PendingHold;
 use crate::storage::scrub::Progress;
 
 /// A request to the control thread, from an operator or from the seed resolver.
@@ -41,6 +42,8 @@ pub(crate) enum ControlEvent {
     ClusterStatus(oneshot::Sender<ClusterStatus>),
     /// Recovers from the loss of a majority of voters.
     Recover { is_forced: bool, secret: Secret, reply: oneshot::Sender<Result<(), String>> },
+    /// Holds or finishes an upgrade.
+    HoldUpgrade { is_held: bool, reply: oneshot::Sender<Result<PendingHold, ChangeError>> },
     /// Creates, alters, truncates or drops keyspaces.
     ChangeCatalog {
         change: KeyspaceChange,

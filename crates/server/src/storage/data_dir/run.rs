@@ -5,10 +5,10 @@ use std::io;
 use std::sync::{Arc, PoisonError};
 
 use kvorum_node::NodeId;
-use kvorum_node::control::SavedState;
+use kvorum_node::control::{SavedState, UpgradeHold};
 use kvorum_vclock::Timestamp;
 
-use super::{DUPLICATE_OF, DataDir, DataDirError, Identity};
+use super::{DUPLICATE_OF, DataDir, DataDirError, Identity, UPGRADE_HOLD};
 
 /// A handle for saving state, valid until the next run starts.
 #[derive(Clone, Debug)]
@@ -37,6 +37,11 @@ impl Run {
         self.if_current(|directory| {
             directory.replace(DUPLICATE_OF, format!("{member}\n").as_bytes())
         })?
+    }
+
+    pub(crate) fn save_upgrade_hold(&self, hold: UpgradeHold) -> io::Result<()> {
+        let text = format!("{}\n", hold.to_bits());
+        self.if_current(|directory| directory.replace(UPGRADE_HOLD, text.as_bytes()))?
     }
 
     pub(crate) fn change_identity(

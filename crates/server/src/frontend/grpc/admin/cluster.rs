@@ -27,6 +27,22 @@ impl v1::cluster_server::Cluster for AdminService {
         Ok(Response::new(cluster_to_wire(&admin, status)))
     }
 
+    async fn hold_upgrade(
+        &self,
+        request: Request<v1::HoldUpgradeRequest>,
+    ) -> Result<Response<v1::ShowClusterResponse>, Status> {
+        let admin = self.admin(&request);
+        Ok(Response::new(cluster_to_wire(&admin, admin.hold_upgrade(true).await?)))
+    }
+
+    async fn finish_upgrade(
+        &self,
+        request: Request<v1::FinishUpgradeRequest>,
+    ) -> Result<Response<v1::ShowClusterResponse>, Status> {
+        let admin = self.admin(&request);
+        Ok(Response::new(cluster_to_wire(&admin, admin.hold_upgrade(false).await?)))
+    }
+
     async fn show_layout(
         &self,
         request: Request<v1::ShowLayoutRequest>,

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use kvorum_node::control::ProblemKind;
-use kvorum_node::{Layout, Replica, View};
+use kvorum_node::{Layout, View};
 
 use crate::engine::{Figure, Unit};
 use crate::runtime::control_loop::Snapshot;
 
 /// These have a series even while there is no such problem.
-const PROBLEMS: [ProblemKind; 14] = [
+const PROBLEMS: [ProblemKind; 15] = [
     ProblemKind::NodeDown,
     ProblemKind::StoreFailed,
     ProblemKind::Recovering,
@@ -24,6 +24,7 @@ const PROBLEMS: [ProblemKind; 14] = [
     ProblemKind::RebalanceStuck,
     ProblemKind::DiskStalled,
     ProblemKind::ClocksDisagree,
+    ProblemKind::NoQuorum,
 ];
 
 pub(super) fn figures(Snapshot { view, ready, problems, .. }: &Snapshot) -> Vec<Figure> {
@@ -73,14 +74,5 @@ pub(super) fn backup_age(view: &View, now_ms: u64) -> Option<Figure> {
 
 fn without_quorum(view: &View) -> usize {
     let partitions = view.layout.iter().flat_map(|layout| layout.partitions().iter());
-    partitions.filter(|partition| !has_quorum(view.replicas(*partition))).count()
-}
-
-/// During a move, a request needs a majority of the old replicas and one of the new.
-fn has_quorum(replicas: impl Iterator<Item = Replica> + Clone) -> bool {
-    let has_majority = |is_member: fn(&Replica) -> bool| {
-        let members = replicas.clone().filter(is_member);
-        2 * members.clone().filter(|it| it.up).count() > members.count()
-    };
-    has_majority(|it| !it.joins) && has_majority(|it| !it.leaves)
+    partitions.filter(|partition| !view.has_quorum(*partition, |replica| replica.up)).count()
 }
