@@ -59,8 +59,9 @@ impl Admin {
         Ok(view.catalog.last_backup().cloned())
     }
 
-    pub(crate) fn export_users(&self) -> Result<Arc<Security>, AdminError> {
-        self.authorize(Action::new("user.export", Right::Admin))?.security()
+    pub(crate) async fn export_users(&self) -> Result<Arc<Security>, AdminError> {
+        self.administer(Action::new("user.export", Right::Admin), async |node| node.security())
+            .await
     }
 
     /// What [`Self::import_users`] would do. Fails where that would.

@@ -40,7 +40,7 @@ impl v1::backup_server::Backup for AdminService {
         &self,
         request: Request<v1::ExportUsersRequest>,
     ) -> Reply<v1::ExportUsersResponse> {
-        let security = self.admin(&request).export_users()?;
+        let security = self.admin(&request).export_users().await?;
         Ok(Response::new(v1::ExportUsersResponse { users: encode_users(&security) }))
     }
 
