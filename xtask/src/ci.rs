@@ -1,11 +1,12 @@
 //! The steps of CI, in an order in which each reuses what the earlier ones compiled.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command};
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
+use tempfile::NamedTempFile;
 
-use crate::{api, cargo, columns, crates, examples, features, layers, purity, step};
+use crate::{api, cargo, columns, crates, examples, features, layers, links, purity, step};
 
 /// The one selection that clippy and all tests use. Another would compile the libraries again.
 const EVERYTHING: [&str; 3] = ["--workspace", "--all-features", "--locked"];
@@ -22,7 +23,10 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     step("layers", || layers::check(root))?;
     step("purity", || purity::check(root))?;
     step("columns", || columns::check(root))?;
+    step("links", || links::check(root))?;
     step("crates", || crates::check(root))?;
+    // They run in virtual time, so they can use the CPU that the other steps leave idle.
+    let simulating = Background::start(simulations(root).args(NOT_IN_CI))?;
     step("clippy", || {
         // `--all-targets` omits those with `test = false`.
         ["--all-targets", "--test=it"].into_iter().try_for_each(|targets| {
@@ -37,7 +41,7 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     // After the docs, whose checked dependencies they reuse.
     step("api", || api::check(root, None))?;
     step("features", || features::check(root, &[]))?;
-    let skip_log = tempfile::NamedTempFile::new()?;
+    let skip_log = NamedTempFile::new()?;
     let run = |command: &mut Command| cargo::run(command.env("TESTS_SKIP_LOG", skip_log.path()));
     step("default tests", || run(&mut tests(root)?))?;
     step("ignored tests", || {
@@ -49,15 +53,46 @@ pub(crate) fn run(root: &Path) -> Result<()> {
         run(command.args(NOT_IN_CI).arg("--skip=long::"))
     })?;
     step("long tests", || run(ignored_tests(root)?.args(["long::", &one_thread_per_cpu()])))?;
-    step("simulations", || run(simulations(root).args(NOT_IN_CI)))?;
     step("examples", || {
         let programs = Some(programs(root)?);
         examples::check(root, &examples::Args { programs, ..Default::default() })
     })?;
+    step("simulations", || simulating.finish())?;
     let skipped = std::fs::read_to_string(skip_log.path())?;
     let count = skipped.lines().count();
     println!("{skipped}tests skipped for lack of a privilege or kernel feature: {count}");
     Ok(())
+}
+
+/// A command that runs at the lowest priority, and whose output is printed when it has ended.
+struct Background {
+    child: Child,
+    output: NamedTempFile,
+}
+
+impl Background {
+    fn start(command: &Command) -> Result<Self> {
+        let output = NamedTempFile::new()?;
+        let mut nice = Command::new("nice");
+        nice.args(["-n", "19"]).arg(command.get_program()).args(command.get_args());
+        nice.current_dir(command.get_current_dir().unwrap_or(Path::new(".")));
+        nice.stdout(output.as_file().try_clone()?).stderr(output.as_file().try_clone()?);
+        let child = nice.spawn().with_context(|| format!("cannot start {nice:?}"))?;
+        Ok(Self { child, output })
+    }
+
+    fn finish(mut self) -> Result<()> {
+        let status = self.child.wait()?;
+        print!("{}", std::fs::read_to_string(self.output.path())?);
+        ensure!(status.success(), "the command ended with {status}");
+        Ok(())
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+    }
 }
 
 /// The command that runs the ignored tests. Further arguments go to the test binaries.

@@ -2,7 +2,6 @@
 //!
 //! `manifest` checks what crates.io and docs.rs show, and `links` the Markdown files.
 
-mod links;
 mod manifest;
 
 use std::fs;
@@ -28,7 +27,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         let files = &packages[&package.name];
         let mut found = manifest::problems(package, &metadata);
         found.extend(missing_files(files, &licences));
-        found.extend(links::problems(files));
+        found.extend(crate::links::problems(files));
         let project = Path::new(examples::FOLDER).join(cargo::short_name(&package.name));
         if package.published_library().is_some() && !root.join(&project).is_dir() {
             found.push(format!("add a project that uses it in {}", project.display()));

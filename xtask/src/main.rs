@@ -11,6 +11,7 @@ mod crates;
 mod examples;
 mod features;
 mod layers;
+mod links;
 mod package;
 mod pgo;
 mod process;
@@ -48,8 +49,8 @@ struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Run all CI checks: format, layers, purity, columns, crates, clippy, docs, API, features,
-    /// tests and examples.
+    /// Run all CI checks: format, layers, purity, columns, links, crates, clippy, docs, API,
+    /// features, tests and examples.
     Ci,
     /// Check the dependency layers between crates and inside the server, and folder sizes.
     Layers,
@@ -57,6 +58,8 @@ enum Task {
     Purity,
     /// Check that no line is longer than 100 characters, unless it cannot be wrapped.
     Columns,
+    /// Check the relative links and anchors of all Markdown files.
+    Links,
     /// Check that the libraries still offer the public API of every release in tests/released.
     Api {
         /// Check this commit instead of the working tree.
@@ -120,6 +123,7 @@ fn main() -> Result<()> {
         Task::Layers => layers::check(&root),
         Task::Purity => purity::check(&root),
         Task::Columns => columns::check(&root),
+        Task::Links => links::check(&root),
         Task::Api { record: Some(commit), .. } => api::record(&root, &commit),
         Task::Api { of, record: None } => api::check(&root, of.as_deref()),
         Task::Crates => crates::check(&root),

@@ -1,12 +1,31 @@
-//! Finds the relative links in a package's Markdown files that lead nowhere inside it.
+//! Finds the relative links in Markdown files that lead nowhere, in a package or in the repository.
 
 use std::path::{Component, Path, PathBuf};
 
+use anyhow::Result;
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 
 use crate::archives::Files;
 
-pub(super) fn problems(files: &Files) -> Vec<String> {
+pub(crate) fn check(root: &Path) -> Result<()> {
+    let mut files = Files::new();
+    let mut folders = vec![root.to_owned()];
+    while let Some(folder) = folders.pop() {
+        for entry in std::fs::read_dir(&folder)? {
+            let path = entry?.path();
+            let is_built = path.ends_with("target") && folder.join("Cargo.toml").exists();
+            if path.is_file() {
+                let content = if is_markdown(&path) { std::fs::read(&path)? } else { Vec::new() };
+                files.insert(path.strip_prefix(root)?.to_owned(), content);
+            } else if !(is_built || path.ends_with(".git") || path.is_symlink()) && path.is_dir() {
+                folders.push(path);
+            }
+        }
+    }
+    crate::report("broken links", &problems(&files))
+}
+
+pub(crate) fn problems(files: &Files) -> Vec<String> {
     let mut problems = Vec::new();
     for (page, text) in files.iter().filter(|(path, _)| is_markdown(path)) {
         for link in links(&String::from_utf8_lossy(text)) {
@@ -27,7 +46,7 @@ fn problem(files: &Files, page: &Path, link: &str) -> Option<&'static str> {
         return Some("leaves the package; link to docs.rs, or name the page in plain text");
     };
     if !files.keys().any(|file| file.starts_with(&target)) {
-        return Some("names a file that is not in the package");
+        return Some("names a file that is missing");
     }
     let text = files.get(&target).filter(|_| is_markdown(&target) && !anchor.is_empty())?;
     let is_found = anchors(&String::from_utf8_lossy(text)).iter().any(|it| it == anchor);
@@ -102,9 +121,9 @@ mod tests {
         for (text, words) in [
             ("[a\nb](../../docs/a.md)", "leaves the package"),
             ("[a](/README.md)", "leaves the package"),
-            ("![a](picture.png)", "not in the package"),
-            ("[a]\n\n[a]: README.md", "not in the package"),
-            ("[a](../sr)", "not in the package"),
+            ("![a](picture.png)", "missing"),
+            ("[a]\n\n[a]: README.md", "missing"),
+            ("[a](../sr)", "missing"),
             ("[a](../README.md#text)", "heading"),
         ] {
             let found = on_page(text);
