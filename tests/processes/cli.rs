@@ -10,4 +10,5 @@ mod first_steps;
 mod messages;
 pub(crate) mod mistakes;
 mod readme;
+mod reference;
 mod restoring;

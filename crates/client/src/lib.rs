@@ -73,6 +73,7 @@ pub use strong::update::{Change, Updated};
 
 pub use kvorum_ring::Token;
 pub use kvorum_tls::{ClientTls, Error as TlsError, IdentityFiles};
+pub use kvorum_wire::RELEASE;
 
 /// Keys and values are [`Bytes`]: cheap to clone, and sliced from the response without copying.
 pub use bytes::Bytes;

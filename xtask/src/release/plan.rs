@@ -13,9 +13,6 @@ use crate::api::Comparison;
 use crate::archives::Files;
 use crate::cargo::{self, Metadata, Package};
 
-/// Programs, each with the library whose version it reports as its own in status or results.
-const SAME_VERSION: [(&str, &str); 2] =
-    [("kvnode", "kvorum-server"), ("kvbench", "kvorum-loadgen")];
 /// The manifest as written. Users get the generated one, which includes what is inherited.
 const ORIGINAL_MANIFEST: &str = "Cargo.toml.orig";
 
@@ -78,12 +75,6 @@ pub(super) fn plan(
         };
         plan.steps.push(Step { name: name.clone(), versions, reason });
         bumps.insert(name.as_str(), bump);
-    }
-    for (program, library) in SAME_VERSION {
-        if current.version(program) != current.version(library) {
-            plan.problems
-                .push(format!("{program}: it reports the version of {library}; make them equal"));
-        }
     }
     Ok(plan)
 }

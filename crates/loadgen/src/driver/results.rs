@@ -77,7 +77,7 @@ impl Report {
         };
         Report {
             target: options.target.backend.name(),
-            version: env!("CARGO_PKG_VERSION"),
+            version: kvorum_client::RELEASE,
             state: measured.state,
             workload: options.workload.name.clone(),
             clients: options.clients.get(),

@@ -303,7 +303,7 @@ impl Running {
                 ("name", config.name.clone()),
                 ("id", me.to_string()),
                 ("engine", config.engine.to_string()),
-                ("version", env!("CARGO_PKG_VERSION").to_owned()),
+                ("version", kvorum_wire::RELEASE.to_owned()),
             ],
             engine: Arc::clone(&store.engine),
             store_failure: Arc::clone(&store.failure),

@@ -114,12 +114,3 @@ fn a_published_version_needs_text_in_the_changelog() {
         assert_eq!(plan.problems.is_empty(), is_enough, "{changelog}");
     }
 }
-
-#[test]
-fn a_program_has_the_version_that_it_reports() {
-    let problems = |version| {
-        after(&[("kvnode", "0.1.1", "", &[]), ("kvorum-server", version, "", &[])]).problems
-    };
-    assert_eq!(problems("0.1.1"), [""; 0]);
-    assert_eq!(problems("0.1.0").len(), 1);
-}

@@ -114,7 +114,7 @@ impl Sum {
             self.kinds.iter().map(|(kind, latencies)| (kind, latencies.percentiles())).collect();
         let rest = json!({
             "target": "kvorum",
-            "version": env!("CARGO_PKG_VERSION"),
+            "version": kvorum_client::RELEASE,
             "workload": "merged",
             "merged": logs,
             "ops": all.count(),

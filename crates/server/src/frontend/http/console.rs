@@ -158,7 +158,7 @@ impl Console {
         let names = view.catalog.keyspaces().iter().map(|keyspace| &*keyspace.name);
         json!({
             "node": self.node.name,
-            "version": env!("CARGO_PKG_VERSION"),
+            "version": kvorum_wire::RELEASE,
             "console": if self.mode == ConsoleMode::Data { "data" } else { "status" },
             "user": viewer.principal().user_name().map(|name| &**name),
             "auth": match viewer.principal().method() {

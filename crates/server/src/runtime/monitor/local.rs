@@ -27,7 +27,7 @@ use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::usage::Usage;
 use crate::storage::disk_space::DiskSpace;
 
-const VERSION: &str = env!("CARGO_PKG_VERSION");
+const VERSION: &str = kvorum_wire::RELEASE;
 /// Diagnostics include this much of the metrics text.
 const MAX_METRICS_BYTES: usize = 2 << 20;
 

@@ -55,7 +55,7 @@ pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse
         warnings: status.warnings,
         answered_by: admin.node_name(),
         pair_bytes: view.layout.as_ref().map_or(0, |layout| layout.pair_bytes()),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: kvorum_wire::RELEASE.to_owned(),
         ready,
         in_step: in_step.iter().map(in_step_for).collect(),
         gc: gc.map(|gc| gc_to_wire(&gc, unix_ms)),

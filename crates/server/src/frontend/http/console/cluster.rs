@@ -83,7 +83,7 @@ async fn overview(
         json!({
             "now_ms": unix_ms,
             "node": node,
-            "version": env!("CARGO_PKG_VERSION"),
+            "version": kvorum_wire::RELEASE,
             "cluster": status.cluster.map(|id| id.to_string()),
             "ready": snapshot.ready,
             "phase": status.phase.to_string(),

@@ -64,7 +64,7 @@ fn server(report: &mut Report<'_>) {
     let uptime = now.elapsed.saturating_sub(started.elapsed).as_secs();
     report.field("redis_version", VERSION);
     report.field("redis_mode", "standalone");
-    report.field("kvorum_version", env!("CARGO_PKG_VERSION"));
+    report.field("kvorum_version", kvorum_wire::RELEASE);
     report.field("kvorum_node", &node.name);
     report.field("arch_bits", usize::BITS);
     report.field("process_id", std::process::id());
