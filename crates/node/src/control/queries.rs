@@ -35,6 +35,13 @@ impl Control {
         self.inspector().not_ready_because()
     }
 
+    /// Why this process cannot count towards its peers' quorums yet. `None` if every live member of
+    /// the layout has responded to it, and at least one has, unless no other member holds data.
+    #[must_use]
+    pub fn unreached_because(&self) -> Option<String> {
+        self.inspector().unreached_because()
+    }
+
     /// The epoch of the layout; 0 while there is none.
     #[must_use]
     pub fn epoch(&self) -> u64 {

@@ -1,6 +1,7 @@
 //! Status, readiness, health and metrics for operators. This module is read-only.
 
 mod addresses;
+mod contact;
 pub(super) mod figures;
 mod gc;
 pub(super) mod health;

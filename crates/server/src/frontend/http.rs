@@ -52,17 +52,17 @@ fn router(
 ) -> Router {
     let ready = move |uri: Uri| async move {
         let snapshot = snapshot.borrow();
+        let is_ready = snapshot.passes_probes();
         let needs_quorum = uri.query().is_some_and(|it| it.split('&').any(|it| it == "quorum"));
         if *stopped.borrow() {
             (StatusCode::SERVICE_UNAVAILABLE, "not ready: the node is stopping\n".to_owned())
-        } else if snapshot.ready && needs_quorum && !snapshot.view.reaches_most_quorums() {
+        } else if is_ready && needs_quorum && !snapshot.view.reaches_most_quorums() {
             let why = "not ready: this node reaches too few replicas for a quorum\n";
             (StatusCode::SERVICE_UNAVAILABLE, why.to_owned())
         } else {
             // A node with a full disk is ready, so that load balancers keep routing here: reads are
             // served, and rejected writes are retried elsewhere.
-            let code =
-                if snapshot.ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+            let code = if is_ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
             (code, readiness::describe(&snapshot, &disk_space) + "\n")
         }
     };

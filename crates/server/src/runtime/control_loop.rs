@@ -401,12 +401,16 @@ impl ControlLoop {
             let why = control.not_ready_because();
             let cluster = control.cluster_state();
             let duplicate_of = control.duplicate_of();
-            let changed = (snapshot.serving, snapshot.ready) != (serving, ready)
+            let mut changed = (snapshot.serving, snapshot.ready) != (serving, ready)
                 || snapshot.cluster.is_some() != cluster.is_some()
                 || snapshot.duplicate_of != duplicate_of
                 || snapshot.not_ready_because.as_deref() != why.as_deref();
             (snapshot.serving, snapshot.ready) = (serving, ready);
             snapshot.not_ready_because = why.map(Into::into);
+            if ready && snapshot.unreached_because.is_some() {
+                snapshot.unreached_because = control.unreached_because().map(Into::into);
+                changed |= snapshot.unreached_because.is_none();
+            }
             snapshot.cluster = cluster;
             snapshot.duplicate_of = duplicate_of;
             snapshot.protocol = control.protocol();

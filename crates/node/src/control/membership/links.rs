@@ -150,6 +150,11 @@ impl Membership {
         }
     }
 
+    /// Whether a peer has responded to a probe of this process, so that each has reached the other.
+    pub(in crate::control) fn has_responded(&self, id: NodeId) -> bool {
+        self.links.get(&id).is_some_and(|link| link.round_trip.is_some())
+    }
+
     /// The longest round trip to a peer that is not known to be down; zero on a LAN.
     pub(in crate::control) fn longest_round_trip(&self) -> Duration {
         let counts = |id: &NodeId| self.get(id).is_none_or(|member| member.state().is_live());

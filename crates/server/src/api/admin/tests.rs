@@ -36,6 +36,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         serving: true,
         ready: true,
         not_ready_because: None,
+        unreached_because: None,
         protocol: None,
         figures,
         in_step: Arc::default(),

@@ -27,7 +27,7 @@ pub(crate) async fn follow(
 ) {
     let mut published = false;
     loop {
-        let ready = snapshot.borrow_and_update().ready && !*stopping.borrow_and_update();
+        let ready = snapshot.borrow_and_update().passes_probes() && !*stopping.borrow_and_update();
         // Publish only changes: watchers are notified of every update, even an identical one.
         if ready != published {
             set_status(&health, ready).await;

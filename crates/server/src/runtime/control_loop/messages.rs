@@ -110,6 +110,9 @@ pub(crate) struct Snapshot {
     pub(crate) ready: bool,
     /// The reason, if `ready` is false.
     pub(crate) not_ready_because: Option<Arc<str>>,
+    /// Why probes fail even if `ready` is true. Once the peers have reached this node it stays
+    /// `None`, so that a node that outlives them keeps its clients.
+    pub(crate) unreached_because: Option<Arc<str>>,
     /// The peer protocol that the cluster uses, once it is known.
     pub(crate) protocol: Option<u32>,
     pub(crate) figures: Figures,
@@ -126,6 +129,11 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
+    /// Whether a load balancer may send clients here, and a rollout may stop the next node.
+    pub(crate) fn passes_probes(&self) -> bool {
+        self.ready && self.unreached_because.is_none()
+    }
+
     /// The snapshot before the control plane has published any state.
     pub(crate) fn initial(view: &Arc<View>) -> Self {
         let (serving, ready, not_ready_because) = (false, false, None);
@@ -137,6 +145,7 @@ impl Snapshot {
             serving,
             ready,
             not_ready_because,
+            unreached_because: Some("this node is starting".into()),
             protocol,
             figures,
             in_step,
