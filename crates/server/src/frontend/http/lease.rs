@@ -10,8 +10,8 @@ use tokio::time::Instant;
 
 /// The maximum age of a connection, idle or not, unless it is extended. Periodic clients reconnect.
 const MAX_AGE: Duration = Duration::from_secs(10);
-/// The maximum number of bytes read from one connection.
-const MAX_READ_BYTES: usize = 64 << 10;
+/// The maximum number of bytes accepted from one connection.
+pub(super) const MAX_READ_BYTES: usize = 64 << 10;
 
 /// Clones refer to the same connection.
 #[derive(Clone, Debug)]
@@ -40,12 +40,9 @@ impl Lease {
         *end = (*end).max(Instant::now() + time);
     }
 
-    pub(super) fn count_read(&self, bytes: usize) {
-        self.0.read_bytes.fetch_add(bytes, Ordering::Relaxed);
-    }
-
-    pub(super) fn may_read(&self) -> bool {
-        self.0.read_bytes.load(Ordering::Relaxed) < MAX_READ_BYTES
+    /// Returns the total so far.
+    pub(super) fn count_read(&self, bytes: usize) -> usize {
+        self.0.read_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes
     }
 
     /// Whether the current response should be the last.

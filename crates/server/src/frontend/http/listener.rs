@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{Sleep, sleep_until};
 
-use super::lease::Lease;
+use super::lease::{Lease, MAX_READ_BYTES};
 use crate::host::descriptors::Bound;
 use crate::net::handshake::{Opened, Opener};
 use crate::net::remote::{Closed, Remote};
@@ -24,6 +24,9 @@ use crate::net::socket::Socket;
 /// The maximum number of connections. A new one evicts the oldest, so that idle clients cannot lock
 /// out probes and scrapes.
 const MAX_CONNECTIONS: usize = 256;
+/// How much of a refused request is read. Closing a socket with unread input resets the connection,
+/// and the client may then lose the response.
+const MAX_DISCARDED_BYTES: usize = 4 << 20;
 
 /// What a handler knows of the connection of its request.
 #[derive(Clone)]
@@ -67,11 +70,18 @@ impl Bounded {
                 () = &mut end => return None,
                 _ = &mut ended => return None,
             };
-            let has_expired = false;
-            Some((
-                LimitedConnection { stream, remote, closed, lease, end, ended, has_expired },
-                from,
-            ))
+            let connection = LimitedConnection {
+                stream,
+                remote,
+                closed,
+                lease,
+                end,
+                ended,
+                has_expired: false,
+                is_responding: false,
+                refusal: None,
+            };
+            Some((connection, from))
         });
     }
 }
@@ -116,6 +126,10 @@ pub(super) struct LimitedConnection {
     /// Completes when the listener evicts this connection.
     ended: oneshot::Receiver<()>,
     has_expired: bool,
+    /// Whether a response is partly written.
+    is_responding: bool,
+    /// The unsent part of the last response, once the client has exceeded its quota.
+    refusal: Option<Vec<u8>>,
 }
 
 impl LimitedConnection {
@@ -132,6 +146,50 @@ impl LimitedConnection {
             || Pin::new(&mut self.ended).poll(cx).is_ready();
         if self.has_expired { Err(io::ErrorKind::TimedOut.into()) } else { Ok(()) }
     }
+
+    fn begin_write(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        if self.refusal.is_some() {
+            return Err(io::ErrorKind::QuotaExceeded.into());
+        }
+        self.is_responding = true;
+        self.poll_alive(cx)
+    }
+
+    /// Tells the client that it has exceeded its quota, and discards its input. Ends in an error.
+    fn poll_refuse(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut stream = Pin::new(&mut self.stream);
+        let unsent = self.refusal.get_or_insert_with(refusal);
+        while !unsent.is_empty() {
+            match ready!(stream.as_mut().poll_write(cx, unsent))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                sent => drop(unsent.drain(..sent)),
+            }
+        }
+        ready!(stream.as_mut().poll_shutdown(cx))?;
+        let mut space = [0; 8 << 10];
+        loop {
+            let mut discarded = ReadBuf::new(&mut space);
+            ready!(stream.as_mut().poll_read(cx, &mut discarded))?;
+            let bytes = discarded.filled().len();
+            if bytes == 0 || self.lease.count_read(bytes) > MAX_DISCARDED_BYTES {
+                return Poll::Ready(Err(io::ErrorKind::QuotaExceeded.into()));
+            }
+        }
+    }
+}
+
+fn refusal() -> Vec<u8> {
+    let why = format!(
+        "the requests of one connection may have {} KiB in all; shorten the URL and the headers, \
+         or reconnect\n",
+        MAX_READ_BYTES >> 10
+    );
+    let response = format!(
+        "HTTP/1.1 431 Request Header Fields Too Large\r\nconnection: close\r\n\
+         content-type: text/plain\r\ncontent-length: {}\r\n\r\n{why}",
+        why.len()
+    );
+    response.into_bytes()
 }
 
 impl AsyncRead for LimitedConnection {
@@ -141,13 +199,19 @@ impl AsyncRead for LimitedConnection {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         self.poll_alive(cx)?;
-        if !self.lease.may_read() {
-            return Poll::Ready(Err(io::ErrorKind::QuotaExceeded.into()));
+        if self.refusal.is_none() {
+            let before = buf.filled().len();
+            ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
+            if self.lease.count_read(buf.filled().len() - before) <= MAX_READ_BYTES {
+                return Poll::Ready(Ok(()));
+            }
+            buf.set_filled(before);
+            if self.is_responding {
+                // The client would take a refusal for a part of that response.
+                return Poll::Ready(Err(io::ErrorKind::QuotaExceeded.into()));
+            }
         }
-        let before = buf.filled().len();
-        let read = Pin::new(&mut self.stream).poll_read(cx, buf);
-        self.lease.count_read(buf.filled().len() - before);
-        read
+        self.poll_refuse(cx)
     }
 }
 
@@ -157,7 +221,7 @@ impl AsyncWrite for LimitedConnection {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.poll_alive(cx)?;
+        self.begin_write(cx)?;
         Pin::new(&mut self.stream).poll_write(cx, buf)
     }
 
@@ -166,7 +230,7 @@ impl AsyncWrite for LimitedConnection {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.poll_alive(cx)?;
+        self.begin_write(cx)?;
         Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
     }
 
@@ -178,6 +242,7 @@ impl AsyncWrite for LimitedConnection {
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         // With TLS, flushing and closing wait for a client that does not read.
         self.poll_alive(cx)?;
+        self.is_responding = false;
         Pin::new(&mut self.stream).poll_flush(cx)
     }
 
