@@ -21,6 +21,7 @@ mod run;
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -462,7 +463,8 @@ pub(crate) fn replace_in(directory: &Path, name: &str, bytes: &[u8]) -> io::Resu
     File::open(directory)?.sync_all()
 }
 
-/// Creates a directory and its parents so that a power failure cannot undo it.
+/// Creates a directory that only its owner can enter, and its parents, so that a power failure
+/// cannot undo it. An existing directory keeps its mode.
 pub(crate) fn create_durably(directory: &Path) -> std::io::Result<()> {
     create_and_sync(directory, |parent| File::open(parent)?.sync_all())
 }
@@ -474,7 +476,8 @@ fn create_and_sync(
     mut sync: impl FnMut(&Path) -> std::io::Result<()>,
 ) -> std::io::Result<()> {
     use std::io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
-    fs::create_dir_all(directory)?;
+    directory.parent().map_or(Ok(()), fs::create_dir_all)?;
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
     for parent in directory.canonicalize()?.ancestors().skip(1) {
         sync(parent).or_else(|error| match error.kind() {
             InvalidInput | PermissionDenied | ReadOnlyFilesystem | Unsupported => Ok(()),

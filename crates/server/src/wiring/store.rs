@@ -1,5 +1,8 @@
 //! Opens the store for one run of a node, and forwards its completions to the shards.
 
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
@@ -64,6 +67,7 @@ impl Store {
             }),
             damaged,
         })?;
+        close_to_others(&data_dir.path().join(config.engine.to_string()));
         lost_writes::clear_consent(data_dir)?;
         let disks = DiskPool::start(&engine, clock, DISK_THREADS)
             .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
@@ -76,6 +80,19 @@ impl Store {
             disk_bytes,
             verified_clock,
         })
+    }
+}
+
+/// The engines' files follow the umask, and a store that was copied, or created by an older
+/// version, may be open to all users.
+fn close_to_others(store: &Path) {
+    let Ok(mode) = store.metadata().map(|metadata| metadata.permissions().mode()) else { return };
+    let closed = mode & !0o007;
+    if mode != closed
+        && let Err(error) = fs::set_permissions(store, Permissions::from_mode(closed))
+    {
+        let store = store.display();
+        tracing::warn!("cannot close the store to other users: {error}; run chmod o= {store}");
     }
 }
 
