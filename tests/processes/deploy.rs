@@ -1,4 +1,5 @@
 //! The files in `deploy/`, run as plain processes.
 
 mod kubernetes;
+mod machine;
 mod systemd;

@@ -91,8 +91,7 @@ impl LayerArgs {
     /// Merges these flags, the environment and the configuration file.
     pub(crate) fn load(&self) -> Result<Settings, SettingsError> {
         let variable = |name: &str| std::env::var_os(name);
-        let settings = Settings::load(self.flags.0.clone(), self.config.as_deref(), variable)?;
-        Ok(settings.with_detected_addresses())
+        Settings::load(self.flags.0.clone(), self.config.as_deref(), variable)
     }
 }
 

@@ -3,12 +3,16 @@
 use std::io::Write;
 
 use crate::args::LayerArgs;
-use crate::{Failure, warn_about_unknown_variables};
+use crate::{Failure, KVNODE, warn_about_unknown_variables};
 
 pub(crate) fn config(args: &LayerArgs) -> Result<(), Failure> {
     warn_about_unknown_variables();
-    let settings = args.load().map_err(Failure::usage)?;
+    let mut settings = args.load().map_err(Failure::usage)?;
+    let detected = settings.detect_addresses();
     settings.validate().map_err(Failure::usage)?;
+    if let Err(error) = detected {
+        KVNODE.complain(&format!("warning: {error}"));
+    }
     let mut out = std::io::stdout();
     match out.write_all(settings.to_annotated_toml().as_bytes()).and_then(|()| out.flush()) {
         // A reader that exits early, such as `head`, is not an error.

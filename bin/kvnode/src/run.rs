@@ -16,8 +16,11 @@ use crate::args::RunArgs;
 const PROTOCOLS: &str = "KVORUM_TEST_PEER_PROTOCOLS";
 
 pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
-    let settings = args.layers.load().map_err(Failure::usage)?;
+    let mut settings = args.layers.load().map_err(Failure::usage)?;
+    let detected = settings.detect_addresses();
     let mut validated = settings.validate().map_err(Failure::usage)?;
+    // On loopback the node would stay cut off. After an exit, a service manager tries again.
+    detected?;
     if let Some(range) = std::env::var_os(PROTOCOLS) {
         validated.tuning.peer_protocols = protocols(&range).map_err(Failure::usage)?;
     }

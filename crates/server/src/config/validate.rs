@@ -16,7 +16,7 @@ use tracing_subscriber::EnvFilter;
 use super::address::{self, Advice};
 use super::console::{self, ConsoleSettings};
 use super::error::{Result, invalid};
-use super::layers::{Settings, Value, parse_switch};
+use super::layers::{Settings, Source, Value, parse_switch};
 use super::redis::{self, RedisSettings};
 use super::security::{self, SecuritySettings};
 use super::table::Setting;
@@ -59,6 +59,8 @@ pub struct Validated {
     pub log_json: bool,
     /// All settings as TOML, without secrets, for diagnostics.
     pub(crate) redacted: String,
+    /// Whether the client port's address comes from the route to the seeds.
+    pub(crate) is_listen_detected: bool,
 }
 
 impl Settings {
@@ -75,6 +77,7 @@ impl Settings {
             log_filter,
             log_json,
             redacted: self.to_redacted_toml(),
+            is_listen_detected: value(self, "listen")?.source == Source::Seeds,
             redis: redis::parse(self, &config)?,
             console: console::parse(self)?,
             config,

@@ -79,7 +79,7 @@ impl Limits {
 /// the limits. The same limit applies separately to connections that have yet to send a preface.
 /// There, a new one evicts the oldest, so that idle connections cannot lock others out.
 pub(crate) async fn accept(
-    (listener, opener): (TcpListener, Opener),
+    (listeners, opener): (Vec<TcpListener>, Opener),
     speaks: Speaks,
     threads: Vec<mpsc::Sender<Accepted>>,
     limits: Limits,
@@ -97,7 +97,7 @@ pub(crate) async fn accept(
         rejections,
         stalls,
     });
-    tokio::join!(port.listen(listener), port.expire_unauthenticated());
+    tokio::join!(port.listen(listeners), port.expire_unauthenticated());
 }
 
 struct Port {
@@ -118,11 +118,13 @@ struct Port {
 type Arriving = VecDeque<(Instant, JoinHandle<()>)>;
 
 impl Port {
-    async fn listen(self: &Arc<Self>, listener: TcpListener) {
+    async fn listen(self: &Arc<Self>, mut listeners: Vec<TcpListener>) {
         let mut arriving = Arriving::new();
         let mut delayed_since = None;
         loop {
-            match next_connection(&listener, &self.stalls, &mut delayed_since).await {
+            // A flood on one socket must not starve another.
+            listeners.rotate_left(1);
+            match next_connection(&listeners, &self.stalls, &mut delayed_since).await {
                 Ok(stream) => match self.make_room(stream, &mut arriving).await {
                     Ok(stream) => {
                         let task = tokio::spawn(Arc::clone(self).hand_over(stream, delayed_since));
@@ -279,13 +281,14 @@ async fn abort_oldest(arriving: &mut Arriving) -> bool {
 /// Accepts a connection. After a stall, `delayed_since` holds its start until the listen backlog is
 /// empty.
 async fn next_connection(
-    listener: &TcpListener,
+    listeners: &[TcpListener],
     stalls: &StallWatch,
     delayed_since: &mut Option<Instant>,
 ) -> io::Result<TcpStream> {
     poll_fn(|cx| {
         let has_budget = tokio::task::coop::has_budget_remaining();
-        let accepted = listener.poll_accept(cx);
+        let mut polls = listeners.iter().map(|listener| listener.poll_accept(cx));
+        let accepted = polls.find(Poll::is_ready).unwrap_or(Poll::Pending);
         *delayed_since = match accepted {
             Poll::Pending if has_budget => None,
             _ => delayed_since.or(stalls.moment().stalled_since),

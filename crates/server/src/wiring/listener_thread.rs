@@ -63,7 +63,9 @@ impl ListenerThread {
         let handshakes = has_tls.then(HandshakeThread::start).transpose().map_err(no_thread)?;
         let [for_clients, for_peers, for_probes, for_redis] =
             acceptors.map(|acceptor| Opener::new(acceptor, handshakes.clone()));
-        let (clients, peers) = ((clients?, for_clients), (peers?, for_peers));
+        let loopback = ports.loopback.map(adopt).transpose().map_err(no_thread)?;
+        let clients = (loopback.into_iter().chain([clients?]).collect(), for_clients);
+        let peers = (vec![peers?], for_peers);
         let probes = (probes?, for_probes);
         let redis = ports.redis.map(|port| adopt(port.listener)).transpose().map_err(no_thread)?;
 
@@ -85,7 +87,7 @@ impl ListenerThread {
         if let Some((listener, (_, rejections))) = redis.zip(sources.redis.clone()) {
             let queues = shards.iter().map(|shard| shard.redis.clone()).collect();
             let limits = Limits::new(MAX_CONNECTIONS, descriptors.clients);
-            let port = (listener, for_redis);
+            let port = (vec![listener], for_redis);
             tasks.push(tokio::spawn(accept(
                 port,
                 Speaks::Redis,

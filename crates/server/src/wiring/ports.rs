@@ -1,6 +1,6 @@
 //! Opens the node's ports, and keeps their addresses stable across restarts within a process.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use tokio::net::TcpListener;
 
@@ -9,6 +9,8 @@ use crate::wiring::server::ServerError;
 
 pub(crate) struct Ports {
     pub(crate) client: Port,
+    /// A second socket of the client port.
+    pub(crate) loopback: Option<TcpListener>,
     pub(crate) peer: Port,
     pub(crate) http: Port,
     pub(crate) redis: Option<Port>,
@@ -33,7 +35,19 @@ impl Ports {
             Some(address) => Some(Port::open(address, "redis-listen").await?),
             None => None,
         };
-        Ok(Self { client, peer, http, redis })
+        Ok(Self { client, loopback: None, peer, http, redis })
+    }
+
+    /// Opens the client port on loopback too, where `kvctl` looks by default.
+    pub(crate) async fn open_loopback(&mut self) {
+        let client = self.client.address;
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, client.port()));
+        match TcpListener::bind(address).await {
+            Ok(listener) => self.loopback = Some(listener),
+            Err(error) => tracing::warn!(
+                "cannot listen on {address} too: {error}; give kvctl --endpoint {client}"
+            ),
+        }
     }
 }
 

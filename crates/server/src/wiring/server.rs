@@ -174,7 +174,8 @@ pub fn run_checked(
 ) -> Result<(), ServerError> {
     let ports =
         (&SecuritySettings::default(), RedisSettings::default(), &ConsoleSettings::default());
-    let config = (config, "# This node is embedded in a program, which has configured it.\n");
+    let config =
+        (config, "# This node is embedded in a program, which has configured it.\n", false);
     let durations = (DEFAULT_GC_GRACE, Some(DEFAULT_SLOW_REQUEST));
     run_node(config, tuning, durations, ports, explicit, |it| ready(&it.ready), stop)
 }
@@ -212,14 +213,16 @@ pub fn serve(
         redis,
         console,
         redacted,
+        is_listen_detected,
         ..
     } = settings;
     let ports = (&security, redis, &console);
-    run_node((config, &redacted), &tuning, (gc_grace, slow_request), ports, explicit, ready, stop)
+    let config = (config, redacted.as_str(), is_listen_detected);
+    run_node(config, &tuning, (gc_grace, slow_request), ports, explicit, ready, stop)
 }
 
 fn run_node(
-    (config, redacted_settings): (Config, &str),
+    (config, redacted_settings, is_listen_detected): (Config, &str, bool),
     tuning: &Tuning,
     (gc_grace, slow_request): (Duration, Option<Duration>),
     (security, mut redis, console): (&SecuritySettings, RedisSettings, &ConsoleSettings),
@@ -251,7 +254,10 @@ fn run_node(
         loop {
             let mut on_ready = |it: &Serving| ready.take().into_iter().for_each(|ready| ready(it));
             let run = async {
-                let ports = Ports::open(&mut config, &mut redis).await?;
+                let mut ports = Ports::open(&mut config, &mut redis).await?;
+                if is_listen_detected {
+                    ports.open_loopback().await;
+                }
                 let (data_dir, corrupt_tables) =
                     (Arc::clone(&data_dir), Arc::clone(&corrupt_tables));
                 let mut running = Running::start(

@@ -36,7 +36,7 @@ async fn listening_for(
     let rejections = Arc::new(Rejections::new("client"));
     let thread = acceptor.tls().map(|_| HandshakeThread::start().unwrap());
     tokio::spawn(accept(
-        (listener, Opener::new(Arc::new(acceptor), thread)),
+        (vec![listener], Opener::new(Arc::new(acceptor), thread)),
         speaks,
         vec![send],
         limits,
