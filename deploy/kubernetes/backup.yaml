@@ -15,6 +15,8 @@ spec:
     spec:
       # A retry resumes the backup.
       backoffLimit: 3
+      # A job whose pod never starts would block all later ones.
+      activeDeadlineSeconds: 86400
       template:
         metadata:
           # Not the nodes' labels, which the Services and the disruption budget select.

@@ -102,7 +102,8 @@ spec:
   # Run `kvctl node leave` before you lower this. Stopping a pod does not decommission its node.
   replicas: 3
   serviceName: kvorum-peers
-  # The first pod is not ready until the others run. Updates still replace one pod at a time.
+  # The first pod is not ready until the others run. Updates still replace one pod at a time, but
+  # even while another is down: run `kvctl health` first.
   podManagementPolicy: Parallel
   # Time for a restarted node to receive its hints, before an update stops the next one.
   minReadySeconds: 15
@@ -123,7 +124,7 @@ spec:
       # The variables of a Service named kvorum would look like settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 35
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -219,6 +220,11 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
             failureThreshold: 2
+          # Services still route to a pod for a moment after its deletion. Needs Kubernetes 1.30.
+          lifecycle:
+            preStop:
+              sleep:
+                seconds: 5
           resources:
             requests:
               cpu: "1"

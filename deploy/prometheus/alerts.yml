@@ -280,6 +280,17 @@ groups:
           summary: "{{ $labels.job }} has had no successful backup for more than 26 hours."
           runbook_url: docs/alerts.md#kvorumbackupoverdue
 
+      - alert: KvorumBackupMissing
+        expr: |
+          count by (cluster, namespace, job) (kvorum_ready)
+          unless count by (cluster, namespace, job) (kvorum_backup_age_seconds)
+        for: 26h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has never been backed up."
+          runbook_url: docs/alerts.md#kvorumbackupmissing
+
   - name: kvorum-replication
     rules:
       - alert: KvorumRecoverySlow

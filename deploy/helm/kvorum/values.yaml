@@ -21,6 +21,10 @@ image:
   # Names of Secrets.
   pullSecrets: []
 
+# That of the StatefulSet. With `rollingUpdate.partition: N`, an upgrade replaces only the pods from
+# number N up, and with `type: OnDelete` only those that you delete.
+updateStrategy: {}
+
 # The volume of each pod. Kubernetes does not let an upgrade change these.
 storage:
   size: 10Gi
@@ -62,6 +66,8 @@ console:
 backup:
   enabled: false
   schedule: "0 */6 * * *"
+  # Ends a job that hangs, because no other starts meanwhile. Keep it above the time of a backup.
+  activeDeadlineSeconds: 86400
   # s3://BUCKET/PATH, or /backups with `claim`. Empty if the Secret has KVORUM_BACKUP_LOCATION.
   location: ""
   # Keeps every backup of this period, and the last one of each of so many days.

@@ -1,4 +1,4 @@
-# The alert on backups.
+# The alerts on backups.
 
 rule_files: [../alerts.yml]
 evaluation_interval: 1m
@@ -27,6 +27,17 @@ tests:
     interval: 1m
     input_series:
       - series: kvorum_ready{job="kvorum", instance="n1"}
-        values: 1x60
+        values: 1x1570
+      - series: kvorum_backup_age_seconds{job="kvorum", instance="n1"}
+        values: _x1565 0+60x5
     alert_rule_test:
       - {eval_time: 1h, alertname: KvorumBackupOverdue, exp_alerts: []}
+      - {eval_time: 25h, alertname: KvorumBackupMissing, exp_alerts: []}
+      - eval_time: 26h
+        alertname: KvorumBackupMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvorum}
+            exp_annotations:
+              summary: "kvorum has never been backed up."
+              runbook_url: docs/alerts.md#kvorumbackupmissing
+      - {eval_time: 26h6m, alertname: KvorumBackupMissing, exp_alerts: []}

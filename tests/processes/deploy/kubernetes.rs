@@ -1,5 +1,6 @@
 //! The Helm chart's pods, as plain processes. No Kubernetes is involved.
 
+mod acceptance;
 mod chart;
 mod pods;
 
@@ -68,6 +69,31 @@ fn the_cluster_survives_new_addresses_and_a_lost_volume() {
     wait_for_replica(&pods, 0);
     assert_eq!(settle(&pods), cluster);
     assert_eq!(status(&pods, 1)["members"].as_array().unwrap().len(), 3);
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_new_pod_is_ready_once_all_live_peers_reach_it_and_stays_ready_without_them() {
+    let Some(mut pods) = Pods::new("replicas=3") else { return };
+    pods.scale(3);
+    pods.stop(2);
+    pods.start(2);
+    let stays_unready = |reason: &str| {
+        wait_for(reason, || {
+            assert!(!pods.passes(2, "readinessProbe"), "a peer still has the old address");
+            pods.exchange(2, "http", "GET /readyz HTTP/1.0\r\n\r\n")?.contains(reason).then_some(())
+        });
+    };
+    stays_unready("no other member has reached");
+    pods.publish_to(1);
+    stays_unready("kvorum-0 has not reached");
+    pods.stop(0);
+    wait_for("a stopped peer is not awaited", || pods.passes(2, "readinessProbe").then_some(()));
+    pods.stop(1);
+    wait_for("the survivor has no quorum", || {
+        (pods.http_status(2, "http", "localhost", "/readyz?quorum")? == 503).then_some(())
+    });
+    assert!(pods.passes(2, "readinessProbe"));
 }
 
 #[test]

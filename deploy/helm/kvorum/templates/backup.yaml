@@ -26,6 +26,9 @@ spec:
     spec:
       # A retry resumes the backup.
       backoffLimit: 3
+      # A job whose pod never starts would block all later ones.
+      {{- /* With --reuse-values, a release of an older chart lacks the value. */}}
+      activeDeadlineSeconds: {{ $backup.activeDeadlineSeconds | default 86400 | int }}
       template:
         metadata:
           # Not the nodes' labels, which the Services and the disruption budget select.

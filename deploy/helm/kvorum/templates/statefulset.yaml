@@ -13,10 +13,15 @@ spec:
   # Run `kvctl node leave` before you lower this. Stopping a pod does not decommission its node.
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-peers
-  # The first pod is not ready until the others run. Updates still replace one pod at a time.
+  # The first pod is not ready until the others run. Updates still replace one pod at a time, but
+  # even while another is down: run `kvctl health` first.
   podManagementPolicy: Parallel
   # Time for a restarted node to receive its hints, before an update stops the next one.
   minReadySeconds: 15
+  {{- with .Values.updateStrategy }}
+  updateStrategy:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "kvorum.labels" . | nindent 6 }}
@@ -36,7 +41,7 @@ spec:
       # The variables of a Service named kvorum would look like settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 35
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -168,6 +173,13 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
             failureThreshold: 2
+          {{- if semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
+          # Services still route to a pod for a moment after its deletion. Needs Kubernetes 1.30.
+          lifecycle:
+            preStop:
+              sleep:
+                seconds: 5
+          {{- end }}
           resources:
             requests:
               cpu: {{ quote .Values.resources.cpu }}

@@ -141,7 +141,11 @@ fn the_objects_let_a_cluster_form_and_keep_it_available() {
     assert_eq!(set["podManagementPolicy"], "Parallel");
     assert_eq!(pod["enableServiceLinks"], false);
     assert_eq!(pod["securityContext"]["runAsNonRoot"], true);
-    assert_eq!(container["lifecycle"], Value::Null, "stopping a pod must not decommission it");
+    let sleep = json!({"preStop": {"sleep": {"seconds": 5}}});
+    assert_eq!(container["lifecycle"], sleep, "stopping a pod must not decommission it");
+    assert!(!render(&["--kube-version=1.29.9"]).contains("preStop"), "1.29 cannot sleep");
+    let staged = stateful_set("updateStrategy.rollingUpdate.partition=2");
+    assert_eq!(staged["spec"]["updateStrategy"], json!({"rollingUpdate": {"partition": 2}}));
     for probe in ["startupProbe", "livenessProbe"] {
         assert_eq!(container[probe]["httpGet"]["path"], "/livez");
     }
@@ -165,6 +169,10 @@ fn the_objects_let_a_cluster_form_and_keep_it_available() {
 
     let job = &plain_cron_job()["spec"];
     assert_eq!(job["concurrencyPolicy"], "Forbid");
+    let reused = cron_job("backup.location=s3://b,backup.activeDeadlineSeconds=null");
+    for job in [job, &reused["spec"]] {
+        assert_eq!(job["jobTemplate"]["spec"]["activeDeadlineSeconds"], 86400);
+    }
     let job_labels = &job["jobTemplate"]["spec"]["template"]["metadata"]["labels"];
     let is_selected = labels.as_object().unwrap().iter().all(|(k, v)| job_labels[k] == *v);
     assert!(!is_selected, "the Services would send requests to the backup's pod");
@@ -198,6 +206,7 @@ fn mistakes_in_the_values_are_refused() {
         ("kvorum", "backup.enabled=true,backup.location=/backups", "backup.claim"),
         ("kvorum", "backup.location=/tmp", "location"),
         ("kvorum", "backup.schedule=daily", "schedule"),
+        ("kvorum", "updateStrategy.rollingUpdate.maxUnavailable=2", "maxUnavailable"),
         ("db.1", "replicas=3", "choose a release name"),
     ] {
         let output = helm(&["template", release, CHART, "--set", values]);

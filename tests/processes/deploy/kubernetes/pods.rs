@@ -30,7 +30,7 @@ pub(super) const DOMAIN: &str = "shop.svc.cluster.local";
 pub(super) struct Pods {
     running: BTreeMap<usize, Pod>,
     /// The `spec` of the StatefulSet.
-    set: Value,
+    pub(super) set: Value,
     directory: TempDir,
 }
 
@@ -199,7 +199,7 @@ impl Pods {
     }
 
     /// Gives one pod the current records of the headless Service, and of the one for gRPC.
-    fn publish_to(&self, ordinal: usize) {
+    pub(super) fn publish_to(&self, ordinal: usize) {
         let (mut hosts, service) = (String::new(), self.headless());
         for (ordinal, Pod { ip, .. }) in &self.running {
             writeln!(hosts, "{ip} {}.{service}\n{ip} {service}", name(*ordinal)).unwrap();
@@ -221,7 +221,7 @@ impl Pods {
         command
     }
 
-    fn container(&self) -> &Value {
+    pub(super) fn container(&self) -> &Value {
         &self.set["template"]["spec"]["containers"][0]
     }
 
