@@ -36,6 +36,14 @@ done
 
 install -D -m 644 "$roots" "$system/etc/ssl/certs/ca-certificates.crt"
 install -D -m 644 -t "$system/usr/share/doc/kvorum" "$project"/LICENSE-*
+"$project/deploy/notices.sh" "$system/usr/share/doc/kvorum"
+# The notices of the libraries and CA roots, and the licences that they refer to.
+for path in doc/libc6/copyright doc/libgcc-s1/copyright doc/ca-certificates/copyright \
+    common-licenses; do
+    mkdir -p "$(dirname "$system/usr/share/$path")"
+    cp -RL "/usr/share/$path" "$system/usr/share/$path" ||
+        echo "rootfs.sh: warning: the image lacks a licence notice; build it on Debian" >&2
+done
 echo 'kvorum:x:10001:10001:Kvorum node:/var/lib/kvorum:/sbin/nologin' >"$system/etc/passwd"
 echo 'kvorum:x:10001:' >"$system/etc/group"
 echo 'hosts: files dns' >"$system/etc/nsswitch.conf"

@@ -5,6 +5,7 @@
 
 mod backup;
 mod churn;
+mod docker_context;
 mod install;
 mod packages;
 mod upgrade;
@@ -32,10 +33,11 @@ pub(crate) struct Args {
     /// Test the programs in this directory instead of a build of the working tree.
     #[arg(long, value_name = "DIR")]
     new_programs: Option<PathBuf>,
-    /// For `install`: install with the profile dev instead of release.
+    /// For `install` and `docker-context`: build with the profile dev.
     #[arg(long)]
     dev: bool,
-    /// For `install`: build in this directory, reusing its contents [default: target/verify]
+    /// For `install` and `docker-context`: build in this directory, reusing its contents
+    /// [default: target/verify]
     #[arg(long, value_name = "DIR")]
     target_dir: Option<PathBuf>,
 }
@@ -52,6 +54,8 @@ enum Part {
     Churn,
     /// Installs the Debian package and runs the image, in a private root directory; needs root.
     Packages,
+    /// Compiles the image's programs from the files that .dockerignore admits; needs buildah.
+    DockerContext,
     /// Verifies all crates' packages, installs the programs from them and from Git, and runs the
     /// quick start.
     Install,
@@ -98,6 +102,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
             Part::Backup => backup::run,
             Part::Churn => churn::run,
             Part::Packages => packages::run,
+            Part::DockerContext => docker_context::run,
             Part::Install => install::run,
         };
         println!("data and logs: {}", context.directory.display());

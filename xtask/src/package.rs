@@ -16,6 +16,7 @@ use crate::release::Checkout;
 const PROGRAMS: [&str; 2] = ["kvnode", "kvctl"];
 const UNITS: [&str; 3] = ["kvnode.service", "kvorum-backup.service", "kvorum-backup.timer"];
 const CONFIG: &str = "etc/kvorum/kvnode.toml";
+const LOGROTATE: &str = "etc/logrotate.d/kvorum";
 /// The project has no mailbox, and the domain `invalid` is reserved.
 pub(crate) const MAINTAINER: &str = "The Kvorum authors <packages@kvorum.invalid>";
 
@@ -71,6 +72,7 @@ pub(crate) fn build(root: &Path, args: &Args) -> Result<PathBuf> {
     tree.copy(&systemd.join("backup.env"), "usr/share/kvorum/backup.env")?;
     let debian = root.join("deploy/debian");
     tree.copy(&debian.join("kvnode.toml"), CONFIG)?;
+    tree.copy(&debian.join("logrotate"), LOGROTATE)?;
     tree.copy(&debian.join("lintian-overrides"), "usr/share/lintian/overrides/kvorum")?;
     documents::add(&tree, root, &version, &args.maintainer)?;
 
@@ -82,7 +84,7 @@ pub(crate) fn build(root: &Path, args: &Args) -> Result<PathBuf> {
         .replace("@LIBRARIES@", &libraries(&tree, work.path())?);
     tree.write("DEBIAN/md5sums", tree.checksums()?)?;
     tree.write("DEBIAN/control", control)?;
-    tree.write("DEBIAN/conffiles", format!("/{CONFIG}\n"))?;
+    tree.write("DEBIAN/conffiles", format!("/{CONFIG}\n/{LOGROTATE}\n"))?;
     for script in ["postinst", "prerm", "postrm"] {
         tree.copy(&debian.join(script), &format!("DEBIAN/{script}"))?;
         tree.make_executable(&format!("DEBIAN/{script}"))?;

@@ -6,7 +6,7 @@ mod debian;
 mod image;
 mod sandbox;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use self::sandbox::Sandbox;
 use super::Context;
@@ -17,4 +17,12 @@ pub(super) fn run(context: &Context<'_>) -> Result<()> {
     debian::check(context, &sandbox, &programs)?;
     let image = image::check(context, &sandbox, &programs)?;
     compose::check(context, &sandbox, &image)
+}
+
+/// Looks for the copyright holders of a crate, and of each bundled C library.
+fn check_notices(notices: &str) -> Result<()> {
+    for holder in ["Tokio Contributors", "PUC-Rio", "Daan Leijen", "Meta Platforms", "OpenSSL"] {
+        ensure!(notices.contains(holder), "the licence notices do not name {holder}");
+    }
+    Ok(())
 }

@@ -1,6 +1,5 @@
 //! The package's manual pages, changelogs and licence information.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -27,7 +26,8 @@ pub(super) fn add(tree: &Tree, root: &Path, version: &str, maintainer: &str) -> 
         terms.map(|line| format!(" {}", if line.is_empty() { "." } else { line })).collect();
     let copyright = fs::read_to_string(root.join("deploy/debian/copyright"))?;
     tree.write(&format!("{DOC}/copyright"), copyright.replace("@MIT@", &terms.join("\n")))?;
-    tree.write_compressed(&format!("{DOC}/third-party"), third_party(root)?)?;
+    cargo::run(Command::new(root.join("deploy/notices.sh")).arg(tree.path(DOC)))?;
+    tree.compress(&format!("{DOC}/third-party"))?;
 
     let mut date = Command::new("date");
     date.args(["--utc", "--rfc-email"]);
@@ -52,17 +52,4 @@ fn manual_page(name: &str, help: &str) -> String {
          .SH SEE ALSO\n.B {name} help\n.I COMMAND\n",
         name.to_uppercase()
     )
-}
-
-/// The crates from other authors that the programs depend on, each with its licence.
-fn third_party(root: &Path) -> Result<String> {
-    let mut command = cargo::command(root);
-    command.args(["tree", "--locked", "--edges=normal,no-proc-macro", "--prefix=none"]);
-    command.args(["--format={p}: {l}"]).args(PROGRAMS.map(|name| format!("--package={name}")));
-    let listing = text(&mut command)?;
-    // A crate of the workspace is followed by its path, and a repeated one by `(*)`.
-    let is_external = |line: &&str| !line.is_empty() && !line.contains(" (/");
-    let crates: BTreeSet<&str> =
-        listing.lines().filter(is_external).map(|line| line.trim_end_matches(" (*)")).collect();
-    Ok(crates.into_iter().flat_map(|line| [line, "\n"]).collect())
 }

@@ -30,6 +30,11 @@ impl Tree {
     /// Writes `path.gz`.
     pub(super) fn write_compressed(&self, path: &str, content: impl AsRef<[u8]>) -> Result<()> {
         self.write(path, content)?;
+        self.compress(path)
+    }
+
+    /// Replaces `path` with `path.gz`.
+    pub(super) fn compress(&self, path: &str) -> Result<()> {
         cargo::run(Command::new("gzip").args(["--best", "--no-name"]).arg(self.path(path)))
     }
 

@@ -25,6 +25,15 @@ printf '#!/bin/sh\necho "$*" >>/run/systemctl.log\n' >/usr/bin/systemctl
 chmod +x /usr/bin/systemctl
 "#;
 
+const ROTATE: &str = "
+install -d -o kvorum -g kvorum -m 0750 /var/log/kvorum
+log=$(grep -o '/var/log/[a-z./]*' /etc/kvorum/kvnode.toml)
+echo {} | install -o kvorum -g kvorum -m 0600 /dev/stdin $log
+logrotate --force /etc/logrotate.d/kvorum
+test -s $log.1
+grep -x 'reload kvnode.service' /run/systemctl.log
+";
+
 pub(super) fn check(context: &Context<'_>, sandbox: &Sandbox, programs: &Programs) -> Result<()> {
     let sh = |script: &str| sandbox.shell(script, &[]);
     ensure!(
@@ -40,6 +49,8 @@ pub(super) fn check(context: &Context<'_>, sandbox: &Sandbox, programs: &Program
     sh(&format!("test ! -L {ENABLED}")).context("the installation enabled the node")?;
     sh(&format!("test ! -L {BACKUP_ENABLED}")).context("the installation enabled backups")?;
     check_units(sandbox)?;
+    super::check_notices(&sh("cd /usr/share/doc/kvorum; test -s rust-library.html; zcat third*")?)?;
+    sh(ROTATE).context("logrotate does not rotate the audit log and reload the node")?;
     sh(&format!("echo 'name = \"edited\"' >>{CONFIG}; systemctl.real --root=/ enable kvnode"))?;
     let node = start_unit(context, sandbox)?;
     retry("the node to store a key", || sh("kvctl put greeting hello"))?;

@@ -28,6 +28,9 @@ pub(super) fn check<'a>(
 ) -> Result<Image<'a>> {
     let image = Image::build(context, sandbox, programs)?;
     let container = image.create("single")?;
+    let root = output(image.buildah().args(["mount", "single"]))?;
+    let notices = r#"cd "$1/usr/share/doc"; cat libc6/copyright kvorum/rust* kvorum/third-party"#;
+    super::check_notices(&sandbox.shell(notices, &[Path::new(&root)])?)?;
     let run = |words: &[&str]| output(&mut container.command(&[], words));
     let command = [words(&image.config["Entrypoint"])?, words(&image.config["Cmd"])?].concat();
     let health = words(&image.config["Healthcheck"]["Test"])?;
@@ -38,6 +41,7 @@ pub(super) fn check<'a>(
     let node = start()?;
     retry("the health check to pass", || run(health))?;
     retry("the node to store a key", || run(&["kvctl", "put", "greeting", "hello"]))?;
+    retry("the single node to be healthy", || run(&["kvctl", "health"]))?;
     let ready = node.stop_wrapped()?;
     ensure!(ready.contains("client=0.0.0.0:7400"), "the node does not listen on 0.0.0.0: {ready}");
     let owners = r#"find "$1" -type f -printf '%U\n' | sort -u"#;
