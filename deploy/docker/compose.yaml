@@ -11,7 +11,7 @@
 name: kvorum
 
 x-node: &node
-  image: kvorum:0.1.1
+  image: kvorum:0.2.0
   pull_policy: never
   command: [run]
   restart: unless-stopped

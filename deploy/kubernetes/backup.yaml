@@ -39,7 +39,7 @@ spec:
           # The image has no shell. As an init container, `create` must succeed before `prune` runs.
           initContainers:
             - name: create
-              image: "kvorum:0.1.1"
+              image: "kvorum:0.2.0"
               imagePullPolicy: IfNotPresent
               command: [/usr/bin/kvctl]
               args:
@@ -67,7 +67,7 @@ spec:
                   drop: [ALL]
           containers:
             - name: prune
-              image: "kvorum:0.1.1"
+              image: "kvorum:0.2.0"
               imagePullPolicy: IfNotPresent
               command: [/usr/bin/kvctl]
               args:

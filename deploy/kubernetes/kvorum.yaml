@@ -145,7 +145,7 @@ spec:
                     app.kubernetes.io/instance: "kvorum"
       containers:
         - name: kvnode
-          image: "kvorum:0.1.1"
+          image: "kvorum:0.2.0"
           imagePullPolicy: IfNotPresent
           command: [/usr/bin/kvnode]
           args: [run]

@@ -61,8 +61,8 @@ fn describe(path: &[&str], mut listed: BTreeSet<String>) -> String {
 fn the_reference_of_each_program_is_current() {
     for program in PROGRAMS {
         let page = format!(
-            "# `{program}` reference\n\nGenerated from `{program} --help`. A command also takes the \
-             options of its parents.\n{}",
+            "# `{program}` reference\n\nGenerated from `{program} --help`. A command also takes \
+             the options of its parents.\n{}",
             describe(&[program], BTreeSet::new())
         );
         let name = format!("docs/reference/{program}.md");
