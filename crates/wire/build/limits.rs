@@ -1,5 +1,5 @@
 //! The limits on request fields, and the generator of the tables for `src/limits.rs`. The build
-//! fails if a request has a repeated field without a limit. `docs/limits.md` lists them.
+//! fails if a request has a repeated field without a limit. `docs/reference/limits.md` lists them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

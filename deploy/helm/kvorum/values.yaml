@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains these values, and values.schema.json checks them.
+# docs/operating/kubernetes.md explains these values, and values.schema.json checks them.
 
 # The number of nodes. Changing it restarts no pod. Before you lower it, decommission the pods with
 # the highest numbers: `kvctl node leave NAME --wait`.
@@ -37,7 +37,7 @@ resources:
   # The request and the limit, in Mi or Gi. The node's memory budget is two thirds of it.
   memory: 1536Mi
 
-# Further settings of docs/configuration.md, such as `log-format: json`.
+# Further settings of docs/reference/configuration.md, such as `log-format: json`.
 settings:
   # About half of `resources.cpu`. The node's own default counts all cores of the machine.
   shards: 1
@@ -62,7 +62,7 @@ console:
   # Further host names under which browsers reach the console, such as that of an Ingress.
   hosts: []
 
-# A CronJob that runs `kvctl backup create` and then `prune`. See docs/backup.md.
+# A CronJob that runs `kvctl backup create` and then `prune`. See docs/operating/backup.md.
 backup:
   enabled: false
   schedule: "0 */6 * * *"

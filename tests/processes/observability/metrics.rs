@@ -185,9 +185,11 @@ fn family_of(series: &str) -> String {
 
 #[test]
 fn the_monitoring_page_lists_exactly_the_exported_metrics() {
-    let page =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/monitoring.md"))
-            .unwrap();
+    let page = std::fs::read_to_string(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../docs/operating/monitoring.md"
+    ))
+    .unwrap();
     let (_, section) = page.split_once("\n## Metrics\n").unwrap();
     let section = section.split("\n## ").next().unwrap();
     let words = section.split('`').skip(1).step_by(2).filter_map(|piece| piece.split('{').next());

@@ -64,7 +64,7 @@ fn each_incompatibility_is_counted_and_shown_with_its_remedy() {
     let status = cluster.run("n1", &["status", "--wide"]);
     let console = console_overview(node);
     assert!(console.contains("LMOVE (1)"), "{console}");
-    let manual = include_str!("../../../docs/monitoring.md");
+    let manual = include_str!("../../../docs/operating/monitoring.md");
     for kind in expected.keys() {
         assert!(manual.contains(&format!("`{kind}`")), "{kind} is not documented");
     }

@@ -1,4 +1,4 @@
-//! A rolling upgrade from a released commit, as docs/upgrades.md describes it.
+//! A rolling upgrade from a released commit, as docs/operating/upgrades.md describes it.
 //!
 //! The old and the new `kvbench verify` run throughout, until after the switch to the newest peer
 //! protocol. If the release has them, so do loads on strong keyspaces and the Redis port, which

@@ -1,4 +1,4 @@
-//! Generates `docs/redis-commands.md` from the table, and checks that the file is current.
+//! Generates `docs/reference/redis-commands.md` from the table, and checks that it is current.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,12 +12,13 @@ const INTRODUCTION: &str = "\
 <!-- Generated from the command table: UPDATE_DOCS=1 cargo test -p kvorum-redis reference -->
 
 Every command of Redis 7.0 is listed here. A supported command takes the same options and gives the
-same replies as in Redis 7.0, except for the difference beside it. [Redis](redis.md) describes what
-applies to all commands: the limits on keys and values, the order within a pipeline, and failures.
+same replies as in Redis 7.0, except for the difference beside it. [Redis](../applications/redis.md)
+describes what applies to all commands: the limits on keys and values, the order within a pipeline,
+and failures.
 
 A command marked † can run concurrently with the connection's commands on other keys, if it names
 one key. With ‡, it can unless an option makes it conditional or returns the old value, as `NX`,
-`XX` and `GET` do for `SET`. Other commands keep [their order](redis.md#pipelines).
+`XX` and `GET` do for `SET`. Other commands keep [their order](../applications/redis.md#pipelines).
 ";
 
 const ONE_KEY_ONLY: &str = "All keys must be the same, because Kvorum cannot write several keys \
@@ -94,12 +95,12 @@ fn page() -> String {
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the test maintains a file")]
 fn the_manual_lists_the_table() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/redis-commands.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/redis-commands.md");
     if std::env::var_os("UPDATE_DOCS").is_some() {
         std::fs::write(&path, page()).unwrap();
     }
     assert!(
         std::fs::read_to_string(&path).unwrap() == page(),
-        "docs/redis-commands.md is out of date; run this test with UPDATE_DOCS=1"
+        "docs/reference/redis-commands.md is out of date; run this test with UPDATE_DOCS=1"
     );
 }

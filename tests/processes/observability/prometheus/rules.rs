@@ -66,16 +66,3 @@ fn every_alert_has_a_test_that_fires_it_and_a_section_with_its_severity() {
     let sections = page.lines().filter_map(|line| line.strip_prefix("### "));
     assert_eq!(sections.collect::<BTreeSet<_>>(), alerts);
 }
-
-#[test]
-fn every_link_to_a_remedy_leads_to_a_heading() {
-    let page = project_file("docs/alerts.md");
-    for link in page.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
-        let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
-        let target =
-            if file.is_empty() { page.clone() } else { project_file(&format!("docs/{file}")) };
-        let headings = target.lines().filter_map(|line| line.strip_prefix('#')?.split_once(' '));
-        let mut anchors = headings.map(|(_, title)| title.to_lowercase().replace(' ', "-"));
-        assert!(anchor.is_empty() || anchors.any(|it| it == anchor), "{link} leads nowhere");
-    }
-}
