@@ -260,6 +260,12 @@ impl Client {
                 let read = GetOptions::new().level(options.level).consistency(options.consistency);
                 let read = read.timeout(left());
                 let seen = self.get_with(key.clone(), &read).await?;
+                if seen.replicas.sloppy && seen.versions.is_empty() {
+                    let message = "the reachable nodes have no version to delete, but the other \
+                                   replicas may. Try again, or use level `one`";
+                    let endpoint = self.core().config.endpoints.join(",");
+                    return Err(Error::Rejected { endpoint, message: message.into() });
+                }
                 self.delete_seen(&key, options, seen.context, left()).await
             }
             result => result,

@@ -89,6 +89,11 @@ fn sloppy_writes_succeed_on_both_sides_and_converge() {
             with_no_replica_here += usize::from(on_minority == 0);
             for (side, clients) in sides.iter().enumerate() {
                 let here = if side == 0 { 3 - on_minority } else { on_minority };
+                if here == 1 {
+                    assert!(clients[1].get(account(n)).await.unwrap().replicas.sloppy);
+                    let error = clients[1].delete(account(n)).await.unwrap_err();
+                    assert!(error.to_string().contains("no version to delete"), "{error}");
+                }
                 for client in clients {
                     let value = format!("side {side}");
                     let written = client.put(account(n), value.clone()).await.unwrap();

@@ -7,7 +7,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use kvorum_client::{Client, Error, GetOptions, Level, PutOptions, ValueType, Version};
+use kvorum_client::{
+    Client, Consistency, Error, GetOptions, Level, PutOptions, ValueType, Version,
+};
 use kvorum_dump::{Expiry, Record, Value};
 
 use super::Ttl;
@@ -75,7 +77,12 @@ impl Store {
         let left =
             || deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
         let read = GetOptions::new().level(self.level).timeout(left());
-        let held = self.client.get_with(record.key.clone(), &read).await?;
+        let mut held = self.client.get_with(record.key.clone(), &read).await?;
+        if held.replicas.sloppy {
+            // A value that the read has missed would become its own sibling.
+            let strict = read.consistency(Consistency::Strict).timeout(left());
+            held = self.client.get_with(record.key.clone(), &strict).await?;
+        }
         let end = |expiry| self.end(expiry, now_ms);
         for (number, value) in missing(&record.values, end, held.versions) {
             let options = PutOptions::new().level(self.level).timeout(left()).copy(number, now_ms);

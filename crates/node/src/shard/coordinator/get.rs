@@ -253,7 +253,7 @@ impl Get {
         let preference = &self.reading.preference;
         let next = preference.fallbacks(replica).find(|node| !self.fallbacks.was_asked(*node));
         let Some(node) = next else {
-            if self.empty_fallbacks == 0 {
+            if self.empty_fallbacks == 0 || self.reading.needs_copies() {
                 return self.vote(common, quorum::Input::NoStandIn { replica });
             }
             self.empty_fallbacks -= 1;

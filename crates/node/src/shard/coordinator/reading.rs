@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use kvorum_quorum::{self as quorum, Outcome, Requirement};
+use kvorum_quorum::{self as quorum, Level, Outcome, Requirement};
 
 use super::preference::RequestedLevel;
 use super::shortage::{Standing, lower_level};
@@ -79,6 +79,13 @@ impl Reading {
             Self { preference, tally, deadline, need, min_replicas, fallbacks, asked_at, wake },
             decisions,
         ))
+    }
+
+    /// Whether the request or the keyspace insists on several copies of the data, which a fallback
+    /// without a hint cannot supply.
+    pub(in crate::shard) fn needs_copies(&self) -> bool {
+        let Need::RequestedLevel(asked) = &self.need else { return true };
+        asked.level.or(asked.keyspace_level) == Some(Level::All) || asked.min_replicas > 1
     }
 
     /// Whether the replica set has changed since the read started.

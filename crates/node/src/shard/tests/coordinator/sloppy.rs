@@ -291,6 +291,17 @@ fn a_fallback_without_a_hint_does_not_overtake_a_slow_replica() {
 }
 
 #[test]
+fn a_fallback_without_a_hint_does_not_count_at_level_all() {
+    let mut bench = started(fallbacks(&[3, 5]));
+    bench.ask(get("k", Level::All));
+    let (node, _, op) = fallback_requests(&mut bench)[0];
+    bench.peer(2, holds(op, None));
+    bench.peer(node, holds(op, None));
+    bench.handle(Input::Unsent { to: NodeId(3), op });
+    assert_eq!(failure(&bench.reply()).kind, FailureKind::Rejected);
+}
+
+#[test]
 fn only_a_replica_can_confirm_that_a_key_is_absent() {
     for (kept, expected) in [(Record::lww(dot(0), None, None), None), (record(0, "v"), Some("v"))] {
         let mut bench = started(Setup { me: 4, ..fallbacks(&[1, 2, 3]) });
