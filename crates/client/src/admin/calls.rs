@@ -28,6 +28,7 @@ use crate::retry::perform::{TRY_ANOTHER, refusal, silence};
 use crate::routing::node::Node;
 use crate::routing::route::{Routes, Target};
 use crate::transport::channel::Channel;
+use crate::transport::dialer::CONNECT_TIMEOUT;
 use crate::transport::identity::{is_wrong_cluster, reported};
 use crate::transport::session::{Failure, OPEN_TIMEOUT, wrong_port};
 
@@ -102,9 +103,7 @@ pub(crate) async fn trace(
     let (deadline, mut failures) = (Instant::now() + timeout, Failures::default());
     let mut candidates = routes.candidates(Target::Anything);
     while let Some(node) = candidates.next() {
-        let left = deadline.saturating_duration_since(Instant::now());
-        let by = if candidates.has_next() { deadline - left / 2 } else { deadline };
-        match channel(&node, by).await {
+        match channel(&node, connect_by(deadline, candidates.has_next())).await {
             Ok(channel) => {
                 let mut client = MaintenanceClient::new(channel);
                 let left = deadline.saturating_duration_since(Instant::now());
@@ -268,7 +267,7 @@ pub(crate) async fn ask_on<C, T>(
             break;
         }
         let wait = if candidates.has_next() { left / 2 } else { left };
-        let response = match channel(&node, now + wait).await {
+        let response = match channel(&node, connect_by(now + wait, candidates.has_next())).await {
             Ok(channel) => {
                 let answer = timeout_at(now + wait, call(open(channel))).await;
                 convert_result(&node, wait, answer)
@@ -324,6 +323,11 @@ pub(crate) async fn connect(node: &Node, by: Instant) -> Result<AdminClient<Chan
 
 fn admin(channel: Channel) -> AdminClient<Channel> {
     AdminClient::new(channel).max_decoding_message_size(64 * 1024 * 1024)
+}
+
+/// A busy node gets the whole time for its handshake only if there is no other node to try.
+pub(crate) fn connect_by(deadline: Instant, has_next: bool) -> Instant {
+    if has_next { deadline.min(Instant::now() + CONNECT_TIMEOUT) } else { deadline }
 }
 
 /// Opens a dedicated connection to a node.

@@ -13,7 +13,7 @@ use crate::transport::identity::ClusterPin;
 use crate::transport::socket::{Socket, TlsFailure};
 
 /// Timeout for name lookup and the TCP handshake, which need no work from the node's process.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What all connections of a client share.
 #[derive(Debug, Clone, Default)]
