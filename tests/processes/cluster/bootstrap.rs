@@ -273,6 +273,7 @@ fn a_rolling_upgrade_can_be_rolled_back_until_the_new_protocol_is_in_use() {
     let finished = cluster.run("n3", &["cluster", "upgrade", "finish"]);
     assert_eq!(finished, "finished: the cluster uses peer protocol 15\n");
     assert_eq!(cluster.run("n2", &["count"]).trim(), written.to_string());
+    wait_for("n1 has switched", || (shown(&cluster, "n1")["protocol"] == 15).then_some(()));
     // An older version logs why its peers reject it.
     let node = cluster.node_mut("n1");
     node.kill();

@@ -253,7 +253,7 @@ fn protocol_for(
     }
     let message = format!(
         "{feature} needs peer protocol {needed}: upgrade all nodes first; `kvctl status` names the \
-         old ones"
+         old ones, or a hold"
     );
     Err(ChangeError { kind: ChangeErrorKind::Refused, message })
 }

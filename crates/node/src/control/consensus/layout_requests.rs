@@ -165,7 +165,7 @@ pub(in crate::control) fn with_request(
     let needs_upgrade = |feature: &str| {
         refused(format!(
             "{feature} needs peer protocol {EXTENDED_LAYOUT_PROTOCOL}: upgrade all nodes \
-             first; `kvctl status` names the old ones"
+             first; `kvctl status` names the old ones, or a hold"
         ))
     };
     let change = match &request.action {

@@ -48,7 +48,7 @@ pub(super) fn with_security_request(
     if protocol < SECURITY_PROTOCOL {
         return Err(refused(format!(
             "users and the security policy need peer protocol {SECURITY_PROTOCOL}: upgrade all \
-             nodes first; `kvctl status` names the old ones"
+             nodes first; `kvctl status` names the old ones, or a hold"
         )));
     }
     let given = Circumstances::new(now_ms, request.has_cluster_key);

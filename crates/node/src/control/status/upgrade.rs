@@ -35,10 +35,10 @@ impl Inspector<'_> {
     /// A cluster that several seeds bootstrap begins with the oldest protocol. A node that is
     /// restarted with a cluster key before the switch would be cut off.
     pub(super) fn unfinished_bootstrap(&self) -> Option<Problem> {
-        let current = self.topo.current()?;
-        let is_switching = match self.topo.common_protocol(current) {
+        let current = self.topo.current().filter(|_| !self.topo.members.hold().is_held())?;
+        let is_switching = match self.topo.supported_protocol(current) {
             0 => current.version == ClusterVersion::FIRST,
-            common => common > current.protocol,
+            supported => supported > current.protocol,
         };
         (is_switching && current.protocol < SECURITY_PROTOCOL.min(self.topo.own().protocol)).then(
             || {
