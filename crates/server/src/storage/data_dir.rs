@@ -419,7 +419,7 @@ impl DataDir {
 
     pub(crate) fn upgrade_hold(&self) -> Result<UpgradeHold, DataDirError> {
         let Some(bytes) = self.read(UPGRADE_HOLD)? else { return Ok(UpgradeHold::default()) };
-        // Anything but a number holds, such as the empty file that an operator has created.
+        // Anything but a number holds, so that an operator can write the file.
         Ok(UpgradeHold::from_bits(String::from_utf8_lossy(&bytes).trim().parse().unwrap_or(1)))
     }
 
