@@ -98,7 +98,7 @@ impl Admin {
 impl NodeHandle {
     async fn hold_upgrade(&self, is_held: bool) -> Result<ClusterStatus, AdminError> {
         let pending = self.ask(|reply| ControlEvent::HoldUpgrade { is_held, reply }).await??;
-        if !pending.is_saved_within(SAVE_TIMEOUT).await {
+        if !pending.wait_until_saved(SAVE_TIMEOUT).await {
             let message = "the node has not saved the change yet; check its log, and try again";
             return Err(AdminError::change(ChangeErrorKind::Indeterminate, message));
         }

@@ -57,7 +57,7 @@ pub(crate) struct PendingHold {
 }
 
 impl PendingHold {
-    pub(crate) async fn is_saved_within(mut self, timeout: Duration) -> bool {
+    pub(crate) async fn wait_until_saved(mut self, timeout: Duration) -> bool {
         let saved = self.saved.wait_for(|saved| *saved >= self.hold);
         matches!(tokio::time::timeout(timeout, saved).await, Ok(Ok(_)))
     }
