@@ -62,6 +62,26 @@ pub(crate) struct Node {
     pub(crate) process: Option<Process>,
 }
 
+impl Drop for Node {
+    /// Shows the state of a failed test's node, whose files are about to be removed.
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            return;
+        }
+        let log = std::fs::read_to_string(self.log_path()).unwrap_or_default();
+        let lines: Vec<&str> = log.lines().collect();
+        println!("{}:\n{}", self.name, lines[lines.len().saturating_sub(8)..].join("\n"));
+        for command in [&["health"][..], &["cluster", "show"]] {
+            if self.process.is_some()
+                && let Ok(output) =
+                    binary("kvctl").args(["-e", &self.client]).args(command).output()
+            {
+                print!("{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+            }
+        }
+    }
+}
+
 impl Node {
     /// Starts a node with its data in `directory/name`, and waits until it is ready.
     pub(super) fn start(
