@@ -256,7 +256,7 @@ mod tests {
                 let text = text(&status, WIDTH, false);
                 assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
                 assert!(
-                    text.contains(&format!("\n{state} (n")),
+                    text.contains(&format!("\n{state} ({name}): ")),
                     "the state is not explained: {text}"
                 );
             }
