@@ -32,7 +32,10 @@ async fn add_totals(target: &Target, hints: &mut Hints) {
         let Some(index) = hints.unanswered.iter().position(is_missing) else { continue };
         let Some(gauges) = node.gauges else { continue };
         if gauges.hints == 0 {
-            hints.unanswered.remove(index);
+            // The cause may be a wrong address, which the operator must still hear of.
+            let error = hints.unanswered.remove(index).error;
+            let name = quoted(name.as_bytes());
+            KVCTL.complain(&format!("note: {name} holds no hints, but is out of reach: {error}"));
             hints.answered += 1;
         } else {
             let total = format!("{} ({})", gauges.hints, size(gauges.hint_bytes));
