@@ -47,16 +47,21 @@ pub(super) fn run(context: &Context<'_>) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::release::git;
+
+    /// Prints the matches of a pattern, except for the build folders of Cargo projects.
+    const SOURCES: &str = r#"for path in $0; do
+        [[ ! -e $path || $path == */target && -e $path/../Cargo.toml ]] || echo "$path"
+    done"#;
 
     #[test]
-    fn no_pattern_takes_a_tracked_file_out_of_an_admitted_folder() {
+    fn no_pattern_takes_a_source_file_out_of_an_admitted_folder() {
         let root = crate::root().unwrap();
         let patterns = fs::read_to_string(root.join(".dockerignore")).unwrap();
         let excludes = |line: &&str| !["", "*"].contains(line) && !line.starts_with(['#', '!']);
         for pattern in patterns.lines().filter(excludes) {
-            let globs = [format!(":(glob){pattern}"), format!(":(glob){pattern}/**")];
-            let files = cargo::text(git(&root).arg("ls-files").args(globs)).unwrap();
+            let mut bash = Command::new("bash");
+            bash.current_dir(&root).args(["-O", "globstar", "-c", SOURCES, pattern]);
+            let files = cargo::text(&mut bash).unwrap();
             assert_eq!(files, "", "{pattern} keeps these out of the image's build");
         }
     }
