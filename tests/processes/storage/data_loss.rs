@@ -101,37 +101,6 @@ pub(crate) fn assert_stores_all_locally(cluster: &mut Cluster, name: &str, value
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn a_node_resyncs_a_deleted_store_and_no_read_misses_a_write() {
-    // More partitions leave the readers time during the resync.
-    let mut cluster = Cluster::bootstrap(3, &["--partitions", "64"], &[]);
-    put_all(&cluster, "n1", "v");
-    put_ballast(&cluster);
-    assert_eq!(member(&cluster, "n1", "n2")["in_doubt"], false);
-    let readers = Readers::start(&cluster, &["n1", "n3"], "v");
-    let node = cluster.node_mut("n2");
-    node.kill();
-    fs::remove_dir_all(node.data().join("lsm")).unwrap();
-    node.restart();
-    // The recovering node still serves reads, from other replicas.
-    let through_it = Readers::start(&cluster, &["n2"], "v");
-    wait_until_recovered(&cluster, "n2");
-    for (readers, which) in [(readers, "n1 and n3"), (through_it, "n2")] {
-        let (succeeded, errors) = readers.end();
-        eprintln!("{succeeded} reads through {which}, errors: {errors:?}");
-        assert!(succeeded > 0, "nothing was read through {which}");
-        assert!(errors.is_empty(), "two replicas were readable throughout: {errors:?}");
-    }
-    assert!(
-        cluster.node("n2").log().contains(" recovering: its store is gone"),
-        "{}",
-        cluster.node("n2").log()
-    );
-    cluster.wait_until_up(3);
-    assert_stores_all_locally(&mut cluster, "n2", "v");
-}
-
-#[test]
-#[ignore = "cargo xtask ci runs it"]
 fn a_killed_node_resyncs_writes_that_sled_had_not_flushed() {
     let mut cluster = start(&["--engine", "sled", "--durability", "interval"]);
     assert!(cluster.node("n2").log().contains("if the process or the machine crashes"));
@@ -363,4 +332,39 @@ fn a_memory_cluster_serves_again_after_all_nodes_restart() {
     }
     cluster.run("n2", &["put", "k", "v", "-w", "all"]);
     assert_eq!(cluster.run("n3", &["get", "k", "-r", "all"]), "v\n");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn a_node_resyncs_a_deleted_store_and_no_read_misses_a_write() {
+        // More partitions leave the readers time during the resync.
+        let mut cluster = Cluster::bootstrap(3, &["--partitions", "64"], &[]);
+        put_all(&cluster, "n1", "v");
+        put_ballast(&cluster);
+        assert_eq!(member(&cluster, "n1", "n2")["in_doubt"], false);
+        let readers = Readers::start(&cluster, &["n1", "n3"], "v");
+        let node = cluster.node_mut("n2");
+        node.kill();
+        fs::remove_dir_all(node.data().join("lsm")).unwrap();
+        node.restart();
+        // The recovering node still serves reads, from other replicas.
+        let through_it = Readers::start(&cluster, &["n2"], "v");
+        wait_until_recovered(&cluster, "n2");
+        for (readers, which) in [(readers, "n1 and n3"), (through_it, "n2")] {
+            let (succeeded, errors) = readers.end();
+            eprintln!("{succeeded} reads through {which}, errors: {errors:?}");
+            assert!(succeeded > 0, "nothing was read through {which}");
+            assert!(errors.is_empty(), "two replicas were readable throughout: {errors:?}");
+        }
+        assert!(
+            cluster.node("n2").log().contains(" recovering: its store is gone"),
+            "{}",
+            cluster.node("n2").log()
+        );
+        cluster.wait_until_up(3);
+        assert_stores_all_locally(&mut cluster, "n2", "v");
+    }
 }
