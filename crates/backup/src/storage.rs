@@ -23,8 +23,9 @@ use self::location::Place;
 use self::memory::Memory;
 use self::s3::Bucket;
 
-/// Limit on one read, so that a corrupt object cannot exhaust memory. A pack has at most 48 MiB.
-pub(crate) const MAX_OBJECT_BYTES: usize = 64 << 20;
+/// Limit on one read, so that a corrupt object cannot exhaust memory. Manifests grow with the data,
+/// and buckets of version 0.1.1 may hold one of this size.
+pub(crate) const MAX_OBJECT_BYTES: usize = 256 << 20;
 
 /// How to reach a bucket. What is not set here comes from the `AWS_*` variables, and then from the
 /// AWS profile. A directory needs none of it.
@@ -139,7 +140,7 @@ impl Storage {
     ///
     /// # Errors
     ///
-    /// If the object is missing ([`StorageError::is_not_found`]), exceeds 64 MiB, or cannot be
+    /// If the object is missing ([`StorageError::is_not_found`]), exceeds 256 MiB, or cannot be
     /// read.
     pub async fn get(&self, name: &str) -> Result<Bytes, StorageError> {
         check_name(name)?;

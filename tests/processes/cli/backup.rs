@@ -187,7 +187,7 @@ fn oversized_packs_and_manifests_count_as_corrupt() {
     let id = backup["id"].as_str().unwrap();
     for name in [format!("packs/{id}-1"), format!("backups/{id}.manifest")] {
         let file = File::options().write(true).open(shell.cluster.path("here").join(&name));
-        file.unwrap().set_len(65 << 20).unwrap();
+        file.unwrap().set_len(257 << 20).unwrap();
         let verified = shell.json("backup verify here");
         assert!(verified["problems"].to_string().contains(&name), "{verified}");
         assert!(verified["bytes"].as_u64().unwrap() < 1 << 20, "{verified}");

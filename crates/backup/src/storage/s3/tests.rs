@@ -77,14 +77,14 @@ async fn a_refusal_is_one_line_and_is_not_retried() {
     let explained = |status, code: &str, message: &str| {
         response(status, &format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>"))
     };
-    let huge = "HTTP/1.1 200 OK\r\nContent-Length: 100000000\r\n\r\n";
+    let huge = "HTTP/1.1 200 OK\r\nContent-Length: 300000000\r\n\r\n";
     for (answer, kind, hint) in [
         (error("403 No", "SignatureDoesNotMatch"), Kind::Denied, "credentials in the environment"),
         (error("403 No", "AccessDenied"), Kind::Denied, "s3:GetObject"),
         (explained("403 No", "AccessDenied", "no\n&quot;kms:X&quot;"), Kind::Denied, "no 'kms:X'"),
         (explained("400 No", "KMS.DisabledException", "key is off"), Kind::Other, "key is off"),
         (explained("400 No", "InvalidToken", "hidden"), Kind::Denied, "(InvalidToken)"),
-        (huge.to_owned(), Kind::TooLarge, "64 MiB"),
+        (huge.to_owned(), Kind::TooLarge, "256 MiB"),
         (error("400 No", "ExpiredToken"), Kind::Denied, "renew"),
         (error("404 No", "NoSuchBucket"), Kind::Usage, "the bucket b does not exist"),
         (error("404 No", "NoSuchKey"), Kind::NotFound, "s3://b/p/f/x: it does not exist"),
