@@ -17,7 +17,7 @@ export const rate = known((value) => (value >= 10 ? count(value) : `${Number(val
 export const compact = known((value) => scaled(value, 1000, ["", "k", "M", "G"]));
 export const micros = known((value) => scaled(value, 1000, [" µs", " ms", " s"]));
 export const bytes = known((value) =>
-  scaled(Math.round(value), 1024, [" B", " KiB", " MiB", " GiB", " TiB"]));
+  scaled(Math.round(value), 1000, [" B", " kB", " MB", " GB", " TB"]));
 export const percent = known((share) => `${Number((share * 100).toFixed(share < 0.1 ? 1 : 0))}%`);
 export const clock = known((ms) => new Date(ms).toLocaleTimeString("en-GB"));
 export const dateTime = known((ms) => new Date(ms).toLocaleString("sv"));

@@ -78,7 +78,7 @@ mod long {
 
         look_up(&mut browser, "large", "large");
         assert!(browser.text("pre").len() <= 4096);
-        assert!(browser.text(".value").contains("Showing the first 4 KiB of 1 MiB"));
+        assert!(browser.text(".value").contains("Showing the first 4.1 kB of 1.05 MB"));
         assert_fits(&mut browser, "a large value");
         browser.on(".download", "click()");
         let file = browser.downloads().join("large.bin");
