@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Subcommand;
 use kvorum_cli::{Exit, Failure, duration, one_line};
-use kvorum_tls::{CertificateDir, Error, Issued};
+use kvorum_tls::{CertificateDir, Error, IdentityFiles, Issued, ServerTls};
 use serde::Serialize;
 
 use crate::KVCTL;
@@ -89,10 +89,19 @@ struct Certificate {
 
 pub(crate) fn run(command: CertCommand, output: Output) -> Result<(), Failure> {
     let CertCommand::Create(args) = command;
+    let before = IdentityFiles::in_dir(&args.dir).and_then(|files| ServerTls::load(files, None));
     let report = create(&args).map_err(|error| {
         let is_ours = matches!(error, Error::Write { .. } | Error::Library(_));
         Failure::new(if is_ours { Exit::Other } else { Exit::Usage }, error.to_string())
     })?;
+    if let (Ok(before), Some(server)) = (before, &report.server) {
+        for name in before.certificate().names().iter().filter(|old| !server.names.contains(old)) {
+            KVCTL.complain(&format!(
+                "warning: the new certificate no longer names {name}; if clients still use that \
+                 host, repeat the command with all hosts"
+            ));
+        }
+    }
     for name in report.server.iter().flat_map(|server| &server.names) {
         if name.strip_prefix("*.").is_some_and(|domain| !domain.contains('.')) {
             KVCTL.complain(&format!(

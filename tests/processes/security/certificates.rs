@@ -53,6 +53,10 @@ fn created_certificates_secure_a_node_and_are_renewed_from_the_same_ca() {
     assert_eq!(report["clients"][0]["cert"], "certs/client-shop.crt");
     assert_eq!(kept(), before);
     wait_for("the node uses the new certificate", || put().status.success().then_some(()));
+
+    assert_eq!(second.stderr, b"");
+    let warning = String::from_utf8(create(dir.path(), &["127.0.0.1"]).stderr).unwrap();
+    assert!(warning.contains("no longer names db1.example"), "{warning}");
 }
 
 #[test]
