@@ -19,7 +19,7 @@ fn output(path: &[&str], flag: &str) -> String {
 /// Splits a list of options or commands into entries, each with its continuation lines.
 fn entries(list: &str) -> Vec<String> {
     let mut entries: Vec<String> = Vec::new();
-    for line in list.lines() {
+    for line in list.lines().filter(|line| !line.trim().is_empty()) {
         match entries.last_mut() {
             Some(entry) if line.starts_with("       ") => entry.extend(["\n", line]),
             _ => entries.push(line.to_owned()),
@@ -28,14 +28,32 @@ fn entries(list: &str) -> Vec<String> {
     entries
 }
 
+fn is_option_list(paragraph: &str) -> bool {
+    paragraph.lines().next().is_some_and(|heading| heading.to_lowercase().ends_with("options:"))
+}
+
+/// Splits a help text at its empty lines, except those between the entries of a list of options.
+fn sections(help: &str) -> Vec<String> {
+    let mut sections: Vec<String> = Vec::new();
+    for paragraph in help.trim_end().split("\n\n") {
+        match sections.last_mut() {
+            Some(list) if is_option_list(list) && paragraph.starts_with(' ') => {
+                list.extend(["\n", paragraph]);
+            }
+            _ => sections.push(paragraph.to_owned()),
+        }
+    }
+    sections
+}
+
 /// Describes a command and its subcommands, without the options that a parent has `listed`.
 fn describe(path: &[&str], mut listed: BTreeSet<String>) -> String {
     let mut paragraphs = Vec::new();
     let mut subcommands = Vec::new();
-    for paragraph in output(path, "--help").trim_end().split("\n\n") {
+    for paragraph in sections(&output(path, "--help")) {
         let (heading, list) = paragraph.split_once('\n').unwrap_or_default();
         let mut entries = entries(list);
-        if heading.to_lowercase().ends_with("options:") {
+        if is_option_list(&paragraph) {
             entries.retain(|entry| listed.insert(entry.split_whitespace().collect()));
             if !entries.is_empty() {
                 paragraphs.push(format!("{heading}\n{}", entries.join("\n")));
@@ -45,7 +63,7 @@ fn describe(path: &[&str], mut listed: BTreeSet<String>) -> String {
         if heading == "Commands:" {
             subcommands = entries;
         }
-        paragraphs.push(paragraph.to_owned());
+        paragraphs.push(paragraph);
     }
     let level = "#".repeat(path.len().max(2));
     let mut text =
