@@ -160,7 +160,12 @@ fn all_seeds_recover_from_disk_loss() {
     for lost in ["n1", "n2", "n3"] {
         lose_disk(cluster.node_mut(lost));
     }
-    for lost in ["n1", "n2", "n3"] {
+    // Started together, they would race n4's reconnection. `node` tests that in virtual time.
+    cluster.node_mut("n1").launch();
+    wait_for("n1 has found its cluster", || {
+        cluster.states("n1")?.iter().any(|(name, _)| name == "n4").then_some(())
+    });
+    for lost in ["n2", "n3"] {
         cluster.node_mut(lost).launch();
     }
     for node in ["n1", "n2", "n3"] {
