@@ -38,6 +38,7 @@ use crate::peer::rejection::Rejection;
 use crate::peer::seal::Seal;
 use crate::peer::task::Task;
 use crate::peer::traffic::{Traffic, claimed_sender};
+use crate::runtime::control_inbox::PeerInlet;
 use crate::runtime::control_loop::Snapshot;
 use crate::runtime::monitor::Monitor;
 use crate::runtime::shard_loop;
@@ -156,8 +157,8 @@ impl v1::peer_server::Peer for PeerService {
     }
 }
 
-/// Passes the messages of one control stream to the control thread. While its queue is full the
-/// stream is not read, so that a sender that floods this node loses only its own messages.
+/// Passes the messages of one control stream to the control thread. A sender that floods this node
+/// loses only its own messages.
 async fn deliver_control(
     mut incoming: Streaming<v1::ControlFrames>,
     control: mpsc::Sender<ControlMessage>,
@@ -165,6 +166,7 @@ async fn deliver_control(
     traffic: Arc<Traffic>,
 ) -> Result<(), Status> {
     const WHAT: &str = "a control message";
+    let control = PeerInlet::open(control);
     while let Some(v1::ControlFrames { frames }) = incoming.message().await? {
         for sealed in frames {
             let (bytes, unverified) = (prost::Message::encoded_len(&sealed), sealed.clone());
@@ -180,8 +182,7 @@ async fn deliver_control(
             traffic.received.count(&frame, bytes);
             let reply_to = frame.reply_to.clone();
             match codec::control::control_message(frame) {
-                // Sending fails only when the node has stopped.
-                Ok(message) => drop(control.send(message).await),
+                Ok(message) => control.send(message).await,
                 Err(bad) => {
                     tracing::debug!("cannot decode a control frame: {bad}");
                     traffic.reject(

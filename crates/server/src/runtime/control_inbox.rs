@@ -1,12 +1,12 @@
 //! The inputs of the control thread. Each kind of source has its own queue, so that none can crowd
-//! out another. No input is dropped: shard reports are merged, and all other senders wait for
-//! capacity in FIFO order.
+//! out another. Shard reports are merged, and all other senders wait for capacity in FIFO order.
+//! Only a connection that falls behind drops anything: what its peer sends periodically.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kvorum_node::control::MergedReports;
-use kvorum_node::{ControlInput, ControlMessage, GcReport, Report};
+use kvorum_node::{ControlBody, ControlInput, ControlMessage, GcReport, Report};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
@@ -14,6 +14,8 @@ use crate::runtime::control_loop::ControlEvent;
 
 /// The length of each queue. Short, because during a flood a new entry waits behind a full queue.
 const QUEUE: usize = 64;
+/// The messages of one connection that wait behind a full queue.
+const CONNECTION_QUEUE: usize = 8;
 /// Reports are collected at most this often, which bounds their share of the control thread.
 const REPORT_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -34,6 +36,37 @@ pub(crate) struct ControlSenders {
     /// The node's own background work: completed saves, connection states, disk measurements.
     pub(crate) local: mpsc::Sender<ControlInput>,
     pub(crate) reports: Arc<ReportSlots>,
+}
+
+/// One connection's way into [`ControlSenders::peers`].
+pub(crate) struct PeerInlet(mpsc::Sender<ControlMessage>);
+
+impl PeerInlet {
+    pub(crate) fn open(shared: mpsc::Sender<ControlMessage>) -> Self {
+        let (own, mut waiting) = mpsc::channel(CONNECTION_QUEUE);
+        tokio::spawn(async move {
+            while let Some(message) = waiting.recv().await {
+                // Sending fails only when the node has stopped.
+                drop(shared.send(message).await);
+            }
+        });
+        Self(own)
+    }
+
+    /// Gossip and probes keep coming however slow this node is. If they waited, they would pile up
+    /// in the socket's buffers, delay votes by minutes, and make the peer's clock look behind.
+    pub(crate) async fn send(&self, message: ControlMessage) {
+        use ControlBody::{Gossip, Recall, Recalled};
+        let is_periodic = matches!(message.body, Gossip(_) | Recall { .. } | Recalled(_));
+        if !is_periodic {
+            return drop(self.0.send(message).await);
+        }
+        if self.0.capacity() == 0 {
+            // Unless the shared queue is full too, this makes room.
+            tokio::task::yield_now().await;
+        }
+        drop(self.0.try_send(message));
+    }
 }
 
 pub(crate) struct ControlInbox {
@@ -131,7 +164,7 @@ impl ControlInbox {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::{ClusterVersion, ControlBody, NodeId};
+    use kvorum_node::{ActorId, ClusterVersion, NodeId};
     use tokio::sync::oneshot;
 
     use super::*;
@@ -139,6 +172,23 @@ mod tests {
     fn message(from: u64) -> ControlMessage {
         let body = ControlBody::FetchCluster { have: ClusterVersion::default() };
         ControlMessage { cluster: None, from: NodeId(from), reply_to: "".into(), clock_ms: 0, body }
+    }
+
+    #[tokio::test]
+    async fn periodic_messages_do_not_pile_up_ahead_of_others() {
+        let (senders, mut inbox) = ControlInbox::new(1);
+        let inlet = PeerInlet::open(senders.peers);
+        for _ in 0..1000 {
+            let body = ControlBody::Recall { actor: ActorId(1) };
+            let sent = inlet.send(ControlMessage { body, ..message(2) });
+            tokio::time::timeout(Duration::from_secs(60), sent).await.expect("it does not wait");
+        }
+        tokio::spawn(async move { inlet.send(message(2)).await });
+        let mut ahead = 0;
+        while inbox.peers.recv().await.unwrap() != message(2) {
+            ahead += 1;
+        }
+        assert_eq!(ahead, QUEUE + 1 + CONNECTION_QUEUE);
     }
 
     #[tokio::test]
