@@ -49,7 +49,7 @@ fn each_incompatibility_is_counted_and_shown_with_its_remedy() {
     let node = cluster.node("n1");
     let mut expected = counts(node);
     let compatible = "MULTI|INCR a|INCR a|EXEC|LPOP a|GET|DEL a a|MGET a b|CLUSTER SLOTS|\
-        EVAL error('mine') 0|EVAL redis.call('del','a') 2 a b";
+        EVAL error('mine') 0|EVAL redis.call('del','a') 2 a b|CLIENT MAINT_NOTIFICATIONS ON";
     send(node, compatible);
     assert_eq!(counts(node), expected);
     for (kind, commands) in provocations() {

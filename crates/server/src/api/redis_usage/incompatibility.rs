@@ -6,6 +6,8 @@
 
 /// A longer error is a script's own, and is not searched.
 const MAX_ERROR_BYTES: usize = 2048;
+/// Client libraries try this on each connection, and Redis 7.0 refuses it too.
+const HARMLESS: &str = "ERR unknown subcommand 'maint_notifications'. Try CLIENT HELP.";
 
 #[derive(Debug)]
 pub(crate) struct Incompatibility {
@@ -47,7 +49,7 @@ impl Incompatibility {
 
     /// The kind of an error reply; `None` for a client's mistake, or a failure of the cluster.
     pub(crate) fn of(error: &str) -> Option<&'static Self> {
-        if error.len() > MAX_ERROR_BYTES {
+        if error.len() > MAX_ERROR_BYTES || error.eq_ignore_ascii_case(HARMLESS) {
             return None;
         }
         if unsupported_in_script(error).is_some() {
