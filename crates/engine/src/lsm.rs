@@ -422,8 +422,8 @@ fn store_error(error: &Error) -> StoreError {
 fn opening_error(error: &Error) -> StoreError {
     let advice = match error {
         Error::Corruption { .. } => {
-            "restore the data directory from a backup, or restart this node with an empty \
-             --data-dir"
+            "restart this node with an empty --data-dir; if no other node holds its data, then run \
+             `kvctl restore`"
         }
         Error::Locked { .. } => "stop the node that uses it, or choose another --data-dir",
         Error::MissingFeature { .. } => "the data is intact",

@@ -371,7 +371,7 @@ fn corruption_is_reported_with_file_offset_and_remedy() {
     let Err(StoreError::Corruption(what)) = try_open(directory.path(), &Arc::default()) else {
         panic!("the corrupt store was opened")
     };
-    for words in [manifest.to_str().unwrap(), " at byte ", "restore the data directory"] {
+    for words in [manifest.to_str().unwrap(), " at byte ", "kvctl restore"] {
         assert!(what.contains(words), "{what}");
     }
 }

@@ -131,7 +131,7 @@ impl CorruptTables {
              disk if this happens again"
         } else {
             "no other node holds this data, so the table is kept and its corrupt part cannot be \
-             read; stop the node and restore its data directory from a backup; without one, `kvctl \
+             read; load a backup into a new cluster with `kvctl restore`; without one, `kvctl \
              get` still reads all other keys"
         };
         self.found.send_if_modified(|found| {

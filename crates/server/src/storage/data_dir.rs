@@ -108,7 +108,7 @@ pub enum DataDirError {
     Foreign(PathBuf),
     /// The directory holds a node's data, but no identity file.
     #[error(
-        "{0} is missing, so the node that owns this data is unknown; restore it from a backup, or \
+        "{0} is missing, so the node that owns this data is unknown; restore it from a copy, or \
          restart this node with an empty --data-dir"
     )]
     NoIdentity(PathBuf),
@@ -125,7 +125,7 @@ pub enum DataDirError {
     },
     /// A file in the directory is corrupt.
     #[error(
-        "{path} is corrupt: {why}; restore it from a backup, or restart this node with an empty \
+        "{path} is corrupt: {why}; restore it from a copy, or restart this node with an empty \
          --data-dir"
     )]
     Damaged {
