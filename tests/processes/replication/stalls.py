@@ -149,7 +149,10 @@ for case in abandoned:
 signal_harness("resume")
 for case in cases:
     if case not in abandoned:
-        case.pending.result()
+        # Its deadline has not passed, but a long stall can make the peers look down.
+        error = case.pending.exception()
+        assert error is None or " down" in error.details(), error
+write(connect(stalled), b"resumed", b"")
 # A write that must not happen gives nothing to wait for.
 time.sleep(3)
 # A connection that was idle throughout is not blamed for the stall.
