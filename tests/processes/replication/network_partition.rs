@@ -77,7 +77,7 @@ fn heal(cluster: &Cluster, network: &Network) {
 fn sloppy_writes_succeed_on_both_sides_and_converge() {
     let network = Network::new();
     let cluster = Cluster::behind(&network, 5, &[]);
-    cluster.run("n1", &["keyspace", "create", "carts", "--mode", "causal"]);
+    cluster.run("n1", &["keyspace", "create", "carts", "--mode", "causal", "--timeout", "60s"]);
     cut(&cluster, &network);
     block_on(async {
         let of_side =

@@ -29,17 +29,6 @@ fn promtool(arguments: &[&str], file: PathBuf) {
 }
 
 #[test]
-#[ignore = "cargo xtask ci runs it"]
-fn promtool_accepts_the_configuration_and_passes_the_rule_tests() {
-    require_tool("promtool");
-    promtool(&["check", "config"], project_path(CONFIGURATION));
-    promtool(&["check", "rules", "--lint-fatal"], project_path(RULES));
-    for file in test_files() {
-        promtool(&["test", "rules"], file);
-    }
-}
-
-#[test]
 fn every_alert_has_a_test_that_fires_it_and_a_section_with_its_severity() {
     let (rules, page) = (project_file(RULES), project_file("docs/alerts.md"));
     let tests: String =
@@ -65,4 +54,19 @@ fn every_alert_has_a_test_that_fires_it_and_a_section_with_its_severity() {
     }
     let sections = page.lines().filter_map(|line| line.strip_prefix("### "));
     assert_eq!(sections.collect::<BTreeSet<_>>(), alerts);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn promtool_accepts_the_configuration_and_passes_the_rule_tests() {
+        require_tool("promtool");
+        promtool(&["check", "config"], project_path(CONFIGURATION));
+        promtool(&["check", "rules", "--lint-fatal"], project_path(RULES));
+        for file in test_files() {
+            promtool(&["test", "rules"], file);
+        }
+    }
 }
