@@ -10,6 +10,9 @@ use std::{fs, io};
 use prost::Message;
 use prost_types::FileDescriptorSet;
 
+/// The cases that would make the internal `Frame` larger than 128 bytes.
+const BOXED_FRAMES: &[&str] = &["write", "fetch", "fetch_reply", "forward", "command", "outcome"];
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = ["kv", "admin", "security", "monitor", "backup", "peer"];
     let files = files.map(|name| format!("proto/kvorum/v1/{name}.proto"));
@@ -28,14 +31,22 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         limits::generate("internal::v1", &current),
     ];
     fs::write(out.join("limits.rs"), limits.concat())?;
-    generate_types(released, &out.join("released"))?;
-    generate_types(current, &out.join("internal"))?;
+    generate_types(released, &[], &out.join("released"))?;
+    generate_types(current, BOXED_FRAMES, &out.join("internal"))?;
     Ok(())
 }
 
-fn generate_types(descriptors: FileDescriptorSet, directory: &Path) -> io::Result<()> {
+fn generate_types(
+    descriptors: FileDescriptorSet,
+    boxed_frames: &[&str],
+    directory: &Path,
+) -> io::Result<()> {
     fs::create_dir_all(directory)?;
-    tonic_prost_build::configure()
+    let mut builder = tonic_prost_build::configure();
+    for case in boxed_frames {
+        builder = builder.boxed(format!(".kvorum.v1.Frame.message.{case}"));
+    }
+    builder
         .out_dir(directory)
         .codec_path("crate::limits::codec::LimitedCodec")
         .bytes(".") // Decoded bytes are slices of the receive buffer, not copies.

@@ -6,6 +6,7 @@ mod args;
 mod backup;
 mod cert;
 mod cluster;
+mod compat;
 mod data;
 mod inspect;
 mod monitor;

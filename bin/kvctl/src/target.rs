@@ -120,7 +120,8 @@ async fn endpoints_in_cluster(
                     cluster => format!("cluster {cluster}"),
                 };
                 // The user may lack the right to see the node's name.
-                let name = node.status().await.map_or(endpoint, |status| status.answered_by);
+                let report = node.admin().status().await;
+                let name = report.map_or(endpoint, |report| report.status.answered_by);
                 let message = format!("{name} belongs to {other}, not to {expected}");
                 return Err(Failure::new(Exit::Refused, message));
             }

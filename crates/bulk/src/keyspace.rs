@@ -27,7 +27,7 @@ pub fn is_database(keyspace: &str) -> bool {
 /// Redis port would create it: `strong`, with a limit of 1 MiB.
 ///
 /// # Errors
-/// As [`find_keyspace`] and [`Client::create_keyspace`].
+/// As [`find_keyspace`] and [`Admin::create_keyspace`](kvorum_client::Admin::create_keyspace).
 pub async fn find_or_create_database(
     client: &Client,
 ) -> Result<Option<KeyspaceDescription>, Error> {
@@ -35,7 +35,7 @@ pub async fn find_or_create_database(
     match describe(client).await? {
         None if is_database(name) => {
             let new = NewKeyspace::new(name).mode("strong").max_pair_bytes(DATABASE_PAIR_BYTES);
-            client.create_and_describe_keyspace(&new).await.map(Some)
+            client.admin().create_keyspace(&new).await.map(Some)
         }
         found => Ok(found),
     }
@@ -44,7 +44,7 @@ pub async fn find_or_create_database(
 async fn describe(client: &Client) -> Result<Option<KeyspaceDescription>, Error> {
     let start = Instant::now();
     loop {
-        match client.describe_keyspaces().await {
+        match client.admin().keyspaces().await {
             Ok(all) => {
                 return Ok(all
                     .keyspaces

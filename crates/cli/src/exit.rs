@@ -5,6 +5,8 @@ use std::process::ExitCode;
 
 use kvorum_client::{Attempt, Error};
 
+use crate::compat;
+
 /// Advice for an endpoint that is not a Kvorum node, or not its client port.
 const WRONG_ENDPOINT_ADVICE: &str = "specify the right endpoint with -e or KVORUM_ENDPOINT";
 
@@ -119,7 +121,7 @@ impl Failure {
     pub fn offering(self, flag: &str) -> Failure {
         match self {
             Failure::Said(exit, message) => {
-                Failure::Said(exit, message.replace("use level `", &format!("use `{flag} ")))
+                Failure::Said(exit, compat::with_level_flag(&message, flag))
             }
             other => other,
         }
@@ -147,7 +149,9 @@ pub fn verdict(error: &Error) -> (Exit, &'static str) {
         | Error::PermissionDenied { .. }
         | Error::Unsupported { .. } => (Exit::Refused, ""),
         // Strong keyspaces have no causal contexts.
-        Error::Precondition { message, .. } if message.contains(" strong") => (Exit::Refused, ""),
+        Error::Precondition { message, .. } if compat::is_about_strong_mode(message) => {
+            (Exit::Refused, "")
+        }
         Error::Precondition { .. } => (Exit::Refused, "see kvctl get --show-context"),
         Error::Rejected { .. }
         | Error::Overloaded { .. }

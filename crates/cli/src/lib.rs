@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+mod compat;
 mod credentials;
 pub mod duration;
 pub mod endpoint;

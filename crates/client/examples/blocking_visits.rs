@@ -19,7 +19,7 @@ fn main() -> Result<(), Box<dyn Error>> {
 pub(crate) fn run(endpoint: &str) -> Result<BTreeMap<Bytes, Bytes>, Box<dyn Error>> {
     let client = Client::connect(Config::new([endpoint]))?;
     let keyspace = NewKeyspace::new("visits").mode("strong");
-    client.call(async |client| client.create_keyspace(&keyspace).await)?;
+    client.call(async |client| client.admin().create_keyspace(&keyspace).await)?;
     let visits = client.in_keyspace("visits");
 
     let visitors = ["/", "/about", "/"].map(|page| {

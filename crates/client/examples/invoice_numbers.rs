@@ -19,7 +19,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 /// Returns the numbers that five workers have drawn.
 pub(crate) async fn run(endpoint: &str) -> Result<Vec<i64>, Box<dyn Error>> {
     let client = Client::connect(Config::new([endpoint])).await?;
-    client.create_keyspace(&NewKeyspace::new("billing").mode("strong")).await?;
+    client.admin().create_keyspace(&NewKeyspace::new("billing").mode("strong")).await?;
     let billing = client.in_keyspace("billing");
 
     let mut workers = JoinSet::new();

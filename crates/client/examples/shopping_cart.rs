@@ -21,7 +21,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 /// Returns the cart after two concurrent writes, and after a write that has seen both.
 pub(crate) async fn run(endpoint: &str) -> Result<(Got, Got), Box<dyn Error>> {
     let client = Client::connect(Config::new([endpoint])).await?;
-    client.create_keyspace(&NewKeyspace::new("carts").mode("causal")).await?;
+    client.admin().create_keyspace(&NewKeyspace::new("carts").mode("causal")).await?;
     let carts = client.in_keyspace("carts");
 
     // Two devices read the cart, and neither sees what the other adds.

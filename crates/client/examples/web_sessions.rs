@@ -17,7 +17,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 /// Logs two users in and one of them out, and returns the users that remain.
 pub(crate) async fn run(endpoint: &str) -> Result<Vec<String>, Box<dyn Error>> {
     let client = Client::connect(Config::new([endpoint])).await?;
-    client.create_keyspace(&NewKeyspace::new("sessions")).await?;
+    client.admin().create_keyspace(&NewKeyspace::new("sessions")).await?;
     let sessions = client.in_keyspace("sessions");
 
     let half_an_hour = PutOptions::new().ttl(Duration::from_secs(30 * 60));

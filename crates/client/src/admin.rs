@@ -21,3 +21,43 @@ pub(crate) mod tracker;
 pub(crate) mod verify;
 pub(crate) mod watch;
 pub(crate) mod why;
+
+use crate::{Bytes, Client, Error, StatusWithGc, WhyWithGc};
+
+/// Operator calls, from [`Client::admin`]. Later versions may add fields to their results.
+///
+/// ```no_run
+/// # async fn example(client: kvorum_client::Client) -> Result<(), kvorum_client::Error> {
+/// for problem in client.admin().health().await?.problems {
+///     println!("{problem}");
+/// }
+/// # Ok(()) }
+/// ```
+#[derive(Debug, Clone, Copy)]
+pub struct Admin<'a> {
+    pub(crate) client: &'a Client,
+}
+
+impl Admin<'_> {
+    /// Returns the cluster's status, as seen by one of the endpoints.
+    ///
+    /// # Errors
+    /// As [`Client::get`]. Every endpoint is tried once.
+    pub async fn status(self) -> Result<StatusWithGc, Error> {
+        let core = self.client.core();
+        calls::status(&core.routes, core.config.timeout).await.map(StatusWithGc::from)
+    }
+
+    /// Returns each replica's state for a key of the client's keyspace: its versions, including
+    /// tombstones and expired values, its causal context, and the hints that members hold for it.
+    ///
+    /// # Errors
+    /// As [`Admin::status`]. An unresponsive replica is not an error, and is reported in its own
+    /// entry. [`Why::silent`](crate::Why::silent) lists the members that do not report their hints.
+    pub async fn why(self, key: impl Into<Bytes>) -> Result<WhyWithGc, Error> {
+        let core = self.client.core();
+        calls::why(&core.routes, core.config.timeout, self.client.keyspace(), key.into())
+            .await
+            .map(WhyWithGc::from)
+    }
+}

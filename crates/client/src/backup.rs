@@ -9,8 +9,9 @@ use kvorum_wire::internal::v1;
 use kvorum_wire::internal::v1::backup_client::BackupClient;
 use tonic::{Response, Status};
 
-use crate::admin::calls::{self, UNKNOWN_CALL};
+use crate::admin::calls;
 use crate::admin::change;
+use crate::compat::error_text::is_unknown_call;
 use crate::convert::millis;
 use crate::transport::channel::Channel;
 use crate::{Client, Error};
@@ -95,7 +96,8 @@ impl Client {
     /// `read` on `*`.
     ///
     /// # Errors
-    /// As [`Client::create_keyspace`]; [`Error::Unsupported`] until all nodes are upgraded.
+    /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace); [`Error::Unsupported`] until
+    /// all nodes are upgraded.
     pub async fn record_backup(&self, backup: &BackupRecord) -> Result<(), Error> {
         let call = async |mut node: Service, timeout_ms| {
             let BackupRecord { id, started_ms, ended_ms } = backup.clone();
@@ -109,7 +111,7 @@ impl Client {
     /// Returns the last recorded backup, if there is one. Needs the right `monitor`.
     ///
     /// # Errors
-    /// As [`Client::status`]; [`Error::Unsupported`] from older nodes.
+    /// As [`Admin::status`](crate::Admin::status); [`Error::Unsupported`] from older nodes.
     pub async fn last_backup(&self) -> Result<Option<LastBackup>, Error> {
         let call =
             async |mut node: Service| node.show_last_backup(v1::ShowLastBackupRequest {}).await;
@@ -200,7 +202,7 @@ impl LastBackup {
 /// Other calls report a node that lacks them as [`Error::Protocol`].
 fn recognise_older_node(error: Error) -> Error {
     match error {
-        Error::Protocol { endpoint, message } if message == UNKNOWN_CALL => {
+        Error::Protocol { endpoint, message } if is_unknown_call(&message) => {
             let message = "the node runs an older version; upgrade all nodes first".to_owned();
             Error::Unsupported { endpoint, message }
         }

@@ -23,8 +23,8 @@ use crate::routing::mode::KnownMode;
 use crate::routing::refresh::{refresh, refresh_loop};
 use crate::routing::route::{Routes, Target};
 use crate::{
-    Config, DeleteOptions, Error, GetOptions, Got, PutOptions, Ring, Route, Scan, ScanOptions,
-    Status, StatusWithGc, Trace, Why, WhyWithGc, Written,
+    Admin, Config, DeleteOptions, Error, GetOptions, Got, PutOptions, Ring, Route, Scan,
+    ScanOptions, Trace, Written,
 };
 
 pub(crate) const RESPONSE_MATCHES: &str =
@@ -303,58 +303,27 @@ impl Client {
         Scan::new(self.clone(), options)
     }
 
-    /// Returns the cluster's status, as seen by one of the endpoints.
-    ///
-    /// # Errors
-    /// As [`Client::get`]. Every endpoint is tried once.
-    pub async fn status(&self) -> Result<Status, Error> {
-        self.status_with_gc().await.map(|it| it.status)
-    }
-
-    /// Like [`Client::status`], with the nodes that hold garbage collection back.
-    ///
-    /// # Errors
-    /// As [`Client::status`].
-    pub async fn status_with_gc(&self) -> Result<StatusWithGc, Error> {
-        let core = &self.core;
-        calls::status(&core.routes, core.config.timeout).await.map(StatusWithGc::from)
+    /// Returns the calls for the cluster's status and health, the replicas of a key, and listing,
+    /// creating and altering keyspaces.
+    #[must_use]
+    pub fn admin(&self) -> Admin<'_> {
+        Admin { client: self }
     }
 
     /// Returns the placement of a key or, without a key, the balance of the layout.
     ///
     /// # Errors
-    /// As [`Client::status`].
+    /// As [`Admin::status`].
     pub async fn ring(&self, key: Option<&[u8]>) -> Result<Ring, Error> {
         let core = &self.core;
         calls::ring(&core.routes, core.config.timeout, key).await.map(Ring::from)
-    }
-
-    /// Returns each replica's state for a key: its versions, including tombstones and expired
-    /// values, its causal context, and the hints that members hold for it.
-    ///
-    /// # Errors
-    /// As [`Client::status`]. An unresponsive replica is not an error, and is reported in its own
-    /// entry. Members that do not report their hints are listed in [`Why::silent`].
-    pub async fn why(&self, key: impl Into<Bytes>) -> Result<Why, Error> {
-        self.why_with_gc(key).await.map(|it| it.why)
-    }
-
-    /// Like [`Client::why`], with what the purge of a tombstone or an expired value waits for.
-    ///
-    /// # Errors
-    /// As [`Client::why`].
-    pub async fn why_with_gc(&self, key: impl Into<Bytes>) -> Result<WhyWithGc, Error> {
-        let core = &self.core;
-        calls::why(&core.routes, core.config.timeout, self.keyspace(), key.into())
-            .await
-            .map(WhyWithGc::from)
     }
 
     /// Reads a key, or writes `value`, and returns the timeline of the request. A traced write is a
     /// normal write, and is never retried.
     ///
     /// # Errors
-    /// As [`Client::status`]. A failure of the traced request itself is reported in
+    /// As [`Admin::status`]. A failure of the traced request itself is reported in
     /// [`Trace::error`].
     pub async fn trace(&self, key: impl Into<Bytes>, value: Option<Bytes>) -> Result<Trace, Error> {
         let (core, keyspace) = (&self.core, self.keyspace());

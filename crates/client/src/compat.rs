@@ -1,5 +1,8 @@
-//! The released conversions for the frozen types of `kvorum_wire::v1`. The client itself uses the
-//! current types, which have the same encoding.
+//! Support for released programs and nodes. This file has the conversions for the frozen types of
+//! `kvorum_wire::v1`. The client itself uses the current types, which have the same encoding.
+
+mod admin;
+pub(crate) mod error_text;
 
 use kvorum_wire::limits::Limited;
 use kvorum_wire::{internal, v1};

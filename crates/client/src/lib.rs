@@ -20,6 +20,7 @@ mod routing;
 mod strong;
 mod transport;
 
+pub use admin::Admin;
 pub use admin::cluster_state::{ClusterMember, ClusterState};
 pub use admin::compact::{CompactedNode, Compaction};
 pub use admin::gc::{GcStatus, GcWait, StatusWithGc, WhyWithGc};

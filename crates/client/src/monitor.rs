@@ -11,6 +11,7 @@ use kvorum_wire::internal::v1::monitor_client::MonitorClient;
 use tonic::{Response, Status};
 
 use crate::admin::calls;
+use crate::compat::error_text::is_unknown_call;
 use crate::transport::channel::Channel;
 use crate::{Client, Error};
 
@@ -87,7 +88,7 @@ impl Client {
         let open = |channel| Service::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES);
         match calls::ask_on(&core.routes, core.config.timeout, open, call).await {
             Ok((_, response)) => Ok(response),
-            Err(Error::Protocol { endpoint, message }) if message == calls::UNKNOWN_CALL => {
+            Err(Error::Protocol { endpoint, message }) if is_unknown_call(&message) => {
                 let message = "the node runs an older version without statistics, or is not a \
                                Kvorum node; upgrade it";
                 Err(Error::Protocol { endpoint, message: message.into() })

@@ -20,7 +20,7 @@ pub(crate) async fn not_ready(
 ) -> Option<String> {
     let status =
         match Client::connect(config(&node.client, credentials).timeout(CHECK_TIMEOUT)).await {
-            Ok(client) => client.status().await,
+            Ok(client) => client.admin().status().await.map(|report| report.status),
             Err(error) => Err(error),
         };
     let starting = || format!("{} is not serving yet", node.name);

@@ -63,6 +63,9 @@ pub trait Completions: Send + Sync {
     fn durable(&self, shard: ShardIndex, seq: LogSeq);
     /// The write-ahead log failed. No further batch of any shard will become durable.
     fn failed(&self, error: &StoreError);
+    /// Why the log fails, if that is known; the first call counts. It precedes
+    /// [`failed`](Self::failed), unless a write on another thread notices the failure first.
+    fn failure_cause(&self, _: FailureCause) {}
     /// A corrupt table was found. The same table may be reported repeatedly.
     fn damaged(&self, _: &Damage) {}
     /// The store is being opened, and may have lost durable writes. Returns whether to open it
@@ -71,6 +74,16 @@ pub trait Completions: Send + Sync {
     fn accept_lost_writes(&self, _: &Damage) -> bool {
         false
     }
+}
+
+/// The reason for a failure of the write-ahead log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FailureCause {
+    /// A system call failed with this `errno`.
+    Os(i32),
+    /// A file of the `lsm` engine is corrupt.
+    CorruptFile,
 }
 
 /// Corruption in stored data.

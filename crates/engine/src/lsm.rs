@@ -36,7 +36,7 @@ use self::hot::HotRecords;
 use super::{
     Batch, Checked, Completions, Damage, Durability, Engine, Figure, Opening, Submitted, TryGet,
 };
-use crate::{Shares, bounds, keyspace_range};
+use crate::{FailureCause, Shares, bounds, keyspace_range};
 
 /// The maximum time between log syncs with durability `interval`.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
@@ -108,7 +108,19 @@ impl Reports {
         }
     }
 
+    fn report_cause(&self, error: &Error) {
+        let cause = match error {
+            Error::Io { source, .. } => source.raw_os_error().map(FailureCause::Os),
+            Error::Corruption { .. } => Some(FailureCause::CorruptFile),
+            _ => None,
+        };
+        if let Some(cause) = cause {
+            self.completions.failure_cause(cause);
+        }
+    }
+
     fn failed(&self, error: &Error) {
+        self.report_cause(error);
         if !self.failed.swap(true, Ordering::AcqRel) {
             self.completions.failed(&store_error(error));
         }
@@ -117,6 +129,8 @@ impl Reports {
     /// Reports a log or compaction failure, which would go unnoticed while there are no writes.
     fn background_failed(&self, error: &Error) {
         if error.damaged_table().is_some() {
+            // The next write fails, with an error that has no source.
+            self.report_cause(error);
             self.completions.damaged(&damage(error));
         } else {
             self.failed(error);

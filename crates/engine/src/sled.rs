@@ -20,8 +20,8 @@ use bytes::Bytes;
 use kvorum_node::{KeyRange, KeyspaceId, Page, Record, StoreError, StoredKey};
 
 use super::{
-    Batch, Checked, Completions, Damage, Durability, Engine, Opening, Submitted, TryGet, bounds,
-    fill_page, keyspace_range,
+    Batch, Checked, Completions, Damage, Durability, Engine, FailureCause, Opening, Submitted,
+    TryGet, bounds, fill_page, keyspace_range,
 };
 
 /// Number of keys removed per batch.
@@ -132,6 +132,11 @@ fn write_batches(
 ) {
     while let Some(batches) = queue.take() {
         if let Err(error) = write_group(db, durability, &batches) {
+            if let ::sled::Error::Io(source) = &error
+                && let Some(errno) = source.raw_os_error()
+            {
+                completions.failure_cause(FailureCause::Os(errno));
+            }
             let error = io_error(&error);
             queue.state().failure = Some(error.clone());
             completions.failed(&error);

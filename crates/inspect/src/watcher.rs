@@ -106,13 +106,13 @@ async fn poll_node(client: Result<Client, Error>) -> Result<Polled, Error> {
     let client = client?;
     let (stats, health, hot_keys, status) = tokio::join!(
         client.stats(Duration::ZERO),
-        client.health_report(),
+        client.admin().health(),
         client.hot_keys(),
-        client.status(),
+        client.admin().status(),
     );
     let snapshot = Snapshot { health: health.ok(), stats: stats?, hot_keys: hot_keys.ok() };
-    let addresses = status.ok().map(|status| {
-        let mut members = status.members;
+    let addresses = status.ok().map(|report| {
+        let mut members = report.status.members;
         members.retain(|member| member.state != "left" && is_known(&member.client));
         members.sort_by_key(|member| member.state != "up");
         members.into_iter().map(|member| member.client).collect()

@@ -23,7 +23,6 @@ pub enum Error {
         source: Arc<io::Error>,
     },
     /// Stored data is corrupt. Corrupt data is never returned to the caller.
-    // `kvorum-server` matches the phrase " at byte ".
     #[error("{} is corrupt at byte {offset}: {what}", file.display())]
     Corruption {
         /// The corrupt file.

@@ -23,8 +23,8 @@ struct Cluster {
     nodes: Vec<Node>,
     now: Now,
     /// Pending inputs, each with the index of its node.
-    inputs: VecDeque<(usize, Input)>,
-    replies: Vec<Response>,
+    inputs: VecDeque<(usize, ShardInput)>,
+    replies: Vec<ClientResponse>,
 }
 
 fn main() {
@@ -38,7 +38,7 @@ fn main() {
         let operation = match &verb[..] {
             "put" => put(key),
             "get" if number < 64 => put(key),
-            "get" => Operation::Get { key, level: None, consistency: None },
+            "get" => ClientOperation::Get { key, level: None, consistency: None },
             _ => panic!("usage: three_nodes put|get [COUNT] [alone]"),
         };
         cluster.ask(operation);
@@ -46,8 +46,8 @@ fn main() {
     println!("{count} responses, the last: {:?}", cluster.replies.last());
 }
 
-fn put(key: bytes::Bytes) -> Operation {
-    Operation::Put {
+fn put(key: bytes::Bytes) -> ClientOperation {
+    ClientOperation::Put {
         key,
         value: vec![b'v'; 100].into(),
         ttl_ms: None,
@@ -64,64 +64,64 @@ impl Cluster {
     fn new(anti_entropy: bool) -> Cluster {
         let nodes = (1..=3).map(|number| Node::new(number, anti_entropy)).collect();
         let now = Now { elapsed: Duration::from_secs(1), unix_ms: 1_700_000_000_000 };
-        let inputs = (0..3).map(|at| (at, Input::Started)).collect();
+        let inputs = (0..3).map(|at| (at, ShardInput::Started)).collect();
         Cluster { nodes, now, inputs, replies: Vec::new() }
     }
 
     /// Sends a request to the first node and processes all resulting inputs, without delays.
-    fn ask(&mut self, operation: Operation) {
+    fn ask(&mut self, operation: ClientOperation) {
         self.now.elapsed += Duration::from_micros(100);
         let from = ClientRef { session: 1, request: 0 };
-        let request =
-            Request { keyspace: DEFAULT_KEYSPACE, timeout: Duration::from_secs(1), operation };
-        self.inputs.push_back((0, Input::Client { from, request }));
+        let request = ClientRequest::new(DEFAULT_KEYSPACE, Duration::from_secs(1), operation);
+        self.inputs.push_back((0, ShardInput::Client { from, request }));
         let mut effects = Vec::new();
         while let Some((at, input)) = self.inputs.pop_front() {
-            self.nodes[at].shard.handle(self.now, input, &mut effects);
+            self.nodes[at].shard.step(self.now, input, &mut effects);
             self.perform(at, &mut effects);
         }
         for at in 0..self.nodes.len() {
             if self.nodes[at].shard.next_timeout().is_some_and(|next| next <= self.now.elapsed) {
-                self.nodes[at].shard.handle_timeout(self.now, &mut effects);
+                self.nodes[at].shard.step(self.now, ShardInput::Timeout, &mut effects);
                 self.perform(at, &mut effects);
             }
         }
     }
 
-    fn perform(&mut self, at: usize, effects: &mut Vec<Effect>) {
+    fn perform(&mut self, at: usize, effects: &mut Vec<ShardEffect>) {
         let store = &mut self.nodes[at].store;
         let mut durable = None;
         for effect in effects.drain(..) {
             match effect {
-                Effect::Reply { response, .. } => self.replies.push(response),
-                Effect::Send { to, row, until, message, .. } => {
+                ShardEffect::Reply { response, .. } => self.replies.push(response),
+                ShardEffect::Send { to, row, until, message, .. } => {
                     let from = PeerShard { node: id(at), shard: ShardIndex(0) };
-                    let input = Input::Peer { from, row, until, message };
+                    let input = ShardInput::Peer { from, row, until, message };
                     self.inputs.push_back((to.node.0 as usize - 1, input));
                 }
-                Effect::Append { seq, key, record } => {
+                ShardEffect::Append { seq, key, record, .. } => {
                     store.insert(key, record);
                     durable = Some(seq);
                 }
-                Effect::Erase { seq, key } => {
+                ShardEffect::Erase { seq, key, .. } => {
                     store.remove(&key);
                     durable = Some(seq);
                 }
-                Effect::Load { op, key, .. } => {
+                ShardEffect::Load { op, key, .. } => {
                     let result = Ok(store.get(&key).cloned());
-                    self.inputs.push_back((at, Input::Loaded { op, result }));
+                    self.inputs.push_back((at, ShardInput::Loaded { op, result }));
                 }
-                Effect::Scan { op, range, .. } => {
+                ShardEffect::Scan { op, range, .. } => {
                     let rows = store.iter().filter(|(key, _)| range.contains(key.as_bytes()));
                     let rows = rows.map(|(key, record)| (key.clone(), record.clone())).collect();
                     let result = Ok(Page { rows, more: false });
-                    self.inputs.push_back((at, Input::Scanned { op, result }));
+                    self.inputs.push_back((at, ShardInput::Scanned { op, result }));
                 }
-                Effect::Report(_) => {}
+                // There is no control plane to report to, and no partition moves away.
+                _ => {}
             }
         }
         if let Some(seq) = durable {
-            self.inputs.push_back((at, Input::Durable(seq)));
+            self.inputs.push_back((at, ShardInput::Durable(seq)));
         }
     }
 }
@@ -167,7 +167,8 @@ impl Node {
             limits: Limits { repair_every: limits.repair_every.filter(|_| anti_entropy), ..limits },
             seed: number as u64,
         };
-        Node { shard: Shard::new(config, Arc::new(view)), store: BTreeMap::new() }
+        let shard = Shard::with_options(ShardOptions::new(config), Arc::new(view));
+        Node { shard, store: BTreeMap::new() }
     }
 }
 

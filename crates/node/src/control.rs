@@ -16,7 +16,6 @@
 //! | `status` | nothing: it computes status, health and metrics from the others |
 
 mod agreed;
-mod backup;
 mod consensus;
 mod context;
 mod horizon;
@@ -27,13 +26,13 @@ mod note;
 mod publisher;
 mod queries;
 mod reports;
-mod security;
 mod status;
 #[cfg(test)]
 mod tests;
 mod topology;
 mod upgrade;
 
+use core::net::IpAddr;
 use core::time::Duration;
 
 use kvorum_gossip::{Evidence, Input, Setup};
@@ -41,7 +40,6 @@ use kvorum_gossip::{Evidence, Input, Setup};
 use crate::{Address, ControlBody, ControlMessage, GcReport, NodeId, Now, Secret};
 use consensus::Consensus;
 use consensus::acceptor::Ask;
-use consensus::changes::ChangeKind;
 use context::Context;
 use horizon::Horizon;
 use identity::Identity;
@@ -57,6 +55,7 @@ use topology::Topology;
 
 pub use consensus::acceptor::Seat;
 pub use consensus::bootstrap::Founding;
+pub use consensus::changes::{ClusterChange, Proposal};
 pub use consensus::layout_requests::{LayoutRequest, NodeChange};
 pub use consensus::outcome::{ChangeError, ChangeErrorKind, ChangeOutcome, Changed};
 pub use consensus::requester::Requester;
@@ -198,10 +197,12 @@ impl Control {
             ControlInput::LaneUp(address) => self.connection_changed(&address, true),
             ControlInput::LaneDown(address) => self.connection_changed(&address, false),
             ControlInput::ChangeCatalog { ticket, change, timeout } => {
-                consensus.request(ticket, ChangeKind::Keyspace(change.into()), timeout, cx);
+                let proposal = Proposal::new(ClusterChange::Keyspace(change.into()), None);
+                consensus.changes_mut().push(ticket, proposal, timeout, cx);
             }
             ControlInput::ChangeNodes { ticket, change, timeout } => {
-                consensus.request(ticket, ChangeKind::Layout(change.into()), timeout, cx);
+                let proposal = Proposal::new(ClusterChange::Layout(change.into()), None);
+                consensus.changes_mut().push(ticket, proposal, timeout, cx);
             }
         }
         self.settle(out);
@@ -280,34 +281,24 @@ impl Control {
         self.settle(out);
     }
 
-    /// Requests a keyspace change, like [`ControlInput::ChangeCatalog`] but of any kind. The
-    /// outcome is a [`ControlEffect::Changed`] with this ticket.
-    pub fn change_keyspaces(
+    /// Requests a change of the cluster state. The outcome is a [`ControlEffect::Changed`] with
+    /// this ticket. `ticket` and `timeout` are as in [`ControlInput::ChangeCatalog`].
+    pub fn propose(
         &mut self,
         now: Now,
         ticket: u64,
-        change: crate::KeyspaceChange,
+        proposal: Proposal,
         timeout: Duration,
         out: &mut impl Extend<ControlEffect>,
     ) {
         self.cx.set_now(now);
-        self.consensus.request(ticket, ChangeKind::Keyspace(change), timeout, &mut self.cx);
+        self.consensus.changes_mut().push(ticket, proposal, timeout, &mut self.cx);
         self.settle(out);
     }
 
-    /// Requests a layout change, like [`ControlInput::ChangeNodes`] but with options. The outcome
-    /// is a [`ControlEffect::Changed`] with this ticket.
-    pub fn change_layout(
-        &mut self,
-        now: Now,
-        ticket: u64,
-        request: LayoutRequest,
-        timeout: Duration,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        self.cx.set_now(now);
-        self.consensus.request(ticket, ChangeKind::Layout(request), timeout, &mut self.cx);
-        self.settle(out);
+    /// The proposal with this ticket, until it has an outcome.
+    pub(crate) fn pending_proposal(&mut self, ticket: u64) -> Option<&mut Proposal> {
+        self.consensus.changes_mut().pending(ticket)
     }
 
     /// Recovers from the loss of a majority of voters: this node becomes the only voter and
@@ -370,6 +361,15 @@ impl Control {
     /// [`Cluster::is_open_to_peers`](crate::Cluster::is_open_to_peers) holds.
     pub fn offer_peer_tls(&mut self) {
         self.members.offer_tls();
+    }
+
+    /// Announces that this node has a certificate for clients. `insecure_clients` are the addresses
+    /// of its active anonymous or unencrypted clients; call again when they change.
+    ///
+    /// TLS can be required only once all members have announced this, and without force only while
+    /// they name no client.
+    pub fn offer_client_tls(&mut self, insecure_clients: &[IpAddr]) {
+        self.members.offer_client_tls(insecure_clients);
     }
 
     /// Announces that this node is leaving permanently, so that peers do not treat it as failed.

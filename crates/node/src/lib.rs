@@ -5,12 +5,16 @@
 //! (`kvorum-server`, or the simulation) executes. A whole cluster can therefore run inside one
 //! test, in virtual time, from one seed.
 //!
-//! Start at [`Shard::handle`] for the path of a request and at [`Control::handle`] for everything
+//! Start at [`Shard::step`] for the path of a request and at [`Control::handle`] for everything
 //! else.
 
 #![forbid(unsafe_code)]
 
 mod cluster;
+#[cfg(feature = "wire")]
+#[doc(hidden)]
+pub mod codec;
+mod compat;
 pub mod control;
 mod data;
 mod gc;
@@ -43,6 +47,11 @@ pub use cluster::layout::{
 pub use cluster::security::SECURITY_PROTOCOL;
 pub use cluster::view::{Replica, View, ViewMember};
 pub use cluster::{Candidate, ChangeId, Cluster, ClusterVersion, Plan, Voter};
+#[expect(deprecated, reason = "released paths")]
+pub use compat::{
+    Effect, Failure, Input, Message, Operation, Request, Response, partition_of_message,
+    partition_of_request,
+};
 pub use control::{Control, ControlConfig, ControlEffect, ControlInput, MemberMeta};
 pub use data::context;
 pub use data::key::{BadStoredKey, KeyRange, StoredKey};
@@ -58,20 +67,22 @@ pub use id::{
     ActorId, ClusterId, DirectoryId, KeyspaceId, NodeId, PeerShard, Phase, RowVersion, ShardIndex,
 };
 pub use kvorum_hints::Config as HintsConfig;
+pub(crate) use message::Body;
 pub use message::{
-    ControlBody, ControlMessage, Digest, Lane, Message, Rows, VoteAnswer, VoteRequest, row_weight,
+    ControlBody, ControlMessage, Digest, Lane, PeerMessage, Rows, VoteAnswer, VoteRequest,
+    row_weight,
 };
 pub use now::Now;
 pub use op::Op;
 pub use phases::{Phases, RequestPhase, Spread};
 pub use request::{
-    Attempt, Consistency, Copied, Explanation, Failure, FailureKind, Holding, KeptHint, Operation,
-    Replicas, Request, Response,
+    Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, Consistency, Copied,
+    Explanation, FailureKind, Holding, KeptHint, Replicas, RequestError,
 };
 pub use shard::{
-    Agreement, ClientRef, DISK_LOW, Effect, HINTS_KEYSPACE, HintQueue, Input, Limits, LogSeq, Page,
-    PullProgress, RangeDelete, RepairProgress, Report, Shard, ShardConfig, StoreError, TraceEvent,
-    TraceStep, partition_of_message, partition_of_request,
+    Agreement, ClientRef, DISK_LOW, DiskSpace, HINTS_KEYSPACE, HintQueue, Limits, LogSeq, Page,
+    PullProgress, RangeDelete, RepairProgress, Report, Shard, ShardConfig, ShardEffect, ShardInput,
+    ShardOptions, StoreError, TraceEvent, TraceStep,
 };
 
 /// A node's network address, as `host:port`.

@@ -1,58 +1,114 @@
-//! Messages between nodes. The server encodes them as protobuf frames; the simulation passes them
-//! unencoded.
+//! Messages between the shards of different nodes.
+
+mod control;
+pub(crate) mod strong;
 
 use bytes::Bytes;
-use kvorum_gossip as gossip;
 use kvorum_merkle::{Answer, Listing, Mine, Part, Question};
-use kvorum_paxos::Ballot;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
-use std::sync::Arc;
 
-use crate::control::Remembered;
+use crate::strong::{Outcome, Update};
 use crate::{
-    ActorId, Address, Candidate, Cluster, ClusterId, ClusterVersion, DirectoryId, Failure,
-    KeptHint, KeyRange, KeyspaceId, NodeId, Op, Outline, PeerShard, Record, Request, Response,
-    StoredKey,
+    ActorId, ClientRequest, ClientResponse, KeptHint, KeyRange, KeyspaceId, NodeId, Op, Outline,
+    PeerShard, Record, RequestError, StoredKey, View,
 };
+pub use control::{ControlBody, ControlMessage, VoteAnswer, VoteRequest};
+use strong::{KeyRequest, Leadership, Reply};
 
-/// A message between data shards. `op` identifies the sender's operation, and the response echoes
-/// it.
+/// A message between shards. Only they know its content.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Message {
+pub struct PeerMessage(pub(crate) Box<Body>);
+
+// Larger values are moved by calls to `memcpy`.
+const _: () = assert!(size_of::<Body>() <= 128);
+
+impl PeerMessage {
+    pub(crate) fn new(body: Body) -> Self {
+        Self(Box::new(body))
+    }
+
+    pub(crate) fn into_body(self) -> Body {
+        *self.0
+    }
+
+    /// The response that tells the requester of `op` that nothing was executed.
+    #[must_use]
+    pub fn refusal(op: Op, error: RequestError) -> Self {
+        Self::new(Body::Refused { op, failure: error })
+    }
+
+    /// The operation that this message requests or responds to.
+    #[must_use]
+    pub fn op(&self) -> Op {
+        self.0.op()
+    }
+
+    /// Whether this is a request. Its `op` is then the sender's, and fails if the message is lost.
+    #[must_use]
+    pub fn is_request(&self) -> bool {
+        self.0.is_request()
+    }
+
+    /// The approximate memory held while the message is queued, in bytes. Used to bound queues.
+    #[must_use]
+    pub fn weight(&self) -> usize {
+        self.0.weight()
+    }
+
+    /// The partition whose shard must receive the message; `None` for responses, which name their
+    /// shard.
+    #[must_use]
+    pub fn partition(&self, view: &View) -> Option<PartitionId> {
+        self.0.partition(view)
+    }
+
+    /// The client request that this message forwards. Only for simulations.
+    #[doc(hidden)]
+    pub fn forwarded_mut(&mut self) -> Option<&mut ClientRequest> {
+        if let Body::Forward { request, .. } = &mut *self.0 { Some(request) } else { None }
+    }
+
+    /// Whether this is a response that a [refusal](Self::refusal), which means "not applied", may
+    /// replace.
+    #[must_use]
+    pub fn has_changed_nothing(&self) -> bool {
+        match &*self.0 {
+            Body::ReadReply { .. } | Body::ScanReply { .. } | Body::StrongReply { .. } => true,
+            Body::ForwardReply { response, .. } => response.record().is_some(),
+            _ => false,
+        }
+    }
+}
+
+/// The content of a [`PeerMessage`]. `op` identifies the requester's operation, and the response
+/// echoes it. The methods match without a wildcard, so that a new variant gets every check.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Body {
     /// Asks the receiver to merge a record, and to respond once it is durable.
     Write {
-        /// The coordinator's operation.
         op: Op,
-        /// The key to write.
         key: StoredKey,
-        /// The record to merge.
         record: Record,
         /// The timestamp issued for this write, which must not be too far ahead of the receiver's
         /// clock; `None` if the record only repeats an earlier write.
         minted: Option<Timestamp>,
         /// If the receiver is a fallback node: the replica for which it stores the record as a
         /// hint.
-        stand_in_for: Option<NodeId>,
+        fallback_for: Option<NodeId>,
         /// Replicas in the receiver's data centre to which it forwards the write.
         relay: Vec<NodeId>,
     },
-    /// A [`Message::Write`] forwarded by another replica. The response goes to the coordinator.
+    /// A [`Body::Write`] forwarded by another replica. The response goes to the coordinator.
     Relayed {
-        /// The coordinator of the write.
         coordinator: PeerShard,
-        /// The coordinator's operation.
         op: Op,
-        /// The key to write.
         key: StoredKey,
-        /// The record to merge.
         record: Record,
-        /// As in [`Message::Write`].
         minted: Option<Timestamp>,
     },
     /// Acknowledges that the record, or a newer one, is durable on the sender.
     WriteReply {
-        /// The coordinator's operation.
         op: Op,
         /// The newest dot that the replica holds for the key. If it exceeds the record's dot, the
         /// write had no effect there, and the coordinator retries above it. (The timestamp alone
@@ -61,46 +117,29 @@ pub enum Message {
     },
     /// Requests a replica's record of a key.
     Read {
-        /// The coordinator's operation.
         op: Op,
-        /// The key to read.
         key: StoredKey,
         /// The digest of the requester's own record. A replica with the same record responds with
-        /// [`Message::ReadSame`].
+        /// [`Body::ReadSame`].
         known: Option<Digest>,
         /// If the receiver is a fallback node: the replica that it substitutes for. It then
         /// responds from the counted hints that it holds for any of the key's replicas.
-        stand_in_for: Option<NodeId>,
+        fallback_for: Option<NodeId>,
     },
     /// The replica's durable record equals the requester's.
-    ReadSame {
-        /// The coordinator's operation.
-        op: Op,
-    },
+    ReadSame { op: Op },
     /// The replica's durable record.
     ReadReply {
-        /// The coordinator's operation.
         op: Op,
         /// Includes tombstones and expired cells, which the coordinator filters after merging.
         record: Option<Record>,
     },
     /// Requests the receiver's hints for a key, for any of the key's replicas.
-    ReadHints {
-        /// The requester's operation.
-        op: Op,
-        /// The key to look up.
-        key: StoredKey,
-    },
+    ReadHints { op: Op, key: StoredKey },
     /// The sender's durable hints for the key.
-    HintsReply {
-        /// The requester's operation.
-        op: Op,
-        /// Empty if there are none.
-        hints: Vec<KeptHint>,
-    },
+    HintsReply { op: Op, hints: Vec<KeptHint> },
     /// Requests a page of the records in a range.
     Scan {
-        /// The coordinator's operation.
         op: Op,
         /// The range, which lies within one partition.
         range: KeyRange,
@@ -108,13 +147,11 @@ pub enum Message {
         limit_bytes: u32,
         /// Whether the requester is streaming the whole range, and wants a digest of each page. A
         /// recovering replica serves only scans of this kind.
-        fetches: bool,
+        is_streaming: bool,
     },
     /// A page of the replica's durable records.
     ScanReply {
-        /// The coordinator's operation.
         op: Op,
-        /// The entries, in key order.
         rows: Rows,
         /// Whether the range continues after the last entry.
         more: bool,
@@ -123,42 +160,35 @@ pub enum Message {
     },
     /// Asks the receiver to compare parts of its Merkle trees with the requester's.
     Compare {
-        /// The requester's operation.
         op: Op,
-        /// The partition to compare.
         partition: PartitionId,
         /// The parts to compare, by keyspace.
         questions: Vec<Question<KeyspaceId>>,
     },
     /// The answers to as many of the questions as the replica handles in one response.
     CompareReply {
-        /// The requester's operation.
         op: Op,
         /// In the order of the questions.
         answers: Vec<Answer>,
     },
     /// Requests the records in a range that the requester is missing.
     Fetch {
-        /// The requester's operation.
         op: Op,
         /// The range, which lies within one partition.
         range: KeyRange,
         /// Restricts the request to keys in these parts of the Merkle tree.
         parts: Vec<Part>,
         /// A listing of the requester's records in those parts.
-        held: Listing,
+        held: Box<Listing>,
         /// The response ends when its keys and records reach this many bytes.
         limit_bytes: u32,
     },
     /// The records that the requester is missing, up to the key that the replica has reached.
     FetchReply {
-        /// The requester's operation.
         op: Op,
-        /// The entries, in key order.
         rows: Rows,
         /// The last key examined; `None` if the whole range was.
         up_to: Option<StoredKey>,
-        /// The digest of the entries.
         digest: Digest,
         /// The hash of the keyspace's Merkle tree. A requester with the same hash is now in sync.
         sum: Option<u64>,
@@ -166,32 +196,30 @@ pub enum Message {
     /// Asks the receiver to coordinate a request for a node that is not a replica. A request is
     /// forwarded at most once.
     Forward {
-        /// The forwarder's operation.
         op: Op,
         /// The client's request, with its remaining timeout.
-        request: Request,
+        request: Box<ClientRequest>,
     },
     /// The outcome of a forwarded request.
-    ForwardReply {
-        /// The forwarder's operation.
-        op: Op,
-        /// The response for the client.
-        response: Response,
-    },
+    ForwardReply { op: Op, response: ClientResponse },
     /// The sender rejected a request without executing it.
     Refused {
-        /// The requester's operation.
         op: Op,
         /// The failure to return to the client if no other node can serve the request.
-        failure: Failure,
+        failure: RequestError,
     },
     /// The request was not executed, because the requester's replica set version is out of date.
     /// This does not count towards a quorum. The requester retries once it has learned of the
     /// change.
-    RowChanged {
-        /// The requester's operation.
-        op: Op,
-    },
+    ReplicaSetChanged { op: Op },
+    /// A request about the leader of a partition's strong keys.
+    Leadership { op: Op, partition: PartitionId, request: Leadership },
+    /// A request of a leader or a reader about a strong key.
+    StrongKey { op: Op, key: StoredKey, request: KeyRequest },
+    /// The response to one of those two.
+    StrongReply { op: Op, reply: Reply },
+    /// A step of a garbage collection checkpoint. No operation awaits a response.
+    Checkpoint { partition: PartitionId, message: kvorum_checkpoint::Message },
 }
 
 /// A 128-bit digest of a record or a page of records.
@@ -236,85 +264,170 @@ pub enum Lane {
     Bulk,
 }
 
-impl Message {
-    /// The class of connection that carries this message.
-    #[must_use]
-    pub fn lane(&self) -> Lane {
-        match self {
-            Self::Scan { .. }
-            | Self::ScanReply { .. }
-            | Self::Compare { .. }
-            | Self::CompareReply { .. }
-            | Self::Fetch { .. }
-            | Self::FetchReply { .. } => Lane::Bulk,
-            _ => Lane::Requests,
-        }
+/// The pattern of all responses, which binds their `op`.
+macro_rules! response {
+    ($op:pat) => {
+        Body::WriteReply { op: $op, .. }
+            | Body::ReadSame { op: $op }
+            | Body::ReadReply { op: $op, .. }
+            | Body::HintsReply { op: $op, .. }
+            | Body::ScanReply { op: $op, .. }
+            | Body::CompareReply { op: $op, .. }
+            | Body::FetchReply { op: $op, .. }
+            | Body::ForwardReply { op: $op, .. }
+            | Body::StrongReply { op: $op, .. }
+            | Body::Refused { op: $op, .. }
+            | Body::ReplicaSetChanged { op: $op }
+    };
+}
+pub(crate) use response;
+
+/// The data that a message is about, which decides its shard and its checks.
+enum Subject<'a> {
+    Key(&'a StoredKey),
+    Range(&'a KeyRange),
+    Partition(PartitionId),
+    Request(&'a ClientRequest),
+    Response,
+}
+
+impl Body {
+    /// A write of a record that has been issued before, to one of its replicas.
+    pub(crate) fn repeated_write(op: Op, key: StoredKey, record: Record) -> Self {
+        Self::Write { op, key, record, minted: None, fallback_for: None, relay: Vec::new() }
     }
 
-    /// The operation that this message requests or responds to.
-    #[must_use]
-    pub fn op(&self) -> Op {
+    /// The class of connection that carries this message.
+    pub(crate) fn lane(&self) -> Lane {
+        use Body::{Compare, CompareReply, Fetch, FetchReply, Scan, ScanReply};
+        let is_bulk = matches!(self, Scan { .. } | Compare { .. } | Fetch { .. })
+            || matches!(self, ScanReply { .. } | CompareReply { .. } | FetchReply { .. });
+        if is_bulk { Lane::Bulk } else { Lane::Requests }
+    }
+
+    pub(crate) fn op(&self) -> Op {
         match self {
             Self::Write { op, .. }
             | Self::Relayed { op, .. }
-            | Self::ReadSame { op }
-            | Self::WriteReply { op, .. }
             | Self::Read { op, .. }
-            | Self::ReadReply { op, .. }
             | Self::ReadHints { op, .. }
-            | Self::HintsReply { op, .. }
             | Self::Scan { op, .. }
-            | Self::ScanReply { op, .. }
             | Self::Compare { op, .. }
-            | Self::CompareReply { op, .. }
             | Self::Fetch { op, .. }
-            | Self::FetchReply { op, .. }
             | Self::Forward { op, .. }
-            | Self::ForwardReply { op, .. }
-            | Self::Refused { op, .. }
-            | Self::RowChanged { op } => *op,
+            | Self::Leadership { op, .. }
+            | Self::StrongKey { op, .. }
+            | response!(op) => *op,
+            Self::Checkpoint { .. } => Op::UNNAMED,
         }
     }
 
-    /// Whether this is a request. Its `op` is then the sender's, and fails if the message is lost.
-    #[must_use]
-    pub fn is_request(&self) -> bool {
-        use Message::{Compare, Fetch, Forward, Read, ReadHints, Scan, Write};
-        matches!(
-            self,
-            Write { .. }
-                | Read { .. }
-                | ReadHints { .. }
-                | Scan { .. }
-                | Compare { .. }
-                | Fetch { .. }
-                | Forward { .. }
-        )
+    pub(crate) fn is_request(&self) -> bool {
+        !matches!(self, response!(_) | Self::Relayed { .. })
     }
 
-    /// Detaches the message from its receive buffer, if it is of a kind that may be kept for a
-    /// while.
-    pub(crate) fn detached(mut self) -> Self {
-        match &mut self {
-            Self::Write { key, record, .. } | Self::Relayed { key, record, .. } => {
-                (*key, *record) = (key.detached(), record.detached());
+    /// Whether handling this message may append to the log.
+    pub(crate) fn needs_log(&self) -> bool {
+        match self {
+            Self::Write { .. }
+            | Self::Relayed { .. }
+            | Self::Leadership { .. }
+            | Self::StrongKey { .. }
+            | Self::Checkpoint { .. }
+            | Self::Forward { .. } => true,
+            Self::Read { .. }
+            | Self::ReadHints { .. }
+            | Self::Scan { .. }
+            | Self::Compare { .. }
+            | Self::Fetch { .. }
+            | response!(_) => false,
+        }
+    }
+
+    fn subject(&self) -> Subject<'_> {
+        match self {
+            Self::Write { key, .. }
+            | Self::Relayed { key, .. }
+            | Self::Read { key, .. }
+            | Self::ReadHints { key, .. }
+            | Self::StrongKey { key, .. } => Subject::Key(key),
+            Self::Scan { range, .. } | Self::Fetch { range, .. } => Subject::Range(range),
+            Self::Compare { partition, .. }
+            | Self::Leadership { partition, .. }
+            | Self::Checkpoint { partition, .. } => Subject::Partition(*partition),
+            Self::Forward { request, .. } => Subject::Request(request),
+            response!(_) => Subject::Response,
+        }
+    }
+
+    pub(crate) fn partition(&self, view: &View) -> Option<PartitionId> {
+        match self.subject() {
+            Subject::Key(key) => Some(key.partition()),
+            Subject::Range(range) => range.place().map(|(_, partition)| partition),
+            Subject::Partition(partition) => Some(partition),
+            Subject::Request(request) => request.partition(view),
+            Subject::Response => None,
+        }
+    }
+
+    /// The storage id that must be current on the receiver. Repair and hints may have any.
+    pub(crate) fn storage_id(&self) -> Option<KeyspaceId> {
+        if let Self::ReadHints { .. } | Self::Fetch { .. } | Self::Scan { is_streaming: true, .. } =
+            self
+        {
+            return None;
+        }
+        match self.subject() {
+            Subject::Key(key) => Some(key.keyspace()),
+            Subject::Range(range) => range.place().map(|(id, _)| id),
+            Subject::Partition(_) | Subject::Request(_) | Subject::Response => None,
+        }
+    }
+
+    /// Whether this is a request on behalf of a client, to which background work yields.
+    pub(crate) fn is_load(&self) -> bool {
+        match self.subject() {
+            Subject::Key(key) => self.is_request() && key.keyspace() != crate::HINTS_KEYSPACE,
+            Subject::Request(_) => true,
+            Subject::Range(_) | Subject::Partition(_) | Subject::Response => false,
+        }
+    }
+
+    /// Detaches a request from its receive buffer, so that it can be kept for a while.
+    pub(crate) fn detach(&mut self) {
+        match self {
+            Self::Write { key, record, .. }
+            | Self::Relayed { key, record, .. }
+            | Self::StrongKey { key, request: KeyRequest::Accept(record), .. } => {
+                *key = key.detached();
+                *record = record.detached();
             }
-            Self::Read { key, .. } | Self::ReadHints { key, .. } => *key = key.detached(),
-            _ => {}
+            Self::Read { key, .. } | Self::ReadHints { key, .. } | Self::StrongKey { key, .. } => {
+                *key = key.detached();
+            }
+            Self::Scan { .. }
+            | Self::Compare { .. }
+            | Self::Fetch { .. }
+            | Self::Forward { .. }
+            | Self::Leadership { .. }
+            | Self::Checkpoint { .. }
+            | response!(_) => {}
         }
-        self
     }
 
-    /// The approximate memory held while the message is queued, in bytes. Used to bound queues.
-    #[must_use]
-    pub fn weight(&self) -> usize {
+    pub(crate) fn weight(&self) -> usize {
         const FRAME: usize = 48;
         let content = match self {
-            Self::Write { key, record, .. } | Self::Relayed { key, record, .. } => {
+            Self::Write { key, record, .. }
+            | Self::Relayed { key, record, .. }
+            | Self::StrongKey { key, request: KeyRequest::Accept(record), .. } => {
                 key.as_bytes().len() + record.as_bytes().len()
             }
-            Self::Read { key, .. } | Self::ReadHints { key, .. } => key.as_bytes().len(),
-            Self::ReadReply { record, .. } => {
+            Self::Read { key, .. } | Self::ReadHints { key, .. } | Self::StrongKey { key, .. } => {
+                key.as_bytes().len()
+            }
+            Self::ReadReply { record, .. }
+            | Self::StrongReply { reply: Reply::Record(record), .. } => {
                 record.as_ref().map_or(0, |record| record.as_bytes().len())
             }
             Self::HintsReply { hints, .. } => {
@@ -330,25 +443,34 @@ impl Message {
             }
             Self::Scan { range, .. } => range.start.len(),
             Self::Forward { request, .. } => {
-                use crate::Operation::{Delete, Get, Put, Scan, Why};
+                use crate::ClientOperation::{Command, Delete, Get, Put, Scan, Why};
                 match &request.operation {
                     Put { key, value, context, .. } => key.len() + value.len() + context.len(),
                     Delete { key, context, .. } => key.len() + context.len(),
                     Get { key, .. } | Why { key } => key.len(),
+                    Command(command) => {
+                        command.key.len() + command.update().map_or(0, Update::bytes)
+                    }
                     Scan(scan) => scan.prefix.len() + scan.after.as_ref().map_or(0, Bytes::len),
                 }
             }
             Self::ForwardReply { response, .. } => match response {
-                Response::Value { record, context, .. } => {
+                ClientResponse::Value { record, context, .. }
+                | ClientResponse::Outcome(Outcome { found: record, output: context, .. }) => {
                     record.as_ref().map_or(0, |record| record.as_bytes().len()) + context.len()
                 }
-                Response::Written { .. } | Response::Why(_) => 0,
-                Response::Page { rows, .. } => {
+                ClientResponse::Written { .. } | ClientResponse::Why(_) => 0,
+                ClientResponse::Page { rows, .. } => {
                     rows.iter().map(|(key, record)| key.len() + record.as_bytes().len() + 16).sum()
                 }
-                Response::Failed(failure) => failure.message.len(),
+                ClientResponse::Failed(failure) => failure.message.len(),
             },
-            Self::WriteReply { .. } | Self::ReadSame { .. } | Self::RowChanged { .. } => 0,
+            Self::WriteReply { .. }
+            | Self::ReadSame { .. }
+            | Self::ReplicaSetChanged { .. }
+            | Self::StrongReply { .. }
+            | Self::Leadership { .. }
+            | Self::Checkpoint { .. } => 0,
             Self::Refused { failure, .. } => failure.message.len(),
         };
         FRAME + content
@@ -375,97 +497,20 @@ pub fn row_weight(key: &StoredKey, record: &Record) -> usize {
     key.as_bytes().len() + record.as_bytes().len() + 16
 }
 
-/// A message between the control planes of two nodes.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ControlMessage {
-    /// The sender's cluster; `None` until it has joined one.
-    pub cluster: Option<ClusterId>,
-    /// The sender.
-    pub from: NodeId,
-    /// The address for responses.
-    pub reply_to: Address,
-    /// The sender's wall clock at the time of sending, in milliseconds since the Unix epoch.
-    pub clock_ms: u64,
-    /// The content.
-    pub body: ControlBody,
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::strong::update::Status;
 
-/// The content of a [`ControlMessage`].
-#[derive(Clone, Debug, PartialEq)]
-pub enum ControlBody {
-    /// A gossip message.
-    Gossip(gossip::Message<NodeId, Address>),
-    /// Sent to a seed by a node without a cluster. Marks the seed as an initial member, and asks it
-    /// to identify itself.
-    Greet {
-        /// The address by which the sender knows the receiver.
-        at: Address,
-    },
-    /// The response to [`ControlBody::Greet`].
-    Greeted {
-        /// The address from the greeting.
-        at: Address,
-        /// The sender.
-        founder: Candidate,
-        /// The sender's seeds, which are initial members too.
-        seeds: Vec<Address>,
-    },
-    /// Requests the last known address of the member with this name. The requester may be that
-    /// member, after losing its data directory.
-    Locate {
-        /// The member's name.
-        name: Arc<str>,
-    },
-    /// The response to [`ControlBody::Locate`].
-    Located {
-        /// The requested name; empty if the address is known only as a seed.
-        name: Arc<str>,
-        /// The peer address.
-        address: Address,
-    },
-    /// Requests the cluster state if it is newer than the requester's.
-    FetchCluster {
-        /// The requester's version.
-        have: ClusterVersion,
-    },
-    /// A decided cluster state.
-    Cluster(Arc<Cluster>),
-    /// A Paxos prepare or accept request.
-    AskVote {
-        /// The version being decided.
-        version: ClusterVersion,
-        /// The voter's data directory. A node running on a different one does not vote.
-        directory: DirectoryId,
-        /// The request.
-        request: VoteRequest,
-    },
-    /// The response to [`ControlBody::AskVote`].
-    Vote {
-        /// The version being decided.
-        version: ClusterVersion,
-        /// The voter's response.
-        answer: VoteAnswer,
-    },
-    /// Requests the receiver's record of the earlier processes of the sender's node.
-    Recall {
-        /// The actor id of the requesting process.
-        actor: ActorId,
-    },
-    /// The response to [`ControlBody::Recall`].
-    Recalled(Remembered),
-}
-
-/// A Paxos request to a voter.
-pub type VoteRequest = kvorum_paxos::Request<Ballot<ActorId>, Arc<Cluster>>;
-/// A voter's response.
-pub type VoteAnswer = kvorum_paxos::Answer<Ballot<ActorId>, Arc<Cluster>>;
-
-impl ControlBody {
-    /// Whether this message is exchanged between nodes that have no cluster yet.
-    pub(crate) fn is_bootstrap_message(&self) -> bool {
-        matches!(
-            self,
-            Self::Greet { .. } | Self::Greeted { .. } | Self::AskVote { .. } | Self::Vote { .. }
-        )
+    #[test]
+    fn the_outcome_of_an_applied_update_never_becomes_a_refusal() {
+        let found = Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(0) }, Some(b"v"), None);
+        let applied = Outcome { status: Status::Applied, ..Outcome::unapplied(None) };
+        for (outcome, may_refuse) in [(Outcome::unapplied(Some(found)), true), (applied, false)] {
+            for response in [outcome.clone().into_value(), ClientResponse::Outcome(outcome)] {
+                let reply = PeerMessage::new(Body::ForwardReply { op: Op::from_bits(1), response });
+                assert_eq!(reply.has_changed_nothing(), may_refuse);
+            }
+        }
     }
 }

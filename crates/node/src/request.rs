@@ -8,17 +8,41 @@ use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Dot;
 
-use crate::{ActorId, KeyspaceId, NodeId, Outline, Record};
+#[expect(deprecated, reason = "released paths")]
+pub use crate::compat::{Failure, Operation, Request, Response};
+use crate::strong::anchor::Anchor;
+use crate::strong::command::Command;
+use crate::strong::{KeyCommand, Outcome, Update};
+use crate::{ActorId, KeyspaceId, NodeId, Outline, Record, View};
 
 /// A decoded request with its keyspace resolved. Its limits have not been checked yet.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Request {
+#[non_exhaustive]
+pub struct ClientRequest {
     /// The keyspace.
     pub keyspace: KeyspaceId,
     /// How long the client waits, from the moment the request is handled.
     pub timeout: Duration,
     /// The operation to execute.
-    pub operation: Operation,
+    pub operation: ClientOperation,
+    pub(crate) anchor: Option<Anchor>,
+}
+
+impl ClientRequest {
+    /// Creates a request.
+    #[must_use]
+    pub fn new(keyspace: KeyspaceId, timeout: Duration, operation: ClientOperation) -> Self {
+        Self { keyspace, timeout, operation, anchor: None }
+    }
+
+    /// The request's partition, or `None` if that needs a layout and there is none yet.
+    #[must_use]
+    pub fn partition(&self, view: &View) -> Option<PartitionId> {
+        match &self.operation {
+            ClientOperation::Scan(scan) => Some(scan.partition),
+            operation => view.partition_of(operation.key()?),
+        }
+    }
 }
 
 /// Whether a request uses a sloppy or a strict quorum.
@@ -69,7 +93,8 @@ pub struct Copied {
 
 /// An operation that a client can request.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Operation {
+#[non_exhaustive]
+pub enum ClientOperation {
     /// Read a key.
     Get {
         /// The key.
@@ -121,6 +146,8 @@ pub enum Operation {
     },
     /// One page of the keys of one partition.
     Scan(Scan),
+    /// A command in a strong keyspace.
+    Command(KeyCommand),
 }
 
 /// A page of keys, in key order within one partition.
@@ -142,17 +169,39 @@ pub struct Scan {
     pub level: Option<Level>,
 }
 
-impl Operation {
-    /// Whether the operation is a put or a delete.
+impl ClientOperation {
+    /// The operation that runs an update on `key`. With an `attempt`, a retry applies it at most
+    /// once, and returns the first result.
+    #[must_use]
+    pub fn update(key: Bytes, update: Update, attempt: Option<Attempt>) -> Self {
+        Self::Command(KeyCommand::new(key, Command::Update(update), attempt))
+    }
+
+    /// Whether the operation may change its key.
     #[must_use]
     pub fn is_write(&self) -> bool {
-        matches!(self, Self::Put { .. } | Self::Delete { .. })
+        matches!(self, Self::Put { .. } | Self::Delete { .. } | Self::Command(_))
+    }
+
+    /// Whether it asks for no other quorum than that of strong keyspaces.
+    pub(crate) fn allows_strict_quorum(&self) -> bool {
+        let is_quorum = |level: &Option<Level>| level.is_none_or(|level| level == Level::Quorum);
+        match self {
+            Self::Get { level, consistency, .. }
+            | Self::Put { level, consistency, .. }
+            | Self::Delete { level, consistency, .. } => {
+                is_quorum(level) && *consistency != Some(Consistency::Sloppy)
+            }
+            Self::Scan(scan) => is_quorum(&scan.level),
+            Self::Why { .. } | Self::Command(_) => true,
+        }
     }
 
     /// The attempt, if this is a write that the client may retry.
     pub(crate) fn attempt(&self) -> Option<Attempt> {
         match self {
             Self::Put { attempt, .. } | Self::Delete { attempt, .. } => *attempt,
+            Self::Command(command) => command.attempt,
             Self::Get { .. } | Self::Scan(_) | Self::Why { .. } => None,
         }
     }
@@ -164,7 +213,7 @@ impl Operation {
                 Some(level)
             }
             Self::Scan(scan) => Some(&mut scan.level),
-            Self::Why { .. } => None,
+            Self::Why { .. } | Self::Command(_) => None,
         }
     }
 
@@ -172,13 +221,23 @@ impl Operation {
     pub(crate) fn attempt_mut(&mut self) -> Option<&mut Attempt> {
         match self {
             Self::Put { attempt, .. } | Self::Delete { attempt, .. } => attempt.as_mut(),
+            Self::Command(command) => command.attempt.as_mut(),
             Self::Get { .. } | Self::Scan(_) | Self::Why { .. } => None,
         }
     }
 
     /// The size of the key and the value that the request carries.
-    pub(crate) fn entry_bytes(&self) -> usize {
-        let value = if let Self::Put { value, .. } = self { value.len() } else { 0 };
+    #[doc(hidden)]
+    #[must_use]
+    pub fn entry_bytes(&self) -> usize {
+        let value = match self {
+            Self::Put { value, .. } => value.len(),
+            Self::Command(command) => match command.update() {
+                Some(Update::Set { value, .. } | Update::SetTyped { value, .. }) => value.len(),
+                _ => 0,
+            },
+            _ => 0,
+        };
         self.key().map_or(0, Bytes::len) + value
     }
 
@@ -189,6 +248,7 @@ impl Operation {
             Self::Get { key, .. }
             | Self::Put { key, .. }
             | Self::Delete { key, .. }
+            | Self::Command(KeyCommand { key, .. })
             | Self::Why { key } => Some(key),
             Self::Scan(_) => None,
         }
@@ -197,8 +257,10 @@ impl Operation {
 
 /// The response to a request.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Response {
+#[non_exhaustive]
+pub enum ClientResponse {
     /// The result of a get. An absent key is not an error.
+    #[non_exhaustive]
     Value {
         /// The record, if any of its versions is live. The caller must filter out tombstones and
         /// expired versions.
@@ -211,6 +273,7 @@ pub enum Response {
         replicas: Replicas,
     },
     /// The result of a put or delete: the write is durable on the required number of replicas.
+    #[non_exhaustive]
     Written {
         /// The version that was written.
         dot: Dot<ActorId>,
@@ -220,6 +283,7 @@ pub enum Response {
         replicas: Replicas,
     },
     /// The result of a scan.
+    #[non_exhaustive]
     Page {
         /// The partition whose keys are read.
         partition: PartitionId,
@@ -232,10 +296,26 @@ pub enum Response {
         /// The quorum that served the page.
         replicas: Replicas,
     },
-    /// The result of [`Operation::Why`].
+    /// The result of [`ClientOperation::Why`].
     Why(Explanation),
+    /// The result of a command; see [`ClientResponse::into_updated`].
+    Outcome(Outcome),
     /// The request failed, or its outcome is indeterminate.
-    Failed(Failure),
+    Failed(RequestError),
+}
+
+impl ClientResponse {
+    /// The record that a get or an unapplied update has found.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn record(&self) -> Option<&Record> {
+        match self {
+            Self::Value { record, .. } | Self::Outcome(Outcome { found: record, .. }) => {
+                record.as_ref()
+            }
+            Self::Written { .. } | Self::Page { .. } | Self::Why(_) | Self::Failed(_) => None,
+        }
+    }
 }
 
 /// The state of one key across the cluster.
@@ -289,11 +369,28 @@ pub struct Replicas {
 /// Why a request failed, and whether it may have been applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct Failure {
+#[non_exhaustive]
+pub struct RequestError {
     /// The category, which determines whether a retry is safe.
     pub kind: FailureKind,
     /// A human-readable description of the failure and its remedy.
     pub message: String,
+    /// The reason, if it is one that callers treat in their own way.
+    pub cause: Option<Cause>,
+}
+
+/// A reason for a [`RequestError`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Cause {
+    /// A node has too little disk space for the write.
+    DiskFull,
+    /// The request needs a keyspace of another mode.
+    WrongMode,
+    /// The value to increment is not a decimal 64-bit integer.
+    NotAnInteger,
+    /// The sum of an increment does not fit in 64 bits.
+    Overflow,
 }
 
 /// The kinds of failure that clients handle differently. Each means that the request was not
@@ -316,9 +413,13 @@ pub enum FailureKind {
     Precondition,
 }
 
-impl Failure {
-    /// Creates a failure.
+impl RequestError {
+    /// Creates an error without a cause.
     pub fn new(kind: FailureKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into() }
+        Self { kind, message: message.into(), cause: None }
+    }
+
+    pub(crate) fn with_cause(self, cause: Cause) -> Self {
+        Self { cause: Some(cause), ..self }
     }
 }

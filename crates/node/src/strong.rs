@@ -1,22 +1,25 @@
 //! Operations on strong keyspaces, whose keys are linearizable registers.
 //!
-//! Gets, puts, deletes and scans are the usual [`Operation`](crate::Operation)s. An [`Update`] is a
-//! read-modify-write: submit [`Update::into_operation`], and pass the response to
-//! [`Updated::from_response`]. `docs/internals/strong.md` explains the protocol.
+//! Gets, puts, deletes and scans are the usual operations. An [`Update`] is a read-modify-write:
+//! submit [`ClientOperation::update`](crate::ClientOperation::update), and call
+//! [`into_updated`](crate::ClientResponse::into_updated) on the response.
+//! `docs/internals/strong.md` explains the protocol.
 
 pub(crate) mod anchor;
 mod call;
 pub(crate) mod command;
 mod quorums;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod update;
 
+#[expect(deprecated, reason = "a released path")]
+pub use crate::compat::is_update;
 pub use anchor::ANCHOR_PROTOCOL;
 #[doc(hidden)]
 pub use anchor::ClientAnchor;
 pub use call::{CALL_PROTOCOL, CallInput, Evaluation, Evaluator, MAX_CALL_BYTES, MAX_OUTPUT_BYTES};
-pub use command::{Updated, is_update};
+pub use command::{KeyCommand, Outcome, Updated};
 pub use kvorum_register::Ballot;
 #[doc(hidden)]
 pub use kvorum_register::Mutant as StrongMutant;

@@ -1,6 +1,6 @@
 //! Limits on memory and on work, which is counted in steps so that it does not depend on a clock.
 
-use crate::Error;
+use crate::{Error, Reason};
 
 const BYTES_PER_STEP: usize = 64;
 
@@ -109,6 +109,7 @@ impl From<Exhausted> for Error {
             "ERR the command needs more work than one request may do; use smaller values, counts \
              or patterns",
         )
+        .with_reason(Reason::WorkLimit)
     }
 }
 

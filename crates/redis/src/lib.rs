@@ -10,6 +10,7 @@ pub mod glob;
 pub mod number;
 pub mod pipeline;
 mod program;
+mod reason;
 mod reply;
 pub mod resp;
 mod route;
@@ -23,6 +24,7 @@ mod value;
 
 pub use budget::{Budget, Exhausted};
 pub use program::{DecodeError, MAX_REPLY_DEPTH, Outcome, Program, Script, Step};
+pub use reason::Reason;
 pub use reply::{Error, Reply};
 pub use route::{Gather, Route, Split};
 pub use run::{Interruption, call_from_script};

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
+use crate::{Command, Reason};
+
 /// The reply to a command. [`resp::encode`](crate::resp::encode) writes it in either version of the
 /// protocol.
 #[derive(Clone, Debug, PartialEq)]
@@ -74,9 +76,22 @@ impl From<Option<Bytes>> for Reply {
 }
 
 /// An error reply. Its first word is a code that clients act on, such as `ERR` or `WRONGTYPE`.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Error(Cow<'static, str>);
+/// Equality ignores the [reason](Self::reason).
+#[derive(Clone, Debug, Eq, thiserror::Error)]
+#[error("{text}")]
+pub struct Error {
+    text: Cow<'static, str>,
+    is_indeterminate: bool,
+    reason: Option<Reason>,
+    /// The index of the unsupported command. A reference would make the error larger.
+    command: Option<u16>,
+}
+
+impl PartialEq for Error {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text && self.is_indeterminate == other.is_indeterminate
+    }
+}
 
 impl Error {
     /// The key holds another type.
@@ -93,13 +108,13 @@ impl Error {
 
     /// An error with this text, which starts with its code.
     pub fn new(text: impl Into<String>) -> Self {
-        Self(Cow::Owned(text.into()))
+        Self { text: Cow::Owned(text.into()), is_indeterminate: false, reason: None, command: None }
     }
 
     /// The same, for a constant.
     #[must_use]
     pub const fn fixed(text: &'static str) -> Self {
-        Self(Cow::Borrowed(text))
+        Self { text: Cow::Borrowed(text), is_indeterminate: false, reason: None, command: None }
     }
 
     /// The error for a command with too few or too many arguments.
@@ -108,15 +123,60 @@ impl Error {
         Self::new(format!("ERR wrong number of arguments for '{command}' command"))
     }
 
+    /// The error for a command that may have been applied.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn indeterminate(why: &str) -> Self {
+        Self { is_indeterminate: true, ..Self::new(format!("ERR indeterminate: {why}")) }
+    }
+
+    /// Whether this comes from [`Error::indeterminate`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_indeterminate(&self) -> bool {
+        self.is_indeterminate
+    }
+
+    /// The limit or incompatibility that has caused it; `None` for a client's mistake, a script's
+    /// own error, or a failure of the cluster.
+    #[must_use]
+    pub fn reason(&self) -> Option<Reason> {
+        self.reason
+    }
+
+    /// Sets the reason.
+    #[must_use]
+    pub fn with_reason(self, reason: impl Into<Option<Reason>>) -> Self {
+        Self { reason: reason.into(), ..self }
+    }
+
+    /// The same error in other words.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reworded(&self, text: impl Into<String>) -> Self {
+        Self { text: Cow::Owned(text.into()), ..*self }
+    }
+
+    /// The command whose [`Command::refusal`] this is.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unsupported_command(&self) -> Option<&'static Command> {
+        Command::all().get(usize::from(self.command?))
+    }
+
+    pub(crate) fn with_command(self, command: Option<&Command>) -> Self {
+        Self { command: command.map(|command| command.index() as u16), ..self }
+    }
+
     /// The whole text, with the code.
     #[must_use]
     pub fn as_str(&self) -> &str {
-        &self.0
+        &self.text
     }
 
     /// The first word.
     #[must_use]
     pub fn code(&self) -> &str {
-        self.0.split(' ').next().unwrap_or_default()
+        self.text.split(' ').next().unwrap_or_default()
     }
 }

@@ -6,7 +6,7 @@ mod tests;
 use bytes::Bytes;
 
 use crate::table::{Action, GatheredHandler};
-use crate::{Budget, Command, Error, Exhausted, Reply, Route, Slot, Slots};
+use crate::{Budget, Command, Error, Exhausted, Reason, Reply, Route, Slot, Slots};
 
 /// The size at which a reply is refused. Its strings share memory until it is encoded.
 pub(crate) const MAX_REPLY_BYTES: usize = 256 << 20;
@@ -56,18 +56,19 @@ pub fn call_from_script(
 
 fn script_command(args: &[Bytes], is_read_only: bool) -> Result<&'static Command, Error> {
     let refuse = |text| Err(Error::fixed(text));
+    let unsupported = |text| Err(Error::fixed(text).with_reason(Reason::UnsupportedInScript));
     if args.is_empty() {
         return refuse("ERR Please specify at least one argument for this redis lib call");
     }
     let Ok(command) = Command::identify(args) else {
-        return refuse("ERR Unknown Redis command called from script");
+        return unsupported("ERR Unknown Redis command called from script");
     };
     if let Some(error) = command.unsupported() {
         Err(error)
     } else if !command.accepts(args.len()) {
         refuse("ERR Wrong number of args calling Redis command from script")
     } else if !command.is_allowed_in_script() {
-        refuse("ERR This Redis command is not allowed from script")
+        unsupported("ERR This Redis command is not allowed from script")
     } else if is_read_only && command.is_write() {
         refuse("ERR Write commands are not allowed from read-only scripts.")
     } else {
@@ -141,5 +142,7 @@ pub(crate) fn size_of_reply(reply: &Reply) -> usize {
 
 pub(crate) fn reply_too_large() -> Reply {
     let limit = MAX_REPLY_BYTES >> 20;
-    Error::new(format!("ERR the reply would exceed {limit} MiB; ask for less at a time")).into()
+    Error::new(format!("ERR the reply would exceed {limit} MiB; ask for less at a time"))
+        .with_reason(Reason::ReplySize)
+        .into()
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::{Budget, Entry, Error, Kind};
+use crate::{Budget, Entry, Error, Kind, Reason};
 
 /// The inputs of a command besides its key and arguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,7 +129,8 @@ impl Slot {
             "ERR the value would have {bytes} bytes, but this key can hold at most {limit} (the \
              database's max-pair, which is 1 MiB at most and includes the key); split the value \
              across several keys"
-        )))
+        ))
+        .with_reason(Reason::ValueSize))
     }
 
     /// A pseudo-random number below `bound`, which must not be 0 (SplitMix64).

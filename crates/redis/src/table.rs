@@ -20,7 +20,7 @@ pub use command::{Command, Group};
 pub(crate) use keys::Keys;
 pub use unsupported::NO_PUB_SUB;
 
-use crate::{Error, bitmaps, collections, generic, strings};
+use crate::{Error, Reason, bitmaps, collections, generic, strings};
 
 /// The supported commands.
 const GROUPS: &[(Group, &[Command])] = &[
@@ -82,8 +82,12 @@ impl Command {
             return Ok(command);
         };
         TABLE.find(command.name.as_bytes().iter().chain(b"|").chain(name)).ok_or_else(|| {
+            // Client libraries try this on each connection, and Redis 7.0 refuses it too.
+            let is_probe =
+                command.name == "client" && name.eq_ignore_ascii_case(b"maint_notifications");
             let (name, parent) = (quoted(name, MAX_QUOTED_BYTES), command.name.to_uppercase());
             Error::new(format!("ERR unknown subcommand '{name}'. Try {parent} HELP."))
+                .with_reason((!is_probe).then_some(Reason::UnsupportedCommand))
         })
     }
 
@@ -153,6 +157,7 @@ fn unknown(args: &[Bytes]) -> Error {
         rest += &format!("'{}' ", quoted(arg, MAX_QUOTED_BYTES - rest.len()));
     }
     Error::new(format!("ERR unknown command '{name}', with args beginning with: {rest}"))
+        .with_reason(Reason::UnsupportedCommand)
 }
 
 /// The start of an argument, for an error. Like Redis, it stops at a zero byte.

@@ -1,7 +1,7 @@
 //! The input and the result of one run.
 
 use bytes::Bytes;
-use kvorum_redis::{Error, Reply};
+use kvorum_redis::{Error, Reason, Reply};
 
 use crate::Limit;
 
@@ -62,4 +62,5 @@ pub fn second_key_error(first: &[u8], second: &[u8]) -> Error {
         show(first),
         show(second)
     ))
+    .with_reason(Reason::MultiKeyScript)
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kvorum_redis::number::format_float;
 use kvorum_redis::resp::Protocol;
-use kvorum_redis::{Error, MAX_REPLY_DEPTH, Reply};
+use kvorum_redis::{Error, MAX_REPLY_DEPTH, Reason, Reply};
 use mlua::{IntoLua, Lua, Table, Value};
 
 use crate::arguments::{NUMBER_STEPS, as_number, truncate};
@@ -110,7 +110,9 @@ impl ReplyBuilder<'_> {
             Value::Boolean(is_true) if self.protocol == Protocol::Resp3 => Reply::Bool(*is_true),
             Value::Boolean(true) => Reply::Integer(1),
             Value::Table(_) if depth >= MAX_DEPTH => {
-                return Err(Fault::redis("ERR reached lua stack limit"));
+                let error =
+                    Error::fixed("ERR reached lua stack limit").with_reason(Reason::ScriptLimit);
+                return Err(Fault::Redis(error));
             }
             Value::Table(table) => match self.tagged(table, depth + 1)? {
                 Some(reply) => reply,
@@ -125,7 +127,7 @@ impl ReplyBuilder<'_> {
         self.meter.charge(7 * VALUE_STEPS)?;
         if let Value::String(error) = table.raw_get("err")? {
             let text = self.text(&error.as_bytes())?;
-            return Ok(Some(Error::new(text.trim_matches(['\r', '\n'])).into()));
+            return Ok(Some(self.meter.error(text.trim_matches(['\r', '\n'])).into()));
         }
         if let Value::String(status) = table.raw_get("ok")? {
             return Ok(Some(Reply::Status(self.text(&status.as_bytes())?.into())));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use kvorum_redis::{Error, Reply, Slot};
+use kvorum_redis::{Error, Reason, Reply, Slot};
 use mlua::chunk::ChunkMode;
 use mlua::{Function, Lua, LuaOptions, StdLib, Table, Value};
 
@@ -153,7 +153,11 @@ impl Engine {
         };
         meter.charge(call.source.len() as u64 / 4)?;
         let name = sha1_hex(call.source);
-        Ok(Error::new(format!("{text} script: {name}, on {SCRIPT_CHUNK}:{line}.")).into())
+        let error = meter.error(&format!("{text} script: {name}, on {SCRIPT_CHUNK}:{line}."));
+        Ok(Reply::Error(match error.reason() {
+            Some(Reason::UnsupportedCommand) => error.with_reason(Reason::UnsupportedInScript),
+            _ => error,
+        }))
     }
 
     fn strings(&self, strings: &[Bytes]) -> Result<Table, Fault> {

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use kvorum_redis::Error;
+use kvorum_redis::{Error, Reason};
 
 /// The limits of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,5 +58,6 @@ impl Limit {
             "ERR the script exceeded its {limit} and was stopped; nothing was written. Look for \
              an endless loop, or {remedy} in one call"
         ))
+        .with_reason(Reason::ScriptLimit)
     }
 }

@@ -8,6 +8,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
+use kvorum_redis::{Error, Reason};
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::fault::Fault;
@@ -23,6 +24,8 @@ const NANOS_PER_STEP: u64 = if cfg!(debug_assertions) { 500 } else { 50 };
 const GRACE: Duration = Duration::from_micros(200);
 /// Steps of library functions between two readings of the clock.
 const CLOCK_INTERVAL: u64 = 4096;
+/// A run remembers this many different refusals: its first ones, and the latest.
+const MAX_REFUSALS: usize = 32;
 
 pub(crate) struct Meter {
     limits: Cell<Limits>,
@@ -35,6 +38,8 @@ pub(crate) struct Meter {
     /// Wall time that is known not to have been CPU time.
     idle: Cell<Duration>,
     stop: RefCell<Option<Outcome>>,
+    /// The errors with a reason that the script has been given.
+    refusals: RefCell<Vec<Error>>,
 }
 
 impl Meter {
@@ -48,6 +53,7 @@ impl Meter {
             started_cpu: Cell::new(cpu_time()),
             idle: Cell::new(Duration::ZERO),
             stop: RefCell::new(None),
+            refusals: RefCell::default(),
         }
     }
 
@@ -61,6 +67,7 @@ impl Meter {
         self.started_cpu.set(cpu_time());
         self.idle.set(Duration::ZERO);
         self.stop.replace(None);
+        self.refusals.borrow_mut().clear();
     }
 
     /// Ends the run. Returns its steps, and why it was stopped if it was.
@@ -126,6 +133,29 @@ impl Meter {
 
     pub(crate) fn exceed(&self, limit: Limit) -> Fault {
         self.stop(Outcome::Exceeded(limit))
+    }
+
+    /// Notes an error that the script is given, which may catch it and pass it on later.
+    pub(crate) fn remember(&self, error: &Error) {
+        let mut refusals = self.refusals.borrow_mut();
+        if error.reason().is_some() && !refusals.contains(error) {
+            refusals.truncate(MAX_REFUSALS - 1);
+            refusals.push(error.clone());
+        }
+    }
+
+    /// A Lua error that Redis would not raise.
+    pub(crate) fn refuse(&self, reason: Reason, message: &str) -> Fault {
+        self.remember(&Error::new(message).with_reason(reason));
+        Fault::message(message)
+    }
+
+    /// An error that leaves the script. A Lua string cannot carry a reason, so it has that of the
+    /// refusal from this run that it quotes, if any.
+    pub(crate) fn error(&self, text: &str) -> Error {
+        let refusals = self.refusals.borrow();
+        let quoted = refusals.iter().find(|refusal| text.contains(refusal.as_str()));
+        quoted.map_or_else(|| Error::new(text), |refusal| refusal.reworded(text))
     }
 
     fn check(&self) -> Result<(), Fault> {

@@ -3,6 +3,8 @@
 
 use std::ops::Range;
 
+use kvorum_redis::Reason;
+
 use crate::fault::Fault;
 use crate::meter::Meter;
 
@@ -77,7 +79,7 @@ impl<'a> Matcher<'a> {
     /// Matches the pattern from `item` on against the text from `at` on.
     fn attempt(&mut self, mut at: usize, mut item: usize, depth: usize) -> Attempt {
         if depth > MAX_DEPTH {
-            return Err(Fault::message("pattern too complex"));
+            return Err(self.meter.refuse(Reason::ScriptLimit, "pattern too complex"));
         }
         let pattern = self.pattern;
         loop {

@@ -250,7 +250,9 @@ string_metatable.__metatable = freeze({__index = globals.string})
 globals._G = freeze(globals)
 setmetatable(globals, {__index = function(_, name)
   name = (type(name) == "string" or type(name) == "number") and name or type(name)
-  error("Script attempted to access nonexistent global variable '" .. name .. "'", 2)
+  local message = "Script attempted to access nonexistent global variable '" .. name .. "'"
+  if name == "load" or name == "loadstring" then native.unsupported(message) end
+  error(message, 2)
 end})
 
 local record_failure = native.record_failure

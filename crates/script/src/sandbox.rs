@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use kvorum_redis::Reason;
 use mlua::{Function, HookTriggers, IntoLua, Lua, LuaString, Table, Value, VmState};
 
 use crate::arguments::{Arguments, NUMBER_STEPS};
@@ -30,6 +31,7 @@ impl Sandbox {
         native.define("charge_arguments", charge_arguments)?;
         native.define("charge_shift", charge_shift)?;
         native.define("unpack", check_unpack)?;
+        native.define("unsupported", unsupported)?;
         install_error_handlers(&native)?;
 
         let chunk = lua.load(include_str!("sandbox.lua")).set_name(SANDBOX_CHUNK);
@@ -74,6 +76,12 @@ fn install_error_handlers(native: &Module<'_>) -> mlua::Result<()> {
         Ok(())
     })?;
     native.table.raw_set("record_failure", record_failure)
+}
+
+/// Raises the error for a global that only Redis has.
+fn unsupported(args: &Arguments<'_>) -> Result<(), Fault> {
+    let message = fault::text(&args.string(0)?.as_bytes());
+    Err(args.meter().refuse(Reason::UnsupportedInScript, &message))
 }
 
 fn charge(args: &Arguments<'_>) -> Result<(), Fault> {

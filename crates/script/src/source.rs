@@ -1,6 +1,6 @@
 //! What is known about a script before it is compiled: its name, its flags and its cost.
 
-use kvorum_redis::Error;
+use kvorum_redis::{Error, Reason};
 use memchr::memmem;
 
 /// The maximum size of a script's source.
@@ -40,7 +40,8 @@ impl<'a> Source<'a> {
                 "ERR the script has {} bytes, but the limit is {MAX_SOURCE_BYTES}; pass data as \
                  arguments instead",
                 source.len()
-            )));
+            ))
+            .with_reason(Reason::ScriptLimit));
         }
         if !source.starts_with(b"#!") {
             return Ok(Self { access: Access::Undeclared, body: source });

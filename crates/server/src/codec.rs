@@ -2,10 +2,10 @@
 
 pub(crate) mod backup;
 pub(crate) mod catalog;
-pub(crate) mod client;
 pub(crate) mod cluster;
 pub(crate) mod control;
 pub(crate) mod data;
-pub(crate) mod error_text;
 pub(crate) mod monitor;
 pub(crate) mod security;
+
+pub(crate) use kvorum_node::codec::{client, error_text};

@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 // The layers, from top to bottom. Imports point down; `cargo xtask layers` checks that.
+mod compat;
 mod wiring;
 
 mod frontend;
@@ -18,15 +19,15 @@ mod host;
 mod net;
 mod report;
 
+#[expect(deprecated, reason = "released paths")]
+pub use compat::{run, run_checked, run_tuned, run_validated};
 pub use config::{Config, Tuning};
 pub use host::descriptors;
 pub use kvorum_engine as engine;
 pub use peer::cluster_key;
 pub use storage::data_dir;
 pub use wiring::bootstrap_settings::BootstrapSetting;
-pub use wiring::server::{
-    Ready, ServerError, Serving, run, run_checked, run_tuned, run_validated, serve,
-};
+pub use wiring::server::{Ready, ServerError, Serving, serve};
 
 /// A node's memory: the limit of the machine or container, and how the budget is divided.
 pub mod memory {

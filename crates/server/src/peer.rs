@@ -3,6 +3,7 @@
 pub(crate) mod acceptor;
 mod call;
 pub mod cluster_key;
+mod compat;
 pub(crate) mod control_lane;
 pub(crate) mod credentials;
 mod dial;

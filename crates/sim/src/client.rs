@@ -13,7 +13,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvorum_history::{Action, Expiry, History, Moment, OpId, Outcome};
 use kvorum_node::request::Scan;
-use kvorum_node::{ClientRef, Consistency, Copied, KeyspaceId, Mode, Operation, Request, Response};
+use kvorum_node::{
+    ClientOperation, ClientRef, ClientRequest, ClientResponse, Consistency, Copied, KeyspaceId,
+    Mode,
+};
 use kvorum_quorum::Level;
 use kvorum_ring::Partitions;
 
@@ -112,7 +115,7 @@ enum Query {
 /// A single-key operation.
 struct One {
     id: OpId,
-    operation: Operation,
+    operation: ClientOperation,
     /// Remaining retries on another node after a rejection.
     retries: u8,
     retry_state: Option<RetryState>,
@@ -320,7 +323,7 @@ impl Clients {
         env: &mut Environment,
     ) -> OpId {
         let id = self.begin(session, host, key, Action::Get, None, moment(env.now));
-        let operation = Operation::Get {
+        let operation = ClientOperation::Get {
             key: self.name(key),
             level: Some(level),
             consistency: Some(consistency),
@@ -354,7 +357,7 @@ impl Clients {
         let ttl_ms = ttl.map(|ttl| ttl.as_millis() as u64);
         let loops = self.sessions[session].loops;
         let import = if loops && ttl.is_none() { self.import(env.now) } else { None };
-        let operation = Operation::Put {
+        let operation = ClientOperation::Put {
             key: self.name(key),
             value,
             ttl_ms,
@@ -385,7 +388,7 @@ impl Clients {
         let (read, context) = seen.unzip();
         let id = self.begin(session, host, key, Action::Delete, read, moment(env.now));
         let context = context.unwrap_or_default();
-        let operation = Operation::Delete {
+        let operation = ClientOperation::Delete {
             key: self.name(key),
             level: Some(level),
             context,
@@ -400,7 +403,7 @@ impl Clients {
         session: usize,
         host: HostIndex,
         id: OpId,
-        operation: Operation,
+        operation: ClientOperation,
         timeout: Duration,
         env: &mut Environment,
     ) -> OpId {
@@ -427,7 +430,7 @@ impl Clients {
         session: usize,
         host: HostIndex,
         asked: Query,
-        operation: Operation,
+        operation: ClientOperation,
         timeout: Duration,
         env: &mut Environment,
     ) {
@@ -447,7 +450,7 @@ impl Clients {
             env.stats.lost_clients += 1;
             return env.after(delay, Event::Disconnected { to });
         }
-        let request = Request { keyspace: self.keyspace, timeout, operation };
+        let request = ClientRequest::new(self.keyspace, timeout, operation);
         let delay = delay + env.gray.request_delay(host, env.now);
         env.after(delay, Event::Request { host, from: to, at: env.now, request, anchor: None });
         env.after(timeout + RESPONSE_GRACE, Event::GiveUp { to });
@@ -490,7 +493,12 @@ impl Clients {
     }
 
     /// Handles a response.
-    pub(crate) fn on_response(&mut self, to: ClientRef, response: Response, env: &mut Environment) {
+    pub(crate) fn on_response(
+        &mut self,
+        to: ClientRef,
+        response: ClientResponse,
+        env: &mut Environment,
+    ) {
         let Some(Waiting { request, host, timeout, asked }) = self.take_waiting(to) else { return };
         let session = to.session as usize;
         match asked {
@@ -498,7 +506,8 @@ impl Clients {
                 let One { id, retries, .. } = one;
                 // Each attempt may have set a different expiry time.
                 if one.is_indeterminate() {
-                    env.stats.confirmed += u64::from(matches!(response, Response::Written { .. }));
+                    env.stats.confirmed +=
+                        u64::from(matches!(response, ClientResponse::Written { .. }));
                 } else {
                     self.narrow_expiry(id, &response);
                 }
@@ -508,7 +517,7 @@ impl Clients {
                     false => (one.known(outcome_of_write(&response, wanted)), None),
                 };
                 self.expect_newer_than_seen(id, &outcome);
-                if let (Response::Value { context, .. }, Operation::Get { level, .. }) =
+                if let (ClientResponse::Value { context, .. }, ClientOperation::Get { level, .. }) =
                     (&response, &one.operation)
                 {
                     self.remember(session, id, context.clone(), *level == Some(Level::All));
@@ -530,8 +539,11 @@ impl Clients {
                         return;
                     }
                 }
-                let promises_nothing = self.may_lose_fallback_writes
-                    && matches!(&response, Response::Written { replicas, .. } if replicas.sloppy);
+                let is_sloppy = match &response {
+                    ClientResponse::Written { replicas, .. } => replicas.sloppy,
+                    _ => false,
+                };
+                let promises_nothing = self.may_lose_fallback_writes && is_sloppy;
                 self.end(id, if promises_nothing { Outcome::Indeterminate } else { outcome }, env);
             }
             Query::Scan { scan, invoked, to_the_end } => {
@@ -575,29 +587,29 @@ impl Clients {
     }
 
     /// The number of replicas that a request requires. Sabotages that shrink quorums lower it to 1.
-    fn wanted(&self, operation: &Operation, env: &Environment) -> u8 {
+    fn wanted(&self, operation: &ClientOperation, env: &Environment) -> u8 {
         match operation {
-            Operation::Put { .. } | Operation::Delete { .. }
+            ClientOperation::Put { .. } | ClientOperation::Delete { .. }
                 if env.sabotage == Some(Sabotage::AckAfterOne) =>
             {
                 1
             }
-            Operation::Get { .. } if env.sabotage == Some(Sabotage::SurvivorsCounted) => 1,
-            Operation::Get { level, .. }
-            | Operation::Put { level, .. }
-            | Operation::Delete { level, .. } => Levels::count(
+            ClientOperation::Get { .. } if env.sabotage == Some(Sabotage::SurvivorsCounted) => 1,
+            ClientOperation::Get { level, .. }
+            | ClientOperation::Put { level, .. }
+            | ClientOperation::Delete { level, .. } => Levels::count(
                 level.expect("clients always set a consistency level"),
                 &self.replicas,
             ) as u8,
-            Operation::Why { .. } => unreachable!("clients do not send `Why` requests"),
-            Operation::Scan(_) => Levels::count(self.levels.read, &self.replicas) as u8,
+            ClientOperation::Scan(_) => Levels::count(self.levels.read, &self.replicas) as u8,
+            _ => unreachable!("these clients do not send {operation:?}"),
         }
     }
 
     /// Narrows a put's expiry interval to the reported time, plus or minus the maximum clock
     /// offset, since readers evaluate it with other clocks.
-    fn narrow_expiry(&mut self, id: OpId, response: &Response) {
-        let Response::Written { expires_at_ms: Some(at), .. } = response else { return };
+    fn narrow_expiry(&mut self, id: OpId, response: &ClientResponse) {
+        let ClientResponse::Written { expires_at_ms: Some(at), .. } = response else { return };
         let at = virtual_time_of(*at);
         let earliest = moment(at.saturating_sub(self.max_offset));
         let latest = moment(at + self.max_offset + Duration::from_millis(1));

@@ -344,11 +344,6 @@ impl SimConfig {
         (self.replication..=self.max_replicas()).map(|replication| self.replicas(replication))
     }
 
-    /// Whether the operator also makes mistakes, as in a quarter of the growth runs.
-    pub(crate) fn has_mistakes(&self) -> bool {
-        self.scenario == Some(Scenario::Growth) && self.seed % 4 == 2
-    }
-
     /// The keyspace that clients use.
     pub(crate) fn keyspace(&self) -> KeyspaceId {
         match self.mode {

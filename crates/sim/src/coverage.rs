@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_node::{
-    Effect, HINTS_KEYSPACE, Input, Layout, Message, Op, Operation, Request, StoredKey, View,
+    ClientOperation, ClientRequest, HINTS_KEYSPACE, Layout, Op, ShardEffect, ShardInput, StoredKey,
+    View,
 };
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
@@ -101,28 +102,32 @@ impl Observer {
     pub(crate) fn input(
         &mut self,
         shard: usize,
-        input: &Input,
+        input: &ShardInput,
         view: &View,
         disk: &Disk,
         coverage: &mut Coverage,
     ) {
         self.loaded = None;
         match input {
-            Input::Client { request, .. }
-            | Input::Peer { message: Message::Forward { request, .. }, .. } => {
+            ShardInput::Client { request, .. } => {
                 coverage.reads_of_failed_writes += u64::from(reads_failed(request, view, disk));
             }
-            Input::Peer { message, .. } if !message.is_request() => {
+            ShardInput::Peer { message, .. } if !message.is_request() => {
                 self.repairs.retain(|_, request| *request != (shard, message.op()));
             }
-            Input::View(new) => self.repairs.retain(|partition, (owner, _)| {
+            ShardInput::View(new) => self.repairs.retain(|partition, (owner, _)| {
                 let is_lost = *owner == shard && !is_replica(new, *partition);
                 coverage.partitions_lost_during_repair += u64::from(is_lost);
                 !is_lost
             }),
-            Input::Loaded { op, .. } => self.loaded = self.loads.remove(&(shard, *op)),
+            ShardInput::Loaded { op, .. } => self.loaded = self.loads.remove(&(shard, *op)),
             _ => {}
         }
+    }
+
+    /// Observes a request of anti-entropy or streaming.
+    pub(crate) fn pull(&mut self, shard: usize, partition: PartitionId, op: Op) {
+        self.repairs.insert(partition, (shard, op));
     }
 
     /// Ends the effects of the current input.
@@ -134,28 +139,18 @@ impl Observer {
     pub(crate) fn effect(
         &mut self,
         shard: usize,
-        effect: &Effect,
+        effect: &ShardEffect,
         disk: &mut Disk,
         coverage: &mut Coverage,
     ) {
         match effect {
-            Effect::Append { key, .. } if key.keyspace() == HINTS_KEYSPACE => {
+            ShardEffect::Append { key, .. } if key.keyspace() == HINTS_KEYSPACE => {
                 if let Some(ceiling) = self.ceiling.take() {
                     let is_reused = disk.hinted_from.replace(ceiling) == Some(ceiling);
                     coverage.hints_under_reused_ceiling += u64::from(is_reused);
                 }
             }
-            Effect::Send { message, .. } => {
-                let partition = match message {
-                    Message::Compare { partition, .. } => Some(*partition),
-                    Message::Fetch { range, .. } | Message::Scan { range, fetches: true, .. } => {
-                        range.place().map(|(_, partition)| partition)
-                    }
-                    _ => None,
-                };
-                self.repairs.extend(partition.map(|it| (it, (shard, message.op()))));
-            }
-            Effect::Load { op, key, .. } => {
+            ShardEffect::Load { op, key, .. } => {
                 coverage.chained_loads += u64::from(self.loaded.as_ref() == Some(key));
                 self.loads.insert((shard, *op), key.clone());
             }
@@ -180,8 +175,9 @@ fn is_replica(view: &View, partition: PartitionId) -> bool {
     view.layout.is_some() && view.replicas(partition).any(|replica| replica.id == view.me)
 }
 
-fn reads_failed(request: &Request, view: &View, disk: &Disk) -> bool {
-    let Operation::Get { key, .. } = &request.operation else { return false };
+/// Whether a request reads a key whose write has failed on this replica.
+pub(crate) fn reads_failed(request: &ClientRequest, view: &View, disk: &Disk) -> bool {
+    let ClientOperation::Get { key, .. } = &request.operation else { return false };
     disk.failed_writes().any(|failed| {
         let partition = failed.partition();
         *failed == StoredKey::new(request.keyspace, partition, key)

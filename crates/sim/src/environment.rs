@@ -4,14 +4,15 @@
 pub(crate) mod clock;
 pub(crate) mod event;
 pub(crate) mod network;
+pub(crate) mod packet;
 pub(crate) mod trace;
 
 use core::time::Duration;
 use std::collections::VecDeque;
 
 use kvorum_node::{
-    ActorId, Address, ClientRef, ControlBody, ControlMessage, Lane, Message, NodeId, PeerShard,
-    Response, RowVersion,
+    ActorId, Address, ClientRef, ClientResponse, ControlBody, ControlMessage, Lane, NodeId,
+    PeerShard,
 };
 
 use crate::config::sabotage::Sabotage;
@@ -19,6 +20,7 @@ use crate::coverage::Coverage;
 use crate::environment::clock::WallClock;
 use crate::environment::event::{Event, Generation, HostIndex, Local, Queue, Route, Sent};
 use crate::environment::network::{Fate, HostSet, Network};
+use crate::environment::packet::{Content, Packet};
 use crate::environment::trace::{Trace, TraceSink};
 use crate::gc::GcConfig;
 use crate::gray::GraySchedule;
@@ -296,14 +298,13 @@ impl Environment {
     pub(crate) fn send(
         &mut self,
         from: PeerShard,
-        to: PeerShard,
+        to: NodeId,
         lane: Lane,
-        row: RowVersion,
         timeout: Duration,
-        message: &Message,
+        packet: &Packet,
     ) -> bool {
-        let route = self.route(self.host_of(from.node), self.host_of(to.node));
-        let is_forward = matches!(message, Message::Forward { .. });
+        let route = self.route(self.host_of(from.node), self.host_of(to));
+        let is_forward = matches!(packet.content, Content::Forward);
         self.stats.forwarded += u64::from(is_forward);
         // A forwarded request has no dot, so a duplicate would be written twice; see the README.
         let may_repeat = !is_forward || self.sabotage == Some(Sabotage::RepeatForwards);
@@ -312,11 +313,9 @@ impl Environment {
         self.apply_fate(route, fate, || Event::Peer {
             route,
             from,
-            to,
             lane,
-            row,
             sent,
-            message: message.clone(),
+            packet: packet.clone(),
         })
     }
 
@@ -363,7 +362,7 @@ impl Environment {
         arrives
     }
 
-    pub(crate) fn reply(&mut self, to: ClientRef, response: Response) {
+    pub(crate) fn reply(&mut self, to: ClientRef, response: ClientResponse) {
         let delay = self.network.client_delay();
         if self.network.loses_client() {
             self.stats.lost_clients += 1;

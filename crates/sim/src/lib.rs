@@ -13,7 +13,7 @@
 //! | fault injection | [`FaultRates`], [`Fault`], [`Trouble`] |
 //! | scripted scenarios | [`Scenario`] |
 //! | injected bugs | [`Sabotage`] |
-//! | checking | [`Violation`]; most checkers are in `kvorum-history` |
+//! | checking | [`Outcome::violations`]; most checkers are in `kvorum-history` |
 //! | results | [`Report`], [`Stats`], [`Coverage`] |
 //! | garbage collection | [`GcScenario`], [`GcSabotage`] |
 //! | strong keyspaces | [`Simulation::with_strong`], [`StrongScenario`], [`StrongViolation`] |
@@ -23,6 +23,7 @@
 #![forbid(unsafe_code)]
 
 mod client;
+mod compat;
 mod config;
 mod coverage;
 mod disk;
@@ -33,7 +34,6 @@ mod gray;
 mod process;
 mod random;
 mod report;
-mod shrink;
 mod simulation;
 mod strong;
 #[cfg(test)]
@@ -53,8 +53,8 @@ pub use faults::{Fault, FaultRates, LosableDisks, Trouble};
 pub use gc::violation::{GcViolation, GcViolationKind};
 pub use gc::{GcConfig, GcSabotage, GcScenario};
 pub use report::{Report, Stats};
-pub use shrink::shrink;
-pub use simulation::{Outcome, PEER_PROTOCOLS, Simulation};
+pub use simulation::shrink::shrink;
+pub use simulation::{AnyViolation, Outcome, PEER_PROTOCOLS, Simulation};
 pub use strong::script::StrongScript;
 pub use strong::violation::{StrongViolation, StrongViolationKind};
 pub use strong::{StrongConfig, StrongScenario};

@@ -107,6 +107,12 @@ struct Options {
     /// Upgrade the nodes one by one during the faults, from --protocol to the newest
     #[arg(long, requires = "protocol", conflicts_with = "strong_script")]
     upgrade: bool,
+    /// Let operators make mistakes in --scenario growth [default: derived from the seed]
+    #[arg(long, value_name = "BOOL")]
+    mistakes: Option<bool>,
+    /// Truncate a strong keyspace, or that of a --gc-scenario [default: derived from the seed]
+    #[arg(long, value_name = "BOOL")]
+    truncations: Option<bool>,
     /// Let nodes whose log has lost its tail start without recovery, to test the checkers
     #[arg(long, conflicts_with = "no_gray_faults")]
     ignore_lost_log_tails: bool,
@@ -214,6 +220,8 @@ impl Options {
         simulation.gray_faults = !self.no_gray_faults;
         simulation.protocol = self.protocol.unwrap_or(simulation.protocol);
         simulation.upgrades = self.upgrade;
+        simulation.mistakes = self.mistakes;
+        simulation.truncations = self.truncations;
         simulation.ignores_lost_log_tails = self.ignore_lost_log_tails;
         if self.no_gc || simulation.protocol < GC_PROTOCOL && !self.upgrade && !self.gc {
             simulation.gc = None;

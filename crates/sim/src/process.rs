@@ -13,23 +13,26 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use kvorum_gossip as gossip;
-use kvorum_node::control::{Founding, LayoutRequest, Load};
+use kvorum_node::control::{ClusterChange, Founding, LayoutRequest, Load, Proposal};
 use kvorum_node::{
-    ActorId, Address, ClientRef, ClusterVersion, Consistency, Control, ControlConfig,
-    ControlEffect, ControlInput, DirectoryId, Effect, Input, Limits, MemberMeta, Message, NodeId,
-    Now, Operation, PeerShard, Request, RowVersion, Shard, ShardConfig, ShardIndex, StoreError,
-    View, partition_of_message, partition_of_request,
+    ActorId, Address, ClientOperation, ClientRef, ClientRequest, ClusterVersion, Consistency,
+    Control, ControlConfig, ControlEffect, ControlInput, DirectoryId, GcReport, Limits, MemberMeta,
+    NodeId, Now, PeerShard, RangeDelete, RowVersion, Shard, ShardConfig, ShardIndex, ShardInput,
+    ShardOptions, StoreError, View,
 };
 use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
+use kvorum_wire::internal::v1;
 
 use crate::config::sabotage::Sabotage;
-use crate::coverage::Observer;
+use crate::coverage::{Observer, reads_failed};
 use crate::disk::{Disk, SaveOutcome};
 use crate::environment::Environment;
 use crate::environment::event::{HostIndex, Local};
+use crate::environment::packet::{Content, Packet, message_in};
 use crate::gc::GRACE;
 use crate::verdict::watch::Place;
+use crate::workload::attempt_of;
 
 /// Timestamps further ahead than this are rejected. It exceeds the clock lease and any single clock
 /// jump, but not their sum, so nodes occasionally reject each other's writes.
@@ -67,6 +70,15 @@ pub(crate) enum Misconfiguration {
     NameOf(HostIndex),
 }
 
+/// The kind of input that has caused some effects.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Trigger {
+    /// Another coordinator's write.
+    Write,
+    View,
+    Other,
+}
+
 pub(crate) struct Process {
     host: HostIndex,
     started: Duration,
@@ -86,6 +98,9 @@ pub(crate) struct Process {
     /// The latency of a message between threads.
     hop: Duration,
     observer: Observer,
+    /// The current turn's newest report, and its range delete. They leave when the turn ends.
+    gc_report: Option<GcReport>,
+    range_delete: Option<RangeDelete>,
     /// The wall clock at the start of the process, as last verified against its peers.
     verified_epoch_ms: Option<i64>,
 }
@@ -171,16 +186,8 @@ impl Process {
             seed: env.identities.next(),
         };
         let configs: Vec<ShardConfig> = (0..settings.shards).map(shard).collect();
-        let mut shards: Vec<Shard> =
-            configs.into_iter().map(|config| Shard::new(config, Arc::clone(&view))).collect();
-        shards.iter_mut().for_each(|shard| shard.set_evaluator(crate::strong::calls::evaluate));
-        shards.iter_mut().for_each(|shard| shard.cache_versions(env.version_cache_bytes));
-        if let Some(gc) = env.gc {
-            shards.iter_mut().for_each(|shard| gc::prepare(shard, gc));
-        }
-        if let Some(mutant) = env.strong.and_then(|strong| strong.sabotage) {
-            shards.iter_mut().for_each(|shard| shard.mutate_strong(mutant));
-        }
+        let shards: Vec<Shard> =
+            configs.into_iter().map(|config| new_shard(config, &view, env)).collect();
         let mut process = Self {
             host: settings.host,
             started: env.now,
@@ -195,10 +202,16 @@ impl Process {
             shards,
             hop: env.disk_random.micros(5, 200),
             observer: Observer::new(disk.ceiling),
+            gc_report: None,
+            range_delete: None,
             verified_epoch_ms: None,
         };
         for shard in 0..process.shards.len() {
-            env.local(settings.host, Duration::ZERO, Local::Shard { shard, input: Input::Started });
+            env.local(
+                settings.host,
+                Duration::ZERO,
+                Local::Shard { shard, input: ShardInput::Started },
+            );
         }
         process.perform_control(effects, disk, env);
         process.set_timer(0, env);
@@ -252,41 +265,39 @@ impl Process {
     pub(crate) fn request(
         &mut self,
         from: ClientRef,
-        mut request: Request,
+        mut request: ClientRequest,
         disk: &mut Disk,
         env: &mut Environment,
     ) {
         if env.sabotage == Some(Sabotage::AckAfterOne)
             && !env.faults_ended
-            && let Operation::Put { level, .. } | Operation::Delete { level, .. } =
+            && let ClientOperation::Put { level, .. } | ClientOperation::Delete { level, .. } =
                 &mut request.operation
         {
             *level = Some(Level::One);
         }
         if env.sabotage == Some(Sabotage::SurvivorsCounted)
             && !env.faults_ended
-            && let Some(partition) = partition_of_request(&request, self.view())
-            && let Operation::Get { level, .. } = &mut request.operation
+            && let Some(partition) = request.partition(self.view())
+            && let ClientOperation::Get { level, .. } = &mut request.operation
         {
             let survivors = self.view().replicas(partition).filter(|it| !it.silent).count();
             *level = NonZeroU8::new(survivors as u8 / 2 + 1).map(Level::Number);
         }
         if env.sabotage == Some(Sabotage::StrictIgnored)
             && !env.faults_ended
-            && let Operation::Get { consistency, .. }
-            | Operation::Put { consistency, .. }
-            | Operation::Delete { consistency, .. } = &mut request.operation
+            && let ClientOperation::Get { consistency, .. }
+            | ClientOperation::Put { consistency, .. }
+            | ClientOperation::Delete { consistency, .. } = &mut request.operation
         {
             *consistency = Some(Consistency::Sloppy);
         }
         if env.sabotage == Some(Sabotage::AttemptsForgotten)
-            && let Operation::Put { copy, .. } = &mut request.operation
+            && let ClientOperation::Put { copy, .. } = &mut request.operation
         {
             *copy = None;
         }
-        if let Operation::Put { attempt, .. } | Operation::Delete { attempt, .. } =
-            &mut request.operation
-        {
+        if let Some(attempt) = attempt_of(&mut request.operation) {
             match (env.sabotage, &mut *attempt) {
                 (Some(Sabotage::AttemptsForgotten), _) => *attempt = None,
                 (Some(Sabotage::RetriesBegun), Some(attempt)) => {
@@ -295,57 +306,67 @@ impl Process {
                 _ => {}
             }
         }
-        let shard =
-            self.shard_of(partition_of_request(&request, self.shards[0].view())).unwrap_or(0);
-        self.turn(shard, Input::Client { from, request }, disk, env);
+        let shard = self.shard_of(request.partition(self.view())).unwrap_or(0);
+        self.turn(shard, ShardInput::Client { from, request }, disk, env);
     }
 
     /// Routes a peer message: a request to the shard that owns its partition, a response to the
     /// addressed shard.
-    #[expect(clippy::too_many_arguments, reason = "the fields of a frame, plus the host's state")]
     pub(crate) fn peer(
         &mut self,
         from: PeerShard,
-        to: PeerShard,
-        mut row: RowVersion,
         timeout: Duration,
-        mut message: Message,
+        packet: &Packet,
         disk: &mut Disk,
         env: &mut Environment,
     ) {
-        let partition = partition_of_message(&message, self.shards[0].view());
-        let shard = self.shard_of(partition).unwrap_or(usize::from(to.shard.0) % self.shards.len());
+        use v1::frame::Message::{Fetch, Scan, WriteReply};
+        let mut frame = packet.decode();
+        if env.sabotage == Some(Sabotage::SourcesSkipped) && self.host < 3 {
+            match &mut frame.message {
+                Some(Scan(scan)) if scan.fetches => scan.end = Some(scan.start.clone()),
+                Some(Fetch(fetch)) => fetch.end = Some(fetch.start.clone()),
+                _ => {}
+            }
+        }
+        let is_acknowledgement = matches!(frame.message, Some(WriteReply(_)));
+        let addressed = frame.shard as usize % self.shards.len();
+        let mut row = RowVersion(frame.row);
+        let mut message = message_in(frame);
+        let partition = message.partition(self.view());
+        let shard = self.shard_of(partition).unwrap_or(addressed);
+        let view = self.shards[shard].view();
         if let (Some(Sabotage::RowsIgnored), Some(partition)) = (env.sabotage, partition) {
-            row = self.shards[shard].view().row_version(partition);
+            row = view.row_version(partition);
         }
-        if env.sabotage == Some(Sabotage::SourcesSkipped)
-            && self.host < 3
-            && let Message::Scan { range, fetches: true, .. } | Message::Fetch { range, .. } =
-                &mut message
-        {
-            range.end = Some(range.start.clone());
+        if let Some(request) = message.forwarded_mut() {
+            request.timeout += packet.timeout_fraction;
+            env.coverage.reads_of_failed_writes += u64::from(reads_failed(request, view, disk));
         }
-        self.observe_late_copy(&message, disk, env);
+        self.observe_late_copy(packet, disk, env);
         let until = self.now(env).elapsed.saturating_add(timeout);
+        let is_third = |node: &NodeId| *node != from.node && *node != env.id(self.host);
         if env.sabotage == Some(Sabotage::CountTwice)
-            && matches!(message, Message::WriteReply { .. })
-            && let Some(node) = self
-                .view()
-                .members
-                .keys()
-                .copied()
-                .find(|node| *node != from.node && *node != to.node)
+            && is_acknowledgement
+            && let Some(node) = self.view().members.keys().copied().find(is_third)
         {
-            let (from, message) = (PeerShard { node, ..from }, message.clone());
-            self.turn(shard, Input::Peer { from, row, until, message }, disk, env);
+            let from = PeerShard { node, ..from };
+            let message = message.clone();
+            self.turn(shard, ShardInput::Peer { from, row, until, message }, disk, env);
         }
-        self.turn(shard, Input::Peer { from, row, until, message }, disk, env);
+        let trigger = match packet.content {
+            Content::Write { .. } | Content::Leadership(_) | Content::Checkpoint(_) => {
+                Trigger::Write
+            }
+            _ => Trigger::Other,
+        };
+        self.run(shard, ShardInput::Peer { from, row, until, message }, trigger, disk, env);
     }
 
     /// Notifies all shards that the connection to a peer broke.
     pub(crate) fn peer_lost(&mut self, node: NodeId, disk: &mut Disk, env: &mut Environment) {
         for shard in 0..self.shards.len() {
-            self.turn(shard, Input::PeerLost(node), disk, env);
+            self.turn(shard, ShardInput::PeerLost(node), disk, env);
         }
     }
 
@@ -360,7 +381,7 @@ impl Process {
                 let is_late = self.now(env).elapsed >= until;
                 let result =
                     if is_late { Err(StoreError::TooLate) } else { self.load(&key, disk, env) };
-                self.turn(shard, Input::Loaded { op, result }, disk, env);
+                self.turn(shard, ShardInput::Loaded { op, result }, disk, env);
             }
             Local::Scan { shard, op, range, limit_bytes, until } => {
                 let is_late = self.now(env).elapsed >= until;
@@ -369,7 +390,7 @@ impl Process {
                 } else {
                     self.scan(&range, limit_bytes, disk, env)
                 };
-                self.turn(shard, Input::Scanned { op, result }, disk, env);
+                self.turn(shard, ShardInput::Scanned { op, result }, disk, env);
             }
             Local::RangeDelete { shard, delete } => self.delete_ranges(shard, &delete, disk, env),
             Local::LogFlushed => self.log_flushed(disk, env),
@@ -390,31 +411,29 @@ impl Process {
     }
 
     /// Runs one turn of a shard: an input and its immediate consequences.
-    fn turn(&mut self, shard: usize, input: Input, disk: &mut Disk, env: &mut Environment) {
-        self.run(shard, VecDeque::from([input]), Vec::new(), disk, env);
+    fn turn(&mut self, shard: usize, input: ShardInput, disk: &mut Disk, env: &mut Environment) {
+        let trigger =
+            if matches!(input, ShardInput::View(_)) { Trigger::View } else { Trigger::Other };
+        self.run(shard, input, trigger, disk, env);
     }
 
     fn run(
         &mut self,
         shard: usize,
-        mut inputs: VecDeque<Input>,
-        mut effects: Vec<Effect>,
+        input: ShardInput,
+        mut trigger: Trigger,
         disk: &mut Disk,
         env: &mut Environment,
     ) {
-        let mut merges = false;
-        loop {
-            self.perform(shard, merges, &mut effects, &mut inputs, disk, env);
-            let Some(input) = inputs.pop_front() else { break };
-            merges = matches!(&input, Input::Peer { message: Message::Write { .. }, .. });
+        let mut inputs = VecDeque::from([input]);
+        let mut effects = Vec::new();
+        while let Some(input) = inputs.pop_front() {
             env.trace.record(env.now, format_args!("n{}.{shard} <- {input:?}", self.host));
             let now = self.now(env);
             self.observer.input(shard, &input, self.shards[shard].view(), disk, &mut env.coverage);
-            let is_view = matches!(input, Input::View(_));
-            self.shards[shard].handle(now, input, &mut effects);
-            if is_view {
-                env.stats.sent_again += effects.iter().filter(|it| is_new_write(it)).count() as u64;
-            }
+            self.shards[shard].step(now, input, &mut effects);
+            self.perform(shard, trigger, &mut effects, &mut inputs, disk, env);
+            trigger = Trigger::Other;
         }
         self.end_turn(shard, disk, env);
     }
@@ -424,12 +443,10 @@ impl Process {
             return; // The timer was superseded by an earlier one.
         }
         self.timers[machine] = None;
-        let now = self.now(env);
         if let Some(shard) = machine.checked_sub(1) {
-            let mut effects = Vec::new();
-            self.shards[shard].handle_timeout(now, &mut effects);
-            self.run(shard, VecDeque::new(), effects, disk, env);
+            self.turn(shard, ShardInput::Timeout, disk, env);
         } else {
+            let now = self.now(env);
             let mut effects = Vec::new();
             self.control.observe_disk(now, self.flushing_since);
             self.control.handle_timeout(now, &mut effects);
@@ -442,7 +459,7 @@ impl Process {
     /// sets its timer.
     fn end_turn(&mut self, shard: usize, disk: &mut Disk, env: &mut Environment) {
         self.observer.end_turn();
-        self.poll_gc(shard, env);
+        self.submit_gc_effects(shard, env);
         if disk.begin_flush() {
             self.flushing_since = Some(self.now(env).elapsed);
             let latency = env.flush_latency(disk.is_slow());
@@ -487,7 +504,8 @@ impl Process {
     ) {
         env.trace.record(env.now, format_args!("n{} <- {request:?}, ticket {ticket}", self.host));
         let mut effects = Vec::new();
-        self.control.change_layout(self.now(env), ticket, request, timeout, &mut effects);
+        let proposal = Proposal::new(ClusterChange::Layout(request), None);
+        self.control.propose(self.now(env), ticket, proposal, timeout, &mut effects);
         self.perform_control(effects, disk, env);
         self.set_timer(0, env);
     }
@@ -505,7 +523,17 @@ impl Process {
     }
 }
 
-/// Whether the effect sends a client write to a replica, as opposed to a hint or a repair.
-fn is_new_write(effect: &Effect) -> bool {
-    matches!(effect, Effect::Send { message: Message::Write { minted: Some(_), .. }, .. })
+fn new_shard(config: ShardConfig, view: &Arc<View>, env: &Environment) -> Shard {
+    let mut options = ShardOptions::new(config);
+    options.evaluator = Some(crate::strong::calls::evaluate);
+    options.version_cache_bytes = env.version_cache_bytes;
+    options.range_deletes &= env.gc.is_some();
+    let mut shard = Shard::with_options(options, Arc::clone(view));
+    if let Some(sabotage) = env.gc.and_then(|gc| gc.sabotage) {
+        shard.mutate_gc(sabotage.mutant());
+    }
+    if let Some(mutant) = env.strong.and_then(|strong| strong.sabotage) {
+        shard.mutate_strong(mutant);
+    }
+    shard
 }

@@ -1,6 +1,9 @@
 //! A run's complete description and result. They wrap [`SimConfig`] and [`Report`], which cannot
 //! get new fields.
 
+pub(crate) mod shrink;
+
+use core::fmt;
 use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
@@ -9,6 +12,7 @@ use kvorum_node::strong::{ANCHOR_PROTOCOL, CALL_PROTOCOL, STRONG_PROTOCOL};
 use kvorum_node::{BACKUP_PROTOCOL, GC_PROTOCOL};
 
 use crate::config::SimConfig;
+use crate::config::scenario::Scenario;
 use crate::coverage::Coverage;
 use crate::environment::trace::TraceSink;
 use crate::gc::faults::GcTrouble;
@@ -52,6 +56,11 @@ pub struct Simulation {
     pub protocol: u32,
     /// Whether nodes restart one by one during the faults, and then support all protocols.
     pub upgrades: bool,
+    /// Whether operators make mistakes in [`Scenario::Growth`]. With `None`, the seed decides.
+    pub mistakes: Option<bool>,
+    /// Whether a strong keyspace, or that of a [`GcScenario`], is truncated even if its scenario
+    /// does not need that. With `None`, the seed decides.
+    pub truncations: Option<bool>,
     /// A sabotage: a node whose WAL has lost synced writes starts without recovery.
     pub ignores_lost_log_tails: bool,
 }
@@ -65,12 +74,48 @@ pub struct Outcome {
     /// The rare situations that the run reached.
     pub coverage: Coverage,
     /// The violations of the garbage collection checkers.
+    #[deprecated(note = "use `Outcome::violations`")]
     pub gc_violations: Vec<GcViolation>,
     /// The violations of the checkers for strong keyspaces.
+    #[deprecated(note = "use `Outcome::violations`")]
     pub strong_violations: Vec<StrongViolation>,
     pub(crate) simulation: Simulation,
     pub(crate) gray_schedule: Vec<GrayTrouble>,
     pub(crate) gc_schedule: Vec<GcTrouble>,
+}
+
+/// A violation that any of the checkers has found.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum AnyViolation<'a> {
+    /// From the checkers of every run.
+    General(&'a Violation),
+    /// From those of garbage collection.
+    Gc(&'a GcViolation),
+    /// From those of strong keyspaces.
+    Strong(&'a StrongViolation),
+}
+
+impl AnyViolation<'_> {
+    /// The name of the checker.
+    #[must_use]
+    pub fn kind(self) -> &'static str {
+        match self {
+            Self::General(violation) => violation.kind(),
+            Self::Gc(violation) => violation.kind.name(),
+            Self::Strong(violation) => violation.kind.name(),
+        }
+    }
+}
+
+impl fmt::Display for AnyViolation<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::General(violation) => write!(f, "{violation}"),
+            Self::Gc(violation) => write!(f, "{violation}"),
+            Self::Strong(violation) => write!(f, "{violation}"),
+        }
+    }
 }
 
 impl Simulation {
@@ -90,6 +135,8 @@ impl Simulation {
             gray_faults: false,
             protocol: *PEER_PROTOCOLS.end(),
             upgrades: false,
+            mistakes: None,
+            truncations: None,
             ignores_lost_log_tails: false,
         }
     }
@@ -156,10 +203,20 @@ impl Simulation {
             None if self.gc.is_some_and(|gc| gc.scenario.is_some() || !self.upgrades) => {
                 GC_PROTOCOL
             }
-            None if self.config.has_mistakes() => LAYOUT_PROTOCOL,
+            None if self.has_mistakes() => LAYOUT_PROTOCOL,
             None => *PEER_PROTOCOLS.start(),
         };
         self.protocol.clamp(needed, *PEER_PROTOCOLS.end())
+    }
+
+    pub(crate) fn has_mistakes(&self) -> bool {
+        self.config.scenario == Some(Scenario::Growth)
+            && self.mistakes.unwrap_or(self.config.seed % 4 == 2)
+    }
+
+    /// Whether the keyspace is truncated, as it is by default on one seed in `one_in`.
+    pub(crate) fn has_truncations(&self, one_in: u64) -> bool {
+        self.truncations.unwrap_or(self.config.seed.is_multiple_of(one_in))
     }
 
     /// The flags that any kind of run can have, each after a space.
@@ -170,6 +227,10 @@ impl Simulation {
             (!self.gray_faults, " --no-gray-faults"),
             (self.upgrades || self.protocol != *PEER_PROTOCOLS.end(), &protocol),
             (self.upgrades, " --upgrade"),
+            (self.mistakes == Some(true), " --mistakes true"),
+            (self.mistakes == Some(false), " --mistakes false"),
+            (self.truncations == Some(true), " --truncations true"),
+            (self.truncations == Some(false), " --truncations false"),
             (self.ignores_lost_log_tails, " --ignore-lost-log-tails"),
         ];
         flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).collect()
@@ -220,9 +281,7 @@ impl Outcome {
 
     /// For each violation, the name of the checker that reported it.
     pub fn violation_kinds(&self) -> impl Iterator<Item = &'static str> {
-        let gc = self.gc_violations.iter().map(|it| it.kind.name());
-        let strong = self.strong_violations.iter().map(|it| it.kind.name());
-        strong.chain(gc).chain(self.report.violations.iter().map(Violation::kind))
+        self.violations().map(AnyViolation::kind)
     }
 
     /// Formats a failure message: the replay command, the first violation of each kind, and the
@@ -232,12 +291,16 @@ impl Outcome {
         let mut text = self.report.describe(self.violation_kinds(), &self.simulation().replay());
         text.extend(self.gray_schedule.iter().map(|trouble| format!("\n{trouble}")));
         text.extend(self.gc_schedule.iter().map(|trouble| format!("\n{trouble}")));
-        let first: BTreeMap<_, _> =
-            self.gc_violations.iter().rev().map(|it| (it.kind, it)).collect();
-        text.extend(first.values().map(|violation| format!("\n{violation}")));
-        let first: BTreeMap<_, _> =
-            self.strong_violations.iter().rev().map(|it| (it.kind, it)).collect();
-        text.extend(first.values().map(|violation| format!("\n{violation}")));
+        let mut gc = BTreeMap::new();
+        let mut strong = BTreeMap::new();
+        for violation in self.violations() {
+            match violation {
+                AnyViolation::General(_) => continue,
+                AnyViolation::Gc(found) => gc.entry(found.kind).or_insert(violation),
+                AnyViolation::Strong(found) => strong.entry(found.kind).or_insert(violation),
+            };
+        }
+        text.extend(gc.values().chain(strong.values()).map(|violation| format!("\n{violation}")));
         text
     }
 

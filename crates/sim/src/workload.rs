@@ -5,6 +5,8 @@
 use core::time::Duration;
 use std::sync::Arc;
 
+use kvorum_node::{Attempt, ClientOperation};
+
 use crate::config::SimConfig;
 use crate::random::Random;
 
@@ -164,6 +166,17 @@ pub(crate) fn operation_of(value: &[u8]) -> Option<usize> {
     let (operation, padding) = (parts.next()?.parse().ok()?, parts.next()?.parse::<usize>().ok()?);
     let rest = parts.next()?;
     (rest.len() == padding && rest.bytes().all(|byte| byte == b'.')).then_some(operation)
+}
+
+/// A write's field for its attempt.
+pub(crate) fn attempt_of(operation: &mut ClientOperation) -> Option<&mut Option<Attempt>> {
+    match operation {
+        ClientOperation::Put { attempt, .. } | ClientOperation::Delete { attempt, .. } => {
+            Some(attempt)
+        }
+        ClientOperation::Command(command) => Some(&mut command.attempt),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

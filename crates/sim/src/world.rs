@@ -136,7 +136,7 @@ impl World {
                 dc: config.centre(host),
                 rack: host % config.racks,
                 misconfiguration: Misconfiguration::None,
-                joins: config.has_mistakes(),
+                joins: simulation.has_mistakes(),
                 protocol: simulation.first_protocol(),
                 limits: limits(if is_intact { Limits::default() } else { config.limits }),
                 unlimited: limits(Limits::default()),
@@ -222,14 +222,12 @@ impl World {
             history: self.clients.into_history(),
             violations: self.violations,
         };
+        let gc_violations = self.env.watch.purges.violations;
         Outcome {
-            report,
             coverage: self.env.coverage,
-            gc_violations: self.env.watch.purges.violations,
-            strong_violations,
-            simulation: self.simulation,
             gray_schedule: self.env.gray.troubles,
             gc_schedule: self.gc_faults.schedule,
+            ..Outcome::new(self.simulation, report, gc_violations, strong_violations)
         }
     }
 
@@ -390,11 +388,11 @@ impl World {
         };
         let Some(event) = event else { return };
         match event {
-            Event::Peer { route, from, to, row, sent, message, .. } => {
+            Event::Peer { route, from, sent, packet, .. } => {
                 if env.arrives(route) {
                     let timeout = env.time_left(sent);
                     let (process, disk) = self.hosts[route.to.0].running();
-                    process.peer(from, to, row, timeout, message, disk, env);
+                    process.peer(from, timeout, &packet, disk, env);
                 }
             }
             Event::Control { route, message } => {
@@ -424,7 +422,7 @@ impl World {
                         moment(env.now),
                     );
                     if let Some(anchor) = anchor {
-                        anchor.attach(&mut request.operation, request.keyspace, process.view());
+                        anchor.attach(&mut request, process.view());
                     }
                     if let Some(run) = &mut self.strong {
                         run.clients.offer_anchor(host, process.view(), env);

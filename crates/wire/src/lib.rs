@@ -24,6 +24,9 @@ pub mod internal {
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/internal/kvorum.v1.rs"));
     }
+
+    // Larger values are moved by calls to `memcpy`. `build.rs` lists the cases to box.
+    const _: () = assert!(size_of::<v1::Frame>() <= 128);
 }
 
 /// The compiled descriptors of all files, for gRPC server reflection.

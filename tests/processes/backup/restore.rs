@@ -56,7 +56,7 @@ fn values(cluster: &Cluster, keyspace: &str, key: &str) -> Vec<Bytes> {
 }
 
 fn describe(cluster: &Cluster, name: &str) -> Option<KeyspaceDescription> {
-    let all = with_client(cluster, name, async |it| it.describe_keyspaces().await.unwrap());
+    let all = with_client(cluster, name, async |client| client.admin().keyspaces().await.unwrap());
     all.keyspaces.into_iter().find(|it| it.keyspace.name == name)
 }
 

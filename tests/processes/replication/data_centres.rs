@@ -134,7 +134,7 @@ mod long {
             for_each(0..TASKS * KEYS_OF_TASK, 16, |n| {
                 let (client, key) = (through.clone(), key(n / KEYS_OF_TASK, n));
                 async move {
-                    let held = client.why(key.clone()).await.unwrap();
+                    let held = client.admin().why(key.clone()).await.unwrap().why;
                     assert_equal_replicas(&key, &held, 6);
                 }
             })

@@ -105,7 +105,9 @@ fn wait_until_replicas_agree(cluster: &Cluster, prefix: &str, keys: usize) {
     let is_stored = |it: &WhyReplica| it.found || prefix == "deleted" && it.error.is_none();
     for key in (1..=keys).map(|number| format!("{prefix}{number}")) {
         wait_for(&format!("the replicas of {key} agree"), || {
-            let why = block_on(async { client(cluster, &["n1"]).why(key.clone()).await }).unwrap();
+            let why = block_on(async { client(cluster, &["n1"]).admin().why(key.clone()).await })
+                .unwrap()
+                .why;
             let agreeing = why.replicas.iter().filter(|replica| {
                 is_stored(replica) && replica.versions == why.replicas[0].versions
             });
@@ -244,7 +246,7 @@ fn data_directories_of_commit_b6c8fef_open_without_loss() {
         for keyspace in ["default", "bank"] {
             let client = Client::lazy(config(&cluster, &["n3"]).keyspace(keyspace)).unwrap();
             for key in (1..=30).flat_map(|n| [format!("deleted{n}"), format!("purged{n}")]) {
-                let why = client.why(key.clone()).await.unwrap();
+                let why = client.admin().why(key.clone()).await.unwrap().why;
                 let deleted = why.replicas.iter().filter(|replica| {
                     replica.error.is_none()
                         && replica.versions.iter().all(|version| version.tombstone)

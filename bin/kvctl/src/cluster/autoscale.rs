@@ -82,8 +82,8 @@ pub(crate) async fn run(target: &Target, args: AutoscaleArgs) -> Result<(), Fail
         started: Instant::now(),
     };
     loop {
-        match target.client.status().await {
-            Ok(status) => scaler.poll(&status).await?,
+        match target.client.admin().status().await {
+            Ok(report) => scaler.poll(&report.status).await?,
             Err(error) if error.is_denied() => {
                 return Err(Failure::of("look at the nodes", &error));
             }
@@ -152,8 +152,8 @@ impl Scaler<'_> {
 
     /// Returns the cluster's health problems, or an empty list if the node reports none.
     async fn problems(&self) -> Vec<Problem> {
-        let health = self.target.client.health().await.ok().flatten();
-        health.map(|health| health.problems).unwrap_or_default()
+        let health = self.target.client.admin().health().await;
+        health.map(|health| health.details).unwrap_or_default()
     }
 
     async fn decommission(&mut self, status: &Status, name: &str) -> Result<(), Failure> {

@@ -19,7 +19,7 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
     match command {
         KeyspaceCommand::Create(create) => {
             let name = create.name.clone();
-            let made = target.client.create_and_describe_keyspace(&create.into_keyspace()).await;
+            let made = target.client.admin().create_keyspace(&create.into_keyspace()).await;
             let made = made.map_err(|error| failure("create", &name, &error))?;
             if made.keyspace.mode == "strong"
                 && let Some(warning) = fetch_majority_warning(target).await
@@ -64,7 +64,8 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
         KeyspaceCommand::Alter(alter) => {
             let altered = target
                 .client
-                .alter_and_describe_keyspace(&alter.name, &alter.settings.into_alteration())
+                .admin()
+                .alter_keyspace(&alter.name, &alter.settings.into_alteration())
                 .await;
             print_one(target, altered.map_err(|error| failure("alter", &alter.name, &error))?)
         }
@@ -108,7 +109,7 @@ async fn truncate(target: &Target, name: &str, is_confirmed: bool) -> Result<(),
 }
 
 async fn list(target: &Target) -> Result<KeyspaceDescriptions, Failure> {
-    let all = target.client.describe_keyspaces().await;
+    let all = target.client.admin().keyspaces().await;
     all.map_err(|error| Failure::of("list the keyspaces", &error))
 }
 

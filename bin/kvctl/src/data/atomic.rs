@@ -4,6 +4,7 @@ use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Compared, Error, Expected, json};
 
 use crate::args::{self, CasArgs, IncrArgs};
+use crate::compat;
 use crate::data::put;
 use crate::output::{print, print_json, quoted};
 use crate::target::{Target, key_action};
@@ -57,7 +58,7 @@ pub(crate) async fn increment(target: &Target, incr: IncrArgs) -> Result<(), Fai
 pub(crate) fn failure(action: &str, error: &Error) -> Failure {
     match error {
         Error::Precondition { message, .. } => {
-            let why = message.strip_prefix("cannot increment the key: ").unwrap_or(message);
+            let why = compat::without_action(message);
             Failure::new(Exit::Refused, format!("cannot {action}: {why}"))
         }
         _ => Failure::of(action, error),

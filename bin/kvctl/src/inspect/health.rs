@@ -6,7 +6,7 @@ use crate::output::{print, print_json};
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
-    let report = target.client.health_report().await;
+    let report = target.client.admin().health().await;
     let report = report.map_err(|error| Failure::of("check the cluster's health", &error))?;
     if target.wants_json() {
         print_json(&report)?;

@@ -19,7 +19,7 @@ use crate::target::Target;
 pub(crate) const WIDTH: usize = 80;
 
 pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
-    let status = target.client.status_with_gc().await;
+    let status = target.client.admin().status().await;
     let mut status = status.map_err(|error| Failure::of("get the status", &error))?;
     if status.status.members.windows(2).any(|pair| pair[0].dc != pair[1].dc) {
         status.status.warnings.extend(fetch_majority_warning(target).await);
@@ -52,7 +52,7 @@ async fn fetch_impact(target: &Target, status: &Status) -> Option<String> {
     if status.warnings.is_empty() && status.members.iter().all(|member| member.state == "up") {
         return None;
     }
-    let mut problems = target.client.health().await.ok()??.problems.into_iter();
+    let mut problems = target.client.admin().health().await.ok()?.details.into_iter();
     problems.find(|problem| problem.kind == "no_quorum").map(|problem| problem.message)
 }
 

@@ -22,7 +22,7 @@ struct NodeVersion {
 }
 
 pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
-    let (node, failure) = match target.client.status().await {
+    let (node, failure) = match target.client.admin().status().await.map(|report| report.status) {
         Ok(status) => {
             (Some(NodeVersion { name: status.answered_by, version: status.version }), Ok(()))
         }

@@ -114,7 +114,7 @@ async fn reprint_status(
 ) -> Result<Result<(), Failure>, kvorum_client::Error> {
     let config = Config::new([endpoint]).route(Route::Endpoints);
     let client = Client::lazy(config.credentials(target.credentials.clone()))?;
-    let status = client.status().await?;
+    let status = client.admin().status().await?.status;
     Ok(if style == Style::Terminal {
         table(&status)
     } else {

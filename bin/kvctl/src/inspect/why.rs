@@ -18,7 +18,7 @@ use crate::target::{Target, key_action};
 
 pub(crate) async fn run(target: &Target, key: OsString) -> Result<(), Failure> {
     let key = args::bytes(key);
-    let why = target.client.why_with_gc(key.clone()).await;
+    let why = target.client.admin().why(key.clone()).await;
     let why = why.map_err(|error| Failure::of(&key_action("explain", &key), &error))?;
     if target.wants_json() {
         return print_json(&json::why_with_gc(&key, &why));

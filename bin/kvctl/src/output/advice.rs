@@ -1,9 +1,6 @@
 //! Advice in errors that depends on the command, or on where it runs.
 
-use kvorum_cli::Failure;
 use kvorum_client::{Error, Unanswered};
-
-use super::amended;
 
 /// The advice of a command that asks every member.
 pub(crate) fn for_unanswered(members: &[Unanswered]) -> &'static str {
@@ -19,12 +16,4 @@ pub(crate) fn for_unanswered(members: &[Unanswered]) -> &'static str {
 pub(crate) fn is_out_of_reach(member: &Unanswered) -> bool {
     let error = &member.error;
     member.is_live() && matches!(error, Error::Connect { .. }) && !error.is_tls_failure()
-}
-
-/// Removes a node's suggestion of another consistency level, for a command that cannot set one.
-pub(crate) fn without_level(failure: Failure) -> Failure {
-    amended(failure, |mut message| {
-        message.truncate(message.rfind(", or use level `").unwrap_or(message.len()));
-        message
-    })
 }

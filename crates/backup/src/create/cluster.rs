@@ -57,7 +57,7 @@ pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
 }
 
 pub(super) async fn keyspaces(client: &Client) -> Result<KeyspaceDescriptions, Error> {
-    let listed = retrying(|| client.describe_keyspaces()).await;
+    let listed = retrying(|| client.admin().keyspaces()).await;
     listed.map_err(|error| Error::cluster("list the keyspaces", error))
 }
 

@@ -49,7 +49,7 @@ impl Restore {
             options,
             caller: Caller::identify(client).await?,
             outline,
-            existing: retrying(|| client.describe_keyspaces()).await.map_err(failed)?.keyspaces,
+            existing: retrying(|| client.admin().keyspaces()).await.map_err(failed)?.keyspaces,
             total_keys: sources.iter().map(|source| source.keys).sum(),
             finished_keys: 0,
             seen: Progress::default(),

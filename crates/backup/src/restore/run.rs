@@ -153,11 +153,11 @@ impl Step {
             Some(current) if *current == self.settings => return Ok(()),
             Some(current) => {
                 let alteration = self.settings.alteration(current);
-                ("alter", retrying(|| client.alter_keyspace(name, &alteration)).await)
+                ("alter", retrying(|| client.admin().alter_keyspace(name, &alteration)).await)
             }
             None => {
                 let new = self.settings.creation(name, &self.job.keyspace_mode);
-                ("create", retrying(|| client.create_keyspace(&new)).await)
+                ("create", retrying(|| client.admin().create_keyspace(&new)).await)
             }
         };
         result

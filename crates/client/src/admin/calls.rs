@@ -21,9 +21,10 @@ use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Response, Status, Streaming};
 
 use crate::Trace;
+use crate::compat::error_text::{UNKNOWN_CALL, plain};
 use crate::convert::timeout_ms;
 use crate::error::{Error, Outcome};
-use crate::retry::failures::{Failures, plain, turned_away, unreachable};
+use crate::retry::failures::{Failures, turned_away, unreachable};
 use crate::retry::perform::{TRY_ANOTHER, refusal, silence};
 use crate::routing::node::Node;
 use crate::routing::route::{Routes, Target};
@@ -31,10 +32,6 @@ use crate::transport::channel::Channel;
 use crate::transport::dialer::CONNECT_TIMEOUT;
 use crate::transport::identity::{is_wrong_cluster, reported};
 use crate::transport::session::{Failure, OPEN_TIMEOUT, wrong_port};
-
-/// The message of the [`Error::Protocol`] for a call that the endpoint does not have.
-pub(crate) const UNKNOWN_CALL: &str =
-    "the call is not supported: the endpoint is not a Kvorum node, or runs an older version";
 
 pub(crate) async fn status(routes: &Routes, timeout: Duration) -> Result<StatusResponse, Error> {
     let call = async |mut node: AdminClient<Channel>| node.status(StatusRequest {}).await;

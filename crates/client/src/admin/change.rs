@@ -8,9 +8,10 @@ use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Response, Status};
 
 use crate::admin::calls;
+use crate::compat::error_text::plain;
 use crate::convert::timeout_ms;
 use crate::error::Error;
-use crate::retry::failures::{Failures, plain, turned_away};
+use crate::retry::failures::{Failures, turned_away};
 use crate::retry::perform::silence;
 use crate::routing::node::Node;
 use crate::routing::route::{Routes, Target};

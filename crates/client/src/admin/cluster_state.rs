@@ -49,7 +49,7 @@ impl Client {
     /// Returns the cluster metadata, as known to one of the endpoints.
     ///
     /// # Errors
-    /// As [`Client::status`].
+    /// As [`Admin::status`](crate::Admin::status).
     pub async fn cluster_state(&self) -> Result<ClusterState, Error> {
         let core = self.core();
         calls::cluster_state(&core.routes, core.config.timeout).await.map(ClusterState::from)

@@ -45,12 +45,12 @@ impl Client {
     /// The members run concurrently, and the call returns when the last has finished.
     ///
     /// # Errors
-    /// As [`Client::status`], if the member list cannot be fetched. [`Error::NotFound`] if a name
-    /// is unknown; no member is compacted then. A member that fails is not an error, and is listed
-    /// in [`Compaction::unanswered`].
+    /// As [`Admin::status`](crate::Admin::status), if the member list cannot be fetched.
+    /// [`Error::NotFound`] if a name is unknown; no member is compacted then. A member that fails
+    /// is not an error, and is listed in [`Compaction::unanswered`].
     pub async fn compact(&self, names: &[String]) -> Result<Compaction, Error> {
         let silence = self.core().config.timeout.max(REPORT_TIMEOUT);
-        let crate::Status { mut members, answered_by, .. } = self.status().await?;
+        let crate::Status { mut members, answered_by, .. } = self.admin().status().await?.status;
         members.retain(|member| member.state != "left");
         if let Some(name) = names.iter().find(|name| members.iter().all(|it| it.name != **name)) {
             let message = format!("the cluster has no member named {name:?}");

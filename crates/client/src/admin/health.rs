@@ -5,7 +5,7 @@ mod legacy;
 use kvorum_wire::internal::v1;
 
 use crate::admin::calls;
-use crate::{Client, Error};
+use crate::{Admin, Client, Error};
 
 /// The health of the cluster, as one node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,9 +41,9 @@ pub struct Problem {
 pub struct HealthReport {
     /// A description of each problem; empty if the cluster is healthy.
     pub problems: Vec<String>,
-    /// The same problems with their categories; empty if the node predates [`Client::health`].
+    /// The same problems with their categories; empty if the node predates `ShowHealth`.
     pub details: Vec<Problem>,
-    /// The number of nodes that are up, or of all members if the node predates [`Client::health`].
+    /// The number of nodes that are up, or of all members if the node predates `ShowHealth`.
     pub nodes: usize,
     /// The number of partitions; 0 before there is a layout.
     pub partitions: u32,
@@ -70,23 +70,21 @@ impl Problem {
 }
 
 impl Client {
-    /// Returns the health of the cluster, as one of the endpoints sees it. `None` if that node runs
-    /// an earlier version without this call; use [`Client::status`] in that case.
-    ///
-    /// # Errors
-    /// As [`Client::status`].
-    pub async fn health(&self) -> Result<Option<Health>, Error> {
+    /// Returns an endpoint's own assessment, or `None` if it predates `ShowHealth`.
+    pub(crate) async fn reported_health(&self) -> Result<Option<Health>, Error> {
         let core = self.core();
         Ok(calls::health(&core.routes, core.config.timeout).await?.map(Health::from))
     }
+}
 
-    /// As [`Client::health`], but derived from the status and the ring if the node runs an earlier
-    /// version.
+impl Admin<'_> {
+    /// Returns the health of the cluster, as one of the endpoints sees it. If that node predates
+    /// the `ShowHealth` RPC, the report is derived from the status and the ring.
     ///
     /// # Errors
-    /// As [`Client::status`].
-    pub async fn health_report(&self) -> Result<HealthReport, Error> {
-        if let Some(health) = self.health().await? {
+    /// As [`Admin::status`].
+    pub async fn health(self) -> Result<HealthReport, Error> {
+        if let Some(health) = self.client.reported_health().await? {
             return Ok(HealthReport {
                 problems: health.problems.iter().map(|problem| problem.message.clone()).collect(),
                 details: health.problems,
@@ -96,8 +94,8 @@ impl Client {
                 answered_by: health.answered_by,
             });
         }
-        let status = self.status().await?;
-        let ring = if status.epoch == 0 { None } else { Some(self.ring(None).await?) };
+        let status = self.status().await?.status;
+        let ring = if status.epoch == 0 { None } else { Some(self.client.ring(None).await?) };
         Ok(HealthReport {
             problems: legacy::problems(&status, ring.as_ref()),
             details: Vec::new(),

@@ -46,8 +46,8 @@ impl Client {
     /// this.
     ///
     /// # Errors
-    /// As [`Client::status`], if the member list cannot be fetched. An unresponsive member is not
-    /// an error, and is listed in [`Hints::unanswered`].
+    /// As [`Admin::status`](crate::Admin::status), if the member list cannot be fetched. An
+    /// unresponsive member is not an error, and is listed in [`Hints::unanswered`].
     pub async fn hints(&self) -> Result<Hints, Error> {
         let deadline = Instant::now() + self.core().config.timeout;
         let ask = |_, node: Arc<Node>, name| async move { ask(&node, name, deadline).await };

@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::transport::channel::Channel;
 use crate::transport::identity::is_wrong_cluster;
 use crate::transport::socket::TlsFailure;
-use crate::{Client, Consistency, Level};
+use crate::{Admin, Client, Consistency, Level};
 
 /// All keyspaces, as known to one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -237,21 +237,14 @@ impl KeyspaceAlteration {
     }
 }
 
-impl Client {
+impl Admin<'_> {
     /// Returns all keyspaces, as known to one of the endpoints.
     ///
     /// # Errors
-    /// As [`Client::status`].
-    pub async fn keyspaces(&self) -> Result<Keyspaces, Error> {
-        calls::keyspaces(&self.core().routes, self.core().config.timeout).await.map(Keyspaces::from)
-    }
-
-    /// Like [`Client::keyspaces`], with the size limits.
-    ///
-    /// # Errors
-    /// As [`Client::status`].
-    pub async fn describe_keyspaces(&self) -> Result<KeyspaceDescriptions, Error> {
-        let list = calls::keyspaces(&self.core().routes, self.core().config.timeout).await?;
+    /// As [`Admin::status`].
+    pub async fn keyspaces(self) -> Result<KeyspaceDescriptions, Error> {
+        let core = self.client.core();
+        let list = calls::keyspaces(&core.routes, core.config.timeout).await?;
         let keyspaces = list.keyspaces.into_iter().map(KeyspaceDescription::from).collect();
         Ok(KeyspaceDescriptions { keyspaces, version: list.version })
     }
@@ -263,18 +256,7 @@ impl Client {
     /// [`Error::Invalid`] if the settings are invalid, or a different keyspace has this name.
     /// [`Error::Rejected`] if a majority of the voters is unavailable. [`Error::outcome`] indicates
     /// whether the keyspace may still have been created.
-    pub async fn create_keyspace(&self, new: &NewKeyspace) -> Result<Keyspace, Error> {
-        self.create_and_describe_keyspace(new).await.map(|it| it.keyspace)
-    }
-
-    /// Like [`Client::create_keyspace`], and also returns the size limit.
-    ///
-    /// # Errors
-    /// As [`Client::create_keyspace`].
-    pub async fn create_and_describe_keyspace(
-        &self,
-        new: &NewKeyspace,
-    ) -> Result<KeyspaceDescription, Error> {
+    pub async fn create_keyspace(self, new: &NewKeyspace) -> Result<KeyspaceDescription, Error> {
         let call = async |mut node: AdminClient<Channel>, timeout_ms| {
             // An older node would ignore the limit and create the keyspace.
             if new.keyspace.max_pair_bytes.is_some() {
@@ -283,27 +265,15 @@ impl Client {
             let keyspace = Some(new.keyspace.clone());
             node.create_keyspace(v1::CreateKeyspaceRequest { keyspace, timeout_ms }).await
         };
-        self.change(call).await.map(KeyspaceDescription::from)
+        self.client.change(call).await.map(KeyspaceDescription::from)
     }
 
     /// Alters a keyspace, and returns its new settings.
     ///
     /// # Errors
-    /// As [`Client::create_keyspace`]; [`Error::NotFound`] if the keyspace does not exist.
+    /// As [`Admin::create_keyspace`]; [`Error::NotFound`] if the keyspace does not exist.
     pub async fn alter_keyspace(
-        &self,
-        name: impl Into<String>,
-        alteration: &KeyspaceAlteration,
-    ) -> Result<Keyspace, Error> {
-        self.alter_and_describe_keyspace(name, alteration).await.map(|it| it.keyspace)
-    }
-
-    /// Like [`Client::alter_keyspace`], and also returns the size limit.
-    ///
-    /// # Errors
-    /// As [`Client::alter_keyspace`].
-    pub async fn alter_and_describe_keyspace(
-        &self,
+        self,
         name: impl Into<String>,
         alteration: &KeyspaceAlteration,
     ) -> Result<KeyspaceDescription, Error> {
@@ -315,13 +285,15 @@ impl Client {
             let (keyspace, fields) = (Some(keyspace.clone()), alteration.fields.clone());
             node.alter_keyspace(v1::AlterKeyspaceRequest { keyspace, fields, timeout_ms }).await
         };
-        self.change(call).await.map(KeyspaceDescription::from)
+        self.client.change(call).await.map(KeyspaceDescription::from)
     }
+}
 
+impl Client {
     /// Drops a keyspace and its data.
     ///
     /// # Errors
-    /// As [`Client::alter_keyspace`].
+    /// As [`Admin::alter_keyspace`].
     pub async fn drop_keyspace(&self, name: impl Into<String>) -> Result<(), Error> {
         let name = name.into();
         let call = async |mut node: AdminClient<Channel>, timeout_ms| {

@@ -151,7 +151,7 @@ impl Client {
     /// Returns the layout, as known to one of the endpoints.
     ///
     /// # Errors
-    /// As [`Client::status`].
+    /// As [`Admin::status`](crate::Admin::status).
     pub async fn layout(&self) -> Result<Layout, Error> {
         let core = self.core();
         calls::layout(&core.routes, core.config.timeout).await.map(Layout::from)
@@ -162,8 +162,9 @@ impl Client {
     /// concurrently.
     ///
     /// # Errors
-    /// As [`Client::create_keyspace`]; [`Error::Invalid`] if the change would reduce the number or
-    /// the spread of replicas. [`Client::change_nodes_with`] can force it.
+    /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace); [`Error::Invalid`] if the
+    /// change would reduce the number or the spread of replicas. [`Client::change_nodes_with`] can
+    /// force it.
     pub async fn change_nodes(&self, change: NodeChange) -> Result<Layout, Error> {
         self.change_nodes_with(change, NodeChangeOptions::new()).await
     }
@@ -207,7 +208,7 @@ impl Client {
     /// rate. In that case, returns the members that did not get it.
     ///
     /// # Errors
-    /// As [`Client::create_keyspace`].
+    /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace).
     pub async fn set_transfer_rate(&self, bytes_per_second: u64) -> Result<Vec<Unanswered>, Error> {
         if !has_extended_layout(&self.cluster_state().await?) {
             let transfer_bytes_per_second = Some(bytes_per_second);

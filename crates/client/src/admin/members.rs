@@ -36,7 +36,7 @@ pub(crate) fn is_live(state: &str) -> bool {
 impl Client {
     /// Returns the members that have not left.
     pub(crate) async fn present(&self) -> Result<Vec<Member>, Error> {
-        let mut members = self.status().await?.members;
+        let mut members = self.admin().status().await?.status.members;
         members.retain(|member| member.state != "left");
         Ok(members)
     }

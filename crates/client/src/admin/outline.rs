@@ -21,11 +21,11 @@ pub struct Outline {
 }
 
 impl Client {
-    /// Returns the cluster's id, partitions and replicas. Unlike [`Client::status`], this does not
-    /// need the right `monitor`.
+    /// Returns the cluster's id, partitions and replicas. Unlike
+    /// [`Admin::status`](crate::Admin::status), this does not need the right `monitor`.
     ///
     /// # Errors
-    /// As [`Client::status`].
+    /// As [`Admin::status`](crate::Admin::status).
     pub async fn outline(&self) -> Result<Outline, Error> {
         let core = self.core();
         let (topology, cluster) =
@@ -35,7 +35,7 @@ impl Client {
             Some(cluster) => Ok(Outline { cluster, partitions: topology.partitions, replicas }),
             // Older nodes report their cluster only in their status.
             None => {
-                let status = self.status().await?;
+                let status = self.admin().status().await?.status;
                 Ok(Outline { cluster: status.cluster, partitions: status.partitions, replicas })
             }
         }

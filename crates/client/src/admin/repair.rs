@@ -111,8 +111,8 @@ impl Client {
     /// `options` can start a full comparison now, or change the rate limits.
     ///
     /// # Errors
-    /// As [`Client::status`], if the member list cannot be fetched. An unresponsive member is not
-    /// an error, and is listed in [`Repairs::unanswered`].
+    /// As [`Admin::status`](crate::Admin::status), if the member list cannot be fetched. An
+    /// unresponsive member is not an error, and is listed in [`Repairs::unanswered`].
     pub async fn repair(&self, options: RepairOptions) -> Result<Repairs, Error> {
         let deadline = Instant::now() + self.core().config.timeout;
         let ask =

@@ -22,7 +22,8 @@ impl Client {
     /// Returns the user that this client's credentials identify. Needs no right.
     ///
     /// # Errors
-    /// As [`Client::status`]; [`Error::Unauthenticated`] if the credentials are not accepted.
+    /// As [`Admin::status`](crate::Admin::status); [`Error::Unauthenticated`] if the credentials
+    /// are not accepted.
     pub async fn who_am_i(&self) -> Result<Identity, Error> {
         let call = async |mut node: Service| node.who_am_i(v1::WhoAmIRequest {}).await;
         self.read_security(call).await.map(Identity::from_wire)
@@ -32,7 +33,7 @@ impl Client {
     /// this needs the right `admin`.
     ///
     /// # Errors
-    /// As [`Client::status`].
+    /// As [`Admin::status`](crate::Admin::status).
     pub async fn users(&self) -> Result<Vec<User>, Error> {
         let call = async |mut node: Service| node.list_users(v1::ListUsersRequest {}).await;
         Ok(self.read_security(call).await?.users.into_iter().map(User::from_wire).collect())
@@ -41,7 +42,7 @@ impl Client {
     /// Returns one user.
     ///
     /// # Errors
-    /// As [`Client::status`]; [`Error::NotFound`] if there is no such user.
+    /// As [`Admin::status`](crate::Admin::status); [`Error::NotFound`] if there is no such user.
     pub async fn user(&self, name: &str) -> Result<User, Error> {
         let call = async |mut node: Service| {
             node.show_user(v1::ShowUserRequest { name: name.into() }).await
@@ -52,9 +53,9 @@ impl Client {
     /// Creates a user with one token. On return, the token works on every node that is up.
     ///
     /// # Errors
-    /// As [`Client::create_keyspace`]; [`Error::Invalid`] if the name is in use. After
-    /// [`Error::Indeterminate`] the user may exist with a token that nobody knows: call
-    /// [`Client::create_token`].
+    /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace); [`Error::Invalid`] if the name
+    /// is in use. After [`Error::Indeterminate`] the user may exist with a token that nobody knows:
+    /// call [`Client::create_token`].
     pub async fn create_user(&self, new: &NewUser) -> Result<IssuedToken, Error> {
         let call =
             async |mut node: Service, timeout_ms| node.create_user(new.to_wire(timeout_ms)).await;
@@ -64,8 +65,8 @@ impl Client {
     /// Removes a user and its tokens.
     ///
     /// # Errors
-    /// As [`Client::create_keyspace`]; [`Error::NotFound`] if there is no such user, and
-    /// [`Error::Invalid`] if nobody could manage the cluster afterwards.
+    /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace); [`Error::NotFound`] if there
+    /// is no such user, and [`Error::Invalid`] if nobody could manage the cluster afterwards.
     pub async fn drop_user(&self, name: &str) -> Result<SecurityChange, Error> {
         let call = async |mut node: Service, timeout_ms| {
             node.drop_user(v1::DropUserRequest { name: name.into(), timeout_ms }).await
@@ -146,7 +147,7 @@ impl Client {
     /// prefix followed by `*`.
     ///
     /// # Errors
-    /// As [`Client::create_keyspace`].
+    /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace).
     pub async fn set_audit(&self, keyspaces: &str, enabled: bool) -> Result<SecurityChange, Error> {
         let call = async |mut node: Service, timeout_ms| {
             let keyspaces = keyspaces.into();
@@ -158,8 +159,9 @@ impl Client {
     /// Takes all rights from `anonymous`, and requires TLS of clients.
     ///
     /// # Errors
-    /// As [`Client::create_keyspace`]; [`Error::Invalid`] if the cluster lacks a key, a certificate
-    /// or an admin, or if active clients would be shut out and `force` is false.
+    /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace); [`Error::Invalid`] if the
+    /// cluster lacks a key, a certificate or an admin, or if active clients would be shut out and
+    /// `force` is false.
     pub async fn require_security(&self, force: bool) -> Result<SecurityChange, Error> {
         let call = async |mut node: Service, timeout_ms| {
             node.require(v1::RequireRequest { force, timeout_ms }).await
@@ -170,7 +172,7 @@ impl Client {
     /// Undoes [`Client::require_security`]. With `tls_only`, `anonymous` stays without rights.
     ///
     /// # Errors
-    /// As [`Client::create_keyspace`].
+    /// As [`Admin::create_keyspace`](crate::Admin::create_keyspace).
     pub async fn relax_security(&self, tls_only: bool) -> Result<SecurityChange, Error> {
         let call = async |mut node: Service, timeout_ms| {
             node.relax(v1::RelaxRequest { tls_only, timeout_ms }).await

@@ -51,8 +51,8 @@ impl Client {
     /// periodically with the total bytes read and the estimated total size.
     ///
     /// # Errors
-    /// As [`Client::status`], if the member list cannot be fetched. An unresponsive member is not
-    /// an error, and is listed in [`Verification::unanswered`].
+    /// As [`Admin::status`](crate::Admin::status), if the member list cannot be fetched. An
+    /// unresponsive member is not an error, and is listed in [`Verification::unanswered`].
     pub async fn verify(
         &self,
         progress: impl Fn(u64, u64) + Send + Sync + 'static,

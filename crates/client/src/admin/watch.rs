@@ -53,7 +53,7 @@ impl Client {
     /// Watches the members of the cluster, as one of the endpoints sees them.
     ///
     /// # Errors
-    /// As [`Client::status`]. Every endpoint is tried once.
+    /// As [`Admin::status`](crate::Admin::status). Every endpoint is tried once.
     pub async fn watch_status(&self) -> Result<StatusWatch, Error> {
         let core = self.core();
         let (endpoint, stream) = calls::watch_status(&core.routes, core.config.timeout).await?;

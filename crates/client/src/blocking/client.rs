@@ -77,7 +77,7 @@ impl Client {
     ///
     /// ```no_run
     /// # fn example(client: kvorum_client::blocking::Client) -> Result<(), kvorum_client::Error> {
-    /// let status = client.call(async |client| client.status().await)?;
+    /// let status = client.call(async |client| client.admin().status().await)?;
     /// # Ok(()) }
     /// ```
     pub fn call<T>(&self, call: impl AsyncFnOnce(&crate::Client) -> T) -> T {

@@ -10,15 +10,13 @@ use kvorum_wire::internal::v1::request::Operation;
 use kvorum_wire::internal::v1::response::Result as Answer;
 
 use crate::client::{RESPONSE_MATCHES, new_attempt};
+use crate::compat::error_text::is_unknown_condition;
 use crate::data::options::Ttl;
 use crate::data::result::STRONG_ACTOR;
 use crate::{
     Client, Compared, Cursor, Error, GetOptions, Got, Page, PutOptions, Replicas, Row, Timestamp,
     UpdateOptions, Written,
 };
-
-/// The start of a node's message for a condition that it does not know.
-const UNKNOWN_CONDITION: &str = "the compare-and-set has no condition";
 
 /// The type of a value. It is a number, so that a program can copy values of types that are newer
 /// than itself. Displayed by its name in Redis.
@@ -196,7 +194,7 @@ impl Client {
         match self.send_update(&key, Operation::CompareAndSet(request), &update).await {
             Ok(Answer::CompareAndSet(stored)) => Ok(stored),
             Ok(_) => unreachable!("{RESPONSE_MATCHES}"),
-            Err(Error::Invalid { endpoint, message }) if message.contains(UNKNOWN_CONDITION) => {
+            Err(Error::Invalid { endpoint, message }) if is_unknown_condition(&message) => {
                 let message =
                     format!("the node is too old to store a {value_type}; upgrade all nodes");
                 Err(Error::Invalid { endpoint, message })

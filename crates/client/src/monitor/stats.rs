@@ -177,8 +177,8 @@ impl Client {
     /// but at most an hour. The result may be a second old. Needs the right `monitor`.
     ///
     /// # Errors
-    /// As [`Client::status`]; [`Error::Protocol`] if the endpoints run an older version. A member
-    /// that does not answer is not an error: see [`MemberStats::member`].
+    /// As [`Admin::status`](crate::Admin::status); [`Error::Protocol`] if the endpoints run an
+    /// older version. A member that does not answer is not an error: see [`MemberStats::member`].
     pub async fn stats(&self, history: Duration) -> Result<Stats, Error> {
         let history_seconds = u32::try_from(history.as_secs()).unwrap_or(u32::MAX);
         let call = async |mut node: Service| node.stats(v1::StatsRequest { history_seconds }).await;

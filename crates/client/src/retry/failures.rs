@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use tonic::{Code, Status};
 
+use crate::compat::error_text::plain;
 use crate::transport::session::Failure;
 use crate::{Attempt, Error, Outcome};
 
@@ -87,13 +88,6 @@ pub(crate) fn unreachable(address: &str, failure: Failure) -> Error {
     let cause = failure.into_cause();
     let attempt = Attempt { endpoint: address.to_owned(), cause: cause.clone() };
     Error::Connect { attempts: vec![attempt], source: cause }
-}
-
-/// Strips the outcome prefix from a node's message, since the error variant conveys it.
-pub(crate) fn plain(message: String) -> String {
-    let headless =
-        ["rejected: ", "indeterminate: "].iter().find_map(|head| message.strip_prefix(head));
-    headless.map(str::to_owned).unwrap_or(message)
 }
 
 #[cfg(test)]

@@ -20,10 +20,11 @@ use kvorum_wire::internal::v1::response::Result as Answer;
 use tokio::time::{Instant, sleep};
 
 use crate::client::Client;
+use crate::compat::error_text::plain;
 use crate::convert::{millis, timeout_ms};
 use crate::retry::anchor::Anchoring;
 use crate::retry::backoff::Backoff;
-use crate::retry::failures::{Failures, plain, unreachable};
+use crate::retry::failures::{Failures, unreachable};
 use crate::retry::opening::{Opened, Opening};
 use crate::retry::rate_limit;
 use crate::routing::node::Node;

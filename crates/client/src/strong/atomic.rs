@@ -10,13 +10,11 @@ use kvorum_wire::internal::v1::request::Operation;
 use kvorum_wire::internal::v1::response::Result as Answer;
 
 use crate::client::{RESPONSE_MATCHES, new_attempt};
+use crate::compat::error_text::is_unknown_operation;
 use crate::data::options::Ttl;
 use crate::retry::perform::perform;
 use crate::routing::route::Target;
 use crate::{Client, Error, Replicas, ValueType};
-
-/// A node's message for an operation that it does not know.
-const UNKNOWN_OPERATION: &str = "the request has no operation";
 
 /// What a compare-and-set requires of the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -272,7 +270,7 @@ impl Client {
     ) -> Result<Answer, Error> {
         let timeout = self.timeout_of(options.timeout)?;
         match perform(self, Target::Leader(key), operation, timeout).await {
-            Err(Error::Invalid { endpoint, message }) if message.ends_with(UNKNOWN_OPERATION) => {
+            Err(Error::Invalid { endpoint, message }) if is_unknown_operation(&message) => {
                 let message = "the node is too old for strong keyspaces; upgrade all nodes".into();
                 Err(Error::Invalid { endpoint, message })
             }

@@ -15,7 +15,8 @@ async fn status_comes_from_the_first_responding_endpoint() {
     let fake = Fake::healthy().await;
     let member = v1::Member { name: "n1".into(), heartbeat_age_ms: Some(3), ..Default::default() };
     fake.status(Ok(v1::StatusResponse { epoch: 5, members: vec![member], ..Default::default() }));
-    let status = client([&unused_address().await, &fake.address]).status().await.unwrap();
+    let status =
+        client([&unused_address().await, &fake.address]).admin().status().await.unwrap().status;
     assert_eq!((status.epoch, status.members[0].name.as_str()), (5, "n1"));
     assert_eq!(status.members[0].heartbeat_age_ms, Some(3));
 }
@@ -71,27 +72,27 @@ async fn a_status_code_becomes_its_error() {
     let mut rejected = Status::unavailable("rejected: no layout yet");
     rejected.metadata_mut().insert("kvorum-outcome", "rejected".parse().unwrap());
     fake.status(Err(rejected));
-    let error = client.status().await.unwrap_err();
+    let error = client.admin().status().await.unwrap_err();
     assert!(
         matches!(&error, Error::Rejected { message, .. } if message == "no layout yet"),
         "{error}"
     );
     fake.status(Err(Status::unavailable("gone")));
-    let error = client.status().await.unwrap_err();
+    let error = client.admin().status().await.unwrap_err();
     assert!(
         matches!(&error, Error::Connect { .. }) && error.to_string().contains("gone"),
         "{error}"
     );
     fake.status(Err(Status::invalid_argument("odd")));
-    assert!(matches!(client.status().await, Err(Error::Invalid { .. })));
+    assert!(matches!(client.admin().status().await, Err(Error::Invalid { .. })));
     fake.status(Err(Status::resource_exhausted("busy")));
-    assert!(matches!(client.status().await, Err(Error::Overloaded { .. })));
+    assert!(matches!(client.admin().status().await, Err(Error::Overloaded { .. })));
 }
 
 #[tokio::test]
 async fn a_connect_error_lists_every_endpoint() {
     let (a, b) = (unused_address().await, unused_address().await);
-    let error = client([&a, &b]).status().await.unwrap_err().to_string();
+    let error = client([&a, &b]).admin().status().await.unwrap_err().to_string();
     assert!(error.contains(&a) && error.contains(&b), "{error}");
 }
 
@@ -103,7 +104,7 @@ async fn member_states_are_typed_and_an_unknown_one_keeps_its_name() {
     let fake = Fake::healthy().await;
     let members = names.clone().map(member).collect();
     fake.status(Ok(v1::StatusResponse { members, ..Default::default() }));
-    let members = client([&fake.address]).status().await.unwrap().members;
+    let members = client([&fake.address]).admin().status().await.unwrap().status.members;
     let states: Vec<_> = members.iter().map(kvorum_client::Member::member_state).collect();
     assert_eq!(states[..8], [Up, Suspect, Unreachable, Down, Joining, Leaving, Left, Removed]);
     assert!(matches!(&states[8], Unknown { name, .. } if name == "draining"));

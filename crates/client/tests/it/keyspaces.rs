@@ -30,17 +30,19 @@ async fn keyspaces_are_created_altered_dropped_and_listed() {
         mode: "causal".into(),
         ..Default::default()
     }));
-    let made = client.create_keyspace(&NewKeyspace::new("carts").mode("causal")).await.unwrap();
+    let made =
+        client.admin().create_keyspace(&NewKeyspace::new("carts").mode("causal")).await.unwrap();
+    let carts = &made.keyspace;
     assert_eq!(
-        (made.name.as_str(), made.id, made.mode.as_str(), made.min_read),
+        (carts.name.as_str(), carts.id, carts.mode.as_str(), carts.min_read),
         ("carts", 2, "causal", 1)
     );
     assert_eq!(
-        client.alter_keyspace("users", &KeyspaceAlteration::new().ttl(None)).await.unwrap(),
+        client.admin().alter_keyspace("users", &KeyspaceAlteration::new().ttl(None)).await.unwrap(),
         made
     );
     client.drop_keyspace("gone").await.unwrap();
-    let all = client.keyspaces().await.unwrap();
+    let all = client.admin().keyspaces().await.unwrap();
     assert_eq!((all.keyspaces, all.version), (vec![made], 9));
     let log = fake.log();
     let names: Vec<&str> = log.changes.iter().map(|(name, _)| name.as_str()).collect();
@@ -85,7 +87,7 @@ async fn a_change_without_a_response_is_indeterminate_at_the_timeout() {
     silent.change(None);
     let client = client([&silent.address, &second.address]);
     let start = Instant::now();
-    let error = client.create_keyspace(&NewKeyspace::new("carts")).await.unwrap_err();
+    let error = client.admin().create_keyspace(&NewKeyspace::new("carts")).await.unwrap_err();
     assert!(matches!(&error, Error::Indeterminate { .. }), "{error}");
     assert!((3..5).contains(&start.elapsed().as_secs()), "{:?}", start.elapsed());
     assert!(second.log().changes.is_empty());

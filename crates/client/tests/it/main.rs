@@ -5,6 +5,7 @@ mod attempts;
 mod budget;
 mod clock;
 mod cluster;
+mod compat;
 mod data;
 mod fake;
 mod hints;

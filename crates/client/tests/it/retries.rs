@@ -224,7 +224,7 @@ async fn once_around_skips_unreachable_endpoints_for_every_call() {
     client().delete("key").await.unwrap();
     client().scan(ScanOptions::new()).next_page().await.unwrap();
     assert_eq!((refusing.log().count(), healthy.log().count()), (0, 4));
-    client().status().await.unwrap();
+    client().admin().status().await.unwrap();
     client().ring(None).await.unwrap();
 }
 

@@ -121,7 +121,7 @@ async fn a_tls_mismatch_is_explained_without_waiting_for_the_timeout() {
     ] {
         let client = patient(&[address], credentials);
         let put = timeout(WAIT, client.put("key", "value")).await.expect(expected);
-        let change = client.create_keyspace(&NewKeyspace::new("carts")).await;
+        let change = client.admin().create_keyspace(&NewKeyspace::new("carts")).await;
         for error in [put.unwrap_err(), change.unwrap_err()] {
             let is_explained = error.is_tls_failure() && error.to_string().contains(expected);
             assert!(is_explained, "expected `{expected}`: {error}");
@@ -142,9 +142,9 @@ async fn a_denied_call_is_not_repeated_on_any_node() {
     assert!(matches!(get, Err(Error::Unauthenticated { .. })), "{get:?}");
 
     node.status(Err(Status::permission_denied("needs monitor")));
-    assert!(matches!(client.status().await, Err(Error::PermissionDenied { .. })));
+    assert!(matches!(client.admin().status().await, Err(Error::PermissionDenied { .. })));
     node.change(Err(Status::unauthenticated("unknown token")));
-    let error = client.create_keyspace(&NewKeyspace::new("carts")).await.unwrap_err();
+    let error = client.admin().create_keyspace(&NewKeyspace::new("carts")).await.unwrap_err();
     assert!(matches!(error, Error::Unauthenticated { .. }), "{error}");
     assert_eq!(error.outcome(), Outcome::NotApplied);
     assert_eq!((node.log().count(), spare.log().count(), spare.log().changes.len()), (2, 0, 0));

@@ -24,17 +24,17 @@ impl Bundle {
     /// `monitor`, and `admin` for the nodes' diagnostics. `credentials` are those of `client`.
     ///
     /// # Errors
-    /// As [`Client::status`], if no endpoint reports the status. Any other failure is listed in
-    /// [`Bundle::missing`].
+    /// As [`Admin::status`](kvorum_client::Admin::status), if no endpoint reports the status. Any
+    /// other failure is listed in [`Bundle::missing`].
     pub async fn collect(client: &Client, credentials: &Credentials) -> Result<Bundle, Error> {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let status = client.status_with_gc().await?;
+        let status = client.admin().status().await?;
         let connector = Connector::new(client, credentials);
         let (health, cluster, layout, keyspaces, hints, stats, nodes) = tokio::join!(
-            client.health_report(),
+            client.admin().health(),
             client.cluster_state(),
             async { Ok(client.layout_report(client.layout().await?).await) },
-            client.describe_keyspaces(),
+            client.admin().keyspaces(),
             client.hints(),
             client.stats(HISTORY),
             diagnostics(client, &connector, &status.status.members),

@@ -32,8 +32,8 @@ impl Chaos {
         if let Some(note) = length.and_then(|length| plan.late_step_warning(length)) {
             observer.warn(&note);
         }
-        let status = client.status().await;
-        let status = status.map_err(|error| Error::client("list the nodes", &error))?;
+        let status = client.admin().status().await;
+        let status = status.map_err(|error| Error::client("list the nodes", &error))?.status;
         let names = plan.steps().iter().map(|step| step.node.as_str());
         let nodes = FaultInjector::find(&status.members, names)
             .map_err(|error| Error::Invalid(format!("--chaos: {error}")))?;

@@ -41,9 +41,10 @@ impl Members {
             return;
         };
         loop {
-            match client.status().await {
-                Ok(status) => {
-                    for Change { node, state, .. } in self.see(&status.members, Instant::now()) {
+            match client.admin().status().await {
+                Ok(report) => {
+                    let members = report.status.members;
+                    for Change { node, state, .. } in self.see(&members, Instant::now()) {
                         progress.warn(&format!("{node} is {state}"));
                     }
                 }

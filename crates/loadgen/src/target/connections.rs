@@ -96,8 +96,9 @@ async fn connect_other(
 /// The mode of a keyspace. `None` if the keyspaces cannot be listed, in which case a wrong mode
 /// shows up in the results.
 pub(crate) async fn keyspace_mode(client: &Client, name: &str) -> Result<Option<String>, Error> {
-    let Ok(keyspaces) = client.keyspaces().await else { return Ok(None) };
-    match keyspaces.keyspaces.into_iter().find(|keyspace| keyspace.name == name) {
+    let Ok(listed) = client.admin().keyspaces().await else { return Ok(None) };
+    let mut keyspaces = listed.keyspaces.into_iter().map(|described| described.keyspace);
+    match keyspaces.find(|keyspace| keyspace.name == name) {
         Some(keyspace) => Ok(Some(keyspace.mode)),
         None => Err(Error::Invalid(format!("unknown keyspace {name}; see kvctl keyspace list"))),
     }

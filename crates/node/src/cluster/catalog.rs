@@ -11,7 +11,6 @@ mod version_floors;
 
 use core::fmt;
 use core::str::FromStr;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvorum_auth::Security;
@@ -116,16 +115,23 @@ pub struct Catalog {
     next_id: u32,
     /// In ascending order of their ids.
     keyspaces: Vec<Keyspace>,
+    /// In the order of `keyspaces`, which [`Self::keyspaces`] must return as a slice.
+    entries: Vec<Entry>,
+    /// Whether any entry is strong, because every request asks.
+    has_strong: bool,
     /// Indices into `keyspaces`, sorted by name, because every request looks up a name.
     by_name: Vec<u16>,
     storage: StorageIds,
-    /// The size limits of the keyspaces that have their own.
-    pair_bytes: BTreeMap<KeyspaceId, u32>,
-    strong: BTreeSet<KeyspaceId>,
-    /// Of the strong keyspaces that have one.
-    version_floors: BTreeMap<KeyspaceId, u64>,
     security: Arc<Security>,
     last_backup: Option<BackupRecord>,
+}
+
+/// The properties of a keyspace for which the closed [`Keyspace`] has no field.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Entry {
+    pair_bytes: Option<u32>,
+    is_strong: bool,
+    version_floor: u64,
 }
 
 /// A keyspace change requested by an operator.
@@ -304,11 +310,10 @@ impl Default for Catalog {
             secret: None,
             next_id: DEFAULT_KEYSPACE.0 + 1,
             keyspaces: vec![default],
+            entries: vec![Entry::default()],
+            has_strong: false,
             by_name: vec![0],
             storage: StorageIds::default(),
-            pair_bytes: BTreeMap::new(),
-            strong: BTreeSet::new(),
-            version_floors: BTreeMap::new(),
             security: Arc::default(),
             last_backup: None,
         }
@@ -372,7 +377,8 @@ impl Catalog {
             return invalid("the default keyspace is missing");
         }
         keyspaces.iter().try_for_each(|keyspace| check_name(&keyspace.name))?;
-        Ok(Self { version, secret, next_id, keyspaces, by_name, ..Self::default() })
+        let entries = vec![Entry::default(); keyspaces.len()];
+        Ok(Self { version, secret, next_id, keyspaces, entries, by_name, ..Self::default() })
     }
 
     /// The cluster version that this catalog belongs to; 0 until that is known.
@@ -434,8 +440,7 @@ impl Catalog {
     /// Looks a keyspace up by id.
     #[must_use]
     pub fn by_id(&self, id: KeyspaceId) -> Option<&Keyspace> {
-        let found = self.keyspaces.binary_search_by_key(&id, |keyspace| keyspace.id).ok()?;
-        Some(&self.keyspaces[found])
+        Some(&self.keyspaces[self.index_of_id(id)?])
     }
 
     /// Applies a change. Returns the catalog at the next version, or the current one if the change
@@ -468,6 +473,7 @@ impl Catalog {
                 let keyspace =
                     Keyspace { id, name: Arc::clone(name), mode: *mode, settings: *settings };
                 next.keyspaces.push(keyspace.clone());
+                next.entries.push(Entry::default());
                 next.by_name = name_order(&next.keyspaces);
                 Ok((next, keyspace))
             }
@@ -500,13 +506,21 @@ impl Catalog {
                 }
                 let keyspace = next.keyspaces.remove(index);
                 next.storage.retire(keyspace.id);
-                next.pair_bytes.remove(&keyspace.id);
-                next.strong.remove(&keyspace.id);
-                next.version_floors.remove(&keyspace.id);
+                next.entries.remove(index);
+                next.has_strong = next.entries.iter().any(|entry| entry.is_strong);
                 next.by_name = name_order(&next.keyspaces);
                 Ok((next, keyspace))
             }
         }
+    }
+
+    /// The entry of the keyspace with this id or current storage id.
+    fn entry(&self, id: KeyspaceId) -> Option<&Entry> {
+        Some(&self.entries[self.index_of_id(self.storage.owner(id).unwrap_or(id))?])
+    }
+
+    fn index_of_id(&self, id: KeyspaceId) -> Option<usize> {
+        self.keyspaces.binary_search_by_key(&id, |keyspace| keyspace.id).ok()
     }
 
     fn index_of(&self, name: &str) -> Result<usize, CatalogError> {

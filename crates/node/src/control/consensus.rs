@@ -32,7 +32,7 @@ use super::{ControlConfig, SavedState};
 use crate::{Address, Cluster, ClusterVersion, ControlBody, NodeId, Secret, VoteAnswer, Voter};
 use acceptor::{Acceptor, Ask};
 use bootstrap::Bootstrap;
-use changes::{ChangeKind, Changes};
+use changes::Changes;
 use joining::Joining;
 use maintenance::Maintenance;
 use proposer::{Elector, Electorate, Pending, PhaseEnd, Proposer, Readiness};
@@ -80,6 +80,10 @@ impl Consensus {
         &mut self.bootstrap
     }
 
+    pub(super) fn changes_mut(&mut self) -> &mut Changes {
+        &mut self.changes
+    }
+
     /// Why the first layout could not be computed.
     pub(super) fn layout_error(&self) -> Option<&str> {
         self.maintenance.layout_error()
@@ -97,22 +101,6 @@ impl Consensus {
             votes: Some(self.acceptor.seat().clone()),
             known: members.known().clone(),
         }
-    }
-
-    /// Queues an operator's change.
-    pub(super) fn request(
-        &mut self,
-        ticket: u64,
-        change: ChangeKind,
-        timeout: Duration,
-        cx: &mut Context,
-    ) {
-        self.changes.push(ticket, change, timeout, cx);
-    }
-
-    /// See [`Control::attribute_change`](crate::Control::attribute_change).
-    pub(super) fn attribute(&mut self, ticket: u64, requester: requester::Requester) {
-        self.changes.attribute(ticket, requester);
     }
 
     /// Responds to a greeting from a node that has this one as a seed.

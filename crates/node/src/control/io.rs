@@ -223,7 +223,8 @@ pub enum ControlEffect {
     },
     /// Pass this view to every shard.
     Publish(Arc<View>),
-    /// The outcome of a [`ControlInput::ChangeCatalog`] or [`ControlInput::ChangeNodes`].
+    /// The outcome of a [`Proposal`](super::Proposal), [`ControlInput::ChangeCatalog`] or
+    /// [`ControlInput::ChangeNodes`].
     Changed {
         /// The ticket from that input.
         ticket: u64,

@@ -4,6 +4,7 @@ mod bench;
 mod bootstrap;
 mod changes;
 mod clock;
+mod compat;
 mod conditions;
 mod data_loss;
 mod gc;

@@ -19,6 +19,7 @@ mod format;
 mod lookup;
 mod recovery;
 
+use core::convert::Infallible;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,26 +27,22 @@ use kvorum_hints::{self as hints, Hints, Input as HintInput, Kind, Seq, Taken};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
-use super::common::Next;
-use super::gc::rules::Change;
-use super::in_flight::Pending;
-use super::repair::Outcome;
-use super::replica::TOO_OLD;
-use super::store::log::AfterDurable;
-use super::store::overlay::{Merged, Waiter};
-use super::store::{Before, Newest};
-use super::{Common, Report};
 use crate::data::record;
-use crate::{FailureKind, GcMutant, KeyspaceId, NodeId, Record, StoredKey};
-
-pub(super) use delivery::{Delivery, HintPage};
-pub(super) use fallback::FallbackRead;
+use crate::shard::context::Context;
+use crate::shard::operation::{Layer, LayerEnv};
+use crate::shard::store::log::AfterDurable;
+use crate::shard::store::overlay::{Merged, Missed, Waiter};
+use crate::shard::store::rules::Change;
+use crate::shard::store::write::{Before, TOO_OLD};
+use crate::shard::store::{Newest, StoreEvent};
+use crate::{
+    FailureKind, GcMutant, HintQueue, NodeId, Page, Report, RequestError, StoreError, StoredKey,
+};
+use delivery::{Delivery, HintPage};
 use format::{content_key, growth, order_key, order_row, weight};
-pub(super) use lookup::HintLookup;
-pub(super) use recovery::HintRecovery;
 
-/// The internal keyspace that stores hints. The catalog never assigns this id.
-pub const HINTS_KEYSPACE: KeyspaceId = KeyspaceId(0);
+pub(crate) use fallback::FallbackRead;
+pub(crate) use lookup::HintLookup;
 
 /// Interval between reports of the hint queues while they change.
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
@@ -53,24 +50,27 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 const REPEAT_REPORT_INTERVAL: Duration = Duration::from_secs(5);
 const TOO_MANY: &str = "its hint storage is full";
 
-/// A summary of the hints stored for one node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HintQueue {
-    /// The node that these hints are for.
-    pub target: NodeId,
-    /// Number of hints.
-    pub count: u64,
-    /// Total size of the hints.
-    pub bytes: u64,
-    /// Number of hints that counted towards a write quorum. These are never dropped.
-    pub owed: u64,
-    /// When the oldest hint was stored, in milliseconds since the Unix epoch.
-    pub oldest_unix_ms: u64,
+pub(crate) type Env<'a> = LayerEnv<'a, Handoff>;
+
+/// The layer of the operations that read and deliver hints.
+#[derive(Debug, Default)]
+pub(crate) struct Handoff;
+
+impl Layer for Handoff {
+    type Child = Infallible;
+    type Event = HintEvent;
+}
+
+#[derive(Debug)]
+pub(crate) enum HintEvent {
+    Input(HintInput<NodeId, PartitionId>),
+    /// A page of an earlier process's hints has been read.
+    Recovered(Result<Page, StoreError>),
 }
 
 /// The hints of a shard.
 #[derive(Debug)]
-pub(super) struct HintStore {
+pub(crate) struct HintStore {
     hints: Hints<NodeId, PartitionId>,
     /// Cached `hints.next_timeout()`, which is needed on every turn and would scan all targets.
     next: Option<Duration>,
@@ -99,21 +99,8 @@ pub(super) struct HintStore {
     reported_at: Duration,
 }
 
-/// A write that a replica missed.
-#[derive(Debug)]
-pub(super) struct Missed {
-    pub(super) target: NodeId,
-    pub(super) key: StoredKey,
-    pub(super) record: Record,
-    /// The timestamp of the new version, if the write is a client's.
-    pub(super) minted: Option<Timestamp>,
-    pub(super) kind: Kind,
-    /// The party to notify once the hint is durable.
-    pub(super) then: Merged,
-}
-
 impl HintStore {
-    pub(super) fn new(config: hints::Config, floor: Timestamp) -> Self {
+    pub(crate) fn new(config: hints::Config, floor: Timestamp) -> Self {
         Self {
             bytes: config.bytes,
             grown: 0,
@@ -131,7 +118,7 @@ impl HintStore {
         }
     }
 
-    pub(super) fn next_timeout(&self) -> Option<Duration> {
+    pub(crate) fn next_timeout(&self) -> Option<Duration> {
         self.next_report_at().into_iter().chain(self.recover_at).chain(self.next).min()
     }
 
@@ -144,23 +131,23 @@ impl HintStore {
         }
     }
 
-    pub(super) fn on_timeout(&mut self, common: &mut Common) {
-        let now = common.now;
-        self.recover_again(common);
+    pub(crate) fn on_timeout(&mut self, env: &mut Env<'_>) {
+        let now = env.cx.now();
+        self.recover_again(env);
         if self.next.is_some_and(|at| at <= now.elapsed) {
             let mut wanted = Vec::new();
-            self.hints.handle_timeout(now.elapsed, common.unix_ms(), &mut wanted);
+            self.hints.handle_timeout(now.elapsed, env.cx.unix_ms(), &mut wanted);
             self.next = self.hints.next_timeout();
-            self.execute(common, wanted);
+            self.execute(env, wanted);
         }
         if self.next_report_at().is_some_and(|at| at <= now.elapsed) {
             (self.is_reported, self.reported_at) = (true, now.elapsed);
-            common.report(Report::Hints { shard: common.me.shard, queues: self.queues() });
+            env.cx.report(Report::Hints { shard: env.cx.me().shard, queues: self.queues() });
         }
     }
 
     /// Whether this shard holds a counted hint, or has not finished looking for them.
-    pub(super) fn may_owe(&self) -> bool {
+    pub(crate) fn may_owe(&self) -> bool {
         self.recovering.as_ref().is_none_or(|left| !left.is_empty())
             || self.hints.summaries().any(|summary| summary.owed > 0)
     }
@@ -179,28 +166,28 @@ impl HintStore {
 
     /// Updates the liveness of the targets. A node that has left the layout counts as up, because
     /// its hints go to the current replicas.
-    pub(super) fn adopt_view(&mut self, common: &mut Common) {
-        let Some(layout) = common.view.layout.clone() else { return };
+    pub(crate) fn adopt_view(&mut self, env: &mut Env<'_>) {
+        let Some(layout) = env.cx.view().layout.clone() else { return };
         let is_gone = |id: &NodeId| layout.index_of(*id).is_none() || layout.is_removed(*id);
         let targets: BTreeSet<NodeId> = self.hints.summaries().map(|it| it.target).collect();
-        let members = common.view.members.keys().copied().filter(|id| *id != common.me.node);
+        let members = env.cx.view().members.keys().copied().filter(|id| *id != env.cx.me().node);
         let targets = targets.into_iter().chain(members).collect::<BTreeSet<_>>();
-        let is_up = |id: &NodeId| self.untried == 0 && (common.view.is_up(*id) || is_gone(id));
+        let is_up = |id: &NodeId| self.untried == 0 && (env.cx.view().is_up(*id) || is_gone(id));
         let known: Vec<_> = targets.iter().map(|id| (*id, is_up(id))).collect();
         for (id, is_up) in known {
             if self.up.insert(id, is_up) != Some(is_up) {
                 let input = if is_up { HintInput::Up(id) } else { HintInput::Down(id) };
-                self.handle(common, input);
+                self.handle(env, input);
             }
         }
     }
 
     /// Passes an event to the hint state machine and executes its effects.
-    pub(super) fn handle(&mut self, common: &mut Common, input: HintInput<NodeId, PartitionId>) {
+    pub(crate) fn handle(&mut self, env: &mut Env<'_>, input: HintInput<NodeId, PartitionId>) {
         let mut wanted = Vec::new();
-        self.hints.handle(common.now.elapsed, common.unix_ms(), input, &mut wanted);
+        self.hints.handle(env.cx.now().elapsed, env.cx.unix_ms(), input, &mut wanted);
         self.changed();
-        self.execute(common, wanted);
+        self.execute(env, wanted);
     }
 
     /// Total size of the hints, in bytes.
@@ -209,65 +196,65 @@ impl HintStore {
     }
 
     /// Accounts for an erased hint that had grown by `grown` bytes.
-    pub(super) fn on_erased(
+    pub(crate) fn on_erased(
         &mut self,
-        common: &mut Common,
+        env: &mut Env<'_>,
         (target, partition, seq): (NodeId, PartitionId, Seq),
         grown: i64,
     ) {
         // The growth may have happened in an earlier process.
         let lower_bound = if grown > 0 { self.grown.min(0) } else { i64::MIN };
         self.grown = (self.grown - grown).max(lower_bound);
-        self.handle(common, HintInput::Delivered { target, partition, seq });
+        self.handle(env, HintInput::Delivered { target, partition, seq });
         if self.hints.bytes() == 0 {
             self.grown = 0;
         }
     }
 
-    fn execute(&mut self, common: &mut Common, wanted: Vec<hints::Effect<NodeId, PartitionId>>) {
+    fn execute(&mut self, env: &mut Env<'_>, wanted: Vec<hints::Effect<NodeId, PartitionId>>) {
         for effect in wanted {
-            common.spawn(match effect {
+            match effect {
                 hints::Effect::Read { target, partition, after, limit } => {
-                    Pending::HintPage(HintPage::new(target, partition, after, limit))
+                    env.spawn(HintPage::new(target, partition, after, limit));
                 }
                 hints::Effect::Send { target, partition, seq } => {
-                    Pending::Delivery(Delivery::new(common, (target, partition, seq), false))
+                    env.spawn(Delivery::new(env.cx, (target, partition, seq), false));
                 }
                 hints::Effect::Drop { target, partition, seq } => {
-                    Pending::Delivery(Delivery::new(common, (target, partition, seq), true))
+                    env.spawn(Delivery::new(env.cx, (target, partition, seq), true));
                 }
-            });
+            }
         }
-        self.report_dropped(common);
+        self.report_dropped(env);
     }
 
     /// Stores a hint for a replica that missed a write.
-    pub(super) fn keep(&mut self, common: &mut Common, missed: Missed) {
-        if let Some(error) = common.log.failure() {
+    pub(crate) fn keep(&mut self, env: &mut Env<'_>, missed: Missed) {
+        if let Some(error) = env.store.log().failure() {
             let why = error.to_string();
-            return reject_request(common, missed.then, &why);
+            return reject_request(env.cx, missed.then, &why);
         }
-        if let Some(why) = common.write_backpressure(&missed.record) {
-            return reject_missed(common, &missed, why);
+        if let Some(why) = env.store.write_backpressure(env.cx, &missed.record) {
+            return reject_missed(env, &missed, why);
         }
         let content = content_key(missed.target, missed.kind, &missed.key);
         let (key, record) = (missed.key.detached(), missed.record.detached());
         let missed = Missed { key, record, ..missed };
-        match common.overlay.newest(&content) {
+        match env.store.overlay().newest(&content) {
             Some((kept, seq)) => {
                 let kept = (kept.cloned(), Some(seq));
-                self.keep_merged(common, &content, missed, kept);
+                self.keep_merged(env, &content, missed, kept);
             }
             None => {
-                common.newest_or_wait(&content, || Waiter::Hint(missed), true);
+                env.store.newest_or_wait(env.cx, &content, || Waiter::Hint(missed), true);
             }
         }
     }
 
     /// Stores the hint, once the key's existing hint (`kept`) has been loaded.
-    pub(super) fn keep_merged(
+    pub(crate) fn keep_merged(
         &mut self,
-        common: &mut Common,
+        env: &mut Env<'_>,
         content: &StoredKey,
         missed: Missed,
         kept: Newest,
@@ -276,10 +263,10 @@ impl HintStore {
         let (target, partition, kind) = (*target, key.partition(), *kind);
         // A checkpoint could close the write's time before this hint is delivered.
         if matches!(then, Merged::Reply(_))
-            && common.is_fenced(record, *minted)
-            && !common.gc.omits(GcMutant::FallbackNotFenced)
+            && env.store.is_fenced(env.cx, record, *minted)
+            && !env.cx.omits_gc(GcMutant::FallbackNotFenced)
         {
-            return reject_request(common, *then, TOO_OLD);
+            return reject_request(env.cx, *then, TOO_OLD);
         }
         let bytes = weight(content, record);
         let more = match &kept.0 {
@@ -291,16 +278,16 @@ impl HintStore {
         };
         let max_bytes = if kind == Kind::Spare { self.best_effort_bytes } else { self.bytes };
         if more > 0 && self.size().saturating_add_signed(more) > max_bytes {
-            return reject_missed(common, &missed, TOO_MANY);
+            return reject_missed(env, &missed, RequestError::new(FailureKind::Rejected, TOO_MANY));
         }
         if kept.0.is_some() {
             self.grown += more;
         } else {
-            let unix_ms = common.now.unix_ms.max(self.floor_ms);
+            let unix_ms = env.cx.now().unix_ms.max(self.floor_ms);
             let taken = self.hints.take(unix_ms, target, partition, bytes, kind);
             let Taken::New(seq) = taken else {
-                self.report_dropped(common);
-                return reject_request(common, *then, TOO_MANY);
+                self.report_dropped(env);
+                return reject_request(env.cx, *then, TOO_MANY);
             };
             // Recovery of this partition will find the new hint and must not count it twice.
             if self.recovering.as_ref().is_none_or(|left| left.contains(&partition)) {
@@ -308,16 +295,16 @@ impl HintStore {
             }
             let order = order_key(target, partition, seq);
             let row = order_row(kind, bytes, key);
-            common.append(&order, Before::default(), &row, AfterDurable::Nothing);
+            env.store.append(env.cx, &order, Before::default(), &row, AfterDurable::Nothing);
         }
         self.changed();
-        common.apply(kept, content, Change::Write(missed.record), missed.then);
+        env.store.apply(env.cx, kept, content, Change::Write(missed.record), missed.then);
     }
 
     /// Reports dropped and rejected hints, whose writes only anti-entropy can now restore.
-    fn report_dropped(&mut self, common: &mut Common) {
+    fn report_dropped(&mut self, env: &mut Env<'_>) {
         for (target, partition) in self.hints.take_dirty() {
-            missed(common, target, partition);
+            missed(env, target, partition);
         }
     }
 
@@ -328,21 +315,23 @@ impl HintStore {
 }
 
 /// Rejects a hint. For a counted hint, the coordinator then tries another fallback.
-pub(super) fn reject_missed(common: &mut Common, missed: &Missed, why: &str) {
+pub(crate) fn reject_missed(env: &mut Env<'_>, missed: &Missed, error: RequestError) {
     if missed.kind == Kind::Spare {
-        self::missed(common, missed.target, missed.key.partition());
+        self::missed(env, missed.target, missed.key.partition());
     }
-    reject_request(common, missed.then, why);
+    if let Merged::Reply(requester) = missed.then {
+        env.cx.refuse(requester, error);
+    }
 }
 
 /// Reports a write that no hint will deliver, and schedules repair of its partition.
-fn missed(common: &mut Common, target: NodeId, partition: PartitionId) {
-    common.report(Report::HintDropped { target, partition });
-    common.then(Next::Repair(Outcome::Wanted(target, partition)));
+fn missed(env: &mut Env<'_>, target: NodeId, partition: PartitionId) {
+    env.cx.report(Report::HintDropped { target, partition });
+    env.store.raise(env.cx, StoreEvent::Differs(target, partition));
 }
 
-fn reject_request(common: &mut Common, then: Merged, why: &str) {
+fn reject_request(cx: &mut Context, then: Merged, why: &str) {
     if let Merged::Reply(requester) = then {
-        common.reject_request(requester, FailureKind::Rejected, why);
+        cx.reject_request(requester, FailureKind::Rejected, why);
     }
 }

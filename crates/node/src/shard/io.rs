@@ -1,17 +1,26 @@
 //! A shard's configuration, inputs and effects. This module contains only data types.
 
+mod progress;
+
 use core::time::Duration;
 use std::sync::Arc;
 
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
-use super::{Agreement, HintQueue, PullProgress, RepairProgress};
-
+use crate::strong::Evaluator;
 use crate::{
-    ActorId, FailureKind, KeyRange, Lane, Message, NodeId, Op, PeerShard, Record, Request,
-    Response, RowVersion, Rows, ShardIndex, StoredKey, View,
+    ActorId, ClientRequest, ClientResponse, FailureKind, GcReport, KeyRange, KeyspaceId, Lane,
+    NodeId, Op, PeerMessage, PeerShard, Record, RowVersion, Rows, ShardIndex, StoredKey, View,
 };
+
+pub use progress::{Agreement, HintQueue, PullProgress, RepairProgress};
+
+/// The internal keyspace that stores hints. The catalog never assigns this id.
+pub const HINTS_KEYSPACE: KeyspaceId = KeyspaceId(0);
+
+/// Maximum page size, so that a page fits in a message regardless of the request.
+pub(crate) const PAGE_BYTES: u32 = 256 << 10;
 
 /// Identifies a client request for its reply. Only the I/O layer interprets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -43,7 +52,7 @@ pub enum StoreError {
 
 impl StoreError {
     /// The failure kind to report to a coordinator.
-    pub(super) fn kind(&self) -> FailureKind {
+    pub(crate) fn kind(&self) -> FailureKind {
         match self {
             Self::Io(_) | Self::TooLate => FailureKind::Rejected,
             Self::Corruption(_) => FailureKind::DataLoss,
@@ -62,7 +71,9 @@ pub struct Page {
 
 /// An event for a shard.
 #[derive(Clone, Debug)]
-pub enum Input {
+#[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "a box would cost each request an allocation")]
+pub enum ShardInput {
     /// The store is open. The shard recovers the hints of earlier processes and starts any pending
     /// resync. Send this exactly once.
     Started,
@@ -71,7 +82,7 @@ pub enum Input {
         /// The destination of the reply.
         from: ClientRef,
         /// The request.
-        request: Request,
+        request: ClientRequest,
     },
     /// A message from a peer's shard.
     Peer {
@@ -82,21 +93,21 @@ pub enum Input {
         /// The sender's deadline, on this node's clock; [`Duration::MAX`] if there is none.
         until: Duration,
         /// The request or response.
-        message: Message,
+        message: PeerMessage,
     },
-    /// An [`Effect::Load`] has completed.
+    /// A [`ShardEffect::Load`] has completed.
     Loaded {
         /// The operation that requested the load.
         op: Op,
         /// The stored record, if any.
         result: Result<Option<Record>, StoreError>,
     },
-    /// An [`Effect::Load`] has to wait for the disk.
+    /// A [`ShardEffect::Load`] has to wait for the disk.
     Loading {
         /// The operation that requested the load.
         op: Op,
     },
-    /// An [`Effect::Scan`] has completed.
+    /// A [`ShardEffect::Scan`] has completed.
     Scanned {
         /// The operation that requested the scan.
         op: Op,
@@ -108,9 +119,17 @@ pub enum Input {
     /// The write-ahead log has failed. Appends after the last `Durable` must not be considered
     /// stored, and no further append will succeed.
     LogFailed(StoreError),
-    /// Whether free disk space is too low for writes. Reads continue, and writes resume as soon as
-    /// this is `false`.
-    DiskLow(bool),
+    /// A [`ShardEffect::DeleteRanges`] is durable and visible to reads, or has failed.
+    RangesDeleted {
+        /// The operation that requested it.
+        op: Op,
+        /// The result.
+        result: Result<(), StoreError>,
+    },
+    /// The time of [`Shard::next_timeout`](crate::Shard::next_timeout) has come.
+    Timeout,
+    /// The free disk space has changed.
+    DiskSpace(DiskSpace),
     /// A request could not be sent, because the queue to that node is full or there is no
     /// connection.
     Unsent {
@@ -137,15 +156,18 @@ pub enum Input {
 
 /// An action that a shard asks the I/O layer to perform.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Effect {
+#[non_exhaustive]
+pub enum ShardEffect {
     /// Reply to a client.
+    #[non_exhaustive]
     Reply {
         /// The reference that came with the request.
         to: ClientRef,
         /// The response.
-        response: Response,
+        response: ClientResponse,
     },
     /// Send a message to a peer's shard.
+    #[non_exhaustive]
     Send {
         /// The recipient. For a request only the node matters, because it routes by key.
         to: PeerShard,
@@ -157,11 +179,12 @@ pub enum Effect {
         /// time.
         until: Duration,
         /// The request or response.
-        message: Message,
+        message: PeerMessage,
     },
     /// Append a record to the write-ahead log and store it. Sequence numbers are consecutive.
+    #[non_exhaustive]
     Append {
-        /// The sequence number to acknowledge with [`Input::Durable`].
+        /// The sequence number to acknowledge with [`ShardInput::Durable`].
         seq: LogSeq,
         /// The key to write.
         key: StoredKey,
@@ -169,16 +192,18 @@ pub enum Effect {
         record: Record,
     },
     /// Append the removal of a key, such as a delivered hint. Shares its sequence numbers with
-    /// [`Effect::Append`].
+    /// [`ShardEffect::Append`].
+    #[non_exhaustive]
     Erase {
-        /// The sequence number to acknowledge with [`Input::Durable`].
+        /// The sequence number to acknowledge with [`ShardInput::Durable`].
         seq: LogSeq,
         /// The key to remove.
         key: StoredKey,
     },
     /// Read a key's durable record.
+    #[non_exhaustive]
     Load {
-        /// The operation id to return in [`Input::Loaded`].
+        /// The operation id to return in [`ShardInput::Loaded`].
         op: Op,
         /// The key to read.
         key: StoredKey,
@@ -186,8 +211,9 @@ pub enum Effect {
         until: Duration,
     },
     /// Read one page of durable records in a range.
+    #[non_exhaustive]
     Scan {
-        /// The operation id to return in [`Input::Scanned`].
+        /// The operation id to return in [`ShardInput::Scanned`].
         op: Op,
         /// The range.
         range: KeyRange,
@@ -199,6 +225,36 @@ pub enum Effect {
     },
     /// Send a report to the control plane.
     Report(Report),
+    /// Remove key ranges from the store, and answer with [`ShardInput::RangesDeleted`].
+    DeleteRanges(RangeDelete),
+    /// Pass the state of garbage collection to the control plane.
+    GcReport(GcReport),
+}
+
+// Larger values are moved by calls to `memcpy`.
+const _: () = assert!(size_of::<ShardEffect>() <= 128);
+
+/// A request to remove key ranges from the store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RangeDelete {
+    /// The operation that awaits the result.
+    pub op: Op,
+    /// The ranges in key order. Each is one partition of a keyspace.
+    pub ranges: Vec<KeyRange>,
+}
+
+/// Which writes the free disk space allows. Reads are always served.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DiskSpace {
+    /// All.
+    #[default]
+    Enough,
+    /// Only deletes, because they are how a user frees space.
+    Low,
+    /// None, because compaction needs the rest.
+    Critical,
 }
 
 /// A report from a shard to the control plane.
@@ -345,5 +401,33 @@ impl ShardConfig {
     #[must_use]
     pub fn floor(ceiling: Timestamp, boot: u64) -> Timestamp {
         Timestamp::from_parts(ceiling.millis().saturating_add(boot % STARTS_MS), 0)
+    }
+}
+
+/// What a shard is created with. A later kind of [`ShardEffect`] has to be switched on here,
+/// because an older caller cannot execute it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ShardOptions {
+    /// The shard's identity and limits.
+    pub config: ShardConfig,
+    /// Memory for the versions of `lww` and strong values, at 64 bytes per key: 1 MiB. Overwriting
+    /// such a value, or confirming it to a reader, then usually needs no [`ShardEffect::Load`].
+    /// Unless this is 0, the caller must change the shard's keys only as it asks, but may drop
+    /// retired keyspaces and expired values.
+    pub version_cache_bytes: usize,
+    /// Whether partitions that have moved away are dropped with [`ShardEffect::DeleteRanges`], as
+    /// by default, or with one [`ShardEffect::Erase`] per key.
+    pub range_deletes: bool,
+    /// The function that evaluates [`Update::Call`](crate::strong::Update::Call). All nodes must
+    /// use the same one.
+    pub evaluator: Option<Evaluator>,
+}
+
+impl ShardOptions {
+    /// The default options.
+    #[must_use]
+    pub fn new(config: ShardConfig) -> Self {
+        Self { config, version_cache_bytes: 1 << 20, range_deletes: true, evaluator: None }
     }
 }

@@ -14,43 +14,35 @@
 
 mod checkpoint_pulls;
 mod cleanup;
-mod compare;
+pub(crate) mod compare;
 mod fetch;
 mod meter;
-mod range_delete;
 mod scheduler;
 mod serve;
 mod session;
 mod source_marks;
 mod streaming;
 mod sweep;
-pub(super) mod trees;
 
+use core::convert::Infallible;
 use core::time::Duration;
 
 use kvorum_ring::PartitionId;
 
-use super::Common;
-use super::coordinator::scan::PAGE_BYTES;
-use crate::NodeId;
-
-pub(super) use checkpoint_pulls::Source;
-pub(super) use cleanup::Clear;
-pub(super) use compare::{Compare, Compared};
-pub(super) use fetch::{Fetch, Fetched};
-pub use range_delete::RangeDelete;
-pub(super) use range_delete::RangeDeletes;
-pub use scheduler::{Agreement, RepairProgress};
-pub(super) use serve::ReplicaFetch;
-pub(super) use source_marks::SourceMarks;
-pub use streaming::PullProgress;
-pub(super) use sweep::Sweep;
-
+use crate::shard::context::Context;
+use crate::shard::io::PAGE_BYTES;
+use crate::shard::operation::{Layer, LayerEnv};
+use crate::shard::store::Source;
+use crate::{NodeId, RepairProgress};
 use checkpoint_pulls::CheckpointPulls;
 use cleanup::{Cleanup, Cleared};
+use compare::Compared;
+use fetch::Fetched;
 use meter::Meter;
 use scheduler::Scheduler;
 use streaming::Streaming;
+
+pub(crate) use serve::ReplicaFetch;
 
 /// Delay before retrying a failed step.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -71,9 +63,29 @@ const BACKOFF_FACTOR: u32 = 2;
 const REBALANCE_BACKOFF_FACTOR: u32 = 5;
 const NEGLIGIBLE_BYTES: u64 = 1 << 10;
 
+pub(crate) type Env<'a> = LayerEnv<'a, Pace>;
+
+/// The layer of the steps of repair.
+#[derive(Debug, Default)]
+pub(crate) struct Pace {
+    /// The bytes that one step fetches, unless the shard is calm enough for full pages.
+    small_page: Option<u32>,
+}
+
+impl Layer for Pace {
+    type Child = Infallible;
+    type Event = Outcome;
+}
+
+impl Pace {
+    fn page_bytes(&self) -> u32 {
+        self.small_page.unwrap_or(PAGE_BYTES)
+    }
+}
+
 /// The result of a repair step.
 #[derive(Debug)]
-pub(super) enum Outcome {
+pub(crate) enum Outcome {
     /// A page was read to build a tree. Holds its size, or `None` on failure.
     Swept(Option<u64>),
     /// A partition was compared; `None` on failure.
@@ -103,7 +115,7 @@ enum Turn {
 }
 
 #[derive(Debug)]
-pub(super) struct Repair {
+pub(crate) struct Repair {
     streaming: Streaming,
     /// The progress of streaming.
     meter: Meter,
@@ -141,7 +153,7 @@ enum Task {
 
 impl Repair {
     /// Repair stays idle until it adopts its first view.
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let (scheduler, done) = (Scheduler::default(), RepairProgress::default());
         let (next, paused) = (Duration::MAX, Duration::ZERO);
         let (served, last_served) = (0, None);
@@ -165,76 +177,75 @@ impl Repair {
     }
 
     /// Updates all tasks for a new view. Returns whether the step in progress is now obsolete.
-    pub(super) fn adopt(&mut self, common: &mut Common) -> bool {
-        let partitions = shared_partitions(common).collect();
-        let view = std::sync::Arc::clone(&common.view);
-        common.trees.adopt(&view, partitions);
-        self.scheduler.adopt(common);
-        self.cleanup.adopt(common);
-        let is_useless = self.streaming.adopt(common);
+    pub(crate) fn adopt(&mut self, env: &mut Env<'_>) -> bool {
+        let partitions = shared_partitions(env.cx).collect();
+        env.store.trees_mut().adopt(env.cx.view(), partitions);
+        self.scheduler.adopt(env);
+        self.cleanup.adopt(env.cx);
+        let is_useless = self.streaming.adopt(env.cx);
         let should_abort =
             is_useless && self.current.is_some_and(|step| step.of == Task::Streaming);
-        self.wake(common);
+        self.wake(env.cx);
         should_abort
     }
 
     /// Records that the step in progress was aborted.
-    pub(super) fn on_step_aborted(&mut self) {
+    pub(crate) fn on_step_aborted(&mut self) {
         self.current = None;
     }
 
     /// Starts a full repair of all partitions against all their replicas.
-    pub(super) fn everything(&mut self, common: &mut Common, run: u64) {
+    pub(crate) fn everything(&mut self, env: &mut Env<'_>, run: u64) {
         self.done.run = run;
-        self.scheduler.want_everything(common);
-        self.wake(common);
-        self.advance(common);
+        self.scheduler.want_everything(env);
+        self.wake(env.cx);
+        self.advance(env);
     }
 
     /// Schedules the next step as early as the rate limit allows.
-    fn wake(&mut self, common: &Common) {
-        self.next = self.next.min(common.now.elapsed.max(self.paused));
+    fn wake(&mut self, cx: &Context) {
+        self.next = self.next.min(cx.now().elapsed.max(self.paused));
     }
 
     /// Applies a new rate limit immediately.
-    pub(super) fn on_rate_change(&mut self, common: &mut Common) {
-        self.paused = common.now.elapsed;
-        self.wake(common);
-        self.advance(common);
+    pub(crate) fn on_rate_change(&mut self, env: &mut Env<'_>) {
+        self.paused = env.cx.now().elapsed;
+        self.wake(env.cx);
+        self.advance(env);
     }
 
-    pub(super) fn next_timeout(&self) -> Option<Duration> {
+    pub(crate) fn next_timeout(&self) -> Option<Duration> {
         let step = self.current.is_none().then_some(self.next);
         self.scheduler.next_timeout(step).into_iter().chain(self.streaming.next_timeout()).min()
     }
 
     /// Starts the next step if it is due.
-    pub(super) fn advance(&mut self, common: &mut Common) {
-        let now = common.now.elapsed;
+    pub(crate) fn advance(&mut self, env: &mut Env<'_>) {
+        let now = env.cx.now().elapsed;
         if self.current.is_none() && self.next <= now {
-            let has_failed = common.log.failure().is_some();
+            let has_failed = env.store.log().failure().is_some();
             // Streaming has priority, and the others take turns. Cleanup and checkpoints run even
             // on an almost full disk, because they free space.
             let (streaming, cleanup) = (Task::Streaming, Task::Cleanup);
             let (checkpoints, scheduler) = (Task::Checkpoints, Task::Scheduler);
             let tasks: &[Task] = match self.last {
                 _ if has_failed => &[],
-                _ if common.disk_is_low => &[cleanup, checkpoints],
+                _ if env.store.space().is_low() => &[cleanup, checkpoints],
                 Some(Task::Cleanup) => &[streaming, checkpoints, scheduler, cleanup],
                 Some(Task::Checkpoints) => &[streaming, scheduler, cleanup, checkpoints],
                 _ => &[streaming, cleanup, checkpoints, scheduler],
             };
             self.next = Duration::MAX;
-            if has_failed || common.disk_is_low {
+            if has_failed || env.store.space().is_low() {
                 self.next = now.saturating_add(RETRY_DELAY);
                 self.scheduler.disagree();
             }
             for of in tasks.iter().copied() {
                 let next = match of {
-                    Task::Streaming => self.streaming.advance(common),
-                    Task::Cleanup => self.cleanup.advance(common),
-                    Task::Checkpoints => self.pulls.advance(common),
-                    Task::Scheduler => self.scheduler.advance(common),
+                    Task::Streaming => self.streaming.advance(env),
+                    Task::Cleanup => self.cleanup.advance(env),
+                    Task::Checkpoints => self.pulls.advance(env),
+                    Task::Scheduler => self.scheduler.advance(env),
                 };
                 match next {
                     Turn::Started => {
@@ -245,23 +256,23 @@ impl Repair {
                 }
             }
         }
-        self.streaming.report(common, &self.meter);
-        self.scheduler.report(common, self.done);
+        self.streaming.report(env, &self.meter);
+        self.scheduler.report(env, self.done);
     }
 
     /// Handles the result of a step.
-    pub(super) fn done(&mut self, common: &mut Common, outcome: Outcome) {
+    pub(crate) fn done(&mut self, env: &mut Env<'_>, outcome: Outcome) {
         let bytes = match &outcome {
             Outcome::Wanted(node, partition) => {
                 self.scheduler.want_first(*node, *partition);
-                return self.wake(common);
+                return self.wake(env.cx);
             }
             Outcome::Agreed(node, partition) => {
-                return self.scheduler.agree(common, *node, *partition);
+                return self.scheduler.agree(env.cx, *node, *partition);
             }
             Outcome::Pull(partition, pull) => {
                 self.pulls.add(*partition, pull.clone());
-                return self.wake(common);
+                return self.wake(env.cx);
             }
             Outcome::MarksTaken(is_taken) => is_taken.then_some(0),
             Outcome::Swept(bytes) => *bytes,
@@ -275,43 +286,41 @@ impl Repair {
             Outcome::Fetched(Some(fetched)) => self.done.rows += fetched.rows,
             _ => {}
         }
-        let pause = self.pause(common, bytes);
+        let pause = self.pause(env, bytes);
         if pause > LONG_PAUSE || self.current.is_some_and(|step| step.of == Task::Streaming) {
-            self.meter.record(common.now.elapsed, bytes.unwrap_or(0), pause);
+            self.meter.record(env.cx.now().elapsed, bytes.unwrap_or(0), pause);
         }
-        self.paused = common.now.elapsed.saturating_add(pause);
+        self.paused = env.cx.now().elapsed.saturating_add(pause);
         self.next = self.paused;
         match (self.current.take().map(|step| step.of), outcome) {
             (_, Outcome::Cleared(cleared)) => {
                 cleared.into_iter().for_each(|cleared| self.cleanup.done(cleared));
             }
             (Some(Task::Streaming), outcome) => self.streaming.done(outcome),
-            (Some(Task::Checkpoints), outcome) => self.pulls.done(common.now.elapsed, outcome),
-            (_, outcome) => self.scheduler.done(common, outcome),
+            (Some(Task::Checkpoints), outcome) => self.pulls.done(env.cx.now().elapsed, outcome),
+            (_, outcome) => self.scheduler.done(env.cx, outcome),
         }
-        self.advance(common);
+        self.advance(env);
     }
 
     /// The pause after a step. An explicit rate is followed exactly. Otherwise, request load makes
     /// pauses longer and steps smaller.
-    fn pause(&mut self, common: &mut Common, bytes: Option<u64>) -> Duration {
-        let (now, requests) = (common.now.elapsed, common.served - self.served);
-        self.served = common.served;
+    fn pause(&mut self, env: &mut Env<'_>, bytes: Option<u64>) -> Duration {
+        let now = env.cx.now().elapsed;
+        let requests = env.cx.served() - self.served;
+        self.served = env.cx.served();
         if requests > 0 {
             self.last_served = Some(now);
         }
         let is_calm = self.last_served.is_none_or(|at| now >= at.saturating_add(IDLE_AFTER));
         let Some(bytes) = bytes else { return RETRY_DELAY };
-        let limits = common.limits;
+        let limits = env.cx.limits();
         let fills = self.current.is_some_and(|step| step.of == Task::Streaming);
         let asked = limits.transfer_rate.filter(|_| fills).or(limits.repair_rate);
         let rate = asked.unwrap_or(limits.pull_bytes_per_second).max(1);
         let pause = Duration::from_micros(bytes.saturating_mul(1_000_000) / rate);
-        common.repair_page = match asked {
-            _ if is_calm => PAGE_BYTES,
-            Some(_) => PACED_PAGE_BYTES,
-            None => SMALL_PAGE_BYTES,
-        };
+        let small_page = if asked.is_some() { PACED_PAGE_BYTES } else { SMALL_PAGE_BYTES };
+        env.state.small_page = (!is_calm).then_some(small_page);
         if asked.is_some() || bytes < NEGLIGIBLE_BYTES {
             return pause;
         }
@@ -320,9 +329,9 @@ impl Repair {
         let requests = u32::try_from(requests).unwrap_or(u32::MAX);
         let cap = Duration::from_millis(1).saturating_mul(requests);
         let moves = match self.current.map(|step| step.of) {
-            Some(Task::Streaming) => !self.streaming.is_urgent(common),
+            Some(Task::Streaming) => !self.streaming.is_urgent(env.cx),
             // Cleanup is urgent on a node that rejects writes for lack of space.
-            Some(Task::Cleanup) => !common.disk_is_low,
+            Some(Task::Cleanup) => !env.store.space().is_low(),
             Some(Task::Checkpoints | Task::Scheduler) | None => false,
         };
         pause.max(took.min(cap) * if moves { REBALANCE_BACKOFF_FACTOR } else { BACKOFF_FACTOR })
@@ -330,12 +339,10 @@ impl Repair {
 }
 
 /// This shard's partitions that are replicated both here and on another node.
-fn shared_partitions(common: &Common) -> impl Iterator<Item = PartitionId> + '_ {
-    let layout = common.view.layout.iter();
+fn shared_partitions(cx: &Context) -> impl Iterator<Item = PartitionId> + '_ {
+    let layout = cx.view().layout.iter();
     let partitions = layout.flat_map(|layout| layout.partitions().iter());
     partitions.filter(|partition| {
-        common.owns(*partition)
-            && common.holds(*partition)
-            && common.view.replicas(*partition).count() > 1
+        cx.owns(*partition) && cx.holds(*partition) && cx.view().replicas(*partition).count() > 1
     })
 }

@@ -1,197 +1,217 @@
 //! Serves reads, writes and scans for other coordinators, as a replica or as a fallback.
 
+pub(crate) mod acceptor;
+pub(crate) mod clocks;
+
+use core::convert::Infallible;
 use core::time::Duration;
 
 use kvorum_hints::Kind;
 use kvorum_vclock::{Dot, Timestamp};
 
-use super::common::{Common, Next, Requester};
-use super::coordinator::scan::PAGE_BYTES;
-use super::hints::{HINTS_KEYSPACE, Missed};
-use super::in_flight::InFlight;
-use super::store::log::AfterDurable;
-use super::store::overlay::Merged;
-use super::store::versions::CachedVersion;
-use super::strong::Voter;
-use super::{Effect, Page, Report, StoreError};
 use crate::data::record::digest_of_dot;
+use crate::shard::context::{Context, Requester};
+use crate::shard::io::PAGE_BYTES;
+use crate::shard::operation::{InFlight, Layer, LayerEnv};
+use crate::shard::store::StoreEvent;
+use crate::shard::store::log::AfterDurable;
+use crate::shard::store::overlay::{Merged, Missed};
+use crate::shard::store::versions::CachedVersion;
+use crate::shard::store::write::TOO_OLD;
 use crate::{
-    ActorId, Digest, FailureKind, KeyRange, Message, Mode, NodeId, Op, Record, Replica, StoredKey,
+    ActorId, Body, Digest, FailureKind, HINTS_KEYSPACE, KeyRange, Mode, NodeId, Op, Page, Record,
+    Replica, Report, ShardEffect, StoreError, StoredKey,
 };
+use acceptor::Voter;
 
-pub(super) const NO_REPLICA: &str = "holds no replica of that partition";
+pub(crate) const NO_REPLICA: &str = "holds no replica of that partition";
+pub(crate) const OTHER_MODE: &str = "has that keyspace in another mode";
 const NO_SUCH_REPLICA: &str = "does not know that node as a replica of that partition";
 /// The reason why a recovering replica rejects reads.
-pub(super) const RECOVERING: &str = "recovering: may have lost acknowledged writes";
+pub(crate) const RECOVERING: &str = "recovering: may have lost acknowledged writes";
 
-/// The reason why a write from a closed period is rejected.
-pub(super) const TOO_OLD: &str = "the write is older than the garbage collection grace period \
-    (--gc-grace); check the coordinator's clock";
+pub(crate) type Env<'a> = LayerEnv<'a, Serving>;
+
+/// The layer of the operations that answer a peer.
+#[derive(Debug, Default)]
+pub(crate) struct Serving;
+
+impl Layer for Serving {
+    type Child = Infallible;
+    type Event = Infallible;
+}
 
 /// A record sent to a replica.
 #[derive(Debug)]
-pub(super) struct Write {
-    pub(super) key: StoredKey,
-    pub(super) record: Record,
+pub(crate) struct Write {
+    pub(crate) key: StoredKey,
+    pub(crate) record: Record,
     /// The timestamp to check for clock drift, if it was minted for this write.
-    pub(super) minted: Option<Timestamp>,
+    pub(crate) minted: Option<Timestamp>,
 }
 
-impl Common {
-    /// Merges a coordinator's record into the stored one, and responds once the result is durable.
-    pub(super) fn write_replica(
-        &mut self,
-        requester: Requester,
-        write: Write,
-        stand_in_for: Option<NodeId>,
-    ) {
-        let Write { key, record, minted } = write;
-        let holder = stand_in_for.unwrap_or(self.me.node);
-        if !self.view.replicas(key.partition()).any(|replica| replica.id == holder) {
-            let why = if stand_in_for.is_some() { NO_SUCH_REPLICA } else { NO_REPLICA };
-            return self.reject_request(requester, FailureKind::Rejected, why);
-        }
-        if let Err(failure) = self.admit_keyspace(key.keyspace()) {
-            return self.send(requester.shard, Message::Refused { op: requester.op, failure });
-        }
-        let mode = self.view.catalog.by_storage_id(key.keyspace()).map(|keyspace| keyspace.mode);
-        if mode.is_some_and(|mode| record.is_causal() != (mode == Mode::Causal)) {
-            let why = "has that keyspace in another mode";
-            return self.reject_request(requester, FailureKind::Invalid, why);
-        }
-        // Old records are accepted regardless of their timestamp, or they could never be repaired.
-        // The clock still does not advance beyond the drift limit.
-        let time = minted.unwrap_or_else(|| record.time());
-        if let Err(error) = self.clock.observe(time, self.now.unix_ms)
-            && minted.is_some()
-        {
-            if let kvorum_vclock::Error::ClockDrift { ahead_ms, .. } = error {
-                self.report(Report::ClockDrift { from: requester.shard.node, ahead_ms });
-            }
-            return self.reject_request(requester, FailureKind::Rejected, &error.to_string());
-        }
-        // An incomplete replica may not know yet which period is closed.
-        let is_incomplete = |it: Replica| it.id == self.me.node && !it.is_complete();
-        if minted.is_some()
-            && self.is_fenced(&record, minted)
-            && self.view.replicas(key.partition()).any(is_incomplete)
-        {
-            return self.reject_request(requester, FailureKind::Rejected, TOO_OLD);
-        }
-        // An import can be older than its siblings. The merge would then take it for an old
-        // sibling, and acknowledge the write without it.
-        if stand_in_for.is_none() && time < record.time() && self.is_closed(key.partition(), time) {
-            return self.reject_request(requester, FailureKind::Rejected, TOO_OLD);
-        }
-        let then = Merged::Reply(requester);
-        match stand_in_for.filter(|target| *target != self.me.node) {
-            Some(target) => {
-                let kind = Kind::Owed;
-                self.then(Next::KeepHint(Missed { target, key, record, minted, kind, then }));
-            }
-            None => self.merge(&key, record, then),
-        }
+/// Merges a coordinator's record into the stored one, and responds once the result is durable.
+pub(crate) fn write_replica(
+    env: &mut Env<'_>,
+    requester: Requester,
+    write: Write,
+    fallback_for: Option<NodeId>,
+) {
+    let Write { key, record, minted } = write;
+    let holder = fallback_for.unwrap_or(env.cx.me().node);
+    if !env.cx.view().replicas(key.partition()).any(|replica| replica.id == holder) {
+        let why = if fallback_for.is_some() { NO_SUCH_REPLICA } else { NO_REPLICA };
+        return env.cx.reject_request(requester, FailureKind::Rejected, why);
     }
+    if let Err(failure) = env.cx.admit_keyspace(key.keyspace()) {
+        return env.cx.send(requester.shard, Body::Refused { op: requester.op, failure });
+    }
+    let mode = env.cx.view().catalog.by_storage_id(key.keyspace()).map(|keyspace| keyspace.mode);
+    if mode.is_some_and(|mode| record.is_causal() != (mode == Mode::Causal)) {
+        return env.cx.reject_request(requester, FailureKind::Invalid, OTHER_MODE);
+    }
+    // Old records are accepted regardless of their timestamp, or they could never be repaired.
+    // The clock still does not advance beyond the drift limit.
+    let time = minted.unwrap_or_else(|| record.time());
+    let unix_ms = env.cx.now().unix_ms;
+    if let Err(error) = env.cx.clock().observe(time, unix_ms)
+        && minted.is_some()
+    {
+        if let kvorum_vclock::Error::ClockDrift { ahead_ms, .. } = error {
+            env.cx.report(Report::ClockDrift { from: requester.shard.node, ahead_ms });
+        }
+        return env.cx.reject_request(requester, FailureKind::Rejected, &error.to_string());
+    }
+    // An incomplete replica may not know yet which period is closed.
+    let is_incomplete = |replica: Replica| replica.id == env.cx.me().node && !replica.is_complete();
+    if minted.is_some()
+        && env.store.is_fenced(env.cx, &record, minted)
+        && env.cx.view().replicas(key.partition()).any(is_incomplete)
+    {
+        return env.cx.reject_request(requester, FailureKind::Rejected, TOO_OLD);
+    }
+    // An import can be older than its siblings. The merge would then take it for an old
+    // sibling, and acknowledge the write without it.
+    if fallback_for.is_none()
+        && time < record.time()
+        && env.store.is_closed(env.cx, key.partition(), time)
+    {
+        return env.cx.reject_request(requester, FailureKind::Rejected, TOO_OLD);
+    }
+    let then = Merged::Reply(requester);
+    match fallback_for.filter(|target| *target != env.cx.me().node) {
+        Some(target) => {
+            let missed = Missed { target, key, record, minted, kind: Kind::Owed, then };
+            env.store.raise(env.cx, StoreEvent::Missed(missed));
+        }
+        None => env.store.merge(env.cx, &key, record, then),
+    }
+}
 
-    /// Relays a write to other replicas in this data centre, which respond directly to the
-    /// coordinator.
-    pub(super) fn relay(&mut self, coordinator: Requester, write: &Write, to: &[NodeId]) {
-        let replicas = self.view.replicas(write.key.partition()).map(|replica| replica.id);
-        // Skip nodes that are not replicas in this view. A sender with a different layout was
-        // rejected earlier.
-        let asked = replicas.filter(|id| to.contains(id) && *id != self.me.node);
-        for node in asked.collect::<Vec<_>>() {
-            let (key, record, minted) = (write.key.clone(), write.record.clone(), write.minted);
-            let Requester { shard: coordinator, op, row } = coordinator;
-            let message = Message::Relayed { coordinator, op, key, record, minted };
-            self.ask(node, row, Duration::MAX, message);
-        }
+/// Relays a write to other replicas in this data centre, which respond directly to the
+/// coordinator.
+pub(crate) fn relay(cx: &mut Context, coordinator: Requester, write: &Write, to: &[NodeId]) {
+    let replicas = cx.view().replicas(write.key.partition()).map(|replica| replica.id);
+    // Skip nodes that are not replicas in this view. A sender with a different layout was
+    // rejected earlier.
+    let asked = replicas.filter(|id| to.contains(id) && *id != cx.me().node);
+    for node in asked.collect::<Vec<_>>() {
+        let key = write.key.clone();
+        let record = write.record.clone();
+        let minted = write.minted;
+        let Requester { shard: coordinator, op, row } = coordinator;
+        let message = Body::Relayed { coordinator, op, key, record, minted };
+        cx.ask(node, row, Duration::MAX, message);
     }
+}
 
-    /// Whether the cached versions show that a read would find the coordinator's record.
-    pub(super) fn has_same_version(&self, key: &StoredKey, known: Digest) -> bool {
-        let partition = key.partition();
-        let Some(CachedVersion::Lww(dot, _)) = self.cached_version(key) else { return false };
-        digest_of_dot(dot) == known
-            && self.view.replicas(partition).any(|it| it.id == self.me.node && it.is_complete())
-    }
+/// Whether the cached versions show that a read would find the coordinator's record.
+pub(crate) fn has_same_version(env: &Env<'_>, key: &StoredKey, known: Digest) -> bool {
+    let partition = key.partition();
+    let Some(CachedVersion::Lww(dot, _)) = env.store.cached_version(env.cx, key) else {
+        return false;
+    };
+    let mut replicas = env.cx.view().replicas(partition);
+    digest_of_dot(dot) == known
+        && replicas.any(|replica| replica.id == env.cx.me().node && replica.is_complete())
+}
 
-    /// Responds to a read, omitting the record if it matches the coordinator's digest.
-    pub(super) fn respond_to_read(
-        &mut self,
-        Requester { shard, op, .. }: Requester,
-        record: Option<Record>,
-        known: Option<Digest>,
-    ) {
-        let is_same = known.is_some() && record.as_ref().map(Record::digest) == known;
-        let same = Message::ReadSame { op };
-        self.send(shard, if is_same { same } else { Message::ReadReply { op, record } });
-    }
+/// Responds to a read, omitting the record if it matches the coordinator's digest.
+pub(crate) fn respond_to_read(
+    cx: &mut Context,
+    Requester { shard, op, .. }: Requester,
+    record: Option<Record>,
+    known: Option<Digest>,
+) {
+    let is_same = known.is_some() && record.as_ref().map(Record::digest) == known;
+    let same = Body::ReadSame { op };
+    cx.send(shard, if is_same { same } else { Body::ReadReply { op, record } });
 }
 
 /// Reads a record for a coordinator.
 #[derive(Debug)]
-pub(super) struct ReplicaRead {
-    pub(super) requester: Requester,
-    pub(super) key: StoredKey,
+pub(crate) struct ReplicaRead {
+    pub(crate) requester: Requester,
+    pub(crate) key: StoredKey,
     /// The digest of the coordinator's own record.
-    pub(super) known: Option<Digest>,
+    pub(crate) known: Option<Digest>,
     /// The coordinator's deadline.
-    pub(super) until: Duration,
+    pub(crate) until: Duration,
 }
 
-impl InFlight for ReplicaRead {
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+impl InFlight<Serving> for ReplicaRead {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         let Self { requester, known, until, .. } = *self;
-        let refused = match () {
-            () if common.view.is_silent(self.key.partition()) => Some(RECOVERING),
-            () if !common.holds(self.key.partition()) => Some(NO_REPLICA),
-            () => None,
+        let refused = if env.cx.view().is_silent(self.key.partition()) {
+            Some(RECOVERING)
+        } else {
+            (!env.cx.holds(self.key.partition())).then_some(NO_REPLICA)
         };
         if let Some(why) = refused {
-            common.reject_request(requester, FailureKind::Rejected, why);
-            return common.end();
+            env.cx.reject_request(requester, FailureKind::Rejected, why);
+            return env.cx.end();
         }
-        if let Some((Some(record), seq)) = common.overlay.newest(&self.key) {
+        if let Some((Some(record), seq)) = env.store.overlay().newest(&self.key) {
             // Only a local read gets here, because admission rejects peers. The record will never
             // become durable.
-            if let Some(error) = common.log.failure().cloned() {
-                common.reject_request(requester, error.kind(), &error.to_string());
-                return common.end();
+            if let Some(error) = env.store.log().failure().cloned() {
+                env.cx.reject_request(requester, error.kind(), &error.to_string());
+                return env.cx.end();
             }
-            match common.readable(&self.key, record.clone()) {
+            match env.store.readable(env.cx, &self.key, record.clone()) {
                 Some(record) => {
-                    common.log.wait(seq, AfterDurable::Read { requester, record, known });
+                    env.store.log_mut().wait(seq, AfterDurable::Read { requester, record, known });
                 }
-                None => common.respond_to_read(requester, None, known),
+                None => respond_to_read(env.cx, requester, None, known),
             }
-            return common.end();
+            return env.cx.end();
         }
-        common.emit(Effect::Load { op, key: self.key.clone(), until });
+        env.cx.emit(ShardEffect::Load { op, key: self.key.clone(), until });
     }
 
-    fn on_loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
+    fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
         match found {
             Ok(record) => {
-                let record = record.and_then(|record| common.readable(&self.key, record));
-                common.respond_to_read(self.requester, record, self.known);
+                let record =
+                    record.and_then(|record| env.store.readable(env.cx, &self.key, record));
+                respond_to_read(env.cx, self.requester, record, self.known);
             }
             Err(StoreError::TooLate) => {}
-            Err(error) => common.reject_request(self.requester, error.kind(), &error.to_string()),
+            Err(error) => env.cx.reject_request(self.requester, error.kind(), &error.to_string()),
         }
-        common.end();
+        env.cx.end();
     }
 }
 
 /// Scans a range for another node.
 #[derive(Debug)]
-pub(super) struct ReplicaScan {
+pub(crate) struct ReplicaScan {
     op: Op,
     requester: Requester,
     range: KeyRange,
     limit_bytes: u32,
     /// Whether the scan is for a full resync, in which case the response includes a digest.
-    fetches: bool,
+    is_streaming: bool,
     /// The sender's deadline.
     until: Duration,
     /// Set if the records are votes in a client's scan of a strong keyspace.
@@ -199,80 +219,78 @@ pub(super) struct ReplicaScan {
 }
 
 impl ReplicaScan {
-    pub(super) fn new(
+    pub(crate) fn new(
         requester: Requester,
         range: KeyRange,
         limit_bytes: u32,
-        fetches: bool,
+        is_streaming: bool,
         until: Duration,
     ) -> Self {
-        Self { op: Op::UNNAMED, requester, range, limit_bytes, fetches, until, voter: None }
+        Self { op: Op::UNNAMED, requester, range, limit_bytes, is_streaming, until, voter: None }
     }
 
-    fn read(&self, common: &mut Common) {
-        let (op, range, until) = (self.op, self.range.clone(), self.until);
+    fn read(&self, cx: &mut Context) {
+        let Self { op, until, .. } = *self;
+        let range = self.range.clone();
         let limit_bytes = self.limit_bytes.clamp(1, PAGE_BYTES);
-        common.emit(Effect::Scan { op, range, limit_bytes, until });
+        cx.emit(ShardEffect::Scan { op, range, limit_bytes, until });
     }
 }
 
-impl InFlight for ReplicaScan {
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+impl InFlight<Serving> for ReplicaScan {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
         let place = self.range.place().filter(|(keyspace, _)| *keyspace != HINTS_KEYSPACE);
-        let refused = match () {
-            () if !place.is_some_and(|(_, partition)| common.holds(partition)) => Some(NO_REPLICA),
+        let refused = match place.map(|(_, id)| id).filter(|id| env.cx.holds(*id)) {
+            None => Some(NO_REPLICA),
             // A resync needs the data here even if it may be incomplete.
-            () if !self.fetches
-                && place.is_some_and(|(_, partition)| common.view.is_silent(partition)) =>
-            {
-                Some(RECOVERING)
-            }
-            () if self.range.is_reversed() => Some("the range ends before it starts"),
-            () => None,
+            Some(id) if !self.is_streaming && env.cx.view().is_silent(id) => Some(RECOVERING),
+            Some(_) => self.range.is_reversed().then_some("the range ends before it starts"),
         };
         if let Some(why) = refused {
-            common.reject_request(self.requester, FailureKind::Rejected, why);
-            return common.end();
+            env.cx.reject_request(self.requester, FailureKind::Rejected, why);
+            return env.cx.end();
         }
-        let is_vote = |(id, _): &_| !self.fetches && common.view.catalog.is_strong(*id);
-        self.voter = place.filter(is_vote).map(|place| Voter::new(common, place));
-        if !self.fetches || common.all_is_durable(op) {
-            self.read(common);
+        let is_vote = |(id, _): &_| !self.is_streaming && env.cx.view().catalog.is_strong(*id);
+        self.voter = place.filter(is_vote).map(|place| Voter::new(env.cx, env.store, place));
+        if !self.is_streaming || env.store.all_is_durable(op) {
+            self.read(env.cx);
         }
     }
 
-    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
         match result {
-            Ok(()) => self.read(common),
+            Ok(()) => self.read(env.cx),
             Err(error) => {
-                common.reject_request(self.requester, error.kind(), &error.to_string());
-                common.end();
+                env.cx.reject_request(self.requester, error.kind(), &error.to_string());
+                env.cx.end();
             }
         }
     }
 
-    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+    fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
         match page {
-            Ok(_) if self.voter.is_some_and(|voter| !voter.is_current(common)) => {
-                common.send(self.requester.shard, Message::RowChanged { op: self.requester.op });
+            Ok(_) if self.voter.is_some_and(|voter| !voter.is_current(env.cx)) => {
+                let Requester { shard, op, .. } = self.requester;
+                env.cx.send(shard, Body::ReplicaSetChanged { op });
             }
             Ok(mut page) => {
-                self.voter.iter().for_each(|voter| voter.mask(common, &mut page));
+                self.voter.iter().for_each(|voter| voter.mask(env.cx, env.store, &mut page));
                 let Page { mut rows, more } = page;
                 // A hidden entry stays in the page, which it may end, as the oldest tombstone.
                 let oldest =
                     || Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(0) }, None, None);
-                for (key, record) in rows.iter_mut().filter(|_| !self.fetches) {
-                    *record = common.readable(key, record.clone()).unwrap_or_else(oldest);
+                for (key, record) in rows.iter_mut().filter(|_| !self.is_streaming) {
+                    *record =
+                        env.store.readable(env.cx, key, record.clone()).unwrap_or_else(oldest);
                 }
-                let digest = self.fetches.then(|| Digest::of_rows(&rows));
+                let digest = self.is_streaming.then(|| Digest::of_rows(&rows));
                 let op = self.requester.op;
-                common.send(self.requester.shard, Message::ScanReply { op, rows, more, digest });
+                env.cx.send(self.requester.shard, Body::ScanReply { op, rows, more, digest });
             }
             Err(StoreError::TooLate) => {}
-            Err(error) => common.reject_request(self.requester, error.kind(), &error.to_string()),
+            Err(error) => env.cx.reject_request(self.requester, error.kind(), &error.to_string()),
         }
-        common.end();
+        env.cx.end();
     }
 }

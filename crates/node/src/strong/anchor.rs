@@ -4,20 +4,15 @@
 //! leader that has every receipt above that version therefore knows whether one of them has run.
 //! Any version is safe: the choice decides only how often a leader cannot tell.
 
-use bytes::{Buf, BufMut, Bytes};
 use kvorum_vclock::Timestamp;
 
 use super::update::Status;
-use crate::{HINTS_KEYSPACE, KeyspaceId, Operation, Response, View};
+use crate::{ClientRequest, ClientResponse, HINTS_KEYSPACE, KeyspaceId, View};
 
 /// The first peer protocol in which every update can have an anchor.
 pub const ANCHOR_PROTOCOL: u32 = 14;
 /// The storage id of an anchor under which nothing can run.
 pub(crate) const NO_STORAGE_ID: KeyspaceId = HINTS_KEYSPACE;
-/// Starts an anchor in front of a command. No causal context starts with this byte.
-const MARKER: u8 = 0xf6;
-pub(super) const ANCHOR_BYTES: usize = 1 + 4 + 8;
-
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Anchor {
     pub(crate) storage_id: KeyspaceId,
@@ -48,46 +43,22 @@ impl ClientAnchor {
     }
 
     /// Adds the anchor to a write, if its keyspace is strong.
-    pub fn attach(self, operation: &mut Operation, keyspace: KeyspaceId, view: &View) {
-        if let Operation::Put { context, .. } | Operation::Delete { context, .. } = operation
-            && view.catalog.is_strong(keyspace)
-        {
-            let storage_id = view.catalog.storage_id_since(keyspace, self.epoch);
-            let anchor = Anchor {
+    pub fn attach(self, request: &mut ClientRequest, view: &View) {
+        if view.catalog.is_strong(request.keyspace) {
+            let storage_id = view.catalog.storage_id_since(request.keyspace, self.epoch);
+            request.anchor = Some(Anchor {
                 storage_id: storage_id.unwrap_or(NO_STORAGE_ID),
                 version: Timestamp::from_bits(self.version),
                 is_legacy: false,
-            };
-            let mut anchored = Vec::with_capacity(ANCHOR_BYTES + context.len());
-            anchor.encode(&mut anchored);
-            anchored.put_slice(context);
-            *context = Bytes::from(anchored);
+            });
         }
     }
 
     /// If a write did not run because its anchor is stale: the version for a new anchor.
     #[must_use]
-    pub fn renewal(response: &Response) -> Option<u64> {
-        let Response::Value { context, .. } = response else { return None };
-        context.strip_prefix(&[Status::StaleAnchor as u8])?.try_get_u64().ok()
-    }
-}
-
-impl Anchor {
-    pub(super) fn encode(self, out: &mut Vec<u8>) {
-        out.push(MARKER);
-        out.put_u32(self.storage_id.0);
-        out.put_u64(self.version.to_bits());
-    }
-
-    /// The anchor in the first [`ANCHOR_BYTES`] of a write's context, if there is one.
-    pub(super) fn decode(context: &[u8]) -> Option<Self> {
-        let mut fields = context.strip_prefix(&[MARKER])?;
-        Some(Self {
-            storage_id: KeyspaceId(fields.try_get_u32().ok()?),
-            version: Timestamp::from_bits(fields.try_get_u64().ok()?),
-            is_legacy: false,
-        })
+    pub fn renewal(response: &ClientResponse) -> Option<u64> {
+        let ClientResponse::Outcome(outcome) = response else { return None };
+        (outcome.status == Status::StaleAnchor).then(|| outcome.version.to_bits())
     }
 }
 

@@ -1,14 +1,9 @@
-//! Tests of what updates decide, and of how commands and outcomes are encoded.
+//! Tests of what updates decide.
 
 use bytes::Bytes;
-use kvorum_register::{Ballot, Term};
-use kvorum_vclock::Timestamp;
 
-use super::anchor::Anchor;
-use super::command::{Command, Outcome, dot_of};
 use super::update::{Decision, Entry, Environment, PLAIN, Status};
-use super::{Condition, Expiry, Update, Updated, is_update};
-use crate::{Attempt, FailureKind, KeyspaceId, Operation, Record, Response};
+use super::{Condition, Expiry, Update};
 
 const GIVEN: Environment = Environment { unix_ms: 1000, default_ttl_ms: Some(50) };
 
@@ -16,40 +11,17 @@ fn entry(value: &'static str, expires_at_ms: Option<u64>) -> Entry {
     Entry { value: value.into(), tag: PLAIN, expires_at_ms }
 }
 
-fn set(condition: Condition, expiry: Expiry) -> Update {
+pub(crate) fn set(condition: Condition, expiry: Expiry) -> Update {
     Update::Set { condition, value: "new".into(), expiry }
 }
 
-fn add(amount: i64) -> Update {
+pub(crate) fn add(amount: i64) -> Update {
     Update::Increment { amount, expiry: Expiry::Ttl(None) }
 }
 
-fn conditions() -> [Condition; 6] {
+pub(crate) fn conditions() -> [Condition; 6] {
     let [empty, old] = ["", "old"].map(|it| Condition::Value(it.into()));
     [Condition::Always, Condition::Absent, empty, old, Condition::Version(0), Condition::Version(7)]
-}
-
-fn commands() -> Vec<Command> {
-    let proposal = Ballot::new(Term::new(300, 2, 1), u64::MAX);
-    let resolve = Command::Resolve { storage_id: KeyspaceId(9), proposal };
-    let mut updates = vec![add(i64::MIN), Update::Increment { amount: 1, expiry: Expiry::At(5) }];
-    for condition in conditions() {
-        let expiries = [Expiry::Ttl(None), Expiry::Ttl(Some(0)), Expiry::At(5)];
-        updates.extend(expiries.map(|expiry| set(condition.clone(), expiry)));
-        let (value, expiry) = ("new".into(), Expiry::At(5));
-        updates.push(Update::SetTyped { condition: condition.clone(), value, tag: 4, expiry });
-        updates.push(Update::Delete { condition });
-    }
-    let call = |needs_space| Update::Call { call: "call".into(), needs_space };
-    updates.extend([call(true), call(false)]);
-    let anchor =
-        Anchor { storage_id: KeyspaceId(9), version: Timestamp::from_bits(7), is_legacy: true };
-    let others =
-        [Command::Read, Command::ReadAtLeader, resolve, Command::Anchored(call(true), anchor)];
-    let anchor = Anchor { is_legacy: false, ..anchor };
-    let both =
-        |update: Update| [Command::Anchored(update.clone(), anchor), Command::Update(update)];
-    updates.into_iter().flat_map(both).chain(others).collect()
 }
 
 #[test]
@@ -105,68 +77,5 @@ fn an_increment_needs_a_canonical_integer_and_room() {
     }
     for (text, amount) in [("9223372036854775807", 1), ("-1", i64::MIN)] {
         assert_eq!(apply(entry(text, None), amount), Decision::Keep(Status::Overflow));
-    }
-}
-
-#[test]
-fn a_command_survives_as_an_operation() {
-    let attempt = Some(Attempt { id: 4, retried_after_ms: Some(5), first_asked: None });
-    for command in commands() {
-        let operation = command.to_operation("k".into(), attempt, 2);
-        assert!(is_update(&operation));
-        assert_eq!((operation.key(), operation.attempt()), (Some(&"k".into()), attempt));
-        assert_eq!(Command::from_operation(&operation), Some((command, 2)));
-    }
-}
-
-#[test]
-fn a_malformed_command_is_refused() {
-    let contexts: [&[u8]; 8] = [
-        &[1, 0, 0],
-        &[0xf5, 0],
-        &[0xf5, 0, 99],
-        &[0xf5, 0, 2, 0, 0, 0, 9, 1],
-        &[0xf5, 0, 3],
-        &[0xf5, 0, 3, 99],
-        &[0xf5, 0, 4, 3, 1],
-        &[0xf5, 0, 5, 1],
-    ];
-    for malformed in contexts {
-        let mut operation = add(1).into_operation("k".into(), None);
-        let Operation::Put { context, .. } = &mut operation else { panic!("{operation:?}") };
-        *context = malformed.into();
-        assert_eq!(Command::from_operation(&operation), None, "{malformed:?}");
-    }
-}
-
-#[test]
-fn an_outcome_survives_as_a_response() {
-    let version = Timestamp::from_bits(7);
-    let applied = Outcome::unchanged(Status::Applied, None);
-    let applied = Outcome { version, expires_at_ms: Some(9), output: "1".into(), ..applied };
-    assert_eq!(Outcome::from_response(applied.clone().into_response()), Ok(applied.clone()));
-    let updated = Updated::from_response(applied.into_response()).unwrap();
-    assert_eq!((updated.is_applied, updated.version, updated.output), (true, 7, "1".into()));
-
-    let found = Record::lww(dot_of(version), Some(b"v"), Some(9));
-    for (found, expected) in
-        [(Some(found), (7, Some(9), Some("v".into()))), (None, (0, None, None))]
-    {
-        let response = Outcome::unchanged(Status::ConditionUnmet, found).into_response();
-        let updated = Updated::from_response(response).unwrap();
-        assert!(!updated.is_applied);
-        assert_eq!((updated.version, updated.expires_at_ms, updated.current), expected);
-    }
-}
-
-#[test]
-fn a_malformed_outcome_is_indeterminate() {
-    let outcome = || Outcome::unchanged(Status::Applied, None);
-    let mut unknown_status = outcome().into_response();
-    if let Response::Value { context, .. } = &mut unknown_status {
-        *context = vec![99; 17].into();
-    }
-    for response in [outcome().into_value(), outcome().into_written(), unknown_status] {
-        assert_eq!(Updated::from_response(response).unwrap_err().kind, FailureKind::Indeterminate);
     }
 }

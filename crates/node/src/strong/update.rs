@@ -168,7 +168,9 @@ impl Update {
     }
 
     /// The size of the values that the update carries.
-    pub(crate) fn bytes(&self) -> usize {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bytes(&self) -> usize {
         let expected =
             |it: &Condition| if let Condition::Value(value) = it { value.len() } else { 0 };
         match self {

@@ -1,5 +1,6 @@
-//! Decoder properties, and models of lost disks and partition moves.
+//! The released API, decoder properties, and models of lost disks and partition moves.
 
+mod compat;
 mod decoders;
 mod lost_disks;
 mod moves;

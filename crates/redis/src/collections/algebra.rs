@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::encoding::member_order;
 use super::stored::Stored;
-use crate::{Error, Kind, Reply, Slots};
+use crate::{Error, Kind, Reason, Reply, Slots};
 
 /// The most members that a command may read again because it names a key more than once. Without a
 /// limit, a short command could multiply a large set by its number of arguments.
@@ -53,7 +53,8 @@ pub(super) fn read(slots: &mut Slots, keys: &[Bytes], kind: Kind) -> Result<Vec<
             return Err(Error::new(format!(
                 "ERR the keys that are named more than once repeat more than \
                  {MAX_REPEATED_MEMBERS} members; name each key once"
-            )));
+            ))
+            .with_reason(Reason::WorkLimit));
         }
         slot.budget().spend(set.len() as u64 * STEPS_PER_MEMBER)?;
         members += set.len();

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::arguments::{is, magnitude, negatable};
 use super::encoding::Element;
 use super::stored::Stored;
-use crate::{Error, Kind, Reply, Slot};
+use crate::{Error, Kind, Reason, Reply, Slot};
 
 /// The largest negative count. Unlike a positive one, it is not bounded by the collection.
 const MAX_REPEATED_ELEMENTS: usize = 100_000;
@@ -42,7 +42,8 @@ pub(super) fn check_reply_size(sizes: impl Iterator<Item = usize>) -> Result<(),
         size => Err(Error::new(format!(
             "ERR the reply would have {size} bytes, but the limit is {MAX_REPEATED_BYTES}; ask for \
              fewer elements"
-        ))),
+        ))
+        .with_reason(Reason::ReplySize)),
     }
 }
 
@@ -84,7 +85,8 @@ fn repeated<'a>(
         return Err(Error::new(format!(
             "ERR the reply would have {count} elements, but the limit for a negative count is \
              {MAX_REPEATED_ELEMENTS}; ask for fewer elements"
-        )));
+        ))
+        .with_reason(Reason::ReplySize));
     }
     slot.budget().spend(count as u64)?;
     slot.budget().fit::<Element<'_>>(stored.len() + 3 * count)?;

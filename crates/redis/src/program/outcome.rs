@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::codec::{DecodeError, FORMAT, Reader, put_number, put_string};
-use crate::{Error, Reply};
+use crate::{Command, Error, Reason, Reply};
 
 /// How deeply the arrays of a reply in an encoded [`Outcome`] may nest.
 pub const MAX_REPLY_DEPTH: usize = 128;
@@ -27,6 +27,7 @@ const SET: u8 = 11;
 const MAP: u8 = 12;
 const PAIRS: u8 = 13;
 const PUSH: u8 = 14;
+const ERROR_WITH_REASON: u8 = 15;
 
 /// The result of a [`Program`](crate::Program).
 #[derive(Clone, Debug, PartialEq)]
@@ -50,7 +51,14 @@ impl Outcome {
     /// The binary form, unless it exceeds `max_bytes`. Gives up before it copies more than that.
     #[must_use]
     pub fn encode_within(&self, max_bytes: usize) -> Option<Bytes> {
-        let mut writer = Writer { out: Vec::with_capacity(16), max_bytes };
+        self.encode_for(false, max_bytes)
+    }
+
+    /// The same, with the reasons of errors if the reader knows them: from peer protocol 14 on.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn encode_for(&self, knows_reasons: bool, max_bytes: usize) -> Option<Bytes> {
+        let mut writer = Writer { out: Vec::with_capacity(16), max_bytes, knows_reasons };
         writer.out.push(FORMAT);
         match self {
             Self::Replies(replies) => writer.list(REPLIES, replies)?,
@@ -80,6 +88,7 @@ impl Outcome {
 struct Writer {
     out: Vec<u8>,
     max_bytes: usize,
+    knows_reasons: bool,
 }
 
 impl Writer {
@@ -87,7 +96,7 @@ impl Writer {
         match reply {
             Reply::Status(text) if text == "OK" => self.out.push(OK),
             Reply::Status(text) => self.string(STATUS, text.as_bytes())?,
-            Reply::Error(error) => self.string(ERROR, error.as_str().as_bytes())?,
+            Reply::Error(error) => self.error(error)?,
             // Zigzag, so that small negative numbers are short too.
             Reply::Integer(it) => self.number(INTEGER, ((it << 1) ^ (it >> 63)).cast_unsigned()),
             Reply::Bulk(bytes) => self.string(BULK, bytes)?,
@@ -104,6 +113,15 @@ impl Writer {
             Reply::Pairs(pairs) => self.pairs(PAIRS, pairs)?,
         }
         (self.out.len() <= self.max_bytes).then_some(())
+    }
+
+    fn error(&mut self, error: &Error) -> Option<()> {
+        let text = error.as_str().as_bytes();
+        let Some(reason) = error.reason().filter(|_| self.knows_reasons) else {
+            return self.string(ERROR, text);
+        };
+        self.string(ERROR_WITH_REASON, text)?;
+        self.string(reason as u8, error.unsupported_command().map_or("", Command::name).as_bytes())
     }
 
     fn number(&mut self, tag: u8, number: u64) {
@@ -139,6 +157,10 @@ fn read_reply(reader: &mut Reader, depth: usize) -> Result<Reply, DecodeError> {
         OK => Reply::OK,
         STATUS => Reply::Status(text(reader.string()?)?.into()),
         ERROR => Reply::Error(Error::new(text(reader.string()?)?)),
+        ERROR_WITH_REASON => Error::new(text(reader.string()?)?)
+            .with_reason(Reason::from_tag(reader.byte()?).ok_or(DecodeError::Malformed)?)
+            .with_command(Command::find(&reader.string()?))
+            .into(),
         INTEGER => {
             let zigzag = reader.number()?;
             Reply::Integer((zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed())

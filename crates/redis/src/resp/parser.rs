@@ -2,8 +2,8 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 
-use crate::Error;
 use crate::number::parse_integer;
+use crate::{Error, Reason};
 
 /// The longest line with a length: a marker, a 64-bit integer and a carriage return.
 const MAX_HEADER: usize = 1 + 20 + 1;
@@ -219,8 +219,9 @@ fn header(input: &mut BytesMut, malformed: ParseError) -> Result<Option<i64>, Pa
 }
 
 fn too_large(Limits { arguments, request_bytes, .. }: &Limits) -> Request {
-    Request::TooLarge(Error::new(format!(
+    let error = Error::new(format!(
         "ERR the request is too large: the limits are {request_bytes} bytes and {arguments} \
          arguments; split it into smaller commands"
-    )))
+    ));
+    Request::TooLarge(error.with_reason(Reason::RequestSize))
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::number::parse_integer;
-use crate::{Error, Kind, Reply, Slots};
+use crate::{Error, Kind, Reason, Reply, Slots};
 
 /// The limit on the product of the lengths: some 50 ms, and a table of 2 MiB.
 const MAX_CELLS: usize = 1 << 24;
@@ -43,7 +43,8 @@ pub(super) fn lcs(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
         return Err(Error::new(format!(
             "ERR the product of the strings' lengths is {cells}, but LCS allows at most \
              {MAX_CELLS}; compare them in the client"
-        )));
+        ))
+        .with_reason(Reason::WorkLimit));
     }
     slots.get(&args[1]).budget().spend((cells / CELLS_PER_STEP) as u64)?;
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::Keys;
-use crate::{Error, Reply, Slot, Slots};
+use crate::{Error, Reason, Reply, Slot, Slots};
 
 /// Runs a command on its only key. `args[0]` is the command's name, and the arity is checked.
 pub(crate) type Handler = fn(&mut Slot, &[Bytes]) -> Result<Reply, Error>;
@@ -187,6 +187,8 @@ impl Command {
     #[must_use]
     pub fn refusal(&self, reason: &str) -> Error {
         Error::new(format!("ERR {} is not supported: {reason}", self.title()))
+            .with_reason(Reason::UnsupportedCommand)
+            .with_command(Some(self))
     }
 
     /// Whether it must wait for the connection's earlier commands on other keys, and they for it.

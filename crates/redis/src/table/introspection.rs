@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::front_end::help;
 use super::{Action, Command, Group, Keys};
-use crate::{Budget, Error, Reply, glob};
+use crate::{Budget, Error, Reason, Reply, glob};
 
 pub(super) const COMMANDS: &[Command] = &[
     Command::new("command", -1, Action::Constant(info), "Describes all commands.")
@@ -47,7 +47,8 @@ fn chosen(args: &[Bytes]) -> Result<Vec<Option<&'static Command>>, Error> {
     match args.get(2..).unwrap_or_default() {
         [] => Ok(top_level().map(Some).collect()),
         names if names.len() <= MAX_NAMES => Ok(names.iter().map(find).collect()),
-        _ => Err(Error::new(format!("ERR ask for at most {MAX_NAMES} commands at a time"))),
+        _ => Err(Error::new(format!("ERR ask for at most {MAX_NAMES} commands at a time"))
+            .with_reason(Reason::RequestSize)),
     }
 }
 

@@ -3,9 +3,9 @@
 mod decode;
 mod encode;
 
+use kvorum_redis::Reason;
 use mlua::Value;
 
-use crate::fault::Fault;
 use crate::host::Module;
 
 /// The functions that change settings, which would outlive the script.
@@ -27,7 +27,8 @@ pub(super) fn install(module: &Module<'_>) -> mlua::Result<()> {
     SETTINGS.into_iter().try_for_each(|name| {
         module.define::<()>(name, |args| {
             let name = args.name;
-            Err(Fault::Message(format!("cjson.{name} is not supported; use the default settings")))
+            let message = format!("cjson.{name} is not supported; use the default settings");
+            Err(args.meter().refuse(Reason::UnsupportedInScript, &message))
         })
     })
 }

@@ -63,6 +63,9 @@ fn execute(args: &Arguments<'_>) -> Result<Reply, Fault> {
     let result =
         call_from_script(key, &mut session.slot, &words, session.is_read_only, &mut budget);
     meter.charge(granted - budget.remaining())?;
+    if let Ok(Reply::Error(error)) = &result {
+        meter.remember(error);
+    }
     result.map_err(|interruption| match interruption {
         Interruption::OtherKey(other) if key.is_none() => meter.stop(Outcome::NeedsKey(other)),
         Interruption::OtherKey(other) => meter.stop(Outcome::SecondKey(other)),

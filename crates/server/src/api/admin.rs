@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::control::{ChangeError, ChangeErrorKind, ClusterStatus, Health, Status};
-use kvorum_node::{Failure, FailureKind, HintQueue, Keyspace, Layout, View};
+use kvorum_node::{FailureKind, HintQueue, Keyspace, Layout, RequestError, View};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use super::{Action, Gate, Principal, RedisUsage, Refusal, Right};
@@ -48,7 +48,7 @@ static LAYOUT_WAITERS: Semaphore = Semaphore::const_new(128);
 #[derive(Debug)]
 pub(crate) enum AdminError {
     /// A failure of the same kind as for data requests.
-    Request(Failure),
+    Request(RequestError),
     /// The client may not do this.
     Refused(Refusal),
     /// A change was not made, or its outcome is indeterminate.
@@ -67,12 +67,12 @@ impl AdminError {
     }
 
     fn stopping() -> Self {
-        Self::Request(Failure::new(FailureKind::Rejected, "the node is stopping"))
+        Self::Request(RequestError::new(FailureKind::Rejected, "the node is stopping"))
     }
 }
 
-impl From<Failure> for AdminError {
-    fn from(failure: Failure) -> Self {
+impl From<RequestError> for AdminError {
+    fn from(failure: RequestError) -> Self {
         Self::Request(failure)
     }
 }
@@ -235,6 +235,6 @@ impl NodeHandle {
 pub(crate) fn layout_of(view: &View) -> Result<&Arc<Layout>, AdminError> {
     view.layout.as_ref().ok_or_else(|| {
         let message = format!("not ready: {}", view.not_ready_because());
-        Failure::new(FailureKind::Rejected, message).into()
+        RequestError::new(FailureKind::Rejected, message).into()
     })
 }

@@ -9,9 +9,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvorum_node::strong::{ClientAnchor, Update, is_update};
+use kvorum_node::strong::{ClientAnchor, Update};
 use kvorum_node::{
-    Attempt, Failure, FailureKind, Keyspace, KeyspaceId, Now, Operation, Request, View,
+    Attempt, ClientOperation, ClientRequest, FailureKind, Keyspace, KeyspaceId, Now, RequestError,
+    View,
 };
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
@@ -32,32 +33,20 @@ pub(crate) const SESSION: Action<'static> = Action::new("session", Right::Connec
 
 /// A request as a client states it. Its keyspace is looked up only after it has been authorised, so
 /// that a client without the right cannot tell whether the keyspace exists.
-pub(crate) struct ClientRequest {
+pub(crate) struct ApiRequest {
     pub(crate) keyspace: String,
     pub(crate) timeout: Duration,
-    pub(crate) operation: Operation,
+    pub(crate) operation: ClientOperation,
     pub(crate) anchor: Option<ClientAnchor>,
-    /// The name of the action, if this is an update. An update's operation is a put with a special
-    /// context, so only this tells it from a client's put that imitates one.
-    update: Option<&'static str>,
     /// The keyspace that holds the data, if it is not the one whose rights apply.
     pub(super) stored_in: Option<&'static str>,
     /// The name and the right of the action, if the operation only stands in for it.
     pub(super) acts_as: Option<(&'static str, Right)>,
 }
 
-impl ClientRequest {
-    /// A request that is not an update.
-    pub(crate) fn new(keyspace: String, timeout: Duration, operation: Operation) -> Self {
-        Self {
-            keyspace,
-            timeout,
-            operation,
-            anchor: None,
-            update: None,
-            stored_in: None,
-            acts_as: None,
-        }
+impl ApiRequest {
+    pub(crate) fn new(keyspace: String, timeout: Duration, operation: ClientOperation) -> Self {
+        Self { keyspace, timeout, operation, anchor: None, stored_in: None, acts_as: None }
     }
 
     /// A read-modify-write in a strong keyspace.
@@ -68,51 +57,52 @@ impl ClientRequest {
         update: Update,
         attempt: Option<Attempt>,
     ) -> Self {
-        let name = match update {
-            Update::Increment { .. } => "increment",
-            Update::Call { .. } => "update",
-            _ => "cas",
-        };
-        let operation = update.into_operation(key, attempt);
-        Self { update: Some(name), ..Self::new(keyspace, timeout, operation) }
+        Self::new(keyspace, timeout, ClientOperation::update(key, update, attempt))
     }
 
-    pub(super) fn is_update(&self) -> bool {
-        self.update.is_some()
-    }
-
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub(super) fn action(&self) -> Action<'_> {
-        let (name, right) = match self.operation {
-            Operation::Get { .. } => ("get", Right::Read),
-            Operation::Scan(_) => ("scan", Right::Read),
-            Operation::Why { .. } => ("why", Right::Read),
-            Operation::Put { .. } => (self.update.unwrap_or("put"), Right::Write),
-            Operation::Delete { .. } => ("delete", Right::Write),
+        let (name, right) = match &self.operation {
+            ClientOperation::Get { .. } => ("get", Right::Read),
+            ClientOperation::Scan(_) => ("scan", Right::Read),
+            ClientOperation::Why { .. } => ("why", Right::Read),
+            ClientOperation::Put { .. } => ("put", Right::Write),
+            ClientOperation::Delete { .. } => ("delete", Right::Write),
+            ClientOperation::Command(command) => match command.update() {
+                Some(Update::Increment { .. }) => ("increment", Right::Write),
+                Some(Update::Call { .. }) => ("update", Right::Write),
+                _ => ("cas", Right::Write),
+            },
+            _ => unreachable!("every operation of a front end has a right"),
         };
         let (name, right) = self.acts_as.unwrap_or((name, right));
         Action { target: self.stored_in, ..Action::new(name, right).on_keyspace(&self.keyspace) }
     }
 
-    pub(super) fn resolve(mut self, view: &View) -> Result<Request, Failure> {
+    pub(super) fn resolve(self, view: &View) -> Result<ClientRequest, RequestError> {
         let keyspace = keyspace(view, self.stored_in.unwrap_or(&self.keyspace))?.id;
-        if let Operation::Put { context, .. } | Operation::Delete { context, .. } = &self.operation
+        if let ClientOperation::Put { context, .. } | ClientOperation::Delete { context, .. } =
+            &self.operation
             && !context.is_empty()
-            && !self.is_update()
         {
-            let invalid = |why| Err(Failure::new(FailureKind::Invalid, why));
+            let invalid = |why| Err(RequestError::new(FailureKind::Invalid, why));
             if view.catalog.is_strong(keyspace) {
                 return invalid(
                     "a strong keyspace takes no causal context; omit it, or use compare-and-set",
                 );
             }
-            if is_update(&self.operation) {
+            // A peer would take a put with such a context for a command.
+            if matches!(self.operation, ClientOperation::Put { .. })
+                && matches!(context[0], 0xf5 | 0xf6)
+            {
                 return invalid("the causal context is malformed; pass one that a get returned");
             }
         }
+        let mut request = ClientRequest::new(keyspace, self.timeout, self.operation);
         if let Some(anchor) = self.anchor {
-            anchor.attach(&mut self.operation, keyspace, view);
+            anchor.attach(&mut request, view);
         }
-        Ok(Request { keyspace, timeout: self.timeout, operation: self.operation })
+        Ok(request)
     }
 }
 
@@ -171,7 +161,10 @@ impl Session {
     pub(crate) fn abandon(&self, tickets: impl Iterator<Item = Ticket>) {
         shard_loop::with(|shard| {
             for ticket in tickets {
-                shard.fail(ticket, Failure::new(FailureKind::Rejected, "the session has ended"));
+                shard.fail(
+                    ticket,
+                    RequestError::new(FailureKind::Rejected, "the session has ended"),
+                );
             }
         });
     }
@@ -276,7 +269,7 @@ impl<'a> Turn<'a> {
     }
 
     /// Authorises a request and routes it to the shard that owns its key.
-    pub(crate) fn submit(&mut self, ticket: Ticket, request: ClientRequest, deadline: Duration) {
+    pub(crate) fn submit(&mut self, ticket: Ticket, request: ApiRequest, deadline: Duration) {
         match self.principal.admit(&request, self.now) {
             Ok(None) => {}
             Ok(Some(observer)) => self.shard.observe(&ticket, observer),
@@ -289,7 +282,7 @@ impl<'a> Turn<'a> {
     }
 
     /// Replies to a request that could not be decoded.
-    pub(crate) fn fail(&mut self, ticket: Ticket, failure: Failure) {
+    pub(crate) fn fail(&mut self, ticket: Ticket, failure: RequestError) {
         self.shard.fail(ticket, failure);
     }
 }
@@ -300,7 +293,7 @@ pub(crate) fn call(
     principal: &mut Principal,
     kind: RequestKind,
     counted: Counted,
-    decode: impl FnOnce(&Turn<'_>) -> Result<(ClientRequest, Duration), Failure>,
+    decode: impl FnOnce(&Turn<'_>) -> Result<(ApiRequest, Duration), RequestError>,
 ) -> oneshot::Receiver<CallReply> {
     let (sender, receiver) = oneshot::channel();
     shard_loop::with(|shard| {
@@ -382,7 +375,7 @@ fn pair_bytes(shard: &ShardLoop, principal: &Principal, keyspace: &str) -> usize
 }
 
 /// Looks up a keyspace by name.
-pub(super) fn keyspace<'a>(view: &'a View, name: &str) -> Result<&'a Keyspace, Failure> {
+pub(super) fn keyspace<'a>(view: &'a View, name: &str) -> Result<&'a Keyspace, RequestError> {
     view.catalog.by_name(name).ok_or_else(|| {
         let is_behind = view.members.values().any(|member| member.catalog > view.catalog.version());
         if is_behind {
@@ -390,9 +383,9 @@ pub(super) fn keyspace<'a>(view: &'a View, name: &str) -> Result<&'a Keyspace, F
                 "this node does not know the keyspace `{name}`, but its keyspace list is out of \
                  date; retry"
             );
-            return Failure::new(FailureKind::Rejected, message);
+            return RequestError::new(FailureKind::Rejected, message);
         }
         let message = format!("there is no keyspace `{name}`; see `kvctl keyspace list`");
-        Failure::new(FailureKind::Invalid, message)
+        RequestError::new(FailureKind::Invalid, message)
     })
 }

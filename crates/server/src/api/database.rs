@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::strong::Update;
-use kvorum_node::{Attempt, Now, Operation, Replicas, Response};
+use kvorum_node::strong::{Outcome, Update};
+use kvorum_node::{Attempt, ClientOperation, Now};
 
-use super::data::ClientRequest;
+use super::data::ApiRequest;
 use super::{Action, Principal, Refusal, Right};
 use crate::runtime::shard_loop;
 
@@ -65,8 +65,8 @@ impl Database {
     }
 
     /// A request that is not an update.
-    pub(crate) fn request(self, timeout: Duration, operation: Operation) -> ClientRequest {
-        let mut request = ClientRequest::new(self.authority().to_owned(), timeout, operation);
+    pub(crate) fn request(self, timeout: Duration, operation: ClientOperation) -> ApiRequest {
+        let mut request = ApiRequest::new(self.authority().to_owned(), timeout, operation);
         request.stored_in = self.target();
         request
     }
@@ -77,9 +77,9 @@ impl Database {
         key: Bytes,
         update: Update,
         attempt: Attempt,
-    ) -> ClientRequest {
+    ) -> ApiRequest {
         let keyspace = self.authority().to_owned();
-        let mut request = ClientRequest::update(keyspace, timeout, key, update, Some(attempt));
+        let mut request = ApiRequest::update(keyspace, timeout, key, update, Some(attempt));
         request.stored_in = self.target();
         request
     }
@@ -95,12 +95,11 @@ impl Database {
     /// database that does not exist, or with [`Right::Write`], a script that touches no key.
     pub(crate) fn admit(self, principal: &mut Principal, right: Right) -> Result<(), Refusal> {
         let now = refresh(principal);
-        let (key, level, consistency, context) = (Bytes::new(), None, None, Bytes::new());
-        let mut request = self.request(Duration::ZERO, Operation::Get { key, level, consistency });
+        let get = ClientOperation::Get { key: Bytes::new(), level: None, consistency: None };
+        let mut request = self.request(Duration::ZERO, get);
         request.acts_as = (right == Right::Write).then_some(("script", right));
         if let Some(observer) = principal.admit(&request, now)? {
-            let replicas = Replicas::default();
-            observer.on_reply(&Response::Value { record: None, context, as_of_ms: 0, replicas });
+            observer.on_reply(&Outcome::unapplied(None).into_value());
         }
         Ok(())
     }

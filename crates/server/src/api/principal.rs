@@ -10,7 +10,7 @@ use kvorum_auth::User;
 use kvorum_node::{Catalog, Now, View};
 
 use super::action::Action;
-use super::data::ClientRequest;
+use super::data::ApiRequest;
 use super::gate::Gate;
 use super::identity::{
     Caller, Credentials, Facts, Holder, Identity, Method, Origin, Proof, identify,
@@ -122,7 +122,7 @@ impl Principal {
     /// reply, if anything.
     pub(super) fn admit(
         &self,
-        request: &ClientRequest,
+        request: &ApiRequest,
         now: Now,
     ) -> Result<Option<Arc<dyn ReplyObserver>>, Refusal> {
         self.authorize(request.action())?;

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvorum_redis::{Command, Reply};
+use kvorum_redis::{Command, Reason, Reply};
 
 pub(crate) use incompatibility::Incompatibility;
 
@@ -177,10 +177,12 @@ impl RedisCounters {
         match reply {
             Reply::Array(replies) => replies.iter().for_each(|reply| self.count_refusals(reply)),
             Reply::Error(error) => {
-                let Some(found) = Incompatibility::of(error.as_str()) else { return };
+                let Some(found) = error.reason().and_then(Incompatibility::of) else { return };
                 self.count_incompatibility(found);
-                if let Some(title) = incompatibility::unsupported_in_script(error.as_str()) {
-                    self.count_unsupported(Command::find(title.replace(' ', "|").as_bytes()));
+                if error.reason() == Some(Reason::UnsupportedInScript)
+                    && let Some(command) = error.unsupported_command()
+                {
+                    self.count_unsupported(Some(command));
                 }
             }
             _ => {}

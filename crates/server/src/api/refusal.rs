@@ -1,6 +1,6 @@
 //! Why the entry point turns a request away. A refused request has not been applied.
 
-use kvorum_node::{Failure, FailureKind, View};
+use kvorum_node::{FailureKind, RequestError, View};
 
 use super::action::Action;
 use super::identity::{Caller, Method};
@@ -49,7 +49,7 @@ impl Refusal {
     }
 }
 
-impl From<Refusal> for Failure {
+impl From<Refusal> for RequestError {
     /// What a client makes of a refusal if it does not know the kind: it retries elsewhere only if
     /// another node may decide differently.
     fn from(refusal: Refusal) -> Self {

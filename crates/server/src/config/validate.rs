@@ -20,7 +20,9 @@ use super::layers::{Settings, Source, Value, parse_switch};
 use super::redis::{self, RedisSettings};
 use super::security::{self, SecuritySettings};
 use super::table::Setting;
-use super::{Config, PAIR_BYTES_RANGE, Plan, Tuning, is_name};
+use super::{
+    Config, DEFAULT_GC_GRACE, DEFAULT_SLOW_REQUEST, PAIR_BYTES_RANGE, Plan, Tuning, is_name,
+};
 
 /// The default ports.
 pub(super) const CLIENT_PORT: u16 = 7400;
@@ -35,7 +37,7 @@ const SEED: &str = "HOST:PORT, such as 10.0.0.1:7401";
 const GC_GRACE_RANGE: RangeInclusive<Duration> =
     Duration::from_secs(10)..=Duration::from_secs(365 * 24 * 60 * 60);
 
-/// The result of [`Settings::validate`].
+/// All settings of a node: the result of [`Settings::validate`], or a [`Config`] with defaults.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Validated {
@@ -61,6 +63,24 @@ pub struct Validated {
     pub(crate) redacted: String,
     /// Whether the client port's address comes from the route to the seeds.
     pub(crate) is_listen_detected: bool,
+}
+
+impl From<Config> for Validated {
+    fn from(config: Config) -> Self {
+        Self {
+            config,
+            tuning: Tuning::default(),
+            gc_grace: DEFAULT_GC_GRACE,
+            security: SecuritySettings::default(),
+            redis: RedisSettings::default(),
+            console: ConsoleSettings::default(),
+            slow_request: Some(DEFAULT_SLOW_REQUEST),
+            log_filter: "info".into(),
+            log_json: false,
+            redacted: "# This node is embedded in a program, which has configured it.\n".into(),
+            is_listen_detected: false,
+        }
+    }
 }
 
 impl Settings {

@@ -19,6 +19,7 @@ use crate::codec;
 use crate::host::clock::Clock;
 use crate::net::outbox::Outbox;
 use crate::peer::call::{self, Deferred, Opened};
+use crate::peer::compat;
 use crate::peer::credentials::PeerCredentials;
 use crate::peer::dial::{self, DialError, describe};
 use crate::peer::lane::{Backoff, Introduction, PROCESS};
@@ -32,10 +33,6 @@ const CONTROL_LIMIT: usize = 4 << 20;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The minimum interval between logged errors about a peer that keeps rejecting this node.
 const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(30);
-/// The words with which every version of a node without a key rejects a MAC.
-const NO_KEY_THERE: &str = "the receiver has none";
-const MIGRATION_ADVICE: &str = ". To add a key to a running cluster, first upgrade all its nodes \
-    without one, wait for `kvctl health`, and then restart them with the key, one by one";
 
 /// The control connections, keyed by address because a seed's id is unknown until it responds.
 pub(crate) struct ControlConnections {
@@ -176,7 +173,7 @@ async fn keep_connected(dialer: Dialer, control: mpsc::Sender<ControlInput>) {
         {
             rejection_logged = Some(Instant::now());
             let why = status.message();
-            let advice = if why.contains(NO_KEY_THERE) { MIGRATION_ADVICE } else { "" };
+            let advice = compat::advice_for_rejection(why);
             tracing::error!(
                 peer = %address,
                 "the peer rejects this node's messages: {why}{advice}"

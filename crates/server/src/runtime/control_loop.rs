@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvorum_node::control::{Note, ProblemKind};
-use kvorum_node::{Control, ControlEffect, ControlInput, Input, NodeId};
+use kvorum_node::{Control, ControlEffect, ControlInput, NodeId, ShardInput};
 use tokio::sync::{mpsc, watch};
 
 use crate::engine::Engine;
@@ -130,30 +130,10 @@ impl ControlLoop {
     ) {
         match event {
             // The operator has given up while the request was queued.
-            ControlEvent::ChangeCatalog { reply, .. }
-            | ControlEvent::ChangeNodes { reply, .. }
-            | ControlEvent::ChangeSecurity { reply, .. }
-            | ControlEvent::RecordBackup { reply, .. }
-                if reply.is_closed() => {}
-            ControlEvent::ChangeCatalog { change, requester, timeout, reply } => {
+            ControlEvent::Propose { reply, .. } if reply.is_closed() => {}
+            ControlEvent::Propose { proposal, timeout, reply } => {
                 let ticket = self.changes.start(reply);
-                control.change_keyspaces(self.clock.now(), ticket, change, timeout, effects);
-                requester.into_iter().for_each(|it| control.attribute_change(ticket, it));
-            }
-            ControlEvent::ChangeNodes { change, requester, timeout, reply } => {
-                let ticket = self.changes.start(reply);
-                control.change_layout(self.clock.now(), ticket, change, timeout, effects);
-                requester.into_iter().for_each(|it| control.attribute_change(ticket, it));
-            }
-            ControlEvent::ChangeSecurity { request, requester, timeout, reply } => {
-                let ticket = self.changes.start(reply);
-                control.change_security(self.clock.now(), ticket, request, timeout, effects);
-                requester.into_iter().for_each(|it| control.attribute_change(ticket, it));
-            }
-            ControlEvent::RecordBackup { backup, requester, timeout, reply } => {
-                let ticket = self.changes.start(reply);
-                control.record_backup(self.clock.now(), ticket, backup, timeout, effects);
-                requester.into_iter().for_each(|it| control.attribute_change(ticket, it));
+                control.propose(self.clock.now(), ticket, *proposal, timeout, effects);
             }
             ControlEvent::InsecureClients(addresses) => control.offer_client_tls(&addresses),
             ControlEvent::SeedResolved { seed, addresses } => {
@@ -243,7 +223,7 @@ impl ControlLoop {
                     if view.layout.as_ref().is_some_and(|layout| self.transfer.follow(layout)) {
                         self.post_transfer_rate();
                     }
-                    self.post(|| Input::View(Arc::clone(&view)));
+                    self.post(|| ShardInput::View(Arc::clone(&view)));
                     self.dropped_data.on_catalog(&view.catalog);
                     self.verified_clock.update(view.fitness());
                     let previous = Arc::clone(&self.snapshot.borrow().view);
@@ -279,16 +259,16 @@ impl ControlLoop {
         if let Some(rate) = bytes_per_second {
             self.repair.1 = Some(rate).filter(|rate| *rate > 0);
             let part = self.repair.1.map(|rate| self.part(rate));
-            self.post(|| Input::RepairRate(part));
+            self.post(|| ShardInput::RepairRate(part));
         }
         if start {
-            self.post(|| Input::Repair { run });
+            self.post(|| ShardInput::Repair { run });
         }
     }
 
     fn post_transfer_rate(&self) {
         let part = self.transfer.bytes_per_second.map(|rate| self.part(rate));
-        self.post(|| Input::TransferRate(part));
+        self.post(|| ShardInput::TransferRate(part));
     }
 
     /// One shard's share of a rate.
@@ -296,7 +276,7 @@ impl ControlLoop {
         (rate / self.mailboxes.len().max(1) as u64).max(1)
     }
 
-    fn post(&self, input: impl Fn() -> Input) {
+    fn post(&self, input: impl Fn() -> ShardInput) {
         for mailbox in self.mailboxes.iter() {
             mailbox.post([Mail::Input(input())]);
         }

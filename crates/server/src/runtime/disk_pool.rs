@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kvorum_node::{Input, KeyRange, Op, Page, StoreError, StoredKey};
+use kvorum_node::{KeyRange, Op, ShardInput, StoreError, StoredKey};
 
 use crate::engine::Engine;
 use crate::host::clock::Clock;
@@ -98,10 +98,10 @@ impl Drop for DiskPool {
 }
 
 /// The memory that a result holds.
-fn weight(input: &Input) -> usize {
+fn weight(input: &ShardInput) -> usize {
     match input {
-        Input::Loaded { result: Ok(Some(record)), .. } => record.as_bytes().len(),
-        Input::Scanned { result: Ok(page), .. } => {
+        ShardInput::Loaded { result: Ok(Some(record)), .. } => record.as_bytes().len(),
+        ShardInput::Scanned { result: Ok(page), .. } => {
             page.rows.iter().map(|(key, record)| kvorum_node::row_weight(key, record)).sum()
         }
         _ => 0,
@@ -125,24 +125,24 @@ fn serve(engine: &dyn Engine, clock: Clock, queue: &Queue, progress: &DiskProgre
         let Job { op, work, until, to } = job;
         let input = match work {
             Work::Get(_) if until <= clock.now().elapsed => {
-                Input::Loaded { op, result: Err(StoreError::TooLate) }
+                ShardInput::Loaded { op, result: Err(StoreError::TooLate) }
             }
             Work::Scan(..) if until <= clock.now().elapsed => {
-                Input::Scanned { op, result: Err(StoreError::TooLate) }
+                ShardInput::Scanned { op, result: Err(StoreError::TooLate) }
             }
-            Work::Get(key) => Input::Loaded { op, result: engine.get(&key) },
+            Work::Get(key) => ShardInput::Loaded { op, result: engine.get(&key) },
             Work::Scan(range, limit_bytes) => {
-                Input::Scanned { op, result: engine.scan(&range, limit_bytes) }
+                ShardInput::Scanned { op, result: engine.scan(&range, limit_bytes) }
             }
             Work::DropRanges(ranges) => {
                 let result = engine.drop_ranges(&ranges).inspect_err(|error| {
                     tracing::warn!("cannot remove partitions that have moved away yet: {error}");
                 });
-                Input::Scanned { op, result: result.map(|_| Page::default()) }
+                ShardInput::RangesDeleted { op, result: result.map(drop) }
             }
         };
         match input {
-            Input::Loaded { .. } => progress.reads.finish(clock.elapsed()),
+            ShardInput::Loaded { .. } => progress.reads.finish(clock.elapsed()),
             _ => progress.reads.advance(clock.elapsed()),
         }
         let bytes = weight(&input);
@@ -171,10 +171,10 @@ mod tests {
                 let mail = runtime.block_on(to.take());
                 let [Mail::Input(input)] = &mail[..] else { panic!("expected exactly one result") };
                 match input {
-                    Input::Loaded { result, .. } => {
+                    ShardInput::Loaded { result, .. } => {
                         assert_eq!(result.is_ok(), is_read, "{result:?}");
                     }
-                    Input::Scanned { result, .. } => {
+                    ShardInput::Scanned { result, .. } => {
                         assert_eq!(result.is_ok(), is_read, "{result:?}");
                     }
                     other => panic!("{other:?}"),

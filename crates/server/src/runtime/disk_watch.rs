@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_node::{ControlInput, Input};
+use kvorum_node::{ControlInput, ShardInput};
 use tokio::sync::mpsc;
 
 use crate::engine::Engine;
@@ -53,9 +53,13 @@ impl DiskWatch {
 
     /// Notifies the shards of a new level, and logs it.
     fn announce(&self, before: Level, level: Level) {
+        let space = match level {
+            Level::Enough => kvorum_node::DiskSpace::Enough,
+            Level::Low => kvorum_node::DiskSpace::Low,
+            Level::Critical => kvorum_node::DiskSpace::Critical,
+        };
         for mailbox in self.mailboxes.iter() {
-            let low = Mail::Input(Input::DiskLow(level != Level::Enough));
-            mailbox.post([Mail::DiskCritical(level == Level::Critical), low]);
+            mailbox.post([Mail::Input(ShardInput::DiskSpace(space))]);
         }
         let (free, reserved) = self.disk_space.free_and_reserved().unwrap_or_default();
         let (path, free, reserved) = (self.directory.display(), free >> 20, reserved >> 20);

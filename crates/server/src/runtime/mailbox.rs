@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use kvorum_node::{ClientRef, Input, LogSeq, Request, Response, TraceStep};
+use kvorum_node::{ClientRef, ClientRequest, ClientResponse, LogSeq, ShardInput, TraceStep};
 use tokio::sync::{Notify, oneshot};
 
 use crate::report::HotKeysReport;
@@ -20,17 +20,15 @@ const BACKPRESSURE_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) enum Mail {
     /// An input for the shard.
-    Input(Input),
+    Input(ShardInput),
     /// The log is durable up to this sequence number, as of this instant.
     Durable(LogSeq, Instant),
     /// A request from a client on another thread, and its deadline.
-    Request(ClientRef, Request, Duration),
+    Request(ClientRef, ClientRequest, Duration),
     /// A response from another thread's shard, for a client on this thread.
-    Reply(ClientRef, Response),
+    Reply(ClientRef, ClientResponse),
     /// A request to be traced, and its deadline.
-    Trace(Request, Duration, oneshot::Sender<Traced>),
-    /// Whether disk space is too low even for deletes.
-    DiskCritical(bool),
+    Trace(ClientRequest, Duration, oneshot::Sender<Traced>),
     /// A load probe.
     Probe(Probe),
     /// A request for the keys that this thread has sampled.
@@ -42,7 +40,7 @@ pub(crate) enum Mail {
 /// The response to a traced request, and the steps that led to it.
 #[derive(Debug)]
 pub(crate) struct Traced {
-    pub(crate) response: Response,
+    pub(crate) response: ClientResponse,
     pub(crate) steps: Vec<TraceStep>,
 }
 
@@ -84,7 +82,8 @@ impl Mailbox {
     fn post_into(&self, mut state: MutexGuard<'_, State>, mail: impl IntoIterator<Item = Mail>) {
         let before = state.mail.len();
         state.mail.extend(mail);
-        if state.mail[before..].iter().any(|it| matches!(it, Mail::Input(Input::View(_)))) {
+        if state.mail[before..].iter().any(|mail| matches!(mail, Mail::Input(ShardInput::View(_))))
+        {
             self.has_view.store(true, Ordering::Release);
         }
         if before == 0 && !state.mail.is_empty() {
@@ -147,7 +146,7 @@ mod tests {
         assert!(mailbox.take_if_view().is_none());
         let (me, catalog) = (kvorum_node::NodeId(1), Arc::default());
         let view = kvorum_node::View::new(me, None, None, catalog, Default::default(), "dc", None);
-        mailbox.post([Mail::Input(Input::View(Arc::new(view))), Mail::Drain]);
+        mailbox.post([Mail::Input(ShardInput::View(Arc::new(view))), Mail::Drain]);
         assert_eq!(mailbox.take_if_view().unwrap().len(), 3);
         assert!(mailbox.take_if_view().is_none());
     }

@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvorum_node::{
-    DEFAULT_PAIR_BYTES, Effect, Input, LogSeq, NodeId, Now, PeerShard, Record, RequestPhase, Shard,
-    ShardIndex, StoredKey, View,
+    DEFAULT_PAIR_BYTES, LogSeq, NodeId, Now, PeerShard, Record, RequestPhase, Shard, ShardEffect,
+    ShardIndex, ShardInput, StoredKey, View,
 };
 use kvorum_ring::PartitionId;
 use tokio::sync::Notify;
@@ -70,8 +70,8 @@ pub(crate) struct ShardLoop {
     index: ShardIndex,
     shard: Shard,
     shared: Shared,
-    inputs: VecDeque<Input>,
-    effects: Vec<Effect>,
+    inputs: VecDeque<ShardInput>,
+    effects: Vec<ShardEffect>,
     next_batch: NextBatch,
     /// Mail for other threads, posted at the end of the turn.
     mail: BTreeMap<ShardIndex, Vec<Mail>>,
@@ -95,8 +95,7 @@ pub(crate) fn with<T>(f: impl FnOnce(&mut ShardLoop) -> T) -> T {
 
 /// Makes this thread a shard thread, and spawns the tasks that read its mail, submit its batches
 /// and run its timers.
-pub(crate) fn install(index: ShardIndex, mut shard: Shard, shared: Shared) {
-    shard.use_range_deletes();
+pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
     let disk_space = Arc::clone(&shared.disk_space);
     let (rearm, changed) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let mailbox = Arc::clone(&shared.mailboxes[usize::from(index.0)]);
@@ -120,7 +119,7 @@ pub(crate) fn install(index: ShardIndex, mut shard: Shard, shared: Shared) {
     };
     CURRENT.set(Some(this));
     with(|this| {
-        this.inputs.push_back(Input::Started);
+        this.inputs.push_back(ShardInput::Started);
         this.run();
     });
     tokio::spawn(async move {
@@ -192,7 +191,7 @@ impl ShardLoop {
             .map_or(self.index, |partition| ShardIndex((usize::from(partition.0) % shards) as u16))
     }
 
-    fn route(&mut self, owner: ShardIndex, input: Input) {
+    fn route(&mut self, owner: ShardIndex, input: ShardInput) {
         if owner == self.index {
             self.inputs.push_back(input);
         } else if usize::from(owner.0) < self.shared.mailboxes.len() {
@@ -212,9 +211,9 @@ impl ShardLoop {
         let now = self.shared.clock.now();
         for mail in mail {
             match mail {
-                Mail::Input(Input::View(view)) => {
+                Mail::Input(ShardInput::View(view)) => {
                     self.peers.connect(&view);
-                    self.inputs.push_back(Input::View(view));
+                    self.inputs.push_back(ShardInput::View(view));
                 }
                 Mail::Input(input) => self.inputs.push_back(input),
                 Mail::Durable(seq, since) => {
@@ -226,7 +225,6 @@ impl ShardLoop {
                 }
                 Mail::Reply(to, response) => self.reply(to, response),
                 Mail::Trace(request, until, reply) => self.trace_here(request, until, reply),
-                Mail::DiskCritical(is_critical) => self.shard.set_disk_critical(is_critical),
                 Mail::Probe(probe) => {
                     probe.answer(self.shard.served(), self.shard.phases());
                 }
@@ -251,7 +249,7 @@ impl ShardLoop {
     /// each one, so that the next reuses memory that is still in the CPU cache.
     fn work(&mut self, now: Now) {
         while let Some(input) = self.inputs.pop_front() {
-            self.shard.handle(now, input, &mut self.effects);
+            self.shard.step(now, input, &mut self.effects);
             self.perform();
         }
         // Reset the ring buffer to its start. Cycling through all of it would miss the CPU cache.
@@ -259,44 +257,56 @@ impl ShardLoop {
     }
 
     fn timeout(&mut self) {
-        let now = self.shared.clock.now();
         self.armed = None;
-        self.shard.handle_timeout(now, &mut self.effects);
-        self.perform();
+        self.inputs.push_back(ShardInput::Timeout);
         self.run();
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn perform(&mut self) {
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
             match effect {
-                Effect::Reply { to, response } => self.reply(to, response),
-                Effect::Send { to, lane, row, until, message } => {
+                ShardEffect::Reply { to, response, .. } => self.reply(to, response),
+                ShardEffect::Send { to, lane, row, until, message, .. } => {
                     let (op, is_request) = (message.op(), message.is_request());
-                    let is_sent = self.peers.send(to, lane, row, until, message);
+                    let protocol = self.shard.view().protocol();
+                    let is_sent = self.peers.send(to, lane, row, until, message, protocol);
                     if is_request && !is_sent {
-                        self.inputs.push_back(Input::Unsent { to: to.node, op });
+                        self.inputs.push_back(ShardInput::Unsent { to: to.node, op });
                     }
                 }
-                Effect::Append { seq, key, record } => self.append(seq, key, Some(record)),
-                Effect::Erase { seq, key } => self.append(seq, key, None),
-                Effect::Load { op, key, until } => match self.shared.engine.try_get(&key) {
-                    TryGet::Hit(record) => {
-                        self.inputs.push_back(Input::Loaded { op, result: Ok(Some(record)) });
+                ShardEffect::Append { seq, key, record, .. } => self.append(seq, key, Some(record)),
+                ShardEffect::Erase { seq, key, .. } => self.append(seq, key, None),
+                ShardEffect::Load { op, key, until, .. } => {
+                    match self.shared.engine.try_get(&key) {
+                        TryGet::Hit(record) => {
+                            self.inputs
+                                .push_back(ShardInput::Loaded { op, result: Ok(Some(record)) });
+                        }
+                        TryGet::Absent => {
+                            self.inputs.push_back(ShardInput::Loaded { op, result: Ok(None) });
+                        }
+                        TryGet::Failed(error) => {
+                            self.inputs.push_back(ShardInput::Loaded { op, result: Err(error) });
+                        }
+                        TryGet::WouldBlock => {
+                            self.inputs.push_back(ShardInput::Loading { op });
+                            self.use_disk(op, Work::Get(key), until);
+                        }
                     }
-                    TryGet::Absent => self.inputs.push_back(Input::Loaded { op, result: Ok(None) }),
-                    TryGet::Failed(error) => {
-                        self.inputs.push_back(Input::Loaded { op, result: Err(error) });
-                    }
-                    TryGet::WouldBlock => {
-                        self.inputs.push_back(Input::Loading { op });
-                        self.use_disk(op, Work::Get(key), until);
-                    }
-                },
-                Effect::Scan { op, range, limit_bytes, until } => {
+                }
+                ShardEffect::Scan { op, range, limit_bytes, until, .. } => {
                     self.use_disk(op, Work::Scan(range, limit_bytes), until);
                 }
-                Effect::Report(report) => self.shared.reports.add(self.index.0.into(), report),
+                ShardEffect::Report(report) => self.shared.reports.add(self.index.0.into(), report),
+                ShardEffect::DeleteRanges(delete) => {
+                    self.use_disk(delete.op, Work::DropRanges(delete.ranges), Duration::MAX);
+                }
+                ShardEffect::GcReport(report) => {
+                    self.shared.reports.set_gc(self.index.0.into(), report);
+                }
+                _ => unreachable!("a shard has only the effects that its options enable"),
             }
         }
         self.effects = effects;
@@ -338,19 +348,13 @@ impl ShardLoop {
         } else {
             log.advance(self.shared.clock.elapsed());
         }
-        self.inputs.push_back(Input::Durable(seq));
+        self.inputs.push_back(ShardInput::Durable(seq));
     }
 
     /// Ends a turn by posting its mail, in one batch per thread.
     pub(crate) fn end_turn(&mut self) {
-        if let Some(delete) = self.shard.take_range_delete() {
-            self.use_disk(delete.op, Work::DropRanges(delete.ranges), Duration::MAX);
-        }
         for (shard, mail) in std::mem::take(&mut self.mail) {
             self.shared.mailboxes[usize::from(shard.0)].post(mail);
-        }
-        if let Some(report) = self.shard.take_gc_report() {
-            self.shared.reports.set_gc(self.index.0.into(), report);
         }
         self.flush_counts();
         self.arm();

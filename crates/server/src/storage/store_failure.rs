@@ -3,7 +3,6 @@
 //! acknowledged ones. If the cause is transient, such as a full disk, the node reopens the store
 //! automatically instead of waiting for a restart.
 
-use std::io;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -11,6 +10,7 @@ use kvorum_node::StoreError;
 use rustix::io::Errno;
 use tokio::sync::watch;
 
+use crate::engine::FailureCause;
 use crate::storage::disk_space::{DiskSpace, Level};
 
 /// Transient errors: out of disk space, over quota, or out of process or system file descriptors.
@@ -25,35 +25,38 @@ pub(crate) struct StoreFailure {
     state: watch::Sender<State>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
-    Healthy,
-    /// Failed for a transient reason.
-    Transient,
-    /// Failed, and needs an operator.
-    Permanent,
+#[derive(Clone, Copy, Debug, Default)]
+struct State {
+    has_failed: bool,
+    cause: Option<FailureCause>,
+}
+
+impl State {
+    fn is_transient(self) -> bool {
+        let is_cause = |errno: &Errno| self.cause == Some(FailureCause::Os(errno.raw_os_error()));
+        TRANSIENT_ERRORS.iter().any(is_cause)
+    }
 }
 
 impl Default for StoreFailure {
     fn default() -> Self {
-        Self { state: watch::Sender::new(State::Healthy) }
+        Self { state: watch::Sender::new(State::default()) }
     }
 }
 
 impl StoreFailure {
+    /// Records the first cause, which may arrive before or after the failure.
+    pub(crate) fn note_cause(&self, cause: FailureCause) {
+        self.state.send_modify(|state| state.cause = state.cause.or(Some(cause)));
+    }
+
     /// Records a failure, and returns the error with a remedy appended.
     pub(crate) fn note(&self, error: &StoreError) -> StoreError {
-        let is_transient = is_transient(error);
-        self.state.send_if_modified(|state| {
-            let is_first = *state == State::Healthy;
-            if is_first {
-                *state = if is_transient { State::Transient } else { State::Permanent };
-            }
-            is_first
-        });
-        let advice = if is_transient {
+        self.state.send_modify(|state| state.has_failed = true);
+        let state = *self.state.borrow();
+        let advice = if state.is_transient() {
             "the store is reopened automatically once that is resolved"
-        } else if error.to_string().contains(" at byte ") {
+        } else if state.cause == Some(FailureCause::CorruptFile) {
             "see the log for how the corruption is handled"
         } else {
             "fix the cause and restart the node"
@@ -66,20 +69,20 @@ impl StoreFailure {
     }
 
     pub(crate) fn has_failed(&self) -> bool {
-        *self.state.borrow() != State::Healthy
+        self.state.borrow().has_failed
     }
 
     /// Completes when the store has failed.
     pub(crate) async fn failed(&self) {
         // Cannot fail: `self` owns the sender.
-        let _ = self.state.subscribe().wait_for(|state| *state != State::Healthy).await;
+        let _ = self.state.subscribe().wait_for(|state| state.has_failed).await;
     }
 
     /// Completes when the store has failed and can be reopened.
     pub(crate) async fn reopenable(&self, disk_space: &DiskSpace, backoff: &Mutex<ReopenBackoff>) {
         let mut state = self.state.subscribe();
         // Cannot fail: `self` owns the sender.
-        let _ = state.wait_for(|state| *state == State::Transient).await;
+        let _ = state.wait_for(|state| state.has_failed && state.is_transient()).await;
         let pause = backoff.lock().unwrap_or_else(std::sync::PoisonError::into_inner).next();
         tokio::time::sleep(pause).await;
         // Only an open store can serve reads and give space back, so low space is enough.
@@ -101,31 +104,33 @@ impl ReopenBackoff {
     }
 }
 
-/// Whether an error is transient. Store errors include the OS error text, so match on that.
-fn is_transient(error: &StoreError) -> bool {
-    let StoreError::Io(why) = error else { return false };
-    TRANSIENT_ERRORS.iter().any(|errno| why.contains(&io::Error::from(*errno).to_string()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn io_error(errno: Errno) -> StoreError {
-        StoreError::Io(format!("cannot write /data/lsm/000007.log: {}", io::Error::from(errno)))
+    fn os(errno: Errno) -> FailureCause {
+        FailureCause::Os(errno.raw_os_error())
+    }
+
+    fn error() -> StoreError {
+        StoreError::Io("cannot write".to_owned())
     }
 
     #[test]
     fn only_transient_failures_reopen_automatically() {
-        for (error, advice) in [
-            (io_error(Errno::NOSPC), "reopened automatically"),
-            (io_error(Errno::MFILE), "reopened automatically"),
-            (io_error(Errno::IO), "restart the node"),
-            (StoreError::Corruption("bad block".to_owned()), "restart the node"),
+        for (cause, advice) in [
+            (Some(os(Errno::NOSPC)), "reopened automatically"),
+            (Some(os(Errno::MFILE)), "reopened automatically"),
+            (Some(os(Errno::IO)), "restart the node"),
+            (Some(FailureCause::CorruptFile), "see the log"),
+            (None, "restart the node"),
         ] {
             let failure = StoreFailure::default();
+            if let Some(cause) = cause {
+                failure.note_cause(cause);
+            }
             assert!(!failure.has_failed());
-            let message = failure.note(&error).to_string();
+            let message = failure.note(&error()).to_string();
             assert!(failure.has_failed() && message.contains(advice), "{message}");
         }
     }
@@ -138,8 +143,9 @@ mod tests {
             crate::storage::disk_space::Reading { free: 0, total: 1 << 40, free_files: None };
         disk_space.update(full);
         let failure = StoreFailure::default();
-        failure.note(&io_error(Errno::NOSPC));
-        failure.note(&io_error(Errno::IO));
+        failure.note(&error());
+        failure.note_cause(os(Errno::NOSPC));
+        failure.note_cause(os(Errno::IO));
         let brief = Duration::from_millis(50);
         assert!(
             tokio::time::timeout(brief, failure.reopenable(&disk_space, &backoff)).await.is_err()
@@ -148,7 +154,8 @@ mod tests {
         failure.reopenable(&disk_space, &backoff).await;
 
         let permanent = StoreFailure::default();
-        permanent.note(&io_error(Errno::IO));
+        permanent.note_cause(os(Errno::IO));
+        permanent.note(&error());
         let waited = tokio::time::timeout(brief, permanent.reopenable(&disk_space, &backoff)).await;
         assert!(waited.is_err(), "a permanent failure never clears");
     }

@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use kvorum_node::{Address, Control, HintsConfig, Limits, Shard, ShardIndex, View};
+use kvorum_node::{Address, Control, HintsConfig, Limits, Shard, ShardIndex, ShardOptions, View};
 use kvorum_tls::Protocol;
 use tokio::sync::{Barrier, watch};
 use tokio::task::JoinHandle;
@@ -506,10 +506,10 @@ fn start_threads(
 ) -> Result<Vec<ShardThread>, ServerError> {
     let version_bytes = crate::memory::Shares::of(config.memory).version_bytes() as usize;
     let start = |index: ShardIndex| {
-        let shard_config = process.shard_config(index, config.shards, limits)?;
-        let mut shard = Shard::new(shard_config, Arc::clone(first_view));
-        shard.cache_versions(version_bytes / config.shards);
-        shard.set_evaluator(crate::frontend::redis::evaluate);
+        let mut options = ShardOptions::new(process.shard_config(index, config.shards, limits)?);
+        options.version_cache_bytes = version_bytes / config.shards;
+        options.evaluator = Some(crate::frontend::redis::evaluate);
+        let shard = Shard::with_options(options, Arc::clone(first_view));
         ShardThread::start(index, shard, shared.clone(), services.clone())
     };
     (0..).map(ShardIndex).take(config.shards).map(start).collect()

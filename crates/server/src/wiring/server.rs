@@ -7,16 +7,12 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use kvorum_gossip::MAX_ADDRESS_BYTES;
 use kvorum_node::{NodeId, StoreError};
 
-use crate::config::{
-    Config, ConsoleSettings, DEFAULT_GC_GRACE, DEFAULT_SLOW_REQUEST, RedisSettings,
-    SecuritySettings, Tuning, Validated,
-};
+use crate::config::{SecuritySettings, Validated};
 use crate::host::cpu;
 use crate::host::reload::Reloads;
 use crate::host::systemd::{Phase, Systemd};
@@ -135,66 +131,11 @@ impl fmt::Display for Serving {
 
 /// Runs a node until `stop` completes. Calls `ready` once, when the node starts serving.
 ///
+/// The `settings` come from [`Settings::validate`](crate::config::Settings::validate), or from a
+/// [`Config`](crate::Config) with `into`. A warning is logged for each of the `explicit` settings
+/// whose value differs from the cluster's. The caller sets up logging.
+///
 /// If the variable `NOTIFY_SOCKET` is set, the node reports its state to systemd.
-///
-/// # Errors
-/// The node cannot start, or its store cannot be closed.
-pub fn run(
-    config: Config,
-    ready: impl FnOnce(&Ready),
-    stop: impl Future<Output = ()>,
-) -> Result<(), ServerError> {
-    run_tuned(config, &Tuning::default(), ready, stop)
-}
-
-/// Like [`run`], with non-default [`Tuning`].
-///
-/// # Errors
-/// The node cannot start, or its store cannot be closed.
-pub fn run_tuned(
-    config: Config,
-    tuning: &Tuning,
-    ready: impl FnOnce(&Ready),
-    stop: impl Future<Output = ()>,
-) -> Result<(), ServerError> {
-    run_checked(config, tuning, &[], ready, stop)
-}
-
-/// Like [`run_tuned`], and logs a warning for each of the `explicit` settings whose value in
-/// [`Config::founding`] differs from the cluster's.
-///
-/// # Errors
-/// The node cannot start, or its store cannot be closed.
-pub fn run_checked(
-    config: Config,
-    tuning: &Tuning,
-    explicit: &[BootstrapSetting],
-    ready: impl FnOnce(&Ready),
-    stop: impl Future<Output = ()>,
-) -> Result<(), ServerError> {
-    let ports =
-        (&SecuritySettings::default(), RedisSettings::default(), &ConsoleSettings::default());
-    let config =
-        (config, "# This node is embedded in a program, which has configured it.\n", false);
-    let durations = (DEFAULT_GC_GRACE, Some(DEFAULT_SLOW_REQUEST));
-    run_node(config, tuning, durations, ports, explicit, |it| ready(&it.ready), stop)
-}
-
-/// Like [`run_checked`], with all settings, including those that [`Config`] and [`Tuning`] do not
-/// have. The other functions use their defaults. The caller sets up logging.
-///
-/// # Errors
-/// The node cannot start, or its store cannot be closed.
-pub fn run_validated(
-    settings: Validated,
-    explicit: &[BootstrapSetting],
-    ready: impl FnOnce(&Ready),
-    stop: impl Future<Output = ()>,
-) -> Result<(), ServerError> {
-    serve(settings, explicit, |it| ready(&it.ready), stop)
-}
-
-/// Like [`run_validated`], and tells `ready` the addresses of all ports.
 ///
 /// # Errors
 /// The node cannot start, or its store cannot be closed.
@@ -210,38 +151,24 @@ pub fn serve(
         gc_grace,
         slow_request,
         security,
-        redis,
+        mut redis,
         console,
         redacted,
         is_listen_detected,
         ..
     } = settings;
-    let ports = (&security, redis, &console);
-    let config = (config, redacted.as_str(), is_listen_detected);
-    run_node(config, &tuning, (gc_grace, slow_request), ports, explicit, ready, stop)
-}
-
-fn run_node(
-    (config, redacted_settings, is_listen_detected): (Config, &str, bool),
-    tuning: &Tuning,
-    (gc_grace, slow_request): (Duration, Option<Duration>),
-    (security, mut redis, console): (&SecuritySettings, RedisSettings, &ConsoleSettings),
-    explicit: &[BootstrapSetting],
-    ready: impl FnOnce(&Serving),
-    stop: impl Future<Output = ()>,
-) -> Result<(), ServerError> {
     // The first call fixes the time.
     cpu::start_time();
     let runtime = runtime("kvorum-control")?;
     let systemd = Systemd::connect()
         .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
     runtime.block_on(async {
-        if config.cluster_key_file.is_some() || *security != SecuritySettings::default() {
+        if config.cluster_key_file.is_some() || security != SecuritySettings::default() {
             // A SIGHUP that announces new files must not kill a node that is still starting.
             drop(Reloads::subscribe());
         }
-        let certificate = client_tls::load(&config, security)?;
-        let peer_security = PeerSecurity::load(&config, tuning, security)?;
+        let certificate = client_tls::load(&config, &security)?;
+        let peer_security = PeerSecurity::load(&config, &tuning, &security)?;
         let data_dir = Arc::new(DataDir::open(&config.data_dir)?);
         // The task ends with the runtime.
         tokio::spawn(checkup::check(config.clone()));
@@ -261,13 +188,13 @@ fn run_node(
                 let (data_dir, corrupt_tables) =
                     (Arc::clone(&data_dir), Arc::clone(&corrupt_tables));
                 let mut running = Running::start(
-                    (&config, tuning, console, redis),
-                    (security, certificate.clone()),
+                    (&config, &tuning, &console, redis),
+                    (&security, certificate.clone()),
                     peer_security.clone(),
                     (gc_grace, slow_request),
                     ports,
                     (data_dir, corrupt_tables),
-                    redacted_settings,
+                    &redacted,
                 )?;
                 running.check_bootstrap_settings(&config, explicit);
                 // The first poll installs the caller's signal handlers. systemd may send SIGHUP as

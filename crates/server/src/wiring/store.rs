@@ -6,10 +6,10 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
-use kvorum_node::{Input, MAX_DRIFT, ShardIndex, StoreError};
+use kvorum_node::{MAX_DRIFT, ShardIndex, ShardInput, StoreError};
 
 use crate::config::Config;
-use crate::engine::{Completions, Damage, Engine, EngineKind, Expiry, Opening};
+use crate::engine::{Completions, Damage, Engine, EngineKind, Expiry, FailureCause, Opening};
 use crate::host::clock::{Clock, VerifiedClock};
 use crate::memory::Shares;
 use crate::runtime::disk_pool::DiskPool;
@@ -113,8 +113,12 @@ impl Completions for PostCompletions {
     fn failed(&self, error: &StoreError) {
         let error = self.store_failure.note(error);
         for mailbox in self.mailboxes.iter() {
-            mailbox.post([Mail::Input(Input::LogFailed(error.clone()))]);
+            mailbox.post([Mail::Input(ShardInput::LogFailed(error.clone()))]);
         }
+    }
+
+    fn failure_cause(&self, cause: FailureCause) {
+        self.store_failure.note_cause(cause);
     }
 
     fn damaged(&self, damage: &Damage) {

@@ -1,7 +1,7 @@
 //! Converts responses into history outcomes.
 
 use kvorum_history::{OpId, Outcome, Version};
-use kvorum_node::{ActorId, Failure, FailureKind, Mode, Record, Replicas, Response};
+use kvorum_node::{ActorId, ClientResponse, FailureKind, Mode, Record, Replicas, RequestError};
 
 use crate::workload::operation_of;
 use kvorum_vclock::{Dot, Timestamp};
@@ -21,27 +21,27 @@ pub(super) fn outcome_of(
 
 /// `wanted` is the number of replicas that the consistency level requires.
 pub(super) fn outcome_of_read(
-    response: &Response,
+    response: &ClientResponse,
     wanted: u8,
     mode: Mode,
 ) -> (Outcome, Option<Version>) {
     match response {
-        Response::Value { record, as_of_ms, replicas, .. } => {
+        ClientResponse::Value { record, as_of_ms, replicas, .. } => {
             check_replicas(*replicas, wanted);
             outcome_of(record.as_ref(), *as_of_ms, mode)
         }
-        Response::Failed(_) => (Outcome::Failed, None),
+        ClientResponse::Failed(_) => (Outcome::Failed, None),
         other => panic!("unexpected response to a get: {other:?}"),
     }
 }
 
-pub(super) fn outcome_of_write(response: &Response, wanted: u8) -> Outcome {
+pub(super) fn outcome_of_write(response: &ClientResponse, wanted: u8) -> Outcome {
     match response {
-        Response::Written { dot, replicas, .. } => {
+        ClientResponse::Written { dot, replicas, .. } => {
             check_replicas(*replicas, wanted);
             Outcome::Written { version: Some(version_of(*dot)) }
         }
-        Response::Failed(failure) => match failure.kind {
+        ClientResponse::Failed(failure) => match failure.kind {
             FailureKind::Invalid
             | FailureKind::Precondition
             | FailureKind::Rejected
@@ -77,6 +77,6 @@ pub(super) fn check_replicas(replicas: Replicas, wanted: u8) {
 }
 
 /// The result of connecting to a host without a running process.
-pub(crate) fn refused() -> Response {
-    Response::Failed(Failure::new(FailureKind::Rejected, "the connection was refused"))
+pub(crate) fn refused() -> ClientResponse {
+    ClientResponse::Failed(RequestError::new(FailureKind::Rejected, "the connection was refused"))
 }

@@ -4,7 +4,7 @@
 use core::time::Duration;
 
 use kvorum_history::Outcome;
-use kvorum_node::{ActorId, Attempt, Operation};
+use kvorum_node::{ActorId, Attempt, ClientOperation};
 
 use super::{Clients, One, Query, Waiting};
 use crate::environment::Environment;
@@ -37,13 +37,13 @@ impl Clients {
     /// Creates the retry state for an operation, if it can be retried.
     pub(super) fn retry_state(
         &self,
-        operation: &Operation,
+        operation: &ClientOperation,
         host: HostIndex,
         env: &Environment,
     ) -> Option<RetryState> {
-        let (Operation::Put { attempt: Some(_), .. }
-        | Operation::Put { copy: Some(_), .. }
-        | Operation::Delete { attempt: Some(_), .. }) = operation
+        let (ClientOperation::Put { attempt: Some(_), .. }
+        | ClientOperation::Put { copy: Some(_), .. }
+        | ClientOperation::Delete { attempt: Some(_), .. }) = operation
         else {
             return None;
         };
@@ -133,12 +133,12 @@ impl One {
 
 /// Marks a request as a retry.
 fn mark_as_retry(
-    mut operation: Operation,
+    mut operation: ClientOperation,
     since: Duration,
     first_asked: Option<ActorId>,
-) -> Operation {
-    if let Operation::Put { attempt: Some(attempt), .. }
-    | Operation::Delete { attempt: Some(attempt), .. } = &mut operation
+) -> ClientOperation {
+    if let ClientOperation::Put { attempt: Some(attempt), .. }
+    | ClientOperation::Delete { attempt: Some(attempt), .. } = &mut operation
     {
         (attempt.retried_after_ms, attempt.first_asked) =
             (Some(since.as_millis() as u64), first_asked);

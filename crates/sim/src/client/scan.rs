@@ -5,7 +5,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use kvorum_history::{Action, Moment};
 use kvorum_node::request::Scan;
-use kvorum_node::{Operation, Record, Response};
+use kvorum_node::{ClientOperation, ClientResponse, Record};
 use kvorum_quorum::Level;
 use kvorum_ring::{PartitionId, Token};
 
@@ -74,7 +74,7 @@ impl Clients {
         env: &mut Environment,
     ) {
         let asked = Query::Scan { scan: scan.clone(), invoked: moment(env.now), to_the_end };
-        self.send(session, host, asked, Operation::Scan(scan), timeout, env);
+        self.send(session, host, asked, ClientOperation::Scan(scan), timeout, env);
     }
 
     /// Scans a whole partition through `host` with a one-shot client. Returns the session, for
@@ -119,11 +119,11 @@ impl Clients {
         host: HostIndex,
         scan: &Scan,
         invoked: Moment,
-        response: &Response,
+        response: &ClientResponse,
         env: &mut Environment,
     ) -> Option<Bytes> {
         let (rows, next, as_of_ms) = match response {
-            Response::Page { partition, rows, as_of_ms, next, replicas } => {
+            ClientResponse::Page { partition, rows, as_of_ms, next, replicas, .. } => {
                 assert_eq!(
                     *partition, scan.partition,
                     "a page must come from the requested partition"
@@ -134,7 +134,7 @@ impl Clients {
                 check_replicas(*replicas, Levels::count(level, &self.replicas) as u8);
                 (rows, next.clone(), *as_of_ms)
             }
-            Response::Failed(_) => {
+            ClientResponse::Failed(_) => {
                 self.scan_ended(session, false, env);
                 return None;
             }

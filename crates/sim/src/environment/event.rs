@@ -6,10 +6,11 @@ use std::collections::BinaryHeap;
 
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
-    ClientRef, ControlInput, ControlMessage, GcReport, Input, KeyRange, Lane, Message, Op,
-    PeerShard, RangeDelete, Request, Response, RowVersion, StoredKey,
+    ClientRef, ClientRequest, ClientResponse, ControlInput, ControlMessage, GcReport, KeyRange,
+    Lane, Op, PeerShard, RangeDelete, ShardInput, StoredKey,
 };
 
+use crate::environment::packet::Packet;
 use crate::faults::Trouble;
 use crate::gc::faults::GcTrouble;
 use crate::gray::GrayTrouble;
@@ -27,12 +28,10 @@ pub(crate) enum Event {
     Peer {
         route: Route,
         from: PeerShard,
-        to: PeerShard,
         lane: Lane,
-        row: RowVersion,
         /// The send time and timeout.
         sent: Sent,
-        message: Message,
+        packet: Packet,
     },
     /// A message from a control plane arrives.
     Control { route: Route, message: ControlMessage },
@@ -43,11 +42,11 @@ pub(crate) enum Event {
         host: HostIndex,
         from: ClientRef,
         at: Duration,
-        request: Request,
+        request: ClientRequest,
         anchor: Option<ClientAnchor>,
     },
     /// A response reaches a client.
-    Response { to: ClientRef, response: Response },
+    Response { to: ClientRef, response: ClientResponse },
     /// A client's connection breaks: its node died, or the request or response was lost.
     Disconnected { to: ClientRef },
     /// A client's timeout expires.
@@ -103,7 +102,7 @@ pub(crate) struct Route {
 #[derive(Debug)]
 pub(crate) enum Local {
     /// An input for a shard.
-    Shard { shard: usize, input: Input },
+    Shard { shard: usize, input: ShardInput },
     /// An input for the control plane.
     Control(ControlInput),
     /// A shard's garbage collection state reaches the control plane.

@@ -4,13 +4,14 @@
 use core::fmt;
 use core::time::Duration;
 
-use kvorum_node::{Consistency, HINTS_KEYSPACE, Lane, Message};
+use kvorum_checkpoint::Message::{Closed, Floor};
+use kvorum_node::{Consistency, Lane};
 
 use super::GcScenario;
-use super::marks::carries_floor;
 use crate::config::SimConfig;
 use crate::environment::event::HostIndex;
 use crate::environment::network::{Cut, HostSet};
+use crate::environment::packet::{Content, Packet};
 use crate::faults::{Fault, Trouble};
 use crate::random::{Purpose, Random};
 
@@ -63,25 +64,17 @@ pub(crate) enum Traffic {
 }
 
 impl Traffic {
-    pub(crate) fn includes(self, lane: Lane, message: &Message) -> bool {
-        let (key, record, is_fallback) = match message {
-            Message::Write { key, record, stand_in_for, .. } => {
-                (key, record, stand_in_for.is_some())
+    pub(crate) fn includes(self, lane: Lane, packet: &Packet) -> bool {
+        let is_hint = self == Self::Hints && lane == Lane::Bulk;
+        match packet.content {
+            Content::Write { is_fallback: true, .. } => self == Self::FallbackWrites || is_hint,
+            Content::Write { .. } | Content::Relayed => self == Self::ReplicaWrites || is_hint,
+            Content::Checkpoint(Closed { .. } | Floor(_)) => {
+                matches!(self, Self::Checkpoints | Self::Floors)
             }
-            Message::Relayed { key, record, .. } => (key, record, false),
-            Message::Compare { .. }
-            | Message::Fetch { .. }
-            | Message::Scan { fetches: true, .. } => return self == Self::Pulls,
-            _ => return false,
-        };
-        let is_data = key.keyspace() != HINTS_KEYSPACE;
-        match self {
-            Self::ReplicaWrites => is_data && !is_fallback,
-            Self::FallbackWrites => is_data && is_fallback,
-            Self::Hints => is_data && lane == Lane::Bulk,
-            Self::Checkpoints => !is_data,
-            Self::Floors => !is_data && carries_floor(record),
-            Self::Pulls => false,
+            Content::Checkpoint(_) | Content::Leadership(_) => self == Self::Checkpoints,
+            Content::Pull => self == Self::Pulls,
+            Content::Forward | Content::ForwardReply | Content::Other => false,
         }
     }
 }

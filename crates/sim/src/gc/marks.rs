@@ -1,12 +1,12 @@
-//! Decodes the checkpoint marks that nodes store, and the checkpoint messages that carry them.
+//! Decodes the checkpoint marks that nodes store.
 
 use bytes::Bytes;
-use kvorum_checkpoint::{Marks, Message};
+use kvorum_checkpoint::Marks;
 use kvorum_node::{HINTS_KEYSPACE, Record, StoredKey};
 use kvorum_register::Ballot;
 use kvorum_ring::PartitionId;
 
-/// The key of a partition's marks, and of its checkpoint messages.
+/// The key of a partition's marks.
 pub(crate) fn marks_key(partition: PartitionId) -> StoredKey {
     StoredKey::new(HINTS_KEYSPACE, partition, &[3])
 }
@@ -20,12 +20,6 @@ pub(crate) fn stored_marks(record: Option<Record>) -> Marks {
 pub(crate) fn stored_ballot_floor(record: Option<Record>) -> Option<Ballot> {
     let value = value(&record?)?;
     Some(kvorum_register::Marks::decode(&mut value.get(Marks::BYTES + 1..)?)?.floor)
-}
-
-/// Whether a checkpoint message tells its receiver the sender's floor.
-pub(crate) fn carries_floor(record: &Record) -> bool {
-    let message = value(record).and_then(|it| Message::from_bytes(&it));
-    matches!(message, Some(Message::Closed { .. } | Message::Floor(_)))
 }
 
 fn value(record: &Record) -> Option<Bytes> {

@@ -1,6 +1,6 @@
 //! Simulates the storage engine's threads: the WAL writer and the background worker.
 
-use kvorum_node::{Fitness, Input, StoreError};
+use kvorum_node::{Fitness, ShardInput, StoreError};
 
 use super::Process;
 use crate::disk::Disk;
@@ -15,7 +15,7 @@ impl Process {
         match disk.end_flush(env.now) {
             Ok(durable) => {
                 for (shard, seq) in durable {
-                    self.turn(shard, Input::Durable(seq), disk, env);
+                    self.turn(shard, ShardInput::Durable(seq), disk, env);
                 }
                 self.schedule_engine_work(disk, env);
             }
@@ -52,7 +52,7 @@ impl Process {
         env.stats.failed_logs += 1;
         self.log_failed = true;
         for shard in 0..self.shards.len() {
-            self.turn(shard, Input::LogFailed(error.clone()), disk, env);
+            self.turn(shard, ShardInput::LogFailed(error.clone()), disk, env);
         }
     }
 

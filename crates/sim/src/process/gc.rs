@@ -4,33 +4,26 @@
 use core::time::Duration;
 use std::sync::Arc;
 
+use kvorum_node::control::{ClusterChange, Proposal};
 use kvorum_node::{
-    GcReport, HINTS_KEYSPACE, Input, KeyspaceChange, KeyspaceId, Message, Page, RangeDelete,
-    Record, Shard, StoredKey,
+    GcReport, HINTS_KEYSPACE, KeyspaceChange, KeyspaceId, RangeDelete, Record, ShardInput,
+    StoredKey,
 };
 
 use super::Process;
 use crate::disk::Disk;
 use crate::environment::Environment;
 use crate::environment::event::Local;
-use crate::gc::GcConfig;
+use crate::environment::packet::{Content, Packet};
 use crate::gc::watch::{Change, Role};
 
-/// Configures a new shard.
-pub(super) fn prepare(shard: &mut Shard, gc: GcConfig) {
-    shard.use_range_deletes();
-    if let Some(sabotage) = gc.sabotage {
-        shard.mutate_gc(sabotage.mutant());
-    }
-}
-
 impl Process {
-    /// Collects a shard's report and range delete after a turn.
-    pub(super) fn poll_gc(&mut self, shard: usize, env: &mut Environment) {
-        if let Some(report) = self.shards[shard].take_gc_report() {
+    /// Submits a shard's report and range delete after a turn.
+    pub(super) fn submit_gc_effects(&mut self, shard: usize, env: &mut Environment) {
+        if let Some(report) = self.gc_report.take() {
             env.local(self.host, self.hop, Local::GcReport(report));
         }
-        if let Some(delete) = self.shards[shard].take_range_delete() {
+        if let Some(delete) = self.range_delete.take() {
             let delay = env.disk_random.millis(1, 200);
             env.local(self.host, delay, Local::RangeDelete { shard, delete });
         }
@@ -45,9 +38,8 @@ impl Process {
     ) {
         env.trace.record(env.now, format_args!("n{}.{shard} -> {delete:?}", self.host));
         env.coverage.range_deletes += 1;
-        let deleted = delete.ranges.iter().try_for_each(|range| disk.store.drop_range(range));
-        let result = deleted.map(|()| Page::default());
-        self.turn(shard, Input::Scanned { op: delete.op, result }, disk, env);
+        let result = delete.ranges.iter().try_for_each(|range| disk.store.drop_range(range));
+        self.turn(shard, ShardInput::RangesDeleted { op: delete.op, result }, disk, env);
         // This also detects an engine failure.
         self.schedule_engine_work(disk, env);
     }
@@ -84,7 +76,8 @@ impl Process {
     ) {
         env.trace.record(env.now, format_args!("n{} <- {change:?}, ticket {ticket}", self.host));
         let mut effects = Vec::new();
-        self.control.change_keyspaces(self.now(env), ticket, change, timeout, &mut effects);
+        let proposal = Proposal::new(ClusterChange::Keyspace(change), None);
+        self.control.propose(self.now(env), ticket, proposal, timeout, &mut effects);
         self.perform_control(effects, disk, env);
         self.set_timer(0, env);
     }
@@ -92,22 +85,22 @@ impl Process {
     /// Counts the writes that arrive after the checkpoint that covers them has started.
     pub(super) fn observe_late_copy(
         &self,
-        message: &Message,
+        packet: &Packet,
         disk: &mut Disk,
         env: &mut Environment,
     ) {
-        if let Message::Write { record, minted: Some(time), stand_in_for: Some(_), .. } = message
+        if let Content::Write { minted: Some(time), is_fallback: true } = packet.content
             && let Some(times) = self.view().gc()
         {
-            let straddles_fence = (time.millis()..record.time().millis()).contains(&times.fence_ms);
+            let straddles_fence = (time.millis()..packet.time_ms()).contains(&times.fence_ms);
             env.coverage.late_imports_beside_siblings += u64::from(straddles_fence);
         }
-        if let Message::Write { key, record, stand_in_for: None, .. } = message
+        if let Content::Write { is_fallback: false, .. } = packet.content
+            && let Some(partition) = packet.partition
             && env.gc.is_some()
-            && key.keyspace() != HINTS_KEYSPACE
         {
-            let time_ms = record.time().millis();
-            let marks = disk.marks(key.partition());
+            let time_ms = packet.time_ms();
+            let marks = disk.marks(partition);
             if time_ms <= marks.floor {
                 env.coverage.writes_below_floor += 1;
             } else if time_ms <= marks.closed {

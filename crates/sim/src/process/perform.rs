@@ -5,27 +5,30 @@ use core::time::Duration;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use kvorum_merkle::Answer;
 use kvorum_node::control::{DoubtEnd, Note};
 use kvorum_node::{
-    ChangeId, ControlEffect, ControlInput, Effect, HINTS_KEYSPACE, Input, KeyRange, Lane, Layout,
-    Message, NodeId, Page, PeerShard, Record, Report, Row, ShardIndex, StoreError, StoredKey, View,
+    ChangeId, ControlEffect, ControlInput, HINTS_KEYSPACE, KeyRange, Lane, Layout, NodeId, Op,
+    Page, PeerShard, Record, Report, Row, ShardEffect, ShardIndex, ShardInput, StoreError,
+    StoredKey, View,
 };
+use kvorum_wire::internal::v1;
 
-use super::Process;
+use super::{Process, Trigger};
 use crate::config::sabotage::Sabotage;
 use crate::disk::{Disk, File};
 use crate::environment::Environment;
 use crate::environment::event::{Event, Local};
+use crate::environment::packet::{Content, Packet, message_in};
 
 impl Process {
-    /// Executes a shard's effects. `merges` is set if they result from another coordinator's write.
+    /// Executes a shard's effects.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub(super) fn perform(
         &mut self,
         shard: usize,
-        merges: bool,
-        effects: &mut Vec<Effect>,
-        inputs: &mut VecDeque<Input>,
+        trigger: Trigger,
+        effects: &mut Vec<ShardEffect>,
+        inputs: &mut VecDeque<ShardInput>,
         disk: &mut Disk,
         env: &mut Environment,
     ) {
@@ -33,37 +36,41 @@ impl Process {
             env.trace.record(env.now, format_args!("n{}.{shard} -> {effect:?}", self.host));
             self.observer.effect(shard, &effect, disk, &mut env.coverage);
             match effect {
-                Effect::Reply { to, response } => env.reply(to, response),
-                // Matches only read repair: hints use another peer connection.
-                Effect::Send {
-                    to,
-                    lane: Lane::Requests,
-                    row,
-                    message: Message::Write { op, record, minted: None, stand_in_for: None, .. },
-                    ..
-                } if env.sabotage == Some(Sabotage::RepairSkipped) => {
-                    let message = Message::WriteReply { op, newest: record.dot() };
-                    inputs.push_back(Input::Peer { from: to, row, until: Duration::MAX, message });
-                }
-                Effect::Send {
-                    to, row, message: Message::Compare { op, questions, .. }, ..
-                } if env.sabotage == Some(Sabotage::ComparisonFaked) => {
-                    let answers = vec![Answer::Same; questions.len()];
-                    let message = Message::CompareReply { op, answers };
-                    inputs.push_back(Input::Peer { from: to, row, until: Duration::MAX, message });
-                }
-                Effect::Send { to, lane, row, until, message } => {
-                    if let Message::Write { record, .. } = &message {
+                ShardEffect::Reply { to, response, .. } => env.reply(to, response),
+                ShardEffect::Send { to, lane, row, until, message, .. } => {
+                    let op = message.op();
+                    let is_request = message.is_request();
+                    let packet = Packet::encode(message, to, row, self.shards[shard].view());
+                    self.observe_send(shard, op, trigger, &packet, env);
+                    if let Some(reply) =
+                        env.sabotage.and_then(|bug| forge_reply(bug, lane, &packet))
+                    {
+                        let frame = v1::Frame {
+                            op: op.to_bits(),
+                            message: Some(reply),
+                            ..Default::default()
+                        };
+                        let message = message_in(frame);
+                        inputs.push_back(ShardInput::Peer {
+                            from: to,
+                            row,
+                            until: Duration::MAX,
+                            message,
+                        });
+                        continue;
+                    }
+                    if let (Content::Write { .. }, Some(record)) = (&packet.content, &packet.record)
+                    {
                         env.watch.versions_of(Some(env.now), record);
                     }
                     let from =
                         PeerShard { node: env.id(self.host), shard: ShardIndex(shard as u16) };
                     let timeout = until.saturating_sub(self.now(env).elapsed);
-                    if !env.send(from, to, lane, row, timeout, &message) && message.is_request() {
-                        inputs.push_back(Input::Unsent { to: to.node, op: message.op() });
+                    if !env.send(from, to.node, lane, timeout, &packet) && is_request {
+                        inputs.push_back(ShardInput::Unsent { to: to.node, op });
                     }
                 }
-                Effect::Append { seq, key, record } => {
+                ShardEffect::Append { seq, key, record, .. } => {
                     // A hint's version may have been issued earlier.
                     let minted_now = (key.keyspace() != HINTS_KEYSPACE).then_some(env.now);
                     env.watch.versions_of(minted_now, &record);
@@ -74,57 +81,84 @@ impl Process {
                     self.observe_change(shard, &key, Some(&record), disk, env);
                     disk.append(shard, seq, key, Some(record));
                 }
-                Effect::Erase { seq, key } => {
+                ShardEffect::Erase { seq, key, .. } => {
                     self.observe_change(shard, &key, None, disk, env);
                     disk.append(shard, seq, key, None);
                 }
-                Effect::Load { op, .. } if merges && env.sabotage == Some(Sabotage::Overwrite) => {
-                    inputs.push_back(Input::Loaded { op, result: Ok(None) });
+                ShardEffect::Load { op, .. }
+                    if trigger == Trigger::Write && env.sabotage == Some(Sabotage::Overwrite) =>
+                {
+                    inputs.push_back(ShardInput::Loaded { op, result: Ok(None) });
                 }
-                Effect::Load { op, key, until } => match self.disk_delay(env) {
+                ShardEffect::Load { op, key, until, .. } => match self.disk_delay(env) {
                     None => {
-                        inputs.push_back(Input::Loaded { op, result: self.load(&key, disk, env) });
+                        inputs.push_back(ShardInput::Loaded {
+                            op,
+                            result: self.load(&key, disk, env),
+                        });
                     }
                     // The engine may read at any time between the request and the response.
                     Some(delay) if env.disk_random.permille(500) => {
-                        inputs.push_back(Input::Loading { op });
-                        let input = Input::Loaded { op, result: self.load(&key, disk, env) };
+                        inputs.push_back(ShardInput::Loading { op });
+                        let input = ShardInput::Loaded { op, result: self.load(&key, disk, env) };
                         env.local(self.host, delay, Local::Shard { shard, input });
                     }
                     Some(delay) => {
-                        inputs.push_back(Input::Loading { op });
+                        inputs.push_back(ShardInput::Loading { op });
                         env.local(self.host, delay, Local::Load { shard, op, key, until });
                     }
                 },
-                Effect::Scan { op, range, limit_bytes, until } => match self.disk_delay(env) {
-                    None => {
-                        let result = self.scan(&range, limit_bytes, disk, env);
-                        inputs.push_back(Input::Scanned { op, result });
-                    }
-                    Some(delay) => env.local(
-                        self.host,
-                        delay,
-                        Local::Scan { shard, op, range, limit_bytes, until },
-                    ),
-                },
-                Effect::Report(mut report) => {
-                    match &mut report {
-                        Report::Pruned { key, discards } => {
-                            env.stats.pruned += discards.len() as u64;
-                            env.watch.pruned(key, discards);
+                ShardEffect::Scan { op, range, limit_bytes, until, .. } => {
+                    match self.disk_delay(env) {
+                        None => {
+                            let result = self.scan(&range, limit_bytes, disk, env);
+                            inputs.push_back(ShardInput::Scanned { op, result });
                         }
-                        Report::Pull { filled, .. }
-                            if env.sabotage == Some(Sabotage::PullSkipped) =>
-                        {
-                            let layout = self.view().layout.iter();
-                            *filled = layout.flat_map(|it| it.to_fill(env.id(self.host))).collect();
-                        }
-                        _ => {}
+                        Some(delay) => env.local(
+                            self.host,
+                            delay,
+                            Local::Scan { shard, op, range, limit_bytes, until },
+                        ),
                     }
-                    env.local(self.host, self.hop, Local::Control(ControlInput::Reported(report)));
                 }
+                ShardEffect::Report(report) => self.report(report, env),
+                ShardEffect::DeleteRanges(delete) => self.range_delete = Some(delete),
+                ShardEffect::GcReport(report) => self.gc_report = Some(report),
+                _ => unreachable!("the shard's options enable no other effect"),
             }
         }
+    }
+
+    fn observe_send(
+        &mut self,
+        shard: usize,
+        op: Op,
+        trigger: Trigger,
+        packet: &Packet,
+        env: &mut Environment,
+    ) {
+        match (&packet.content, packet.partition) {
+            (Content::Pull, Some(partition)) => self.observer.pull(shard, partition, op),
+            (Content::Write { minted: Some(_), .. }, _) if trigger == Trigger::View => {
+                env.stats.sent_again += 1;
+            }
+            _ => {}
+        }
+    }
+
+    fn report(&self, mut report: Report, env: &mut Environment) {
+        match &mut report {
+            Report::Pruned { key, discards } => {
+                env.stats.pruned += discards.len() as u64;
+                env.watch.pruned(key, discards);
+            }
+            Report::Pull { filled, .. } if env.sabotage == Some(Sabotage::PullSkipped) => {
+                let layout = self.view().layout.iter();
+                *filled = layout.flat_map(|layout| layout.to_fill(env.id(self.host))).collect();
+            }
+            _ => {}
+        }
+        env.local(self.host, self.hop, Local::Control(ControlInput::Reported(report)));
     }
 
     pub(super) fn load(
@@ -155,6 +189,7 @@ impl Process {
         }
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub(super) fn perform_control(
         &mut self,
         effects: Vec<ControlEffect>,
@@ -190,7 +225,7 @@ impl Process {
                         Some(Sabotage::NewcomersHidden) => without_pending_replicas(&view),
                         _ => view,
                     };
-                    self.notify_shards(|| Input::View(Arc::clone(&view)), env);
+                    self.notify_shards(|| ShardInput::View(Arc::clone(&view)), env);
                 }
                 ControlEffect::SaveIdentity { boot, in_doubt, directory } => {
                     self.save(File::Identity { boot, in_doubt, directory }, disk, env);
@@ -222,10 +257,35 @@ impl Process {
         env.local(self.host, latency, Local::FileWritten);
     }
 
-    fn notify_shards(&self, input: impl Fn() -> Input, env: &mut Environment) {
+    fn notify_shards(&self, input: impl Fn() -> ShardInput, env: &mut Environment) {
         for shard in 0..self.shards.len() {
             env.local(self.host, self.hop, Local::Shard { shard, input: input() });
         }
+    }
+}
+
+/// The response that a sabotage makes up instead of sending a request.
+fn forge_reply(sabotage: Sabotage, lane: Lane, packet: &Packet) -> Option<v1::frame::Message> {
+    use Content::{Checkpoint, Leadership, Pull, Write};
+    use v1::frame::Message::{Compare, CompareReply, WriteReply};
+    const SAME: u32 = 0;
+    match (sabotage, &packet.content) {
+        // This spares hints, which use another peer connection.
+        (
+            Sabotage::RepairSkipped,
+            Write { minted: None, is_fallback: false } | Leadership(_) | Checkpoint(_),
+        ) if lane == Lane::Requests => {
+            let newest = packet.record.as_ref().map(Record::dot);
+            let reply = newest
+                .map(|dot| v1::WriteReply { timestamp: dot.time.to_bits(), actor: dot.actor.0 });
+            Some(WriteReply(reply.unwrap_or_default()))
+        }
+        (Sabotage::ComparisonFaked, Pull) => {
+            let Compare(compare) = packet.decode().message? else { return None };
+            let answers = vec![SAME; compare.questions.len()];
+            Some(CompareReply(v1::CompareReply { answers, ..Default::default() }))
+        }
+        _ => None,
     }
 }
 

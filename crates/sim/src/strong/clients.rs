@@ -9,7 +9,9 @@ use bytes::Bytes;
 use kvorum_history::model::versioned::Command;
 use kvorum_node::request::Scan;
 use kvorum_node::strong::ClientAnchor;
-use kvorum_node::{ClientRef, FailureKind, KeyspaceId, Operation, Request, Response, View};
+use kvorum_node::{
+    ClientOperation, ClientRef, ClientRequest, ClientResponse, FailureKind, KeyspaceId, View,
+};
 use kvorum_ring::{PartitionId, Partitions, Token};
 
 use super::Habits;
@@ -22,7 +24,7 @@ use crate::config::retries::Retries;
 use crate::environment::Environment;
 use crate::environment::event::{Event, HostIndex};
 use crate::random::{Purpose, Random};
-use crate::workload::KeyIndex;
+use crate::workload::{KeyIndex, attempt_of};
 
 /// How often a node offers a new anchor to its clients.
 const OFFER_INTERVAL: Duration = Duration::from_secs(1);
@@ -281,11 +283,9 @@ impl StrongClients {
     fn send(&mut self, session: usize, mut pending: Pending, env: &mut Environment) {
         let mut operation = match &pending.query {
             Query::One(task) => task.operation.clone(),
-            Query::Page(scan) => Operation::Scan(scan.clone()),
+            Query::Page(scan) => ClientOperation::Scan(scan.clone()),
         };
-        if let Operation::Put { attempt: Some(attempt), .. }
-        | Operation::Delete { attempt: Some(attempt), .. } = &mut operation
-        {
+        if let Some(Some(attempt)) = attempt_of(&mut operation) {
             let age_ms = (env.now - pending.invoked).as_millis() as u64;
             attempt.retried_after_ms = pending.is_in_doubt.then_some(age_ms);
         }
@@ -312,7 +312,7 @@ impl StrongClients {
             env.stats.lost_clients += 1;
             env.after(delay, Event::Disconnected { to });
         } else {
-            let request = Request { keyspace: self.keyspace, timeout, operation };
+            let request = ClientRequest::new(self.keyspace, timeout, operation);
             let mut delay = delay + env.gray.request_delay(host, env.now);
             if is_in_doubt && self.habits.is_patient && self.random.permille(SLOW_RECONNECTS) {
                 delay += self.random.millis(1000, 4000);
@@ -323,7 +323,12 @@ impl StrongClients {
     }
 
     /// Handles a response, or the end of the wait for one.
-    fn on_response(&mut self, to: ClientRef, response: Option<Response>, env: &mut Environment) {
+    fn on_response(
+        &mut self,
+        to: ClientRef,
+        response: Option<ClientResponse>,
+        env: &mut Environment,
+    ) {
         let session = to.session as usize;
         let Session { requests, pending, .. } = &mut self.sessions[session];
         let Some(mut pending) = pending.take_if(|_| *requests == to.request) else { return };
@@ -338,7 +343,7 @@ impl StrongClients {
         let is_rejected = match (response, &pending.query) {
             _ if renewal.is_some() => true,
             (None, _) => false,
-            (Some(Response::Failed(failure)), _) => matches!(
+            (Some(ClientResponse::Failed(failure)), _) => matches!(
                 failure.kind,
                 FailureKind::Invalid
                     | FailureKind::Precondition

@@ -5,15 +5,15 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use kvorum_history::model::versioned::{self, Command};
-use kvorum_node::strong::{Condition, Expiry, Update};
-use kvorum_node::{Attempt, Operation};
+use kvorum_node::strong::{Condition, Expiry, KeyCommand, Update};
+use kvorum_node::{Attempt, ClientOperation};
 
 use super::Habits;
 use super::script::step::Action;
 use crate::client::churn::{KEYS_PER_SECOND, MAX_THINK_MICROS};
 use crate::config::SimConfig;
 use crate::random::{Purpose, Random};
-use crate::workload::{KeyIndex, Mix, operation_of, value_of};
+use crate::workload::{KeyIndex, Mix, attempt_of, operation_of, value_of};
 
 /// The distance between the values that counters are set to.
 const COUNTER_STRIDE: i64 = 1_000_000;
@@ -34,7 +34,7 @@ pub(super) struct Seen {
 pub(super) struct Task {
     pub(super) key: KeyIndex,
     pub(super) command: Command,
-    pub(super) operation: Operation,
+    pub(super) operation: ClientOperation,
     pub(super) ttl: Option<Duration>,
     /// Whether the operation is a call, which a client must not retry.
     pub(super) is_call: bool,
@@ -65,7 +65,9 @@ impl Task {
     pub(super) fn has_id(&self) -> bool {
         matches!(
             self.operation,
-            Operation::Put { attempt: Some(_), .. } | Operation::Delete { attempt: Some(_), .. }
+            ClientOperation::Put { attempt: Some(_), .. }
+                | ClientOperation::Delete { attempt: Some(_), .. }
+                | ClientOperation::Command(KeyCommand { attempt: Some(_), .. })
         )
     }
 }
@@ -144,7 +146,7 @@ impl Workload {
     }
 
     pub(super) fn get(key: KeyIndex) -> Task {
-        let operation = Operation::Get { key: name(key), level: None, consistency: None };
+        let operation = ClientOperation::Get { key: name(key), level: None, consistency: None };
         Task { key, command: Command::Read, operation, ttl: None, is_call: false }
     }
 
@@ -167,7 +169,7 @@ impl Workload {
                 Task {
                     key,
                     command,
-                    operation: update.into_operation(name(key), None),
+                    operation: ClientOperation::update(name(key), update, None),
                     ttl: None,
                     is_call: false,
                 }
@@ -176,9 +178,7 @@ impl Workload {
             Action::Delete => self.write_if(key, false, None, Condition::Always),
             Action::Touch => self.overwrite(1 - key),
         };
-        if let Operation::Put { attempt, .. } | Operation::Delete { attempt, .. } =
-            &mut task.operation
-        {
+        if let Some(attempt) = attempt_of(&mut task.operation) {
             let has_id = !matches!(action, Action::Put | Action::Delete);
             let id = self.random.next();
             *attempt = has_id.then_some(Attempt { id, retried_after_ms: None, first_asked: None });
@@ -194,14 +194,14 @@ impl Workload {
             let attempt =
                 Attempt { id: self.random.next(), retried_after_ms: None, first_asked: None };
             let operation =
-                super::calls::increment(amount).into_operation(name(key), Some(attempt));
+                ClientOperation::update(name(key), super::calls::increment(amount), Some(attempt));
             return Task { key, command, operation, ttl, is_call: true };
         }
         let update = Update::Increment { amount, expiry: Expiry::Ttl(ttl.map(millis)) };
         Task {
             key,
             command,
-            operation: update.into_operation(name(key), self.attempt()),
+            operation: ClientOperation::update(name(key), update, self.attempt()),
             ttl,
             is_call: false,
         }
@@ -243,7 +243,7 @@ impl Workload {
         let (attempt, ttl_ms, context) = (self.attempt(), ttl.map(millis), Bytes::new());
         let (level, consistency) = (None, None);
         let operation = match (condition, has_value) {
-            (Condition::Always, true) => Operation::Put {
+            (Condition::Always, true) => ClientOperation::Put {
                 key: name(key),
                 value,
                 ttl_ms,
@@ -255,11 +255,15 @@ impl Workload {
                 copy: None,
             },
             (Condition::Always, false) => {
-                Operation::Delete { key: name(key), level, context, consistency, attempt }
+                ClientOperation::Delete { key: name(key), level, context, consistency, attempt }
             }
-            (condition, true) => Update::Set { condition, value, expiry: Expiry::Ttl(ttl_ms) }
-                .into_operation(name(key), attempt),
-            (condition, false) => Update::Delete { condition }.into_operation(name(key), attempt),
+            (condition, true) => {
+                let update = Update::Set { condition, value, expiry: Expiry::Ttl(ttl_ms) };
+                ClientOperation::update(name(key), update, attempt)
+            }
+            (condition, false) => {
+                ClientOperation::update(name(key), Update::Delete { condition }, attempt)
+            }
         };
         Task { key, command, operation, ttl, is_call: false }
     }

@@ -4,7 +4,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use kvorum_node::{Message, Record, StoredKey};
+use kvorum_ring::PartitionId;
 
 use super::{Host, World};
 use crate::environment::event::{Event, HostIndex, Local, Route};
@@ -38,10 +38,10 @@ impl World {
         self.env.gc?.scenario
     }
 
-    /// In a third of the runs, truncates the keyspace before the workload starts, so that its keys
-    /// are stored under another id than its own.
+    /// By default in a third of the runs, truncates the keyspace before the workload starts, so
+    /// that its keys are stored under another id than its own.
     pub(super) fn truncate_keyspace(&mut self) {
-        if self.gc_scenario().is_none() || !self.config.seed.is_multiple_of(3) {
+        if self.gc_scenario().is_none() || !self.simulation.has_truncations(3) {
             return;
         }
         let keyspace = self.config.keyspace();
@@ -107,28 +107,26 @@ impl World {
             held.push(event);
             return None;
         }
-        if let Event::Peer { route, lane, message, .. } = &event
-            && Traffic::Checkpoints.includes(*lane, message)
-            && let Some((key, _)) = written(message)
+        if let Event::Peer { route, lane, packet, .. } = &event
+            && Traffic::Checkpoints.includes(*lane, packet)
+            && let Some(partition) = packet.partition
         {
-            self.release_into_checkpoint(route.to.0, key);
+            self.release_into_checkpoint(route.to.0, partition);
             return self.disturb_checkpoint(*route, event);
         }
         Some(event)
     }
 
     /// Releases some of the delayed writes that the checkpoint in progress on `host` covers.
-    fn release_into_checkpoint(&mut self, host: HostIndex, checkpoint: &StoredKey) {
+    fn release_into_checkpoint(&mut self, host: HostIndex, partition: PartitionId) {
         if !self.env.is_up(host) {
             return;
         }
-        let closed_ms = self.hosts[host].disk.marks(checkpoint.partition()).closed;
+        let closed_ms = self.hosts[host].disk.marks(partition).closed;
         let GcFaults { random, active, .. } = &mut self.gc_faults;
         let mut is_released = |event: &mut Event| {
-            let Event::Peer { route, message, .. } = event else { return false };
-            let is_covered = written(message).is_some_and(|(key, record)| {
-                key.partition() == checkpoint.partition() && record.time().millis() <= closed_ms
-            });
+            let Event::Peer { route, packet, .. } = event else { return false };
+            let is_covered = packet.writes_to(partition) && packet.time_ms() <= closed_ms;
             route.to.0 == host && is_covered && random.permille(300)
         };
         let mut released = Vec::new();
@@ -158,9 +156,8 @@ impl World {
             0..4 => return None,
             4..8 => {
                 // The copy arrives during a later checkpoint.
-                if let Event::Peer { route, from, to, lane, row, sent, ref message } = event {
-                    let message = message.clone();
-                    let copy = Event::Peer { route, from, to, lane, row, sent, message };
+                if let Event::Peer { route, from, lane, sent, ref packet } = event {
+                    let copy = Event::Peer { route, from, lane, sent, packet: packet.clone() };
                     self.env.after(random.millis(1, 12_000), Event::Released(Box::new(copy)));
                 }
             }
@@ -185,17 +182,8 @@ impl World {
 }
 
 fn carries(flow: Flow, event: &Event) -> bool {
-    let Event::Peer { route, lane, message, .. } = event else { return false };
+    let Event::Peer { route, lane, packet, .. } = event else { return false };
     flow.from.contains(route.from.0)
         && flow.to.contains(route.to.0)
-        && flow.traffic.includes(*lane, message)
-}
-
-fn written(message: &Message) -> Option<(&StoredKey, &Record)> {
-    match message {
-        Message::Write { key, record, .. } | Message::Relayed { key, record, .. } => {
-            Some((key, record))
-        }
-        _ => None,
-    }
+        && flow.traffic.includes(*lane, packet)
 }

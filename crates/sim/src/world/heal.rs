@@ -56,7 +56,7 @@ impl World {
         if self.config.scenario == Some(Scenario::InterruptedHandoff) && self.strong.is_none() {
             self.interrupt_a_handoff();
         }
-        if self.config.has_mistakes() {
+        if self.simulation.has_mistakes() {
             self.correct_settings();
         }
         let ready = self.run_until(READY_TIMEOUT, |world| world.all_ready());
@@ -79,7 +79,7 @@ impl World {
             self.await_rebalancing();
             self.check_rebalancing_steps();
         }
-        if self.config.has_mistakes() {
+        if self.simulation.has_mistakes() {
             self.check_mistakes();
             // The last reads and writes rely on the configured number of replicas.
             if self.violations.iter().any(|it| matches!(it, Violation::Thinned { .. })) {

@@ -102,7 +102,7 @@ impl World {
                 trouble.lasts = trouble.lasts.min(BRIEF_FAULT);
             }
         }
-        if self.is_in(StrongScenario::Truncations) || self.config.seed.is_multiple_of(5) {
+        if self.is_in(StrongScenario::Truncations) || self.simulation.has_truncations(5) {
             self.schedule_truncation();
         }
         if self.is_in(StrongScenario::VersionFloors) {

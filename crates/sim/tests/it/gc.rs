@@ -2,8 +2,8 @@
 
 use kvorum_node::Mode;
 use kvorum_sim::{
-    Coverage, GcSabotage, GcScenario, GcViolationKind, Mix, Outcome, Scenario, SimConfig,
-    Simulation,
+    AnyViolation, Coverage, GcSabotage, GcScenario, GcViolationKind, Mix, Outcome, Scenario,
+    SimConfig, Simulation,
 };
 
 use crate::common::{clean_outcome, variations};
@@ -154,7 +154,11 @@ fn a_failure_shrinks_and_replays() {
                    late-copies --trace";
     assert!(smallest.complaint().contains(command), "{}", smallest.complaint());
     let found = |outcome: &Outcome| -> Vec<_> {
-        outcome.gc_violations.iter().map(|it| (it.kind, it.at, it.version)).collect()
+        let found = outcome.violations().filter_map(|violation| match violation {
+            AnyViolation::Gc(found) => Some((found.kind, found.at, found.version)),
+            _ => None,
+        });
+        found.collect()
     };
     assert!(found(&smallest).iter().any(|(kind, ..)| *kind == GcViolationKind::Resurrected));
     assert_eq!(found(&smallest.simulation().run(None)), found(&smallest));

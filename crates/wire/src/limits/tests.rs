@@ -29,7 +29,10 @@ fn nested_and_packed_elements_are_summed_over_the_message() {
     let frames = |counts: [usize; 2]| {
         let frames = counts.map(|count| {
             let fetch = v1::Fetch { parts: vec![300; count], ..Default::default() };
-            v1::Frame { message: Some(v1::frame::Message::Fetch(fetch)), ..Default::default() }
+            v1::Frame {
+                message: Some(v1::frame::Message::Fetch(Box::new(fetch))),
+                ..Default::default()
+            }
         });
         v1::Frames { frames: frames.into() }
     };

@@ -66,7 +66,8 @@ mod tests {
 
     fn content() -> impl Strategy<Value = Vec<u8>> {
         let lane = (any::<u64>(), vec(any::<u32>(), 0..9)).prop_map(|(op, parts)| {
-            let message = v1::frame::Message::Fetch(v1::Fetch { parts, ..Default::default() });
+            let message =
+                v1::frame::Message::Fetch(Box::new(v1::Fetch { parts, ..Default::default() }));
             let frame = v1::Frame { op, message: Some(message), ..Default::default() };
             v1::Frames { frames: vec![frame; 2] }.encode_to_vec()
         });

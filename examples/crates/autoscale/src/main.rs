@@ -9,7 +9,7 @@ use kvorum_client::{Client, Config};
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let endpoints = std::env::var("KVORUM_ENDPOINT")?;
     let client = Client::connect(Config::new(endpoints.split(','))).await?;
-    let status = client.status().await?;
+    let status = client.admin().status().await?.status;
 
     for size in [3, 5] {
         let mut policy = Policy::new(size, size);

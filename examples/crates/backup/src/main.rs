@@ -8,7 +8,7 @@ use kvorum_client::{Client, Config, NewKeyspace};
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let endpoints = std::env::var("KVORUM_ENDPOINT")?;
     let client = Client::connect(Config::new(endpoints.split(','))).await?;
-    client.create_keyspace(&NewKeyspace::new("invoices")).await?;
+    client.admin().create_keyspace(&NewKeyspace::new("invoices")).await?;
     let invoices = client.in_keyspace("invoices");
     invoices.put("1001", "paid").await?;
     invoices.put("1002", "open").await?;

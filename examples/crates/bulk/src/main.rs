@@ -9,7 +9,7 @@ use kvorum_dump::OutputFormat;
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let endpoints = std::env::var("KVORUM_ENDPOINT")?;
     let client = Client::connect(Config::new(endpoints.split(','))).await?;
-    client.create_keyspace(&NewKeyspace::new("logs")).await?;
+    client.admin().create_keyspace(&NewKeyspace::new("logs")).await?;
     let logs = client.in_keyspace("logs");
     for (day, line) in [("2025-03-01", "start"), ("2025-11-30", "stop"), ("2026-01-02", "start")] {
         logs.put(day, line).await?;

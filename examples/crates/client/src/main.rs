@@ -6,7 +6,7 @@ use kvorum_client::{Client, Config, NewKeyspace, ScanOptions};
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let endpoints = std::env::var("KVORUM_ENDPOINT")?;
     let client = Client::connect(Config::new(endpoints.split(','))).await?;
-    client.create_keyspace(&NewKeyspace::new("shop").mode("lww")).await?;
+    client.admin().create_keyspace(&NewKeyspace::new("shop").mode("lww")).await?;
     let shop = client.in_keyspace("shop");
     for written in shop.put_many([("order:1", "30"), ("order:2", "0"), ("order:3", "12")]).await {
         written?;

@@ -19,7 +19,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
     let client = Client::connect(Config::new([endpoint])).await?;
     client.put("greeting", "hello").await?;
-    let faults = FaultInjector::find(&client.status().await?.members, ["n3"].into_iter())?;
+    let faults =
+        FaultInjector::find(&client.admin().status().await?.status.members, ["n3"].into_iter())?;
     faults.kill("n3")?;
     println!("without n3: {:?}", client.get("greeting").await?.value());
 

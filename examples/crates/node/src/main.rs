@@ -18,18 +18,21 @@ fn main() {
         clock_floor: kvorum_vclock::Timestamp::MIN, max_drift_ms: 500,
         hedge_after: Duration::from_millis(20),
     };
-    let (mut shard, mut effects) = (Shard::new(config, Arc::new(view)), Vec::new());
+    let mut shard = Shard::with_options(ShardOptions::new(config), Arc::new(view));
+    let mut effects = Vec::new();
     let at = |elapsed: Duration| Now { elapsed, unix_ms: elapsed.as_millis() as u64 };
     let (from, timeout) = (ClientRef { session: 1, request: 1 }, Duration::from_secs(2));
-    let operation = Operation::Get { key: "user:1".into(), level: None, consistency: None };
-    let request = Request { keyspace: DEFAULT_KEYSPACE, timeout, operation };
-    shard.handle(at(Duration::ZERO), Input::Started, &mut effects);
-    shard.handle(at(Duration::ZERO), Input::Client { from, request }, &mut effects);
+    let operation = ClientOperation::Get { key: "user:1".into(), level: None, consistency: None };
+    let request = ClientRequest::new(DEFAULT_KEYSPACE, timeout, operation);
+    shard.step(at(Duration::ZERO), ShardInput::Started, &mut effects);
+    shard.step(at(Duration::ZERO), ShardInput::Client { from, request }, &mut effects);
 
-    // `Effect::Load` gets no answer, so only the timers are left.
-    let failed = |e: &Effect| matches!(e, Effect::Reply { response: Response::Failed { .. }, .. });
+    // `ShardEffect::Load` gets no answer, so only the timers are left.
+    let failed = |effect: &ShardEffect| {
+        matches!(effect, ShardEffect::Reply { response: ClientResponse::Failed { .. }, .. })
+    };
     while let Some(due) = shard.next_timeout() {
-        shard.handle_timeout(at(due), &mut effects);
+        shard.step(at(due), ShardInput::Timeout, &mut effects);
         if effects.iter().any(failed) {
             return println!("the read failed after {due:?}");
         }

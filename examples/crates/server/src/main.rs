@@ -21,9 +21,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             hint_bytes: 1 << 30, hint_age: std::time::Duration::from_secs(3600),
         };
         let ((stop, stopped), (announce, address)) = (oneshot::channel::<()>(), oneshot::channel());
-        let ready = |ready: &kvorum_server::Ready| _ = announce.send(ready.client.to_string());
+        let ready =
+            |node: &kvorum_server::Serving| _ = announce.send(node.ready.client.to_string());
         let shutdown = async { stopped.await.unwrap_or(()) };
-        let node = std::thread::spawn(|| kvorum_server::run(config, ready, shutdown));
+        let node = std::thread::spawn(|| kvorum_server::serve(config.into(), &[], ready, shutdown));
 
         let client = Client::connect(Config::new([address.await?])).await?;
         println!("start {start} found {:?}", client.get("last-start").await?.value());

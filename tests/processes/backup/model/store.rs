@@ -97,8 +97,10 @@ impl Store {
 
     /// Asserts that the node has the keyspaces and the keys of the model.
     pub(super) fn assert_state(&self, when: &str) {
-        let listed = block_on(async { client_of(&self.cluster, "default").keyspaces().await });
-        let listed = listed.unwrap().keyspaces;
+        let listed =
+            block_on(async { client_of(&self.cluster, "default").admin().keyspaces().await });
+        let listed = listed.unwrap().keyspaces.into_iter();
+        let listed = Vec::from_iter(listed.map(|described| described.keyspace));
         let existing = || KEYSPACES.iter().filter(|keyspace| self.state.has(keyspace.name));
         assert_eq!(
             BTreeSet::from_iter(listed.iter().map(|it| (&*it.name, &*it.mode, it.ttl))),
@@ -118,8 +120,10 @@ impl Store {
     fn create_if_missing(&mut self, Keyspace { name, mode, ttl }: Keyspace) {
         if !self.state.has(name) {
             let new = NewKeyspace::new(name).mode(mode).ttl(ttl);
-            block_on(async { client_of(&self.cluster, "default").create_keyspace(&new).await })
-                .unwrap();
+            block_on(async {
+                client_of(&self.cluster, "default").admin().create_keyspace(&new).await
+            })
+            .unwrap();
             self.state.0.insert(name, Keys::new());
         }
     }

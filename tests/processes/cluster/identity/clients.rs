@@ -71,7 +71,7 @@ fn endpoints_of_two_clusters_do_not_split_the_writes() {
     let named = both.cluster(&cluster_id(second.node("n1"))[..6]);
     block_on(async {
         let client = Client::lazy(named).unwrap();
-        client.create_keyspace(&kvorum_client::NewKeyspace::new("carts")).await.unwrap();
+        client.admin().create_keyspace(&kvorum_client::NewKeyspace::new("carts")).await.unwrap();
         client.trace("traced", None).await.unwrap();
         fill(&client).await;
     });

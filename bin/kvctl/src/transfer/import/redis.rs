@@ -13,6 +13,7 @@ use kvorum_client::{ClientTls, IdentityFiles, KeyspaceDescription};
 use kvorum_dump::Encoding;
 
 use crate::args::{self, ImportArgs};
+use crate::compat;
 use crate::output::{amended, quoted};
 use crate::target::Target;
 use crate::transfer::interrupt;
@@ -110,7 +111,7 @@ fn unreadable(url: &RedisUrl, error: &RedisError) -> Failure {
         RedisError::Tls(error) => {
             // The message's own advice is about nodes.
             let message = error.to_string();
-            let (why, _) = message.split_once("; ").unwrap_or((&message, ""));
+            let why = compat::without_tls_advice(&message);
             let advice = format!("give a private CA with --source-tls-ca; {scheme}");
             return Failure::new(Exit::Unavailable, format!("cannot read {url}: {why}; {advice}"));
         }

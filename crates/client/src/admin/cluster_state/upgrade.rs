@@ -7,8 +7,9 @@ use kvorum_wire::internal::v1::{FinishUpgradeRequest, HoldUpgradeRequest, ShowCl
 use tokio::time::{Instant, timeout_at};
 use tonic::{Response, Status};
 
-use crate::admin::calls::{self, UNKNOWN_CALL};
+use crate::admin::calls;
 use crate::admin::change::change;
+use crate::compat::error_text::is_unknown_call;
 use crate::routing::node::Node;
 use crate::transport::channel::Channel;
 use crate::{Client, ClusterState, Error};
@@ -36,7 +37,7 @@ impl Client {
         let timeout = self.core().config.timeout;
         let send = async move |node, _| call(node, is_held).await;
         let endpoint = match change(&self.core().routes, timeout, ClusterClient::new, send).await {
-            Err(Error::Protocol { endpoint, message }) if message == UNKNOWN_CALL => endpoint,
+            Err(Error::Protocol { endpoint, message }) if is_unknown_call(&message) => endpoint,
             result => return result,
         };
         let members = self.present().await?;

@@ -26,8 +26,9 @@ impl Client {
     /// Returns once all live members have applied the change, waiting at most two seconds for that.
     ///
     /// # Errors
-    /// As [`Client::alter_keyspace`]; if one keyspace does not exist, none is truncated.
-    /// [`Error::Invalid`] until a rolling upgrade to peer protocol 9 is complete.
+    /// As [`Admin::alter_keyspace`](crate::Admin::alter_keyspace); if one keyspace does not exist,
+    /// none is truncated. [`Error::Invalid`] until a rolling upgrade to peer protocol 9 is
+    /// complete.
     pub async fn truncate_keyspaces(
         &self,
         names: impl IntoIterator<Item = impl Into<String>>,

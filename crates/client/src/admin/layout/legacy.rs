@@ -23,7 +23,7 @@ impl Client {
             NodeChange::Replicate(_) | NodeChange::Set { .. } | NodeChange::Replace { .. }
         );
         // The health call and the safety check were added in the same version.
-        if !is_unchecked || options.force || !matches!(self.health().await, Ok(None)) {
+        if !is_unchecked || options.force || !matches!(self.reported_health().await, Ok(None)) {
             return Ok(());
         }
         let before = self.layout().await?;

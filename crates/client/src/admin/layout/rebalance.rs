@@ -95,7 +95,7 @@ impl Client {
         if is_settled(layout) {
             return false;
         }
-        match self.health().await {
+        match self.reported_health().await {
             Ok(Some(health)) => health.problems.iter().any(Problem::blocks_rebalancing),
             Ok(None) | Err(_) => needs_a_down_node(layout),
         }

@@ -87,8 +87,8 @@ impl Client {
     /// an insecure client.
     ///
     /// # Errors
-    /// As [`Client::status`]. An unresponsive member is not an error, and is listed in
-    /// [`SecurityStatus::unanswered`].
+    /// As [`Admin::status`](crate::Admin::status). An unresponsive member is not an error, and is
+    /// listed in [`SecurityStatus::unanswered`].
     pub async fn security_status(&self) -> Result<SecurityStatus, Error> {
         let core = self.core();
         let call = async |mut node: Service| node.status(v1::SecurityStatusRequest {}).await;

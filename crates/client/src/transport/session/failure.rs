@@ -6,8 +6,8 @@ use tonic::codegen::StdError;
 use tonic::{Code, Status};
 
 use crate::Cause;
+use crate::compat::error_text::plain;
 use crate::error::Root;
-use crate::retry::failures::plain;
 use crate::transport::socket::TlsFailure;
 
 /// The reason why a session ended, or could not take a request.

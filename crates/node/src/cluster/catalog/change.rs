@@ -101,10 +101,8 @@ impl Catalog {
         if matches!(change, CatalogChange::Create { .. }) && self.by_id(keyspace.id).is_some() {
             return Err(CatalogError::Exists { name: keyspace.name.to_string() });
         }
-        match wanted {
-            Some(bytes) => next.pair_bytes.insert(keyspace.id, bytes),
-            None => next.pair_bytes.remove(&keyspace.id),
-        };
+        let index = next.index_of(&keyspace.name)?;
+        next.entries[index].pair_bytes = wanted;
         next.version = self.version + 1;
         Ok((next, keyspace))
     }
@@ -122,7 +120,7 @@ impl Catalog {
     /// applies.
     #[must_use]
     pub fn pair_bytes(&self, id: KeyspaceId) -> Option<u32> {
-        self.pair_bytes.get(&id).copied()
+        self.entries[self.index_of_id(id)?].pair_bytes
     }
 
     /// Adds received or stored size limits to a catalog from [`Self::from_parts`].
@@ -135,8 +133,9 @@ impl Catalog {
     ) -> Result<Self, CatalogError> {
         for (id, bytes) in limits {
             check_pair_bytes(bytes)?;
-            self.by_id(id).ok_or(CatalogError::Unfit { what: "a size limit has no keyspace" })?;
-            self.pair_bytes.insert(id, bytes);
+            let what = "a size limit has no keyspace";
+            let index = self.index_of_id(id).ok_or(CatalogError::Unfit { what })?;
+            self.entries[index].pair_bytes = Some(bytes);
         }
         Ok(self)
     }

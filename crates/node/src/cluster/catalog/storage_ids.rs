@@ -28,6 +28,11 @@ pub(super) struct StorageIds {
 }
 
 impl StorageIds {
+    /// The keyspace that has this id of the ring.
+    pub(super) fn owner(&self, id: KeyspaceId) -> Option<KeyspaceId> {
+        self.owners.get(&id).copied()
+    }
+
     /// Gives a keyspace a fresh storage id.
     pub(super) fn renew(&mut self, keyspace: KeyspaceId) {
         self.retire(keyspace);

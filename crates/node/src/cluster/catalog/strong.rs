@@ -60,7 +60,7 @@ impl Catalog {
     /// Whether `id` is the id or the current storage id of a strong keyspace.
     #[must_use]
     pub fn is_strong(&self, id: KeyspaceId) -> bool {
-        self.has_strong() && self.strong.contains(&self.by_storage_id(id).map_or(id, |it| it.id))
+        self.has_strong && self.entry(id).is_some_and(|entry| entry.is_strong)
     }
 
     /// Marks received or stored keyspaces as strong, in a catalog from [`Self::from_parts`].
@@ -71,17 +71,20 @@ impl Catalog {
         mut self,
         ids: impl IntoIterator<Item = KeyspaceId>,
     ) -> Result<Self, CatalogError> {
-        self.strong = ids.into_iter().collect();
-        let is_lww = |id: &KeyspaceId| self.by_id(*id).is_some_and(|it| it.mode == Mode::Lww);
-        match self.strong.iter().all(is_lww) {
-            true => Ok(self),
-            false => Err(CatalogError::Unfit { what: "a strong keyspace has another mode" }),
+        self.entries.iter_mut().for_each(|entry| entry.is_strong = false);
+        self.has_strong = false;
+        for id in ids {
+            let lww = self.index_of_id(id).filter(|index| self.keyspaces[*index].mode == Mode::Lww);
+            let what = "a strong keyspace has another mode";
+            self.entries[lww.ok_or(CatalogError::Unfit { what })?].is_strong = true;
+            self.has_strong = true;
         }
+        Ok(self)
     }
 
     /// Whether any keyspace is strong.
     pub(crate) fn has_strong(&self) -> bool {
-        !self.strong.is_empty()
+        self.has_strong
     }
 
     pub(super) fn create_strong(
@@ -90,15 +93,15 @@ impl Catalog {
         ttl_ms: Option<u64>,
         pair_bytes: Option<u32>,
     ) -> Result<(Self, Keyspace), CatalogError> {
-        let mut plain = self.clone();
-        if self.by_name(name).is_some_and(|existing| !plain.strong.remove(&existing.id)) {
+        if self.by_name(name).is_some_and(|existing| !self.is_strong(existing.id)) {
             return Err(CatalogError::Exists { name: name.to_string() });
         }
         let (name, settings) = (Arc::clone(name), Settings::strong(ttl_ms));
         let create = CatalogChange::Create { name, mode: Mode::Lww, settings };
-        let (mut next, keyspace) = plain.define(&create, Some(pair_bytes))?;
-        next.strong.insert(keyspace.id);
-        Ok((next, keyspace))
+        // Without the flags, `define` compares an existing keyspace like any other.
+        let (next, keyspace) = self.clone().with_strong([])?.define(&create, Some(pair_bytes))?;
+        let strong = self.keyspaces.iter().map(|other| other.id).filter(|id| self.is_strong(*id));
+        Ok((next.with_strong(strong.chain([keyspace.id]))?, keyspace))
     }
 
     /// Checks the altered settings of a keyspace, if it is strong.

@@ -16,11 +16,7 @@ impl Catalog {
     /// storage id; 0 if it has no floor.
     #[must_use]
     pub fn version_floor(&self, id: KeyspaceId) -> u64 {
-        if self.version_floors.is_empty() {
-            return 0;
-        }
-        let id = self.by_storage_id(id).map_or(id, |keyspace| keyspace.id);
-        self.version_floors.get(&id).copied().unwrap_or(0)
+        self.entry(id).map_or(0, |entry| entry.version_floor)
     }
 
     /// Adds received or stored floors to a catalog from [`Self::with_strong`]. 0 is no floor.
@@ -32,11 +28,10 @@ impl Catalog {
         floors: impl IntoIterator<Item = (KeyspaceId, u64)>,
     ) -> Result<Self, CatalogError> {
         for (id, floor) in floors.into_iter().filter(|(_, floor)| *floor > 0) {
-            if floor > MAX_FLOOR || !self.strong.contains(&id) {
-                let what = "a version floor is out of range, or has no strong keyspace";
-                return Err(CatalogError::Unfit { what });
-            }
-            self.version_floors.insert(id, floor);
+            let entry = self.index_of_id(id).map(|index| &mut self.entries[index]);
+            let entry = entry.filter(|entry| entry.is_strong && floor <= MAX_FLOOR);
+            let what = "a version floor is out of range, or has no strong keyspace";
+            entry.ok_or(CatalogError::Unfit { what })?.version_floor = floor;
         }
         Ok(self)
     }

@@ -22,16 +22,38 @@ use crate::{BACKUP_PROTOCOL, BackupRecord, ChangeId, Cluster, Keyspace, Keyspace
 /// Maximum number of pending changes on this node.
 const MAX_PENDING: usize = 64;
 
-/// A change requested by an operator.
+/// A change and its requester, for [`Control::propose`](crate::Control::propose).
 #[derive(Clone, Debug)]
-pub(in crate::control) enum ChangeKind {
+#[non_exhaustive]
+pub struct Proposal {
+    change: ClusterChange,
+    /// The change is rejected if this user lacks the right in the state to which it would apply.
+    pub requester: Option<Requester>,
+}
+
+impl Proposal {
+    /// `requester` is `None` if the change needs no right, as for a holder of the cluster key.
+    #[must_use]
+    pub fn new(change: ClusterChange, requester: Option<Requester>) -> Self {
+        Self { change, requester }
+    }
+}
+
+/// A change of the cluster state that an operator can request.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum ClusterChange {
+    /// Changes keyspaces.
     Keyspace(KeyspaceChange),
+    /// Changes the layout.
     Layout(LayoutRequest),
+    /// Changes users or the security policy.
     Security(SecurityRequest),
+    /// Records a backup as the last one, unless it or a later one is already.
     Backup(BackupRecord),
 }
 
-impl ChangeKind {
+impl ClusterChange {
     /// Whether the change may share a version with others. Replica sets change once per version.
     fn is_batchable(&self) -> bool {
         let Self::Keyspace(change) = self else { return false };
@@ -42,10 +64,8 @@ impl ChangeKind {
 #[derive(Debug)]
 struct Change {
     ticket: u64,
-    kind: ChangeKind,
+    request: Proposal,
     deadline: Duration,
-    /// `None` if the change needs no right, as for a holder of the cluster key.
-    requester: Option<Requester>,
     /// Whether the latest prepare phase began after the request. Earlier promises do not prove that
     /// the state was still the newest at the time of the request.
     precedes_prepare: bool,
@@ -71,7 +91,7 @@ impl Changes {
     pub(in crate::control) fn push(
         &mut self,
         ticket: u64,
-        kind: ChangeKind,
+        request: Proposal,
         timeout: Duration,
         cx: &mut Context,
     ) {
@@ -83,18 +103,15 @@ impl Changes {
         let deadline = cx.elapsed().saturating_add(timeout);
         self.queue.push_back(Change {
             ticket,
-            kind,
+            request,
             deadline,
-            requester: None,
             precedes_prepare: false,
             proposed: None,
         });
     }
 
-    pub(super) fn attribute(&mut self, ticket: u64, requester: Requester) {
-        if let Some(change) = self.queue.iter_mut().find(|change| change.ticket == ticket) {
-            change.requester = Some(requester);
-        }
+    pub(in crate::control) fn pending(&mut self, ticket: u64) -> Option<&mut Proposal> {
+        Some(&mut self.queue.iter_mut().find(|change| change.ticket == ticket)?.request)
     }
 
     /// Records that a prepare phase begins.
@@ -118,11 +135,11 @@ impl Changes {
         }
         let now_ms = cx.now().unix_ms;
         let apply = |change: &Change, state: &Cluster| {
-            if let Some(requester) = &change.requester {
+            if let Some(requester) = &change.request.requester {
                 requester.check(state.catalog.security(), now_ms)?;
             }
             let id = ChangeId { node: topo.me, ticket: change.ticket };
-            changed(topo, state, id, &change.kind, now_ms)
+            changed(topo, state, id, &change.request.change, now_ms)
         };
         let mut next = loop {
             let first = self.queue.front_mut()?;
@@ -138,8 +155,8 @@ impl Changes {
             complete(first.ticket, outcome, cx);
             self.queue.pop_front();
         };
-        for change in self.queue.iter_mut().take_while(|change| change.kind.is_batchable()).skip(1)
-        {
+        let batch = self.queue.iter_mut().take_while(|queued| queued.request.change.is_batchable());
+        for change in batch.skip(1) {
             change.proposed = Some(apply(change, &next).map(|(state, keyspace)| {
                 next = state.at(next.version);
                 keyspace
@@ -213,11 +230,11 @@ fn changed(
     topo: Topology<'_>,
     current: &Cluster,
     id: ChangeId,
-    kind: &ChangeKind,
+    kind: &ClusterChange,
     now_ms: u64,
 ) -> Result<(Cluster, Option<Keyspace>), ChangeError> {
     match kind {
-        ChangeKind::Keyspace(change) => {
+        ClusterChange::Keyspace(change) => {
             if let KeyspaceChange::RaiseVersionFloor { version, .. } = change {
                 check_version_floor(*version, now_ms)?;
             }
@@ -227,12 +244,12 @@ fn changed(
             }
             Ok((next, Some(keyspace)))
         }
-        ChangeKind::Backup(backup) => {
+        ClusterChange::Backup(backup) => {
             let protocol = protocol_for(topo, current, "recording a backup", BACKUP_PROTOCOL)?;
             Ok((Cluster { protocol, ..current.with_backup(id, backup, now_ms) }, None))
         }
-        ChangeKind::Layout(request) => Ok((with_request(topo, current, id, request)?, None)),
-        ChangeKind::Security(request) => {
+        ClusterChange::Layout(request) => Ok((with_request(topo, current, id, request)?, None)),
+        ClusterChange::Security(request) => {
             Ok((with_security_request(topo, current, id, request, now_ms)?, None))
         }
     }

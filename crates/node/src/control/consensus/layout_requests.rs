@@ -65,7 +65,7 @@ pub enum NodeChange {
 }
 
 /// An operator's request to change the layout, with its options. See
-/// [`Control::change_layout`](crate::Control::change_layout).
+/// [`Control::propose`](crate::Control::propose).
 #[derive(Clone, Debug, PartialEq)]
 pub struct LayoutRequest {
     action: Action,

@@ -2,7 +2,7 @@
 //! crash.
 //!
 //! 1. Before the node serves requests, the cluster records the loss: its replicas are marked as
-//!    recovering, and their replica sets get a new version (`shard/replica_sets.rs`). Until then
+//!    recovering, and their replica sets get a new version (`shard/dispatch/peers.rs`). Until then
 //!    the reason is kept in the identity file, since the process may be killed at any time.
 //! 2. The node accepts writes, and resyncs each partition from the other replicas
 //!    (`shard/repair/streaming.rs`).

@@ -11,8 +11,8 @@
 //! fewer than two, may misjudge its clock, but the replicas still enforce their limit.
 //!
 //! Peer clocks are stored relative to this node's *monotonic* time. If the local wall clock jumps,
-//! all offsets therefore change immediately, without a new message. `shard/clock.rs` bounds the
-//! timestamps that a shard issues before the jump is detected.
+//! all offsets therefore change immediately, without a new message. `shard/context/clock.rs` bounds
+//! the timestamps that a shard issues before the jump is detected.
 
 use core::time::Duration;
 use std::collections::BTreeMap;

@@ -266,22 +266,23 @@ impl Bench {
         self.input(n, ControlInput::Message(message));
     }
 
-    pub(super) fn change_layout(&mut self, n: u64, ticket: u64, request: LayoutRequest) {
-        let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
-        self.at(n).control.change_layout(now, ticket, request, seconds(5), &mut effects);
+    fn propose(&mut self, n: u64, ticket: u64, proposal: Proposal) {
+        let now = self.clock_of(&address(n));
+        let mut effects = Vec::new();
+        self.at(n).control.propose(now, ticket, proposal, seconds(5), &mut effects);
         self.perform(address(n), effects);
+    }
+
+    pub(super) fn change_layout(&mut self, n: u64, ticket: u64, request: LayoutRequest) {
+        self.propose(n, ticket, Proposal::new(ClusterChange::Layout(request), None));
     }
 
     pub(super) fn change_keyspaces(&mut self, n: u64, ticket: u64, change: crate::KeyspaceChange) {
-        let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
-        self.at(n).control.change_keyspaces(now, ticket, change, seconds(5), &mut effects);
-        self.perform(address(n), effects);
+        self.propose(n, ticket, Proposal::new(ClusterChange::Keyspace(change), None));
     }
 
     pub(super) fn change_security(&mut self, n: u64, ticket: u64, request: SecurityRequest) {
-        let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
-        self.at(n).control.change_security(now, ticket, request, seconds(5), &mut effects);
-        self.perform(address(n), effects);
+        self.propose(n, ticket, Proposal::new(ClusterChange::Security(request), None));
     }
 
     /// Requests a change on behalf of a user.
@@ -292,11 +293,8 @@ impl Bench {
         change: kvorum_auth::Change,
         requester: Requester,
     ) {
-        let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
-        let control = &mut self.at(n).control;
-        control.change_security(now, ticket, change.into(), seconds(5), &mut effects);
-        control.attribute_change(ticket, requester);
-        self.perform(address(n), effects);
+        let change = ClusterChange::Security(change.into());
+        self.propose(n, ticket, Proposal::new(change, Some(requester)));
     }
 
     pub(super) fn recover(&mut self, n: u64, is_forced: bool) -> Result<(), String> {
@@ -327,7 +325,7 @@ impl Bench {
         self.perform(to, effects);
     }
 
-    fn perform(&mut self, me: Address, effects: Vec<ControlEffect>) {
+    pub(super) fn perform(&mut self, me: Address, effects: Vec<ControlEffect>) {
         let mut inputs = Vec::new();
         for effect in effects {
             let process = self.processes.get_mut(&me).expect("the process is running");

@@ -12,7 +12,7 @@ fn secured(config: ControlConfig) -> ControlConfig {
     ControlConfig { protocols: 7..=SECURITY_PROTOCOL, ..config }
 }
 
-fn three_nodes() -> Bench {
+pub(super) fn three_nodes() -> Bench {
     let mut bench = Bench::default();
     for config in [founder(1, 3), new_node(2), new_node(3)] {
         bench.start(secured(config));
@@ -21,7 +21,7 @@ fn three_nodes() -> Bench {
     bench
 }
 
-fn create_root(seed: u8) -> Change {
+pub(super) fn create_root(seed: u8) -> Change {
     let token = Some(Token::from_random([seed; 32]).record(WALL, None));
     let (rights, limits) = (Rights::all(), RateLimits::default());
     Change::CreateUser { name: "root".into(), rights, limits, token }

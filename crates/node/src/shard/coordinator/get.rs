@@ -16,24 +16,23 @@ use bytes::Bytes;
 use kvorum_quorum::{self as quorum, Level, Outcome, QuorumSet, ReplicaSet, Requirement};
 
 use super::fallbacks::Fallbacks;
-use super::preference::RequestedLevel;
+use super::preference::{Preference, RequestedLevel};
 use super::reading::{Need, Reading};
+use super::{ChildResult, Coordinator, Env};
 use crate::data::record::Pruned;
 use crate::data::{context, record};
-use crate::shard::common::{Common, Next, NoResponse, Origin};
-use crate::shard::in_flight::{ChildResult, InFlight};
-use crate::shard::trace::TraceEvent;
-use crate::shard::{Preference, StoreError};
+use crate::shard::context::{Context, NoResponse, Origin};
+use crate::shard::operation::InFlight;
 use crate::{
-    Consistency, Failure, FailureKind, KeyspaceId, Message, NodeId, Op, Record, Replicas,
-    RequestPhase, Response, StoredKey,
+    Body, ClientResponse, Consistency, FailureKind, KeyspaceId, NodeId, Op, Record, Replicas,
+    RequestError, RequestPhase, StoreError, StoredKey, TraceEvent,
 };
 
 /// Records up to this size are transferred instead of compared by digest.
 const SMALL: usize = 64;
 
 #[derive(Debug)]
-pub(in crate::shard) struct Get {
+pub(crate) struct Get {
     op: Op,
     origin: Origin,
     key: StoredKey,
@@ -57,7 +56,7 @@ pub(in crate::shard) struct Get {
     /// For a strict read, the write quorum that must hold the result.
     strict: Option<Box<Need>>,
     repair: Option<Box<quorum::Repair>>,
-    /// Whether the read is being repeated because of [`Common::has_old_value`].
+    /// Whether the read is being repeated because of `Store::has_old_value`.
     is_repeated: bool,
 }
 
@@ -88,16 +87,16 @@ enum Own {
 impl Get {
     /// # Errors
     /// The client's error, if the read can be rejected up front.
-    pub(in crate::shard) fn new(
-        common: &mut Common,
+    pub(crate) fn new(
+        env: &mut Env<'_>,
         origin: Origin,
         preference: Preference,
         key: StoredKey,
         (level, consistency): (Option<Level>, Option<Consistency>),
         deadline: Duration,
-    ) -> Result<Self, Failure> {
-        let consistency = common.consistency_of(key.keyspace(), consistency);
-        let settings = common.settings(key.keyspace());
+    ) -> Result<Self, RequestError> {
+        let consistency = env.cx.consistency_of(key.keyspace(), consistency);
+        let settings = env.cx.settings(key.keyspace());
         let fallbacks = preference.fallback_count(consistency);
         // A strict read needs a write quorum to hold its result, so the error must not suggest a
         // lower level.
@@ -120,7 +119,7 @@ impl Get {
             keyspace_level: settings.read,
             min_replicas: settings.min_read,
         });
-        let reading = Reading::new(common, preference, (need, min_replicas), fallbacks, deadline)?;
+        let reading = Reading::new(env, preference, (need, min_replicas), fallbacks, deadline)?;
         Ok(Self::start(origin, key, reading, strict))
     }
 
@@ -129,16 +128,16 @@ impl Get {
     ///
     /// # Errors
     /// Too few replicas are up.
-    pub(in crate::shard) fn for_write(
-        common: &mut Common,
+    pub(crate) fn for_write(
+        env: &mut Env<'_>,
         write: Op,
         preference: Preference,
         key: StoredKey,
         (read, hold): (Requirement, Option<Requirement>),
         deadline: Duration,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, RequestError> {
         let exactly = |requirement| Need::Exactly(Box::new(requirement));
-        let reading = Reading::new(common, preference, (exactly(read), None), 0, deadline)?;
+        let reading = Reading::new(env, preference, (exactly(read), None), 0, deadline)?;
         Ok(Self::start(Origin::Parent(write), key, reading, hold.map(exactly)))
     }
 
@@ -170,91 +169,91 @@ impl Get {
     }
 
     /// Discards all responses and reads `key` under the current view.
-    fn start_again(&mut self, common: &mut Common, key: Result<StoredKey, Failure>) {
+    fn start_again(&mut self, env: &mut Env<'_>, key: Result<StoredKey, RequestError>) {
         if let Origin::Parent(_) = self.origin {
-            return common.end(); // The write restarts with a new pre-read.
+            return env.cx.end(); // The write restarts with a new pre-read.
         }
-        match key.and_then(|key| Ok((key, self.reading.again(common)?))) {
+        match key.and_then(|key| Ok((key, self.reading.again(env)?))) {
             Ok((key, reading)) => {
                 let strict = self.strict.take().map(|strict| *strict);
                 *self = Self::start(self.origin, key, reading, strict);
-                common.restart();
+                env.cx.restart();
             }
             Err(failure) => {
-                fail(common, self.origin, failure);
-                common.end();
+                fail(env, self.origin, failure);
+                env.cx.end();
             }
         }
     }
 
-    fn execute(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
+    fn execute(&mut self, env: &mut Env<'_>, mut decisions: Vec<quorum::Effect>) {
         // Send repairs before finishing, even those that the read need not wait for.
         decisions.sort_by_key(|decision| matches!(decision, quorum::Effect::Done(_)));
         for decision in decisions.drain(..) {
             match decision {
-                quorum::Effect::Send { replica } => self.send(common, replica),
-                quorum::Effect::StandIn { replica } => self.ask_fallback(common, replica),
-                quorum::Effect::Repair { replica } => self.send_repair(common, replica),
-                quorum::Effect::Done(outcome) => self.finish(common, outcome),
+                quorum::Effect::Send { replica } => self.send(env, replica),
+                quorum::Effect::StandIn { replica } => self.ask_fallback(env, replica),
+                quorum::Effect::Repair { replica } => self.send_repair(env, replica),
+                quorum::Effect::Done(outcome) => self.finish(env, outcome),
                 quorum::Effect::Hint { .. } => unreachable!("a read leaves no hints"),
             }
         }
-        common.keep_decisions(decisions);
-        if common.continues() {
+        env.state.keep_decisions(decisions);
+        if env.cx.continues() {
             let next = match &self.repair {
                 Some(repair) => repair.next_timeout(),
                 None => self.reading.tally.next_timeout(),
             };
-            self.reading.watch(common, self.op, next);
+            self.reading.watch(env.cx, self.op, next);
         }
     }
 
-    fn send(&mut self, common: &mut Common, replica: usize) {
+    fn send(&mut self, env: &mut Env<'_>, replica: usize) {
         if !self.reading.preference.is_me(replica) {
             if matches!(self.own, Own::Reading) {
                 self.deferred.insert(replica);
             } else {
-                self.ask(common, replica);
+                self.ask(env.cx, replica);
             }
-        } else if common.view.is_silent(self.key.partition()) {
-            self.vote(common, quorum::Input::Error { replica });
+        } else if env.cx.view().is_silent(self.key.partition()) {
+            self.vote(env, quorum::Input::Error { replica });
         } else {
-            self.own = match common.overlay.newest(&self.key) {
+            self.own = match env.store.overlay().newest(&self.key) {
                 Some((record, _)) => Own::Known(record.cloned()),
                 None => Own::Reading,
             };
-            let loading = common.load(self.op, self.key.clone(), self.reading.deadline);
+            let loading = env.store.load(env.cx, self.op, self.key.clone(), self.reading.deadline);
             if let Err(error) = loading {
-                self.on_loaded(common, Err(error));
+                self.on_loaded(env, Err(error));
             }
         }
     }
 
-    fn ask(&mut self, common: &mut Common, replica: usize) {
+    fn ask(&mut self, cx: &mut Context, replica: usize) {
         let known = match &self.own {
             Own::Known(Some(record)) if record.as_bytes().len() > SMALL => Some(record.digest()),
             _ => None,
         };
         let (node, row) = self.reading.preference.address(replica);
         let (op, key) = (self.op, self.key.clone());
-        let message = Message::Read { op, key, known, stand_in_for: None };
-        common.ask(node, row, self.reading.deadline, message);
+        let message = Body::Read { op, key, known, fallback_for: None };
+        cx.ask(node, row, self.reading.deadline, message);
     }
 
     /// Queries the replicas whose requests were waiting for the local digest, with or without it.
-    fn ask_deferred(&mut self, common: &mut Common) {
+    fn ask_deferred(&mut self, cx: &mut Context) {
         for replica in core::mem::replace(&mut self.deferred, ReplicaSet::EMPTY).iter() {
-            self.ask(common, replica);
+            self.ask(cx, replica);
         }
     }
 
     /// Queries the next fallback, which may be this node, for its hint for `replica`.
-    fn ask_fallback(&mut self, common: &mut Common, replica: usize) {
+    fn ask_fallback(&mut self, env: &mut Env<'_>, replica: usize) {
         let preference = &self.reading.preference;
         let next = preference.fallbacks(replica).find(|node| !self.fallbacks.was_asked(*node));
         let Some(node) = next else {
             if self.empty_fallbacks == 0 || self.reading.needs_copies() {
-                return self.vote(common, quorum::Input::NoStandIn { replica });
+                return self.vote(env, quorum::Input::NoStandIn { replica });
             }
             self.empty_fallbacks -= 1;
             self.without_hint.insert(replica);
@@ -262,26 +261,28 @@ impl Get {
         };
         let (target, row) = preference.address(replica);
         self.fallbacks.ask(node, replica);
-        let (op, key, stand_in_for) = (self.op, self.key.clone(), Some(target));
-        let message = Message::Read { op, key, known: None, stand_in_for };
-        common.ask(node, row, self.reading.deadline, message);
+        let op = self.op;
+        let key = self.key.clone();
+        let fallback_for = Some(target);
+        let message = Body::Read { op, key, known: None, fallback_for };
+        env.cx.ask(node, row, self.reading.deadline, message);
     }
 
     /// Handles a fallback's response. `None` means that it has no hint or has failed.
-    fn on_fallback_response(&mut self, common: &mut Common, node: NodeId, record: Option<Record>) {
+    fn on_fallback_response(&mut self, env: &mut Env<'_>, node: NodeId, record: Option<Record>) {
         let Some(replica) = self.fallbacks.close(node) else { return };
         if record.is_some() {
             self.merge(None, record);
-            self.vote(common, quorum::Input::StoodIn { replica });
+            self.vote(env, quorum::Input::StoodIn { replica });
         } else {
-            self.ask_fallback(common, replica);
-            self.count_empty_fallback(common);
+            self.ask_fallback(env, replica);
+            self.count_empty_fallback(env);
         }
     }
 
     /// A fallback without a hint adds nothing to the result. So it counts only beside a complete
     /// replica, and only once no other node can still respond.
-    fn count_empty_fallback(&mut self, common: &mut Common) {
+    fn count_empty_fallback(&mut self, env: &mut Env<'_>) {
         let Some(replica) = self.without_hint.iter().next() else { return };
         let Reading { tally, preference, .. } = &self.reading;
         if tally.outcome().is_some() || !tally.open().is_empty() || self.fallbacks.any_is_open() {
@@ -289,17 +290,17 @@ impl Get {
         }
         self.without_hint.remove(replica);
         if tally.answered().iter().any(|position| preference.replica(position).is_complete()) {
-            self.vote(common, quorum::Input::StoodIn { replica });
+            self.vote(env, quorum::Input::StoodIn { replica });
         } else {
-            self.vote(common, quorum::Input::NoStandIn { replica });
+            self.vote(env, quorum::Input::NoStandIn { replica });
         }
     }
 
     /// Handles a replica's response.
-    fn replica_answered(&mut self, common: &mut Common, replica: usize, record: Option<Record>) {
+    fn replica_answered(&mut self, env: &mut Env<'_>, replica: usize, record: Option<Record>) {
         if !self.reading.tally.answered().contains(replica) && self.repair.is_none() {
             self.merge(Some(replica), record);
-            self.vote(common, quorum::Input::Answer { replica });
+            self.vote(env, quorum::Input::Answer { replica });
         }
     }
 
@@ -319,29 +320,29 @@ impl Get {
         self.newest = merged;
     }
 
-    fn vote(&mut self, common: &mut Common, vote: quorum::Input) {
+    fn vote(&mut self, env: &mut Env<'_>, vote: quorum::Input) {
         if self.repair.is_none() {
-            let decisions = self.reading.vote(common, vote);
-            self.execute(common, decisions);
-            self.count_empty_fallback(common);
+            let decisions = self.reading.vote(env, vote);
+            self.execute(env, decisions);
+            self.count_empty_fallback(env);
         }
     }
 
     /// Whether a replica may be missing the result because it has purged a newer tombstone.
-    fn may_be_purged(&self, common: &Common) -> bool {
+    fn may_be_purged(&self, env: &Env<'_>) -> bool {
         let is_complete = |replica| self.reading.preference.replica(replica).is_complete();
         self.behind.iter().any(is_complete)
             && !(self.is_repeated
                 || self.repair.is_some()
                 || matches!(self.origin, Origin::Parent(_)))
-            && self.newest.as_ref().is_some_and(|record| common.has_old_value(record))
+            && self.newest.as_ref().is_some_and(|record| env.store.has_old_value(env.cx, record))
     }
 
     /// Handles the outcome of the read quorum, or of the write-back that follows it.
-    fn finish(&mut self, common: &mut Common, outcome: Outcome) {
-        if outcome == Outcome::Reached && self.may_be_purged(common) {
-            self.repair_behind(common);
-            self.start_again(common, Ok(self.key.clone()));
+    fn finish(&mut self, env: &mut Env<'_>, outcome: Outcome) {
+        if outcome == Outcome::Reached && self.may_be_purged(env) {
+            self.repair_behind(env);
+            self.start_again(env, Ok(self.key.clone()));
             self.is_repeated = true;
             return;
         }
@@ -352,82 +353,82 @@ impl Get {
         {
             return match need.of(&self.reading.preference) {
                 Ok(requirement) if matches!(self.origin, Origin::Parent(_)) => {
-                    self.start_write_back(common, requirement);
+                    self.start_write_back(env.cx, requirement);
                 }
                 Ok(write) => {
                     let requirement = write_back_quorum(&write, self.reading.tally.requirement());
-                    self.start_write_back(common, requirement);
+                    self.start_write_back(env.cx, requirement);
                 }
                 Err(failure) => {
-                    fail(common, self.origin, failure);
-                    common.end();
+                    fail(env, self.origin, failure);
+                    env.cx.end();
                 }
             };
         }
-        common.end();
-        self.reading.time_unresponsive(common);
+        env.cx.end();
+        self.reading.time_unresponsive(env.cx);
         let found = match outcome {
-            Outcome::Reached => Ok(self.merge_and_repair(common)),
+            Outcome::Reached => Ok(self.merge_and_repair(env)),
             Outcome::Impossible | Outcome::TimedOut => Err(match &self.repair {
                 Some(repair) => self.repair_failure(repair, outcome),
-                None => self.reading.failure(common, outcome),
+                None => self.reading.failure(env.cx, outcome),
             }),
         };
         match (self.origin, found) {
-            (origin, Err(failure)) => fail(common, origin, failure),
+            (origin, Err(failure)) => fail(env, origin, failure),
             (Origin::Parent(write), found) => {
-                common.then(Next::Notify(write, ChildResult::Read(found)));
+                env.notify(write, ChildResult::Read(found));
             }
             (origin, Ok((newest, replicas))) => {
-                let response = self.response(common, newest, replicas);
-                common.time(RequestPhase::Read, self.reading.asked_at);
-                common.respond(origin, response);
+                let response = self.response(env.cx, newest, replicas);
+                env.cx.time(RequestPhase::Read, self.reading.asked_at);
+                env.cx.respond(origin, response);
             }
         }
     }
 
     /// Returns the merged record and the replica counts, and starts read repair for stale replicas.
-    fn merge_and_repair(&mut self, common: &mut Common) -> (Option<Record>, Replicas) {
-        common.report_pruned(&self.key, take(&mut self.pruned));
-        self.repair_behind(common);
+    fn merge_and_repair(&mut self, env: &mut Env<'_>) -> (Option<Record>, Replicas) {
+        env.cx.report_pruned(&self.key, take(&mut self.pruned));
+        self.repair_behind(env);
         let agreed = self.repair.as_ref().map_or(self.holders, |repair| repair.answered());
         (self.newest.take(), self.reading.replicas(agreed.len()))
     }
 
-    fn response(&self, common: &Common, newest: Option<Record>, replicas: Replicas) -> Response {
-        let as_of_ms = common.unix_ms();
-        let context = self.seal_context(common, newest.as_ref());
+    fn response(&self, cx: &Context, newest: Option<Record>, replicas: Replicas) -> ClientResponse {
+        let as_of_ms = cx.unix_ms();
+        let context = self.seal_context(cx, newest.as_ref());
         let record = newest.filter(|record| record.is_live(as_of_ms));
         if record.is_none() && self.reading.tally.answered().is_empty() {
             let message = "only fallback nodes were reachable, and only a replica can confirm \
                            that a key is absent. Try again";
-            return Response::Failed(Failure::new(FailureKind::Rejected, message));
+            return ClientResponse::Failed(RequestError::new(FailureKind::Rejected, message));
         }
-        Response::Value { record, context, as_of_ms, replicas }
+        ClientResponse::Value { record, context, as_of_ms, replicas }
     }
 
     /// Encodes the authenticated causal context for the client. An absent key has a context too.
     /// Empty until this node knows the cluster secret.
-    fn seal_context(&self, common: &Common, record: Option<&Record>) -> Bytes {
-        let Some(secret) = common.view.catalog.secret() else { return Bytes::new() };
+    fn seal_context(&self, cx: &Context, record: Option<&Record>) -> Bytes {
+        let Some(secret) = cx.view().catalog.secret() else { return Bytes::new() };
         let seen = record.map(Record::context).unwrap_or_default();
         context::seal(secret, &self.key, &seen)
     }
 }
 
 /// Reports a failed read to its origin.
-fn fail(common: &mut Common, origin: Origin, failure: Failure) {
+fn fail(env: &mut Env<'_>, origin: Origin, failure: RequestError) {
     match origin {
-        Origin::Parent(write) => common.then(Next::Notify(write, ChildResult::Read(Err(failure)))),
-        origin => common.respond(origin, Response::Failed(failure)),
+        Origin::Parent(write) => env.notify(write, ChildResult::Read(Err(failure))),
+        origin => env.cx.respond(origin, ClientResponse::Failed(failure)),
     }
 }
 
-impl InFlight for Get {
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+impl InFlight<Coordinator> for Get {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         (self.op, self.reading.wake) = (op, Duration::MAX);
         let decided = core::mem::take(&mut self.decided);
-        self.execute(common, decided);
+        self.execute(env, decided);
     }
 
     fn waits_for(&self, node: NodeId) -> bool {
@@ -441,11 +442,11 @@ impl InFlight for Get {
     }
 
     /// Keeps waiting until this node learns of the new replica set too.
-    fn on_newer_replica_set(&mut self, _: &mut Common, _: NodeId) {}
+    fn on_newer_replica_set(&mut self, _: &mut Env<'_>, _: NodeId) {}
 
-    fn on_layout_change(&mut self, common: &mut Common) {
-        if self.reading.is_outdated(common) {
-            self.start_again(common, Ok(self.key.clone()));
+    fn on_layout_change(&mut self, env: &mut Env<'_>) {
+        if self.reading.is_outdated(env.cx) {
+            self.start_again(env, Ok(self.key.clone()));
         }
     }
 
@@ -453,8 +454,8 @@ impl InFlight for Get {
         Some(self.key.keyspace())
     }
 
-    fn on_retired(&mut self, common: &mut Common, successor: Result<KeyspaceId, Failure>) {
-        self.start_again(common, successor.map(|id| self.key.under(id)));
+    fn on_retired(&mut self, env: &mut Env<'_>, successor: Result<KeyspaceId, RequestError>) {
+        self.start_again(env, successor.map(|id| self.key.under(id)));
     }
 
     fn held_bytes(&self) -> usize {
@@ -464,40 +465,40 @@ impl InFlight for Get {
         self.key.as_bytes().len() + size(own).max(size(self.newest.as_ref()))
     }
 
-    fn on_over_budget(&mut self, common: &mut Common, failure: Failure) {
-        fail(common, self.origin, failure);
-        common.end();
+    fn on_over_budget(&mut self, env: &mut Env<'_>, failure: RequestError) {
+        fail(env, self.origin, failure);
+        env.cx.end();
     }
 
     /// The local read is slow, so query the other replicas without a digest.
-    fn on_slow_read(&mut self, common: &mut Common) {
+    fn on_slow_read(&mut self, env: &mut Env<'_>) {
         if matches!(self.own, Own::Reading) {
             self.own = Own::Unknown;
         }
-        self.ask_deferred(common);
+        self.ask_deferred(env.cx);
     }
 
     /// Handles the result of the local read.
-    fn on_loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
-        common.trace(Some(self.origin), TraceEvent::Read, common.me.node);
+    fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
+        env.cx.trace(Some(self.origin), TraceEvent::Read, env.cx.me().node);
         if matches!(self.own, Own::Reading) {
             self.own = found.as_ref().map_or(Own::Unknown, |record| Own::Known(record.clone()));
         }
-        self.ask_deferred(common);
+        self.ask_deferred(env.cx);
         match found {
-            Ok(record) => self.replica_answered(common, 0, record),
-            Err(_) => self.vote(common, quorum::Input::Error { replica: 0 }),
+            Ok(record) => self.replica_answered(env, 0, record),
+            Err(_) => self.vote(env, quorum::Input::Error { replica: 0 }),
         }
     }
 
-    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, answer: Body) {
         let replica = self.reading.preference.position_of(from);
         let record = match (answer, &self.own) {
-            (Message::ReadReply { record, .. }, _) => record,
-            (Message::ReadSame { .. }, Own::Known(record)) => record.clone(),
-            (Message::WriteReply { .. }, _) => {
+            (Body::ReadReply { record, .. }, _) => record,
+            (Body::ReadSame { .. }, Own::Known(record)) => record.clone(),
+            (Body::WriteReply { .. }, _) => {
                 if let Some(replica) = replica {
-                    self.repair_voted(common, quorum::Input::Answer { replica });
+                    self.repair_voted(env, quorum::Input::Answer { replica });
                 }
                 return;
             }
@@ -505,32 +506,32 @@ impl InFlight for Get {
         };
         match replica {
             Some(replica) => {
-                self.reading.time(common, replica);
-                common.trace(Some(self.origin), TraceEvent::Answered, from);
-                self.replica_answered(common, replica, record);
+                self.reading.time(env.cx, replica);
+                env.cx.trace(Some(self.origin), TraceEvent::Answered, from);
+                self.replica_answered(env, replica, record);
             }
             None => {
                 self.empty_fallbacks +=
                     usize::from(record.is_none() && self.fallbacks.is_open(from));
-                self.on_fallback_response(common, from, record);
+                self.on_fallback_response(env, from, record);
             }
         }
     }
 
-    fn on_no_response(&mut self, common: &mut Common, from: NodeId, _: NoResponse) {
+    fn on_no_response(&mut self, env: &mut Env<'_>, from: NodeId, _: NoResponse) {
         match self.reading.preference.position_of(from) {
             Some(replica) if self.repair.is_some() => {
-                self.repair_voted(common, quorum::Input::Error { replica });
+                self.repair_voted(env, quorum::Input::Error { replica });
             }
-            Some(replica) => self.vote(common, quorum::Input::Error { replica }),
-            None => self.on_fallback_response(common, from, None),
+            Some(replica) => self.vote(env, quorum::Input::Error { replica }),
+            None => self.on_fallback_response(env, from, None),
         }
     }
 
     /// Handles the result of repairing the local replica.
-    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
         self.repair_voted(
-            common,
+            env,
             match result {
                 Ok(()) => quorum::Input::Answer { replica: 0 },
                 Err(_) => quorum::Input::Error { replica: 0 },
@@ -538,17 +539,17 @@ impl InFlight for Get {
         );
     }
 
-    fn on_timeout(&mut self, common: &mut Common) {
-        self.on_slow_read(common);
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
+        self.on_slow_read(env);
         let decisions = match &mut self.repair {
             Some(repair) => {
                 self.reading.wake = Duration::MAX;
-                let mut decisions = common.decisions();
-                repair.handle_timeout(common.now.elapsed, &mut decisions);
+                let mut decisions = env.state.decisions();
+                repair.handle_timeout(env.cx.now().elapsed, &mut decisions);
                 decisions
             }
-            None => self.reading.on_timeout(common),
+            None => self.reading.on_timeout(env),
         };
-        self.execute(common, decisions);
+        self.execute(env, decisions);
     }
 }

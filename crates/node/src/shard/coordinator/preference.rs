@@ -14,25 +14,25 @@ use kvorum_quorum::{self as quorum, Level, QuorumSet, ReplicaSet, Requirement};
 use kvorum_ring::PartitionId;
 
 use crate::cluster::view::Replica;
-use crate::shard::Common;
-use crate::{Consistency, Failure, FailureKind, NodeId, RowVersion, View};
+use crate::shard::context::Context;
+use crate::{Consistency, FailureKind, NodeId, RequestError, RowVersion, View};
 
 /// Largest replica set that is ranked. Larger ones keep their layout order.
 const ORDERED: usize = 16;
 
 /// The requested consistency level, before it is resolved against a replica set.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::shard) struct RequestedLevel {
+pub(crate) struct RequestedLevel {
     /// The level specified in the request.
-    pub(in crate::shard) level: Option<Level>,
+    pub(crate) level: Option<Level>,
     /// The keyspace's default level.
-    pub(in crate::shard) keyspace_level: Option<Level>,
+    pub(crate) keyspace_level: Option<Level>,
     /// The keyspace's minimum number of replicas.
-    pub(in crate::shard) min_replicas: u8,
+    pub(crate) min_replicas: u8,
 }
 
 #[derive(Clone, Debug)]
-pub(in crate::shard) struct Preference {
+pub(crate) struct Preference {
     view: Arc<View>,
     partition: PartitionId,
     len: usize,
@@ -54,7 +54,7 @@ pub(in crate::shard) struct Preference {
 impl Preference {
     /// `spread` picks the first replica for a non-replica node, to balance its requests. `slowness`
     /// ranks the other nodes: lower is better, and ties keep the replica set's order.
-    pub(in crate::shard) fn new(
+    pub(crate) fn new(
         view: Arc<View>,
         partition: PartitionId,
         spread: usize,
@@ -125,24 +125,24 @@ impl Preference {
         }
     }
 
-    pub(in crate::shard) fn partition(&self) -> PartitionId {
+    pub(crate) fn partition(&self) -> PartitionId {
         self.partition
     }
 
-    pub(in crate::shard) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.len
     }
 
     /// Whether this node is a replica; its position is then 0.
-    pub(in crate::shard) fn contains_me(&self) -> bool {
+    pub(crate) fn contains_me(&self) -> bool {
         self.contains_me
     }
 
-    pub(in crate::shard) fn is_me(&self, position: usize) -> bool {
+    pub(crate) fn is_me(&self, position: usize) -> bool {
         self.contains_me && position == 0
     }
 
-    pub(in crate::shard) fn replica(&self, position: usize) -> Replica {
+    pub(crate) fn replica(&self, position: usize) -> Replica {
         assert!(position < self.len, "a position lies within the preference list");
         self.view
             .replica(self.partition, self.index(position))
@@ -150,24 +150,24 @@ impl Preference {
     }
 
     /// Whether a replica is in this node's data centre.
-    pub(in crate::shard) fn is_local(&self, position: usize) -> bool {
+    pub(crate) fn is_local(&self, position: usize) -> bool {
         self.replica(position).centre == self.view.local_centre()
     }
 
     /// The replica's node, and the replica set version to tag requests with.
-    pub(in crate::shard) fn address(&self, position: usize) -> (NodeId, RowVersion) {
+    pub(crate) fn address(&self, position: usize) -> (NodeId, RowVersion) {
         (self.replica(position).id, self.version())
     }
 
     /// The replica set version that this list is based on.
-    pub(in crate::shard) fn version(&self) -> RowVersion {
+    pub(crate) fn version(&self) -> RowVersion {
         self.view.row_version(self.partition)
     }
 
     /// Adopts the shard's current view, and returns whether anything may have changed. If the
     /// replica set has changed, positions and quorum requirements are invalidated.
-    pub(in crate::shard) fn refresh(&mut self, common: &Common) -> bool {
-        let view = &common.view;
+    pub(crate) fn refresh(&mut self, cx: &Context) -> bool {
+        let view = cx.view();
         if Arc::ptr_eq(view, &self.view) {
             return false;
         }
@@ -176,19 +176,19 @@ impl Preference {
             self.update_states();
             return true;
         }
-        let slowness = |node| common.peers.slowness(node);
+        let slowness = |node| cx.peers().slowness(node);
         *self = Self::new(Arc::clone(view), self.partition, self.first, slowness);
         true
     }
 
-    pub(in crate::shard) fn position_of(&self, node: NodeId) -> Option<usize> {
+    pub(crate) fn position_of(&self, node: NodeId) -> Option<usize> {
         (0..self.len).find(|position| self.replica(*position).id == node)
     }
 
     /// The live fallbacks for a replica: this node if it is not a replica, then the next nodes
     /// clockwise on the ring. Those in the replica's data centre come first, and those with
     /// stalled disks last.
-    pub(in crate::shard) fn fallbacks(&self, position: usize) -> impl Iterator<Item = NodeId> + '_ {
+    pub(crate) fn fallbacks(&self, position: usize) -> impl Iterator<Item = NodeId> + '_ {
         let centre = self.replica(position).centre;
         let mut ranked: Vec<Replica> = self.candidates().collect();
         ranked.sort_by_key(|node| (self.view.is_disk_stalled(node.id), node.centre != centre));
@@ -196,7 +196,7 @@ impl Preference {
     }
 
     /// Number of usable fallbacks, which is zero for a strict request.
-    pub(in crate::shard) fn fallback_count(&self, consistency: Consistency) -> usize {
+    pub(crate) fn fallback_count(&self, consistency: Consistency) -> usize {
         if consistency == Consistency::Sloppy { self.candidates().count() } else { 0 }
     }
 
@@ -213,7 +213,7 @@ impl Preference {
     }
 
     /// The longest round trip to one of these replicas.
-    pub(in crate::shard) fn round_trip(&self, replicas: ReplicaSet) -> Duration {
+    pub(crate) fn round_trip(&self, replicas: ReplicaSet) -> Duration {
         if self.view.conditions.round_trips.is_empty() {
             return Duration::ZERO;
         }
@@ -225,7 +225,7 @@ impl Preference {
     }
 
     /// The replicas of each remote data centre.
-    pub(in crate::shard) fn remote_centres(&self) -> Vec<ReplicaSet> {
+    pub(crate) fn remote_centres(&self) -> Vec<ReplicaSet> {
         let mut centres: Vec<(u8, ReplicaSet)> = Vec::new();
         for position in 0..self.len {
             let centre = self.replica(position).centre;
@@ -240,31 +240,28 @@ impl Preference {
         centres.into_iter().map(|(_, members)| members).collect()
     }
 
-    pub(in crate::shard) fn all(&self) -> ReplicaSet {
+    pub(crate) fn all(&self) -> ReplicaSet {
         ReplicaSet::first(self.len)
     }
 
-    pub(in crate::shard) fn down(&self) -> ReplicaSet {
+    pub(crate) fn down(&self) -> ReplicaSet {
         self.down
     }
 
     /// Whether a replica is joining or leaving.
-    pub(in crate::shard) fn is_changing(&self) -> bool {
+    pub(crate) fn is_changing(&self) -> bool {
         self.is_changing
     }
 
     /// Replicas that reads avoid while others suffice.
-    pub(in crate::shard) fn unreadable(&self) -> ReplicaSet {
+    pub(crate) fn unreadable(&self) -> ReplicaSet {
         self.unreadable
     }
 
     /// Resolves the consistency level to a quorum; the default is a majority. While the replica set
     /// changes, this is a joint quorum of the old and new sets, so that it intersects later quorums
     /// both before and after the change.
-    pub(in crate::shard) fn requirement(
-        &self,
-        asked: RequestedLevel,
-    ) -> Result<Requirement, Failure> {
+    pub(crate) fn requirement(&self, asked: RequestedLevel) -> Result<Requirement, RequestError> {
         let level =
             asked.level.or(asked.keyspace_level).unwrap_or_else(|| self.view.default_level());
         let resolve = |is_counted: fn(&Replica) -> bool| self.resolve_for(level, asked, is_counted);
@@ -281,9 +278,9 @@ impl Preference {
         };
         let requirement = requirement.map_err(|error| match error {
             quorum::Error::TooFewReplicas { .. } => {
-                Failure::new(FailureKind::Invalid, format!("{error}; use a lower level"))
+                RequestError::new(FailureKind::Invalid, format!("{error}; use a lower level"))
             }
-            error => Failure::new(FailureKind::Invalid, error.to_string()),
+            error => RequestError::new(FailureKind::Invalid, error.to_string()),
         })?;
         if requirement.minimum() < usize::from(asked.min_replicas) {
             let message = format!(
@@ -292,7 +289,7 @@ impl Preference {
                 requirement.minimum(),
                 asked.min_replicas
             );
-            return Err(Failure::new(FailureKind::Invalid, message));
+            return Err(RequestError::new(FailureKind::Invalid, message));
         }
         Ok(requirement)
     }
@@ -378,11 +375,11 @@ impl Preference {
     ///
     /// # Errors
     /// Too few readable replicas remain to determine the newest version.
-    pub(in crate::shard) fn with_readable_quorum(
+    pub(crate) fn with_readable_quorum(
         &self,
         requirement: &Requirement,
         consistency: Consistency,
-    ) -> Result<Requirement, Failure> {
+    ) -> Result<Requirement, RequestError> {
         let silent = self.silent;
         if silent.is_empty() {
             return Ok(requirement.clone());
@@ -405,14 +402,14 @@ impl Preference {
                      Try again after recovery, or write with consistency `sloppy`",
                     self.describe_recovering(silent)
                 );
-                return Err(Failure::new(FailureKind::Rejected, message));
+                return Err(RequestError::new(FailureKind::Rejected, message));
             }
             sets.push(QuorumSet { members, need: u8::try_from(known).unwrap_or(u8::MAX) });
         }
         Ok(Requirement::from_sets(&sets).unwrap_or_else(|_| requirement.clone()))
     }
 
-    pub(in crate::shard) fn name(&self, position: usize) -> String {
+    pub(crate) fn name(&self, position: usize) -> String {
         self.view.name_of(self.replica(position).id)
     }
 }

@@ -24,26 +24,25 @@ mod votes;
 use core::time::Duration;
 
 use kvorum_quorum::{self as quorum, ReplicaSet, Requirement};
-use kvorum_vclock::{Context, Dot, Timestamp};
+use kvorum_vclock::{Context as CausalContext, Dot, Timestamp};
 
 use super::fallbacks::Fallbacks;
-use super::preference::RequestedLevel;
-use super::shortage::facts;
-use crate::shard::clock::Minted;
-use crate::shard::common::{Common, NoResponse, Origin};
-use crate::shard::in_flight::{ChildResult, InFlight};
-use crate::shard::store::Before;
+use super::preference::{Preference, RequestedLevel};
+use super::{ChildResult, Coordinator, Env};
+use crate::shard::context::clock::Minted;
+use crate::shard::context::errors::{READ_FIRST, facts};
+use crate::shard::context::{Context, NoResponse, Origin};
+use crate::shard::operation::InFlight;
 use crate::shard::store::overlay::Waiter;
 use crate::shard::store::versions::CachedVersion;
-use crate::shard::trace::TraceEvent;
-use crate::shard::{Preference, READ_FIRST, StoreError};
+use crate::shard::store::write::Before;
 use crate::{
-    ActorId, Attempt, Consistency, Failure, FailureKind, KeyspaceId, Message, Mode, NodeId, Op,
-    Record, RequestPhase, Response,
+    ActorId, Attempt, Body, ClientResponse, Consistency, FailureKind, KeyspaceId, Mode, NodeId, Op,
+    Record, RequestError, RequestPhase, StoreError, TraceEvent,
 };
-
 use intent::Intent;
-pub(in crate::shard) use intent::{Expiry, NewValue};
+
+pub(crate) use intent::{Expiry, NewValue};
 
 /// How long to wait for unresponsive replicas before using fallbacks, if the quorum needs them.
 const FALLBACK_AFTER: Duration = Duration::from_millis(250);
@@ -53,7 +52,7 @@ const SETTLE_AFTER: Duration = Duration::from_millis(500);
 const DISK_TIMED_OUT: &str = "the coordinator's disk did not respond in time. Try again";
 
 #[derive(Debug)]
-pub(in crate::shard) struct Put {
+pub(crate) struct Put {
     op: Op,
     /// `None` after the response has been sent.
     origin: Option<Origin>,
@@ -123,19 +122,19 @@ struct Writing {
 impl Put {
     /// # Errors
     /// The client's error, if the write can be rejected up front.
-    pub(in crate::shard) fn new(
-        common: &Common,
+    pub(crate) fn new(
+        cx: &Context,
         origin: Origin,
         preference: Preference,
         wanted: NewValue,
         deadline: Duration,
-    ) -> Result<Box<Self>, Failure> {
-        let consistency = common.consistency_of(wanted.key.keyspace(), wanted.consistency);
-        let asked = wanted.asked(common);
+    ) -> Result<Box<Self>, RequestError> {
+        let consistency = cx.consistency_of(wanted.key.keyspace(), wanted.consistency);
+        let asked = wanted.asked(cx);
         let requirement = preference.requirement(asked)?;
         let fallbacks = preference.fallback_count(consistency);
         preference.enough_are_up(&requirement, fallbacks, Some(asked.min_replicas))?;
-        let intent = Intent::new(common, wanted)?;
+        let intent = Intent::new(cx, wanted)?;
         Ok(Box::new(Self {
             op: Op::UNNAMED,
             origin: Some(origin),
@@ -145,7 +144,7 @@ impl Put {
             requirement,
             consistency,
             deadline,
-            started_at: common.now.elapsed,
+            started_at: cx.now().elapsed,
             was_sent: false,
             above: None,
             pre_read_done: false,
@@ -159,94 +158,97 @@ impl Put {
     }
 
     /// Loads the stored record, and continues as soon as it is available.
-    fn load(&mut self, common: &mut Common) {
+    fn load(&mut self, env: &mut Env<'_>) {
         self.stage = Stage::Loading;
-        if let Some(error) = common.log.failure() {
+        if let Some(error) = env.store.log().failure() {
             let why = format!("cannot write: {error}");
-            return self.reject(common, why);
+            return self.reject(env.cx, why);
         }
-        if let Err(failure) = self.refresh_quorum(common) {
-            return self.abort(common, failure);
+        if let Err(failure) = self.refresh_quorum(env.cx) {
+            return self.abort(env.cx, failure);
         }
-        let (now, until) = (common.now.elapsed, Some(self.deadline));
-        common.deadlines.watch(now, until, &mut self.wake, self.op);
+        env.cx.watch(Some(self.deadline), &mut self.wake, self.op);
         if !self.preference.contains_me() {
             // A non-replica has no record to merge into.
-            return self.write_above(common, None);
+            return self.write_above(env, None);
         }
         // An `lww` write is minted above the stored version, so it always wins.
         if self.intent.mode == Mode::Lww
-            && let Some(stored @ CachedVersion::Lww(..)) = common.cached_version(&self.intent.key)
+            && let Some(stored @ CachedVersion::Lww(..)) =
+                env.store.cached_version(env.cx, &self.intent.key)
         {
-            return self.write_above(common, Some(&stored.placeholder()));
+            return self.write_above(env, Some(&stored.placeholder()));
         }
         let waiter = || Waiter::Operation(self.op);
-        if let Some((stored, _)) = common.newest_or_wait(&self.intent.key, waiter, false) {
-            self.write_above(common, stored.as_ref());
+        if let Some((stored, _)) = env.store.newest_or_wait(env.cx, &self.intent.key, waiter, false)
+        {
+            self.write_above(env, stored.as_ref());
         }
     }
 
     /// Mints a version above the stored record and sends it to all replicas concurrently.
-    fn write_above(&mut self, common: &mut Common, stored: Option<&Record>) {
-        let now = common.now;
-        common.trace(self.origin, TraceEvent::Read, common.me.node);
+    fn write_above(&mut self, env: &mut Env<'_>, stored: Option<&Record>) {
+        let now = env.cx.now();
+        env.cx.trace(self.origin, TraceEvent::Read, env.cx.me().node);
         if now.elapsed >= self.deadline {
-            return self.reject(common, DISK_TIMED_OUT.to_owned());
+            return self.reject(env.cx, DISK_TIMED_OUT.to_owned());
         }
-        let requirement = match self.requirement_now(common) {
+        let requirement = match self.requirement_now(env.cx) {
             Ok(requirement) => requirement,
-            Err(failure) => return self.abort(common, failure),
+            Err(failure) => return self.abort(env.cx, failure),
         };
-        let seen = self.intent.context.iter().flat_map(Context::iter).map(|(_, time)| time).max();
+        let seen =
+            self.intent.context.iter().flat_map(CausalContext::iter).map(|(_, time)| time).max();
         let above = stored.map(Record::time).max(self.above).max(self.lost_to).max(seen);
         let above = above.unwrap_or(Timestamp::MIN);
         if let Some(name) = self.intent.name
-            && let Err(failure) = copy::check_age(common, &self.intent.key, stored, name)
+            && let Err(failure) = copy::check_age(env, &self.intent.key, stored, name)
         {
-            return self.abort(common, failure);
+            return self.abort(env.cx, failure);
         }
         let partition = self.preference.partition();
-        let Minted { time, is_fresh } = match common.mint(partition, above, self.intent.mode) {
-            Ok(minted) => minted,
-            Err(why) => {
-                return self.reject(common, format!("cannot write: this node's clock: {why}"));
-            }
-        };
-        if let Err(failure) = common.started_writes.start(self.intent.attempt, now.elapsed) {
-            return self.abort(common, failure);
+        let Minted { time, is_fresh } =
+            match env.store.mint(env.cx, partition, above, self.intent.mode) {
+                Ok(minted) => minted,
+                Err(why) => {
+                    return self.reject(env.cx, format!("cannot write: this node's clock: {why}"));
+                }
+            };
+        if let Err(failure) = env.state.started_writes.start(self.intent.attempt, now.elapsed) {
+            return self.abort(env.cx, failure);
         }
-        let since_left = common.left.get(&partition).copied();
-        let actor = since_left.unwrap_or(common.actor);
+        let since_left = env.state.left.get(&partition).copied();
+        let actor = since_left.unwrap_or(env.cx.options().config.actor);
         let actor = self.preference.contains_me().then_some(actor);
         let name = self.intent.name;
-        let dot = name.unwrap_or_else(|| common.clock.name(time, stored, actor));
-        let max_bytes = common.sibling_bytes(self.intent.key.keyspace());
+        let dot = name.unwrap_or_else(|| env.cx.clock().name(time, stored, actor));
+        let max_bytes = env.cx.sibling_bytes(self.intent.key.keyspace());
         let record = match self.intent.record(stored, dot, max_bytes, now.unix_ms) {
             Ok((record, pruned)) => {
-                common.report_pruned(&self.intent.key, pruned);
+                env.cx.report_pruned(&self.intent.key, pruned);
                 record
             }
             Err(error) => {
-                common.started_writes.undo(self.intent.attempt);
-                let failure = Failure::new(FailureKind::Precondition, error.to_string());
-                return self.abort(common, failure);
+                env.state.started_writes.undo(self.intent.attempt);
+                let failure = RequestError::new(FailureKind::Precondition, error.to_string());
+                return self.abort(env.cx, failure);
             }
         };
-        let minted = match name.filter(|_| common.view.gc().is_some()) {
+        let minted = match name.filter(|_| env.cx.view().gc().is_some()) {
             // Replicas need an import's own time to tell whether it is closed.
             Some(name) => Some(name.time.min(time)),
             None => is_fresh.then_some(time),
         };
-        let before = Some(common.before(&self.intent.key, stored));
-        self.send_everywhere(common, requirement, NewVersion { dot, minted, record, before });
+        let before = Some(env.store.before(env.cx, &self.intent.key, stored));
+        self.send_everywhere(env, requirement, NewVersion { dot, minted, record, before });
     }
 
     /// Adopts the current view and recomputes the write quorum.
     ///
     /// # Errors
     /// Too few replicas are up.
-    fn refresh_quorum(&mut self, common: &Common) -> Result<(), Failure> {
-        if self.preference.refresh(common) {
+    fn refresh_quorum(&mut self, cx: &Context) -> Result<(), RequestError> {
+        if self.preference.refresh(cx) {
             self.requirement = self.preference.requirement(self.asked)?;
             let fallbacks = self.preference.fallback_count(self.consistency);
             self.preference.enough_are_up(
@@ -262,8 +264,8 @@ impl Put {
     ///
     /// # Errors
     /// Too few replicas are up, or too few are readable to determine the newest version.
-    fn requirement_now(&mut self, common: &Common) -> Result<Requirement, Failure> {
-        self.refresh_quorum(common)?;
+    fn requirement_now(&mut self, cx: &Context) -> Result<Requirement, RequestError> {
+        self.refresh_quorum(cx)?;
         match self.intent.mode {
             Mode::Lww => self.preference.with_readable_quorum(&self.requirement, self.consistency),
             Mode::Causal => Ok(self.requirement.clone()),
@@ -271,27 +273,27 @@ impl Put {
     }
 
     /// Resends the record after a replica set change, and counts acknowledgements from scratch.
-    fn resend(&mut self, common: &mut Common) {
+    fn resend(&mut self, env: &mut Env<'_>) {
         let Stage::Resending(version) = core::mem::replace(&mut self.stage, Stage::Loading) else {
             return;
         };
-        if let Some(error) = common.log.failure() {
+        if let Some(error) = env.store.log().failure() {
             let why = error.to_string();
-            return self.reject(common, why);
+            return self.reject(env.cx, why);
         }
-        match self.requirement_now(common) {
-            Ok(requirement) => self.send_everywhere(common, requirement, version),
-            Err(failure) => self.abort(common, failure),
+        match self.requirement_now(env.cx) {
+            Ok(requirement) => self.send_everywhere(env, requirement, version),
+            Err(failure) => self.abort(env.cx, failure),
         }
     }
 
     fn send_everywhere(
         &mut self,
-        common: &mut Common,
+        env: &mut Env<'_>,
         requirement: Requirement,
         version: NewVersion,
     ) {
-        let now = common.now;
+        let now = env.cx.now();
         let counted = requirement.sets().iter().map(|set| self.preference.round_trip(set.members));
         let cover_after = FALLBACK_AFTER + counted.max().unwrap_or_default();
         let config = quorum::WriteConfig {
@@ -304,23 +306,23 @@ impl Put {
             // A relay that fails costs a second round trip.
             settle_after: SETTLE_AFTER + 2 * self.preference.round_trip(self.preference.all()),
         };
-        let mut decisions = common.decisions();
+        let mut decisions = env.state.decisions();
         let tally = quorum::Write::start(now.elapsed, config, &mut decisions);
         self.fallbacks.clear();
         self.relays.clear();
         let (since, newer, ahead) = (now.elapsed, None, ReplicaSet::EMPTY);
-        common.trace(self.origin, TraceEvent::Sent, common.me.node);
+        env.cx.trace(self.origin, TraceEvent::Sent, env.cx.me().node);
         self.stage = Stage::Writing(Writing { tally, version, since, newer, ahead });
-        self.execute(common, decisions);
+        self.execute(env, decisions);
     }
 
-    fn reject(&mut self, common: &mut Common, why: String) {
-        self.abort(common, Failure::new(FailureKind::Rejected, why));
+    fn reject(&mut self, cx: &mut Context, why: String) {
+        self.abort(cx, RequestError::new(FailureKind::Rejected, why));
     }
 
     /// Fails a write that is not being replicated. The outcome is indeterminate if the record was
     /// sent earlier; otherwise the write certainly had no effect.
-    fn abort(&mut self, common: &mut Common, failure: Failure) {
+    fn abort(&mut self, cx: &mut Context, failure: RequestError) {
         assert!(
             matches!(self.stage, Stage::Loading),
             "a write cannot be rejected while it is being replicated"
@@ -332,33 +334,33 @@ impl Put {
             let message = format!(
                 "indeterminate: the write had to be resent, which failed: {why}. {READ_FIRST}"
             );
-            Failure::new(FailureKind::Indeterminate, message)
+            RequestError::new(FailureKind::Indeterminate, message)
         };
-        self.respond(common, Response::Failed(failure));
-        common.end();
+        self.respond(cx, ClientResponse::Failed(failure));
+        cx.end();
     }
 
     /// Responds to the client, at most once.
-    fn respond(&mut self, common: &mut Common, response: Response) {
+    fn respond(&mut self, cx: &mut Context, response: ClientResponse) {
         if let Some(origin) = self.origin.take() {
-            common.time(RequestPhase::Write, self.started_at);
-            common.respond(origin, response);
+            cx.time(RequestPhase::Write, self.started_at);
+            cx.respond(origin, response);
         }
     }
 }
 
-impl InFlight for Put {
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+impl InFlight<Coordinator> for Put {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         (self.op, self.wake) = (op, Duration::MAX);
         match (&self.stage, self.intent.attempt) {
-            (Stage::Resending(_), _) => self.resend(common),
+            (Stage::Resending(_), _) => self.resend(env),
             (Stage::Checking, Some(Attempt { retried_after_ms: Some(_), .. })) => {
-                self.find_earlier_attempts(common);
+                self.find_earlier_attempts(env);
             }
             (Stage::Checking, Some(_)) if self.intent.mode == Mode::Lww => {
-                self.pre_read_timestamp(common);
+                self.pre_read_timestamp(env);
             }
-            _ => self.load(common),
+            _ => self.load(env),
         }
     }
 
@@ -371,31 +373,31 @@ impl InFlight for Put {
                 .is_some_and(|replica| tally.open().contains(replica))
     }
 
-    fn on_child_result(&mut self, common: &mut Common, result: ChildResult) {
+    fn on_child_result(&mut self, env: &mut Env<'_>, result: ChildResult) {
         if let (ChildResult::Read(found), Stage::Checking) = (result, &self.stage) {
-            self.on_pre_read(common, found);
+            self.on_pre_read(env, found);
         }
     }
 
-    fn on_base_record(&mut self, common: &mut Common, stored: Result<Option<Record>, StoreError>) {
+    fn on_base_record(&mut self, env: &mut Env<'_>, stored: Result<Option<Record>, StoreError>) {
         match (&self.stage, stored) {
-            (Stage::Loading, Ok(stored)) => self.write_above(common, stored.as_ref()),
+            (Stage::Loading, Ok(stored)) => self.write_above(env, stored.as_ref()),
             (Stage::Loading, Err(error)) => {
                 // A corrupt record may hide an acknowledged version.
-                self.reject(common, format!("cannot write: {error}"));
+                self.reject(env.cx, format!("cannot write: {error}"));
             }
             _ => {}
         }
     }
 
     /// Handles the result of the local write.
-    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
         if let Stage::Writing(Writing { since, .. }) = &self.stage {
-            common.time(RequestPhase::OwnWrite, *since);
-            common.trace(self.origin, TraceEvent::Answered, common.me.node);
+            env.cx.time(RequestPhase::OwnWrite, *since);
+            env.cx.trace(self.origin, TraceEvent::Answered, env.cx.me().node);
         }
         self.vote(
-            common,
+            env,
             match result {
                 Ok(()) => quorum::Input::Answer { replica: 0 },
                 Err(_) => quorum::Input::Error { replica: 0 },
@@ -404,36 +406,36 @@ impl InFlight for Put {
     }
 
     /// Handles an acknowledgement: a replica or fallback durably holds the record or a newer one.
-    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
-        let Message::WriteReply { newest, .. } = answer else { return };
+    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, answer: Body) {
+        let Body::WriteReply { newest, .. } = answer else { return };
         if let Some(replica) = self.preference.position_of(from) {
             if let Stage::Writing(Writing { since, .. }) = &self.stage {
-                common.time(RequestPhase::PeerWrite, *since);
-                common.trace(self.origin, TraceEvent::Answered, from);
+                env.cx.time(RequestPhase::PeerWrite, *since);
+                env.cx.trace(self.origin, TraceEvent::Answered, from);
             }
             self.notice(replica, newest);
-            self.vote(common, quorum::Input::Answer { replica });
+            self.vote(env, quorum::Input::Answer { replica });
         } else if let Some(replica) = self.fallbacks.close(from) {
             self.notice(replica, newest);
-            self.vote(common, quorum::Input::StoodIn { replica });
+            self.vote(env, quorum::Input::StoodIn { replica });
         }
     }
 
-    fn on_no_response(&mut self, common: &mut Common, from: NodeId, _: NoResponse) {
+    fn on_no_response(&mut self, env: &mut Env<'_>, from: NodeId, _: NoResponse) {
         if let Some(replica) = self.preference.position_of(from) {
-            self.relay_failed(common, replica);
-            self.vote(common, quorum::Input::Error { replica });
+            self.relay_failed(env, replica);
+            self.vote(env, quorum::Input::Error { replica });
         } else if let Some(replica) = self.fallbacks.close(from) {
-            self.ask_fallback(common, replica);
+            self.ask_fallback(env, replica);
         }
     }
 
     /// Keeps waiting until this node learns of the new replica set too. A write that has already
     /// responded stores a hint instead.
-    fn on_newer_replica_set(&mut self, _: &mut Common, _: NodeId) {}
+    fn on_newer_replica_set(&mut self, _: &mut Env<'_>, _: NodeId) {}
 
-    fn on_layout_change(&mut self, common: &mut Common) {
-        let row = common.view.row_version(self.preference.partition());
+    fn on_layout_change(&mut self, env: &mut Env<'_>) {
+        let row = env.cx.view().row_version(self.preference.partition());
         if self.origin.is_none() || self.preference.version() == row {
             return;
         }
@@ -441,12 +443,12 @@ impl InFlight for Put {
             Stage::Writing(Writing { version, .. }) => {
                 let version = NewVersion { before: None, ..version.clone() };
                 (self.stage, self.was_sent) = (Stage::Resending(version), true);
-                common.restart();
+                env.cx.restart();
             }
             // The pre-read must be repeated on the new replica set.
-            Stage::Checking => match self.refresh_quorum(common) {
-                Ok(()) => common.restart(),
-                Err(failure) => self.end(common, Response::Failed(failure)),
+            Stage::Checking => match self.refresh_quorum(env.cx) {
+                Ok(()) => env.cx.restart(),
+                Err(failure) => self.end(env.cx, ClientResponse::Failed(failure)),
             },
             Stage::Loading | Stage::Resending(_) => {}
         }
@@ -457,22 +459,22 @@ impl InFlight for Put {
     }
 
     /// Starts from scratch, because a record that was already built may contain old siblings.
-    fn on_retired(&mut self, common: &mut Common, successor: Result<KeyspaceId, Failure>) {
+    fn on_retired(&mut self, env: &mut Env<'_>, successor: Result<KeyspaceId, RequestError>) {
         let stage = core::mem::replace(&mut self.stage, Stage::Checking);
         if let (None, Stage::Writing(Writing { version, .. })) = (self.origin, &stage) {
             // The write has responded, and no replica needs a hint for it any more.
-            common.settling -= 1;
-            common.settling_bytes -= version.record.as_bytes().len();
-            return common.end();
+            env.state.settling -= 1;
+            env.state.settling_bytes -= version.record.as_bytes().len();
+            return env.cx.end();
         }
         if self.was_sent || matches!(stage, Stage::Writing(_)) {
-            common.started_writes.undo(self.intent.attempt);
+            env.state.started_writes.undo(self.intent.attempt);
         }
         (self.above, self.lost_to, self.pre_read_done, self.was_sent) = (None, None, false, false);
         let moved = successor.map(|id| self.intent.move_to(id));
-        match moved.and_then(|()| self.refresh_quorum(common)) {
-            Ok(()) => common.restart(),
-            Err(failure) => self.end(common, Response::Failed(failure)),
+        match moved.and_then(|()| self.refresh_quorum(env.cx)) {
+            Ok(()) => env.cx.restart(),
+            Err(failure) => self.end(env.cx, ClientResponse::Failed(failure)),
         }
     }
 
@@ -487,20 +489,20 @@ impl InFlight for Put {
         }
     }
 
-    fn on_timeout(&mut self, common: &mut Common) {
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
         self.wake = Duration::MAX;
-        let now = common.now.elapsed;
+        let now = env.cx.now().elapsed;
         match &self.stage {
             // The pre-read has the same deadline.
             Stage::Checking | Stage::Resending(_) => {}
             Stage::Loading if now < self.deadline => {
-                common.deadlines.watch(now, Some(self.deadline), &mut self.wake, self.op);
+                env.cx.watch(Some(self.deadline), &mut self.wake, self.op);
             }
             Stage::Loading => {
-                common.overlay.forget_waiter(&self.intent.key, self.op);
-                self.reject(common, DISK_TIMED_OUT.to_owned());
+                env.store.overlay_mut().forget_waiter(&self.intent.key, self.op);
+                self.reject(env.cx, DISK_TIMED_OUT.to_owned());
             }
-            Stage::Writing(_) => self.on_writing_timeout(common),
+            Stage::Writing(_) => self.on_writing_timeout(env),
         }
     }
 }

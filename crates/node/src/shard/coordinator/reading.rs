@@ -4,14 +4,15 @@ use core::time::Duration;
 
 use kvorum_quorum::{self as quorum, Level, Outcome, Requirement};
 
-use super::preference::RequestedLevel;
+use super::preference::{Preference, RequestedLevel};
 use super::shortage::{Standing, lower_level};
-use crate::shard::{Common, Preference};
-use crate::{Failure, FailureKind, NodeId, Op, Replicas, RequestPhase};
+use super::{Env, report_unresponsive};
+use crate::shard::context::Context;
+use crate::{FailureKind, NodeId, Op, Replicas, RequestError, RequestPhase};
 
 /// The replicas that must respond.
 #[derive(Clone, Debug)]
-pub(in crate::shard) enum Need {
+pub(crate) enum Need {
     /// The client's consistency level.
     RequestedLevel(RequestedLevel),
     /// A quorum that a write has already resolved.
@@ -19,7 +20,7 @@ pub(in crate::shard) enum Need {
 }
 
 impl Need {
-    pub(in crate::shard) fn of(&self, preference: &Preference) -> Result<Requirement, Failure> {
+    pub(crate) fn of(&self, preference: &Preference) -> Result<Requirement, RequestError> {
         match self {
             Self::RequestedLevel(asked) => preference.requirement(*asked),
             Self::Exactly(requirement) => Ok((**requirement).clone()),
@@ -28,18 +29,18 @@ impl Need {
 }
 
 #[derive(Debug)]
-pub(in crate::shard) struct Reading {
-    pub(in crate::shard) preference: Preference,
-    pub(in crate::shard) tally: quorum::Read,
-    pub(in crate::shard) deadline: Duration,
+pub(crate) struct Reading {
+    pub(crate) preference: Preference,
+    pub(crate) tally: quorum::Read,
+    pub(crate) deadline: Duration,
     need: Need,
     /// The lowest level to suggest on failure; `None` if a lower level would not help.
     min_replicas: Option<u8>,
     /// Number of usable fallbacks.
     fallbacks: usize,
-    pub(in crate::shard) asked_at: Duration,
+    pub(crate) asked_at: Duration,
     /// The next scheduled wake-up.
-    pub(in crate::shard) wake: Duration,
+    pub(crate) wake: Duration,
 }
 
 impl Reading {
@@ -47,18 +48,19 @@ impl Reading {
     ///
     /// # Errors
     /// The replica set is too small, or too few replicas are up.
-    pub(in crate::shard) fn new(
-        common: &mut Common,
+    pub(crate) fn new(
+        env: &mut Env<'_>,
         preference: Preference,
         (need, min_replicas): (Need, Option<u8>),
         fallbacks: usize,
         deadline: Duration,
-    ) -> Result<(Self, Vec<quorum::Effect>), Failure> {
+    ) -> Result<(Self, Vec<quorum::Effect>), RequestError> {
         let requirement = need.of(&preference)?;
         preference.enough_are_up(&requirement, fallbacks, min_replicas)?;
         let first = 0..requirement.minimum().min(preference.len());
         let others = first.filter(|position| !preference.is_me(*position));
-        let mut hedge = common.peers.hedge(others.map(|position| preference.replica(position).id));
+        let mut hedge =
+            env.cx.peers().hedge(others.map(|position| preference.replica(position).id));
         // A distant replica is not late, or a nearby fallback would respond in its place.
         let readable = preference.all().difference(preference.unreadable());
         hedge.late += preference.round_trip(readable.iter().take(requirement.minimum()).collect());
@@ -70,9 +72,9 @@ impl Reading {
             deadline,
             hedge: Some(hedge),
         };
-        common.peers.hedges.earn();
-        let mut decisions = common.decisions();
-        let asked_at = common.now.elapsed;
+        env.cx.peers_mut().hedges.earn();
+        let mut decisions = env.state.decisions();
+        let asked_at = env.cx.now().elapsed;
         let tally = quorum::Read::start(asked_at, config, &mut decisions);
         let wake = Duration::MAX;
         Ok((
@@ -83,82 +85,79 @@ impl Reading {
 
     /// Whether the request or the keyspace insists on several copies of the data, which a fallback
     /// without a hint cannot supply.
-    pub(in crate::shard) fn needs_copies(&self) -> bool {
+    pub(crate) fn needs_copies(&self) -> bool {
         let Need::RequestedLevel(asked) = &self.need else { return true };
         asked.level.or(asked.keyspace_level) == Some(Level::All) || asked.min_replicas > 1
     }
 
     /// Whether the replica set has changed since the read started.
-    pub(in crate::shard) fn is_outdated(&self, common: &Common) -> bool {
-        self.preference.version() != common.view.row_version(self.preference.partition())
+    pub(crate) fn is_outdated(&self, cx: &Context) -> bool {
+        self.preference.version() != cx.view().row_version(self.preference.partition())
     }
 
     /// Starts the same read again under the current view.
     ///
     /// # Errors
     /// Too few replicas are up.
-    pub(in crate::shard) fn again(
+    pub(crate) fn again(
         &self,
-        common: &mut Common,
-    ) -> Result<(Self, Vec<quorum::Effect>), Failure> {
+        env: &mut Env<'_>,
+    ) -> Result<(Self, Vec<quorum::Effect>), RequestError> {
         let (mut preference, need) = (self.preference.clone(), self.need.clone());
-        preference.refresh(common);
-        Self::new(common, preference, (need, self.min_replicas), self.fallbacks, self.deadline)
+        preference.refresh(env.cx);
+        Self::new(env, preference, (need, self.min_replicas), self.fallbacks, self.deadline)
     }
 
     /// Whether a request to `node` is outstanding.
-    pub(in crate::shard) fn waits_for(&self, node: NodeId) -> bool {
+    pub(crate) fn waits_for(&self, node: NodeId) -> bool {
         let waiting = self.tally.asked().intersection(self.tally.open());
         self.preference.position_of(node).is_some_and(|replica| waiting.contains(replica))
     }
 
     /// Counts a vote and returns the resulting decisions.
-    pub(in crate::shard) fn vote(
-        &mut self,
-        common: &mut Common,
-        vote: quorum::Input,
-    ) -> Vec<quorum::Effect> {
-        let mut decisions = common.decisions();
-        self.tally.handle(common.now.elapsed, vote, &mut decisions);
+    pub(crate) fn vote(&mut self, env: &mut Env<'_>, vote: quorum::Input) -> Vec<quorum::Effect> {
+        let mut decisions = env.state.decisions();
+        self.tally.handle(env.cx.now().elapsed, vote, &mut decisions);
         decisions
     }
 
     /// Fires the tally's timer and returns the resulting decisions.
-    pub(in crate::shard) fn on_timeout(&mut self, common: &mut Common) -> Vec<quorum::Effect> {
+    pub(crate) fn on_timeout(&mut self, env: &mut Env<'_>) -> Vec<quorum::Effect> {
         self.wake = Duration::MAX;
-        let mut decisions = common.decisions();
-        let (now, hedges) = (common.now.elapsed, &mut common.peers.hedges);
+        let mut decisions = env.state.decisions();
+        let now = env.cx.now().elapsed;
+        let hedges = &mut env.cx.peers_mut().hedges;
         self.tally.handle_timeout(now, hedges, &mut decisions);
         decisions
     }
 
     /// Schedules the operation's next wake-up.
-    pub(in crate::shard) fn watch(&mut self, common: &mut Common, op: Op, next: Option<Duration>) {
-        common.deadlines.watch(common.now.elapsed, next, &mut self.wake, op);
+    pub(crate) fn watch(&mut self, cx: &mut Context, op: Op, next: Option<Duration>) {
+        cx.watch(next, &mut self.wake, op);
     }
 
     /// Records a replica's response latency, unless the request was hedged.
-    pub(in crate::shard) fn time(&self, common: &mut Common, replica: usize) {
+    pub(crate) fn time(&self, cx: &mut Context, replica: usize) {
         if self.tally.open().contains(replica) && !self.tally.hedged().contains(replica) {
-            let took = common.now.elapsed.saturating_sub(self.asked_at);
-            common.peers.latency_of(self.preference.replica(replica).id).sample(took);
-            common.phases.add(RequestPhase::PeerRead, took);
+            let took = cx.now().elapsed.saturating_sub(self.asked_at);
+            cx.peers_mut().latency_of(self.preference.replica(replica).id).sample(took);
+            cx.phases().add(RequestPhase::PeerRead, took);
         }
     }
 
     /// Records a lower bound on the latency of replicas that have not responded, excluding hedged
     /// requests.
-    pub(in crate::shard) fn time_unresponsive(&self, common: &mut Common) {
-        let waited = common.now.elapsed.saturating_sub(self.asked_at);
+    pub(crate) fn time_unresponsive(&self, cx: &mut Context) {
+        let waited = cx.now().elapsed.saturating_sub(self.asked_at);
         for replica in self.tally.open().difference(self.tally.hedged()).iter() {
             if !self.preference.is_me(replica) {
-                common.peers.latency_of(self.preference.replica(replica).id).waited(waited);
+                cx.peers_mut().latency_of(self.preference.replica(replica).id).waited(waited);
             }
         }
     }
 
     /// The replica counts for the client's response.
-    pub(in crate::shard) fn replicas(&self, agreed: usize) -> Replicas {
+    pub(crate) fn replicas(&self, agreed: usize) -> Replicas {
         let count = |n: usize| u8::try_from(n).unwrap_or(u8::MAX);
         let wanted = count(self.tally.requirement().minimum());
         let answered = self.tally.answered().union(self.tally.stood_in()).len().max(agreed);
@@ -167,16 +166,16 @@ impl Reading {
     }
 
     /// The error for a read that missed its quorum.
-    pub(in crate::shard) fn failure(&self, common: &mut Common, outcome: Outcome) -> Failure {
+    pub(crate) fn failure(&self, cx: &mut Context, outcome: Outcome) -> RequestError {
         let tally = &self.tally;
         let silent = tally.open().intersection(tally.asked());
-        common.report_unresponsive(&self.preference, silent, outcome);
+        report_unresponsive(cx, &self.preference, silent, outcome);
         let is_late = outcome == Outcome::TimedOut;
         let kind = if is_late { FailureKind::TimedOut } else { FailureKind::Rejected };
         let (need, answered) = (tally.requirement().minimum(), tally.answered());
         let standing = Standing { answered, failed: tally.failed(), silent, outcome };
         let level = lower_level(answered.len(), need, self.min_replicas);
         let account = self.preference.too_few_answered(need, standing);
-        Failure::new(kind, format!("{account}. Try again{level}"))
+        RequestError::new(kind, format!("{account}. Try again{level}"))
     }
 }

@@ -7,24 +7,23 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use kvorum_quorum::{self as quorum, Outcome};
 
-use super::preference::RequestedLevel;
+use super::preference::{Preference, RequestedLevel};
 use super::reading::{Need, Reading};
+use super::settle::SettlePage;
+use super::{Coordinator, CoordinatorEvent, Env};
 use crate::data::record;
 use crate::data::record::Pruned;
-use crate::shard::common::{Common, NoResponse, Origin};
-use crate::shard::in_flight::{InFlight, Pending};
-use crate::shard::strong::{SettlePage, Voter};
-use crate::shard::{Effect, Page, Preference, StoreError};
+use crate::shard::context::{Context, NoResponse, Origin};
+use crate::shard::io::PAGE_BYTES;
+use crate::shard::operation::InFlight;
+use crate::shard::replica::acceptor::Voter;
 use crate::{
-    Failure, KeyRange, KeyspaceId, Message, NodeId, Op, Record, Response, StoredKey, request,
-    row_weight,
+    Body, ClientResponse, KeyRange, KeyspaceId, NodeId, Op, Page, Record, RequestError,
+    ShardEffect, StoreError, StoredKey, request, row_weight,
 };
 
-/// Maximum page size, so that a page fits in a message regardless of the request.
-pub(in crate::shard) const PAGE_BYTES: u32 = 256 << 10;
-
 #[derive(Debug)]
-pub(in crate::shard) struct Scan {
+pub(crate) struct Scan {
     op: Op,
     origin: Origin,
     reading: Reading,
@@ -38,13 +37,13 @@ pub(in crate::shard) struct Scan {
     /// Set in a strong keyspace, where the records are votes.
     voter: Option<Voter>,
     pages: Vec<Page>,
-    /// Whether the page is being read again because of [`Common::has_old_value`].
+    /// Whether the page is being read again because of `Store::has_old_value`.
     is_repeated: bool,
 }
 
 /// The size and content of a client's page.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::shard) struct PageLimits {
+pub(crate) struct PageLimits {
     bytes: u32,
     rows: usize,
     keys_only: bool,
@@ -53,15 +52,15 @@ pub(in crate::shard) struct PageLimits {
 impl Scan {
     /// # Errors
     /// The client's error, if the scan can be rejected up front.
-    pub(in crate::shard) fn new(
-        common: &mut Common,
+    pub(crate) fn new(
+        env: &mut Env<'_>,
         origin: Origin,
         preference: Preference,
         keyspace: KeyspaceId,
         scan: &request::Scan,
         deadline: Duration,
-    ) -> Result<Self, Failure> {
-        let settings = common.settings(keyspace);
+    ) -> Result<Self, RequestError> {
+        let settings = env.cx.settings(keyspace);
         let (keyspace_level, min_replicas) = (settings.read, settings.min_read);
         let need = Need::RequestedLevel(RequestedLevel {
             level: scan.level,
@@ -69,8 +68,8 @@ impl Scan {
             min_replicas,
         });
         // A strong keyspace has no lower level to suggest.
-        let lowest = (!common.view.catalog.is_strong(keyspace)).then_some(min_replicas);
-        let (reading, decided) = Reading::new(common, preference, (need, lowest), 0, deadline)?;
+        let lowest = (!env.cx.view().catalog.is_strong(keyspace)).then_some(min_replicas);
+        let (reading, decided) = Reading::new(env, preference, (need, lowest), 0, deadline)?;
         let after = scan.after.as_deref();
         Ok(Self {
             op: Op::UNNAMED,
@@ -93,27 +92,27 @@ impl Scan {
     }
 
     /// Discards all pages and reads the range under the current view.
-    fn start_again(&mut self, common: &mut Common) {
-        match self.reading.again(common) {
+    fn start_again(&mut self, env: &mut Env<'_>) {
+        match self.reading.again(env) {
             Ok((reading, decided)) => {
                 (self.reading, self.decided) = (reading, decided);
                 self.pages.clear();
-                common.restart();
+                env.cx.restart();
             }
-            Err(failure) => self.fail(common, failure),
+            Err(failure) => self.fail(env.cx, failure),
         }
     }
 
-    fn fail(&self, common: &mut Common, failure: Failure) {
-        common.respond(self.origin, Response::Failed(failure));
-        common.end();
+    fn fail(&self, cx: &mut Context, failure: RequestError) {
+        cx.respond(self.origin, ClientResponse::Failed(failure));
+        cx.end();
     }
 
-    fn execute(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
+    fn execute(&mut self, env: &mut Env<'_>, mut decisions: Vec<quorum::Effect>) {
         for decision in decisions.drain(..) {
             match decision {
-                quorum::Effect::Send { replica } => self.send(common, replica),
-                quorum::Effect::Done(outcome) => self.finish(common, outcome),
+                quorum::Effect::Send { replica } => self.send(env, replica),
+                quorum::Effect::Done(outcome) => self.finish(env, outcome),
                 quorum::Effect::StandIn { .. }
                 | quorum::Effect::Hint { .. }
                 | quorum::Effect::Repair { .. } => {
@@ -121,47 +120,47 @@ impl Scan {
                 }
             }
         }
-        common.keep_decisions(decisions);
-        if common.continues() {
+        env.state.keep_decisions(decisions);
+        if env.cx.continues() {
             let next = self.reading.tally.next_timeout();
-            self.reading.watch(common, self.op, next);
+            self.reading.watch(env.cx, self.op, next);
         }
     }
 
-    fn send(&mut self, common: &mut Common, replica: usize) {
+    fn send(&mut self, env: &mut Env<'_>, replica: usize) {
         let (op, range, limit_bytes) = (self.op, self.range.clone(), self.limits.bytes);
         let Reading { preference, deadline: until, .. } = &self.reading;
         if !preference.is_me(replica) {
             let (node, row) = preference.address(replica);
-            let message = Message::Scan { op, range, limit_bytes, fetches: false };
-            common.ask(node, row, *until, message);
-        } else if common.view.is_silent(preference.partition()) {
-            self.vote(common, quorum::Input::Error { replica });
+            let message = Body::Scan { op, range, limit_bytes, is_streaming: false };
+            env.cx.ask(node, row, *until, message);
+        } else if env.cx.view().is_silent(preference.partition()) {
+            self.vote(env, quorum::Input::Error { replica });
         } else {
-            common.emit(Effect::Scan { op, range, limit_bytes, until: *until });
+            env.cx.emit(ShardEffect::Scan { op, range, limit_bytes, until: *until });
         }
     }
 
-    fn replica_answered(&mut self, common: &mut Common, replica: usize, mut page: Page) {
+    fn replica_answered(&mut self, env: &mut Env<'_>, replica: usize, mut page: Page) {
         if self.reading.tally.answered().contains(replica) {
             return;
         }
         page.rows.retain(|(key, _)| self.range.contains(key.as_bytes()));
         if page.more && page.rows.is_empty() {
             // An empty page with `more` set has no resume key, so it is unusable.
-            return self.vote(common, quorum::Input::Error { replica });
+            return self.vote(env, quorum::Input::Error { replica });
         }
         self.pages.push(page);
-        self.vote(common, quorum::Input::Answer { replica });
+        self.vote(env, quorum::Input::Answer { replica });
     }
 
-    fn vote(&mut self, common: &mut Common, vote: quorum::Input) {
-        let decisions = self.reading.vote(common, vote);
-        self.execute(common, decisions);
+    fn vote(&mut self, env: &mut Env<'_>, vote: quorum::Input) {
+        let decisions = self.reading.vote(env, vote);
+        self.execute(env, decisions);
     }
 
     /// Whether a replica may be missing an entry because it has purged a newer tombstone.
-    fn may_be_purged(&self, common: &Common) -> bool {
+    fn may_be_purged(&self, env: &Env<'_>) -> bool {
         let is_missing = |page: &Page, key: &StoredKey, record: &Record| match page
             .rows
             .binary_search_by(|(it, _)| it.cmp(key))
@@ -173,85 +172,86 @@ impl Scan {
         self.pages.iter().any(|page| *page != self.pages[0])
             && entries.any(|(key, record)| {
                 self.pages.iter().any(|page| is_missing(page, key, record))
-                    && common.has_old_value(record)
+                    && env.store.has_old_value(env.cx, record)
             })
     }
 
-    fn finish(&mut self, common: &mut Common, outcome: Outcome) {
+    fn finish(&mut self, env: &mut Env<'_>, outcome: Outcome) {
         if outcome == Outcome::Reached && self.voter.is_some() {
             let (pages, reading) = (core::mem::take(&mut self.pages), &self.reading);
             let place = (self.keyspace, reading.preference.partition());
             let shape = (self.limits, reading.replicas(pages.len()));
-            let page =
-                SettlePage::new(common, (self.origin, reading.deadline), place, pages, shape);
-            common.spawn(Pending::SettlePage(Box::new(page)));
-            return common.end();
+            let page = SettlePage::new(env, (self.origin, reading.deadline), place, pages, shape);
+            env.raise(CoordinatorEvent::Settle(Box::new(page)));
+            return env.cx.end();
         }
-        if outcome == Outcome::Reached && !self.is_repeated && self.may_be_purged(common) {
+        if outcome == Outcome::Reached && !self.is_repeated && self.may_be_purged(env) {
             self.is_repeated = true;
-            return self.start_again(common);
+            return self.start_again(env);
         }
-        common.end();
+        env.cx.end();
         let response = match outcome {
             Outcome::Reached => {
-                let (partition, as_of_ms) = (self.reading.preference.partition(), common.unix_ms());
+                let partition = self.reading.preference.partition();
+                let as_of_ms = env.cx.unix_ms();
                 let replicas = self.reading.replicas(self.pages.len());
                 let pages = core::mem::take(&mut self.pages);
-                let on_pruned = |key: &StoredKey, pruned| common.report_pruned(key, pruned);
+                let on_pruned = |key: &StoredKey, pruned| env.cx.report_pruned(key, pruned);
                 let (rows, next) = merge_pages(pages, as_of_ms, self.limits, on_pruned);
-                Response::Page { partition, rows, as_of_ms, next, replicas }
+                ClientResponse::Page { partition, rows, as_of_ms, next, replicas }
             }
             Outcome::Impossible | Outcome::TimedOut => {
-                Response::Failed(self.reading.failure(common, outcome))
+                ClientResponse::Failed(self.reading.failure(env.cx, outcome))
             }
         };
-        common.respond(self.origin, response);
+        env.cx.respond(self.origin, response);
     }
 }
 
-impl InFlight for Scan {
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+impl InFlight<Coordinator> for Scan {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
         let place = (self.keyspace, self.reading.preference.partition());
-        self.voter = common.view.catalog.is_strong(place.0).then(|| Voter::new(common, place));
+        self.voter =
+            env.cx.view().catalog.is_strong(place.0).then(|| Voter::new(env.cx, env.store, place));
         let decided = core::mem::take(&mut self.decided);
-        self.execute(common, decided);
+        self.execute(env, decided);
     }
 
     fn waits_for(&self, node: NodeId) -> bool {
         self.reading.waits_for(node)
     }
 
-    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+    fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
         match page {
             Ok(mut page) => {
-                self.voter.iter().for_each(|voter| voter.mask(common, &mut page));
-                self.replica_answered(common, 0, page);
+                self.voter.iter().for_each(|voter| voter.mask(env.cx, env.store, &mut page));
+                self.replica_answered(env, 0, page);
             }
-            Err(_) => self.vote(common, quorum::Input::Error { replica: 0 }),
+            Err(_) => self.vote(env, quorum::Input::Error { replica: 0 }),
         }
     }
 
-    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
-        if let Message::ScanReply { rows, more, .. } = answer
+    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, answer: Body) {
+        if let Body::ScanReply { rows, more, .. } = answer
             && let Some(replica) = self.reading.preference.position_of(from)
         {
-            self.replica_answered(common, replica, Page { rows, more });
+            self.replica_answered(env, replica, Page { rows, more });
         }
     }
 
-    fn on_no_response(&mut self, common: &mut Common, from: NodeId, _: NoResponse) {
+    fn on_no_response(&mut self, env: &mut Env<'_>, from: NodeId, _: NoResponse) {
         if let Some(replica) = self.reading.preference.position_of(from) {
-            self.vote(common, quorum::Input::Error { replica });
+            self.vote(env, quorum::Input::Error { replica });
         }
     }
 
     /// Keeps waiting until this node learns of the new replica set too.
-    fn on_newer_replica_set(&mut self, _: &mut Common, _: NodeId) {}
+    fn on_newer_replica_set(&mut self, _: &mut Env<'_>, _: NodeId) {}
 
-    fn on_layout_change(&mut self, common: &mut Common) {
-        if self.reading.is_outdated(common) {
-            self.start_again(common);
+    fn on_layout_change(&mut self, env: &mut Env<'_>) {
+        if self.reading.is_outdated(env.cx) {
+            self.start_again(env);
         }
     }
 
@@ -259,16 +259,16 @@ impl InFlight for Scan {
         Some(self.keyspace)
     }
 
-    fn on_retired(&mut self, common: &mut Common, successor: Result<KeyspaceId, Failure>) {
+    fn on_retired(&mut self, env: &mut Env<'_>, successor: Result<KeyspaceId, RequestError>) {
         match successor {
             Ok(id) => {
                 let (partition, after) =
                     (self.reading.preference.partition(), self.after.as_deref());
                 self.range = KeyRange::of_partition(id, partition, &self.prefix, after);
                 self.keyspace = id;
-                self.start_again(common);
+                self.start_again(env);
             }
-            Err(failure) => self.fail(common, failure),
+            Err(failure) => self.fail(env.cx, failure),
         }
     }
 
@@ -277,19 +277,19 @@ impl InFlight for Scan {
         rows.map(|(key, record)| row_weight(key, record)).sum()
     }
 
-    fn on_over_budget(&mut self, common: &mut Common, failure: Failure) {
-        self.fail(common, failure);
+    fn on_over_budget(&mut self, env: &mut Env<'_>, failure: RequestError) {
+        self.fail(env.cx, failure);
     }
 
-    fn on_timeout(&mut self, common: &mut Common) {
-        let decisions = self.reading.on_timeout(common);
-        self.execute(common, decisions);
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
+        let decisions = self.reading.on_timeout(env);
+        self.execute(env, decisions);
     }
 }
 
 /// Merges the replicas' pages, up to the byte and entry limits. Keys beyond the end of the shortest
 /// page lack that replica's response, so they are left for the next page.
-pub(in crate::shard) fn merge_pages(
+pub(crate) fn merge_pages(
     pages: Vec<Page>,
     unix_ms: u64,
     PageLimits { bytes: limit_bytes, rows: limit_rows, keys_only }: PageLimits,

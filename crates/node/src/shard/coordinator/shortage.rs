@@ -6,18 +6,18 @@ use core::num::NonZeroU8;
 
 use kvorum_quorum::{Level, Outcome, ReplicaSet, Requirement};
 
-use crate::shard::Preference;
-use crate::{Failure, FailureKind};
+use super::preference::Preference;
+use crate::{FailureKind, RequestError};
 
 /// The state of each replica when a request failed.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::shard) struct Standing {
-    pub(in crate::shard) answered: ReplicaSet,
+pub(crate) struct Standing {
+    pub(crate) answered: ReplicaSet,
     /// Replicas that rejected the request or were unreachable.
-    pub(in crate::shard) failed: ReplicaSet,
+    pub(crate) failed: ReplicaSet,
     /// Replicas that were contacted but did not respond.
-    pub(in crate::shard) silent: ReplicaSet,
-    pub(in crate::shard) outcome: Outcome,
+    pub(crate) silent: ReplicaSet,
+    pub(crate) outcome: Outcome,
 }
 
 impl Preference {
@@ -27,12 +27,12 @@ impl Preference {
     /// # Errors
     /// Names the replicas that are down, and the remedy. `min_replicas` is the lowest level to
     /// suggest, if a lower level would help.
-    pub(in crate::shard) fn enough_are_up(
+    pub(crate) fn enough_are_up(
         &self,
         requirement: &Requirement,
         fallbacks: usize,
         min_replicas: Option<u8>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), RequestError> {
         let up = self.all().difference(self.down());
         if requirement.is_met(up) {
             return Ok(());
@@ -43,7 +43,7 @@ impl Preference {
         }
         let message =
             self.too_few_are_up(requirement.minimum(), shortfall - fallbacks, min_replicas);
-        Err(Failure::new(FailureKind::Rejected, message))
+        Err(RequestError::new(FailureKind::Rejected, message))
     }
 
     /// The message for a request that needs `need` replicas and is `shortfall` short.
@@ -63,25 +63,25 @@ impl Preference {
 
     /// The message for a request that failed after it was sent: `needs 2 of 3 replicas; n2 is down,
     /// n3 did not respond in time`.
-    pub(in crate::shard) fn too_few_answered(&self, need: usize, standing: Standing) -> String {
+    pub(crate) fn too_few_answered(&self, need: usize, standing: Standing) -> String {
         let missing = self.missing(standing);
         let separator = if missing.is_empty() { "" } else { "; " };
         format!("needs {need} of {} replicas{separator}{missing}", self.len())
     }
 
     /// `n1 and n2 are down`.
-    pub(in crate::shard) fn describe_down(&self) -> String {
+    pub(crate) fn describe_down(&self) -> String {
         let down = self.down();
         format!("{} {} down", self.names(down), are(down))
     }
 
     /// `n1 and n2 are recovering`.
-    pub(in crate::shard) fn describe_recovering(&self, silent: ReplicaSet) -> String {
+    pub(crate) fn describe_recovering(&self, silent: ReplicaSet) -> String {
         format!("{} {} recovering", self.names(silent), are(silent))
     }
 
     /// Lists the missing replicas by reason: `n2 and n3 are down, n4 failed`.
-    pub(in crate::shard) fn missing(&self, standing: Standing) -> String {
+    pub(crate) fn missing(&self, standing: Standing) -> String {
         let Standing { answered, failed, silent, outcome } = standing;
         let down = self.down().difference(answered);
         let failed = failed.difference(answered.union(down));
@@ -118,21 +118,12 @@ impl Preference {
     }
 }
 
-/// Strips the advice from an error message, for embedding in one with different advice.
-pub(in crate::shard) fn facts(message: &str) -> &str {
-    message.split(". ").next().unwrap_or(message)
-}
-
 fn are(members: ReplicaSet) -> &'static str {
     if members.len() == 1 { "is" } else { "are" }
 }
 
 /// Suggests a lower level that `available` replicas can meet, if the keyspace allows it.
-pub(in crate::shard) fn lower_level(
-    available: usize,
-    need: usize,
-    min_replicas: Option<u8>,
-) -> String {
+pub(crate) fn lower_level(available: usize, need: usize, min_replicas: Option<u8>) -> String {
     let available = u8::try_from(available).ok().and_then(NonZeroU8::new);
     let available = available.filter(|available| {
         usize::from(available.get()) < need

@@ -5,7 +5,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::{ActorId, Attempt, Failure, FailureKind};
+use crate::{ActorId, Attempt, FailureKind, RequestError};
 
 /// Maximum number of ids retained.
 const MAX_IDS: usize = 1 << 16;
@@ -16,7 +16,7 @@ const DUPLICATE_REQUEST: &str = "indeterminate: another request for the same wri
     Read the key before you write it again";
 
 #[derive(Debug, Default)]
-pub(in crate::shard) struct StartedWrites {
+pub(crate) struct StartedWrites {
     /// Maps each id to the sequence number of its entry.
     noted: BTreeMap<u64, u64>,
     order: VecDeque<Entry>,
@@ -38,14 +38,14 @@ impl StartedWrites {
     ///
     /// # Errors
     /// Another request has already claimed the id.
-    pub(in crate::shard) fn start(
+    pub(crate) fn start(
         &mut self,
         attempt: Option<Attempt>,
         now: Duration,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), RequestError> {
         match attempt {
             Some(Attempt { id, retried_after_ms: None, .. }) if !self.note(id, now) => {
-                Err(Failure::new(FailureKind::Indeterminate, DUPLICATE_REQUEST.to_owned()))
+                Err(RequestError::new(FailureKind::Indeterminate, DUPLICATE_REQUEST.to_owned()))
             }
             _ => Ok(()),
         }
@@ -53,7 +53,7 @@ impl StartedWrites {
 
     /// Releases the id of a write that certainly had no effect, so that another request may start
     /// it.
-    pub(in crate::shard) fn undo(&mut self, attempt: Option<Attempt>) {
+    pub(crate) fn undo(&mut self, attempt: Option<Attempt>) {
         if let Some(Attempt { id, retried_after_ms: None, .. }) = attempt {
             self.noted.remove(&id);
         }
@@ -61,7 +61,7 @@ impl StartedWrites {
 
     /// Turns a retry into a first attempt if all attempts went to this process and it never started
     /// the write.
-    pub(in crate::shard) fn recognise(&self, attempt: &mut Attempt, me: ActorId, now: Duration) {
+    pub(crate) fn recognise(&self, attempt: &mut Attempt, me: ActorId, now: Duration) {
         let asked = attempt.first_asked.take();
         let Some(age_ms) = attempt.retried_after_ms.filter(|_| asked == Some(me)) else { return };
         let age = Duration::from_millis(age_ms).saturating_add(AGE_SLACK);

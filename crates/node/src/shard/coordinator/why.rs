@@ -7,18 +7,21 @@ mod hints;
 
 use core::time::Duration;
 
-use crate::shard::common::{Common, NoResponse, Origin};
-use crate::shard::in_flight::{ChildResult, InFlight, Pending};
-use crate::shard::{Preference, StoreError};
-use crate::{Explanation, Holding, Message, NodeId, Op, Record, Response, StoredKey};
+use super::preference::Preference;
+use super::{ChildResult, Coordinator, Env};
+use crate::shard::context::{Context, NoResponse, Origin};
+use crate::shard::operation::InFlight;
+use crate::{
+    Body, ClientResponse, Explanation, Holding, NodeId, Op, Record, StoreError, StoredKey,
+};
 
-pub(in crate::shard) use hints::{HintsOfKey, WhyHints};
+pub(crate) use hints::{HintsOfKey, WhyHints};
 
 /// One replica's record, or the reason why it is unavailable.
 type Answer = Result<Option<Record>, String>;
 
 #[derive(Debug)]
-pub(in crate::shard) struct Why {
+pub(crate) struct Why {
     op: Op,
     origin: Origin,
     preference: Preference,
@@ -32,40 +35,40 @@ pub(in crate::shard) struct Why {
 }
 
 impl Why {
-    pub(in crate::shard) fn new(
-        common: &Common,
+    pub(crate) fn new(
+        cx: &Context,
         origin: Origin,
         preference: Preference,
         key: StoredKey,
         deadline: Duration,
     ) -> Self {
         // Wait only half the timeout, so that partial results still reach the client.
-        let now = common.now.elapsed;
+        let now = cx.now().elapsed;
         let until = now.saturating_add(deadline.saturating_sub(now) / 2);
         let answers = vec![None; preference.len()];
         Self { op: Op::UNNAMED, origin, preference, key, until, answers, hints: None }
     }
 
-    fn ask(&mut self, common: &mut Common, replica: usize) {
+    fn ask(&mut self, env: &mut Env<'_>, replica: usize) {
         let (op, key, until) = (self.op, self.key.clone(), self.until);
         if !self.preference.is_me(replica) {
             let (node, row) = self.preference.address(replica);
-            let message = Message::Read { op, key, known: None, stand_in_for: None };
-            common.ask(node, row, until, message);
-        } else if let Err(error) = common.load(op, key, until) {
-            self.on_loaded(common, Err(error));
+            let message = Body::Read { op, key, known: None, fallback_for: None };
+            env.cx.ask(node, row, until, message);
+        } else if let Err(error) = env.store.load(env.cx, op, key, until) {
+            self.on_loaded(env, Err(error));
         }
     }
 
     /// Records a replica's first response, and finishes if it was the last one outstanding.
-    fn on_reply(&mut self, common: &mut Common, replica: Option<usize>, answer: Answer) {
+    fn on_reply(&mut self, cx: &mut Context, replica: Option<usize>, answer: Answer) {
         if let Some(replica) = replica {
             self.answers[replica].get_or_insert(answer);
         }
-        self.finish_if_complete(common);
+        self.finish_if_complete(cx);
     }
 
-    fn finish_if_complete(&mut self, common: &mut Common) {
+    fn finish_if_complete(&mut self, cx: &mut Context) {
         if self.answers.iter().any(Option::is_none) {
             return;
         }
@@ -78,19 +81,19 @@ impl Why {
         let replicas = holdings.collect();
         let result =
             Explanation { replicas, silent: hints.unresponsive(), unasked: hints.unasked() };
-        common.respond(self.origin, Response::Why(result));
-        common.end();
+        cx.respond(self.origin, ClientResponse::Why(result));
+        cx.end();
     }
 }
 
-impl InFlight for Why {
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+impl InFlight<Coordinator> for Why {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
-        common.deadlines.add(common.now.elapsed, self.until, op);
-        let hints = WhyHints::new(common, op, &self.preference, self.key.clone(), self.until);
-        common.spawn(Pending::WhyHints(hints));
+        env.cx.wake_at(self.until, op);
+        let hints = WhyHints::new(env.cx, op, &self.preference, self.key.clone(), self.until);
+        env.spawn(hints);
         for replica in 0..self.preference.len() {
-            self.ask(common, replica);
+            self.ask(env, replica);
         }
     }
 
@@ -99,41 +102,41 @@ impl InFlight for Why {
         replica.is_some_and(|replica| self.answers.get(replica).is_some_and(Option::is_none))
     }
 
-    fn on_loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
-        self.on_reply(common, Some(0), found.map_err(|error| error.to_string()));
+    fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
+        self.on_reply(env.cx, Some(0), found.map_err(|error| error.to_string()));
     }
 
-    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
-        if let Message::ReadReply { record, .. } = answer {
-            self.on_reply(common, self.preference.position_of(from), Ok(record));
+    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, answer: Body) {
+        if let Body::ReadReply { record, .. } = answer {
+            self.on_reply(env.cx, self.preference.position_of(from), Ok(record));
         }
     }
 
-    fn on_no_response(&mut self, common: &mut Common, from: NodeId, why: NoResponse) {
+    fn on_no_response(&mut self, env: &mut Env<'_>, from: NodeId, why: NoResponse) {
         let why = match why {
             NoResponse::Rejected(failure) => failure.message,
             NoResponse::Unsent | NoResponse::Lost => {
                 "it was unreachable or disconnected".to_owned()
             }
         };
-        self.on_reply(common, self.preference.position_of(from), Err(why));
+        self.on_reply(env.cx, self.preference.position_of(from), Err(why));
     }
 
-    fn on_child_result(&mut self, common: &mut Common, result: ChildResult) {
+    fn on_child_result(&mut self, env: &mut Env<'_>, result: ChildResult) {
         if let ChildResult::Hints(hints) = result {
             self.hints = Some(hints);
-            self.finish_if_complete(common);
+            self.finish_if_complete(env.cx);
         }
     }
 
-    fn on_timeout(&mut self, common: &mut Common) {
-        let now = common.now.elapsed;
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
+        let now = env.cx.now().elapsed;
         if now < self.until {
-            return common.deadlines.add(now, self.until, self.op);
+            return env.cx.wake_at(self.until, self.op);
         }
         for answer in &mut self.answers {
             answer.get_or_insert_with(|| Err("it did not respond in time".to_owned()));
         }
-        self.finish_if_complete(common);
+        self.finish_if_complete(env.cx);
     }
 }

@@ -1,19 +1,14 @@
-//! Starts checkpoints for the partitions whose garbage is below the horizon but above the floor,
-//! and connects `kvorum-checkpoint` to the log, the network and repair.
+//! Starts checkpoints for the partitions whose garbage is below the horizon but above the floor.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use kvorum_checkpoint::{Effect, Pull, Round};
+use kvorum_checkpoint::Round;
 use kvorum_ring::PartitionId;
 
-use super::format::{marks_key, message_record, parse_message};
-use super::partitions::State;
-use crate::shard::Common;
-use crate::shard::common::Next;
-use crate::shard::repair::{Outcome, Source};
-use crate::shard::store::log::AfterDurable;
-use crate::{GcMutant, GcTimes, Message, NodeId, Op, Record, Replica};
+use super::Env;
+use crate::shard::store::marks::State;
+use crate::{GcTimes, NodeId, Replica};
 
 /// The longest interval between the checkpoints of a partition with garbage. It is half the grace
 /// period if that is shorter.
@@ -26,191 +21,114 @@ const MAX_CONCURRENT: usize = 64;
 
 /// The timers of one partition's checkpoints.
 #[derive(Debug, Default)]
-pub(super) struct Schedule {
+struct Schedule {
     /// Since when a checkpoint has been needed, and the floor at that time.
     needed_since: Option<(Duration, u64)>,
     started_at: Option<Duration>,
     sent_at: Duration,
 }
 
-impl State {
-    fn needs_checkpoint(&self, times: GcTimes) -> bool {
-        let floor = self.replica.marks().floor;
-        self.is_complete
-            && self
-                .index
-                .needed_floor_ms()
-                .is_some_and(|due| floor < due && due <= times.horizon_ms)
-    }
-
-    fn is_slow(&self, now: Duration) -> bool {
-        self.schedule.started_at.is_some_and(|at| now >= at.saturating_add(SLOW_AFTER))
-    }
+/// The checkpoints that this shard coordinates.
+#[derive(Debug, Default)]
+pub(super) struct Checkpoints {
+    schedules: BTreeMap<PartitionId, Schedule>,
+    started: u64,
 }
 
-impl Common {
+pub(super) fn interval(times: GcTimes) -> Duration {
+    (times.grace / 2).min(MAX_INTERVAL)
+}
+
+impl Checkpoints {
+    pub(super) fn started(&self) -> u64 {
+        self.started
+    }
+
     /// Starts the checkpoints that are due, and repeats unanswered messages.
-    pub(super) fn run_checkpoints(&mut self, times: GcTimes) {
-        let now = self.now.elapsed;
-        let interval = (times.grace / 2).min(MAX_INTERVAL);
-        self.run_strong_checkpoints(interval);
-        let is_running = |state: &State| state.replica.is_coordinating() && !state.is_slow(now);
-        let mut running = self.gc.iter().filter(|(_, state)| is_running(state)).count();
-        for partition in self.gc.iter().map(|(partition, _)| partition).collect::<Vec<_>>() {
-            let replicas = self.view.replicas(partition);
-            let is_blocked = replicas.clone().any(|it| it.prevents_checkpoints());
-            let position = replicas.take_while(|it| it.id != self.me.node).count() as u32;
-            let Some(state) = self.gc.get_mut(partition) else { continue };
-            let floor = state.replica.marks().floor;
+    pub(super) fn run(&mut self, env: &mut Env<'_>, times: GcTimes) {
+        let now = env.cx.now().elapsed;
+        let interval = interval(times);
+        let coordinated =
+            env.store.partitions().iter().filter(|(_, state)| state.checkpoint().is_coordinating());
+        let mut running =
+            coordinated.filter(|(partition, _)| !self.is_slow(*partition, now)).count();
+        let loaded: Vec<_> =
+            env.store.partitions().iter().map(|(partition, _)| partition).collect();
+        for partition in loaded {
+            let replicas = env.cx.view().replicas(partition);
+            let is_blocked = replicas.clone().any(|replica| replica.prevents_checkpoints());
+            let position =
+                replicas.take_while(|replica| replica.id != env.cx.me().node).count() as u32;
             if is_blocked {
-                state.replica.reset();
+                env.store.with_checkpoint(env.cx, partition, |replica, _| replica.reset());
             }
-            if state.replica.is_coordinating() {
-                self.resend_checkpoint(partition);
+            let Some(state) = env.store.partitions().get(partition) else { continue };
+            let Schedule { needed_since, started_at, sent_at } =
+                self.schedules.entry(partition).or_default();
+            if state.checkpoint().is_coordinating() {
+                if now >= sent_at.saturating_add(RESEND_INTERVAL) {
+                    *sent_at = now;
+                    env.store.with_checkpoint(env.cx, partition, |own, out| own.resend(out));
+                }
                 continue;
             }
-            if is_blocked || !state.needs_checkpoint(times) {
-                state.schedule.needed_since = None;
+            if is_blocked || !needs_checkpoint(state, times) {
+                *needed_since = None;
                 continue;
             }
             // The first replica normally coordinates. The others step in if the floor stands still.
-            let Schedule { needed_since, started_at, .. } = &mut state.schedule;
+            let floor = state.checkpoint().marks().floor;
             needed_since.take_if(|(_, then)| *then != floor);
             let (since, _) = *needed_since.get_or_insert((now, floor));
             let turn = if position == 0 { since } else { since + interval * (position + 1) };
             let is_due = now >= turn && started_at.is_none_or(|at| now >= at + interval);
-            if is_due && running < MAX_CONCURRENT && self.has_trees(partition) {
-                running += usize::from(self.start_checkpoint(partition, times));
-            }
-        }
-    }
-
-    /// Starts a checkpoint, and returns whether it is still running.
-    fn start_checkpoint(&mut self, partition: PartitionId, times: GcTimes) -> bool {
-        let mut round = Round::new(self.draw(), times.horizon_ms);
-        round.awaits_lost_replica = self.view.layout.as_ref().is_some_and(|layout| {
-            layout.exclusions().iter().any(|it| it.partitions.contains(&partition))
-        });
-        let peers: Vec<NodeId> = self.peers_in(partition).map(|it| it.id).collect();
-        let (now, schema) = (self.now.elapsed, self.view.catalog.version());
-        let Some(state) = self.gc.get_mut(partition) else { return false };
-        (state.schedule.started_at, state.schedule.sent_at) = (Some(now), now);
-        let mut effects = Vec::new();
-        state.replica.start(round, peers, schema, &mut effects);
-        let is_running = state.replica.is_coordinating();
-        self.gc.totals.checkpoints += 1;
-        self.execute_checkpoint(partition, effects);
-        is_running
-    }
-
-    fn resend_checkpoint(&mut self, partition: PartitionId) {
-        let now = self.now.elapsed;
-        let Some(state) = self.gc.get_mut(partition) else { return };
-        if now >= state.schedule.sent_at.saturating_add(RESEND_INTERVAL) {
-            state.schedule.sent_at = now;
-            let mut effects = Vec::new();
-            state.replica.resend(&mut effects);
-            self.execute_checkpoint(partition, effects);
-        }
-    }
-
-    /// Handles a checkpoint message that was sent under the current replica set version. The
-    /// coordinator repeats a message that is ignored here.
-    pub(in crate::shard) fn on_checkpoint_message(
-        &mut self,
-        from: NodeId,
-        partition: PartitionId,
-        record: &Record,
-    ) {
-        let is_from_complete = self.peers_in(partition).any(|it| it.id == from && it.is_complete());
-        let (has_trees, schema) = (self.has_trees(partition), self.view.catalog.version());
-        let state = self.gc.get_mut(partition).filter(|it| it.is_complete && is_from_complete);
-        if let (Some(state), Some(message), true) = (state, parse_message(record), has_trees) {
-            let mut effects = Vec::new();
-            state.replica.handle(from, message, schema, &mut effects);
-            self.execute_checkpoint(partition, effects);
-        }
-    }
-
-    /// Whether a checkpoint still needs a pull.
-    pub(in crate::shard) fn needs_pull(&self, partition: PartitionId, pull: &Pull<NodeId>) -> bool {
-        self.gc.get(partition).is_some_and(|state| state.replica.needs(pull))
-    }
-
-    /// Continues a checkpoint after one of its pulls.
-    pub(in crate::shard) fn on_pulled(&mut self, partition: PartitionId, pull: &Pull<NodeId>) {
-        let Some(state) = self.gc.get_mut(partition) else { return };
-        let mut effects = Vec::new();
-        state.replica.pulled(pull, &mut effects);
-        self.execute_checkpoint(partition, effects);
-    }
-
-    pub(super) fn execute_checkpoint(
-        &mut self,
-        partition: PartitionId,
-        effects: Vec<Effect<NodeId>>,
-    ) {
-        if self.log.failure().is_some() {
-            return;
-        }
-        for effect in effects {
-            match effect {
-                Effect::Save(_) => {
-                    self.save_changed_marks(partition);
-                    self.then(Next::WakeCollector);
-                }
-                Effect::Send { to, message } => {
-                    let message = Box::new(Message::Write {
-                        op: Op::UNNAMED,
-                        key: marks_key(partition),
-                        record: message_record(&message),
-                        minted: None,
-                        stand_in_for: None,
-                        relay: Vec::new(),
-                    });
-                    let row = self.view.row_version(partition);
-                    self.when_all_is_durable(AfterDurable::Send { to, row, message });
-                }
-                Effect::Pull(pull) if self.omits_pull(partition, &pull) => {
-                    self.on_pulled(partition, &pull);
-                }
-                Effect::Pull(pull) => {
-                    self.then(Next::Repair(Outcome::Pull(partition, Source::Checkpoint(pull))));
-                }
-                other => unreachable!("unknown checkpoint effect {other:?}"),
+            if is_due && running < MAX_CONCURRENT && env.store.has_trees(env.cx, partition) {
+                *started_at = Some(now);
+                *sent_at = now;
+                self.started += 1;
+                running += usize::from(start(env, partition, times));
             }
         }
     }
 
     /// The replicas that keep garbage below the horizon from being purged.
-    pub(super) fn checkpoints_wait_for(&self, times: GcTimes) -> Vec<NodeId> {
+    pub(super) fn waiting_for(&self, env: &Env<'_>, times: GcTimes) -> Vec<NodeId> {
         let mut nodes = BTreeSet::new();
-        for (partition, state) in self.gc.iter().filter(|(_, it)| it.needs_checkpoint(times)) {
-            let blocking = self.view.replicas(partition).filter(Replica::prevents_checkpoints);
-            nodes.extend(blocking.map(|it| it.id));
-            nodes.extend(state.replica.waiting_for().filter(|_| state.is_slow(self.now.elapsed)));
+        let needed =
+            env.store.partitions().iter().filter(|(_, state)| needs_checkpoint(state, times));
+        for (partition, state) in needed {
+            let blocking = env.cx.view().replicas(partition).filter(Replica::prevents_checkpoints);
+            nodes.extend(blocking.map(|replica| replica.id));
+            if self.is_slow(partition, env.cx.now().elapsed) {
+                nodes.extend(state.checkpoint().waiting_for());
+            }
         }
         nodes.into_iter().collect()
     }
 
-    /// Whether a partition can be compared without sending all of its data. On a full disk trees
-    /// are not built, and purging is worth that cost.
-    pub(in crate::shard) fn has_trees(&self, partition: PartitionId) -> bool {
-        let is_built = |keyspace| self.trees.tree((keyspace, partition)).is_some();
-        !self.trees.are_kept()
-            || self.disk_is_low
-            || self.peers_in(partition).next().is_none()
-            || self.view.catalog.storage_ids().all(is_built)
+    fn is_slow(&self, partition: PartitionId, now: Duration) -> bool {
+        let started_at = self.schedules.get(&partition).and_then(|schedule| schedule.started_at);
+        started_at.is_some_and(|at| now >= at.saturating_add(SLOW_AFTER))
     }
+}
 
-    fn peers_in(&self, partition: PartitionId) -> impl Iterator<Item = Replica> + '_ {
-        self.view.replicas(partition).filter(|it| it.id != self.me.node)
-    }
+fn needs_checkpoint(state: &State, times: GcTimes) -> bool {
+    let floor = state.checkpoint().marks().floor;
+    let needed = state.index().needed_floor_ms();
+    state.is_complete() && needed.is_some_and(|due| floor < due && due <= times.horizon_ms)
+}
 
-    /// Whether a simulation skips this pull.
-    fn omits_pull(&self, partition: PartitionId, pull: &Pull<NodeId>) -> bool {
-        let last = || self.view.replicas(partition).last().map(|it| it.id);
-        self.gc.omits(GcMutant::GatherMajority) && last() == Some(pull.from)
-            || self.gc.omits(GcMutant::ConfirmMajority) && last() == Some(self.me.node)
-    }
+/// Starts a checkpoint, and returns whether it is still running.
+fn start(env: &mut Env<'_>, partition: PartitionId, times: GcTimes) -> bool {
+    let mut round = Round::new(env.cx.draw(), times.horizon_ms);
+    round.awaits_lost_replica = env.cx.view().layout.as_ref().is_some_and(|layout| {
+        layout.exclusions().iter().any(|exclusion| exclusion.partitions.contains(&partition))
+    });
+    let peers: Vec<NodeId> = env.cx.peers_in(partition).map(|peer| peer.id).collect();
+    let schema = env.cx.view().catalog.version();
+    let is_running = env.store.with_checkpoint(env.cx, partition, |replica, out| {
+        replica.start(round, peers, schema, out);
+        replica.is_coordinating()
+    });
+    is_running.unwrap_or(false)
 }

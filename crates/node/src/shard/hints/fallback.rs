@@ -7,13 +7,13 @@ use kvorum_hints::Kind;
 
 use super::format::content_key;
 use crate::data::record;
-use crate::shard::StoreError;
-use crate::shard::common::{Common, Requester};
-use crate::shard::in_flight::InFlight;
-use crate::{Message, NodeId, Op, Record, StoredKey};
+use crate::shard::context::{Context, Requester};
+use crate::shard::operation::InFlight;
+use crate::shard::replica::{Env, Serving};
+use crate::{Body, NodeId, Op, Record, StoreError, StoredKey};
 
 #[derive(Debug)]
-pub(in crate::shard) struct FallbackRead {
+pub(crate) struct FallbackRead {
     op: Op,
     requester: Requester,
     key: StoredKey,
@@ -26,48 +26,48 @@ pub(in crate::shard) struct FallbackRead {
 }
 
 impl FallbackRead {
-    pub(in crate::shard) fn new(
-        common: &Common,
+    pub(crate) fn new(
+        cx: &Context,
         requester: Requester,
         key: &StoredKey,
         until: Duration,
     ) -> Self {
-        let replicas = common.view.replicas(key.partition());
+        let replicas = cx.view().replicas(key.partition());
         let targets = replicas.map(|replica| replica.id).collect();
         Self { op: Op::UNNAMED, requester, key: key.detached(), until, targets, found: None }
     }
 
     /// Reads the hint for the next replica, or responds if none remain.
-    fn read_next(&mut self, common: &mut Common) {
+    fn read_next(&mut self, env: &mut Env<'_>) {
         let Some(target) = self.targets.pop() else {
             let (op, record) = (self.requester.op, self.found.take());
-            common.send(self.requester.shard, Message::ReadReply { op, record });
-            return common.end();
+            env.cx.send(self.requester.shard, Body::ReadReply { op, record });
+            return env.cx.end();
         };
         let content = content_key(target, Kind::Owed, &self.key);
-        if let Err(error) = common.load(self.op, content, self.until) {
-            self.on_loaded(common, Err(error));
+        if let Err(error) = env.store.load(env.cx, self.op, content, self.until) {
+            self.on_loaded(env, Err(error));
         }
     }
 }
 
-impl InFlight for FallbackRead {
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+impl InFlight<Serving> for FallbackRead {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
-        self.read_next(common);
+        self.read_next(env);
     }
 
-    fn on_loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
+    fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
         match found {
             Ok(record) => {
                 let (merged, pruned) = record::merge_telling(self.found.take(), record);
-                common.report_pruned(&self.key, pruned);
+                env.cx.report_pruned(&self.key, pruned);
                 self.found = merged;
-                self.read_next(common);
+                self.read_next(env);
             }
             Err(error) => {
-                common.reject_request(self.requester, error.kind(), &error.to_string());
-                common.end();
+                env.cx.reject_request(self.requester, error.kind(), &error.to_string());
+                env.cx.end();
             }
         }
     }

@@ -5,16 +5,16 @@ use core::time::Duration;
 
 use kvorum_hints::Kind;
 
-use super::content_key;
-use crate::shard::StoreError;
-use crate::shard::common::{Common, Requester};
-use crate::shard::in_flight::InFlight;
-use crate::{KeptHint, Message, NodeId, Op, Outline, Record, StoredKey};
+use super::format::content_key;
+use crate::shard::context::{Context, Requester};
+use crate::shard::operation::InFlight;
+use crate::shard::replica::{Env, Serving};
+use crate::{Body, KeptHint, NodeId, Op, Outline, Record, StoreError, StoredKey};
 
 /// Responds with all durable hints. A recovering node serves this too, although it serves no
 /// replica reads.
 #[derive(Debug)]
-pub(in crate::shard) struct HintLookup {
+pub(crate) struct HintLookup {
     op: Op,
     requester: Requester,
     key: StoredKey,
@@ -26,51 +26,51 @@ pub(in crate::shard) struct HintLookup {
 }
 
 impl HintLookup {
-    pub(in crate::shard) fn new(
-        common: &Common,
+    pub(crate) fn new(
+        cx: &Context,
         requester: Requester,
         key: &StoredKey,
         until: Duration,
     ) -> Self {
-        let replicas = common.view.replicas(key.partition()).map(|replica| replica.id);
-        let targets = replicas.filter(|id| *id != common.me.node);
+        let replicas = cx.view().replicas(key.partition()).map(|replica| replica.id);
+        let targets = replicas.filter(|id| *id != cx.me().node);
         let left =
             targets.flat_map(|target| [(target, Kind::Spare), (target, Kind::Owed)]).collect();
         Self { op: Op::UNNAMED, requester, key: key.detached(), until, left, found: Vec::new() }
     }
 
-    fn read_next(&mut self, common: &mut Common) {
+    fn read_next(&mut self, env: &mut Env<'_>) {
         let Some((target, kind)) = self.left.last() else {
             let (op, hints) = (self.requester.op, core::mem::take(&mut self.found));
-            common.send(self.requester.shard, Message::HintsReply { op, hints });
-            return common.end();
+            env.cx.send(self.requester.shard, Body::HintsReply { op, hints });
+            return env.cx.end();
         };
         let content = content_key(*target, *kind, &self.key);
-        if let Err(error) = common.load(self.op, content, self.until) {
-            self.on_loaded(common, Err(error));
+        if let Err(error) = env.store.load(env.cx, self.op, content, self.until) {
+            self.on_loaded(env, Err(error));
         }
     }
 }
 
-impl InFlight for HintLookup {
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+impl InFlight<Serving> for HintLookup {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
-        self.read_next(common);
+        self.read_next(env);
     }
 
     /// Handles the result of reading one candidate.
-    fn on_loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
+    fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
         match found {
             Ok(record) => {
                 if let (Some((target, kind)), Some(record)) = (self.left.pop(), record) {
                     let versions = record.versions().map(Outline::from).collect();
                     self.found.push(KeptHint { target, owed: kind == Kind::Owed, versions });
                 }
-                self.read_next(common);
+                self.read_next(env);
             }
             Err(error) => {
-                common.reject_request(self.requester, error.kind(), &error.to_string());
-                common.end();
+                env.cx.reject_request(self.requester, error.kind(), &error.to_string());
+                env.cx.end();
             }
         }
     }

@@ -8,9 +8,8 @@ use std::collections::VecDeque;
 use kvorum_ring::PartitionId;
 
 use super::session::{Purpose, Session};
-use super::{Outcome, RETRY_DELAY, Turn};
-use crate::NodeId;
-use crate::shard::Common;
+use super::{Env, Outcome, RETRY_DELAY, Turn};
+use crate::shard::store::Source;
 
 /// How often a difference is rechecked before it is fetched, and the delay before each recheck.
 const MAX_RECHECKS: u8 = 3;
@@ -23,41 +22,15 @@ pub(super) struct CheckpointPulls {
     queue: VecDeque<Job>,
 }
 
-/// The peer of a pull, and the protocol that needs it.
-#[derive(Clone, Debug)]
-pub(in crate::shard) enum Source {
-    Checkpoint(kvorum_checkpoint::Pull<NodeId>),
-    /// Covers only the strong keyspaces.
-    Strong(NodeId, kvorum_register::Pull),
-}
-
-impl Source {
-    fn is_needed(&self, common: &Common, partition: PartitionId) -> bool {
-        match self {
-            Self::Checkpoint(pull) => common.needs_pull(partition, pull),
-            Self::Strong(_, pull) => common.needs_strong_pull(partition, pull),
-        }
-    }
-
-    /// Starts the session, once this node is ready for it.
-    fn session(&self, common: &Common, partition: PartitionId) -> Option<Session> {
-        let (from, schema, purpose) = match self {
-            Self::Checkpoint(pull) => (pull.from, pull.schema, Purpose::Checkpoint),
-            Self::Strong(..) if !common.has_trees(partition) => return None,
-            Self::Strong(from, pull) => (*from, pull.schema, Purpose::Strong),
-        };
-        let is_ready = common.view.catalog.version() >= schema;
-        is_ready.then(|| Session::new(common, from, partition, purpose))
-    }
-
-    fn complete(&self, common: &mut Common, partition: PartitionId) {
-        match self {
-            Self::Checkpoint(pull) => common.on_pulled(partition, pull),
-            Self::Strong(_, pull) => {
-                common.with_register(partition, |register, out| register.pulled(pull, out));
-            }
-        }
-    }
+/// Starts the session, once this node is ready for it.
+fn session_for(env: &Env<'_>, source: &Source, partition: PartitionId) -> Option<Session> {
+    let (from, schema, purpose) = match source {
+        Source::Checkpoint(pull) => (pull.from, pull.schema, Purpose::Checkpoint),
+        Source::Strong(..) if !env.store.has_trees(env.cx, partition) => return None,
+        Source::Strong(from, pull) => (*from, pull.schema, Purpose::Strong),
+    };
+    let is_ready = env.cx.view().catalog.version() >= schema;
+    is_ready.then(|| Session::new(env, from, partition, purpose))
 }
 
 #[derive(Debug)]
@@ -77,21 +50,21 @@ impl CheckpointPulls {
     }
 
     /// Starts the next step.
-    pub(super) fn advance(&mut self, common: &mut Common) -> Turn {
-        let now = common.now.elapsed;
-        self.queue.retain(|job| job.pull.is_needed(common, job.partition));
+    pub(super) fn advance(&mut self, env: &mut Env<'_>) -> Turn {
+        let now = env.cx.now().elapsed;
+        self.queue.retain(|job| env.store.needs_pull(job.partition, &job.pull));
         while let Some(at) = self.queue.iter().position(|job| job.not_before <= now) {
             self.queue.rotate_left(at);
             let Job { partition, pull, session, not_before, .. } = &mut self.queue[0];
-            *session = session.take().or_else(|| pull.session(common, *partition));
+            *session = session.take().or_else(|| session_for(env, pull, *partition));
             let Some(session) = session else {
                 *not_before = now.saturating_add(RETRY_DELAY);
                 continue;
             };
-            if session.start(common) {
+            if session.start(env) {
                 return Turn::Started;
             }
-            pull.complete(common, *partition);
+            env.store.on_pulled(env.cx, *partition, pull);
             self.queue.pop_front();
         }
         Turn::Wait(self.queue.iter().map(|job| job.not_before).min().unwrap_or(Duration::MAX))

@@ -2,22 +2,22 @@
 //! has agreed on the new replicas and they are all up and fully synced, because after recovery from
 //! an older cluster state this node may have the last copy.
 //!
-//! It uses one range delete per keyspace if the I/O layer supports them (`range_delete.rs`).
+//! It uses one range delete per keyspace if the I/O layer supports them .
 //! Otherwise it erases page by page; if the node becomes a replica again, new writes are appended
 //! after the erasures.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_ring::PartitionId;
 
-use super::{Outcome, Turn};
-use crate::shard::common::{Common, Next};
-use crate::shard::in_flight::{InFlight, Pending};
+use super::{Env, Outcome, Pace, Turn};
+use crate::shard::context::Context;
+use crate::shard::operation::InFlight;
 use crate::shard::store::log::AfterDurable;
-use crate::shard::{Effect, Page, StoreError};
-use crate::{KeyRange, KeyspaceId, Op, Replica, RowVersion, row_weight};
-
-use core::time::Duration;
+use crate::{
+    KeyRange, KeyspaceId, Op, Page, Replica, RowVersion, ShardEffect, StoreError, row_weight,
+};
 
 /// How long a replica set must be unchanged before cleanup. By then it is known which replicas may
 /// be missing data.
@@ -59,7 +59,7 @@ const START: Cursor = (PartitionId(0), None);
 
 /// The result of a cleanup step.
 #[derive(Debug)]
-pub(in crate::shard) struct Cleared {
+pub(crate) struct Cleared {
     /// Number of bytes erased.
     pub(super) bytes: u64,
     /// The resume position; `None` if the keyspace is finished.
@@ -69,16 +69,17 @@ pub(in crate::shard) struct Cleared {
 
 impl Cleanup {
     /// Updates the partitions to erase for the current view.
-    pub(super) fn adopt(&mut self, common: &Common) {
-        let me = common.me.node;
+    pub(super) fn adopt(&mut self, cx: &Context) {
+        let me = cx.me().node;
         // A removed node keeps its data while the others rebuild its replicas from each other.
-        let layout = common.view.layout.as_ref();
+        let layout = cx.view().layout.as_ref();
         let Some(layout) = layout.filter(|layout| !layout.is_removed(me)) else { return };
-        let mine = || layout.partitions().iter().filter(|partition| common.owns(*partition));
-        let held: BTreeSet<PartitionId> = mine().filter(|it| common.holds(*it)).collect();
+        let mine = || layout.partitions().iter().filter(|partition| cx.owns(*partition));
+        let held: BTreeSet<PartitionId> = mine().filter(|id| cx.holds(*id)).collect();
         let before = self.held.as_ref();
         let was_held = |it: &PartitionId| before.is_none_or(|before| before.contains(it));
-        let (now, row) = (common.now.elapsed, |it: PartitionId| common.view.row_version(it));
+        let now = cx.now().elapsed;
+        let row = |id: PartitionId| cx.view().row_version(id);
         let left = mine().filter(|it| !held.contains(it) && was_held(it));
         self.partitions.extend(left.map(|it| (it, (row(it), now))));
         // A node that was removed as lost may hold the last copy of some writes.
@@ -91,27 +92,27 @@ impl Cleanup {
             }
         }
         if let Some(round) = &mut self.round {
-            round.partitions.retain(|it| !stays(it) && others_have(common, *it));
+            round.partitions.retain(|id| !stays(id) && others_have(cx, *id));
         }
         self.held = Some(held);
     }
 
     /// Starts the next step.
-    pub(super) fn advance(&mut self, common: &mut Common) -> Turn {
+    pub(super) fn advance(&mut self, env: &mut Env<'_>) -> Turn {
         let is_new = self.round.is_none();
         if is_new {
             let settled_at = |(partition, (_, since)): (&PartitionId, &(_, Duration))| {
-                others_have(common, *partition).then(|| (*partition, since.saturating_add(SETTLED)))
+                others_have(env.cx, *partition).then(|| (*partition, since.saturating_add(SETTLED)))
             };
             let settled: Vec<_> = self.partitions.iter().filter_map(settled_at).collect();
-            let now = common.now.elapsed;
+            let now = env.cx.now().elapsed;
             let partitions: BTreeSet<PartitionId> =
                 settled.iter().filter(|(_, at)| *at <= now).map(|(it, _)| *it).collect();
-            if partitions.is_empty() || common.view.fitness().bar.is_some() {
+            if partitions.is_empty() || env.cx.view().fitness().bar.is_some() {
                 let next = settled.iter().map(|(_, at)| *at).filter(|at| *at > now).min();
                 return Turn::Wait(next.unwrap_or(Duration::MAX));
             }
-            let keyspaces = common.view.catalog.storage_ids();
+            let keyspaces = env.cx.view().catalog.storage_ids();
             let keyspaces = keyspaces.collect();
             self.round = Some(Round { partitions, keyspaces, next: START, is_left: false });
         }
@@ -122,12 +123,12 @@ impl Cleanup {
             if let Some(partition) = round.partitions.range(*from..).next().copied() {
                 let after = after.take().filter(|_| partition == *from);
                 let step = if after.is_none() { Step::Searching } else { Step::Erasing };
-                let count = if common.range_deletes.are_enabled { usize::MAX } else { 1 };
+                let count = if env.cx.options().range_deletes { usize::MAX } else { 1 };
                 let rows = round.partitions.range(partition..).take(count);
-                let rows = rows.map(|it| (*it, common.view.row_version(*it))).collect();
+                let rows = rows.map(|id| (*id, env.cx.view().row_version(*id))).collect();
                 let (op, cursor) = (Op::UNNAMED, (partition, after));
                 let clear = Clear { op, keyspace, cursor, rows, is_first: is_new, step };
-                common.spawn(Pending::Clear(clear));
+                env.spawn(clear);
                 return Turn::Started;
             }
             (_, round.next) = (round.keyspaces.pop(), START);
@@ -136,7 +137,7 @@ impl Cleanup {
         if !round.is_left {
             self.partitions.retain(|partition, _| !round.partitions.contains(partition));
         }
-        Turn::Wait(common.now.elapsed.saturating_add(POLL_INTERVAL))
+        Turn::Wait(env.cx.now().elapsed.saturating_add(POLL_INTERVAL))
     }
 
     /// Handles the result of a step.
@@ -151,14 +152,14 @@ impl Cleanup {
 }
 
 /// Whether all replicas of a partition are up and fully synced, and none is joining or leaving.
-fn others_have(common: &Common, partition: PartitionId) -> bool {
+fn others_have(cx: &Context, partition: PartitionId) -> bool {
     let has_it = |it: Replica| it.up && !(it.silent || it.joins || it.leaves || it.removed);
-    common.view.replicas(partition).all(has_it)
+    cx.view().replicas(partition).all(has_it)
 }
 
 /// Removes the next page of leftover data, or all of it in one keyspace.
 #[derive(Debug)]
-pub(in crate::shard) struct Clear {
+pub(crate) struct Clear {
     op: Op,
     keyspace: KeyspaceId,
     cursor: Cursor,
@@ -178,89 +179,85 @@ enum Step {
     Searching,
     /// A page to erase.
     Erasing,
-    /// The end of a range delete.
-    Dropping,
 }
 
 impl Clear {
-    fn read(&self, common: &mut Common) {
+    fn read(&self, env: &mut Env<'_>) {
         let (partition, after) = &self.cursor;
         let (range, limit_bytes) = match self.step == Step::Searching {
             true => (KeyRange::from_partition(self.keyspace, *partition), 1),
             false => {
                 let after = after.as_deref();
                 let range = KeyRange::of_partition(self.keyspace, *partition, &[], after);
-                (range, common.repair_page)
+                (range, env.state.page_bytes())
             }
         };
-        common.emit(Effect::Scan { op: self.op, range, limit_bytes, until: Duration::MAX });
+        env.cx.emit(ShardEffect::Scan { op: self.op, range, limit_bytes, until: Duration::MAX });
     }
 
     /// Whether the data can still be removed. This node may have become a replica since the step
     /// started, and even stopped being one again.
-    fn may_remove(&self, common: &Common) -> bool {
+    fn may_remove(&self, env: &Env<'_>) -> bool {
         let is_left_over = |&(partition, row): &(PartitionId, RowVersion)| {
-            common.view.row_version(partition) == row
-                && !common.holds(partition)
-                && others_have(common, partition)
+            env.cx.view().row_version(partition) == row
+                && !env.cx.holds(partition)
+                && others_have(env.cx, partition)
         };
-        common.log.failure().is_none() && self.rows.iter().all(is_left_over)
+        env.store.log().failure().is_none() && self.rows.iter().all(is_left_over)
     }
 
-    fn drop_partitions(&mut self, common: &mut Common) {
-        if !self.may_remove(common) {
-            return self.end(common, None);
+    fn drop_partitions(&mut self, env: &mut Env<'_>) {
+        if !self.may_remove(env) {
+            return self.end(env, None);
         }
-        self.step = Step::Dropping;
+
         let partitions = self.rows.iter().map(|(partition, _)| *partition).collect();
-        // This also makes new writes load their base, which rejects them until the delete is done.
-        common.versions.clear();
-        common.range_deletes.start(self.op, self.keyspace, partitions);
+        env.store.delete_ranges(env.cx, self.op, self.keyspace, partitions);
     }
 
-    fn end(&self, common: &mut Common, cleared: Option<Cleared>) {
-        common.then(Next::Repair(Outcome::Cleared(cleared)));
-        common.end();
+    fn end(&self, env: &mut Env<'_>, cleared: Option<Cleared>) {
+        env.raise(Outcome::Cleared(cleared));
+        env.cx.end();
     }
 }
 
-impl InFlight for Clear {
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+impl InFlight<Pace> for Clear {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
-        if !self.is_first || common.all_is_durable(op) {
-            self.read(common);
+        if !self.is_first || env.store.all_is_durable(op) {
+            self.read(env);
         }
     }
 
-    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
         match result {
-            Ok(()) => self.read(common),
-            Err(_) => self.end(common, None),
+            Ok(()) => self.read(env),
+            Err(_) => self.end(env, None),
         }
     }
 
-    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
-        if self.step == Step::Dropping {
-            common.range_deletes.finish();
-            let cleared = Cleared { bytes: 0, next: None, is_left: false };
-            return self.end(common, page.is_ok().then_some(cleared));
-        }
-        let Ok(Page { rows, more }) = page else { return self.end(common, None) };
+    fn on_ranges_deleted(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
+        env.store.range_deletes().finish();
+        self.end(env, result.ok().map(|()| Cleared { bytes: 0, next: None, is_left: false }));
+    }
+
+    fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
+        let Ok(Page { rows, more }) = page else { return self.end(env, None) };
         let partition = self.cursor.0;
         if self.step == Step::Searching {
             let found = rows.first().map(|(key, _)| key.partition());
             if found == Some(partition) {
-                if common.range_deletes.are_enabled {
-                    return self.drop_partitions(common);
+                if env.cx.options().range_deletes {
+                    return self.drop_partitions(env);
                 }
                 self.step = Step::Erasing;
-                return self.read(common);
+                return self.read(env);
             }
             let next = found.map(|found| (found, None));
-            return self.end(common, Some(Cleared { bytes: 0, next, is_left: false }));
+            return self.end(env, Some(Cleared { bytes: 0, next, is_left: false }));
         }
-        if !self.may_remove(common) {
-            return self.end(common, None);
+        if !self.may_remove(env) {
+            return self.end(env, None);
         }
         let next = match rows.last().filter(|_| more) {
             Some((key, _)) => Some((partition, Some(key.key().to_vec()))),
@@ -269,12 +266,12 @@ impl InFlight for Clear {
         let (mut bytes, mut is_left) = (0, false);
         for (key, record) in rows {
             bytes += row_weight(&key, &record) as u64;
-            if common.overlay.can_erase(&key) {
-                common.erase(&key.detached(), AfterDurable::Nothing);
+            if env.store.overlay().can_erase(&key) {
+                env.store.erase(env.cx, &key.detached(), AfterDurable::Nothing);
             } else {
                 is_left = true; // The key is in use.
             }
         }
-        self.end(common, Some(Cleared { bytes, next, is_left }));
+        self.end(env, Some(Cleared { bytes, next, is_left }));
     }
 }

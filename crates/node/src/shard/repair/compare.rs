@@ -6,12 +6,12 @@ use core::time::Duration;
 use kvorum_merkle::{Answer, Comparison, Direction, Part, Question, Step};
 use kvorum_ring::PartitionId;
 
-use super::Outcome;
+use super::{Env, Outcome, Pace};
 use crate::message::{answer_weight, question_weight};
-use crate::shard::common::{Common, Next, NoResponse, Requester};
-use crate::shard::in_flight::InFlight;
+use crate::shard::context::{Context, NoResponse, Requester};
+use crate::shard::operation::InFlight;
 use crate::shard::replica::NO_REPLICA;
-use crate::{FailureKind, KeyspaceId, Message, NodeId, Op};
+use crate::{Body, FailureKind, KeyspaceId, NodeId, Op};
 
 /// Timeout for the peer's response.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -19,7 +19,7 @@ const COMPARE_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_QUESTIONS: usize = 256;
 
 #[derive(Debug)]
-pub(in crate::shard) struct Compare {
+pub(crate) struct Compare {
     op: Op,
     node: NodeId,
     partition: PartitionId,
@@ -30,7 +30,7 @@ pub(in crate::shard) struct Compare {
 
 /// The result of a comparison.
 #[derive(Debug, Default)]
-pub(in crate::shard) struct Compared {
+pub(crate) struct Compared {
     /// The parts that differ.
     pub(super) differing: Vec<(KeyspaceId, Part)>,
     /// Whether the trees are identical.
@@ -43,36 +43,38 @@ pub(in crate::shard) struct Compared {
 
 impl Compare {
     pub(super) fn new(
-        common: &Common,
+        cx: &Context,
         node: NodeId,
         partition: PartitionId,
         parts: &[(KeyspaceId, Part)],
     ) -> Self {
         let comparison = Comparison::new(Direction::Pull, parts.iter().copied());
-        let deadline = common.now.elapsed.saturating_add(COMPARE_TIMEOUT);
+        let deadline = cx.now().elapsed.saturating_add(COMPARE_TIMEOUT);
         Self { op: Op::UNNAMED, node, partition, comparison, deadline, found: Compared::default() }
     }
 
-    fn end(&self, common: &mut Common, compared: Option<Compared>) {
-        common.then(Next::Repair(Outcome::Compared(compared)));
-        common.end();
+    fn end(&self, env: &mut Env<'_>, compared: Option<Compared>) {
+        env.raise(Outcome::Compared(compared));
+        env.cx.end();
     }
 }
 
-impl InFlight for Compare {
+impl InFlight<Pace> for Compare {
     /// Sends the next request, or finishes.
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
         // The operation id is the salt: it differs for each request, and the peer knows it.
-        let (partition, trees, salt) = (self.partition, &common.trees, op.to_bits());
+        let partition = self.partition;
+        let trees = env.store.trees();
+        let salt = op.to_bits();
         loop {
             match self.comparison.next(|id| trees.tree((*id, partition)), MAX_QUESTIONS, salt) {
                 Some(Step::Ask(questions)) => {
-                    common.deadlines.add(common.now.elapsed, self.deadline, op);
+                    env.cx.wake_at(self.deadline, op);
                     self.found.bytes += questions.iter().map(question_weight).sum::<usize>() as u64;
-                    let message = Message::Compare { op, partition, questions };
-                    let row = common.view.row_version(partition);
-                    return common.ask(self.node, row, self.deadline, message);
+                    let message = Body::Compare { op, partition, questions };
+                    let row = env.cx.view().row_version(partition);
+                    return env.cx.ask(self.node, row, self.deadline, message);
                 }
                 Some(Step::Pull(keyspace, part)) => self.found.differing.push((keyspace, part)),
                 Some(Step::Unknown(keyspace)) => self.found.unknown.push(keyspace),
@@ -80,7 +82,7 @@ impl InFlight for Compare {
                 None => {
                     let mut found = core::mem::take(&mut self.found);
                     found.is_same = self.comparison.is_same();
-                    return self.end(common, Some(found));
+                    return self.end(env, Some(found));
                 }
             }
         }
@@ -90,57 +92,55 @@ impl InFlight for Compare {
         self.node == node
     }
 
-    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
-        let Message::CompareReply { answers, .. } = answer else { return };
+    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, answer: Body) {
+        let Body::CompareReply { answers, .. } = answer else { return };
         if from != self.node {
             return;
         }
         if answers.is_empty() {
-            return self.end(common, None); // The same request would repeat forever.
+            return self.end(env, None); // The same request would repeat forever.
         }
         self.found.bytes += answers.iter().map(answer_weight).sum::<usize>() as u64;
         let partition = self.partition;
-        self.comparison.answered(&answers, |id| common.trees.tree((*id, partition)));
-        self.deadline = common.now.elapsed.saturating_add(COMPARE_TIMEOUT);
-        common.restart();
+        self.comparison.answered(&answers, |id| env.store.trees().tree((*id, partition)));
+        self.deadline = env.cx.now().elapsed.saturating_add(COMPARE_TIMEOUT);
+        env.cx.restart();
     }
 
-    fn on_no_response(&mut self, common: &mut Common, _: NodeId, _: NoResponse) {
-        self.end(common, None);
+    fn on_no_response(&mut self, env: &mut Env<'_>, _: NodeId, _: NoResponse) {
+        self.end(env, None);
     }
 
-    fn on_timeout(&mut self, common: &mut Common) {
-        if common.now.elapsed < self.deadline {
-            return common.deadlines.add(common.now.elapsed, self.deadline, self.op);
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
+        if env.cx.now().elapsed < self.deadline {
+            return env.cx.wake_at(self.deadline, self.op);
         }
-        common.report_failed(self.node);
-        self.end(common, None);
+        env.cx.report_failed(self.node);
+        self.end(env, None);
     }
 }
 
-impl Common {
-    /// Responds to a peer's tree comparison request, up to `MAX_QUESTIONS` parts.
-    pub(in crate::shard) fn compare(
-        &mut self,
-        requester: Requester,
-        partition: PartitionId,
-        questions: &[Question<KeyspaceId>],
-    ) {
-        if !self.holds(partition) {
-            return self.reject_request(requester, FailureKind::Rejected, NO_REPLICA);
-        }
-        let questions = &questions[..questions.len().min(MAX_QUESTIONS)];
-        let answers = kvorum_merkle::answer(questions, requester.op.to_bits(), |id| {
-            self.trees.tree((*id, partition))
-        });
-        let is_whole = |it: &Question<KeyspaceId>| it.part == Part::WHOLE;
-        let is_same = answers.iter().all(|answer| *answer == Answer::Same);
-        if is_same
-            && questions.iter().all(is_whole)
-            && questions.len() == self.view.catalog.keyspaces().len()
-        {
-            self.then(Next::Repair(Outcome::Agreed(requester.shard.node, partition)));
-        }
-        self.send(requester.shard, Message::CompareReply { op: requester.op, answers });
+/// Responds to a peer's tree comparison request, up to `MAX_QUESTIONS` parts.
+pub(crate) fn answer_comparison(
+    env: &mut Env<'_>,
+    requester: Requester,
+    partition: PartitionId,
+    questions: &[Question<KeyspaceId>],
+) {
+    if !env.cx.holds(partition) {
+        return env.cx.reject_request(requester, FailureKind::Rejected, NO_REPLICA);
     }
+    let questions = &questions[..questions.len().min(MAX_QUESTIONS)];
+    let answers = kvorum_merkle::answer(questions, requester.op.to_bits(), |id| {
+        env.store.trees().tree((*id, partition))
+    });
+    let is_whole = |it: &Question<KeyspaceId>| it.part == Part::WHOLE;
+    let is_same = answers.iter().all(|answer| *answer == Answer::Same);
+    if is_same
+        && questions.iter().all(is_whole)
+        && questions.len() == env.cx.view().catalog.keyspaces().len()
+    {
+        env.raise(Outcome::Agreed(requester.shard.node, partition));
+    }
+    env.cx.send(requester.shard, Body::CompareReply { op: requester.op, answers });
 }

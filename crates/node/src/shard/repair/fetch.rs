@@ -9,17 +9,16 @@ use core::time::Duration;
 use kvorum_merkle::{KeyHash, Listing, Part};
 use kvorum_ring::PartitionId;
 
-use super::Outcome;
 use super::session::Purpose;
-use crate::shard::common::{Common, Next, NoResponse};
-use crate::shard::coordinator::scan::PAGE_BYTES;
-use crate::shard::gc::rules::Change;
-use crate::shard::in_flight::InFlight;
+use super::{Env, Outcome, Pace};
+use crate::shard::context::{Context, NoResponse};
+use crate::shard::io::PAGE_BYTES;
+use crate::shard::operation::InFlight;
 use crate::shard::store::overlay::Merged;
-use crate::shard::{Effect, Page, StoreError};
+use crate::shard::store::rules::Change;
 use crate::{
-    Digest, GcMutant, KeyRange, KeyspaceId, Message, NodeId, Op, Record, RowVersion, Rows,
-    StoredKey, row_weight,
+    Body, Digest, GcMutant, KeyRange, KeyspaceId, NodeId, Op, Page, Record, RowVersion, Rows,
+    ShardEffect, StoreError, StoredKey, row_weight,
 };
 
 /// Timeout for one fetch.
@@ -42,7 +41,7 @@ pub(super) enum Selection {
 }
 
 #[derive(Debug)]
-pub(in crate::shard) struct Fetch {
+pub(crate) struct Fetch {
     op: Op,
     from: NodeId,
     partition: PartitionId,
@@ -73,7 +72,7 @@ enum Stage {
 
 /// The result of a fetch.
 #[derive(Debug)]
-pub(in crate::shard) struct Fetched {
+pub(crate) struct Fetched {
     /// Bytes read locally plus bytes received.
     pub(super) bytes: u64,
     /// Number of entries received.
@@ -86,7 +85,7 @@ pub(in crate::shard) struct Fetched {
 
 impl Fetch {
     pub(super) fn new(
-        common: &Common,
+        cx: &Context,
         (from, purpose): (NodeId, Purpose),
         (keyspace, partition): (KeyspaceId, PartitionId),
         wanted: &Selection,
@@ -95,20 +94,20 @@ impl Fetch {
     ) -> Self {
         let after = after.map(StoredKey::key);
         let range = KeyRange::of_partition(keyspace, partition, &[], after.as_deref());
-        let deadline = common.now.elapsed.saturating_add(FETCH_TIMEOUT);
+        let deadline = cx.now().elapsed.saturating_add(FETCH_TIMEOUT);
         let stage = Stage::Reading { held: Listing::new(0), read: 0 };
         let wanted = wanted.clone();
         let is_complete =
-            common.view.replicas(partition).any(|it| it.id == from && it.is_complete());
-        let is_trusted = is_complete || common.gc.omits(GcMutant::RepairFromRecovering);
+            cx.view().replicas(partition).any(|peer| peer.id == from && peer.is_complete());
+        let is_trusted = is_complete || cx.omits_gc(GcMutant::RepairFromRecovering);
         let change = match purpose {
             Purpose::Mirror => |record| Change::Mirror(Some(record)),
             Purpose::Routine if !is_trusted => Change::Leftover,
-            _ if !is_trusted && common.view.catalog.is_strong(keyspace) => Change::Leftover,
+            _ if !is_trusted && cx.view().catalog.is_strong(keyspace) => Change::Leftover,
             _ => Change::Pull,
         };
         let settled = (purpose == Purpose::Mirror).then(Vec::new);
-        let row = common.view.row_version(partition);
+        let row = cx.view().row_version(partition);
         Self {
             op: Op::UNNAMED,
             from,
@@ -124,37 +123,39 @@ impl Fetch {
         }
     }
 
-    fn ask(&mut self, common: &mut Common, up_to: Option<StoredKey>, read: u64, held: Listing) {
+    fn ask(&mut self, env: &mut Env<'_>, up_to: Option<StoredKey>, read: u64, held: Listing) {
         self.stage = Stage::Asking { up_to, read };
-        let (op, range, limit_bytes) = (self.op, self.range.clone(), common.repair_page);
+        let op = self.op;
+        let range = self.range.clone();
+        let limit_bytes = env.state.page_bytes();
         let message = match &self.wanted {
-            Selection::Everything => Message::Scan { op, range, limit_bytes, fetches: true },
+            Selection::Everything => Body::Scan { op, range, limit_bytes, is_streaming: true },
             Selection::Parts(parts) => {
                 let parts = parts.clone();
-                Message::Fetch { op, range, parts, held, limit_bytes }
+                Body::Fetch { op, range, parts, held: Box::new(held), limit_bytes }
             }
         };
-        common.ask(self.from, self.row, self.deadline, message);
+        env.cx.ask(self.from, self.row, self.deadline, message);
     }
 
-    fn end(&self, common: &mut Common, fetched: Option<Fetched>) {
-        common.then(Next::Repair(Outcome::Fetched(fetched)));
-        common.end();
+    fn end(&self, env: &mut Env<'_>, fetched: Option<Fetched>) {
+        env.raise(Outcome::Fetched(fetched));
+        env.cx.end();
     }
 
     /// Reads the next page of local entries.
-    fn read(&self, common: &mut Common, after: Option<&StoredKey>) {
+    fn read(&self, cx: &mut Context, after: Option<&StoredKey>) {
         let (op, mut range, until) = (self.op, self.range.clone(), self.deadline);
         if let Some(after) = after {
             (range.start, range.after_start) = (after.as_bytes().clone(), true);
         }
         let limit_bytes = if self.is_dense { READ_IF_DENSE } else { PAGE_BYTES };
-        common.emit(Effect::Scan { op, range, limit_bytes, until });
+        cx.emit(ShardEffect::Scan { op, range, limit_bytes, until });
     }
 
     /// Whether the local tree for the range has this root hash.
-    fn has_sum(&self, common: &Common, sum: Option<u64>) -> bool {
-        let tree = self.range.place().and_then(|place| common.trees.tree(place));
+    fn has_sum(&self, env: &Env<'_>, sum: Option<u64>) -> bool {
+        let tree = self.range.place().and_then(|place| env.store.trees().tree(place));
         sum.is_some() && tree.and_then(|tree| tree.sum(Part::WHOLE)) == sum
     }
 
@@ -162,7 +163,7 @@ impl Fetch {
     /// the peer's tree.
     fn store(
         &mut self,
-        common: &mut Common,
+        env: &mut Env<'_>,
         mut rows: Rows,
         next: Option<StoredKey>,
         digest: Digest,
@@ -173,65 +174,65 @@ impl Fetch {
             && rows.iter().map(|(key, _)| key).chain(&next).all(is_within)
             && rows.is_sorted_by(|(a, _), (b, _)| a < b);
         let has_value = |(_, record): &(_, Record)| record.versions().any(|it| it.value.is_some());
-        let has_no_space = common.disk_shortage(|| !rows.iter().any(has_value)).is_some();
-        if !is_intact || has_no_space || common.log.failure().is_some() {
-            return self.end(common, None);
+        let has_no_space = env.store.space().shortage(|| !rows.iter().any(has_value)).is_some();
+        if !is_intact || has_no_space || env.store.log().failure().is_some() {
+            return self.end(env, None);
         }
         let Stage::Asking { up_to, read } = &mut self.stage else { return };
         let next = next.or_else(|| up_to.take());
         let came: u64 = rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();
         let mut purged = self.settled.take().unwrap_or_else(|| {
-            let rules = common.rules(self.partition);
+            let rules = env.store.rules(env.cx, self.partition);
             rows.retain(|(_, record)| !rules.is_settled_record(record));
             Vec::new()
         });
         purged.retain(|key| {
             next.as_ref().is_none_or(|last| key <= last)
                 && rows.binary_search_by(|(sent, _)| sent.cmp(key)).is_err()
-                && !common.gc.omits(GcMutant::NoMirror)
+                && !env.cx.omits_gc(GcMutant::NoMirror)
         });
         let (bytes, count) = (*read + came, rows.len() + purged.len());
         let fetched = Fetched { bytes, rows: rows.len() as u64, next, is_same: false };
         if count == 0 {
-            let is_same = self.has_sum(common, sum);
-            return self.end(common, Some(Fetched { is_same, ..fetched }));
+            let is_same = self.has_sum(env, sum);
+            return self.end(env, Some(Fetched { is_same, ..fetched }));
         }
         self.stage = Stage::Storing(count, fetched, sum);
         for (key, record) in rows {
-            common.change(&key, (self.change)(record), Merged::Notify(self.op));
+            env.store.change(env.cx, &key, (self.change)(record), Merged::Notify(self.op));
         }
         for key in purged {
-            common.change(&key, Change::Mirror(None), Merged::Notify(self.op));
+            env.store.change(env.cx, &key, Change::Mirror(None), Merged::Notify(self.op));
         }
     }
 }
 
-impl InFlight for Fetch {
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+impl InFlight<Pace> for Fetch {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
-        common.deadlines.add(common.now.elapsed, self.deadline, op);
+        env.cx.wake_at(self.deadline, op);
         match self.wanted {
             Selection::Everything if self.settled.is_none() => {
-                self.ask(common, None, 0, Listing::new(0));
+                self.ask(env, None, 0, Listing::new(0));
             }
             _ => {
-                let held = Listing::new(common.draw());
+                let held = Listing::new(env.cx.draw());
                 self.stage = Stage::Reading { held, read: 0 };
-                self.read(common, None);
+                self.read(env.cx, None);
             }
         }
     }
 
     /// Adds a local page to the listing, and sends the request once the listing is large enough.
-    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+    fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
         let (Ok(Page { rows, more }), Stage::Reading { held, read }) = (page, &mut self.stage)
         else {
-            return self.end(common, None);
+            return self.end(env, None);
         };
-        let rules = common.rules(self.partition);
+        let rules = env.store.rules(env.cx, self.partition);
         for (key, record) in &rows {
             *read += row_weight(key, record) as u64;
-            let item = common.trees.item(key, record);
+            let item = env.store.trees().item(key, record);
             if let (Selection::Parts(parts), Some(item)) = (&self.wanted, item)
                 && !is_in(parts, item.key())
             {
@@ -247,79 +248,79 @@ impl InFlight for Fetch {
         let keys = held.len() + self.settled.as_ref().map_or(0, Vec::len);
         let up_to = rows.last().map(|(key, _)| key.clone()).filter(|_| more);
         // At a low rate, a large read would cause a long pause.
-        let rate = common.limits.repair_rate.unwrap_or(u64::MAX);
+        let rate = env.cx.limits().repair_rate.unwrap_or(u64::MAX);
         let max_read = MAX_READ_BYTES.min(rate.saturating_mul(4));
-        let is_late = common.now.elapsed.saturating_add(FETCH_TIMEOUT / 2) >= self.deadline;
+        let is_late = env.cx.now().elapsed.saturating_add(FETCH_TIMEOUT / 2) >= self.deadline;
         let is_enough = self.is_dense || is_late || *read >= max_read || keys >= MAX_LISTED_KEYS;
         if up_to.is_some() && !is_enough {
-            return self.read(common, up_to.as_ref());
+            return self.read(env.cx, up_to.as_ref());
         }
         let (held, read) = (core::mem::replace(held, Listing::new(0)).sorted(), *read);
         if let Some(last) = &up_to {
             self.range.end = Some([last.as_bytes().as_ref(), &[0]].concat().into());
         }
-        self.ask(common, up_to, read, held);
+        self.ask(env, up_to, read, held);
     }
 
     fn waits_for(&self, node: NodeId) -> bool {
         self.from == node && matches!(self.stage, Stage::Asking { .. })
     }
 
-    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, answer: Body) {
         if !self.waits_for(from) {
             return;
         }
         // The partition may have moved away, and cleanup would miss entries stored now. Or the peer
         // may have lost data since it responded.
-        if common.view.row_version(self.partition) != self.row || !common.holds(self.partition) {
-            return self.end(common, None);
+        if env.cx.view().row_version(self.partition) != self.row || !env.cx.holds(self.partition) {
+            return self.end(env, None);
         }
         match answer {
-            Message::ScanReply { rows, more, digest: Some(digest), .. } => {
+            Body::ScanReply { rows, more, digest: Some(digest), .. } => {
                 let next = rows.last().map(|(key, _)| key.clone()).filter(|_| more);
                 if more && rows.is_empty() {
-                    return self.end(common, None);
+                    return self.end(env, None);
                 }
-                self.store(common, rows, next, digest, None);
+                self.store(env, rows, next, digest, None);
             }
-            Message::FetchReply { rows, up_to, digest, sum, .. } => {
-                self.store(common, rows, up_to, digest, sum);
+            Body::FetchReply { rows, up_to, digest, sum, .. } => {
+                self.store(env, rows, up_to, digest, sum);
             }
-            _ => self.end(common, None),
+            _ => self.end(env, None),
         }
     }
 
     /// Fails the step, which is retried later.
-    fn on_no_response(&mut self, common: &mut Common, _: NodeId, _: NoResponse) {
-        self.end(common, None);
+    fn on_no_response(&mut self, env: &mut Env<'_>, _: NodeId, _: NoResponse) {
+        self.end(env, None);
     }
 
     /// Handles the result of storing one entry.
-    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
         let Stage::Storing(rows, fetched, sum) = &mut self.stage else { return };
         *rows -= 1;
         if result.is_err() {
-            self.end(common, None);
+            self.end(env, None);
         } else if *rows == 0 {
             let (next, sum) = (fetched.next.take(), *sum);
             let Fetched { bytes, rows, .. } = *fetched;
-            let is_same = self.has_sum(common, sum);
-            self.end(common, Some(Fetched { bytes, rows, next, is_same }));
+            let is_same = self.has_sum(env, sum);
+            self.end(env, Some(Fetched { bytes, rows, next, is_same }));
         }
     }
 
     /// Times out the fetch. Local writes are awaited without a deadline.
-    fn on_timeout(&mut self, common: &mut Common) {
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
         if matches!(self.stage, Stage::Storing(..)) {
             return;
         }
-        if common.now.elapsed < self.deadline {
-            return common.deadlines.add(common.now.elapsed, self.deadline, self.op);
+        if env.cx.now().elapsed < self.deadline {
+            return env.cx.wake_at(self.deadline, self.op);
         }
         if self.waits_for(self.from) {
-            common.report_failed(self.from);
+            env.cx.report_failed(self.from);
         }
-        self.end(common, None);
+        self.end(env, None);
     }
 }
 

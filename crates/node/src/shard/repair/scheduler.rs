@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use kvorum_ring::PartitionId;
 
 use super::session::{Finding, Purpose, Session};
-use super::{Outcome, RETRY_DELAY, Sweep, Turn};
-use crate::shard::in_flight::Pending;
-use crate::shard::{Common, Report};
-use crate::{ActorId, NodeId, Replica};
+use super::sweep::Sweep;
+use super::{Env, Outcome, RETRY_DELAY, Turn};
+use crate::shard::context::Context;
+use crate::{ActorId, Agreement, NodeId, RepairProgress, Replica, Report};
 
 /// Delay before rechecking a difference.
 const RECHECK_DELAY: Duration = Duration::from_secs(3);
@@ -27,41 +27,6 @@ const MAX_PENDING_BACKOFF: Duration = Duration::from_secs(8);
 const MAX_RECHECKS: usize = 256;
 /// How often a requested repair repeats a session that ends with a difference.
 const MAX_REPEATS: u8 = 2;
-
-/// The sync state of one partition with one other replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Agreement {
-    /// The partition.
-    pub partition: PartitionId,
-    /// The other node.
-    pub node: NodeId,
-    /// Since when this node has had all of the other node's writes, in milliseconds since the Unix
-    /// epoch. `None` if writes are missing or the state is unknown.
-    pub since_ms: Option<u64>,
-    /// Time of the last comparison; 0 if never.
-    pub seen_ms: u64,
-    /// When both replicas were last found identical; 0 if never.
-    pub same_ms: u64,
-}
-
-/// A shard's anti-entropy progress.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RepairProgress {
-    /// The number of the last run that an operator started.
-    pub run: u64,
-    /// Number of pending comparisons, each of one partition with one peer.
-    pub waiting: u64,
-    /// Number of completed comparisons.
-    pub compared: u64,
-    /// Number of entries fetched.
-    pub rows: u64,
-    /// Bytes read locally and fetched.
-    pub bytes: u64,
-    /// Number of complete Merkle trees, one per keyspace and partition.
-    pub trees: u64,
-    /// Memory used by the trees, in bytes.
-    pub tree_bytes: u64,
-}
 
 #[derive(Debug, Default)]
 pub(super) struct Scheduler {
@@ -97,13 +62,13 @@ pub(super) struct Scheduler {
 impl Scheduler {
     /// Updates the live peers, and schedules a full comparison with each peer that is reachable
     /// again.
-    pub(super) fn adopt(&mut self, common: &Common) {
-        if common.limits.repair_every.is_none() {
+    pub(super) fn adopt(&mut self, env: &Env<'_>) {
+        if env.cx.limits().repair_every.is_none() {
             return;
         }
-        let view = &common.view;
+        let view = env.cx.view();
         let members = view.members.iter();
-        let others = members.filter(|(id, _)| **id != common.me.node);
+        let others = members.filter(|(id, _)| **id != env.cx.me().node);
         let live = others.filter(|(id, _)| view.is_up(**id));
         let live: BTreeMap<NodeId, ActorId> = live.map(|(id, it)| (*id, it.actor)).collect();
         // A process that started after this one compares itself with all peers, so it is skipped
@@ -115,13 +80,14 @@ impl Scheduler {
         };
         let (mut is_shared, mut resyncing, mut wanted) =
             (BTreeSet::new(), BTreeSet::new(), Vec::new());
-        for partition in common.trees.partitions() {
+        for partition in env.store.trees().partitions() {
             let replicas = view.replicas(*partition);
             let is_filled = |it: &Replica| it.silent || it.joins;
-            let am_filled = replicas.clone().any(|it| it.id == common.me.node && is_filled(&it));
+            let me = env.cx.me().node;
+            let am_filled = replicas.clone().any(|replica| replica.id == me && is_filled(&replica));
             // Resync cannot finish until all replicas are up.
             let can_be_filled = replicas.clone().all(|it| view.is_up(it.id));
-            for replica in replicas.filter(|it| it.id != common.me.node && !it.removed) {
+            for replica in replicas.filter(|replica| replica.id != me && !replica.removed) {
                 let pair = (*partition, replica.id);
                 is_shared.insert(pair);
                 if can_be_filled && (am_filled || is_filled(&replica)) {
@@ -160,9 +126,9 @@ impl Scheduler {
     }
 
     /// Schedules all shared partitions for comparison with all their replicas.
-    pub(super) fn want_everything(&mut self, common: &Common) {
-        for partition in common.trees.partitions() {
-            for replica in common.view.replicas(*partition).filter(|it| it.id != common.me.node) {
+    pub(super) fn want_everything(&mut self, env: &Env<'_>) {
+        for partition in env.store.trees().partitions() {
+            for replica in env.cx.peers_in(*partition) {
                 self.want(replica.id, *partition);
                 self.repeats.insert((*partition, replica.id), MAX_REPEATS);
             }
@@ -189,30 +155,30 @@ impl Scheduler {
     }
 
     /// Starts the next step.
-    pub(super) fn advance(&mut self, common: &mut Common) -> Turn {
-        let Some(every) = common.limits.repair_every else { return Turn::Wait(Duration::MAX) };
-        let now = common.now.elapsed;
-        if !common.trees.are_kept() || common.view.fitness().bar.is_some() {
+    pub(super) fn advance(&mut self, env: &mut Env<'_>) -> Turn {
+        let Some(every) = env.cx.limits().repair_every else { return Turn::Wait(Duration::MAX) };
+        let now = env.cx.now().elapsed;
+        if !env.store.trees().are_kept() || env.cx.view().fitness().bar.is_some() {
             return Turn::Wait(now.saturating_add(RETRY_DELAY));
         }
-        if let Some(tree) = common.trees.next_unread(now, None) {
-            common.spawn(Pending::Sweep(Sweep::new(tree)));
+        if let Some(tree) = env.store.trees_mut().next_unread(now, None) {
+            env.spawn(Sweep::new(tree));
             return Turn::Started;
         }
         loop {
             // Either node may have stopped being a replica, in which case the session can never
             // succeed.
             self.session.take_if(|(session, _)| {
-                let mut replicas = common.view.replicas(session.partition);
-                !common.holds(session.partition) || !replicas.any(|it| it.id == session.node)
+                let mut replicas = env.cx.view().replicas(session.partition);
+                !env.cx.holds(session.partition) || !replicas.any(|peer| peer.id == session.node)
             });
             if let Some((session, _)) = &mut self.session {
-                if common.view.is_up(session.node) && session.start(common) {
+                if env.cx.view().is_up(session.node) && session.start(env) {
                     return Turn::Started;
                 }
-                self.end_session(common);
+                self.end_session(env);
             }
-            self.session = self.next_session(common, every);
+            self.session = self.next_session(env, every);
             if self.session.is_none() {
                 let second = self.later.front().map(|(at, _)| *at);
                 let avoided = self.avoided.iter().filter(|(node, _)| {
@@ -225,12 +191,12 @@ impl Scheduler {
     }
 
     /// Picks the next session: a due recheck, then a scheduled partition, then the round-robin one.
-    fn next_session(&mut self, common: &mut Common, every: Duration) -> Option<(Session, bool)> {
-        let now = common.now.elapsed;
+    fn next_session(&mut self, env: &mut Env<'_>, every: Duration) -> Option<(Session, bool)> {
+        let now = env.cx.now().elapsed;
         if let Some((_, session)) = self.later.pop_front_if(|(at, _)| *at <= now) {
             return Some((session, true));
         }
-        let count = common.trees.partitions().len();
+        let count = env.store.trees().partitions().len();
         let interval = every / u32::try_from(count.max(1)).unwrap_or(u32::MAX);
         // Serve the nodes round-robin.
         let is_avoided =
@@ -258,7 +224,7 @@ impl Scheduler {
             }
             self.last_served_node = Some(node);
             self.next = self.next.max(now.saturating_add(interval));
-            return Some((Session::new(common, node, partition, Purpose::Routine), false));
+            return Some((Session::new(env, node, partition, Purpose::Routine), false));
         }
         if count == 0 {
             self.next = now.saturating_add(every);
@@ -268,38 +234,38 @@ impl Scheduler {
         }
         self.next = now.saturating_add(interval);
         self.turn = (self.turn + 1) % count;
-        let partition = common.trees.partitions()[self.turn];
+        let partition = env.store.trees().partitions()[self.turn];
         let is_resyncing = |node| self.resyncing.contains(&(partition, node));
-        let replicas = common.view.replicas(partition);
+        let replicas = env.cx.view().replicas(partition);
         let replicas = replicas.filter(|it| can_be_asked(&it.id) && !is_resyncing(it.id));
         let nodes: Vec<NodeId> = replicas.map(|replica| replica.id).collect();
-        let drawn = common.draw() % nodes.len().max(1) as u64;
+        let drawn = env.cx.draw() % nodes.len().max(1) as u64;
         let node = *nodes.get(drawn as usize)?;
-        Some((Session::new(common, node, partition, Purpose::Routine), false))
+        Some((Session::new(env, node, partition, Purpose::Routine), false))
     }
 
     /// Records the result of the current session, which has finished or cannot continue.
-    fn end_session(&mut self, common: &Common) {
+    fn end_session(&mut self, env: &Env<'_>) {
         let Some((session, _)) = self.session.take() else { return };
         let pair = (session.partition, session.node);
         let repeats = self.repeats.remove(&pair).unwrap_or(0);
         match session.standing() {
-            Finding::Same => self.agree(common, session.node, session.partition),
+            Finding::Same => self.agree(env.cx, session.node, session.partition),
             Finding::InSync => {
-                if let Some(it) = self.agreements.get_mut(&pair) {
-                    it.seen_ms = common.now.unix_ms;
-                    it.since_ms.get_or_insert(it.seen_ms);
+                if let Some(agreement) = self.agreements.get_mut(&pair) {
+                    agreement.seen_ms = env.cx.now().unix_ms;
+                    agreement.since_ms.get_or_insert(agreement.seen_ms);
                 }
             }
-            Finding::Lacking if !common.view.is_up(session.node) => {
+            Finding::Lacking if !env.cx.view().is_up(session.node) => {
                 self.want(session.node, session.partition);
             }
             Finding::Lacking if repeats > 0 => {
                 self.repeats.insert(pair, repeats - 1);
                 let mut again =
-                    Session::new(common, session.node, session.partition, Purpose::Routine);
+                    Session::new(env, session.node, session.partition, Purpose::Routine);
                 again.is_last_repeat = repeats == 1;
-                self.later.push_back((common.now.elapsed.saturating_add(RECHECK_DELAY), again));
+                self.later.push_back((env.cx.now().elapsed.saturating_add(RECHECK_DELAY), again));
             }
             Finding::Lacking => {}
         }
@@ -311,16 +277,17 @@ impl Scheduler {
     }
 
     /// Records that a partition is identical here and on `node`.
-    pub(super) fn agree(&mut self, common: &Common, node: NodeId, partition: PartitionId) {
-        if let Some(it) = self.agreements.get_mut(&(partition, node)) {
-            (it.seen_ms, it.same_ms) = (common.now.unix_ms, common.now.unix_ms);
-            it.since_ms.get_or_insert(it.seen_ms);
+    pub(super) fn agree(&mut self, cx: &Context, node: NodeId, partition: PartitionId) {
+        if let Some(agreement) = self.agreements.get_mut(&(partition, node)) {
+            agreement.seen_ms = cx.now().unix_ms;
+            agreement.same_ms = cx.now().unix_ms;
+            agreement.since_ms.get_or_insert(agreement.seen_ms);
         }
     }
 
     /// Handles the result of a step.
-    pub(super) fn done(&mut self, common: &Common, outcome: Outcome) {
-        let now = common.now.elapsed;
+    pub(super) fn done(&mut self, cx: &Context, outcome: Outcome) {
+        let now = cx.now().elapsed;
         match outcome {
             Outcome::Compared(Some(compared)) => {
                 let Some((session, is_second)) = &mut self.session else { return };
@@ -341,9 +308,10 @@ impl Scheduler {
                 if let Some((session, _)) = &mut self.session {
                     let pair = (session.partition, session.node);
                     if fetched.rows > 0
-                        && let Some(it) = self.agreements.get_mut(&pair)
+                        && let Some(agreement) = self.agreements.get_mut(&pair)
                     {
-                        (it.since_ms, it.seen_ms) = (None, common.now.unix_ms);
+                        agreement.since_ms = None;
+                        agreement.seen_ms = cx.now().unix_ms;
                     }
                     session.fetched(fetched);
                 }
@@ -362,11 +330,12 @@ impl Scheduler {
     }
 
     /// Reports progress if it has changed. `done` has the totals.
-    pub(super) fn report(&mut self, common: &mut Common, done: RepairProgress) {
-        if common.limits.repair_every.is_none() {
+    pub(super) fn report(&mut self, env: &mut Env<'_>, done: RepairProgress) {
+        if env.cx.limits().repair_every.is_none() {
             return;
         }
-        let (now, (reported_at, reported)) = (common.now.elapsed, self.reported);
+        let now = env.cx.now().elapsed;
+        let (reported_at, reported) = self.reported;
         if now.saturating_sub(reported_at) < RETRY_DELAY {
             self.report_pending = true;
             return;
@@ -376,22 +345,22 @@ impl Scheduler {
             self.avoided.get(node).is_some_and(|(_, pause)| *pause > MAX_PENDING_BACKOFF)
         };
         // A node that cannot store data does not run comparisons either.
-        let is_blocked = common.disk_is_low
-            || common.log.failure().is_some()
-            || common.view.fitness().bar.is_some();
+        let is_blocked = env.store.space().is_low()
+            || env.store.log().failure().is_some()
+            || env.cx.view().fitness().bar.is_some();
         let is_waited_for =
             |node: &NodeId| self.live.contains_key(node) && !is_given_up(node) && !is_blocked;
         let wanted = self.wanted.iter().filter(|(node, _)| is_waited_for(node));
         let wanted: usize = wanted.map(|(_, partitions)| partitions.len()).sum();
         let under_way = self.later.len() + usize::from(self.session.is_some());
         let waiting = if is_blocked { 0 } else { wanted + under_way };
-        let (trees, tree_bytes) = common.trees.count();
+        let (trees, tree_bytes) = env.store.trees().count();
         let progress = RepairProgress { waiting: waiting as u64, trees, tree_bytes, ..done };
         if progress == reported {
             return;
         }
         self.reported = (now, progress);
         let agreements = self.agreements.values().copied().collect();
-        common.report(Report::Repair { shard: common.me.shard, progress, agreements });
+        env.cx.report(Report::Repair { shard: env.cx.me().shard, progress, agreements });
     }
 }

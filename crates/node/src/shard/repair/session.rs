@@ -7,10 +7,9 @@ use std::collections::{BTreeMap, VecDeque};
 use kvorum_merkle::Part;
 use kvorum_ring::PartitionId;
 
+use super::Env;
 use super::compare::{Compare, Compared};
 use super::fetch::{Fetch, Fetched, Selection};
-use crate::shard::common::Common;
-use crate::shard::in_flight::Pending;
 use crate::{KeyspaceId, NodeId, StoredKey};
 
 /// Maximum number of comparison rounds, each on different hash bits. Any remaining difference is
@@ -84,12 +83,12 @@ impl Gap {
 impl Session {
     /// Creates a session that compares all keyspaces that its purpose covers.
     pub(super) fn new(
-        common: &Common,
+        env: &Env<'_>,
         node: NodeId,
         partition: PartitionId,
         purpose: Purpose,
     ) -> Self {
-        let catalog = &common.view.catalog;
+        let catalog = &env.cx.view().catalog;
         let is_covered = |id: &KeyspaceId| purpose != Purpose::Strong || catalog.is_strong(*id);
         let keyspaces: Vec<KeyspaceId> = catalog.storage_ids().filter(is_covered).collect();
         let session = Self {
@@ -104,7 +103,7 @@ impl Session {
             standing: Finding::Lacking,
             is_last_repeat: false,
         };
-        if common.trees.are_kept() { session } else { session.everything() }
+        if env.store.trees().are_kept() { session } else { session.everything() }
     }
 
     /// Fetches all of the peer's data without comparing.
@@ -139,20 +138,20 @@ impl Session {
     }
 
     /// Starts the next step, and returns false if there is none.
-    pub(super) fn start(&mut self, common: &mut Common) -> bool {
+    pub(super) fn start(&mut self, env: &mut Env<'_>) -> bool {
         if let Some(gap) = self.gaps.front() {
             let place = (gap.keyspace, self.partition);
             let (wanted, after) = (&gap.wanted, gap.after.as_ref());
             let fetch =
-                Fetch::new(common, (self.node, self.purpose), place, wanted, after, gap.is_dense);
-            common.spawn(Pending::Fetch(Box::new(fetch)));
+                Fetch::new(env.cx, (self.node, self.purpose), place, wanted, after, gap.is_dense);
+            env.spawn(fetch);
             return true;
         }
         if self.compare.is_empty() {
             return false;
         }
-        let compare = Compare::new(common, self.node, self.partition, &self.compare);
-        common.spawn(Pending::Compare(Box::new(compare)));
+        let compare = Compare::new(env.cx, self.node, self.partition, &self.compare);
+        env.spawn(compare);
         true
     }
 

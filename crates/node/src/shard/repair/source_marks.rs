@@ -6,18 +6,17 @@ use core::time::Duration;
 
 use kvorum_ring::PartitionId;
 
-use super::Outcome;
-use crate::shard::common::{Common, Next, NoResponse};
-use crate::shard::gc::{StoredMarks, marks_key, parse_marks};
-use crate::shard::in_flight::InFlight;
-use crate::shard::{Effect, StoreError};
-use crate::{Message, NodeId, Op, Record, RowVersion};
+use super::{Env, Outcome, Pace};
+use crate::shard::context::{Context, NoResponse};
+use crate::shard::operation::InFlight;
+use crate::shard::store::marks::format::{StoredMarks, marks_key, parse_marks};
+use crate::{Body, NodeId, Op, Record, RowVersion, ShardEffect, StoreError};
 
 /// Timeout for the responses.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
-pub(in crate::shard) struct SourceMarks {
+pub(crate) struct SourceMarks {
     op: Op,
     partition: PartitionId,
     row: RowVersion,
@@ -30,90 +29,99 @@ pub(in crate::shard) struct SourceMarks {
 
 impl SourceMarks {
     /// `None` if a complete replica is down.
-    pub(super) fn new(common: &Common, partition: PartitionId) -> Option<Self> {
-        let replicas = common.view.replicas(partition);
-        let sources = replicas.filter(|it| it.id != common.me.node && it.is_complete());
+    pub(super) fn new(cx: &Context, partition: PartitionId) -> Option<Self> {
+        let replicas = cx.view().replicas(partition);
+        let sources = replicas.filter(|peer| peer.id != cx.me().node && peer.is_complete());
         let waiting = sources.map(|it| it.up.then_some(it.id)).collect::<Option<_>>()?;
-        let row = common.view.row_version(partition);
-        let deadline = common.now.elapsed.saturating_add(TIMEOUT);
+        let row = cx.view().row_version(partition);
+        let deadline = cx.now().elapsed.saturating_add(TIMEOUT);
         Some(Self { op: Op::UNNAMED, partition, row, waiting, found: None, deadline })
     }
 
-    fn ask(&self, common: &mut Common) {
-        common.deadlines.add(common.now.elapsed, self.deadline, self.op);
+    fn ask(&self, env: &mut Env<'_>) {
+        env.cx.wake_at(self.deadline, self.op);
         for node in &self.waiting {
             let key = marks_key(self.partition);
-            let message = Message::Read { op: self.op, key, known: None, stand_in_for: None };
-            common.ask(*node, self.row, self.deadline, message);
+            let message = Body::Read { op: self.op, key, known: None, fallback_for: None };
+            env.cx.ask(*node, self.row, self.deadline, message);
         }
-        self.finish_if_complete(common);
+        self.finish_if_complete(env);
     }
 
     /// Stores the marks. Mirroring waits for the log, because it must see all versions that were
     /// accepted under the old marks.
-    fn finish_if_complete(&self, common: &mut Common) {
+    fn finish_if_complete(&self, env: &mut Env<'_>) {
         if !self.waiting.is_empty() {
             return;
         }
-        if common.view.row_version(self.partition) != self.row || common.log.failure().is_some() {
-            return end(common, false);
+        if env.cx.view().row_version(self.partition) != self.row
+            || env.store.log().failure().is_some()
+        {
+            return end(env, false);
         }
-        common.take_marks(self.partition, self.found);
-        if !common.rules(self.partition).has_floor() || common.all_is_durable(self.op) {
-            end(common, true);
+        env.store.take_marks(env.cx, self.partition, self.found);
+        if !env.store.rules(env.cx, self.partition).has_floor() || env.store.all_is_durable(self.op)
+        {
+            end(env, true);
         }
     }
 }
 
-fn end(common: &mut Common, is_taken: bool) {
-    common.then(Next::Repair(Outcome::MarksTaken(is_taken)));
-    common.end();
+fn end(env: &mut Env<'_>, is_taken: bool) {
+    env.raise(Outcome::MarksTaken(is_taken));
+    env.cx.end();
 }
 
-impl InFlight for SourceMarks {
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+impl InFlight<Pace> for SourceMarks {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
-        if common.needs_marks(self.partition) {
-            common.emit(Effect::Load { op, key: marks_key(self.partition), until: Duration::MAX });
+        if env.store.needs_marks(env.cx, self.partition) {
+            env.cx.emit(ShardEffect::Load {
+                op,
+                key: marks_key(self.partition),
+                until: Duration::MAX,
+            });
         } else {
-            self.ask(common);
+            self.ask(env);
         }
     }
 
-    fn on_loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
-        let Ok(record) = found else { return end(common, false) };
-        common.on_marks_loaded(self.partition, record.as_ref());
-        self.ask(common);
+    fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
+        let Ok(record) = found else { return end(env, false) };
+        env.store.on_marks_loaded(env.cx, self.partition, record.as_ref());
+        self.ask(env);
     }
 
     fn waits_for(&self, node: NodeId) -> bool {
         self.waiting.contains(&node)
     }
 
-    fn on_response(&mut self, common: &mut Common, from: NodeId, response: Message) {
-        if let (Message::ReadReply { record, .. }, true) = (response, self.waits_for(from)) {
+    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, response: Body) {
+        if let Body::ReadReply { record, .. } = response
+            && self.waits_for(from)
+        {
             let theirs = record.as_ref().and_then(parse_marks).unwrap_or_default();
             let found = self.found.get_or_insert_default();
             (found.marks, found.strong) =
                 (found.marks.merge(theirs.marks), found.strong.merge(theirs.strong));
             self.waiting.retain(|node| *node != from);
-            self.finish_if_complete(common);
+            self.finish_if_complete(env);
         }
     }
 
-    fn on_no_response(&mut self, common: &mut Common, _: NodeId, _: NoResponse) {
-        end(common, false);
+    fn on_no_response(&mut self, env: &mut Env<'_>, _: NodeId, _: NoResponse) {
+        end(env, false);
     }
 
-    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
-        end(common, result.is_ok());
+    fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
+        end(env, result.is_ok());
     }
 
-    fn on_timeout(&mut self, common: &mut Common) {
-        if common.now.elapsed < self.deadline {
-            common.deadlines.add(common.now.elapsed, self.deadline, self.op);
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
+        if env.cx.now().elapsed < self.deadline {
+            env.cx.wake_at(self.deadline, self.op);
         } else if !self.waiting.is_empty() {
-            end(common, false);
+            end(env, false);
         }
     }
 }

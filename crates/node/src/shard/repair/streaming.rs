@@ -19,25 +19,15 @@ use kvorum_ring::PartitionId;
 
 use super::meter::Meter;
 use super::session::{Purpose, Session};
-use super::{Outcome, RETRY_DELAY, SourceMarks, Sweep, Turn};
-use crate::shard::in_flight::Pending;
-use crate::shard::{Common, LogSeq, Report};
+use super::source_marks::SourceMarks;
+use super::sweep::Sweep;
+use super::{Env, Outcome, RETRY_DELAY, Turn};
+use crate::shard::context::Context;
 use crate::strong::StrongMutant;
-use crate::{Replica, RowVersion};
+use crate::{LogSeq, PullProgress, Replica, Report, RowVersion};
 
 /// Polling interval while the last fetched entries become durable.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// The resync progress of a node or one of its shards.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PullProgress {
-    /// Number of partitions finished.
-    pub pulled: u32,
-    /// Total number of partitions to resync.
-    pub of: u32,
-    /// The bytes read and fetched so far. It keeps rising while a rate limit delays the next step.
-    pub bytes: u64,
-}
 
 /// The streaming that remains to be done.
 #[derive(Debug, Default)]
@@ -74,10 +64,10 @@ struct Filled {
 
 impl Streaming {
     /// Updates the partitions to resync. Returns whether the step in progress is now obsolete.
-    pub(super) fn adopt(&mut self, common: &Common) -> bool {
-        let pending = common.view.layout.iter().flat_map(|layout| layout.to_fill(common.me.node));
+    pub(super) fn adopt(&mut self, cx: &Context) -> bool {
+        let pending = cx.view().layout.iter().flat_map(|layout| layout.to_fill(cx.me().node));
         let mut pending: BTreeMap<PartitionId, RowVersion> =
-            pending.filter(|(partition, _)| common.owns(*partition)).collect();
+            pending.filter(|(partition, _)| cx.owns(*partition)).collect();
         if pending.is_empty() {
             let was_busy = !self.queue.is_empty();
             *self = Self::default();
@@ -109,9 +99,9 @@ impl Streaming {
     }
 
     /// Starts the next step.
-    pub(super) fn advance(&mut self, common: &mut Common) -> Turn {
+    pub(super) fn advance(&mut self, env: &mut Env<'_>) -> Turn {
         while let Some(sync) = self.queue.pop_front() {
-            if let Some(next) = self.session(common, sync) {
+            if let Some(next) = self.session(env, sync) {
                 return next;
             }
         }
@@ -119,56 +109,56 @@ impl Streaming {
     }
 
     /// Advances or postpones a partition. Returns `None` to move on to the next one.
-    fn session(&mut self, common: &mut Common, mut sync: PartitionSync) -> Option<Turn> {
+    fn session(&mut self, env: &mut Env<'_>, mut sync: PartitionSync) -> Option<Turn> {
         let (partition, row) = (sync.partition, sync.row);
-        let unread = common.trees.next_unread(common.now.elapsed, Some(partition));
-        if let Some(tree) = unread.filter(|_| common.trees.are_kept()) {
-            common.spawn(Pending::Sweep(Sweep::new(tree)));
+        let unread = env.store.trees_mut().next_unread(env.cx.now().elapsed, Some(partition));
+        if let Some(tree) = unread.filter(|_| env.store.trees().are_kept()) {
+            env.spawn(Sweep::new(tree));
             self.queue.push_front(sync);
             return Some(Turn::Started);
         }
-        if common.keeps_marks() && !sync.has_marks {
-            let Some(marks) = SourceMarks::new(common, partition) else {
-                return self.postpone(common, sync);
+        if env.store.keeps_marks(env.cx) && !sync.has_marks {
+            let Some(marks) = SourceMarks::new(env.cx, partition) else {
+                return self.postpone(env.cx, sync);
             };
-            common.spawn(Pending::SourceMarks(Box::new(marks)));
+            env.spawn(marks);
             self.queue.push_front(sync);
             return Some(Turn::Started);
         }
-        let sessions = sync.sessions.get_or_insert_with(|| sessions(common, partition));
+        let sessions = sync.sessions.get_or_insert_with(|| sessions(env, partition));
         if sessions.is_empty() {
             self.postponed = 0;
-            self.filled.push(Filled { partition, row, settles_at: common.log.appended() });
+            self.filled.push(Filled { partition, row, settles_at: env.store.log().appended() });
             return None;
         }
-        if let Some(up) = sessions.iter().position(|session| common.view.is_up(session.node)) {
+        if let Some(up) = sessions.iter().position(|session| env.cx.view().is_up(session.node)) {
             sessions.swap(0, up);
-            let has_started = sessions[0].start(common);
+            let has_started = sessions[0].start(env);
             if !has_started {
                 sessions.pop_front(); // This source has nothing more to fetch.
             }
             self.queue.push_front(sync);
             return has_started.then_some(Turn::Started);
         }
-        self.postpone(common, sync)
+        self.postpone(env.cx, sync)
     }
 
     /// Moves a partition whose sources are down to the end of the queue.
-    fn postpone(&mut self, common: &Common, sync: PartitionSync) -> Option<Turn> {
+    fn postpone(&mut self, cx: &Context, sync: PartitionSync) -> Option<Turn> {
         self.queue.push_back(sync);
         self.postponed += 1;
         if self.postponed < self.queue.len() {
             return None;
         }
         self.postponed = 0;
-        Some(Turn::Wait(common.now.elapsed.saturating_add(RETRY_DELAY)))
+        Some(Turn::Wait(cx.now().elapsed.saturating_add(RETRY_DELAY)))
     }
 
     /// Whether the current partition is under-replicated until streaming finishes.
-    pub(super) fn is_urgent(&self, common: &Common) -> bool {
+    pub(super) fn is_urgent(&self, cx: &Context) -> bool {
         self.queue.front().is_some_and(|sync| {
             let is_lost = |replica: &Replica| replica.removed || replica.silent;
-            common.view.replicas(sync.partition).any(|replica| is_lost(&replica))
+            cx.view().replicas(sync.partition).any(|replica| is_lost(&replica))
         })
     }
 
@@ -208,33 +198,33 @@ impl Streaming {
     }
 
     /// Reports progress periodically, because reports may be lost.
-    pub(super) fn report(&mut self, common: &mut Common, meter: &Meter) {
-        let now = common.now.elapsed;
+    pub(super) fn report(&mut self, env: &mut Env<'_>, meter: &Meter) {
+        let now = env.cx.now().elapsed;
         if self.next_timeout().is_none_or(|at| at > now) {
             return;
         }
         self.reported_at = Some(now);
-        let durable = common.log.durable();
+        let durable = env.store.log().durable();
         let settled = self.filled.iter().filter(|it| it.settles_at <= durable);
         let filled: Vec<_> = settled.map(|it| (it.partition, it.row)).collect();
         self.reported_filled = filled.len();
         let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         let pulled = count(self.of - self.queue.len().min(self.of));
         let progress = PullProgress { pulled, of: count(self.of), bytes: meter.bytes(now) };
-        common.report(Report::Pull { shard: common.me.shard, progress, filled });
+        env.cx.report(Report::Pull { shard: env.cx.me().shard, progress, filled });
     }
 }
 
 /// One session over all keyspaces for each other replica of the partition.
-fn sessions(common: &Common, partition: PartitionId) -> VecDeque<Session> {
-    let is_other = |it: &Replica| it.id != common.me.node && !it.removed;
-    let others = common.view.replicas(partition).filter(is_other);
-    let rules = common.rules(partition);
+fn sessions(env: &Env<'_>, partition: PartitionId) -> VecDeque<Session> {
+    let is_other = |replica: &Replica| replica.id != env.cx.me().node && !replica.removed;
+    let others = env.cx.view().replicas(partition).filter(is_other);
+    let rules = env.store.rules(env.cx, partition);
     let session = |source: Replica| {
         let mirrors = rules.is_incomplete && rules.has_floor() && source.is_complete();
         let purpose = if mirrors { Purpose::Mirror } else { Purpose::Streaming };
-        Session::new(common, source.id, partition, purpose)
+        Session::new(env, source.id, partition, purpose)
     };
-    let limit = if common.strong.omits(StrongMutant::FillFromOne) { 1 } else { usize::MAX };
+    let limit = if env.cx.omits(StrongMutant::FillFromOne) { 1 } else { usize::MAX };
     others.take(limit).map(session).collect()
 }

@@ -1,21 +1,19 @@
 //! Builds a Merkle tree by scanning local data, one page at a time.
 
-use super::Outcome;
-use crate::shard::common::{Common, Next};
-use crate::shard::coordinator::scan::PAGE_BYTES;
-use crate::shard::in_flight::InFlight;
-use crate::shard::repair::trees::TreeName;
-use crate::shard::store::log::AfterDurable;
-use crate::shard::{Effect, Page, StoreError};
-use crate::{KeyRange, Op, row_weight};
-
 use core::time::Duration;
+
+use super::{Env, Outcome, Pace};
+use crate::shard::io::PAGE_BYTES;
+use crate::shard::operation::InFlight;
+use crate::shard::store::log::AfterDurable;
+use crate::shard::store::trees::TreeName;
+use crate::{KeyRange, Op, Page, ShardEffect, StoreError, row_weight};
 
 /// Delay before retrying a failed read.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
-pub(in crate::shard) struct Sweep {
+pub(crate) struct Sweep {
     op: Op,
     tree: TreeName,
     stage: Stage,
@@ -35,71 +33,73 @@ impl Sweep {
 
     /// Waits for earlier appends to become durable before reading, because the tree tracks only
     /// appends from now on.
-    fn read_when_durable(&self, common: &mut Common) {
-        match common.log.undurable() {
-            Some(seq) => common.log.wait(seq, AfterDurable::Stored(self.op)),
-            None => self.read(common),
+    fn read_when_durable(&self, env: &mut Env<'_>) {
+        match env.store.log().undurable() {
+            Some(seq) => env.store.log_mut().wait(seq, AfterDurable::Stored(self.op)),
+            None => self.read(env),
         }
     }
 
-    fn read(&self, common: &mut Common) {
+    fn read(&self, env: &mut Env<'_>) {
         let ((keyspace, partition), op) = (self.tree, self.op);
         let (range, limit_bytes) = if self.stage == Stage::Searching {
             (KeyRange::from_partition(keyspace, partition), 1)
         } else {
-            let after = common.trees.read_after(self.tree).map(|key| key.key());
+            let after = env.store.trees_mut().read_after(self.tree).map(|key| key.key());
             (KeyRange::of_partition(keyspace, partition, &[], after.as_deref()), PAGE_BYTES)
         };
-        common.emit(Effect::Scan { op, range, limit_bytes, until: Duration::MAX });
+        env.cx.emit(ShardEffect::Scan { op, range, limit_bytes, until: Duration::MAX });
     }
 
     /// Reads the next page of the partition.
-    fn advance(&mut self, common: &mut Common) {
+    fn advance(&mut self, env: &mut Env<'_>) {
         self.stage = Stage::Reading;
-        if common.trees.begin(self.tree) {
-            self.read_when_durable(common);
+        if env.store.trees_mut().begin(self.tree) {
+            self.read_when_durable(env);
         } else {
-            self.read(common);
+            self.read(env);
         }
     }
 
-    fn end(&self, common: &mut Common, bytes: Option<u64>) {
-        common.then(Next::Repair(Outcome::Swept(bytes)));
-        common.end();
+    fn end(&self, env: &mut Env<'_>, bytes: Option<u64>) {
+        env.raise(Outcome::Swept(bytes));
+        env.cx.end();
     }
 }
 
-impl InFlight for Sweep {
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+impl InFlight<Pace> for Sweep {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
-        if common.trees.search(self.tree) {
-            self.read_when_durable(common);
+        if env.store.trees_mut().search(self.tree) {
+            self.read_when_durable(env);
         } else {
-            self.advance(common);
+            self.advance(env);
         }
     }
 
-    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
         match result {
-            Ok(()) => self.read(common),
-            Err(_) => self.end(common, None),
+            Ok(()) => self.read(env),
+            Err(_) => self.end(env, None),
         }
     }
 
-    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+    fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
         let Ok(page) = page else {
-            common.trees.give_up(self.tree, common.now.elapsed.saturating_add(RETRY_DELAY));
-            return self.end(common, Some(0));
+            let retry_at = env.cx.now().elapsed.saturating_add(RETRY_DELAY);
+            env.store.trees_mut().give_up(self.tree, retry_at);
+            return self.end(env, Some(0));
         };
         if self.stage == Stage::Searching {
             let first = page.rows.first().map(|(key, _)| key.partition());
-            if common.trees.found(self.tree, first) {
-                return self.end(common, Some(0));
+            if env.store.trees_mut().found(self.tree, first) {
+                return self.end(env, Some(0));
             }
-            return self.advance(common);
+            return self.advance(env);
         }
-        common.trees.read(self.tree, &page, common.log.durable());
+        let durable = env.store.log().durable();
+        env.store.trees_mut().read(self.tree, &page, durable);
         let bytes = page.rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();
-        self.end(common, Some(bytes));
+        self.end(env, Some(bytes));
     }
 }

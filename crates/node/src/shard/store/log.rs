@@ -7,13 +7,12 @@ use kvorum_hints::Seq;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Dot;
 
-use crate::shard::common::Requester;
-use crate::shard::{LogSeq, StoreError};
-use crate::{ActorId, Digest, Message, NodeId, Op, Record, RowVersion};
+use crate::shard::context::Requester;
+use crate::{ActorId, Body, Digest, LogSeq, NodeId, Op, Record, RowVersion, StoreError};
 
 /// An action to run once a sequence number is durable.
 #[derive(Debug)]
-pub(in crate::shard) enum AfterDurable {
+pub(crate) enum AfterDurable {
     /// Notify an operation that its write is durable.
     Stored(Op),
     /// Pass the local record to an operation.
@@ -25,7 +24,7 @@ pub(in crate::shard) enum AfterDurable {
     /// Account for an erased hint that had grown by `grown` bytes.
     HintGone { target: NodeId, partition: PartitionId, seq: Seq, grown: i64 },
     /// Send a request that no operation waits for.
-    Send { to: NodeId, row: RowVersion, message: Box<Message> },
+    Send { to: NodeId, row: RowVersion, message: Box<Body> },
     /// No action.
     Nothing,
 }
@@ -43,7 +42,7 @@ impl AfterDurable {
 }
 
 #[derive(Debug)]
-pub(in crate::shard) struct Log {
+pub(crate) struct Log {
     me: NodeId,
     appended: LogSeq,
     durable: LogSeq,
@@ -57,7 +56,7 @@ pub(in crate::shard) struct Log {
 }
 
 impl Log {
-    pub(in crate::shard) fn new(me: NodeId) -> Self {
+    pub(crate) fn new(me: NodeId) -> Self {
         Self {
             me,
             appended: LogSeq(0),
@@ -70,44 +69,44 @@ impl Log {
         }
     }
 
-    pub(in crate::shard) fn failure(&self) -> Option<&StoreError> {
+    pub(crate) fn failure(&self) -> Option<&StoreError> {
         self.failure.as_ref()
     }
 
     /// Marks the log as failed. Returns false if it had already failed.
-    pub(in crate::shard) fn fail(&mut self, error: &StoreError) -> bool {
+    pub(crate) fn fail(&mut self, error: &StoreError) -> bool {
         let is_new = self.failure.is_none();
         self.failure.get_or_insert_with(|| error.clone());
         is_new
     }
 
     /// The highest durable sequence number.
-    pub(in crate::shard) fn durable(&self) -> LogSeq {
+    pub(crate) fn durable(&self) -> LogSeq {
         self.durable
     }
 
     /// The last append.
-    pub(in crate::shard) fn appended(&self) -> LogSeq {
+    pub(crate) fn appended(&self) -> LogSeq {
         self.appended
     }
 
     /// The last append, if that is not durable yet.
-    pub(in crate::shard) fn undurable(&self) -> Option<LogSeq> {
+    pub(crate) fn undurable(&self) -> Option<LogSeq> {
         (self.appended > self.durable && self.failure.is_none()).then_some(self.appended)
     }
 
-    pub(in crate::shard) fn undurable_bytes(&self) -> usize {
+    pub(crate) fn undurable_bytes(&self) -> usize {
         self.undurable_bytes
     }
 
     /// Number of responses to other nodes that wait for durability.
-    pub(in crate::shard) fn answers(&self) -> usize {
+    pub(crate) fn answers(&self) -> usize {
         self.answers
     }
 
     /// Queues `then` until `seq`, which must still be pending, is durable. Actions for the same
     /// sequence number keep their order.
-    pub(in crate::shard) fn wait(&mut self, seq: LogSeq, then: AfterDurable) {
+    pub(crate) fn wait(&mut self, seq: LogSeq, then: AfterDurable) {
         assert!(seq > self.durable, "cannot wait for a sequence number that is already durable");
         assert!(self.failure.is_none(), "cannot wait on a failed log");
         self.answers += usize::from(then.is_for_others(self.me));
@@ -119,14 +118,14 @@ impl Log {
     }
 
     /// Pops the next action with a sequence number up to `durable`.
-    pub(in crate::shard) fn next_due(&mut self, durable: LogSeq) -> Option<AfterDurable> {
+    pub(crate) fn next_due(&mut self, durable: LogSeq) -> Option<AfterDurable> {
         let (_, then) = self.waiting.pop_front_if(|(waiting, _)| *waiting <= durable)?;
         self.answers -= usize::from(then.is_for_others(self.me));
         Some(then)
     }
 
     /// Assigns the next sequence number to an append, and queues `then` for it.
-    pub(in crate::shard) fn append(&mut self, size: usize, then: AfterDurable) -> LogSeq {
+    pub(super) fn append(&mut self, size: usize, then: AfterDurable) -> LogSeq {
         self.appended = LogSeq(self.appended.0 + 1);
         self.sizes.push_back((self.appended, size));
         self.undurable_bytes += size;
@@ -134,7 +133,7 @@ impl Log {
         self.appended
     }
 
-    pub(in crate::shard) fn settle(&mut self, seq: LogSeq) {
+    pub(crate) fn settle(&mut self, seq: LogSeq) {
         assert!(seq <= self.appended, "a sequence number must be appended before it is durable");
         self.durable = self.durable.max(seq);
         while let Some((_, size)) = self.sizes.pop_front_if(|(at, _)| *at <= seq) {

@@ -8,17 +8,17 @@ use std::collections::VecDeque;
 use std::collections::hash_map::Entry;
 
 use foldhash::fast::FixedState;
+use kvorum_hints::Kind;
 use kvorum_vclock::{Dot, Timestamp};
 
 use super::log::AfterDurable;
-use crate::shard::common::Requester;
-use crate::shard::gc::rules::Change;
-use crate::shard::hints::Missed;
+use super::rules::Change;
+use crate::shard::context::Requester;
 use crate::{ActorId, LogSeq, NodeId, Op, Record, StoredKey};
 
 /// A waiter for a key's base record.
 #[derive(Debug)]
-pub(in crate::shard) enum Waiter {
+pub(crate) enum Waiter {
     /// An operation to resume.
     Operation(Op),
     /// A change to apply to the base.
@@ -27,9 +27,22 @@ pub(in crate::shard) enum Waiter {
     Hint(Missed),
 }
 
+/// A write that a replica missed.
+#[derive(Debug)]
+pub(crate) struct Missed {
+    pub(crate) target: NodeId,
+    pub(crate) key: StoredKey,
+    pub(crate) record: Record,
+    /// The timestamp of the new version, if the write is a client's.
+    pub(crate) minted: Option<Timestamp>,
+    pub(crate) kind: Kind,
+    /// The party to notify once the hint is durable.
+    pub(crate) then: Merged,
+}
+
 /// The party to notify once a merged record is durable.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::shard) enum Merged {
+pub(crate) enum Merged {
     /// An operation of this shard.
     Notify(Op),
     /// The write's coordinator, which receives the newest version.
@@ -40,11 +53,11 @@ pub(in crate::shard) enum Merged {
 
 impl Merged {
     /// Whether the merge is for another node's write.
-    pub(in crate::shard) fn is_for_others(&self, me: NodeId) -> bool {
+    pub(crate) fn is_for_others(&self, me: NodeId) -> bool {
         matches!(self, Self::Reply(requester) if requester.shard.node != me)
     }
 
-    pub(in crate::shard) fn when_durable(self, newest: Option<&Record>) -> AfterDurable {
+    pub(crate) fn when_durable(self, newest: Option<&Record>) -> AfterDurable {
         match self {
             Self::Notify(op) => AfterDurable::Stored(op),
             Self::Reply(requester) => {
@@ -82,7 +95,7 @@ enum Slot {
 type Slots = std::collections::HashMap<StoredKey, Slot, FixedState>;
 
 #[derive(Debug)]
-pub(in crate::shard) struct Overlay {
+pub(crate) struct Overlay {
     me: NodeId,
     slots: Slots,
     /// The keys by the sequence of each append, oldest first.
@@ -95,7 +108,7 @@ pub(in crate::shard) struct Overlay {
 
 /// The result of looking up a write's base record.
 #[derive(Debug)]
-pub(in crate::shard) enum Base {
+pub(crate) enum Base {
     /// The newest record, if any, and its log sequence number.
     Known(Option<Record>, LogSeq),
     /// The waiter was queued behind a load in progress.
@@ -106,17 +119,17 @@ pub(in crate::shard) enum Base {
 
 impl Overlay {
     /// The hash is seeded, so that clients cannot choose colliding keys.
-    pub(in crate::shard) fn new(seed: u64, me: NodeId) -> Self {
+    pub(crate) fn new(seed: u64, me: NodeId) -> Self {
         let slots = Slots::with_hasher(FixedState::with_seed(seed));
         Self { me, slots, unsettled: VecDeque::new(), waiting_writes: 0, waiting_bytes: 0 }
     }
 
-    pub(in crate::shard) fn hasher(&self) -> FixedState {
+    pub(super) fn hasher(&self) -> FixedState {
         self.slots.hasher().clone()
     }
 
     /// A key's newest record, if it is not yet durable in the engine.
-    pub(in crate::shard) fn newest(&self, key: &StoredKey) -> Option<(Option<&Record>, LogSeq)> {
+    pub(crate) fn newest(&self, key: &StoredKey) -> Option<(Option<&Record>, LogSeq)> {
         match self.slots.get(key)? {
             Slot::Newest { record, seq } => Some((record.as_ref(), *seq)),
             Slot::Loading(_) => None,
@@ -124,22 +137,18 @@ impl Overlay {
     }
 
     /// Whether the key has a record that is not yet durable, or is being loaded.
-    pub(in crate::shard) fn contains(&self, key: &StoredKey) -> bool {
+    pub(crate) fn contains(&self, key: &StoredKey) -> bool {
         self.slots.contains_key(key)
     }
 
     /// Whether the key has neither waiters nor a pending erasure.
-    pub(in crate::shard) fn can_erase(&self, key: &StoredKey) -> bool {
+    pub(crate) fn can_erase(&self, key: &StoredKey) -> bool {
         let slot = self.slots.get(key);
         slot.is_none_or(|slot| matches!(slot, Slot::Newest { record: Some(_), .. }))
     }
 
     /// Looks up a write's base record, and queues the waiter if it has to be loaded.
-    pub(in crate::shard) fn base_for(
-        &mut self,
-        key: &StoredKey,
-        waiter: impl FnOnce() -> Waiter,
-    ) -> Base {
+    pub(super) fn base_for(&mut self, key: &StoredKey, waiter: impl FnOnce() -> Waiter) -> Base {
         let found = self.slots.get_mut(key);
         if let Some(Slot::Newest { record, seq }) = found {
             return Base::Known(record.clone(), *seq);
@@ -160,7 +169,7 @@ impl Overlay {
     }
 
     /// Removes an operation that ended before its base record was loaded.
-    pub(in crate::shard) fn forget_waiter(&mut self, key: &StoredKey, op: Op) {
+    pub(crate) fn forget_waiter(&mut self, key: &StoredKey, op: Op) {
         if let Some(Slot::Loading(waiters)) = self.slots.get_mut(key) {
             waiters
                 .retain(|waiter| !matches!(waiter, Waiter::Operation(waiting) if *waiting == op));
@@ -168,7 +177,7 @@ impl Overlay {
     }
 
     /// Completes a load and returns its waiters in order.
-    pub(in crate::shard) fn loaded(&mut self, key: &StoredKey) -> Vec<Waiter> {
+    pub(crate) fn loaded(&mut self, key: &StoredKey) -> Vec<Waiter> {
         let waiters = match self.slots.remove(key) {
             Some(Slot::Loading(waiters)) => waiters,
             found => panic!("only a key that is being read is loaded, not {found:?}"),
@@ -181,12 +190,7 @@ impl Overlay {
     }
 
     /// Records an append or an erasure.
-    pub(in crate::shard) fn appended(
-        &mut self,
-        key: StoredKey,
-        record: Option<Record>,
-        seq: LogSeq,
-    ) {
+    pub(super) fn appended(&mut self, key: StoredKey, record: Option<Record>, seq: LogSeq) {
         match self.slots.entry(key.clone()) {
             Entry::Occupied(mut slot) => {
                 let Slot::Newest { record: before, .. } = slot.get() else {
@@ -210,7 +214,7 @@ impl Overlay {
     }
 
     /// Drops the records up to `durable`, which the engine now serves.
-    pub(in crate::shard) fn settle(&mut self, durable: LogSeq) {
+    pub(crate) fn settle(&mut self, durable: LogSeq) {
         while let Some((_, key)) = self.unsettled.pop_front_if(|(seq, _)| *seq <= durable) {
             if matches!(self.slots.get(&key), Some(Slot::Newest { seq, .. }) if *seq <= durable) {
                 self.slots.remove(&key);
@@ -219,11 +223,11 @@ impl Overlay {
     }
 
     /// The number and total size of other coordinators' writes that wait for a base record.
-    pub(in crate::shard) fn waiting(&self) -> (usize, usize) {
+    pub(crate) fn waiting(&self) -> (usize, usize) {
         (self.waiting_writes, self.waiting_bytes)
     }
 
-    pub(in crate::shard) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.slots.len()
     }
 }

@@ -5,7 +5,7 @@
 //! and the garbage index. It needs the value only if it loses. A replica that confirms another's
 //! record needs no value either. A version takes 64 bytes, however large its value.
 //!
-//! Every change to the store passes through [`Common::append`] or [`Common::erase`], which keep the
+//! Every change to the store passes through [`Store::append`] or [`Store::erase`], which keep the
 //! cache current. The exceptions are range deletes, which clear it, and the engine's removal of
 //! expired values, whose entries are not used.
 
@@ -17,11 +17,12 @@ use foldhash::fast::FixedState;
 use kvorum_register::{Ballot, Term};
 use kvorum_vclock::{Dot, Timestamp};
 
+use super::Store;
+use super::rules::Change;
 use crate::data::record::History;
-use crate::shard::gc::rules::Change;
-use crate::shard::{Common, HINTS_KEYSPACE, Shard};
+use crate::shard::context::Context;
 use crate::strong::update::{self, PLAIN};
-use crate::{ActorId, Record, StoredKey};
+use crate::{ActorId, HINTS_KEYSPACE, Record, StoredKey};
 
 /// A [`KeyId`] and an encoded [`CachedVersion`]: one CPU cache line.
 type Entry = [u64; 8];
@@ -30,7 +31,7 @@ const ID_WORDS: usize = 5;
 
 /// What is cached of a record that has a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::shard) enum CachedVersion {
+pub(crate) enum CachedVersion {
     /// An `lww` record without attempts, and its expiry time.
     Lww(Dot<ActorId>, Option<u64>),
     /// A strong record that does not expire.
@@ -50,7 +51,7 @@ const HASHED: u8 = u8::MAX;
 /// The table grows by linear hashing, a few pairs for each new key. Spread over all of its memory
 /// at once, the first writes would stall the shard with page faults.
 #[derive(Default)]
-pub(in crate::shard) struct Versions {
+pub(crate) struct Versions {
     pairs: Vec<[Entry; 2]>,
     /// Zero if the cache is switched off.
     max_pairs: usize,
@@ -62,36 +63,14 @@ const PAIRS_PER_KEY: usize = 4;
 /// More keys than a CPU can have cache misses in flight.
 const PREFETCHED_KEYS: usize = 32;
 
-impl Shard {
-    /// Makes the shard remember the versions of `lww` and strong values in `bytes` of memory, 64
-    /// per key. Overwriting such a value, or confirming it to a reader, then usually needs no
-    /// [`Effect::Load`](crate::Effect::Load). The caller must not change this shard's keys except
-    /// as the shard asks, but may drop retired keyspaces and expired values.
-    pub fn cache_versions(&mut self, bytes: usize) {
-        self.common.versions = Versions::new(bytes, self.common.overlay.hasher());
-    }
-
-    /// Returns the stored keys whose versions are not cached. Calling this with the keys of several
-    /// requests before handling them also lets their CPU cache misses overlap.
-    #[must_use]
-    pub fn without_cached_version<'a>(&self, mut stored_keys: Vec<&'a [u8]>) -> Vec<&'a [u8]> {
-        let versions = &self.common.versions;
-        if stored_keys.len() > 1 {
-            stored_keys.chunks(PREFETCHED_KEYS).for_each(|keys| versions.prefetch(keys));
-        }
-        stored_keys.retain(|key| versions.get(key).is_none());
-        stored_keys
-    }
-}
-
 impl Versions {
-    fn new(bytes: usize, hasher: FixedState) -> Self {
+    pub(super) fn new(bytes: usize, hasher: FixedState) -> Self {
         let max_pairs = bytes / size_of::<[Entry; 2]>();
         Self { pairs: Vec::with_capacity(max_pairs), max_pairs, hasher }
     }
 
     /// Records an append, or an erasure if there is no record.
-    pub(in crate::shard) fn appended(&mut self, key: &StoredKey, record: Option<&Record>) {
+    pub(crate) fn appended(&mut self, key: &StoredKey, record: Option<&Record>) {
         if self.max_pairs == 0 || key.keyspace() == HINTS_KEYSPACE {
             return;
         }
@@ -112,7 +91,7 @@ impl Versions {
         }
     }
 
-    pub(in crate::shard) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.pairs.clear();
     }
 
@@ -161,7 +140,8 @@ impl Versions {
         for slot in 0..2 {
             let entry = self.pairs[old][slot];
             if entry != EMPTY && self.index(&entry[..ID_WORDS]) == new {
-                (self.pairs[old][slot], self.pairs[new][slot]) = (EMPTY, entry);
+                self.pairs[old][slot] = EMPTY;
+                self.pairs[new][slot] = entry;
             }
         }
     }
@@ -206,7 +186,7 @@ impl CachedVersion {
 
     /// A record with this version and an empty value. It can replace the stored record in a
     /// vote, and as the base of a write that wins against it. It must never be stored or sent.
-    pub(in crate::shard) fn placeholder(self) -> Record {
+    pub(crate) fn placeholder(self) -> Record {
         match self {
             Self::Lww(dot, expires_at_ms) => Record::lww(dot, Some(&[]), expires_at_ms),
             Self::Strong(ballot) => {
@@ -236,31 +216,53 @@ fn id_of(key: &[u8]) -> KeyId {
     core::array::from_fn(|at| u64::from_le_bytes(words[at]))
 }
 
-impl Common {
+impl Store {
+    /// Starts with an empty cache of this size.
+    pub(crate) fn cache_versions(&mut self, bytes: usize) {
+        self.versions = Versions::new(bytes, self.overlay.hasher());
+    }
+
+    pub(crate) fn without_cached_version<'a>(
+        &self,
+        mut stored_keys: Vec<&'a [u8]>,
+    ) -> Vec<&'a [u8]> {
+        let versions = &self.versions;
+        if stored_keys.len() > 1 {
+            stored_keys.chunks(PREFETCHED_KEYS).for_each(|keys| versions.prefetch(keys));
+        }
+        stored_keys.retain(|key| versions.get(key).is_none());
+        stored_keys
+    }
+
     /// The version of a key's value, if it is cached and durable.
-    pub(in crate::shard) fn cached_version(&self, key: &StoredKey) -> Option<CachedVersion> {
+    pub(crate) fn cached_version(&self, cx: &Context, key: &StoredKey) -> Option<CachedVersion> {
         let version = self.versions.get(key.as_bytes())?;
         let is_expired =
-            matches!(version, CachedVersion::Lww(_, Some(at)) if at <= self.now.unix_ms);
+            matches!(version, CachedVersion::Lww(_, Some(at)) if at <= cx.now().unix_ms);
         let is_usable =
-            !(is_expired || self.overlay.contains(key) || self.needs_marks(key.partition()));
+            !(is_expired || self.overlay.contains(key) || self.needs_marks(cx, key.partition()));
         is_usable.then_some(version)
     }
 
     /// A placeholder for the stored record, if its version is cached and `change` wins against it.
-    pub(super) fn replaced_by(&self, key: &StoredKey, change: &Change) -> Option<Record> {
-        let version = self.cached_version(key)?;
+    pub(super) fn replaced_by(
+        &self,
+        cx: &Context,
+        key: &StoredKey,
+        change: &Change,
+    ) -> Option<Record> {
+        let version = self.cached_version(cx, key)?;
         let wins = match (change, version) {
             (Change::Write(record), CachedVersion::Lww(dot, _)) => {
                 !(record.is_causal() || record.is_strong()) && record.dot() > dot
             }
             // A full disk accepts only proposals that keep the stored value.
             (Change::Accept(record), CachedVersion::Strong(ballot)) => {
-                record.ballot() > Some(ballot) && !(self.disk_is_low || self.disk_is_critical)
+                record.ballot() > Some(ballot) && !self.space.is_low()
             }
             _ => false,
         };
-        (wins && self.holds(key.partition())).then(|| version.placeholder())
+        (wins && cx.holds(key.partition())).then(|| version.placeholder())
     }
 }
 
@@ -302,7 +304,7 @@ mod tests {
         let record = Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(1) }, Some(b"v"), None);
         (0..1000).for_each(|number| versions.appended(&key(number), Some(&record)));
         assert_eq!(versions.pairs.len(), 1000 * PAIRS_PER_KEY);
-        let kept = (0..1000).filter(|it| versions.get(key(*it).as_bytes()).is_some()).count();
+        let kept = (0..1000).filter(|n| versions.get(key(*n).as_bytes()).is_some()).count();
         assert!(kept > 900, "{kept}");
     }
 

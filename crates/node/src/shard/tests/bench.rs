@@ -10,7 +10,11 @@ use std::collections::{BTreeMap, VecDeque};
 use kvorum_vclock::Timestamp;
 
 use super::super::*;
-use crate::{ActorId, KeyspaceId, Lane, Record, ShardIndex};
+use crate::{
+    ActorId, Body, ClientOperation, ClientRequest, ClientResponse, FailureKind, GcReport,
+    KeyspaceId, Lane, NodeId, Now, Op, PeerMessage, PeerShard, Record, RequestError, ShardIndex,
+    StoredKey,
+};
 
 pub(super) use builders::*;
 pub(super) use cluster::*;
@@ -29,15 +33,17 @@ pub(super) struct Bench {
     last_seq: LogSeq,
     /// Loads and scans wait for [`Bench::release`].
     pub(super) hold_reads: bool,
-    pub(super) held: VecDeque<Effect>,
+    pub(super) held: VecDeque<ShardEffect>,
     /// Number of scans that the shard has requested.
     pub(super) scans: usize,
     requests: u64,
-    replies: Vec<(u64, Response)>,
-    sent: Vec<(u64, Lane, Message)>,
+    replies: Vec<(u64, ClientResponse)>,
+    sent: Vec<(u64, Lane, Body)>,
     reports: Vec<Report>,
     /// The most recently reported hint queues.
     pub(super) queues: Vec<HintQueue>,
+    pub(super) gc_report: Option<GcReport>,
+    pub(super) range_delete: Option<RangeDelete>,
 }
 
 impl Bench {
@@ -70,7 +76,7 @@ impl Bench {
             row: ROW,
         };
         Self {
-            shard: Shard::new(config, view_spec.view()),
+            shard: Shard::with_options(options(config), view_spec.view()),
             now: Now { elapsed: Duration::from_secs(1), unix_ms: WALL },
             view_spec,
             store: BTreeMap::new(),
@@ -85,25 +91,27 @@ impl Bench {
             sent: Vec::new(),
             reports: Vec::new(),
             queues: Vec::new(),
+            gc_report: None,
+            range_delete: None,
         }
     }
 
     /// Feeds an input to the shard, and serves its reads unless they are held.
-    pub(super) fn handle(&mut self, input: Input) {
+    pub(super) fn handle(&mut self, input: ShardInput) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             let mut effects = Vec::new();
-            self.shard.handle(self.now, input, &mut effects);
+            self.shard.step(self.now, input, &mut effects);
             self.perform(effects, &mut inputs);
         }
     }
 
-    fn perform(&mut self, effects: Vec<Effect>, inputs: &mut VecDeque<Input>) {
+    fn perform(&mut self, effects: Vec<ShardEffect>, inputs: &mut VecDeque<ShardInput>) {
         for effect in effects {
-            self.scans += usize::from(matches!(effect, Effect::Scan { .. }));
+            self.scans += usize::from(matches!(effect, ShardEffect::Scan { .. }));
             match effect {
-                Effect::Reply { to, response } => self.replies.push((to.request, response)),
-                Effect::Send { to, lane, message, row, .. } => {
+                ShardEffect::Reply { to, response } => self.replies.push((to.request, response)),
+                ShardEffect::Send { to, lane, message, row, .. } => {
                     assert!(
                         !message.is_request() || row == self.view_spec.row,
                         "{message:?}: {row:?}"
@@ -113,24 +121,28 @@ impl Bench {
                         NodeId(self.view_spec.me),
                         "a shard never sends to its own node"
                     );
-                    self.sent.push((to.node.0, lane, message));
+                    self.sent.push((to.node.0, lane, message.into_body()));
                 }
-                Effect::Append { seq, key, record } => {
+                ShardEffect::Append { seq, key, record } => {
                     self.follows(seq);
                     self.log.push_back((seq, key, record));
                 }
-                Effect::Erase { seq, key } => {
+                ShardEffect::Erase { seq, key } => {
                     self.follows(seq);
                     self.erased.push_back((seq, key));
                 }
-                Effect::Load { op, .. } if self.hold_reads => {
+                ShardEffect::Load { op, .. } if self.hold_reads => {
                     self.held.push_back(effect);
-                    inputs.push_back(Input::Loading { op });
+                    inputs.push_back(ShardInput::Loading { op });
                 }
-                Effect::Scan { .. } if self.hold_reads => self.held.push_back(effect),
-                Effect::Load { .. } | Effect::Scan { .. } => inputs.push_back(self.read(effect)),
-                Effect::Report(Report::Hints { queues, .. }) => self.queues = queues,
-                Effect::Report(report) => self.reports.push(report),
+                ShardEffect::Scan { .. } if self.hold_reads => self.held.push_back(effect),
+                ShardEffect::Load { .. } | ShardEffect::Scan { .. } => {
+                    inputs.push_back(self.read(effect))
+                }
+                ShardEffect::Report(Report::Hints { queues, .. }) => self.queues = queues,
+                ShardEffect::Report(report) => self.reports.push(report),
+                ShardEffect::GcReport(report) => self.gc_report = Some(report),
+                ShardEffect::DeleteRanges(delete) => self.range_delete = Some(delete),
             }
         }
     }
@@ -141,14 +153,14 @@ impl Bench {
     }
 
     /// The engine's response to a read.
-    fn read(&self, effect: Effect) -> Input {
+    fn read(&self, effect: ShardEffect) -> ShardInput {
         match effect {
-            Effect::Load { op, key, .. } => {
-                Input::Loaded { op, result: Ok(self.store.get(&key).cloned()) }
+            ShardEffect::Load { op, key, .. } => {
+                ShardInput::Loaded { op, result: Ok(self.store.get(&key).cloned()) }
             }
-            Effect::Scan { op, range, limit_bytes, .. } => {
+            ShardEffect::Scan { op, range, limit_bytes, .. } => {
                 let page = page(&self.store, &range, limit_bytes);
-                Input::Scanned { op, result: Ok(page) }
+                ShardInput::Scanned { op, result: Ok(page) }
             }
             other => panic!("{other:?} is not an engine read"),
         }
@@ -163,8 +175,10 @@ impl Bench {
 
     /// Fails the oldest held load.
     pub(super) fn fail_load(&mut self, error: StoreError) {
-        let Some(Effect::Load { op, .. }) = self.held.pop_front() else { panic!("a load is held") };
-        self.handle(Input::Loaded { op, result: Err(error) });
+        let Some(ShardEffect::Load { op, .. }) = self.held.pop_front() else {
+            panic!("a load is held")
+        };
+        self.handle(ShardInput::Loaded { op, result: Err(error) });
     }
 
     /// Makes the oldest `count` appends durable as one group.
@@ -196,41 +210,46 @@ impl Bench {
                 self.store.remove(&key);
             }
         }
-        self.handle(Input::Durable(last));
+        self.handle(ShardInput::Durable(last));
     }
 
     /// Sends a client request with a timeout of one second, and returns its number.
-    pub(super) fn ask(&mut self, operation: Operation) -> u64 {
+    pub(super) fn ask(&mut self, operation: ClientOperation) -> u64 {
         self.ask_for(operation, Duration::from_secs(1))
     }
 
-    pub(super) fn ask_for(&mut self, operation: Operation, timeout: Duration) -> u64 {
+    pub(super) fn ask_for(&mut self, operation: ClientOperation, timeout: Duration) -> u64 {
         self.request(request(operation, timeout))
     }
 
     /// Sends a client request to a keyspace.
-    pub(super) fn ask_in(&mut self, keyspace: KeyspaceId, operation: Operation) -> u64 {
-        self.request(Request { keyspace, ..request(operation, Duration::from_secs(1)) })
+    pub(super) fn ask_in(&mut self, keyspace: KeyspaceId, operation: ClientOperation) -> u64 {
+        self.request(ClientRequest { keyspace, ..request(operation, Duration::from_secs(1)) })
     }
 
-    fn request(&mut self, request: Request) -> u64 {
+    fn request(&mut self, request: ClientRequest) -> u64 {
         self.requests += 1;
         let from = ClientRef { session: 7, request: self.requests };
-        self.handle(Input::Client { from, request });
+        self.handle(ShardInput::Client { from, request });
         self.requests
     }
 
     /// Delivers a message from a peer.
-    pub(super) fn peer(&mut self, node: u64, message: Message) {
+    pub(super) fn peer(&mut self, node: u64, message: Body) {
         let from = PeerShard { node: NodeId(node), shard: ShardIndex(3) };
-        self.handle(Input::Peer { from, row: self.view_spec.row, until: Duration::MAX, message });
+        self.handle(ShardInput::Peer {
+            from,
+            row: self.view_spec.row,
+            until: Duration::MAX,
+            message: PeerMessage::new(message),
+        });
     }
 
     /// Delivers a peer's rejection of a request.
     pub(super) fn reject(&mut self, node: u64, op: Op) {
         self.peer(
             node,
-            Message::Refused { op, failure: Failure::new(FailureKind::Overloaded, "busy") },
+            Body::Refused { op, failure: RequestError::new(FailureKind::Overloaded, "busy") },
         );
     }
 
@@ -242,7 +261,7 @@ impl Bench {
     /// Changes the cluster view.
     pub(super) fn update_view(&mut self, change: impl FnOnce(&mut ViewSpec)) {
         change(&mut self.view_spec);
-        self.handle(Input::View(self.view_spec.view()));
+        self.handle(ShardInput::View(self.view_spec.view()));
     }
 
     /// Restarts the node with its durable data, keeping the current time.
@@ -274,7 +293,7 @@ impl Bench {
             self.now.unix_ms = start.unix_ms
                 + u64::try_from((self.now.elapsed - start.elapsed).as_millis()).unwrap();
             let mut effects = Vec::new();
-            self.shard.handle_timeout(self.now, &mut effects);
+            self.shard.step(self.now, ShardInput::Timeout, &mut effects);
             assert!(
                 self.shard.next_timeout() != Some(next),
                 "the timer at {next:?} fires only once"
@@ -288,24 +307,24 @@ impl Bench {
     }
 
     /// Takes the replies to clients, with their request numbers.
-    pub(super) fn replies(&mut self) -> Vec<(u64, Response)> {
+    pub(super) fn replies(&mut self) -> Vec<(u64, ClientResponse)> {
         core::mem::take(&mut self.replies)
     }
 
     /// Takes the only reply.
-    pub(super) fn reply(&mut self) -> Response {
+    pub(super) fn reply(&mut self) -> ClientResponse {
         let mut replies = self.replies();
         assert_eq!(replies.len(), 1, "{replies:?}");
         replies.remove(0).1
     }
 
     /// Takes the messages sent to peers.
-    pub(super) fn sent(&mut self) -> Vec<(u64, Message)> {
+    pub(super) fn sent(&mut self) -> Vec<(u64, Body)> {
         self.sent_in_lanes().into_iter().map(|(node, _, message)| (node, message)).collect()
     }
 
     /// Takes the messages sent to peers, with their connections.
-    pub(super) fn sent_in_lanes(&mut self) -> Vec<(u64, Lane, Message)> {
+    pub(super) fn sent_in_lanes(&mut self) -> Vec<(u64, Lane, Body)> {
         core::mem::take(&mut self.sent)
     }
 

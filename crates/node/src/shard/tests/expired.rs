@@ -5,29 +5,29 @@ use core::time::Duration;
 use kvorum_quorum::Level;
 
 use super::bench::*;
-use crate::shard::{Effect, Input, StoreError};
-use crate::{DEFAULT_KEYSPACE, KeyRange, Lane, Message, NodeId, PeerShard, ShardIndex};
+use crate::shard::{ShardEffect, ShardInput, StoreError};
+use crate::{Body, DEFAULT_KEYSPACE, KeyRange, Lane, NodeId, PeerMessage, PeerShard, ShardIndex};
 
-fn from_peer(until: Duration, message: Message) -> Input {
-    Input::Peer {
+fn from_peer(until: Duration, message: Body) -> ShardInput {
+    ShardInput::Peer {
         from: PeerShard { node: NodeId(2), shard: ShardIndex(0) },
         row: ROW,
         until,
-        message,
+        message: PeerMessage::new(message),
     }
 }
 
-fn read() -> Message {
-    Message::Read { op: their_op(1), key: key("k"), known: None, stand_in_for: None }
+fn read() -> Body {
+    Body::Read { op: their_op(1), key: key("k"), known: None, fallback_for: None }
 }
 
-fn scan() -> Message {
+fn scan() -> Body {
     let range = KeyRange::of_partition(DEFAULT_KEYSPACE, PARTITION, b"", None);
-    Message::Scan { op: their_op(1), range, limit_bytes: 1000, fetches: false }
+    Body::Scan { op: their_op(1), range, limit_bytes: 1000, is_streaming: false }
 }
 
-fn forward() -> Message {
-    Message::Forward { op: their_op(1), request: request(put("k", "v", Level::One), ms(100)) }
+fn forward() -> Body {
+    Body::Forward { op: their_op(1), request: request(put("k", "v", Level::One), ms(100)).into() }
 }
 
 #[test]
@@ -53,11 +53,11 @@ fn engine_reads_carry_the_deadline_and_may_be_skipped() {
     for message in [read(), scan()] {
         bench.handle(from_peer(until, message));
         let (reported, given_up) = match bench.held.pop_front() {
-            Some(Effect::Load { op, until, .. }) => {
-                (until, Input::Loaded { op, result: Err(StoreError::TooLate) })
+            Some(ShardEffect::Load { op, until, .. }) => {
+                (until, ShardInput::Loaded { op, result: Err(StoreError::TooLate) })
             }
-            Some(Effect::Scan { op, until, .. }) => {
-                (until, Input::Scanned { op, result: Err(StoreError::TooLate) })
+            Some(ShardEffect::Scan { op, until, .. }) => {
+                (until, ShardInput::Scanned { op, result: Err(StoreError::TooLate) })
             }
             other => panic!("{other:?} is not a read"),
         };
@@ -73,15 +73,14 @@ fn reads_inherit_the_client_deadline_and_writes_have_none() {
     let mut bench = Bench::node(1);
     let mut asked = |operation| {
         let mut effects = Vec::new();
-        let input = Input::Client {
+        let input = ShardInput::Client {
             from: crate::ClientRef { session: 1, request: 1 },
             request: request(operation, ms(300)),
         };
-        bench.shard.handle(bench.now, input, &mut effects);
+        bench.shard.step(bench.now, input, &mut effects);
         let until = effects.iter().filter_map(|effect| match effect {
-            Effect::Send { lane: Lane::Requests, until, .. } | Effect::Load { until, .. } => {
-                Some(*until)
-            }
+            ShardEffect::Send { lane: Lane::Requests, until, .. }
+            | ShardEffect::Load { until, .. } => Some(*until),
             _ => None,
         });
         let until: Vec<Duration> = until.collect();

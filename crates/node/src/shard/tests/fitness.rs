@@ -5,14 +5,14 @@ use kvorum_quorum::Level;
 use super::bench::*;
 use crate::cluster::fitness::{Bar, ClockFault, Fitness};
 use crate::request::Scan;
-use crate::shard::{Input, Report};
-use crate::{FailureKind, KeyRange, Message, NodeId, Operation, Record, Response, View};
+use crate::shard::{Report, ShardInput};
+use crate::{Body, ClientOperation, ClientResponse, FailureKind, KeyRange, NodeId, Record, View};
 
 impl Bench {
     /// Sets this node's fitness.
     fn fit(&mut self, fitness: Fitness) {
         let view = View::clone(&self.view_spec.view());
-        self.handle(Input::View(view.with_fitness(fitness).into()));
+        self.handle(ShardInput::View(view.with_fitness(fitness).into()));
     }
 
     /// Marks `nodes` as recovering.
@@ -22,15 +22,15 @@ impl Bench {
 
     fn rejection(&mut self) -> (u64, FailureKind, String) {
         let sent = self.sent();
-        let [(to, Message::Refused { failure, .. })] = &sent[..] else {
+        let [(to, Body::Refused { failure, .. })] = &sent[..] else {
             panic!("expected a rejection, not {sent:?}")
         };
         (*to, failure.kind, failure.message.clone())
     }
 }
 
-fn scan() -> Operation {
-    Operation::Scan(Scan {
+fn scan() -> ClientOperation {
+    ClientOperation::Scan(Scan {
         partition: key("k").partition(),
         prefix: bytes::Bytes::new(),
         after: None,
@@ -62,11 +62,14 @@ fn a_node_whose_clock_is_wrong_coordinates_no_write_and_serves_all_else() {
         );
     }
     // Forwarded writes are rejected too.
-    let forwarded =
-        Message::Forward { op: their_op(1), request: request(put("k", "v", Level::One), ms(900)) };
+    let forwarded = Body::Forward {
+        op: their_op(1),
+        request: request(put("k", "v", Level::One), ms(900)).into(),
+    };
     bench.peer(4, forwarded);
     let sent = bench.sent();
-    let [(4, Message::ForwardReply { response: Response::Failed(refused), .. })] = &sent[..] else {
+    let [(4, Body::ForwardReply { response: ClientResponse::Failed(refused), .. })] = &sent[..]
+    else {
         panic!("{sent:?}")
     };
     assert_eq!(refused.kind, FailureKind::Rejected);
@@ -76,7 +79,7 @@ fn a_node_whose_clock_is_wrong_coordinates_no_write_and_serves_all_else() {
     bench.peer(2, their_write(1, key("k"), record(0, "theirs")));
     bench.sync();
     assert!(
-        matches!(bench.sent()[..], [(2, Message::WriteReply { .. })]),
+        matches!(bench.sent()[..], [(2, Body::WriteReply { .. })]),
         "writes from other coordinators are stored"
     );
     bench.assert_idle();
@@ -87,7 +90,7 @@ fn a_non_replica_forwards_despite_a_wrong_clock() {
     let mut bench = Bench::node(5);
     bench.fit(WRONG_CLOCK);
     bench.ask(put("k", "v", Level::One));
-    assert!(matches!(bench.sent()[..], [(_, Message::Forward { .. })]));
+    assert!(matches!(bench.sent()[..], [(_, Body::Forward { .. })]));
     assert_eq!((bench.replies(), bench.reports()), (vec![], vec![]));
 }
 
@@ -106,7 +109,7 @@ fn a_fenced_process_rejects_all_requests() {
         // write.
         for message in [
             their_write(1, key("k"), record(0, "v")),
-            Message::Read { op: their_op(2), key: key("k"), known: None, stand_in_for: None },
+            Body::Read { op: their_op(2), key: key("k"), known: None, fallback_for: None },
         ] {
             bench.peer(2, message);
             assert_eq!(bench.rejection().1, FailureKind::Rejected);
@@ -123,8 +126,8 @@ fn a_recovering_node_accepts_writes_but_rejects_reads() {
     bench.recovering(&[1]);
     let range = KeyRange::of_partition(key("k").keyspace(), key("k").partition(), b"", None);
     let reads = [
-        Message::Read { op: their_op(1), key: key("k"), known: None, stand_in_for: None },
-        Message::Scan { op: their_op(2), range, limit_bytes: 1000, fetches: false },
+        Body::Read { op: their_op(1), key: key("k"), known: None, fallback_for: None },
+        Body::Scan { op: their_op(2), range, limit_bytes: 1000, is_streaming: false },
     ];
     for read in reads {
         bench.peer(2, read);
@@ -134,10 +137,9 @@ fn a_recovering_node_accepts_writes_but_rejects_reads() {
     }
     bench.peer(2, their_write(3, key("k"), record(0, "new")));
     bench.sync();
-    assert!(matches!(bench.sent()[..], [(2, Message::WriteReply { .. })]));
+    assert!(matches!(bench.sent()[..], [(2, Body::WriteReply { .. })]));
     // Even a key written since then is unreadable, because a newer version may have been lost.
-    bench
-        .peer(2, Message::Read { op: their_op(4), key: key("k"), known: None, stand_in_for: None });
+    bench.peer(2, Body::Read { op: their_op(4), key: key("k"), known: None, fallback_for: None });
     assert_eq!(bench.rejection().1, FailureKind::Rejected);
     bench.ask(put("k", "own", Level::One));
     bench.sync();
@@ -152,18 +154,18 @@ fn a_write_needs_enough_responses_from_readable_replicas() {
     let (nodes, op) = bench.asked();
     bench.sync();
     let minted = bench.store[&key("k")].dot();
-    bench.peer(2, Message::WriteReply { op, newest: minted });
+    bench.peer(2, Body::WriteReply { op, newest: minted });
     assert_eq!(
         (nodes, bench.replies().len()),
         (vec![2, 3], 0),
         "two replicas have stored it, but one is recovering"
     );
     // The third has an earlier acknowledged version, so the write is minted again above it.
-    bench.peer(3, Message::WriteReply { op, newest: dot(200) });
+    bench.peer(3, Body::WriteReply { op, newest: dot(200) });
     let (_, op) = bench.asked();
     bench.sync();
     let minted = bench.store[&key("k")].dot();
-    bench.peer(3, Message::WriteReply { op, newest: minted });
+    bench.peer(3, Body::WriteReply { op, newest: minted });
     assert!(written(&bench.reply()).0 > dot(200));
 }
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
-use crate::shard::{Input, Limits};
-use crate::{FailureKind, GcTimes, Message, Record, StoredKey, View};
+use crate::shard::{Limits, ShardInput};
+use crate::{Body, FailureKind, GcTimes, Record, StoredKey, View};
 
 const GRACE: Duration = Duration::from_secs(10);
 
@@ -29,13 +29,15 @@ fn start(
     node.store.extend(entries);
     node.now.unix_ms += 10_000;
     set_horizon(&mut node, WALL);
-    node.handle(Input::Started);
+    node.handle(ShardInput::Started);
     node
 }
 
 fn set_horizon(node: &mut Bench, horizon_ms: u64) {
     let times = GcTimes::new(GRACE, horizon_ms, horizon_ms);
-    node.handle(Input::View(Arc::new(View::clone(&node.view_spec.view()).with_gc(Some(times)))));
+    node.handle(ShardInput::View(Arc::new(
+        View::clone(&node.view_spec.view()).with_gc(Some(times)),
+    )));
 }
 
 impl Replicas {
@@ -83,7 +85,7 @@ fn more_garbage_than_the_index_lists_is_purged_and_reaches_a_replica_that_missed
     let mut replicas = Replicas::new([deleted.clone(), deleted, values(3010)]);
     replicas.wait(15);
     replicas.assert_hold(&with_live(Vec::new()));
-    let report = replicas.0[0].shard.take_gc_report().unwrap();
+    let report = replicas.0[0].gc_report.take().unwrap();
     assert_eq!((report.tombstones, report.purged, report.oldest_ms), (0, 3000, None));
 }
 
@@ -96,7 +98,7 @@ fn nothing_is_purged_while_a_replica_is_down() {
     }
     replicas.wait(30);
     replicas.assert_hold(&tombstones(1));
-    assert_eq!(replicas.0[0].shard.take_gc_report().unwrap().waiting_for, [crate::NodeId(3)]);
+    assert_eq!(replicas.0[0].gc_report.take().unwrap().waiting_for, [crate::NodeId(3)]);
 }
 
 #[test]
@@ -119,11 +121,11 @@ fn a_late_hint_is_rejected_even_as_the_first_write_after_a_restart() {
     let mut node = start(2, replicas.0[1].store.clone(), &[]);
     let (key, record) = values(1).remove(0);
     let (op, relay) = (their_op(1), Vec::new());
-    node.peer(1, Message::Write { op, key, record, minted: None, stand_in_for: None, relay });
+    node.peer(1, Body::Write { op, key, record, minted: None, fallback_for: None, relay });
     node.sync();
     assert_eq!(node.pairs(), []);
     let rejection = node.sent().into_iter().find_map(|(_, message)| match message {
-        Message::Refused { failure, .. } => Some(failure.kind),
+        Body::Refused { failure, .. } => Some(failure.kind),
         _ => None,
     });
     assert_eq!(rejection, Some(FailureKind::Invalid), "the sender must drop the hint");
@@ -154,9 +156,9 @@ fn a_read_that_a_purge_overtakes_does_not_return_the_deleted_value() {
     node.ask(get("k00000", Level::Quorum));
     node.store.extend(tombstones(1));
     for _ in 0..2 {
-        let is_read = |(_, message): &(u64, Message)| matches!(message, Message::Read { .. });
+        let is_read = |(_, message): &(u64, Body)| matches!(message, Body::Read { .. });
         let (peer, read) = node.sent().into_iter().find(is_read).expect("a replica is asked");
-        node.peer(peer, Message::ReadReply { op: read.op(), record: None });
+        node.peer(peer, Body::ReadReply { op: read.op(), record: None });
     }
     assert_eq!(value(&node.reply()).0, None);
 }

@@ -3,13 +3,13 @@
 use kvorum_quorum::Level;
 
 use super::bench::*;
-use crate::shard::{HINTS_KEYSPACE, HintQueue, Input, Limits, Report, ShardConfig};
-use crate::{CatalogChange, FailureKind, Lane, Message, NodeId, Op, Record, StoredKey};
+use crate::shard::{HINTS_KEYSPACE, HintQueue, Limits, Report, ShardConfig, ShardInput};
+use crate::{Body, CatalogChange, FailureKind, Lane, NodeId, Op, Record, StoredKey};
 
-/// A harness that has received `Input::Started`.
+/// A harness that has received `ShardInput::Started`.
 pub(super) fn started(setup: Setup) -> Bench {
     let mut bench = Bench::new(setup);
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     bench
 }
 
@@ -31,7 +31,7 @@ fn hinted(bench: &mut Bench, value: &str) -> Record {
     bench.ask(put("k", value, Level::Quorum));
     let (_, op) = bench.asked();
     let record = bench.log.iter().find(|(_, at, _)| *at == key("k")).unwrap().2.clone();
-    bench.peer(2, Message::WriteReply { op, newest: record.dot() });
+    bench.peer(2, Body::WriteReply { op, newest: record.dot() });
     bench.sync();
     written(&bench.reply());
     assert_eq!((bench.sent(), bench.hint_rows()), (vec![], 2));
@@ -41,14 +41,8 @@ fn hinted(bench: &mut Bench, value: &str) -> Record {
 /// Takes the hint delivery to node 3.
 pub(super) fn delivered(bench: &mut Bench) -> (Op, StoredKey, Record) {
     let sent = bench.sent_in_lanes();
-    let [
-        (
-            3,
-            Lane::Bulk,
-            Message::Write { op, key, record, minted: None, stand_in_for: None, relay },
-        ),
-    ] = &sent[..]
-    else {
+    let [(3, Lane::Bulk, write)] = &sent[..] else { panic!("{sent:?}") };
+    let Body::Write { op, key, record, minted: None, fallback_for: None, relay } = write else {
         panic!("expected one delivery to node 3, not {sent:?}")
     };
     assert_eq!(*relay, []);
@@ -101,7 +95,7 @@ fn a_replica_that_acknowledged_gets_no_hint() {
     bench.sync();
     written(&bench.reply());
     for node in [2, 3] {
-        bench.peer(node, Message::WriteReply { op, newest });
+        bench.peer(node, Body::WriteReply { op, newest });
     }
     assert_eq!(bench.shard.settling(), 0);
     bench.wait(ms(2000));
@@ -128,7 +122,7 @@ fn a_further_write_of_the_key_merges_into_its_hint() {
     bench.sent();
     bench.down(&[]);
     let value = |(_, message)| match message {
-        Message::Write { record, .. } => value_of(&record).unwrap(),
+        Body::Write { record, .. } => value_of(&record).unwrap(),
         other => panic!("{other:?}"),
     };
     let values: Vec<_> = bench.sent().into_iter().map(value).collect();
@@ -142,7 +136,7 @@ fn hints_outlive_a_restart() {
     let before = reported_queues(&mut bench);
     let mut bench = bench.restarted(Setup { down: vec![3], ..Setup::default() });
     assert_eq!(bench.queues, []);
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     assert_eq!(reported_queues(&mut bench), before);
     assert!(matches!(before[..], [HintQueue { count: 1, oldest_unix_ms: WALL, .. }]), "{before:?}");
     bench.down(&[]);
@@ -156,7 +150,7 @@ fn a_hint_stored_before_recovery_is_counted_once() {
     let mut bench = bench.restarted(Setup { down: vec![3], ..Setup::default() });
     bench.ask(put("other", "x", Level::One));
     bench.sync();
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     let queues = reported_queues(&mut bench);
     assert!(matches!(queues[..], [HintQueue { count: 2, .. }]), "{queues:?}");
 }
@@ -178,12 +172,12 @@ fn hints_of_processes_that_start_from_the_same_high_water_mark_are_all_delivered
         let Bench { store, now, .. } = core::mem::replace(&mut bench, process(next_boot));
         (bench.store, bench.now) = (store, now);
     }
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     bench.down(&[]);
     let mut keys = Vec::new();
     for (node, message) in bench.sent() {
-        let Message::Write { op, key, record, .. } = message else { panic!("{message:?}") };
-        bench.peer(node, Message::WriteReply { op, newest: record.dot() });
+        let Body::Write { op, key, record, .. } = message else { panic!("{message:?}") };
+        bench.peer(node, Body::WriteReply { op, newest: record.dot() });
         keys.push((node, key));
     }
     assert_eq!(keys, [(3, key("a")), (3, key("b"))]);
@@ -198,7 +192,7 @@ fn a_hint_is_sent_when_its_target_returns_and_erased_once_acknowledged() {
     let (op, of, sent) = delivered(&mut bench);
     assert_eq!((of, sent), (key("k"), record.clone()));
     assert_eq!(bench.erased.len(), 0, "not before the acknowledgement");
-    bench.peer(3, Message::WriteReply { op, newest: record.dot() });
+    bench.peer(3, Body::WriteReply { op, newest: record.dot() });
     let rows: Vec<_> = bench.erased.iter().filter_map(|(_, key)| row(key)).collect();
     assert_eq!(rows, [(2, 3), (0, 3)], "the content first");
     assert!(
@@ -219,11 +213,11 @@ fn a_write_merged_into_a_hint_during_delivery_is_sent_too() {
     let (_, write) = bench.asked();
     let new = bench.log.back().unwrap().2.clone();
     bench.reject(3, write);
-    bench.peer(3, Message::WriteReply { op, newest: old.dot() });
+    bench.peer(3, Body::WriteReply { op, newest: old.dot() });
     let (again, _, sent) = delivered(&mut bench);
     assert_eq!((sent, bench.erased.len()), (new.clone(), 0));
-    bench.peer(2, Message::WriteReply { op: write, newest: new.dot() });
-    bench.peer(3, Message::WriteReply { op: again, newest: new.dot() });
+    bench.peer(2, Body::WriteReply { op: write, newest: new.dot() });
+    bench.peer(3, Body::WriteReply { op: again, newest: new.dot() });
     assert_nothing_is_kept(&mut bench);
 }
 
@@ -232,8 +226,8 @@ fn a_failed_delivery_is_retried_later() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 4] = [
         |bench, op| bench.reject(3, op),
-        |bench, op| bench.handle(Input::Unsent { to: NodeId(3), op }),
-        |bench, _| bench.handle(Input::PeerLost(NodeId(3))),
+        |bench, op| bench.handle(ShardInput::Unsent { to: NodeId(3), op }),
+        |bench, _| bench.handle(ShardInput::PeerLost(NodeId(3))),
         |bench, _| bench.wait(ms(5100)),
     ];
     for fail in ways {
@@ -246,7 +240,7 @@ fn a_failed_delivery_is_retried_later() {
         bench.wait(ms(600));
         let (op, _, sent) = delivered(&mut bench);
         assert_eq!(sent, record);
-        bench.peer(3, Message::WriteReply { op, newest: record.dot() });
+        bench.peer(3, Body::WriteReply { op, newest: record.dot() });
         assert_nothing_is_kept(&mut bench);
     }
 }
@@ -258,8 +252,8 @@ fn a_hint_of_a_keyspace_that_was_dropped_is_erased() {
     hinted(&mut bench, "v");
     bench.down(&[]);
     let (op, ..) = delivered(&mut bench);
-    let failure = crate::Failure::new(FailureKind::Invalid, "keyspace 1 was dropped");
-    bench.peer(3, Message::Refused { op, failure });
+    let failure = crate::RequestError::new(FailureKind::Invalid, "keyspace 1 was dropped");
+    bench.peer(3, Body::Refused { op, failure });
     assert_nothing_is_kept(&mut bench);
     // This node knows of the drop.
     let mut bench = started(Setup { down: vec![3], ..Setup::default() });
@@ -314,31 +308,31 @@ fn a_hint_of_a_keyspace_that_is_not_known_yet_is_kept() {
     let newer: std::sync::Arc<crate::Catalog> = catalog().changed(&create).unwrap().0.into();
     let mut bench =
         started(Setup { catalog: newer.clone(), me: 4, down: vec![3], ..Setup::default() });
-    let (record, stand_in_for) = (record(0, "v"), Some(NodeId(3)));
+    let (record, fallback_for) = (record(0, "v"), Some(NodeId(3)));
     let (key, minted) = (StoredKey::new(UNKNOWN_KEYSPACE, PARTITION, b"k"), Some(record.time()));
     bench.peer(
         1,
-        Message::Write {
+        Body::Write {
             op: their_op(1),
             key,
             record: record.clone(),
             minted,
-            stand_in_for,
+            fallback_for,
             relay: vec![],
         },
     );
     bench.sync();
-    assert!(matches!(bench.sent()[..], [(1, Message::WriteReply { .. })]));
+    assert!(matches!(bench.sent()[..], [(1, Body::WriteReply { .. })]));
     // The node restarts with an older catalog.
     let mut bench = bench.restarted(Setup { me: 4, ..Setup::default() });
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     bench.sync();
     assert_eq!(bench.hint_rows(), 2);
     bench.update_view(|view_spec| view_spec.catalog = newer);
     bench.wait(ms(2000));
     let sent = bench.sent();
     assert!(
-        matches!(&sent[..], [(3, Message::Write { record: sent, .. })] if *sent == record),
+        matches!(&sent[..], [(3, Body::Write { record: sent, .. })] if *sent == record),
         "{sent:?}"
     );
 }

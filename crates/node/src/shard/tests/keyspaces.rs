@@ -6,11 +6,11 @@ use kvorum_ring::PartitionId;
 
 use super::bench::*;
 use crate::data::context;
-use crate::{FailureKind, KeyspaceId, Message, Operation, Record, StoredKey};
+use crate::{Body, ClientOperation, FailureKind, KeyspaceId, Record, StoredKey};
 
-fn put_for(ttl_ms: Option<u64>) -> Operation {
+fn put_for(ttl_ms: Option<u64>) -> ClientOperation {
     let bytes = Bytes::from_static;
-    Operation::Put {
+    ClientOperation::Put {
         key: bytes(b"k"),
         value: bytes(b"v"),
         ttl_ms,
@@ -44,7 +44,7 @@ fn the_ttl_comes_from_the_write_or_keyspace_and_is_not_inherited() {
         "a later write is not bound by an earlier one"
     );
     let mut restored = put_for(Some(7));
-    if let Operation::Put { expires_at_ms, .. } = &mut restored {
+    if let ClientOperation::Put { expires_at_ms, .. } = &mut restored {
         *expires_at_ms = Some(4_102_444_800_000);
     }
     bench.ask_in(CODES, restored);
@@ -76,7 +76,7 @@ fn requests_to_a_missing_keyspace_are_rejected() {
         let key = StoredKey::new(keyspace, PartitionId(0), b"k");
         bench.peer(2, their_write(1, key, record(0, "v")));
         let sent = bench.sent();
-        let [(2, Message::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
+        let [(2, Body::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
         assert_eq!(failure.kind, kind);
     }
     bench.assert_idle();
@@ -88,7 +88,7 @@ fn a_write_exceeds_the_versions_in_its_context_despite_clock_skew() {
     // Another node's clock is ahead, within the limit, and this node has not seen its timestamp.
     let seen = context::seal(&SECRET, &key("k"), &record(400, "theirs").context());
     let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"mine"));
-    bench.ask(Operation::Put {
+    bench.ask(ClientOperation::Put {
         key,
         value,
         ttl_ms: None,

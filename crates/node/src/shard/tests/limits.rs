@@ -3,15 +3,15 @@
 use kvorum_quorum::Level;
 
 use super::bench::*;
-use crate::shard::{Input, Limits};
-use crate::{FailureKind, Message, Response};
+use crate::shard::{Limits, ShardInput};
+use crate::{Body, ClientResponse, FailureKind};
 
 /// The kind of the request's failure, or `None` if it was admitted.
 fn refused(bench: &mut Bench) -> Option<FailureKind> {
     let replies = bench.replies();
     match &replies[..] {
         [] => None,
-        [(_, response @ Response::Failed(_))] => Some(failure(response).kind),
+        [(_, response @ ClientResponse::Failed(_))] => Some(failure(response).kind),
         other => panic!("{other:?}"),
     }
 }
@@ -63,16 +63,15 @@ fn operations_in_flight_are_bounded() {
         bench.ask(operation);
         assert_eq!(refused(&mut bench), Some(FailureKind::Overloaded));
     }
-    bench
-        .peer(2, Message::Read { op: their_op(1), key: key("k"), known: None, stand_in_for: None });
+    bench.peer(2, Body::Read { op: their_op(1), key: key("k"), known: None, fallback_for: None });
     assert!(matches!(
         &bench.sent()[..],
-        [(2, Message::Refused { failure, .. })] if failure.kind == FailureKind::Overloaded
+        [(2, Body::Refused { failure, .. })] if failure.kind == FailureKind::Overloaded
     ));
     bench.wait(ms(1010));
     bench.replies();
     bench.ask(get("k", Level::One));
-    assert!(matches!(bench.reply(), Response::Value { .. }), "capacity is available again");
+    assert!(matches!(bench.reply(), ClientResponse::Value { .. }), "capacity is available again");
 }
 
 #[test]
@@ -120,13 +119,9 @@ fn waiting_peer_requests_are_bounded() {
     bench.hold_reads = true;
     let write = |slot| their_write(slot, key("k"), record(0, "v"));
     let read =
-        |slot| Message::Read { op: their_op(slot), key: key("k"), known: None, stand_in_for: None };
+        |slot| Body::Read { op: their_op(slot), key: key("k"), known: None, fallback_for: None };
     let rejections = |bench: &mut Bench| {
-        bench
-            .sent()
-            .iter()
-            .filter(|(_, message)| matches!(message, Message::Refused { .. }))
-            .count()
+        bench.sent().iter().filter(|(_, message)| matches!(message, Body::Refused { .. })).count()
     };
     // Behind a load: the load itself is one of the ten.
     (0..100).for_each(|slot| bench.peer(2, write(slot)));
@@ -156,10 +151,10 @@ fn undurable_bytes_are_bounded_for_writes() {
     bench.peer(2, their_write(1, key("k"), record(0, "v")));
     assert!(matches!(
         &bench.sent()[..],
-        [(2, Message::Refused { failure, .. })] if failure.kind == FailureKind::Overloaded
+        [(2, Body::Refused { failure, .. })] if failure.kind == FailureKind::Overloaded
     ));
     bench.ask(get("k", Level::One));
-    assert!(matches!(bench.reply(), Response::Value { .. }), "reads pass");
+    assert!(matches!(bench.reply(), ClientResponse::Value { .. }), "reads pass");
     bench.sync();
     bench.replies();
     bench.ask(put("k", "small", Level::One));
@@ -195,7 +190,7 @@ fn a_key_with_a_future_timestamp_can_be_overwritten_without_advancing_clocks() {
                 && ours.time() > at(3_600_000)
                 && ours.time().millis() == at(3_600_000).millis()
         );
-        let is_taken = |message: &Message| matches!(message, Message::Write { minted: None, .. });
+        let is_taken = |message: &Body| matches!(message, Body::Write { minted: None, .. });
         assert!(
             bench.sent().iter().all(|(_, message)| is_taken(message)),
             "replicas skip the drift check"
@@ -209,7 +204,7 @@ fn a_key_with_a_future_timestamp_can_be_overwritten_without_advancing_clocks() {
 #[test]
 fn without_a_layout_requests_are_rejected() {
     let mut bench = Bench::node(1);
-    bench.handle(Input::View(view(1, None, &[])));
+    bench.handle(ShardInput::View(view(1, None, &[])));
     for operation in [get("k", Level::One), put("k", "v", Level::One)] {
         bench.ask(operation);
         assert_eq!(refused(&mut bench), Some(FailureKind::Rejected));

@@ -7,16 +7,15 @@ mod world;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::*;
 use super::bench::value_of;
-use crate::{Explanation, FailureKind, Record};
+use crate::{ClientResponse, Explanation, FailureKind, HINTS_KEYSPACE, Record};
 use faults::Faults;
 use world::{Call, KEYS, Node, World};
 
 impl World {
     fn acknowledged(&self) -> usize {
         let is_written =
-            |call: &&Call| matches!(call.completed, Some((_, Response::Written { .. })));
+            |call: &&Call| matches!(call.completed, Some((_, ClientResponse::Written { .. })));
         self.calls.iter().filter(is_written).count()
     }
 
@@ -36,12 +35,12 @@ impl World {
                 continue;
             };
             match response {
-                Response::Value { record: Some(record), .. } => {
+                ClientResponse::Value { record: Some(record), .. } => {
                     assert!(
                         known.contains(core::str::from_utf8(&value_of(record).unwrap()).unwrap())
                     );
                 }
-                Response::Failed(failure) if failure.kind == FailureKind::Rejected => {
+                ClientResponse::Failed(failure) if failure.kind == FailureKind::Rejected => {
                     let value = call.value.as_deref().map(str::as_bytes);
                     let stored = self
                         .nodes
@@ -50,7 +49,7 @@ impl World {
                         .any(|record| value_of(record).as_deref() == value);
                     assert!(!stored, "a rejected write is stored: {}", failure.message);
                 }
-                Response::Why(explanation) => check_explanation(explanation),
+                ClientResponse::Why(explanation) => check_explanation(explanation),
                 _ => {}
             }
         }
@@ -63,9 +62,9 @@ impl World {
             self.calls.iter().filter(|call| call.key == key && counts(call)).collect();
         for call in &calls {
             let (completed, dot) = match &call.completed {
-                Some((completed, Response::Written { dot, .. })) => (completed, *dot),
+                Some((completed, ClientResponse::Written { dot, .. })) => (completed, *dot),
                 // Later reads must not return older data than a strict read.
-                Some((completed, Response::Value { record: Some(record), .. }))
+                Some((completed, ClientResponse::Value { record: Some(record), .. }))
                     if call.is_strict =>
                 {
                     (completed, record.dot())
@@ -80,13 +79,13 @@ impl World {
             );
             for later in calls.iter().filter(|later| later.invoked > *completed) {
                 match &later.completed {
-                    Some((_, Response::Written { dot: next, .. })) => {
+                    Some((_, ClientResponse::Written { dot: next, .. })) => {
                         assert!(
                             *next > dot,
                             "a write that started later must win: {next:?}, {dot:?}"
                         );
                     }
-                    Some((_, Response::Value { record: seen, .. })) => {
+                    Some((_, ClientResponse::Value { record: seen, .. })) => {
                         let seen = seen.as_ref().map(Record::dot);
                         assert!(
                             seen >= Some(dot),
@@ -109,7 +108,7 @@ impl World {
             assert_eq!(node.store, expected, "node {number} differs");
         }
         for call in &self.calls {
-            let Some((_, Response::Written { dot, .. })) = &call.completed else { continue };
+            let Some((_, ClientResponse::Written { dot, .. })) = &call.completed else { continue };
             let held = self.nodes[0].store.get(&super::bench::key(&format!("k{}", call.key)));
             assert!(
                 held.map(Record::dot) >= Some(*dot),
@@ -210,7 +209,7 @@ fn run_with_absences(seeds: core::ops::Range<u64>, faults: Faults) -> Seen {
         world.check_converged();
         (0..KEYS).for_each(|key| world.check_key(key, |call| call.is_strict));
         let written = world.calls.iter().filter_map(|call| match &call.completed {
-            Some((_, Response::Written { replicas, .. })) => {
+            Some((_, ClientResponse::Written { replicas, .. })) => {
                 Some((call.is_strict, replicas.sloppy))
             }
             _ => None,
@@ -221,7 +220,7 @@ fn run_with_absences(seeds: core::ops::Range<u64>, faults: Faults) -> Seen {
                 (seen.strict + usize::from(is_strict), seen.sloppy + usize::from(sloppy));
         }
         let explanations = world.calls.iter().filter_map(|call| match &call.completed {
-            Some((_, Response::Why(explanation))) => Some(explanation),
+            Some((_, ClientResponse::Why(explanation))) => Some(explanation),
             _ => None,
         });
         seen.listed_hints += explanations

@@ -7,10 +7,10 @@ use kvorum_quorum::Level;
 
 use super::bench::*;
 use super::repair::streaming::{answer_all, progress};
-use crate::shard::{Effect, Input, StoreError};
+use crate::shard::{ShardEffect, ShardInput, StoreError};
 use crate::{
-    Failure, FailureKind, Layout, LayoutChange, LayoutMember, Message, NodeId, Op, PeerShard,
-    Record, Response, RowVersion, ShardIndex, StoredKey,
+    Body, ClientResponse, DiskSpace, FailureKind, Layout, LayoutChange, LayoutMember, NodeId, Op,
+    PeerMessage, PeerShard, Record, RequestError, RowVersion, ShardIndex, StoredKey,
 };
 
 const MOVING: RowVersion = RowVersion(2);
@@ -39,22 +39,23 @@ impl Bench {
         self.update_view(|view_spec| (view_spec.layout, view_spec.row) = (Some(moved()), MOVED));
     }
 
-    fn peer_under_version(&mut self, node: u64, row: RowVersion, message: Message) {
+    fn peer_under_version(&mut self, node: u64, row: RowVersion, message: Body) {
         let from = PeerShard { node: NodeId(node), shard: ShardIndex(3) };
-        self.handle(Input::Peer { from, row, until: core::time::Duration::MAX, message });
+        let message = PeerMessage::new(message);
+        self.handle(ShardInput::Peer { from, row, until: core::time::Duration::MAX, message });
     }
 }
 
 /// A node while its partition moves.
 fn bench_of(me: u64) -> Bench {
     let mut bench = Bench::node(me);
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     bench.move_begins();
     bench
 }
 
-fn read(slot: u32) -> Message {
-    Message::Read { op: their_op(slot), key: key("k"), known: None, stand_in_for: None }
+fn read(slot: u32) -> Body {
+    Body::Read { op: their_op(slot), key: key("k"), known: None, fallback_for: None }
 }
 
 /// The recipients and operation id of a write.
@@ -64,7 +65,7 @@ fn written_to(bench: &mut Bench) -> (BTreeSet<u64>, Op) {
 }
 
 fn acknowledge(bench: &mut Bench, node: u64, op: Op, record: &Record) {
-    bench.peer(node, Message::WriteReply { op, newest: record.dot() });
+    bench.peer(node, Body::WriteReply { op, newest: record.dot() });
 }
 
 #[test]
@@ -117,10 +118,10 @@ fn a_read_queries_the_pending_replica_only_if_others_do_not_suffice() {
     bench.ask(get("k", Level::Quorum));
     let (nodes, op) = bench.asked();
     assert_eq!(nodes, [3, 4]);
-    bench.peer(4, Message::ReadReply { op, record: None });
+    bench.peer(4, Body::ReadReply { op, record: None });
     assert_eq!(bench.replies(), []);
     let record = record(5, "v");
-    bench.peer(3, Message::ReadReply { op, record: Some(record) });
+    bench.peer(3, Body::ReadReply { op, record: Some(record) });
     let found = value(&bench.reply()).0;
     assert_eq!(found, Some("v".into()), "the result includes data that has not been streamed yet");
 }
@@ -130,10 +131,10 @@ fn a_former_replica_serves_no_reads() {
     let mut bench = bench_of(3);
     bench.move_ends();
     bench.peer_under_version(2, MOVING, read(1));
-    assert_eq!(bench.sent(), [(2, Message::RowChanged { op: their_op(1) })]);
+    assert_eq!(bench.sent(), [(2, Body::ReplicaSetChanged { op: their_op(1) })]);
     bench.peer_under_version(2, MOVED, read(2));
     let sent = bench.sent();
-    let [(2, Message::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
+    let [(2, Body::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!(failure.kind, FailureKind::Rejected);
 }
 
@@ -146,11 +147,11 @@ fn a_pending_replica_streams_from_all_replicas_and_forwards_requests() {
     assert_eq!(progress(&mut bench).last(), Some(&(1, 1)));
     bench.ask(get("k", Level::One));
     let sent = bench.sent();
-    assert!(matches!(sent[..], [(1..=3, Message::Forward { .. })]), "{sent:?}");
+    assert!(matches!(sent[..], [(1..=3, Body::Forward { .. })]), "{sent:?}");
     // The pending replica still accepts writes.
     bench.peer_under_version(1, MOVING, their_write(1, key("k"), record(0, "v")));
     bench.sync();
-    assert!(matches!(bench.sent()[..], [(1, Message::WriteReply { .. })]));
+    assert!(matches!(bench.sent()[..], [(1, Body::WriteReply { .. })]));
 }
 
 /// A pending replica that coordinates a read queries itself by message, which bypasses admission.
@@ -161,19 +162,19 @@ fn a_pending_replica_rejects_its_own_read_of_a_write_that_its_failed_log_never_s
     bench.peer(1, their_write(1, key("k"), record(0, "never durable")));
     bench.ask(get("k", Level::Quorum));
     let (first, op) = bench.asked();
-    bench.handle(Input::LogFailed(StoreError::Io("no space left".to_owned())));
+    bench.handle(ShardInput::LogFailed(StoreError::Io("no space left".to_owned())));
     let sent = bench.sent();
-    assert!(matches!(sent[..], [(1, Message::Refused { .. })]), "{sent:?}");
+    assert!(matches!(sent[..], [(1, Body::Refused { .. })]), "{sent:?}");
     // Forwarding to nodes 1 and 3 fails, so node 4 coordinates the read.
-    bench.handle(Input::Unsent { to: NodeId(first[0]), op });
+    bench.handle(ShardInput::Unsent { to: NodeId(first[0]), op });
     let (second, op) = bench.asked();
-    bench.handle(Input::Unsent { to: NodeId(second[0]), op });
+    bench.handle(ShardInput::Unsent { to: NodeId(second[0]), op });
     // Node 4 rejects its own request, so the read needs fallback 5.
     let (mut nodes, op) = bench.asked();
     nodes.sort_unstable();
     assert_eq!(nodes, [1, 3, 5]);
     for node in nodes {
-        bench.peer(node, Message::ReadReply { op, record: None });
+        bench.peer(node, Body::ReadReply { op, record: None });
     }
     assert_eq!(value(&bench.reply()).0, None, "the write that is not durable stays invisible");
     assert_eq!(bench.shard.operations(), 0);
@@ -182,7 +183,7 @@ fn a_pending_replica_rejects_its_own_read_of_a_write_that_its_failed_log_never_s
 #[test]
 fn a_partition_is_erased_only_after_it_has_moved_away() {
     let mut bench = Bench::node(3);
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     for (n, name) in ["a", "b"].into_iter().enumerate() {
         bench.peer(1, their_write(n as u32, key(name), record(n as i64, "v")));
     }
@@ -215,7 +216,7 @@ fn a_partition_is_erased_only_after_it_has_moved_away() {
 fn comparing(me: u64, holds: Option<Record>) -> Bench {
     let mut bench = Bench::new(Setup { me, repairs: true, ..Setup::default() });
     bench.store.extend(holds.map(|record| (key("k"), record)));
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     bench
 }
 
@@ -241,7 +242,7 @@ fn fetched_entries_are_discarded_if_the_partition_has_moved_away() {
         let (node, question) = leaving.sent().pop()?;
         other.peer(3, question);
         let (_, answer) = other.sent().pop()?;
-        if matches!(answer, Message::FetchReply { .. } | Message::ScanReply { .. }) {
+        if matches!(answer, Body::FetchReply { .. } | Body::ScanReply { .. }) {
             return Some((node, answer));
         }
         leaving.peer(node, answer);
@@ -263,7 +264,7 @@ fn slow_cleanup_does_not_erase_writes_to_a_returned_partition() {
     const BACK: RowVersion = RowVersion(4);
     for steps in 0..3 {
         let mut bench = Bench::node(3);
-        bench.handle(Input::Started);
+        bench.handle(ShardInput::Started);
         for (slot, name) in (0..).zip(["deleted", "kept", "written"]) {
             bench.peer(1, their_write(slot, key(name), record(0, "old")));
         }
@@ -273,7 +274,7 @@ fn slow_cleanup_does_not_erase_writes_to_a_returned_partition() {
         bench.hold_reads = true;
         bench.wait(ms(6000));
         let reads_the_pairs = |bench: &Bench| {
-            let Some(Effect::Scan { range, .. }) = bench.held.front() else { return false };
+            let Some(ShardEffect::Scan { range, .. }) = bench.held.front() else { return false };
             range.place().is_some_and(|(keyspace, _)| keyspace == crate::DEFAULT_KEYSPACE)
         };
         while !reads_the_pairs(&bench) {
@@ -308,7 +309,7 @@ fn slow_cleanup_does_not_erase_writes_to_a_returned_partition() {
 #[test]
 fn a_hint_for_a_former_replica_goes_to_all_current_replicas() {
     let mut bench = Bench::node(1);
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     bench.down(&[3]);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = written_to(&mut bench);
@@ -325,7 +326,7 @@ fn a_hint_for_a_former_replica_goes_to_all_current_replicas() {
     for _ in 0..2 {
         let sent = bench.sent();
         for (node, message) in sent {
-            if let Message::Write { op, .. } = message {
+            if let Body::Write { op, .. } = message {
                 recipients.insert(node);
                 acknowledge(&mut bench, node, op, &record);
             }
@@ -348,11 +349,11 @@ fn a_hint_is_kept_while_its_partition_has_no_replica() {
     let waits = |partition| after.row(partition).joining.is_empty();
     let partition = before.partitions().iter().find(|it| waits(*it)).expect("some wait");
     let mut bench = Bench::new(Setup { layout: Some(before), down: vec![3], ..Setup::default() });
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     let (op, record) = (their_op(1), record(0, "v"));
     let key = StoredKey::new(crate::DEFAULT_KEYSPACE, partition, b"k");
-    let stand_in_for = Some(NodeId(3));
-    bench.peer(2, Message::Write { op, key, record, minted: None, stand_in_for, relay: vec![] });
+    let fallback_for = Some(NodeId(3));
+    bench.peer(2, Body::Write { op, key, record, minted: None, fallback_for, relay: vec![] });
     bench.sync();
     assert_eq!(bench.hint_rows(), 2);
     bench.update_view(|view_spec| {
@@ -368,7 +369,7 @@ fn a_hint_is_kept_while_its_partition_has_no_replica() {
 #[test]
 fn a_down_replica_does_not_block_a_redirected_hint() {
     let mut bench = Bench::node(1);
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     bench.down(&[3]);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = written_to(&mut bench);
@@ -382,7 +383,7 @@ fn a_down_replica_does_not_block_a_redirected_hint() {
     for _ in 0..20 {
         bench.wait(ms(200));
         for (node, message) in bench.sent() {
-            if let Message::Write { op, .. } = message {
+            if let Body::Write { op, .. } = message {
                 recipients.insert(node);
                 acknowledge(&mut bench, node, op, &record);
             }
@@ -397,7 +398,7 @@ fn a_down_replica_does_not_block_a_redirected_hint() {
 #[test]
 fn a_redirected_hint_is_kept_if_the_local_log_fails() {
     let mut bench = Bench::node(1);
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     bench.down(&[3]);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = written_to(&mut bench);
@@ -409,12 +410,12 @@ fn a_redirected_hint_is_kept_if_the_local_log_fails() {
     bench.down(&[]);
     bench.wait(ms(2000));
     bench.ask(put("k", "newer", Level::One));
-    let hints: Vec<(u64, Message)> = bench.sent();
-    bench.handle(Input::LogFailed(crate::shard::StoreError::Io("no space left".into())));
+    let hints: Vec<(u64, Body)> = bench.sent();
+    bench.handle(ShardInput::LogFailed(crate::shard::StoreError::Io("no space left".into())));
     let mut sent = hints;
     while !sent.is_empty() {
         for (node, message) in sent {
-            if let Message::Write { op, record, .. } = message {
+            if let Body::Write { op, record, .. } = message {
                 acknowledge(&mut bench, node, op, &record);
             }
         }
@@ -431,8 +432,9 @@ fn requests_are_not_forwarded_to_a_pending_replica() {
     let last = loop {
         let (nodes, op) = bench.asked();
         asked.extend(&nodes);
-        let failure = Failure::new(FailureKind::Rejected, format!("{} others are down", nodes[0]));
-        bench.peer(nodes[0], Message::ForwardReply { op, response: Response::Failed(failure) });
+        let failure =
+            RequestError::new(FailureKind::Rejected, format!("{} others are down", nodes[0]));
+        bench.peer(nodes[0], Body::ForwardReply { op, response: ClientResponse::Failed(failure) });
         if let [(_, reply)] = &bench.replies()[..] {
             break failure_of(reply);
         }
@@ -441,7 +443,7 @@ fn requests_are_not_forwarded_to_a_pending_replica() {
     assert!(last.ends_with("others are down"), "{last}");
 }
 
-fn failure_of(reply: &Response) -> String {
+fn failure_of(reply: &ClientResponse) -> String {
     failure(reply).message.clone()
 }
 
@@ -449,13 +451,14 @@ fn failure_of(reply: &Response) -> String {
 fn cleanup_waits_until_all_replicas_are_up() {
     for disk_is_low in [false, true] {
         let mut bench = Bench::node(3);
-        bench.handle(Input::Started);
+        bench.handle(ShardInput::Started);
         bench.peer(1, their_write(1, key("a"), record(1, "v")));
         bench.sync();
         bench.down(&[2]);
         bench.move_begins();
         bench.move_ends();
-        bench.handle(Input::DiskLow(disk_is_low));
+        let space = if disk_is_low { DiskSpace::Low } else { DiskSpace::Enough };
+        bench.handle(ShardInput::DiskSpace(space));
         bench.wait(ms(8000));
         bench.sync();
         assert_eq!(bench.pairs().len(), 1, "it may be the last copy");
@@ -469,7 +472,7 @@ fn cleanup_waits_until_all_replicas_are_up() {
 #[test]
 fn a_returning_replica_uses_one_new_actor_for_all_its_writes() {
     let mut bench = Bench::node(1);
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     let mut dots = Vec::new();
     for row in [1, 4, 5] {
         for _ in 0..2 {

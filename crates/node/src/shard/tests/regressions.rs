@@ -6,7 +6,7 @@ use kvorum_vclock::{Dot, Timestamp};
 
 use super::bench::*;
 use super::hints::{appended, started};
-use crate::shard::{HINTS_KEYSPACE, Input, Report, StoreError};
+use crate::shard::{HINTS_KEYSPACE, Report, ShardInput, StoreError};
 use crate::*;
 
 fn no_space() -> StoreError {
@@ -17,14 +17,14 @@ fn fallbacks(me: u64, down: &[u64]) -> Setup {
     Setup { me, fallbacks: true, down: down.to_vec(), ..Setup::default() }
 }
 
-fn fallback_write(slot: u32, name: &str, record: &Record, target: u64) -> Message {
-    let (minted, stand_in_for) = (Some(record.time()), Some(NodeId(target)));
-    Message::Write {
+fn fallback_write(slot: u32, name: &str, record: &Record, target: u64) -> Body {
+    let (minted, fallback_for) = (Some(record.time()), Some(NodeId(target)));
+    Body::Write {
         op: their_op(slot),
         key: key(name),
         record: record.clone(),
         minted,
-        stand_in_for,
+        fallback_for,
         relay: vec![],
     }
 }
@@ -42,16 +42,16 @@ fn a_retryable_write_is_not_appended_if_the_log_fails_during_its_pre_read() {
     bench.ask(put("k", "first", Level::One));
     bench.sent();
     let mut operation = put("k", "v", Level::Quorum);
-    if let Operation::Put { attempt, .. } = &mut operation {
+    if let ClientOperation::Put { attempt, .. } = &mut operation {
         *attempt = Some(Attempt { id: 7, retried_after_ms: None, first_asked: None });
     }
     bench.ask(operation);
     let (_, op) = bench.asked();
-    bench.peer(2, Message::ReadReply { op, record: None });
-    bench.handle(Input::LogFailed(no_space()));
+    bench.peer(2, Body::ReadReply { op, record: None });
+    bench.handle(ShardInput::LogFailed(no_space()));
     let sent = bench.sent();
-    let [(3, Message::Read { op, .. })] = sent[..] else { panic!("{sent:?}") };
-    bench.peer(3, Message::ReadReply { op, record: None });
+    let [(3, Body::Read { op, .. })] = sent[..] else { panic!("{sent:?}") };
+    bench.peer(3, Body::ReadReply { op, record: None });
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Rejected);
 }
 
@@ -63,15 +63,15 @@ fn erasing_an_orphaned_order_row_keeps_a_new_hint_of_the_same_key() {
     value.extend_from_slice(key("k").as_bytes());
     let row = Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(0) }, Some(&value), None);
     bench.store.insert(order_key(3, 1), row);
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     bench.hold_reads = true;
     bench.down(&[]);
-    while let Some(Effect::Scan { .. }) = bench.held.front() {
+    while let Some(ShardEffect::Scan { .. }) = bench.held.front() {
         bench.release(); // The page of hints, and the cleanup scans.
     }
     bench.release(); // The order row; now the content is being read.
     bench.peer(1, fallback_write(1, "k", &record(0, "v"), 3));
-    let is_load = |effect: &&Effect| matches!(effect, Effect::Load { .. });
+    let is_load = |effect: &&ShardEffect| matches!(effect, ShardEffect::Load { .. });
     assert_eq!(bench.held.iter().filter(is_load).count(), 2);
     while !bench.held.is_empty() {
         bench.release();
@@ -80,15 +80,14 @@ fn erasing_an_orphaned_order_row_keeps_a_new_hint_of_the_same_key() {
     bench.hold_reads = false;
     bench.wait(ms(2000));
     let sent = bench.sent();
-    let is_acknowledged = |(node, message): &(u64, Message)| {
-        *node == 1 && matches!(message, Message::WriteReply { .. })
-    };
+    let is_acknowledged =
+        |(node, message): &(u64, Body)| *node == 1 && matches!(message, Body::WriteReply { .. });
     assert!(sent.iter().any(is_acknowledged));
     let is_there = bench.store.values().any(|kept| *kept == record(0, "v"));
     let is_sent = sent.iter().any(|(node, message)| {
         matches!(
             message,
-            Message::Write { record: sent, .. } if *node == 3 && *sent == record(0, "v")
+            Body::Write { record: sent, .. } if *node == 3 && *sent == record(0, "v")
         )
     });
     assert!(is_there || is_sent, "a hint that was counted is neither kept nor delivered");
@@ -100,11 +99,11 @@ fn an_unparsable_hint_row_is_not_erased_after_a_log_failure() {
     bench.store.insert(order_key(3, (WALL + 10) << 20), record(0, "?"));
     bench.ask(put("k", "v", Level::One));
     bench.sync();
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     bench.hold_reads = true;
     bench.down(&[]);
     bench.release();
-    bench.handle(Input::LogFailed(no_space()));
+    bench.handle(ShardInput::LogFailed(no_space()));
     while !bench.held.is_empty() {
         bench.release();
     }
@@ -119,10 +118,10 @@ fn undurable_hints_are_not_awaited_after_a_log_failure() {
     bench.ask(get("k", Level::One));
     for _ in 0..3 {
         let (to, op) = bench.asked();
-        bench.handle(Input::Unsent { to: NodeId(to[0]), op });
+        bench.handle(ShardInput::Unsent { to: NodeId(to[0]), op });
     }
     bench.asked();
-    bench.handle(Input::LogFailed(no_space()));
+    bench.handle(ShardInput::LogFailed(no_space()));
     bench.sent();
     bench.down(&[1, 2, 3]);
     bench.wait(ms(1010));
@@ -136,14 +135,11 @@ fn a_strict_read_also_repairs_replicas_that_it_need_not_wait_for() {
     bench.store.insert(key("k"), new.clone());
     bench.ask(strict(get("k", Level::All)));
     let (_, op) = bench.asked();
-    bench.peer(2, Message::ReadReply { op, record: Some(new.clone()) });
-    bench.peer(3, Message::ReadReply { op, record: None });
-    assert!(matches!(bench.reply(), Response::Value { .. }), "two of three hold it");
+    bench.peer(2, Body::ReadReply { op, record: Some(new.clone()) });
+    bench.peer(3, Body::ReadReply { op, record: None });
+    assert!(matches!(bench.reply(), ClientResponse::Value { .. }), "two of three hold it");
     let sent = bench.sent();
-    assert!(
-        matches!(&sent[..], [(3, Message::Write { record, .. })] if *record == new),
-        "{sent:?}"
-    );
+    assert!(matches!(&sent[..], [(3, Body::Write { record, .. })] if *record == new), "{sent:?}");
 }
 
 #[test]
@@ -177,8 +173,8 @@ fn a_fallback_returns_its_hints_for_any_replica_of_the_key() {
     bench.sent();
     bench.ask(get("k", Level::One));
     for (node, message) in bench.sent() {
-        if let Message::Read { op, stand_in_for: Some(_), .. } = message {
-            bench.peer(node, Message::ReadReply { op, record: None });
+        if let Body::Read { op, fallback_for: Some(_), .. } = message {
+            bench.peer(node, Body::ReadReply { op, record: None });
         }
     }
     assert_eq!(value(&bench.reply()).0.as_deref(), Some(&b"v"[..]), "the hint is on this node");
@@ -193,14 +189,14 @@ fn a_late_read_rejection_does_not_fail_the_write_back() {
     let (_, op) = bench.asked();
     bench.wait(ms(60));
     assert_eq!(bench.asked(), (vec![3], op), "hedged");
-    bench.peer(3, Message::ReadReply { op, record: None });
+    bench.peer(3, Body::ReadReply { op, record: None });
     let (to, repair) = bench.asked();
     assert_eq!(to, [3], "node 3 is repaired");
     bench.reject(3, repair);
     assert_eq!(bench.asked(), (vec![2], repair), "node 2, whose read is still outstanding");
     bench.reject(2, op); // This rejects the read, not the repair in flight.
-    bench.peer(2, Message::WriteReply { op: repair, newest: new.dot() });
-    assert!(matches!(bench.reply(), Response::Value { .. }));
+    bench.peer(2, Body::WriteReply { op: repair, newest: new.dot() });
+    assert!(matches!(bench.reply(), ClientResponse::Value { .. }));
 }
 
 #[test]

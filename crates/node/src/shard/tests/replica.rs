@@ -5,20 +5,20 @@ use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 
 use super::bench::*;
-use crate::shard::{Effect, Input, Report};
-use crate::{DEFAULT_KEYSPACE, FailureKind, KeyRange, Message, NodeId, Op, Record, StoredKey};
+use crate::shard::{Report, ShardEffect, ShardInput};
+use crate::{Body, DEFAULT_KEYSPACE, FailureKind, KeyRange, NodeId, Op, Record, StoredKey};
 
-fn write(slot: u32, record: &Record) -> Message {
+fn write(slot: u32, record: &Record) -> Body {
     their_write(slot, key("k"), record.clone())
 }
 
-fn acked(slot: u32, record: &Record) -> (u64, Message) {
-    (2, Message::WriteReply { op: their_op(slot), newest: record.dot() })
+fn acked(slot: u32, record: &Record) -> (u64, Body) {
+    (2, Body::WriteReply { op: their_op(slot), newest: record.dot() })
 }
 
 fn rejection(bench: &mut Bench) -> (Op, FailureKind) {
     let sent = bench.sent();
-    let [(_, Message::Refused { op, failure })] = &sent[..] else {
+    let [(_, Body::Refused { op, failure })] = &sent[..] else {
         panic!("expected a rejection, not {sent:?}")
     };
     (*op, failure.kind)
@@ -92,7 +92,7 @@ fn writes_of_several_coordinators_queue_behind_one_load_and_the_newest_stays() {
     let answers: Vec<_> =
         bench.sent().into_iter().filter(|(_, message)| !message.is_request()).collect();
     let of = |to, slot, record: &Record| {
-        (to, Message::WriteReply { op: their_op(slot), newest: record.dot() })
+        (to, Body::WriteReply { op: their_op(slot), newest: record.dot() })
     };
     assert_eq!(answers, [of(2, 1, &old), of(3, 2, &new), of(2, 3, &mine)]);
 }
@@ -103,19 +103,16 @@ fn a_read_returns_only_durable_data() {
     bench.store.insert(key("k"), record(-50, "old"));
     let new = record(0, "new");
     bench.peer(2, write(1, &new));
-    bench
-        .peer(3, Message::Read { op: their_op(2), key: key("k"), known: None, stand_in_for: None });
+    bench.peer(3, Body::Read { op: their_op(2), key: key("k"), known: None, fallback_for: None });
     assert_eq!(bench.sent(), [], "returns neither the pending record nor the one it replaces");
     bench.sync();
-    let read = |record: Option<&Record>| {
-        (3, Message::ReadReply { op: their_op(2), record: record.cloned() })
-    };
+    let read =
+        |record: Option<&Record>| (3, Body::ReadReply { op: their_op(2), record: record.cloned() });
     assert_eq!(bench.sent(), [acked(1, &new), read(Some(&new))]);
-    bench
-        .peer(3, Message::Read { op: their_op(2), key: key("k"), known: None, stand_in_for: None });
+    bench.peer(3, Body::Read { op: their_op(2), key: key("k"), known: None, fallback_for: None });
     bench.peer(
         3,
-        Message::Read { op: their_op(2), key: key("absent"), known: None, stand_in_for: None },
+        Body::Read { op: their_op(2), key: key("absent"), known: None, fallback_for: None },
     );
     assert_eq!(bench.sent(), [read(Some(&new)), read(None)]);
     bench.assert_idle();
@@ -126,12 +123,8 @@ fn tombstones_are_returned_to_other_coordinators() {
     let mut bench = Bench::node(1);
     let tombstone = Record::lww(dot(-1), None, None);
     bench.store.insert(key("k"), tombstone.clone());
-    bench
-        .peer(3, Message::Read { op: their_op(2), key: key("k"), known: None, stand_in_for: None });
-    assert_eq!(
-        bench.sent(),
-        [(3, Message::ReadReply { op: their_op(2), record: Some(tombstone) })]
-    );
+    bench.peer(3, Body::Read { op: their_op(2), key: key("k"), known: None, fallback_for: None });
+    assert_eq!(bench.sent(), [(3, Body::ReadReply { op: their_op(2), record: Some(tombstone) })]);
 }
 
 #[test]
@@ -142,8 +135,8 @@ fn requests_for_partitions_not_replicated_here_are_rejected() {
         let range = KeyRange::of_partition(DEFAULT_KEYSPACE, PartitionId(partition), b"", None);
         for message in [
             their_write(1, key.clone(), record(0, "v")),
-            Message::Read { op: their_op(1), key, known: None, stand_in_for: None },
-            Message::Scan { op: their_op(1), range, limit_bytes: 1, fetches: false },
+            Body::Read { op: their_op(1), key, known: None, fallback_for: None },
+            Body::Scan { op: their_op(1), range, limit_bytes: 1, is_streaming: false },
         ] {
             bench.peer(2, message);
             assert_eq!(rejection(&mut bench), (their_op(1), FailureKind::Rejected));
@@ -162,7 +155,7 @@ fn a_scan_with_an_invalid_range_is_rejected() {
         ("short".into(), false, None),
     ] {
         let range = KeyRange { start, after_start, end };
-        bench.peer(2, Message::Scan { op: their_op(1), range, limit_bytes: 1, fetches: false });
+        bench.peer(2, Body::Scan { op: their_op(1), range, limit_bytes: 1, is_streaming: false });
         assert_eq!(rejection(&mut bench), (their_op(1), FailureKind::Rejected));
     }
     bench.assert_idle();
@@ -176,12 +169,14 @@ fn the_page_size_is_clamped() {
     for limit_bytes in [0, u32::MAX] {
         bench.peer(
             2,
-            Message::Scan { op: their_op(1), range: range.clone(), limit_bytes, fetches: false },
+            Body::Scan { op: their_op(1), range: range.clone(), limit_bytes, is_streaming: false },
         );
-        let Some(Effect::Scan { limit_bytes, .. }) = bench.held.back() else { panic!("it scans") };
+        let Some(ShardEffect::Scan { limit_bytes, .. }) = bench.held.back() else {
+            panic!("it scans")
+        };
         assert!((1..=256 << 10).contains(limit_bytes));
         bench.release();
-        assert!(matches!(bench.sent()[..], [(2, Message::ScanReply { more: false, .. })]));
+        assert!(matches!(bench.sent()[..], [(2, Body::ScanReply { more: false, .. })]));
     }
     bench.assert_idle();
 }
@@ -202,26 +197,29 @@ fn responses_to_unknown_operations_are_ignored() {
         Op { slot: 1 << 20, ..put_op },
     ] {
         for message in [
-            Message::WriteReply { op, newest: dot(400) },
-            Message::ReadReply { op, record: Some(record(400, "v")) },
-            Message::ScanReply { op, rows: vec![], more: true, digest: None },
-            Message::ForwardReply {
+            Body::WriteReply { op, newest: dot(400) },
+            Body::ReadReply { op, record: Some(record(400, "v")) },
+            Body::ScanReply { op, rows: vec![], more: true, digest: None },
+            Body::ForwardReply {
                 op,
-                response: crate::Response::Failed(crate::Failure::new(FailureKind::Invalid, "")),
+                response: crate::ClientResponse::Failed(crate::RequestError::new(
+                    FailureKind::Invalid,
+                    "",
+                )),
             },
         ] {
             bench.peer(2, message.clone());
             bench.peer(3, message);
         }
         bench.reject(2, op);
-        bench.handle(Input::Loaded { op, result: Ok(None) });
-        bench.handle(Input::Scanned { op, result: Ok(Default::default()) });
+        bench.handle(ShardInput::Loaded { op, result: Ok(None) });
+        bench.handle(ShardInput::Scanned { op, result: Ok(Default::default()) });
     }
     // Live operations, but the wrong kind of response, or from a node that was not queried.
-    bench.peer(2, Message::ScanReply { op: get_op, rows: vec![], more: true, digest: None });
-    bench.peer(2, Message::ReadReply { op: put_op, record: None });
-    bench.peer(5, Message::ReadReply { op: get_op, record: None });
-    bench.peer(5, Message::WriteReply { op: put_op, newest: dot(400) });
+    bench.peer(2, Body::ScanReply { op: get_op, rows: vec![], more: true, digest: None });
+    bench.peer(2, Body::ReadReply { op: put_op, record: None });
+    bench.peer(5, Body::ReadReply { op: get_op, record: None });
+    bench.peer(5, Body::WriteReply { op: put_op, newest: dot(400) });
     assert_eq!((bench.replies(), bench.sent(), bench.shard.operations()), (vec![], vec![], 2));
 }
 
@@ -246,7 +244,7 @@ fn suspects_are_still_sent_to() {
     let mut bench = Bench::node(1);
     let mut view = crate::View::clone(bench.shard.view());
     view.members.get_mut(&NodeId(2)).unwrap().state = gossip::State::Suspect;
-    bench.handle(Input::View(view.into()));
+    bench.handle(ShardInput::View(view.into()));
     bench.ask(put("k", "v", Level::One));
     assert_eq!(bench.asked().0, [2, 3]);
 }

@@ -3,10 +3,11 @@
 use kvorum_quorum::Level;
 
 use super::bench::*;
-use crate::shard::{Input, Report, StoreError};
+use crate::message::strong::{KeyRequest, Leadership};
+use crate::shard::{Report, ShardInput, StoreError};
 use crate::{
-    Consistency, FailureKind, KeyRange, Message, NodeId, Op, PeerShard, Record, RowVersion,
-    ShardIndex,
+    Body, Consistency, FailureKind, KeyRange, NodeId, Op, PeerMessage, PeerShard, Record,
+    RowVersion, ShardIndex,
 };
 
 const NEWER: RowVersion = RowVersion(2);
@@ -19,18 +20,19 @@ impl Bench {
         });
     }
 
-    fn peer_with_version(&mut self, node: u64, row: RowVersion, message: Message) {
+    fn peer_with_version(&mut self, node: u64, row: RowVersion, message: Body) {
         let from = PeerShard { node: NodeId(node), shard: ShardIndex(3) };
-        self.handle(Input::Peer { from, row, until: core::time::Duration::MAX, message });
+        let message = PeerMessage::new(message);
+        self.handle(ShardInput::Peer { from, row, until: core::time::Duration::MAX, message });
     }
 
     fn acknowledge(&mut self, node: u64, op: Op, record: &Record) {
-        self.peer(node, Message::WriteReply { op, newest: record.dot() });
+        self.peer(node, Body::WriteReply { op, newest: record.dot() });
     }
 }
 
-fn read(slot: u32) -> Message {
-    Message::Read { op: their_op(slot), key: key("k"), known: None, stand_in_for: None }
+fn read(slot: u32) -> Body {
+    Body::Read { op: their_op(slot), key: key("k"), known: None, fallback_for: None }
 }
 
 #[test]
@@ -39,7 +41,7 @@ fn a_request_with_an_older_version_is_ignored_and_its_sender_notified() {
     bench.lost(&[]);
     for message in [their_write(1, key("k"), record(0, "v")), read(1)] {
         bench.peer_with_version(2, ROW, message);
-        let changed = Message::RowChanged { op: their_op(1) };
+        let changed = Body::ReplicaSetChanged { op: their_op(1) };
         assert_eq!(bench.sent(), [(2, changed)]);
     }
     assert_eq!(bench.log.len(), 0);
@@ -57,9 +59,39 @@ fn a_request_with_a_newer_version_is_parked_until_this_node_catches_up() {
     bench.sync();
     let sent = bench.sent();
     assert!(
-        matches!(sent[..], [(3, Message::ReadReply { .. }), (2, Message::WriteReply { .. })]),
+        matches!(sent[..], [(3, Body::ReadReply { .. }), (2, Body::WriteReply { .. })]),
         "{sent:?}"
     );
+}
+
+#[test]
+fn strong_requests_are_served_only_under_their_version() {
+    let op = their_op(1);
+    for message in [
+        Body::StrongKey { op, key: key("k"), request: KeyRequest::Vote },
+        Body::Leadership { op, partition: PARTITION, request: Leadership::Probe },
+    ] {
+        let mut bench = Bench::node(1);
+        bench.peer_with_version(2, NEWER, message.clone());
+        assert_eq!((bench.sent(), bench.shard.parked.len()), (vec![], 1));
+        bench.lost(&[]);
+        assert!(matches!(&bench.sent()[..], [(2, response)] if response.op() == op));
+        bench.peer_with_version(2, ROW, message);
+        assert_eq!(bench.sent(), [(2, Body::ReplicaSetChanged { op })]);
+    }
+}
+
+#[test]
+fn a_proposal_needs_a_strong_keyspace() {
+    for id in [crate::DEFAULT_KEYSPACE, DROPPED, UNKNOWN_KEYSPACE] {
+        let mut bench = Bench::node(1);
+        let request = KeyRequest::Accept(record(0, "v"));
+        let message = Body::StrongKey { op: their_op(1), key: key("k").under(id), request };
+        bench.peer_with_version(2, ROW, message);
+        let sent = bench.sent();
+        let [(2, Body::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
+        assert!(failure.message.contains("keyspace"), "{failure}");
+    }
 }
 
 #[test]
@@ -71,7 +103,7 @@ fn parked_requests_are_bounded() {
     assert_eq!(bench.sent(), []);
     bench.peer_with_version(2, NEWER, read(2000));
     let sent = bench.sent();
-    let [(2, Message::Refused { op, failure })] = &sent[..] else { panic!("{sent:?}") };
+    let [(2, Body::Refused { op, failure })] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!((*op, failure.kind), (their_op(2000), FailureKind::Overloaded));
 }
 
@@ -81,7 +113,7 @@ fn a_parked_request_is_rejected_after_a_timeout() {
     bench.peer_with_version(2, NEWER, their_write(1, key("k"), record(0, "v")));
     bench.wait(ms(5010));
     let sent = bench.sent();
-    let [(2, Message::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
+    let [(2, Body::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
     assert!(
         failure.message.contains("n1 has not received the latest cluster state yet"),
         "{failure}"
@@ -95,7 +127,7 @@ fn a_write_is_not_sent_again_where_the_log_has_failed() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::Two));
     bench.asked();
-    bench.handle(Input::LogFailed(StoreError::Io("gone".into())));
+    bench.handle(ShardInput::LogFailed(StoreError::Io("gone".into())));
     bench.lost(&[3]);
     let response = bench.reply();
     assert_eq!(failure(&response).kind, FailureKind::Indeterminate);
@@ -114,7 +146,7 @@ fn an_acknowledgement_from_before_a_disk_loss_does_not_count() {
     bench.lost(&[3]);
     let sent = bench.sent();
     let again = sent.iter().map(|(node, message)| match message {
-        Message::Write { op: again, record: sent, .. } => {
+        Body::Write { op: again, record: sent, .. } => {
             assert!(*again != op && *sent == record, "the same record under a new operation id");
             (*node, *again)
         }
@@ -165,7 +197,7 @@ fn a_write_that_mints_again_after_a_shared_load_does_not_overtake_the_other_wait
     assert_eq!(bench.held.len(), 0, "the overlay has the base of the second attempt");
     let (_, op) = bench.asked();
     bench.sync();
-    assert_eq!(bench.sent(), [(3, Message::WriteReply { op: their_op(1), newest: theirs.dot() })]);
+    assert_eq!(bench.sent(), [(3, Body::WriteReply { op: their_op(1), newest: theirs.dot() })]);
     let mine = bench.store[&key("k")].clone();
     assert!(mine.dot() > theirs.dot());
     bench.acknowledge(2, op, &mine);
@@ -175,7 +207,7 @@ fn a_write_that_mints_again_after_a_shared_load_does_not_overtake_the_other_wait
 #[test]
 fn a_write_that_cannot_be_sent_again_may_have_taken_effect() {
     let mut bench = Bench::node(1);
-    let ask = crate::Operation::Put {
+    let ask = crate::ClientOperation::Put {
         key: "k".into(),
         value: "v".into(),
         ttl_ms: None,
@@ -214,7 +246,7 @@ fn a_write_waiting_for_its_base_is_not_stored_after_a_replica_set_change() {
     bench.peer(2, their_write(1, key("k"), record(0, "v")));
     bench.lost(&[3]);
     bench.release();
-    let changed = Message::RowChanged { op: their_op(1) };
+    let changed = Body::ReplicaSetChanged { op: their_op(1) };
     assert_eq!((bench.sent(), bench.log.len()), (vec![(2, changed)], 0));
 }
 
@@ -224,13 +256,12 @@ fn a_resync_sees_every_acknowledged_write() {
     bench.peer(2, their_write(1, key("k"), record(0, "v")));
     bench.lost(&[3]);
     let range = KeyRange::of_partition(key("k").keyspace(), PARTITION, &[], None);
-    let scan = Message::Scan { op: their_op(2), range, limit_bytes: 1000, fetches: true };
+    let scan = Body::Scan { op: their_op(2), range, limit_bytes: 1000, is_streaming: true };
     bench.peer(3, scan);
     assert_eq!(bench.sent(), [], "the scan waits for the pending write");
     bench.sync();
     let sent = bench.sent();
-    let found =
-        |message: &Message| matches!(message, Message::ScanReply { rows, .. } if rows.len() == 1);
+    let found = |message: &Body| matches!(message, Body::ScanReply { rows, .. } if rows.len() == 1);
     assert!(sent.iter().any(|(to, message)| *to == 3 && found(message)), "{sent:?}");
 }
 
@@ -244,10 +275,10 @@ fn a_read_restarts_with_readable_replicas() {
     bench.lost(&[2]);
     let (nodes, again) = bench.asked();
     assert_eq!(nodes, [3]);
-    bench.peer(3, Message::ReadReply { op, record: None });
+    bench.peer(3, Body::ReadReply { op, record: None });
     assert_eq!(bench.replies(), []);
-    bench.peer(3, Message::ReadSame { op: again });
-    bench.peer(3, Message::ReadReply { op: again, record: Some(record(0, "v")) });
+    bench.peer(3, Body::ReadSame { op: again });
+    bench.peer(3, Body::ReadReply { op: again, record: Some(record(0, "v")) });
     assert_eq!(value(&bench.reply()).0.as_deref(), Some(&b"v"[..]));
 }
 
@@ -261,16 +292,16 @@ fn a_quorum_is_a_majority_of_all_replicas_not_of_the_readable_ones() {
     let (mut nodes, op) = bench.asked();
     nodes.sort_unstable();
     assert_eq!(nodes, [3, 5]);
-    bench.peer(5, Message::ReadReply { op, record: Some(record(0, "v")) });
+    bench.peer(5, Body::ReadReply { op, record: Some(record(0, "v")) });
     assert_eq!(bench.replies(), [], "two of the three readable replicas are not enough");
-    bench.peer(3, Message::ReadReply { op, record: Some(record(0, "v")) });
+    bench.peer(3, Body::ReadReply { op, record: Some(record(0, "v")) });
     assert_eq!(value(&bench.reply()).0.as_deref(), Some(&b"v"[..]));
 
     let mut bench = Bench::new(Setup { down: vec![3], ..setup() });
     bench.ask(get("k", Level::Quorum));
-    bench.peer(5, Message::ReadReply { op, record: None });
+    bench.peer(5, Body::ReadReply { op, record: None });
     bench.wait(ms(2000));
-    assert!(matches!(bench.reply(), crate::Response::Failed(_)));
+    assert!(matches!(bench.reply(), crate::ClientResponse::Failed(_)));
 }
 
 #[test]
@@ -278,10 +309,10 @@ fn a_log_failure_rejects_all_waiting_requests() {
     let mut bench = Bench::node(1);
     bench.peer(2, their_write(1, key("k"), record(0, "v")));
     let range = KeyRange::of_partition(key("k").keyspace(), PARTITION, &[], None);
-    let scan = Message::Scan { op: their_op(2), range, limit_bytes: 1000, fetches: true };
+    let scan = Body::Scan { op: their_op(2), range, limit_bytes: 1000, is_streaming: true };
     bench.peer(3, scan);
-    bench.handle(Input::LogFailed(StoreError::Io("gone".into())));
+    bench.handle(ShardInput::LogFailed(StoreError::Io("gone".into())));
     let sent = bench.sent();
-    assert!(sent.iter().all(|(_, message)| matches!(message, Message::Refused { .. })), "{sent:?}");
+    assert!(sent.iter().all(|(_, message)| matches!(message, Body::Refused { .. })), "{sent:?}");
     assert_eq!(sent.len(), 2);
 }

@@ -7,8 +7,8 @@ use kvorum_quorum::Level;
 
 use super::bench::*;
 use crate::{
-    Attempt, Catalog, DEFAULT_KEYSPACE, FailureKind, KeyspaceChange, KeyspaceId, Message,
-    Operation, Response,
+    Attempt, Body, Catalog, ClientOperation, ClientResponse, DEFAULT_KEYSPACE, FailureKind,
+    KeyspaceChange, KeyspaceId,
 };
 
 fn truncated(catalog: &Catalog) -> Arc<Catalog> {
@@ -20,7 +20,7 @@ fn truncate(bench: &mut Bench) {
     bench.update_view(|view| view.catalog = truncated(&view.catalog));
 }
 
-fn write(bench: &mut Bench, keyspace: KeyspaceId, operation: Operation) {
+fn write(bench: &mut Bench, keyspace: KeyspaceId, operation: ClientOperation) {
     bench.ask_in(keyspace, operation);
     bench.sync();
     written(&bench.reply());
@@ -30,7 +30,9 @@ fn write(bench: &mut Bench, keyspace: KeyspaceId, operation: Operation) {
 /// The values of the key `k` on this node, newest first, and their context.
 fn read(bench: &mut Bench, keyspace: KeyspaceId) -> (Vec<Bytes>, Bytes) {
     bench.ask_in(keyspace, get("k", Level::One));
-    let Response::Value { record, context, .. } = bench.reply() else { panic!("expected a value") };
+    let ClientResponse::Value { record, context, .. } = bench.reply() else {
+        panic!("expected a value")
+    };
     (record.iter().flat_map(crate::Record::versions).filter_map(|it| it.value).collect(), context)
 }
 
@@ -42,15 +44,15 @@ fn a_replica_refuses_an_old_storage_id_and_parks_a_new_one() {
     assert!(bench.sent().is_empty() && bench.log.is_empty());
     truncate(&mut bench);
     bench.sync();
-    assert!(matches!(&bench.sent()[..], [(2, Message::WriteReply { .. })]));
+    assert!(matches!(&bench.sent()[..], [(2, Body::WriteReply { .. })]));
 
     bench.peer(2, their_write(2, key("k"), record(0, "late")));
-    let old = Message::Read { op: their_op(3), key: key("k"), known: None, stand_in_for: None };
+    let old = Body::Read { op: their_op(3), key: key("k"), known: None, fallback_for: None };
     bench.peer(2, old);
     let sent = bench.sent();
     assert!(matches!(
         &sent[..],
-        [(2, Message::RowChanged { .. }), (2, Message::RowChanged { .. })]
+        [(2, Body::ReplicaSetChanged { .. }), (2, Body::ReplicaSetChanged { .. })]
     ));
     assert_eq!(read(&mut bench, DEFAULT_KEYSPACE).0, ["early"]);
 }
@@ -63,8 +65,8 @@ fn a_read_in_flight_starts_again() {
     let (_, before) = bench.asked();
     truncate(&mut bench);
     let (nodes, op) = bench.asked();
-    bench.peer(nodes[0], Message::ReadReply { op: before, record: Some(record(0, "old")) });
-    bench.peer(nodes[0], Message::ReadReply { op, record: None });
+    bench.peer(nodes[0], Body::ReadReply { op: before, record: Some(record(0, "old")) });
+    bench.peer(nodes[0], Body::ReadReply { op, record: None });
     assert_eq!(value(&bench.reply()).0, None);
     bench.assert_idle();
 }
@@ -74,7 +76,7 @@ fn a_write_in_flight_starts_again_without_old_siblings() {
     let mut bench = Bench::node(1);
     write(&mut bench, CARTS, put("k", "old", Level::One));
     let mut racing = put("k", "racing", Level::Quorum);
-    if let Operation::Put { attempt, .. } = &mut racing {
+    if let ClientOperation::Put { attempt, .. } = &mut racing {
         *attempt = Some(Attempt { id: 7, retried_after_ms: None, first_asked: None });
     }
     bench.ask_in(CARTS, racing);
@@ -82,7 +84,7 @@ fn a_write_in_flight_starts_again_without_old_siblings() {
     truncate(&mut bench);
     bench.sync();
     let (nodes, op) = bench.asked();
-    bench.peer(nodes[0], Message::WriteReply { op, newest: dot(-1000) });
+    bench.peer(nodes[0], Body::WriteReply { op, newest: dot(-1000) });
     written(&bench.reply());
     assert_eq!(read(&mut bench, CARTS).0, ["racing"]);
 }
@@ -96,7 +98,7 @@ fn a_context_from_before_a_truncation_replaces_nothing() {
         truncate(&mut bench);
         write(&mut bench, CARTS, put("k", "first", Level::One));
         let mut second = put("k", "second", Level::One);
-        if let Operation::Put { context, .. } = &mut second {
+        if let ClientOperation::Put { context, .. } = &mut second {
             *context = old;
         }
         write(&mut bench, CARTS, second);

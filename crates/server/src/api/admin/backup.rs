@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_auth::{Change, Circumstances, Import, Security};
-use kvorum_node::control::{ChangeErrorKind, Requester};
+use kvorum_node::control::{ChangeErrorKind, ClusterChange, Proposal, Requester};
 use kvorum_node::{BackupRecord, BadBackupRecord, KeyspaceChange};
 use kvorum_vclock::Timestamp;
 use tokio::time::{Instant, timeout_at};
@@ -12,7 +12,6 @@ use tokio::time::{Instant, timeout_at};
 use super::changes::MAX_TIMEOUT;
 use super::{Action, Admin, AdminError, Right, layout_of};
 use crate::api::RefusalKind;
-use crate::runtime::control_loop::ControlEvent;
 
 /// Only a right on this pattern matches it as a name.
 const ALL_KEYSPACES: &str = "*";
@@ -45,9 +44,8 @@ impl Admin {
                 return Err(AdminError::change(ChangeErrorKind::Rejected, message));
             }
             let backup = backup.clone()?.on_own_clock(client_ms, node.clock.now().unix_ms)?;
-            let event =
-                |timeout, reply| ControlEvent::RecordBackup { backup, requester, timeout, reply };
-            node.propose(event, timeout).await.map(drop)
+            let proposal = Proposal::new(ClusterChange::Backup(backup), requester);
+            node.propose(proposal, timeout).await.map(drop)
         })
         .await
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_gossip::State;
-use kvorum_node::control::{ChangeErrorKind, ChangeOutcome, Changed, ClusterStatus};
+use kvorum_node::control::{ChangeErrorKind, Changed, ClusterChange, ClusterStatus, Proposal};
 use kvorum_node::{CatalogChange, Keyspace, KeyspaceChange, Layout, View};
 use kvorum_ring::Replication;
 use tokio::sync::oneshot;
@@ -60,10 +60,8 @@ impl Admin {
         };
         let action = Action::new(name, Right::Manage);
         let actions: Vec<_> = keyspaces.iter().map(|name| action.on_keyspace(name)).collect();
-        let requester = self.requester(&actions);
-        let event =
-            |timeout, reply| ControlEvent::ChangeCatalog { change, requester, timeout, reply };
-        self.administer_all(&actions, async |node| node.propose(event, timeout).await).await
+        let proposal = Proposal::new(ClusterChange::Keyspace(change), self.requester(&actions));
+        self.administer_all(&actions, async |node| node.propose(proposal, timeout).await).await
     }
 
     /// Keyspaces have the cluster's replication factor. Rejects a request for a different one.
@@ -129,12 +127,12 @@ impl NodeHandle {
     /// Proposes a change to the voters, and waits briefly until all live members have it.
     pub(super) async fn propose(
         &self,
-        event: impl FnOnce(Duration, oneshot::Sender<ChangeOutcome>) -> ControlEvent,
+        proposal: Proposal,
         timeout: Duration,
     ) -> Result<Changed, AdminError> {
         // A slow member must not keep the outcome from reaching the caller in time.
         let deadline = Instant::now() + timeout.min(MAX_TIMEOUT).saturating_sub(GRACE);
-        let changed = self.decide(event, timeout).await?;
+        let changed = self.decide(proposal, timeout).await?;
         self.wait_until_known(changed.version, deadline).await;
         Ok(changed)
     }
@@ -142,7 +140,7 @@ impl NodeHandle {
     /// Proposes a change to the voters, and waits for their decision.
     pub(super) async fn decide(
         &self,
-        event: impl FnOnce(Duration, oneshot::Sender<ChangeOutcome>) -> ControlEvent,
+        proposal: Proposal,
         timeout: Duration,
     ) -> Result<Changed, AdminError> {
         let timeout = timeout.min(MAX_TIMEOUT);
@@ -152,7 +150,8 @@ impl NodeHandle {
             AdminError::change(ChangeErrorKind::Indeterminate, message)
         };
         let (reply, outcome) = oneshot::channel();
-        if self.control.send(event(timeout, reply)).await.is_err() {
+        let event = ControlEvent::Propose { proposal: Box::new(proposal), timeout, reply };
+        if self.control.send(event).await.is_err() {
             return Err(AdminError::change(ChangeErrorKind::Rejected, "this node is stopping"));
         }
         match timeout_at(deadline + GRACE, outcome).await {

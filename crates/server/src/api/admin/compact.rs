@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::control::ChangeErrorKind;
-use kvorum_node::{Failure, FailureKind, StoreError};
+use kvorum_node::{FailureKind, RequestError, StoreError};
 use tokio::sync::mpsc;
 
 use super::{Action, Admin, AdminError, NodeHandle, Right, access};
@@ -25,7 +25,7 @@ impl Admin {
                 let name = &node.name;
                 let message =
                     format!("{name} has too many compactions waiting; retry when they end");
-                Failure::new(FailureKind::Overloaded, message)
+                RequestError::new(FailureKind::Overloaded, message)
             })?;
             let (sender, reports) = mpsc::channel(1);
             let (refused, end) = (self.until_refused(COMPACT), self.report_end(&END));

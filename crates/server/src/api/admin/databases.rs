@@ -8,17 +8,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvorum_node::control::{ChangeErrorKind, ChangeOutcome, Requester};
+use kvorum_node::control::{ChangeErrorKind, ClusterChange, Proposal, Requester};
 use kvorum_node::{
     Alteration, CatalogChange, DEFAULT_KEYSPACE_NAME, KeyspaceChange, KeyspaceId, PAIR_BYTES_RANGE,
 };
-use tokio::sync::{Mutex, MutexGuard, oneshot};
+use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Admin, AdminError, NodeHandle, layout_of};
 use crate::api::database::{Database, KEYSPACES};
 use crate::api::{Principal, Right};
-use crate::runtime::control_loop::ControlEvent;
 
 /// How long the voters' answer is trusted.
 const LEASE: Duration = Duration::from_millis(250);
@@ -65,9 +64,9 @@ impl Databases {
                 let pair_bytes = Some(*PAIR_BYTES_RANGE.end());
                 let change =
                     KeyspaceChange::CreateStrong { name: name.into(), ttl_ms: None, pair_bytes };
-                let event = proposal(change, admin.requester(&[action]));
+                let proposal = proposal(change, admin.requester(&[action]));
                 let changed = admin
-                    .administer(action, async |node| node.decide(event, left(deadline)).await)
+                    .administer(action, async |node| node.decide(proposal, left(deadline)).await)
                     .await?;
                 let missing = || AdminError::Internal("the creation returned no keyspace".into());
                 (changed.keyspace.ok_or_else(missing)?.id, changed.version, Instant::now())
@@ -99,9 +98,9 @@ impl Databases {
         layout_of(&self.node.view())?;
         // A change that changes nothing is answered only after a quorum of voters has responded.
         let (name, alteration) = (DEFAULT_KEYSPACE_NAME.into(), Alteration::default());
-        let event = proposal(CatalogChange::Alter { name, alteration }.into(), None);
+        let proposal = proposal(CatalogChange::Alter { name, alteration }.into(), None);
         let asked_at = Instant::now();
-        let version = self.node.decide(event, left(deadline)).await?.version;
+        let version = self.node.decide(proposal, left(deadline)).await?.version;
         *lease = Some((asked_at, version));
         Ok(version)
     }
@@ -118,21 +117,17 @@ impl Databases {
             databases.iter().map(|it| it.action("keyspace.truncate", Right::Write)).collect();
         let names: Vec<Arc<str>> = databases.iter().map(|it| it.keyspace().into()).collect();
         let change = KeyspaceChange::Truncate { names: names.clone() };
-        let event = proposal(change, admin.requester(&actions));
+        let proposal = proposal(change, admin.requester(&actions));
         let changed = admin
-            .administer_all(&actions, async |node| node.propose(event, left(deadline)).await)
+            .administer_all(&actions, async |node| node.propose(proposal, left(deadline)).await)
             .await?;
         self.node.complete_truncation(&names, changed.version, deadline).await.map(drop)
     }
 }
 
-/// The event that proposes a change, for which the right `write` suffices.
-fn proposal(
-    change: KeyspaceChange,
-    requester: Option<Requester>,
-) -> impl FnOnce(Duration, oneshot::Sender<ChangeOutcome>) -> ControlEvent {
-    let requester = requester.map(Requester::with_write_access);
-    |timeout, reply| ControlEvent::ChangeCatalog { change, requester, timeout, reply }
+/// A proposal for which the right `write` suffices.
+fn proposal(change: KeyspaceChange, requester: Option<Requester>) -> Proposal {
+    Proposal::new(ClusterChange::Keyspace(change), requester.map(Requester::with_write_access))
 }
 
 async fn lock<T>(mutex: &Mutex<T>, deadline: Instant) -> Result<MutexGuard<'_, T>, AdminError> {

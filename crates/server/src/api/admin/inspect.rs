@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_node::{
-    Agreement, Explanation, Failure, FailureKind, KeyspaceMode, Operation, PurgeWait, Response,
-    merge, purge_waits,
+    Agreement, ClientOperation, ClientResponse, Explanation, FailureKind, KeyspaceMode, PurgeWait,
+    RequestError, merge, purge_waits,
 };
 use kvorum_ring::Token;
 
 use super::{Action, Admin, AdminError, Refusal, Right, StatusReport, layout_of};
-use crate::api::data::{self, ClientRequest, RequestKind};
+use crate::api::data::{self, ApiRequest, RequestKind};
 use crate::runtime::control_loop::{ControlEvent, RepairChange};
 use crate::runtime::mailbox::Traced;
 use crate::runtime::shard_loop;
@@ -28,18 +28,18 @@ impl Admin {
         let partition = layout_of(&view)?.partitions().of(Token::of(&key));
         let found = data::keyspace(&view, &keyspace)?;
         let mode = view.catalog.mode(found.id).unwrap_or(found.mode.into());
-        let request = ClientRequest::new(keyspace, timeout, Operation::Why { key });
+        let request = ApiRequest::new(keyspace, timeout, ClientOperation::Why { key });
         let mut principal = self.principal.clone();
         let reply = data::call(&mut principal, RequestKind::Get, data::Counted::No, |turn| {
             Ok((request, turn.now().saturating_add(timeout)))
         });
         let reply = reply.await.map_err(|_| AdminError::stopping())?.reply;
         let explanation = match (reply.response, reply.refusal) {
-            (Response::Why(explanation), _) => explanation,
-            (Response::Failed(Failure { message, .. }), Some(kind)) => {
+            (ClientResponse::Why(explanation), _) => explanation,
+            (ClientResponse::Failed(RequestError { message, .. }), Some(kind)) => {
                 return Err(Refusal { kind, message }.into());
             }
-            (Response::Failed(failure), None) => return Err(failure.into()),
+            (ClientResponse::Failed(failure), None) => return Err(failure.into()),
             _ => {
                 return Err(AdminError::Internal(
                     "the response does not match the request".to_owned(),
@@ -69,16 +69,19 @@ impl Admin {
     }
 
     /// Executes a request and records its steps.
-    pub(crate) async fn trace(&self, request: ClientRequest) -> Result<Traced, AdminError> {
+    pub(crate) async fn trace(&self, request: ApiRequest) -> Result<Traced, AdminError> {
         let observer = self.principal.resolve_again().admit(&request, self.node.clock.now())?;
-        let report = |response: &Response| observer.iter().for_each(|it| it.on_reply(response));
+        let report = |response: &ClientResponse| {
+            observer.iter().for_each(|observer| observer.on_reply(response));
+        };
         let request = request.resolve(&self.view());
-        let request = request.inspect_err(|failure| report(&Response::Failed(failure.clone())))?;
+        let request =
+            request.inspect_err(|failure| report(&ClientResponse::Failed(failure.clone())))?;
         let is_write = request.operation.is_write();
         let traced = shard_loop::with(|shard| shard.trace(request)).await;
         let traced = traced.unwrap_or_else(|_| {
             let kind = if is_write { FailureKind::Indeterminate } else { FailureKind::Rejected };
-            let response = Response::Failed(Failure::new(kind, "the node has stopped"));
+            let response = ClientResponse::Failed(RequestError::new(kind, "the node has stopped"));
             Traced { response, steps: Vec::new() }
         });
         report(&traced.response);

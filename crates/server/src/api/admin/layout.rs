@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::Layout;
-use kvorum_node::control::{LayoutRequest, MemberStatus, Status};
+use kvorum_node::control::{ClusterChange, LayoutRequest, MemberStatus, Proposal, Status};
 use kvorum_ring::Replication;
 
 use super::{Action, Admin, AdminError, NodeHandle, Right, layout_of};
@@ -43,10 +43,8 @@ impl Admin {
     ) -> Result<LayoutReport, AdminError> {
         let target = change.to_string();
         let action = Action::new("layout.change", Right::Admin).on(&target);
-        let requester = self.requester(&[action]);
-        let event =
-            |timeout, reply| ControlEvent::ChangeNodes { change, requester, timeout, reply };
-        self.administer(action, async |node| node.propose(event, timeout).await).await?;
+        let proposal = Proposal::new(ClusterChange::Layout(change), self.requester(&[action]));
+        self.administer(action, async |node| node.propose(proposal, timeout).await).await?;
         self.node.current_layout().await
     }
 }

@@ -9,11 +9,12 @@ use std::time::Duration;
 use kvorum_auth::{
     Change, RateLimits, Rights, Security, SecurityError, Token, TokenId, TokenRecord, User,
 };
-use kvorum_node::control::{ChangeError, ChangeErrorKind, SecurityRequest};
+use kvorum_node::control::{
+    ChangeError, ChangeErrorKind, ClusterChange, Proposal, SecurityRequest,
+};
 
 use super::{Action, Admin, AdminError, NodeHandle, Right, layout_of};
 use crate::host::random;
-use crate::runtime::control_loop::ControlEvent;
 
 pub(crate) use status::SecurityStatus;
 
@@ -145,13 +146,8 @@ impl Admin {
                 node.announce_clients().await;
             }
             request.has_cluster_key = node.has_cluster_key();
-            let event = |timeout, reply| ControlEvent::ChangeSecurity {
-                request,
-                requester,
-                timeout,
-                reply,
-            };
-            let version = node.propose(event, timeout).await?.version;
+            let proposal = Proposal::new(ClusterChange::Security(request), requester);
+            let version = node.propose(proposal, timeout).await?.version;
             let security = Arc::clone(node.view().catalog.security());
             Ok(SecurityChanged { security, unconfirmed: node.unconfirmed(version) })
         })

@@ -3,12 +3,12 @@ use std::future::pending;
 use kvorum_auth::{Access, Rights, Security};
 use kvorum_gossip::State;
 use kvorum_node::control::{Figures, LayoutRequest, MemberChange, MemberEvent, Requester};
-use kvorum_node::{CatalogChange, NodeId, Operation, Phase};
+use kvorum_node::{CatalogChange, ClientOperation, NodeId, Phase};
 
 use super::watch_status::feed;
 use super::*;
 use crate::api::RefusalKind;
-use crate::api::data::ClientRequest;
+use crate::api::data::ApiRequest;
 use crate::api::fixtures::{principal, token, view, with_user};
 
 /// A mock control plane that has published `last` events and retains the latest three.
@@ -178,8 +178,8 @@ async fn every_action_checks_its_right_before_it_reaches_the_node() {
     let timeout = Duration::from_secs(1);
     let change = || LayoutRequest::transfer_rate(1);
 
-    let get = Operation::Get { key: "k".into(), level: None, consistency: None };
-    let put = Operation::Put {
+    let get = ClientOperation::Get { key: "k".into(), level: None, consistency: None };
+    let put = ClientOperation::Put {
         key: "k".into(),
         value: "v".into(),
         ttl_ms: None,
@@ -190,7 +190,7 @@ async fn every_action_checks_its_right_before_it_reaches_the_node() {
         context: Default::default(),
         copy: None,
     };
-    let request = |operation| ClientRequest::new("missing".into(), timeout, operation);
+    let request = |operation| ApiRequest::new("missing".into(), timeout, operation);
     let errors = [
         not_monitor.status().await.err(),
         not_monitor.watch_status().err(),
@@ -232,15 +232,12 @@ async fn every_change_of_the_agreed_state_names_its_requester() {
     };
     let proposals = async {
         for keyspaces in [vec!["default".into(), "k".into()], vec![], vec![]] {
-            let (ControlEvent::ChangeCatalog { requester, .. }
-            | ControlEvent::ChangeNodes { requester, .. }
-            | ControlEvent::ChangeSecurity { requester, .. }) =
-                control.events.recv().await.unwrap()
+            let ControlEvent::Propose { proposal, .. } = control.events.recv().await.unwrap()
             else {
                 panic!("not a change");
             };
             let expected = Requester::new("root".into(), Some(token(1).id()), keyspaces);
-            assert_eq!(requester, Some(expected));
+            assert_eq!(proposal.requester, Some(expected));
         }
     };
     tokio::join!(changes, proposals);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::control::ChangeErrorKind;
-use kvorum_node::{Failure, FailureKind};
+use kvorum_node::{FailureKind, RequestError};
 use tokio::sync::{mpsc, watch};
 
 use super::{Action, Admin, AdminError, NodeHandle, Right, access};
@@ -38,7 +38,7 @@ impl Admin {
                 let name = &node.name;
                 let message =
                     format!("{name} is already being checked; wait for that check to finish");
-                Failure::new(FailureKind::Overloaded, message)
+                RequestError::new(FailureKind::Overloaded, message)
             })?;
             let (sender, reports) = mpsc::channel(1);
             let (refused, end) = (self.until_refused(VERIFY), self.report_end(&END));

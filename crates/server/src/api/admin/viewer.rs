@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{Failure, Operation, Record, Response, request};
+use kvorum_node::{ClientOperation, ClientResponse, Record, RequestError, request};
 
 use super::{Admin, AdminError, NodeHandle};
-use crate::api::data::{self, ClientRequest, RequestKind};
+use crate::api::data::{self, ApiRequest, RequestKind};
 use crate::api::{Action, Method, Principal, Refusal, RefusalKind, Right};
 use crate::config::ConsoleMode;
 use crate::runtime::mailbox::Traced;
@@ -99,7 +99,7 @@ impl Reader {
         timeout: Duration,
     ) -> Result<(Option<Record>, u64), AdminError> {
         match self.call(RequestKind::Get, get(key), timeout).await? {
-            Response::Value { record, as_of_ms, .. } => Ok((record, as_of_ms)),
+            ClientResponse::Value { record, as_of_ms, .. } => Ok((record, as_of_ms)),
             _ => Err(mismatch()),
         }
     }
@@ -109,8 +109,8 @@ impl Reader {
         page: request::Scan,
         timeout: Duration,
     ) -> Result<KeyPage, AdminError> {
-        match self.call(RequestKind::Scan, Operation::Scan(page), timeout).await? {
-            Response::Page { rows, next, .. } => {
+        match self.call(RequestKind::Scan, ClientOperation::Scan(page), timeout).await? {
+            ClientResponse::Page { rows, next, .. } => {
                 let keys = rows.into_iter().map(|(key, record)| (key, record.tag())).collect();
                 Ok(KeyPage { keys, next })
             }
@@ -120,26 +120,26 @@ impl Reader {
 
     /// Reads a key, and records the steps.
     pub(crate) async fn trace(&self, key: Bytes, timeout: Duration) -> Result<Traced, AdminError> {
-        self.admin.trace(ClientRequest::new(self.keyspace.clone(), timeout, get(key))).await
+        self.admin.trace(ApiRequest::new(self.keyspace.clone(), timeout, get(key))).await
     }
 
     async fn call(
         &self,
         kind: RequestKind,
-        operation: Operation,
+        operation: ClientOperation,
         timeout: Duration,
-    ) -> Result<Response, AdminError> {
-        let request = ClientRequest::new(self.keyspace.clone(), timeout, operation);
+    ) -> Result<ClientResponse, AdminError> {
+        let request = ApiRequest::new(self.keyspace.clone(), timeout, operation);
         let reply =
             data::call(&mut self.admin.principal.clone(), kind, data::Counted::No, |turn| {
                 Ok((request, turn.now().saturating_add(timeout)))
             });
         let reply = reply.await.map_err(|_| AdminError::stopping())?.reply;
         match (reply.response, reply.refusal) {
-            (Response::Failed(Failure { message, .. }), Some(kind)) => {
+            (ClientResponse::Failed(RequestError { message, .. }), Some(kind)) => {
                 Err(Refusal { kind, message }.into())
             }
-            (Response::Failed(failure), None) => Err(failure.into()),
+            (ClientResponse::Failed(failure), None) => Err(failure.into()),
             (response, _) => Ok(response),
         }
     }
@@ -149,8 +149,8 @@ fn read(keyspace: &str) -> Action<'_> {
     Action::new("console.read", Right::Read).on_keyspace(keyspace)
 }
 
-fn get(key: Bytes) -> Operation {
-    Operation::Get { key, level: None, consistency: None }
+fn get(key: Bytes) -> ClientOperation {
+    ClientOperation::Get { key, level: None, consistency: None }
 }
 
 fn mismatch() -> AdminError {

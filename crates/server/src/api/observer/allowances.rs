@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use kvorum_auth::rate::Limiter;
 use kvorum_auth::{Security, User};
-use kvorum_node::Response;
+use kvorum_node::ClientResponse;
 
 use crate::host::clock::Clock;
 use crate::runtime::shard_loop::ReplyObserver;
@@ -19,10 +19,10 @@ pub(super) struct Allowance {
 }
 
 impl ReplyObserver for Allowance {
-    fn on_reply(&self, response: &Response) {
-        let bytes = match response {
-            Response::Value { record: Some(record), .. } => record.as_bytes().len(),
-            Response::Page { rows, .. } => {
+    fn on_reply(&self, response: &ClientResponse) {
+        let bytes = match (response.record(), response) {
+            (Some(record), _) => record.as_bytes().len(),
+            (None, ClientResponse::Page { rows, .. }) => {
                 rows.iter().map(|(key, record)| key.len() + record.as_bytes().len()).sum()
             }
             _ => return,

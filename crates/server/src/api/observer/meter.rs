@@ -5,15 +5,16 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use kvorum_auth::Security;
 use kvorum_auth::rate::Exceeded;
-use kvorum_node::strong::{Updated, is_update};
-use kvorum_node::{FailureKind, Now, Operation, Response};
+use kvorum_node::strong::Update;
+use kvorum_node::{ClientOperation, ClientResponse, FailureKind, Now};
 
 use super::allowances::Allowance;
 use super::{Observer, Outcome, entry, is_open};
 use crate::api::audit::{AuditLog, Class, Entry};
-use crate::api::data::ClientRequest;
+use crate::api::data::ApiRequest;
 use crate::api::identity::{Caller, Holder, Identity};
 use crate::api::refusal::{Refusal, RefusalKind};
 use crate::runtime::shard_loop::ReplyObserver;
@@ -48,14 +49,15 @@ impl Meter {
         &self,
         observer: &Observer,
         caller: &Caller,
-        request: &ClientRequest,
+        request: &ApiRequest,
         now: Now,
     ) -> Result<Option<Arc<dyn ReplyObserver>>, Refusal> {
         if self.noted_second.as_ref().is_some_and(|noted| is_first_in_second(noted, now)) {
             observer.note_open_client(caller, now.unix_ms);
         }
         if let Some(allowance) = &self.allowance
-            && let Err(exceeded) = allowance.limiter.admit(bytes(&request.operation), now.elapsed)
+            && let Err(exceeded) =
+                allowance.limiter.admit(charged_bytes(&request.operation), now.elapsed)
         {
             let refusal = rate_limited(caller, exceeded);
             // A line for each would let one user's flood push out the refusals of all others.
@@ -66,14 +68,14 @@ impl Meter {
             }
             return Err(refusal);
         }
-        let is_update = request.is_update();
+        let is_update = matches!(request.operation, ClientOperation::Command(_));
         let returns_data = is_update || !request.operation.is_write();
         let allowance = self.allowance.as_ref().filter(|_| returns_data).cloned();
         Ok(match &self.auditing {
             Some((security, log)) if security.policy().audits(&request.keyspace) => {
                 let entry = Some(entry(caller, request.action(), Outcome::Indeterminate.name()));
                 let (log, outcome) = (Arc::clone(log), OnceLock::new());
-                Some(Arc::new(AuditedRequest { log, entry, outcome, allowance, is_update }))
+                Some(Arc::new(AuditedRequest { log, entry, outcome, allowance }))
             }
             _ => allowance.map(|allowance| allowance as _),
         })
@@ -86,17 +88,17 @@ struct AuditedRequest {
     entry: Option<Entry>,
     outcome: OnceLock<Outcome>,
     allowance: Option<Arc<Allowance>>,
-    is_update: bool,
 }
 
 impl ReplyObserver for AuditedRequest {
-    fn on_reply(&self, response: &Response) {
+    fn on_reply(&self, response: &ClientResponse) {
         let _ = self.outcome.set(match response {
-            Response::Failed(it) if it.kind == FailureKind::Indeterminate => Outcome::Indeterminate,
-            Response::Failed(_) => Outcome::Rejected,
-            _ if self.is_update => match Updated::from_response(response.clone()) {
+            ClientResponse::Failed(error) if error.kind == FailureKind::Indeterminate => {
+                Outcome::Indeterminate
+            }
+            ClientResponse::Failed(_) => Outcome::Rejected,
+            ClientResponse::Outcome(_) => match response.clone().into_updated() {
                 Ok(updated) if updated.is_applied => Outcome::Applied,
-                Err(it) if it.kind == FailureKind::Indeterminate => Outcome::Indeterminate,
                 _ => Outcome::Rejected,
             },
             _ => Outcome::Applied,
@@ -123,17 +125,13 @@ fn is_first_in_second(last: &AtomicU64, now: Now) -> bool {
 }
 
 /// The bytes that a request is charged before it starts.
-fn bytes(operation: &Operation) -> u64 {
+fn charged_bytes(operation: &ClientOperation) -> u64 {
     let bytes = match operation {
-        // The context of an update holds its expected value.
-        Operation::Put { key, value, context, .. } if is_update(operation) => {
-            key.len() + value.len() + context.len()
+        // An update is also charged its expected value, or its call.
+        ClientOperation::Command(command) => {
+            operation.key().map_or(0, Bytes::len) + command.update().map_or(0, Update::bytes)
         }
-        Operation::Put { key, value, .. } => key.len() + value.len(),
-        Operation::Get { key, .. } | Operation::Delete { key, .. } | Operation::Why { key } => {
-            key.len()
-        }
-        Operation::Scan(_) => 0,
+        _ => operation.entry_bytes(),
     };
     bytes as u64
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kvorum_node::{Failure, FailureKind};
+use kvorum_node::{FailureKind, RequestError};
 use kvorum_wire::internal::v1;
 use tokio::sync::oneshot;
 
@@ -38,7 +38,8 @@ impl Call {
         if let Ok(CallReply { reply, unread }) = self.0.await {
             return (convert::reply_to_wire(reply), unread);
         }
-        let error = error_to_wire(Failure::new(FailureKind::Indeterminate, "the node is stopping"));
+        let error =
+            error_to_wire(RequestError::new(FailureKind::Indeterminate, "the node is stopping"));
         let result = Some(v1::response::Result::Error(error));
         (v1::Response { id: 0, result }, Unread::default())
     }

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_node::strong::ClientAnchor;
-use kvorum_node::{Failure, Operation, Record, Response, request};
+use kvorum_node::{ClientOperation, ClientResponse, Record, RequestError, request};
 use kvorum_ring::PartitionId;
 use kvorum_wire::internal::v1;
 
 use super::update;
 use crate::api::RefusalKind;
-use crate::api::data::{self, ClientRequest, Reply, RequestKind, Turn};
+use crate::api::data::{self, ApiRequest, Reply, RequestKind, Turn};
 use crate::codec::client::{
     delete_from_wire, error_to_wire, get_from_wire, invalid, level_from_wire, put_from_wire,
     replicas_to_wire,
@@ -93,7 +93,7 @@ pub(super) fn asked_ms(operation: &v1::request::Operation) -> Option<i64> {
 
 pub(super) fn request_from_wire(
     operation: v1::request::Operation,
-) -> Result<ClientRequest, Failure> {
+) -> Result<ApiRequest, RequestError> {
     use v1::request::Operation as Wire;
     let attempt = match &operation {
         Wire::Get(_) | Wire::Scan(_) => None,
@@ -109,7 +109,7 @@ pub(super) fn request_from_wire(
     Ok(request)
 }
 
-fn unanchored_from_wire(operation: v1::request::Operation) -> Result<ClientRequest, Failure> {
+fn unanchored_from_wire(operation: v1::request::Operation) -> Result<ApiRequest, RequestError> {
     use v1::request::Operation as Wire;
     let (keyspace, timeout_ms, operation) = match operation {
         Wire::Get(mut get) => (mem::take(&mut get.keyspace), get.timeout_ms, get_from_wire(get)?),
@@ -138,29 +138,31 @@ fn unanchored_from_wire(operation: v1::request::Operation) -> Result<ClientReque
                 keys_only: scan.keys_only,
                 level: level_from_wire(scan.level)?,
             };
-            (scan.keyspace, scan.timeout_ms, Operation::Scan(page))
+            (scan.keyspace, scan.timeout_ms, ClientOperation::Scan(page))
         }
         Wire::CompareAndSet(request) => return update::comparison_from_wire(request),
         Wire::Increment(request) => return Ok(update::increment_from_wire(request)),
     };
-    Ok(ClientRequest::new(keyspace, timeout(timeout_ms), operation))
+    Ok(ApiRequest::new(keyspace, timeout(timeout_ms), operation))
 }
 
 pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
     let Reply { id, kind, response, refusal, anchor_version, partitions, .. } = reply;
     use v1::response::Result as Wire;
     let result = match response {
-        Response::Failed(failure) => {
+        ClientResponse::Failed(failure) => {
             Wire::Error(v1::Error { anchor_version, ..failure_to_wire(failure, refusal) })
         }
         _ if kind == RequestKind::CompareAndSet => update::comparison_to_wire(response),
         _ if kind == RequestKind::Increment => update::increment_to_wire(response),
-        Response::Value { record, context, as_of_ms, replicas } => Wire::Get(v1::GetResponse {
-            versions: record.iter().flat_map(|record| versions(record, as_of_ms)).collect(),
-            replicas: Some(replicas_to_wire(replicas)),
-            context,
-        }),
-        Response::Written { dot, expires_at_ms, replicas } => {
+        ClientResponse::Value { record, context, as_of_ms, replicas, .. } => {
+            Wire::Get(v1::GetResponse {
+                versions: record.iter().flat_map(|record| versions(record, as_of_ms)).collect(),
+                replicas: Some(replicas_to_wire(replicas)),
+                context,
+            })
+        }
+        ClientResponse::Written { dot, expires_at_ms, replicas, .. } => {
             let (actor, timestamp) = (dot.actor.0, dot.time.to_bits());
             let replicas = Some(replicas_to_wire(replicas));
             if kind == RequestKind::Delete {
@@ -169,7 +171,7 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
                 Wire::Put(v1::PutResponse { actor, timestamp, replicas, expires_at: expires_at_ms })
             }
         }
-        Response::Page { partition, rows, as_of_ms, next, replicas } => {
+        ClientResponse::Page { partition, rows, as_of_ms, next, replicas, .. } => {
             Wire::Scan(v1::ScanResponse {
                 rows: rows
                     .into_iter()
@@ -182,17 +184,12 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
                 replicas: Some(replicas_to_wire(replicas)),
             })
         }
-        Response::Why(_) => {
-            unreachable!(
-                "only the `Admin` service sends `why` requests, and it converts their responses \
-                 itself"
-            )
-        }
+        _ => unreachable!("only updates have outcomes, and only the `Admin` service asks why"),
     };
     v1::Response { id, result: Some(result) }
 }
 
-pub(super) fn failure_to_wire(failure: Failure, refusal: Option<RefusalKind>) -> v1::Error {
+pub(super) fn failure_to_wire(failure: RequestError, refusal: Option<RefusalKind>) -> v1::Error {
     let denial = match refusal {
         Some(RefusalKind::Unauthenticated) => v1::error::Denial::Unauthenticated,
         Some(RefusalKind::PermissionDenied) => v1::error::Denial::PermissionDenied,

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use futures_core::Stream;
 use kvorum_node::strong::ClientAnchor;
-use kvorum_node::{ActorId, Failure, FailureKind};
+use kvorum_node::{ActorId, FailureKind, RequestError};
 use kvorum_wire::internal::v1;
 use tonic::{Code, Response, Status};
 
@@ -180,7 +180,7 @@ impl SessionStream {
                 let Some(ticket) = turn.reserve(id, kind, bytes, counted) else { continue };
                 let Some(operation) = operation else {
                     let why = "the request has no operation";
-                    turn.fail(ticket, Failure::new(FailureKind::Invalid, why));
+                    turn.fail(ticket, RequestError::new(FailureKind::Invalid, why));
                     continue;
                 };
                 let timeout_start =

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use kvorum_node::Failure;
+use kvorum_node::RequestError;
 use kvorum_node::control::{ChangeError, ChangeErrorKind};
 use kvorum_wire::RETRY_AFTER_HEADER;
 use kvorum_wire::internal::v1;
@@ -34,7 +34,7 @@ impl From<Refusal> for Status {
     }
 }
 
-pub(super) fn of_failure(failure: Failure) -> Status {
+pub(super) fn of_failure(failure: RequestError) -> Status {
     of_error(error_to_wire(failure))
 }
 

@@ -1,14 +1,14 @@
 //! Compare-and-set and increment in protobuf.
 
-use kvorum_node::strong::{Condition, Expiry, Update, Updated};
-use kvorum_node::{Failure, FailureKind, PAIR_BYTES_RANGE, Response};
+use kvorum_node::strong::{Condition, Expiry, Update};
+use kvorum_node::{ClientResponse, FailureKind, PAIR_BYTES_RANGE, RequestError};
 use kvorum_redis::{Kind, collections};
 use kvorum_wire::internal::v1;
 use v1::compare_and_set_request::{Change, Condition as WireCondition};
 use v1::response::Result as Answer;
 
 use super::convert::timeout;
-use crate::api::data::ClientRequest;
+use crate::api::data::ApiRequest;
 use crate::codec::client::{attempt_from_wire, error_to_wire, invalid, replicas_to_wire};
 
 /// The largest entry of any keyspace. A keyspace's own limit does not apply to an expected value,
@@ -35,7 +35,7 @@ pub(super) fn is_conditional(request: &v1::CompareAndSetRequest) -> bool {
 
 pub(super) fn comparison_from_wire(
     request: v1::CompareAndSetRequest,
-) -> Result<ClientRequest, Failure> {
+) -> Result<ApiRequest, RequestError> {
     let v1::CompareAndSetRequest { keyspace, key, ttl_ms, expires_at, timeout_ms, .. } = request;
     let condition = condition_from_wire(request.condition)?;
     let expiry = expires_at.map_or(Expiry::Ttl(ttl_ms), Expiry::At);
@@ -55,11 +55,11 @@ pub(super) fn comparison_from_wire(
         }
     };
     let attempt = request.attempt.map(attempt_from_wire);
-    Ok(ClientRequest::update(keyspace, timeout(timeout_ms), key, update, attempt))
+    Ok(ApiRequest::update(keyspace, timeout(timeout_ms), key, update, attempt))
 }
 
 /// Checks that a value is what its type says, because the Redis commands rely on that.
-fn checked_kind(typed: &v1::TypedValue) -> Result<Kind, Failure> {
+fn checked_kind(typed: &v1::TypedValue) -> Result<Kind, RequestError> {
     let v1::TypedValue { value_type, value } = typed;
     let kind = u8::try_from(*value_type).ok().and_then(Kind::from_tag).ok_or_else(|| {
         invalid(format!("this node does not know the value type {value_type}; upgrade all nodes"))
@@ -76,7 +76,7 @@ fn checked_kind(typed: &v1::TypedValue) -> Result<Kind, Failure> {
     Ok(kind)
 }
 
-fn condition_from_wire(condition: Option<WireCondition>) -> Result<Condition, Failure> {
+fn condition_from_wire(condition: Option<WireCondition>) -> Result<Condition, RequestError> {
     match condition {
         Some(WireCondition::IfValue(value)) if value.len() > MAX_EXPECTED_BYTES => {
             Err(invalid(format!(
@@ -96,19 +96,16 @@ fn condition_from_wire(condition: Option<WireCondition>) -> Result<Condition, Fa
     }
 }
 
-pub(super) fn increment_from_wire(request: v1::IncrementRequest) -> ClientRequest {
+pub(super) fn increment_from_wire(request: v1::IncrementRequest) -> ApiRequest {
     let v1::IncrementRequest { keyspace, key, amount, ttl_ms, timeout_ms, attempt, .. } = request;
     let update = Update::Increment { amount: amount.unwrap_or(1), expiry: Expiry::Ttl(ttl_ms) };
     let attempt = attempt.map(attempt_from_wire);
-    ClientRequest::update(keyspace, timeout(timeout_ms), key, update, attempt)
+    ApiRequest::update(keyspace, timeout(timeout_ms), key, update, attempt)
 }
 
-pub(super) fn comparison_to_wire(response: Response) -> Answer {
-    let current_type = match &response {
-        Response::Value { record: Some(record), .. } => record.tag().into(),
-        _ => 0,
-    };
-    match Updated::from_response(response) {
+pub(super) fn comparison_to_wire(response: ClientResponse) -> Answer {
+    let current_type = response.record().map_or(0, |record| record.tag().into());
+    match response.into_updated() {
         Ok(updated) => Answer::CompareAndSet(v1::CompareAndSetResponse {
             applied: Some(updated.is_applied),
             version: updated.version,
@@ -121,13 +118,13 @@ pub(super) fn comparison_to_wire(response: Response) -> Answer {
     }
 }
 
-pub(super) fn increment_to_wire(response: Response) -> Answer {
-    let incremented = Updated::from_response(response).and_then(|updated| {
+pub(super) fn increment_to_wire(response: ClientResponse) -> Answer {
+    let incremented = response.into_updated().and_then(|updated| {
         // The receipt of another kind of update has no sum.
         let why = "the attempt id belongs to another operation; use a new id for each";
         let sum = str::from_utf8(&updated.output).ok().and_then(|text| text.parse().ok());
         Ok(v1::IncrementResponse {
-            value: Some(sum.ok_or_else(|| Failure::new(FailureKind::Invalid, why))?),
+            value: Some(sum.ok_or_else(|| RequestError::new(FailureKind::Invalid, why))?),
             version: updated.version,
             expires_at: updated.expires_at_ms,
             replicas: Some(replicas_to_wire(updated.replicas)),

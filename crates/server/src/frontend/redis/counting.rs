@@ -31,11 +31,12 @@ pub(super) fn operation_of(args: &[Bytes]) -> Option<Operation> {
 pub(super) fn outcome(reply: &Reply, unavailable: Outcome) -> Outcome {
     let Reply::Error(error) = reply else { return Outcome::Ok };
     let text = error.as_str();
+    // In Redis, the code of the reason follows these words.
     let text = text.strip_prefix("EXECABORT Transaction discarded because of: ").unwrap_or(text);
     match text.split_once(' ') {
         Some(("TRYAGAIN", _)) => unavailable,
         Some(("NOAUTH" | "NOPERM" | "OOM", _)) => Outcome::Rejected,
-        Some(("ERR", why)) if why.starts_with("indeterminate: ") => Outcome::Indeterminate,
+        _ if error.is_indeterminate() => Outcome::Indeterminate,
         _ => Outcome::Invalid,
     }
 }
@@ -111,10 +112,11 @@ mod tests {
             ("EXECABORT Transaction discarded because of: NOPERM no", Outcome::Rejected),
             ("OOM its disk is almost full", Outcome::Rejected),
             ("TRYAGAIN later", Outcome::TimedOut),
-            ("ERR indeterminate: no answer", Outcome::Indeterminate),
         ] {
             assert_eq!(outcome(&Error::new(error).into(), Outcome::TimedOut), expected, "{error}");
         }
+        let unknown = Error::indeterminate("no answer").into();
+        assert_eq!(outcome(&unknown, Outcome::TimedOut), Outcome::Indeterminate);
         assert_eq!(outcome(&Reply::NullArray, Outcome::TimedOut), Outcome::Ok);
     }
 }

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
-use kvorum_redis::{Error, resp};
+use kvorum_redis::{Error, Reason, resp};
 
 pub(super) use account::{Account, Cost, Grant, Permit, Reservation, Shortage, Ticket};
 
@@ -59,6 +59,7 @@ impl Limits {
              --memory; {remedy}",
             self.command >> 20
         ))
+        .with_reason(Reason::Memory)
     }
 }
 

@@ -2,6 +2,7 @@
 //! chosen; nothing here orders one job after another, or touches a socket.
 
 mod command;
+mod compat;
 mod cursor;
 mod db;
 mod envelope;

@@ -182,7 +182,7 @@ async fn requests_are_queued_as_soon_as_a_peer_has_returned() {
         clock,
         |_, _, _| {},
     );
-    let message = Some(v1::frame::Message::Write(v1::Write::default()));
+    let message = Some(v1::frame::Message::Write(Box::default()));
     let frame = v1::Frame { message, ..Default::default() };
     for (process, has_returned) in
         [(Some(1), true), (Some(1), false), (Some(2), true), (None, false), (Some(2), true)]

@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use kvorum_node::control::{
     ChangeError, ChangeOutcome, ClusterStatus, Figures, Health, LayoutRequest, MemberEvent,
-    Problem, ProblemKind, Requester, SecurityRequest, Status,
+    Problem, ProblemKind, Proposal, Status,
 };
 use kvorum_node::{
-    Address, Agreement, BackupRecord, Cluster, GcStatus, HintQueue, KeyspaceChange, Layout, NodeId,
-    RepairProgress, Secret, View,
+    Address, Agreement, Cluster, GcStatus, HintQueue, Layout, NodeId, RepairProgress, Secret, View,
 };
 use kvorum_ring::PartitionId;
 use tokio::sync::{oneshot, watch};
@@ -44,34 +43,8 @@ pub(crate) enum ControlEvent {
     Recover { is_forced: bool, secret: Secret, reply: oneshot::Sender<Result<(), String>> },
     /// Holds or finishes an upgrade.
     HoldUpgrade { is_held: bool, reply: oneshot::Sender<Result<PendingHold, ChangeError>> },
-    /// Creates, alters, truncates or drops keyspaces.
-    ChangeCatalog {
-        change: KeyspaceChange,
-        requester: Option<Requester>,
-        timeout: Duration,
-        reply: oneshot::Sender<ChangeOutcome>,
-    },
-    /// Changes the layout.
-    ChangeNodes {
-        change: LayoutRequest,
-        requester: Option<Requester>,
-        timeout: Duration,
-        reply: oneshot::Sender<ChangeOutcome>,
-    },
-    /// Changes users or the security policy.
-    ChangeSecurity {
-        request: SecurityRequest,
-        requester: Option<Requester>,
-        timeout: Duration,
-        reply: oneshot::Sender<ChangeOutcome>,
-    },
-    /// Records a successful backup.
-    RecordBackup {
-        backup: BackupRecord,
-        requester: Option<Requester>,
-        timeout: Duration,
-        reply: oneshot::Sender<ChangeOutcome>,
-    },
+    /// Changes the agreed cluster state.
+    Propose { proposal: Box<Proposal>, timeout: Duration, reply: oneshot::Sender<ChangeOutcome> },
     /// The addresses of the active anonymous or unencrypted clients of a node with a certificate.
     InsecureClients(Vec<IpAddr>),
     /// Computes the layout that a change would produce, without applying it.

@@ -6,8 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_node::strong::Updated;
-use kvorum_node::{ClientRef, KeyspaceId, Response};
+use kvorum_node::{ClientRef, ClientResponse, KeyspaceId};
 
 use super::{RefusalKind, RequestKind, SessionId, ShardLoop};
 use crate::net::meter::Meter;
@@ -29,7 +28,7 @@ impl Counting {
     pub(super) fn on_reply(
         &mut self,
         request: Option<Started>,
-        response: &Response,
+        response: &ClientResponse,
         refusal: Option<RefusalKind>,
         client: &Rc<Client>,
     ) {
@@ -43,7 +42,7 @@ impl Counting {
         self.orphans.insert((from.session, from.request), (request, Rc::clone(client)));
     }
 
-    pub(super) fn on_orphan_reply(&mut self, to: ClientRef, response: &Response) {
+    pub(super) fn on_orphan_reply(&mut self, to: ClientRef, response: &ClientResponse) {
         if let Some((request, client)) = self.orphans.remove(&(to.session, to.request)) {
             self.on_reply(Some(request), response, None, &client);
         }
@@ -63,15 +62,20 @@ impl From<RequestKind> for Operation {
     }
 }
 
-fn outcome(operation: Operation, response: &Response, refusal: Option<RefusalKind>) -> Outcome {
+fn outcome(
+    operation: Operation,
+    response: &ClientResponse,
+    refusal: Option<RefusalKind>,
+) -> Outcome {
     match (response, refusal) {
         (_, Some(RefusalKind::Unauthenticated | RefusalKind::PermissionDenied)) => {
             Outcome::Rejected
         }
-        (Response::Failed(failure), _) => failure.kind.into(),
+        (ClientResponse::Failed(failure), _) => failure.kind.into(),
         // Only the result tells that the value was not a number.
-        _ if operation == Operation::Increment => Updated::from_response(response.clone())
-            .map_or_else(|it| it.kind.into(), |_| Outcome::Ok),
+        _ if operation == Operation::Increment => {
+            response.clone().into_updated().map_or_else(|error| error.kind.into(), |_| Outcome::Ok)
+        }
         _ => Outcome::Ok,
     }
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{KeyspaceId, Operation, Request, Response};
+use kvorum_node::{ClientOperation, ClientRequest, ClientResponse, KeyspaceId};
 use kvorum_ring::Token;
 use kvorum_stats::Windows;
 
@@ -37,28 +37,32 @@ impl KeySampler {
 
     /// Decides whether to sample a request that has been authorised.
     #[inline]
-    pub(super) fn sample(&mut self, request: &Request, now: Duration) -> Option<Box<Sampled>> {
+    pub(super) fn sample(
+        &mut self,
+        request: &ClientRequest,
+        now: Duration,
+    ) -> Option<Box<Sampled>> {
         // Knuth's constants for MMIX. Only the high bits are good.
         self.random =
             self.random.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
         if self.random > u64::MAX / SAMPLE_ONE_IN {
             return None;
         }
-        let (key, is_write, value) = match &request.operation {
-            Operation::Get { key, .. } => (key, false, 0),
-            Operation::Put { key, value, .. } => (key, true, value.len()),
-            Operation::Delete { key, .. } => (key, true, 0),
-            Operation::Why { .. } | Operation::Scan(_) => return None,
-        };
-        let (keyspace, bytes) = (request.keyspace, key.len() + value);
-        Some(Box::new(Sampled { keyspace, key: key.clone(), is_write, bytes, at: now }))
+        let operation = &request.operation;
+        if matches!(operation, ClientOperation::Why { .. }) {
+            return None;
+        }
+        Some(Box::new(Sampled {
+            keyspace: request.keyspace,
+            key: operation.key()?.clone(),
+            is_write: operation.is_write(),
+            bytes: operation.entry_bytes(),
+            at: now,
+        }))
     }
 
-    pub(super) fn count(&mut self, sampled: &Sampled, response: &Response) {
-        let response_bytes = match response {
-            Response::Value { record: Some(record), .. } => record.as_bytes().len(),
-            _ => 0,
-        };
+    pub(super) fn count(&mut self, sampled: &Sampled, response: &ClientResponse) {
+        let response_bytes = response.record().map_or(0, |record| record.as_bytes().len());
         let Sampled { keyspace, ref key, is_write, bytes, at } = *sampled;
         let windows = if is_write { &mut self.writes } else { &mut self.reads };
         let id = KeyId { token: Token::of(key).0, keyspace };
@@ -73,18 +77,18 @@ impl KeySampler {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_node::{Failure, FailureKind};
+    use kvorum_node::{FailureKind, RequestError};
 
     use super::*;
 
     #[test]
     fn a_periodic_workload_is_sampled_evenly() {
         let mut sampler = KeySampler::new(0);
-        let failed = Response::Failed(Failure::new(FailureKind::TimedOut, "too slow"));
+        let failed = ClientResponse::Failed(RequestError::new(FailureKind::TimedOut, "too slow"));
         for number in 0..64_000 {
             let key = Bytes::from(vec![(number % 16) as u8; 10]);
-            let operation = Operation::Get { key, level: None, consistency: None };
-            let request = Request { keyspace: KeyspaceId(0), timeout: WINDOW, operation };
+            let operation = ClientOperation::Get { key, level: None, consistency: None };
+            let request = ClientRequest::new(KeyspaceId(0), WINDOW, operation);
             if let Some(sampled) = sampler.sample(&request, Duration::ZERO) {
                 sampler.count(&sampled, &failed);
             }

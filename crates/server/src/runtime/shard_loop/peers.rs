@@ -5,14 +5,14 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kvorum_node::codec::BadFrame;
 use kvorum_node::{
-    Failure, FailureKind, Input, Lane, Message, NodeId, Op, PeerShard, Response, RowVersion,
-    ShardIndex, View, partition_of_message,
+    FailureKind, Lane, NodeId, Op, PeerMessage, PeerShard, RequestError, RowVersion, ShardIndex,
+    ShardInput, View,
 };
 
 use super::{ShardLoop, with};
-use crate::codec;
-use crate::codec::data::{BadFrame, Received, Unpacked};
+use crate::codec::data::{Received, Unpacked};
 use crate::host::clock::Clock;
 use crate::net::transit::Transit;
 use crate::peer::credentials::PeerCredentials;
@@ -75,34 +75,25 @@ impl Peers {
         lane: Lane,
         row: RowVersion,
         until: Duration,
-        message: Message,
+        message: PeerMessage,
+        protocol: u32,
     ) -> bool {
         let Some(connections) = self.members.get(&to.node) else { return false };
-        let push = |message: Message| {
-            let (weight, frame) = (message.weight(), codec::data::frame(to, row, message));
+        let push = |message: PeerMessage| {
+            let weight = message.weight();
+            let frame = message.into_frame(to, row, protocol);
             connections.outbox(lane).push(weight, Outgoing { until, frame })
         };
         let op = message.op();
-        let may_refuse = has_changed_nothing(&message);
+        let may_refuse = message.has_changed_nothing();
         let is_queued = push(message);
         if !is_queued && may_refuse {
             // A refusal usually still fits, and saves the coordinator from waiting for a timeout.
             let why = "too many responses are queued between two nodes; slow down and retry";
-            push(Message::Refused { op, failure: Failure::new(FailureKind::Overloaded, why) });
+            push(PeerMessage::refusal(op, RequestError::new(FailureKind::Overloaded, why)));
         }
         is_queued
     }
-}
-
-/// Whether a refusal, which means "not applied", may replace this reply. The outcome of an update
-/// is a value too, but has a record only if the update was not applied.
-fn has_changed_nothing(reply: &Message) -> bool {
-    matches!(
-        reply,
-        Message::ReadReply { .. }
-            | Message::ScanReply { .. }
-            | Message::ForwardReply { response: Response::Value { record: Some(_), .. }, .. }
-    )
 }
 
 impl ShardLoop {
@@ -133,7 +124,7 @@ impl ShardLoop {
             match frame {
                 Ok(Received::LeftAt(ms)) => left = transit.moment(ms, arrived, now.elapsed),
                 Ok(Received::Message(Unpacked { shard, row, timeout, message })) => {
-                    let partition = partition_of_message(&message, &view);
+                    let partition = message.partition(&view);
                     let by_key = message.is_request() || partition.is_some();
                     let owner: ShardIndex = if by_key { self.owner(partition) } else { shard };
                     let until =
@@ -141,7 +132,7 @@ impl ShardLoop {
                     if timeout.is_some() {
                         transit.note(until, now.elapsed);
                     }
-                    self.route(owner, Input::Peer { from, row, until, message });
+                    self.route(owner, ShardInput::Peer { from, row, until, message });
                     self.work(now);
                 }
                 Err(bad) => tracing::warn!(peer = %view.name_of(from.node), "{bad}; it is ignored"),
@@ -155,30 +146,10 @@ impl ShardLoop {
     fn on_connection_lost(&mut self, node: NodeId, lane: Lane, unsent: Vec<Outgoing>) {
         let requests = unsent.iter().filter(|it| it.is_request());
         let ops = requests.map(|it| Op::from_bits(it.frame.op));
-        self.inputs.extend(ops.map(|op| Input::Unsent { to: node, op }));
+        self.inputs.extend(ops.map(|op| ShardInput::Unsent { to: node, op }));
         if lane == Lane::Requests {
-            self.inputs.push_back(Input::PeerLost(node));
+            self.inputs.push_back(ShardInput::PeerLost(node));
         }
         self.run();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use kvorum_node::{ActorId, Record, Replicas};
-    use kvorum_vclock::{Dot, Timestamp};
-
-    use super::*;
-
-    #[test]
-    fn the_outcome_of_an_applied_update_never_becomes_a_refusal() {
-        let reply = |record| {
-            let (context, replicas) = (vec![0; 17].into(), Replicas::default());
-            let response = Response::Value { record, context, as_of_ms: 0, replicas };
-            Message::ForwardReply { op: Op::from_bits(1), response }
-        };
-        let found = Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(0) }, Some(b"v"), None);
-        assert!(has_changed_nothing(&reply(Some(found))));
-        assert!(!has_changed_nothing(&reply(None)));
     }
 }

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
-    ClientRef, DEFAULT_PAIR_BYTES, Failure, FailureKind, Input, Now, Request, RequestPhase,
-    Response, ShardIndex, TraceStep, View, partition_of_request,
+    ClientRef, ClientRequest, ClientResponse, DEFAULT_PAIR_BYTES, FailureKind, Now, RequestError,
+    RequestPhase, ShardIndex, ShardInput, TraceStep, View,
 };
 use slab::Slab;
 use tokio::sync::oneshot;
@@ -50,7 +50,7 @@ pub(crate) trait ReplySink {
 /// Is shown the response to a request, under the same rules as a [`ReplySink`]. If the session is
 /// closed first, it is only dropped.
 pub(crate) trait ReplyObserver: Send + Sync {
-    fn on_reply(&self, response: &Response);
+    fn on_reply(&self, response: &ClientResponse);
 }
 
 /// The type of a request, which is all that admission needs.
@@ -71,7 +71,7 @@ impl RequestKind {
     }
 }
 
-/// Why the API did not let a request start. It refines the [`Failure`], whose kinds are fixed.
+/// Why the API did not let a request start. It refines the [`RequestError`], whose kinds are fixed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RefusalKind {
     /// The credentials are missing or not valid, or the connection must be encrypted.
@@ -89,7 +89,7 @@ pub(crate) struct Reply {
     /// The id under which the request was reserved.
     pub(crate) id: u64,
     pub(crate) kind: RequestKind,
-    pub(crate) response: Response,
+    pub(crate) response: ClientResponse,
     pub(crate) refusal: Option<RefusalKind>,
     /// If a write failed because its anchor is stale: the version for a new one.
     pub(crate) anchor_version: Option<u64>,
@@ -258,7 +258,7 @@ impl Sessions {
     fn reply(
         &mut self,
         to: ClientRef,
-        mut response: Response,
+        mut response: ClientResponse,
         partitions: u32,
         steps: Vec<TraceStep>,
     ) {
@@ -273,7 +273,7 @@ impl Sessions {
         let anchor_version = ClientAnchor::renewal(&response).filter(|_| kind.is_write());
         if anchor_version.is_some() {
             let why = "the write's anchor is stale; send it again with a new one, or with none";
-            response = Response::Failed(Failure::new(FailureKind::Rejected, why));
+            response = ClientResponse::Failed(RequestError::new(FailureKind::Rejected, why));
         }
         if let Some(sampled) = sampled {
             self.keys.count(&sampled, &response);
@@ -291,9 +291,12 @@ impl Sessions {
             partitions,
         };
         if let Destination::Stream(sink, _) = &mut session.destination {
-            let has_data = matches!(reply.response, Response::Value { .. } | Response::Page { .. });
+            let has_data = matches!(
+                reply.response,
+                ClientResponse::Value { .. } | ClientResponse::Page { .. }
+            );
             let fits = || self.unread.session_fits(session.unread_bytes, sessions, reply.weight);
-            if has_data && !kind.is_write() && !fits() {
+            if has_data && !fits() {
                 reply.reject_unread();
             }
             session.unread_bytes += reply.weight;
@@ -320,10 +323,8 @@ impl Sessions {
     /// Accounts for the memory of the reply to a single call, or replaces it with a rejection.
     fn hold_for_call(&mut self, caller: Option<SocketAddr>, reply: &mut Reply) -> Unread {
         match reply.response {
-            Response::Value { .. } if reply.kind.is_write() => {
-                self.unread.count_call(caller, reply.weight)
-            }
-            Response::Value { .. } => {
+            ClientResponse::Outcome(_) => self.unread.count_call(caller, reply.weight),
+            ClientResponse::Value { .. } => {
                 self.unread.add_call(caller, reply.weight).unwrap_or_else(|| {
                     reply.reject_unread();
                     Unread::default()
@@ -336,7 +337,7 @@ impl Sessions {
 
 impl Reply {
     fn reject_unread(&mut self) {
-        self.response = Response::Failed(Failure::new(FailureKind::Overloaded, UNREAD));
+        self.response = ClientResponse::Failed(RequestError::new(FailureKind::Overloaded, UNREAD));
         self.weight = weight(&self.response);
     }
 }
@@ -358,17 +359,17 @@ impl ShardLoop {
         let pending = Pending::new(id, kind, page + bytes.max(least), counted);
         let (from, fits) = self.sessions.register(session, pending)?;
         let rejection = if self.draining {
-            Failure::new(FailureKind::Rejected, STOPPING)
+            RequestError::new(FailureKind::Rejected, STOPPING)
         } else if !fits {
             let why = "this session has too many requests in flight; wait for responses";
-            Failure::new(FailureKind::Overloaded, why)
+            RequestError::new(FailureKind::Overloaded, why)
         } else if kind == RequestKind::CompareAndSet && self.sessions.is_slow_caller(session) {
             // Its reply may be large, and cannot be rejected later.
-            Failure::new(FailureKind::Overloaded, UNREAD)
+            RequestError::new(FailureKind::Overloaded, UNREAD)
         } else {
             return Some(Ticket { from, reserved_at: now });
         };
-        self.reply(from, Response::Failed(rejection));
+        self.reply(from, ClientResponse::Failed(rejection));
         None
     }
 
@@ -376,7 +377,7 @@ impl ShardLoop {
     pub(crate) fn start(
         &mut self,
         ticket: Ticket,
-        request: Request,
+        request: ClientRequest,
         deadline: Duration,
         view: &View,
         now: Now,
@@ -388,7 +389,7 @@ impl ShardLoop {
         }
         let Ticket { from, reserved_at } = ticket;
         self.shard.phases().add(RequestPhase::Begin, now.elapsed.saturating_sub(reserved_at));
-        let owner = self.owner(partition_of_request(&request, view));
+        let owner = self.owner(request.partition(view));
         if owner == self.index {
             self.start_here(from, request, deadline, now.elapsed);
             self.work(now);
@@ -397,12 +398,12 @@ impl ShardLoop {
         }
     }
 
-    pub(crate) fn fail(&mut self, ticket: Ticket, failure: Failure) {
-        self.reply(ticket.from, Response::Failed(failure));
+    pub(crate) fn fail(&mut self, ticket: Ticket, failure: RequestError) {
+        self.reply(ticket.from, ClientResponse::Failed(failure));
     }
 
     /// Fails a request, and tells its front end that it was refused.
-    pub(crate) fn refuse(&mut self, ticket: Ticket, kind: RefusalKind, failure: Failure) {
+    pub(crate) fn refuse(&mut self, ticket: Ticket, kind: RefusalKind, failure: RequestError) {
         if let Some(pending) = self.sessions.pending(&ticket) {
             pending.refusal = Some(kind);
         }
@@ -418,22 +419,23 @@ impl ShardLoop {
     pub(super) fn start_here(
         &mut self,
         from: ClientRef,
-        request: Request,
+        mut request: ClientRequest,
         deadline: Duration,
         now: Duration,
     ) {
-        let timeout = deadline.saturating_sub(now);
-        self.inputs.push_back(Input::Client { from, request: Request { timeout, ..request } });
+        request.timeout = deadline.saturating_sub(now);
+        self.inputs.push_back(ShardInput::Client { from, request });
     }
 
     /// Runs a request on the thread that owns its key, and records its steps.
-    pub(crate) fn trace(&mut self, request: Request) -> oneshot::Receiver<Traced> {
+    pub(crate) fn trace(&mut self, request: ClientRequest) -> oneshot::Receiver<Traced> {
         self.adopt_posted_view();
         let (sender, receiver) = oneshot::channel();
-        let owner = self.owner(partition_of_request(&request, self.shard.view()));
+        let owner = self.owner(request.partition(self.shard.view()));
         let deadline = self.clock().elapsed().saturating_add(request.timeout);
         if self.draining {
-            let response = Response::Failed(Failure::new(FailureKind::Rejected, STOPPING));
+            let response =
+                ClientResponse::Failed(RequestError::new(FailureKind::Rejected, STOPPING));
             drop(sender.send(Traced { response, steps: Vec::new() }));
         } else if owner == self.index {
             self.trace_here(request, deadline, sender);
@@ -446,7 +448,7 @@ impl ShardLoop {
 
     pub(super) fn trace_here(
         &mut self,
-        request: Request,
+        request: ClientRequest,
         deadline: Duration,
         sender: oneshot::Sender<Traced>,
     ) {
@@ -459,7 +461,7 @@ impl ShardLoop {
     }
 
     /// Delivers a response to its session, on whichever thread that lives.
-    pub(super) fn reply(&mut self, to: ClientRef, response: Response) {
+    pub(super) fn reply(&mut self, to: ClientRef, response: ClientResponse) {
         let thread = ShardIndex((to.session >> 48) as u16);
         if thread != self.index {
             return self.mail.entry(thread).or_default().push(Mail::Reply(to, response));
@@ -472,17 +474,17 @@ impl ShardLoop {
 }
 
 /// The approximate size of a response.
-fn weight(response: &Response) -> usize {
+fn weight(response: &ClientResponse) -> usize {
     const FRAME: usize = 64;
     FRAME
+        + response.record().map_or(0, |record| record.as_bytes().len())
         + match response {
-            Response::Value { record, context, .. } => {
-                record.as_ref().map_or(0, |record| record.as_bytes().len()) + context.len()
-            }
-            Response::Written { .. } | Response::Why(_) => 0,
-            Response::Page { rows, .. } => {
+            ClientResponse::Value { context, .. } => context.len(),
+            ClientResponse::Outcome(outcome) => outcome.output_bytes(),
+            ClientResponse::Page { rows, .. } => {
                 rows.iter().map(|(key, record)| key.len() + record.as_bytes().len() + FRAME).sum()
             }
-            Response::Failed(failure) => failure.message.len(),
+            ClientResponse::Failed(failure) => failure.message.len(),
+            _ => 0,
         }
 }

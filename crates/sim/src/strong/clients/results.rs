@@ -5,8 +5,8 @@ use core::time::Duration;
 use bytes::Bytes;
 use kvorum_history::model::versioned::{Command, Condition, Output};
 use kvorum_node::request::Scan;
-use kvorum_node::strong::{Updated, is_update};
-use kvorum_node::{Operation, Record, Response};
+use kvorum_node::strong::{Update, Updated};
+use kvorum_node::{ClientOperation, ClientResponse, Record};
 
 use super::{Pending, StrongClients};
 use crate::environment::Environment;
@@ -25,6 +25,17 @@ type Found = Option<(Seen, Option<u64>)>;
 fn found_in(record: Option<&Record>, as_of_ms: u64) -> Found {
     let live = record?.live_versions(as_of_ms).next()?;
     Some((Seen { version: live.dot.time.to_bits(), value: live.value? }, live.expires_at_ms))
+}
+
+fn value_set_by(operation: &ClientOperation) -> Option<&Bytes> {
+    match operation {
+        ClientOperation::Put { value, .. } => Some(value),
+        ClientOperation::Command(command) => match command.update()? {
+            Update::Set { value, .. } => Some(value),
+            _ => None,
+        },
+        _ => None,
+    }
 }
 
 impl Pending {
@@ -46,19 +57,20 @@ impl StrongClients {
         session: usize,
         pending: &Pending,
         task: &Task,
-        response: Response,
+        response: ClientResponse,
         env: &mut Environment,
     ) {
         env.stats.confirmed += u64::from(pending.is_in_doubt);
+        let is_command = matches!(task.operation, ClientOperation::Command(_));
         let (version, expires_at_ms, output) = match response {
-            Response::Value { record, as_of_ms, .. } if task.command == Command::Read => {
+            ClientResponse::Value { record, as_of_ms, .. } if task.command == Command::Read => {
                 let found = found_in(record.as_ref(), as_of_ms);
                 return self.record_found(session, pending, (task.key, Command::Read), found, env);
             }
-            Response::Written { dot, expires_at_ms, .. } if !is_update(&task.operation) => {
+            ClientResponse::Written { dot, expires_at_ms, .. } if !is_command => {
                 (dot.time.to_bits(), expires_at_ms, Bytes::new())
             }
-            response => match Updated::from_response(response) {
+            response => match response.into_updated() {
                 Ok(it) if it.is_applied => (it.version, it.expires_at_ms, it.output),
                 Ok(Updated { version, current, expires_at_ms, .. }) => {
                     let found = current.map(|value| (Seen { version, value }, expires_at_ms));
@@ -69,8 +81,8 @@ impl StrongClients {
         };
         env.stats.acknowledged += 1;
         self.newest_version = self.newest_version.max(version);
-        let value = match (task.command, &task.operation) {
-            (Command::Write { value: Some(_), .. }, Operation::Put { value, .. }) => {
+        let value = match (task.command, value_set_by(&task.operation)) {
+            (Command::Write { value: Some(_), .. }, Some(value)) => {
                 self.check_ttl(pending, task, expires_at_ms, env.now);
                 Some(value.clone())
             }
@@ -115,10 +127,10 @@ impl StrongClients {
         session: usize,
         pending: &Pending,
         scan: &Scan,
-        response: Response,
+        response: ClientResponse,
         env: &mut Environment,
     ) -> Option<Bytes> {
-        let Response::Page { rows, as_of_ms, next, .. } = response else {
+        let ClientResponse::Page { rows, as_of_ms, next, .. } = response else {
             panic!("unexpected response to a scan: {response:?}");
         };
         let advances = next.as_ref().is_none_or(|next| scan.after.as_ref() < Some(next));

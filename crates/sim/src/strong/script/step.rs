@@ -1,9 +1,10 @@
 //! The steps of a script, and the traffic that they can select.
 
-use kvorum_node::{ControlInput, HINTS_KEYSPACE, Message, Record, Report};
+use kvorum_node::{ControlInput, Record, Report};
+use kvorum_register::Message::{Confirm, Floor, Spread};
 
 use crate::environment::event::{Event, HostIndex, Local};
-use crate::gc::faults;
+use crate::environment::packet::{Content, Packet};
 
 /// A node by its part at the start: A, B and C are the replicas, in order of preference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,11 +86,8 @@ impl Traffic {
     pub(crate) fn ends_of(self, event: &Event) -> Option<(HostIndex, HostIndex)> {
         match (self, event) {
             (Self::Control, Event::Control { route, .. }) => Some((route.from.0, route.to.0)),
-            (Self::Pulls, Event::Peer { route, lane, message, .. }) => faults::Traffic::Pulls
-                .includes(*lane, message)
-                .then_some((route.from.0, route.to.0)),
-            (_, Event::Peer { route, message, .. }) => {
-                self.includes(message).then_some((route.from.0, route.to.0))
+            (_, Event::Peer { route, packet, .. }) => {
+                self.includes(packet).then_some((route.from.0, route.to.0))
             }
             (
                 Self::Progress,
@@ -106,25 +104,19 @@ impl Traffic {
         }
     }
 
-    fn includes(self, message: &Message) -> bool {
-        let (key, record) = match message {
-            Message::Write { key, record, .. } => (key, record),
-            Message::Forward { .. } => return self == Self::Requests,
-            Message::ForwardReply { .. } => return self == Self::Results,
-            _ => return false,
-        };
-        // The format is that of `shard/strong/message.rs` in `kvorum-node`.
-        let is_internal = key.keyspace() == HINTS_KEYSPACE;
-        match (is_internal.then(|| key.key()).as_deref(), content(record).as_deref()) {
-            (Some([4]), Some([0, 6, ..])) => matches!(self, Self::Checkpoints | Self::Floors),
-            (Some([4]), Some([0, 4 | 5, ..])) => self == Self::Checkpoints,
-            (None, _) if record.is_strong() => matches!(self, Self::Requests | Self::Accepts),
-            (Some([4]) | None, _) => self == Self::Requests,
-            _ => false,
+    fn includes(self, packet: &Packet) -> bool {
+        match packet.content {
+            Content::Leadership(Some(Floor(_))) => matches!(self, Self::Checkpoints | Self::Floors),
+            Content::Leadership(Some(Spread { .. } | Confirm(_))) => self == Self::Checkpoints,
+            Content::Write { .. } if packet.record.as_ref().is_some_and(Record::is_strong) => {
+                matches!(self, Self::Requests | Self::Accepts)
+            }
+            Content::Write { .. } | Content::Leadership(_) | Content::Forward => {
+                self == Self::Requests
+            }
+            Content::ForwardReply => self == Self::Results,
+            Content::Pull => self == Self::Pulls,
+            Content::Relayed | Content::Checkpoint(_) | Content::Other => false,
         }
     }
-}
-
-fn content(record: &Record) -> Option<bytes::Bytes> {
-    record.versions().next()?.value
 }

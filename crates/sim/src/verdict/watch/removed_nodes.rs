@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_history::{Moment, Operation};
-use kvorum_node::{ClientRef, NodeId, Request, View, partition_of_request};
+use kvorum_node::{ClientRef, ClientRequest, NodeId, View};
 
 pub(crate) struct RemovedNodes {
     /// The minimum number of replicas that a read queries.
@@ -36,11 +36,11 @@ impl RemovedNodes {
         &mut self,
         view: &View,
         from: ClientRef,
-        request: &Request,
+        request: &ClientRequest,
         at: Moment,
     ) {
         let Some(layout) = view.layout.as_ref().filter(|_| !self.epochs.is_empty()) else { return };
-        let Some(partition) = partition_of_request(request, view) else { return };
+        let Some(partition) = request.partition(view) else { return };
         let is_news = |node| self.epochs.get(&node).is_some_and(|epoch| *epoch > layout.epoch());
         let unknown = view.replicas(partition).filter(|it| !it.removed && is_news(it.id));
         if unknown.count() >= self.read_replicas {

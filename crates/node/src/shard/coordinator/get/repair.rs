@@ -5,18 +5,19 @@ use core::time::Duration;
 use kvorum_quorum::{self as quorum, Outcome, Requirement};
 
 use super::Get;
-use crate::shard::Common;
+use crate::shard::context::Context;
+use crate::shard::coordinator::Env;
 use crate::shard::coordinator::shortage::Standing;
 use crate::shard::store::overlay::Merged;
-use crate::{Failure, FailureKind, Message};
+use crate::{Body, FailureKind, RequestError};
 
 impl Get {
     /// Starts the write-back, which makes the result durable on `requirement` before the read
     /// responds.
-    pub(super) fn start_write_back(&mut self, common: &mut Common, requirement: Requirement) {
+    pub(super) fn start_write_back(&mut self, cx: &mut Context, requirement: Requirement) {
         let preference = &self.reading.preference;
         self.repair = Some(Box::new(quorum::Repair::start(
-            common.now.elapsed,
+            cx.now().elapsed,
             requirement,
             preference.all(),
             self.holders,
@@ -26,54 +27,53 @@ impl Get {
             &mut self.decided,
         )));
         // Late responses to the read must not count towards the write-back.
-        common.restart();
+        cx.restart();
     }
 
     /// Repairs stale replicas in the background, unless a write-back has covered them.
-    pub(super) fn repair_behind(&self, common: &mut Common) {
+    pub(super) fn repair_behind(&self, env: &mut Env<'_>) {
         if self.repair.is_none() {
             for replica in self.behind.iter() {
-                self.repair_replica(common, replica, Merged::NoReply);
+                self.repair_replica(env, replica, Merged::NoReply);
             }
         }
     }
 
-    pub(super) fn send_repair(&mut self, common: &mut Common, replica: usize) {
-        if !self.repair_replica(common, replica, Merged::Notify(self.op)) {
-            self.repair_voted(common, quorum::Input::Error { replica });
+    pub(super) fn send_repair(&mut self, env: &mut Env<'_>, replica: usize) {
+        if !self.repair_replica(env, replica, Merged::Notify(self.op)) {
+            self.repair_voted(env, quorum::Input::Error { replica });
         }
     }
 
     /// Merges the result into a stale replica, and returns false if that is not possible. With
     /// background repair, the operation has ended by the time of the response, which is ignored.
-    fn repair_replica(&self, common: &mut Common, replica: usize, then: Merged) -> bool {
+    fn repair_replica(&self, env: &mut Env<'_>, replica: usize, then: Merged) -> bool {
         let Some(record) = self.newest.clone() else { return true };
         let preference = &self.reading.preference;
         if preference.is_me(replica) {
-            let can_store =
-                common.log.failure().is_none() && common.write_backpressure(&record).is_none();
+            let can_store = env.store.log().failure().is_none()
+                && env.store.write_backpressure(env.cx, &record).is_none();
             if can_store {
-                common.merge(&self.key, record, then);
+                env.store.merge(env.cx, &self.key, record, then);
             }
             return can_store;
         }
         let (node, row) = preference.address(replica);
-        let (op, key, minted, stand_in_for) = (self.op, self.key.clone(), None, None);
-        let message = Message::Write { op, key, record, minted, stand_in_for, relay: Vec::new() };
-        common.ask(node, row, Duration::MAX, message);
+        let message = Body::repeated_write(self.op, self.key.clone(), record);
+        env.cx.ask(node, row, Duration::MAX, message);
         true
     }
 
     /// Counts a replica's acknowledgement or failure towards the write-back.
-    pub(super) fn repair_voted(&mut self, common: &mut Common, vote: quorum::Input) {
+    pub(super) fn repair_voted(&mut self, env: &mut Env<'_>, vote: quorum::Input) {
         let Some(repair) = &mut self.repair else { return };
-        let mut decisions = common.decisions();
-        repair.handle(common.now.elapsed, vote, &mut decisions);
-        self.execute(common, decisions);
+        let mut decisions = env.state.decisions();
+        repair.handle(env.cx.now().elapsed, vote, &mut decisions);
+        self.execute(env, decisions);
     }
 
     /// The error of a strict read whose write-back failed.
-    pub(super) fn repair_failure(&self, repair: &quorum::Repair, outcome: Outcome) -> Failure {
+    pub(super) fn repair_failure(&self, repair: &quorum::Repair, outcome: Outcome) -> RequestError {
         let is_late = outcome == Outcome::TimedOut;
         let kind = if is_late { FailureKind::TimedOut } else { FailureKind::Rejected };
         let (answered, failed, silent) = (repair.answered(), repair.failed(), repair.open());
@@ -86,6 +86,6 @@ impl Get {
             preference.len(),
             answered.len(),
         );
-        Failure::new(kind, message)
+        RequestError::new(kind, message)
     }
 }

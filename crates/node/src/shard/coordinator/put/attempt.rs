@@ -16,11 +16,11 @@ use core::time::Duration;
 use kvorum_quorum::{QuorumSet, ReplicaSet, Requirement};
 
 use super::{FALLBACK_AFTER, Put};
+use crate::shard::context::Context;
+use crate::shard::context::errors::{READ_FIRST, facts};
+use crate::shard::coordinator::Env;
 use crate::shard::coordinator::get::Get;
-use crate::shard::coordinator::shortage::facts;
-use crate::shard::in_flight::Pending;
-use crate::shard::{Common, READ_FIRST};
-use crate::{Attempt, Consistency, Failure, FailureKind, Record, Replicas, Response};
+use crate::{Attempt, ClientResponse, Consistency, FailureKind, Record, Replicas, RequestError};
 
 /// The read quorum that intersects every `write` quorum: N - W + 1 for W of N. Intersecting one of
 /// its sets is enough, so the cheapest is used. While the replica set changes, an earlier write may
@@ -54,19 +54,19 @@ fn pre_read_quorum(write: &Requirement, unreadable: ReplicaSet) -> Requirement {
 
 impl Put {
     /// Reads the outcome of the earlier attempts.
-    pub(super) fn find_earlier_attempts(&mut self, common: &mut Common) {
+    pub(super) fn find_earlier_attempts(&mut self, env: &mut Env<'_>) {
         let (write, deadline) = (self.requirement.clone(), self.deadline);
         let meets = intersecting_quorum(&write, self.preference.is_changing());
-        self.pre_read(common, meets, Some(write), deadline);
+        self.pre_read(env, meets, Some(write), deadline);
     }
 
     /// Reads the timestamp that the new version must exceed.
-    pub(super) fn pre_read_timestamp(&mut self, common: &mut Common) {
+    pub(super) fn pre_read_timestamp(&mut self, env: &mut Env<'_>) {
         // A sloppy write has weaker guarantees and proceeds if the pre-read is slow.
-        let soon = common.now.elapsed.saturating_add(FALLBACK_AFTER);
+        let soon = env.cx.now().elapsed.saturating_add(FALLBACK_AFTER);
         let until = if self.is_sloppy() { self.deadline.min(soon) } else { self.deadline };
         let knows = pre_read_quorum(&self.requirement, self.preference.unreadable());
-        self.pre_read(common, knows, None, until);
+        self.pre_read(env, knows, None, until);
     }
 
     fn is_sloppy(&self) -> bool {
@@ -76,39 +76,39 @@ impl Put {
     /// Starts a read with the quorum `read` and, if given, the write-back quorum `hold`.
     fn pre_read(
         &mut self,
-        common: &mut Common,
+        env: &mut Env<'_>,
         read: Requirement,
         hold: Option<Requirement>,
         until: Duration,
     ) {
         let (preference, key) = (self.preference.clone(), self.intent.key.clone());
-        match Get::for_write(common, self.op, preference, key, (read, hold), until) {
-            Ok(get) => common.spawn(Pending::Get(Box::new(get))),
-            Err(failure) => self.on_pre_read(common, Err(failure)),
+        match Get::for_write(env, self.op, preference, key, (read, hold), until) {
+            Ok(get) => env.spawn(get),
+            Err(failure) => self.on_pre_read(env, Err(failure)),
         }
     }
 
     /// Handles the result of the pre-read.
     pub(super) fn on_pre_read(
         &mut self,
-        common: &mut Common,
-        found: Result<(Option<Record>, Replicas), Failure>,
+        env: &mut Env<'_>,
+        found: Result<(Option<Record>, Replicas), RequestError>,
     ) {
         match (self.intent.attempt, found) {
             (Some(Attempt { id, retried_after_ms: Some(_), .. }), found) => {
                 let response = self.outcome_of_earlier_attempts(id, found);
-                self.end(common, response);
+                self.end(env.cx, response);
             }
             (_, Ok((record, _))) => {
                 (self.above, self.pre_read_done) = (record.as_ref().map(Record::time), true);
-                self.load(common);
+                self.load(env);
             }
-            (_, Err(_)) if self.is_sloppy() => self.load(common),
+            (_, Err(_)) if self.is_sloppy() => self.load(env),
             (_, Err(failure)) => {
                 let why = failure.message;
                 let message = format!("the pre-read of a retryable write failed: {why}");
-                let failure = Failure::new(FailureKind::Rejected, message);
-                self.end(common, Response::Failed(failure));
+                let failure = RequestError::new(FailureKind::Rejected, message);
+                self.end(env.cx, ClientResponse::Failed(failure));
             }
         }
     }
@@ -118,11 +118,11 @@ impl Put {
     fn outcome_of_earlier_attempts(
         &self,
         id: u64,
-        found: Result<(Option<Record>, Replicas), Failure>,
-    ) -> Response {
+        found: Result<(Option<Record>, Replicas), RequestError>,
+    ) -> ClientResponse {
         let unknown = |why: &str| {
             let message = format!("indeterminate: {why}. This attempt wrote nothing. {READ_FIRST}");
-            Response::Failed(Failure::new(FailureKind::Indeterminate, message))
+            ClientResponse::Failed(RequestError::new(FailureKind::Indeterminate, message))
         };
         match found {
             Ok((Some(record), replicas)) if let Some(dot) = record.attempt(id) => {
@@ -132,7 +132,7 @@ impl Put {
                 // acknowledgement.
                 let wanted = u8::try_from(self.requirement.minimum()).unwrap_or(u8::MAX);
                 let replicas = Replicas { wanted, answered: replicas.agreed, ..replicas };
-                Response::Written { dot, expires_at_ms, replicas }
+                ClientResponse::Written { dot, expires_at_ms, replicas }
             }
             Ok(_) => unknown("found no trace of the earlier attempts, which may still take effect"),
             Err(failure) => unknown(&format!(
@@ -143,9 +143,9 @@ impl Put {
     }
 
     /// Responds and ends the operation without writing.
-    pub(super) fn end(&mut self, common: &mut Common, response: Response) {
-        self.respond(common, response);
-        common.end();
+    pub(super) fn end(&mut self, cx: &mut Context, response: ClientResponse) {
+        self.respond(cx, response);
+        cx.end();
     }
 }
 

@@ -7,11 +7,11 @@
 //! the same actor and a later timestamp, and replaces the earlier version. Since the values are
 //! equal, the node need not have seen that version.
 
-use kvorum_vclock::{Context, Dot, Timestamp};
+use kvorum_vclock::{Context as CausalContext, Dot, Timestamp};
 
 use crate::cluster::fitness::MAX_DRIFT;
-use crate::shard::Common;
-use crate::{ActorId, Copied, Failure, FailureKind, Now, Record, StoredKey};
+use crate::shard::coordinator::Env;
+use crate::{ActorId, Copied, FailureKind, Now, Record, RequestError, StoredKey};
 
 /// Derives the version's dot. The actor is a hash, so a client cannot impersonate a process and
 /// replace its writes.
@@ -20,14 +20,14 @@ pub(super) fn name(
     value: &[u8],
     expires_at_ms: Option<u64>,
     Copied { number, at_ms }: Copied,
-) -> Result<Dot<ActorId>, Failure> {
+) -> Result<Dot<ActorId>, RequestError> {
     // Replicas would reject this timestamp.
     if at_ms > now.unix_ms.saturating_add(MAX_DRIFT.as_millis() as u64) {
         let ahead = (at_ms - now.unix_ms) / 1000;
         let message = format!(
             "the client's clock is {ahead} s ahead of this node's; correct the client's clock"
         );
-        return Err(Failure::new(FailureKind::Invalid, message));
+        return Err(RequestError::new(FailureKind::Invalid, message));
     }
     let mut hasher = blake3::Hasher::new();
     hasher.update(b"kvorum copy").update(&number.to_be_bytes());
@@ -41,25 +41,26 @@ pub(super) fn name(
 /// Rejects a version whose time may be closed: it would be acknowledged, and then ignored by the
 /// other replicas.
 pub(super) fn check_age(
-    common: &Common,
+    env: &Env<'_>,
     key: &StoredKey,
     stored: Option<&Record>,
     name: Dot<ActorId>,
-) -> Result<(), Failure> {
-    let rules = common.rules_for(key);
-    let closed_ms = match common.holds(key.partition()) && !rules.is_incomplete {
-        true => rules.marks.closed,
-        false => common.closed_ms(key.partition()),
+) -> Result<(), RequestError> {
+    let rules = env.store.rules_for(env.cx, key);
+    let closed_ms = if env.cx.holds(key.partition()) && !rules.is_incomplete {
+        rules.marks.closed
+    } else {
+        env.store.closed_ms(env.cx, key.partition())
     };
     if closed_ms == 0 || name.time.millis() > closed_ms || absorbed(stored, name).is_some() {
         return Ok(());
     }
-    let age = common.now.unix_ms.saturating_sub(name.time.millis()) / 1000;
+    let age = env.cx.now().unix_ms.saturating_sub(name.time.millis()) / 1000;
     let message = format!(
         "the entry's import time is {age} s old, which is beyond the garbage collection grace \
          period (--gc-grace); check the client's clock, and import the entry again"
     );
-    Err(Failure::new(FailureKind::Invalid, message))
+    Err(RequestError::new(FailureKind::Invalid, message))
 }
 
 /// Returns the stored record if it contains this version or has already replaced it.
@@ -70,7 +71,7 @@ pub(super) fn absorbed(stored: Option<&Record>, name: Dot<ActorId>) -> Option<Re
 }
 
 /// Extends `context` to cover all earlier writes by the dot's actor.
-pub(super) fn replace_earlier(context: &mut Context<u64>, name: Dot<ActorId>) {
+pub(super) fn replace_earlier(context: &mut CausalContext<u64>, name: Dot<ActorId>) {
     let earlier = Timestamp::from_bits(name.time.to_bits().saturating_sub(1));
     context.extend([(name.actor.0, earlier)]);
 }

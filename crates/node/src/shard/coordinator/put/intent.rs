@@ -2,16 +2,16 @@
 
 use bytes::Bytes;
 use kvorum_quorum::Level;
-use kvorum_vclock::{Context, Dot};
+use kvorum_vclock::{Context as CausalContext, Dot};
 
 use super::copy;
 use crate::data::context::{self, BadContext};
 use crate::data::record::{Attempted, Pruned};
-use crate::shard::Common;
+use crate::shard::context::Context;
 use crate::shard::coordinator::preference::RequestedLevel;
 use crate::{
-    ActorId, Attempt, Consistency, Copied, Failure, FailureKind, Keyspace, KeyspaceId, Mode,
-    Record, StoredKey, Unwritable,
+    ActorId, Attempt, Consistency, Copied, FailureKind, Keyspace, KeyspaceId, Mode, Record,
+    RequestError, StoredKey, Unwritable,
 };
 
 /// The local record may not contain the versions that the client means to delete, so a blind delete
@@ -21,22 +21,22 @@ const BLIND_DELETE: &str = "a delete in a causal keyspace needs a context: read 
 
 /// A write as the client requested it.
 #[derive(Debug)]
-pub(in crate::shard) struct NewValue {
-    pub(in crate::shard) key: StoredKey,
+pub(crate) struct NewValue {
+    pub(crate) key: StoredKey,
     /// `None` deletes.
-    pub(in crate::shard) value: Option<Bytes>,
-    pub(in crate::shard) expiry: Expiry,
+    pub(crate) value: Option<Bytes>,
+    pub(crate) expiry: Expiry,
     /// The causal context, in its encoded client form.
-    pub(in crate::shard) context: Bytes,
-    pub(in crate::shard) level: Option<Level>,
-    pub(in crate::shard) consistency: Option<Consistency>,
-    pub(in crate::shard) attempt: Option<Attempt>,
-    pub(in crate::shard) copy: Option<Copied>,
+    pub(crate) context: Bytes,
+    pub(crate) level: Option<Level>,
+    pub(crate) consistency: Option<Consistency>,
+    pub(crate) attempt: Option<Attempt>,
+    pub(crate) copy: Option<Copied>,
 }
 
 /// When a value expires.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::shard) enum Expiry {
+pub(crate) enum Expiry {
     /// Tombstones do not expire.
     None,
     /// A TTL in milliseconds. `None` uses the keyspace's default, and 0 means no expiry.
@@ -59,8 +59,8 @@ impl Expiry {
 
 impl NewValue {
     /// The requested consistency level, with the keyspace's default and minimum.
-    pub(super) fn asked(&self, common: &Common) -> RequestedLevel {
-        let settings = keyspace(common, &self.key).settings;
+    pub(super) fn asked(&self, cx: &Context) -> RequestedLevel {
+        let settings = keyspace(cx, &self.key).settings;
         RequestedLevel {
             level: self.level,
             keyspace_level: settings.write,
@@ -69,21 +69,21 @@ impl NewValue {
     }
 
     /// Verifies and decodes the client's causal context.
-    fn open_context(&self, common: &Common) -> Result<Option<Context<u64>>, Failure> {
-        let catalog = &common.view.catalog;
-        let invalid = |bad: BadContext| Failure::new(FailureKind::Invalid, bad.to_string());
-        let is_ours = |id| catalog.may_store(keyspace(common, &self.key).id, KeyspaceId(id));
+    fn open_context(&self, cx: &Context) -> Result<Option<CausalContext<u64>>, RequestError> {
+        let catalog = &cx.view().catalog;
+        let invalid = |bad: BadContext| RequestError::new(FailureKind::Invalid, bad.to_string());
+        let is_ours = |id| catalog.may_store(keyspace(cx, &self.key).id, KeyspaceId(id));
         match catalog.secret() {
             _ if self.context.is_empty() => Ok(None),
             Some(secret) => match context::open(secret, &self.key, &self.context) {
                 Err(BadContext::Keyspace { theirs, .. }) if is_ours(theirs) => {
                     let id = KeyspaceId(theirs);
                     context::open(secret, &self.key.under(id), &self.context).map_err(invalid)?;
-                    match common.admit_keyspace(id) {
+                    match cx.admit_keyspace(id) {
                         // The context is from after a truncation that this node does not know yet.
                         Err(failure) if failure.kind == FailureKind::Rejected => Err(failure),
                         // A truncation has removed all versions that the context covers.
-                        _ => Ok(Some(Context::default())),
+                        _ => Ok(Some(CausalContext::default())),
                     }
                 }
                 opened => opened.map(Some).map_err(invalid),
@@ -91,16 +91,16 @@ impl NewValue {
             None => {
                 let message = format!(
                     "{} does not have the cluster secret yet and cannot verify the context; retry",
-                    common.my_name()
+                    cx.my_name()
                 );
-                Err(Failure::new(FailureKind::Rejected, message))
+                Err(RequestError::new(FailureKind::Rejected, message))
             }
         }
     }
 }
 
-fn keyspace<'a>(common: &'a Common, key: &StoredKey) -> &'a Keyspace {
-    let keyspace = common.view.catalog.by_storage_id(key.keyspace());
+fn keyspace<'a>(cx: &'a Context, key: &StoredKey) -> &'a Keyspace {
+    let keyspace = cx.view().catalog.by_storage_id(key.keyspace());
     keyspace.expect("a request is admitted only for an existing keyspace")
 }
 
@@ -113,7 +113,7 @@ pub(super) struct Intent {
     value: Option<Bytes>,
     pub(super) expires_at_ms: Option<u64>,
     /// The client's causal context; `None` for a blind write.
-    pub(super) context: Option<Context<u64>>,
+    pub(super) context: Option<CausalContext<u64>>,
     pub(super) attempt: Option<Attempt>,
     /// A predetermined dot, for imports (see `copy.rs`).
     pub(super) name: Option<Dot<ActorId>>,
@@ -122,13 +122,14 @@ pub(super) struct Intent {
 impl Intent {
     /// # Errors
     /// The write is invalid, or its context cannot be verified.
-    pub(super) fn new(common: &Common, wanted: NewValue) -> Result<Self, Failure> {
-        let context = wanted.open_context(common)?;
-        let (keyspace, now) = (keyspace(common, &wanted.key), common.now);
+    pub(super) fn new(cx: &Context, wanted: NewValue) -> Result<Self, RequestError> {
+        let context = wanted.open_context(cx)?;
+        let keyspace = keyspace(cx, &wanted.key);
+        let now = cx.now();
         let mode = keyspace.mode;
         let NewValue { key, value, expiry, attempt, copy, .. } = wanted;
         if mode == Mode::Causal && value.is_none() && context.is_none() {
-            return Err(Failure::new(FailureKind::Precondition, BLIND_DELETE));
+            return Err(RequestError::new(FailureKind::Precondition, BLIND_DELETE));
         }
         let expires_at_ms = expiry.expires_at_ms(keyspace, now.unix_ms);
         let copy = copy.filter(|_| mode == Mode::Causal).zip(value.as_deref());
@@ -140,7 +141,7 @@ impl Intent {
     /// Redirects the write to the storage id that a truncation has assigned.
     pub(super) fn move_to(&mut self, id: KeyspaceId) {
         self.key = self.key.under(id);
-        self.context = self.context.as_ref().map(|_| Context::default());
+        self.context = self.context.as_ref().map(|_| CausalContext::default());
     }
 
     pub(super) fn entry_bytes(&self) -> usize {

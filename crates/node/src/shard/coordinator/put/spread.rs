@@ -8,19 +8,19 @@ use kvorum_hints::Kind;
 use kvorum_quorum::{self as quorum, ReplicaSet};
 
 use super::{NewVersion, Put, Stage, Writing};
-use crate::Message;
-use crate::shard::Common;
-use crate::shard::common::{Next, Requester};
-use crate::shard::hints::Missed;
+use crate::Body;
+use crate::shard::context::{Context, Requester};
+use crate::shard::coordinator::Env;
+use crate::shard::store::StoreEvent;
 use crate::shard::store::log::AfterDurable;
-use crate::shard::store::overlay::Merged;
+use crate::shard::store::overlay::{Merged, Missed};
 
 /// How long to wait for a relay before sending to its data centre's replicas directly.
 const RELAY_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Put {
     /// Picks one replica in each remote data centre to relay the write to the others there.
-    pub(super) fn choose_relays(&mut self, common: &Common, sent: ReplicaSet) {
+    pub(super) fn choose_relays(&mut self, cx: &Context, sent: ReplicaSet) {
         for centre in self.preference.remote_centres() {
             let mut members = centre.intersection(sent);
             if members.len() > 1
@@ -29,20 +29,20 @@ impl Put {
                 members.remove(relay);
                 self.relays.push((relay, members));
                 let timeout = RELAY_TIMEOUT + self.preference.round_trip(sent);
-                self.relays_until = common.now.elapsed.saturating_add(timeout);
+                self.relays_until = cx.now().elapsed.saturating_add(timeout);
             }
         }
     }
 
     /// Sends the record to a replica, unless a relay covers it.
-    pub(super) fn send_by_relay(&mut self, common: &mut Common, replica: usize) {
+    pub(super) fn send_by_relay(&mut self, env: &mut Env<'_>, replica: usize) {
         if !self.relays.iter().any(|(_, others)| others.contains(replica)) {
             let others = self.relays.iter().find(|(relay, _)| *relay == replica);
-            self.send(common, replica, others.map_or(ReplicaSet::EMPTY, |(_, others)| *others));
+            self.send(env, replica, others.map_or(ReplicaSet::EMPTY, |(_, others)| *others));
         }
     }
 
-    fn send(&self, common: &mut Common, replica: usize, others: ReplicaSet) {
+    fn send(&self, env: &mut Env<'_>, replica: usize, others: ReplicaSet) {
         let Stage::Writing(Writing { version, .. }) = &self.stage else { return };
         let NewVersion { minted, record, before, .. } = version.clone();
         let key = &self.intent.key;
@@ -50,31 +50,31 @@ impl Put {
             // A repeated import may already be in the WAL, waiting to become durable.
             let is_copy = self.intent.name.is_some();
             let then = AfterDurable::Stored(self.op);
-            let held = common.overlay.newest(key).filter(|(held, _)| *held == Some(&record));
+            let held = env.store.overlay().newest(key).filter(|(held, _)| *held == Some(&record));
             match (held, before) {
-                (Some((_, seq)), Some(_)) if is_copy => common.log.wait(seq, then),
-                (_, Some(before)) => common.append(key, before, &record.pruned(), then),
-                (_, None) => common.merge(key, record, Merged::Notify(self.op)),
+                (Some((_, seq)), Some(_)) if is_copy => env.store.log_mut().wait(seq, then),
+                (_, Some(before)) => env.store.append(env.cx, key, before, &record.pruned(), then),
+                (_, None) => env.store.merge(env.cx, key, record, Merged::Notify(self.op)),
             }
         } else {
             let (node, row) = self.preference.address(replica);
             let relay = others.iter().map(|other| self.preference.replica(other).id).collect();
             let (op, key) = (self.op, key.clone());
-            let message = Message::Write { op, key, record, minted, stand_in_for: None, relay };
-            common.ask(node, row, Duration::MAX, message);
+            let message = Body::Write { op, key, record, minted, fallback_for: None, relay };
+            env.cx.ask(node, row, Duration::MAX, message);
         }
     }
 
     /// After the relay deadline, sends the record directly to replicas that have not responded.
-    pub(super) fn on_relay_timeout(&mut self, common: &mut Common) {
-        if common.now.elapsed >= self.relays_until {
+    pub(super) fn on_relay_timeout(&mut self, env: &mut Env<'_>) {
+        if env.cx.now().elapsed >= self.relays_until {
             let relays: Vec<usize> = self.relays.iter().map(|(relay, _)| *relay).collect();
-            relays.into_iter().for_each(|relay| self.relay_failed(common, relay));
+            relays.into_iter().for_each(|relay| self.relay_failed(env, relay));
         }
     }
 
     /// Abandons a relay and sends the record directly to its replicas that have not responded.
-    pub(super) fn relay_failed(&mut self, common: &mut Common, relay: usize) {
+    pub(super) fn relay_failed(&mut self, env: &mut Env<'_>, relay: usize) {
         let Stage::Writing(Writing { tally, .. }) = &self.stage else { return };
         let Some(at) = self.relays.iter().position(|(replica, _)| *replica == relay) else {
             return;
@@ -82,37 +82,38 @@ impl Put {
         let open = tally.open();
         let (_, others) = self.relays.swap_remove(at);
         for replica in others.intersection(open).iter() {
-            self.send(common, replica, ReplicaSet::EMPTY);
+            self.send(env, replica, ReplicaSet::EMPTY);
         }
     }
 
     /// Asks the next fallback, which may be this node, to store the write for `replica`.
-    pub(super) fn ask_fallback(&mut self, common: &mut Common, replica: usize) {
+    pub(super) fn ask_fallback(&mut self, env: &mut Env<'_>, replica: usize) {
         let Stage::Writing(Writing { version, .. }) = &self.stage else { return };
         let mut candidates = self.preference.fallbacks(replica);
         let Some(node) = candidates.find(|node| !self.fallbacks.was_asked(*node)) else {
             drop(candidates);
-            return self.vote(common, quorum::Input::NoStandIn { replica });
+            return self.vote(env, quorum::Input::NoStandIn { replica });
         };
         let NewVersion { record, minted, .. } = version.clone();
         let (op, key) = (self.op, self.intent.key.clone());
         let (target, row) = self.preference.address(replica);
         drop(candidates);
         self.fallbacks.ask(node, replica);
-        if node == common.me.node {
+        if node == env.cx.me().node {
             // This node selected the replicas and minted the version, so the checks on peer writes
             // are unnecessary.
-            let then = Merged::Reply(Requester { shard: common.me, op, row });
+            let then = Merged::Reply(Requester { shard: env.cx.me(), op, row });
             let missed = Missed { target, key, record, minted, kind: Kind::Owed, then };
-            return common.then(Next::KeepHint(missed));
+            return env.store.raise(env.cx, StoreEvent::Missed(missed));
         }
-        let (stand_in_for, relay) = (Some(target), Vec::new());
-        let message = Message::Write { op, key, record, minted, stand_in_for, relay };
-        common.ask(node, row, Duration::MAX, message);
+        let fallback_for = Some(target);
+        let relay = Vec::new();
+        let message = Body::Write { op, key, record, minted, fallback_for, relay };
+        env.cx.ask(node, row, Duration::MAX, message);
     }
 
     /// Stores a best-effort hint for a replica that missed the write.
-    pub(super) fn keep_hint(&self, common: &mut Common, replica: usize) {
+    pub(super) fn keep_hint(&self, env: &mut Env<'_>, replica: usize) {
         let Stage::Writing(Writing { version: NewVersion { record, .. }, .. }) = &self.stage else {
             return;
         };
@@ -120,7 +121,14 @@ impl Put {
             return; // A failed local write cannot be hinted locally.
         }
         let (target, key) = (self.preference.replica(replica).id, self.intent.key.clone());
-        let (record, kind, then) = (record.clone(), Kind::Spare, Merged::NoReply);
-        common.then(Next::KeepHint(Missed { target, key, record, minted: None, kind, then }));
+        let missed = Missed {
+            target,
+            key,
+            record: record.clone(),
+            minted: None,
+            kind: Kind::Spare,
+            then: Merged::NoReply,
+        };
+        env.store.raise(env.cx, StoreEvent::Missed(missed));
     }
 }

@@ -6,9 +6,10 @@ use kvorum_quorum::{self as quorum, Outcome, ReplicaSet};
 use kvorum_vclock::Dot;
 
 use super::{NewVersion, Put, Stage, Writing};
+use crate::shard::context::errors::READ_FIRST;
 use crate::shard::coordinator::shortage::{Standing, lower_level};
-use crate::shard::{Common, READ_FIRST};
-use crate::{ActorId, Failure, FailureKind, Mode, Replicas, Response};
+use crate::shard::coordinator::{Env, report_unresponsive};
+use crate::{ActorId, ClientResponse, FailureKind, Mode, Replicas, RequestError};
 
 /// Settling writes may use one part in this many of the limits on operations and bytes. Beyond
 /// that, a write stores its hints immediately instead of waiting for unresponsive replicas.
@@ -24,26 +25,26 @@ impl Put {
         }
     }
 
-    pub(super) fn vote(&mut self, common: &mut Common, vote: quorum::Input) {
+    pub(super) fn vote(&mut self, env: &mut Env<'_>, vote: quorum::Input) {
         let Stage::Writing(Writing { tally, .. }) = &mut self.stage else { return };
-        let mut decisions = common.decisions();
-        tally.handle(common.now.elapsed, vote, &mut decisions);
-        self.execute(common, decisions);
+        let mut decisions = env.state.decisions();
+        tally.handle(env.cx.now().elapsed, vote, &mut decisions);
+        self.execute(env, decisions);
     }
 
-    pub(super) fn on_writing_timeout(&mut self, common: &mut Common) {
-        self.on_relay_timeout(common);
-        self.on_tally_timeout(common, common.now.elapsed);
+    pub(super) fn on_writing_timeout(&mut self, env: &mut Env<'_>) {
+        self.on_relay_timeout(env);
+        self.on_tally_timeout(env, env.cx.now().elapsed);
     }
 
-    fn on_tally_timeout(&mut self, common: &mut Common, now: Duration) {
+    fn on_tally_timeout(&mut self, env: &mut Env<'_>, now: Duration) {
         let Stage::Writing(Writing { tally, .. }) = &mut self.stage else { return };
-        let mut decisions = common.decisions();
+        let mut decisions = env.state.decisions();
         tally.handle_timeout(now, &mut decisions);
-        self.execute(common, decisions);
+        self.execute(env, decisions);
     }
 
-    pub(super) fn execute(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
+    pub(super) fn execute(&mut self, env: &mut Env<'_>, mut decisions: Vec<quorum::Effect>) {
         // `Done` goes last, because it may end or restart the write.
         decisions.sort_by_key(|decision| match decision {
             quorum::Effect::Send { .. } => 0,
@@ -57,22 +58,22 @@ impl Put {
         });
         let sent: ReplicaSet = sent.collect();
         if sent.len() > 1 {
-            self.choose_relays(common, sent);
+            self.choose_relays(env.cx, sent);
         }
         for decision in decisions.drain(..) {
             match decision {
-                quorum::Effect::Send { replica } => self.send_by_relay(common, replica),
-                quorum::Effect::StandIn { replica } => self.ask_fallback(common, replica),
-                quorum::Effect::Hint { replica } => self.keep_hint(common, replica),
-                quorum::Effect::Done(outcome) => self.finish(common, outcome),
+                quorum::Effect::Send { replica } => self.send_by_relay(env, replica),
+                quorum::Effect::StandIn { replica } => self.ask_fallback(env, replica),
+                quorum::Effect::Hint { replica } => self.keep_hint(env, replica),
+                quorum::Effect::Done(outcome) => self.finish(env, outcome),
                 quorum::Effect::Repair { .. } => unreachable!("a write does no read repair"),
             }
         }
-        common.keep_decisions(decisions);
-        self.settle(common);
+        env.state.keep_decisions(decisions);
+        self.settle(env);
     }
 
-    fn finish(&mut self, common: &mut Common, outcome: Outcome) {
+    fn finish(&mut self, env: &mut Env<'_>, outcome: Outcome) {
         let Stage::Writing(writing) = &self.stage else {
             unreachable!("a tally completes only once")
         };
@@ -85,7 +86,7 @@ impl Put {
             // (W + W > N), so the second attempt can only lose to a concurrent write.
             (self.lost_to, self.was_sent) = (*newer, true);
             self.stage = Stage::Loading;
-            return common.restart();
+            return env.cx.restart();
         }
         let wanted = tally.requirement().minimum();
         let answered = tally.answered().union(tally.stood_in());
@@ -101,7 +102,7 @@ impl Put {
                     "indeterminate: a newer value is stored, which may predate this write. \
                      {READ_FIRST}"
                 );
-                Response::Failed(Failure::new(FailureKind::Indeterminate, message))
+                ClientResponse::Failed(RequestError::new(FailureKind::Indeterminate, message))
             }
             Outcome::Reached => {
                 let count = |n: usize| u8::try_from(n).unwrap_or(u8::MAX);
@@ -112,53 +113,54 @@ impl Put {
                     sloppy: tally.is_sloppy(),
                 };
                 let expires_at_ms = self.intent.expires_at_ms;
-                Response::Written { dot: *dot, expires_at_ms, replicas }
+                ClientResponse::Written { dot: *dot, expires_at_ms, replicas }
             }
             Outcome::Impossible | Outcome::TimedOut if is_unsent => {
                 // Nothing was sent, so a retry may start the write.
-                common.started_writes.undo(self.intent.attempt);
-                let min_replicas = common.settings(self.intent.key.keyspace()).min_write;
+                env.state.started_writes.undo(self.intent.attempt);
+                let min_replicas = env.cx.settings(self.intent.key.keyspace()).min_write;
                 let level = lower_level(answered.len(), wanted, Some(min_replicas));
                 let message = format!("{}. Try again{level}", too_few());
-                Response::Failed(Failure::new(FailureKind::Rejected, message))
+                ClientResponse::Failed(RequestError::new(FailureKind::Rejected, message))
             }
             Outcome::Impossible | Outcome::TimedOut => {
                 let message = format!("indeterminate: {}. {READ_FIRST}", too_few());
-                Response::Failed(Failure::new(FailureKind::Indeterminate, message))
+                ClientResponse::Failed(RequestError::new(FailureKind::Indeterminate, message))
             }
         };
         // From here on, the write only stores hints for replicas that do not respond.
-        common.settling += 1;
-        common.settling_bytes += record.as_bytes().len();
-        common.report_unresponsive(&self.preference, silent, outcome);
-        self.respond(common, response);
+        env.state.settling += 1;
+        env.state.settling_bytes += record.as_bytes().len();
+        report_unresponsive(env.cx, &self.preference, silent, outcome);
+        self.respond(env.cx, response);
     }
 
     /// Keeps a completed write alive until every replica has responded or has a hint.
-    fn settle(&mut self, common: &mut Common) {
+    fn settle(&mut self, env: &mut Env<'_>) {
         let Stage::Writing(Writing { tally, version, .. }) = &self.stage else { return };
-        if !common.continues() {
+        if !env.cx.continues() {
             return;
         }
-        let (now, is_answered) = (common.now.elapsed, self.origin.is_none());
+        let now = env.cx.now().elapsed;
+        let is_answered = self.origin.is_none();
         let are_many = || {
-            common.settling > common.limits.operations / SETTLING_DIVISOR
-                || common.settling_bytes > common.limits.operation_bytes / SETTLING_DIVISOR
+            env.state.settling > env.cx.limits().operations / SETTLING_DIVISOR
+                || env.state.settling_bytes > env.cx.limits().operation_bytes / SETTLING_DIVISOR
         };
         if tally.is_settled() {
             if is_answered {
-                common.settling -= 1;
-                common.settling_bytes -= version.record.as_bytes().len();
+                env.state.settling -= 1;
+                env.state.settling_bytes -= version.record.as_bytes().len();
             }
-            common.end();
+            env.cx.end();
         } else if is_answered && are_many() {
             // Expire the wait for unresponsive replicas early.
             let over = tally.next_timeout().unwrap_or(now);
-            self.on_tally_timeout(common, over);
+            self.on_tally_timeout(env, over);
         } else {
             let relays = (!self.relays.is_empty()).then_some(self.relays_until);
             let next = tally.next_timeout().into_iter().chain(relays).min();
-            common.deadlines.watch(now, next, &mut self.wake, self.op);
+            env.cx.watch(next, &mut self.wake, self.op);
         }
     }
 }

@@ -11,10 +11,11 @@ use std::collections::BTreeSet;
 
 use kvorum_gossip::State;
 
-use crate::shard::Preference;
-use crate::shard::common::{Common, Next, NoResponse};
-use crate::shard::in_flight::{ChildResult, InFlight};
-use crate::{KeptHint, Message, NodeId, Op, StoredKey};
+use crate::shard::context::{Context, NoResponse};
+use crate::shard::coordinator::preference::Preference;
+use crate::shard::coordinator::{ChildResult, Coordinator, Env};
+use crate::shard::operation::InFlight;
+use crate::{Body, KeptHint, NodeId, Op, StoredKey};
 
 /// Maximum number of members queried. In larger clusters, those least likely to have a hint are
 /// skipped.
@@ -22,7 +23,7 @@ const MAX_QUERIED: usize = 64;
 
 /// The hint query. It passes its result to the `Why` operation.
 #[derive(Debug)]
-pub(in crate::shard) struct WhyHints {
+pub(crate) struct WhyHints {
     op: Op,
     why: Op,
     key: StoredKey,
@@ -32,7 +33,7 @@ pub(in crate::shard) struct WhyHints {
 
 /// The members' hints for one key.
 #[derive(Debug, Default)]
-pub(in crate::shard) struct HintsOfKey {
+pub(crate) struct HintsOfKey {
     /// Ordered by how likely each is to have a hint.
     members: Vec<(NodeId, HintReply)>,
     /// Number of members skipped because of the limit.
@@ -77,16 +78,16 @@ impl HintsOfKey {
 impl WhyHints {
     /// Queries every live member, including this node, and all replicas even if they are down.
     pub(super) fn new(
-        common: &Common,
+        cx: &Context,
         why: Op,
         preference: &Preference,
         key: StoredKey,
         until: Duration,
     ) -> Self {
         let (mut hints, mut asked) = (HintsOfKey::default(), 0);
-        for node in likely_hint_nodes(common, preference) {
-            let is_me = node == common.me.node;
-            if !is_me && !common.view.is_up(node) && preference.position_of(node).is_none() {
+        for node in likely_hint_nodes(cx, preference) {
+            let is_me = node == cx.me().node;
+            if !is_me && !cx.view().is_up(node) && preference.position_of(node).is_none() {
                 hints.members.push((node, HintReply::Unresponsive));
             } else if is_me || asked < MAX_QUERIED {
                 hints.members.push((node, HintReply::Awaited));
@@ -99,34 +100,34 @@ impl WhyHints {
     }
 
     /// Records a member's response, ignoring duplicates.
-    fn on_reply(&mut self, common: &mut Common, node: NodeId, received: HintReply) {
+    fn on_reply(&mut self, env: &mut Env<'_>, node: NodeId, received: HintReply) {
         let mut members = self.hints.members.iter_mut();
         let awaited =
             members.find(|(id, reply)| *id == node && matches!(reply, HintReply::Awaited));
         if let Some((_, reply)) = awaited {
             *reply = received;
             if !self.hints.members.iter().any(|(_, reply)| matches!(reply, HintReply::Awaited)) {
-                self.finish(common);
+                self.finish(env);
             }
         }
     }
 
-    fn finish(&mut self, common: &mut Common) {
+    fn finish(&mut self, env: &mut Env<'_>) {
         let hints = core::mem::take(&mut self.hints);
-        common.then(Next::Notify(self.why, ChildResult::Hints(hints)));
-        common.end();
+        env.notify(self.why, ChildResult::Hints(hints));
+        env.cx.end();
     }
 }
 
-impl InFlight for WhyHints {
-    fn on_start(&mut self, common: &mut Common, op: Op) {
+impl InFlight<Coordinator> for WhyHints {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
-        common.deadlines.add(common.now.elapsed, self.until, op);
-        let row = common.view.row_version(self.key.partition());
+        env.cx.wake_at(self.until, op);
+        let row = env.cx.view().row_version(self.key.partition());
         for (node, _) in
             self.hints.members.iter().filter(|(_, reply)| matches!(reply, HintReply::Awaited))
         {
-            common.ask(*node, row, self.until, Message::ReadHints { op, key: self.key.clone() });
+            env.cx.ask(*node, row, self.until, Body::ReadHints { op, key: self.key.clone() });
         }
     }
 
@@ -135,29 +136,29 @@ impl InFlight for WhyHints {
         members.any(|(id, reply)| *id == node && matches!(reply, HintReply::Awaited))
     }
 
-    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
-        if let Message::HintsReply { hints, .. } = answer {
-            self.on_reply(common, from, HintReply::Received(hints));
+    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, answer: Body) {
+        if let Body::HintsReply { hints, .. } = answer {
+            self.on_reply(env, from, HintReply::Received(hints));
         }
     }
 
-    fn on_no_response(&mut self, common: &mut Common, from: NodeId, _: NoResponse) {
-        self.on_reply(common, from, HintReply::Unresponsive);
+    fn on_no_response(&mut self, env: &mut Env<'_>, from: NodeId, _: NoResponse) {
+        self.on_reply(env, from, HintReply::Unresponsive);
     }
 
-    fn on_timeout(&mut self, common: &mut Common) {
-        let now = common.now.elapsed;
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
+        let now = env.cx.now().elapsed;
         if now < self.until {
-            common.deadlines.add(now, self.until, self.op);
+            env.cx.wake_at(self.until, self.op);
         } else {
-            self.finish(common);
+            self.finish(env);
         }
     }
 }
 
 /// All members, by likelihood of having a hint: this node, the replicas, their fallbacks (each
 /// replica's first choice first), then the rest.
-fn likely_hint_nodes(common: &Common, preference: &Preference) -> Vec<NodeId> {
+fn likely_hint_nodes(cx: &Context, preference: &Preference) -> Vec<NodeId> {
     let positions = 0..preference.len();
     let fallbacks = positions.clone().map(|at| preference.fallbacks(at).collect());
     let fallbacks: Vec<Vec<NodeId>> = fallbacks.collect();
@@ -165,9 +166,9 @@ fn likely_hint_nodes(common: &Common, preference: &Preference) -> Vec<NodeId> {
     let fallbacks =
         turns.flat_map(|turn| fallbacks.iter().filter_map(move |nodes| nodes.get(turn).copied()));
     let replicas = positions.map(|at| preference.replica(at).id);
-    let remaining = common.view.members.iter().filter(|(_, member)| member.state != State::Left);
+    let remaining = cx.view().members.iter().filter(|(_, member)| member.state != State::Left);
     let members = remaining.map(|(id, _)| *id);
-    let all = iter::once(common.me.node).chain(replicas).chain(fallbacks).chain(members);
+    let all = iter::once(cx.me().node).chain(replicas).chain(fallbacks).chain(members);
     let mut seen = BTreeSet::new();
     all.filter(|node| seen.insert(*node)).collect()
 }

@@ -6,7 +6,10 @@ use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
 use super::super::super::*;
-use crate::{ActorId, Consistency, DEFAULT_KEYSPACE, Record, Replicas};
+use crate::{
+    ActorId, Body, ClientOperation, ClientRequest, ClientResponse, Consistency, DEFAULT_KEYSPACE,
+    Op, Record, Replicas, RequestError, RowVersion, StoredKey,
+};
 
 /// The partition of every key, unless the layout has several.
 pub(in super::super) const PARTITION: PartitionId = PartitionId(0);
@@ -49,18 +52,18 @@ pub(in super::super) fn ms(ms: u64) -> Duration {
 }
 
 /// A get, put or delete with a level.
-pub(in super::super) fn get(key: &str, level: Level) -> Operation {
-    Operation::Get {
+pub(in super::super) fn get(key: &str, level: Level) -> ClientOperation {
+    ClientOperation::Get {
         key: Bytes::copy_from_slice(key.as_bytes()),
         level: Some(level),
         consistency: None,
     }
 }
 
-pub(in super::super) fn put(key: &str, value: &str, level: Level) -> Operation {
+pub(in super::super) fn put(key: &str, value: &str, level: Level) -> ClientOperation {
     let (key, value) =
         (Bytes::copy_from_slice(key.as_bytes()), Bytes::copy_from_slice(value.as_bytes()));
-    Operation::Put {
+    ClientOperation::Put {
         key,
         value,
         ttl_ms: None,
@@ -73,9 +76,9 @@ pub(in super::super) fn put(key: &str, value: &str, level: Level) -> Operation {
     }
 }
 
-pub(in super::super) fn delete(key: &str, level: Level) -> Operation {
+pub(in super::super) fn delete(key: &str, level: Level) -> ClientOperation {
     let key = Bytes::copy_from_slice(key.as_bytes());
-    Operation::Delete {
+    ClientOperation::Delete {
         key,
         level: Some(level),
         consistency: None,
@@ -85,48 +88,39 @@ pub(in super::super) fn delete(key: &str, level: Level) -> Operation {
 }
 
 /// Makes an operation `strict`.
-pub(in super::super) fn strict(operation: Operation) -> Operation {
+pub(in super::super) fn strict(operation: ClientOperation) -> ClientOperation {
     let mut operation = operation;
     match &mut operation {
-        Operation::Get { consistency, .. }
-        | Operation::Put { consistency, .. }
-        | Operation::Delete { consistency, .. } => *consistency = Some(Consistency::Strict),
-        Operation::Why { .. } | Operation::Scan(_) => {
-            panic!("{operation:?} never uses fallbacks")
-        }
+        ClientOperation::Get { consistency, .. }
+        | ClientOperation::Put { consistency, .. }
+        | ClientOperation::Delete { consistency, .. } => *consistency = Some(Consistency::Strict),
+        _ => panic!("{operation:?} never uses fallbacks"),
     }
     operation
 }
 
-pub(in super::super) fn request(operation: Operation, timeout: Duration) -> Request {
-    Request { keyspace: DEFAULT_KEYSPACE, timeout, operation }
+pub(in super::super) fn request(operation: ClientOperation, timeout: Duration) -> ClientRequest {
+    ClientRequest::new(DEFAULT_KEYSPACE, timeout, operation)
 }
 
 /// A freshly minted write from another coordinator.
-pub(in super::super) fn their_write(slot: u32, key: StoredKey, record: Record) -> Message {
+pub(in super::super) fn their_write(slot: u32, key: StoredKey, record: Record) -> Body {
     let minted = Some(record.time());
-    Message::Write {
-        op: their_op(slot),
-        key,
-        record,
-        minted,
-        stand_in_for: None,
-        relay: Vec::new(),
-    }
+    Body::Write { op: their_op(slot), key, record, minted, fallback_for: None, relay: Vec::new() }
 }
 
 /// The failure in a response.
-pub(in super::super) fn failure(response: &Response) -> &Failure {
+pub(in super::super) fn failure(response: &ClientResponse) -> &RequestError {
     match response {
-        Response::Failed(failure) => failure,
+        ClientResponse::Failed(failure) => failure,
         other => panic!("expected a failure, not {other:?}"),
     }
 }
 
 /// The value and the replicas of a response to a get.
-pub(in super::super) fn value(response: &Response) -> (Option<Bytes>, Replicas) {
+pub(in super::super) fn value(response: &ClientResponse) -> (Option<Bytes>, Replicas) {
     match response {
-        Response::Value { record, as_of_ms, replicas, .. } => {
+        ClientResponse::Value { record, as_of_ms, replicas, .. } => {
             let newest = record.as_ref().and_then(|record| record.live_versions(*as_of_ms).next());
             (newest.and_then(|version| version.value), *replicas)
         }
@@ -135,9 +129,9 @@ pub(in super::super) fn value(response: &Response) -> (Option<Bytes>, Replicas) 
 }
 
 /// The dot and the replicas of a response to a put.
-pub(in super::super) fn written(response: &Response) -> (Dot<ActorId>, Replicas) {
+pub(in super::super) fn written(response: &ClientResponse) -> (Dot<ActorId>, Replicas) {
     match response {
-        Response::Written { dot, replicas, .. } => (*dot, *replicas),
+        ClientResponse::Written { dot, replicas, .. } => (*dot, *replicas),
         other => panic!("expected an acknowledgement, not {other:?}"),
     }
 }

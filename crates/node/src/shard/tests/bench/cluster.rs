@@ -8,8 +8,8 @@ use kvorum_ring::{Partitions, Replication};
 use super::super::super::*;
 use super::ROW;
 use crate::{
-    ActorId, Address, Catalog, CatalogChange, KeyspaceId, Layout, LayoutMember, Mode, Secret,
-    Settings, ViewMember,
+    ActorId, Address, Catalog, CatalogChange, KeyspaceId, Layout, LayoutMember, Mode, NodeId,
+    RowVersion, Secret, Settings, ViewMember,
 };
 
 /// A layout of nodes in the given data centres, with the replicas and fallbacks of each partition.

@@ -7,7 +7,7 @@ use kvorum_vclock::Timestamp;
 
 use super::super::super::*;
 use super::catalog;
-use crate::{Catalog, KeyRange, Layout, Record};
+use crate::{Catalog, KeyRange, Layout, Record, StoredKey};
 
 /// Harness configuration. The default layout has five nodes, of which the first three hold all
 /// keys.
@@ -46,6 +46,11 @@ impl Default for Setup {
             shard: (0, 1),
         }
     }
+}
+
+/// Options without a version cache or range deletes, so that a test sees each load and erasure.
+pub(in super::super) fn options(config: ShardConfig) -> ShardOptions {
+    ShardOptions { version_cache_bytes: 0, range_deletes: false, ..ShardOptions::new(config) }
 }
 
 /// Reads one page from the mock engine.

@@ -5,17 +5,17 @@ use kvorum_ring::PartitionId;
 use kvorum_vclock::{Context, Dot};
 
 use crate::data::record::Attempted;
-use crate::shard::Input;
+use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
-use crate::{ActorId, Attempt, FailureKind, Message, NodeId, Op, Operation, Record, StoredKey};
+use crate::{ActorId, Attempt, Body, ClientOperation, FailureKind, NodeId, Op, Record, StoredKey};
 
 const ID: u64 = 7;
 
 /// Gives a write an id, as a first attempt or as a retry after the given time.
-fn attempted(operation: Operation, retried_after_ms: Option<u64>) -> Operation {
+fn attempted(operation: ClientOperation, retried_after_ms: Option<u64>) -> ClientOperation {
     let mut operation = operation;
     match &mut operation {
-        Operation::Put { attempt, .. } | Operation::Delete { attempt, .. } => {
+        ClientOperation::Put { attempt, .. } | ClientOperation::Delete { attempt, .. } => {
             *attempt = Some(Attempt { id: ID, retried_after_ms, first_asked: None });
         }
         other => panic!("{other:?} is not a write"),
@@ -23,12 +23,12 @@ fn attempted(operation: Operation, retried_after_ms: Option<u64>) -> Operation {
     operation
 }
 
-fn again(operation: Operation) -> Operation {
+fn again(operation: ClientOperation) -> ClientOperation {
     attempted(operation, Some(1000))
 }
 
 /// A retry of a write whose attempts all went to node 1's current process.
-fn again_here(operation: Operation, retried_after_ms: u64) -> Operation {
+fn again_here(operation: ClientOperation, retried_after_ms: u64) -> ClientOperation {
     let mut operation = attempted(operation, Some(retried_after_ms));
     operation.attempt_mut().unwrap().first_asked = Some(ActorId(1));
     operation
@@ -41,7 +41,7 @@ fn remembering(record: &Record, dot: Dot<ActorId>) -> Record {
 
 /// Sends a retry to node 1, which holds `mine`. Returns the recipients and operation id of its
 /// pre-read.
-fn retried(mine: Option<&Record>, operation: Operation) -> (Bench, Vec<u64>, Op) {
+fn retried(mine: Option<&Record>, operation: ClientOperation) -> (Bench, Vec<u64>, Op) {
     let mut bench = Bench::node(1);
     bench.store.extend(mine.map(|record| (key("k"), record.clone())));
     bench.ask(operation);
@@ -50,8 +50,8 @@ fn retried(mine: Option<&Record>, operation: Operation) -> (Bench, Vec<u64>, Op)
     (bench, to, op)
 }
 
-fn holds(op: Op, record: Option<&Record>) -> Message {
-    Message::ReadReply { op, record: record.cloned() }
+fn holds(op: Op, record: Option<&Record>) -> Body {
+    Body::ReadReply { op, record: record.cloned() }
 }
 
 /// The record and operation id of the write sent to the log and two peers.
@@ -70,7 +70,7 @@ fn assert_indeterminate(bench: &mut Bench, why: &str) {
 }
 
 /// Sends a first attempt, whose pre-read finds `held` on node 2.
-fn first(operation: Operation, held: Option<&Record>) -> Bench {
+fn first(operation: ClientOperation, held: Option<&Record>) -> Bench {
     let mut bench = Bench::node(1);
     bench.ask(attempted(operation, None));
     let (to, op) = bench.asked();
@@ -86,7 +86,7 @@ fn the_first_attempt_stores_its_id_with_its_version() {
         let (record, op) = minted(&mut bench);
         let pairs: Vec<_> = record.attempts().collect();
         assert_eq!(pairs, [Attempted { dot: record.dot(), id: ID }]);
-        bench.peer(2, Message::WriteReply { op, newest: record.dot() });
+        bench.peer(2, Body::WriteReply { op, newest: record.dot() });
         bench.sync();
         assert_eq!(written(&bench.reply()).0, record.dot());
         // Another client's write preserves the id.
@@ -160,11 +160,11 @@ fn the_first_attempt_exceeds_all_acknowledged_versions_and_is_not_reminted() {
     let record = bench.log[1].2.clone();
     assert!(record.dot() > newer.dot());
     // Any newer version is now concurrent.
-    bench.peer(2, Message::WriteReply { op, newest: dot(500) });
+    bench.peer(2, Body::WriteReply { op, newest: dot(500) });
     bench.sync();
     let (dot_of, replicas) = written(&bench.reply());
     assert_eq!((dot_of, replicas.agreed), (record.dot(), 1));
-    bench.peer(3, Message::WriteReply { op, newest: record.dot() });
+    bench.peer(3, Body::WriteReply { op, newest: record.dot() });
     bench.assert_idle();
 }
 
@@ -202,7 +202,7 @@ fn a_retry_starts_the_write_if_its_only_coordinator_never_did() {
     bench.peer(2, holds(op, None));
     let (record, op) = minted(&mut bench);
     bench.sync();
-    bench.peer(2, Message::WriteReply { op, newest: record.dot() });
+    bench.peer(2, Body::WriteReply { op, newest: record.dot() });
     assert_eq!(written(&bench.reply()).0, record.dot());
     // The lost request arrives late, followed by another retry.
     bench.ask(attempted(put("k", "v", Level::Quorum), None));
@@ -219,7 +219,7 @@ fn a_retry_starts_the_write_if_its_only_coordinator_never_did() {
 
 #[test]
 fn a_retry_does_not_start_a_write_that_may_have_started_elsewhere_or_earlier() {
-    let other_process = |mut operation: Operation| {
+    let other_process = |mut operation: ClientOperation| {
         operation.attempt_mut().unwrap().first_asked = Some(ActorId(2));
         operation
     };
@@ -260,7 +260,7 @@ fn a_retry_without_a_read_quorum_is_indeterminate() {
 
     let (mut bench, _, op) = retried(None, again(put("k", "v", Level::Quorum)));
     bench.reject(2, op);
-    bench.handle(Input::Unsent { to: NodeId(3), op });
+    bench.handle(ShardInput::Unsent { to: NodeId(3), op });
     assert_indeterminate(&mut bench, "n2 and n3 failed");
     let (mut bench, ..) = retried(None, again(put("k", "v", Level::Quorum)));
     bench.wait(ms(1010));
@@ -296,7 +296,7 @@ fn a_causal_retry_finds_its_version_among_siblings() {
     let (to, op) = bench.asked();
     assert_eq!(to, [2], "the stale replica gets both siblings");
     bench.sync();
-    bench.peer(2, Message::WriteReply { op, newest: found.dot() });
+    bench.peer(2, Body::WriteReply { op, newest: found.dot() });
     assert_eq!(written(&bench.reply()).0, Dot { time: at(1), actor: ActorId(101) });
     assert_eq!(bench.hint_rows(), 0);
 }
@@ -324,7 +324,7 @@ fn a_write_without_a_pre_read_that_meets_a_newer_version_is_indeterminate() {
     bench.wait(ms(300));
     let (_, op) = bench.asked();
     bench.sync();
-    bench.peer(2, Message::WriteReply { op, newest: dot(400) });
+    bench.peer(2, Body::WriteReply { op, newest: dot(400) });
     let reply = bench.reply();
     assert_eq!(failure(&reply).kind, FailureKind::Indeterminate);
     assert!(failure(&reply).message.contains("a newer value"), "{}", failure(&reply).message);

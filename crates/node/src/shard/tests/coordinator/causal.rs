@@ -9,16 +9,17 @@ use crate::data::context;
 use crate::shard::Report;
 use crate::shard::tests::bench::*;
 use crate::{
-    ActorId, Copied, FailureKind, MAX_SIBLINGS, Message, Operation, Record, Response, StoredKey,
+    ActorId, Body, ClientOperation, ClientResponse, Copied, FailureKind, MAX_SIBLINGS, Record,
+    StoredKey,
 };
 
 fn cart() -> StoredKey {
     StoredKey::new(CARTS, PartitionId(0), b"k")
 }
 
-fn put_with(value: &str, context: &Bytes) -> Operation {
+fn put_with(value: &str, context: &Bytes) -> ClientOperation {
     match put("k", value, Level::One) {
-        Operation::Put { key, value, ttl_ms, level, .. } => Operation::Put {
+        ClientOperation::Put { key, value, ttl_ms, level, .. } => ClientOperation::Put {
             key,
             value,
             ttl_ms,
@@ -34,17 +35,17 @@ fn put_with(value: &str, context: &Bytes) -> Operation {
 }
 
 /// An idempotent import of a value.
-fn put_copy(value: &str, ends: Option<u64>, number: u32, at_ms: u64) -> Operation {
+fn put_copy(value: &str, ends: Option<u64>, number: u32, at_ms: u64) -> ClientOperation {
     let mut operation = put_with(value, &BLIND);
-    if let Operation::Put { copy, expires_at_ms, .. } = &mut operation {
+    if let ClientOperation::Put { copy, expires_at_ms, .. } = &mut operation {
         (*copy, *expires_at_ms) = (Some(Copied { number, at_ms }), ends);
     }
     operation
 }
 
-fn delete_with(context: &Bytes) -> Operation {
+fn delete_with(context: &Bytes) -> ClientOperation {
     match delete("k", Level::One) {
-        Operation::Delete { key, level, .. } => Operation::Delete {
+        ClientOperation::Delete { key, level, .. } => ClientOperation::Delete {
             key,
             level,
             context: context.clone(),
@@ -56,7 +57,7 @@ fn delete_with(context: &Bytes) -> Operation {
 }
 
 /// Writes, and waits until it is acknowledged.
-fn write(bench: &mut Bench, operation: Operation) -> Dot<ActorId> {
+fn write(bench: &mut Bench, operation: ClientOperation) -> Dot<ActorId> {
     bench.ask_in(CARTS, operation);
     bench.sync();
     let (dot, _) = written(&bench.reply());
@@ -67,7 +68,7 @@ fn write(bench: &mut Bench, operation: Operation) -> Dot<ActorId> {
 /// Reads the live values, newest first, and the context.
 fn read(bench: &mut Bench) -> (Vec<String>, Bytes) {
     bench.ask_in(CARTS, get("k", Level::One));
-    let Response::Value { record, context, as_of_ms, .. } = bench.reply() else {
+    let ClientResponse::Value { record, context, as_of_ms, .. } = bench.reply() else {
         panic!("expected a value")
     };
     bench.sent();
@@ -128,7 +129,7 @@ fn expired_siblings_do_not_count_against_blind_writes() {
     let mut bench = Bench::node(1);
     for n in 0..MAX_SIBLINGS {
         let mut operation = put_with(&format!("{n}"), &BLIND);
-        if let Operation::Put { ttl_ms, .. } = &mut operation {
+        if let ClientOperation::Put { ttl_ms, .. } = &mut operation {
             *ttl_ms = Some(500);
         }
         write(&mut bench, operation);
@@ -196,7 +197,7 @@ fn a_write_replaces_more_siblings_than_a_record_has_context_entries() {
     let (_, context) = read(&mut bench);
     bench.ask_in(CARTS, put_with("all", &context));
     bench.sync();
-    let Some((_, Message::Write { record, .. })) = bench.sent().pop() else { panic!("no write") };
+    let Some((_, Body::Write { record, .. })) = bench.sent().pop() else { panic!("no write") };
 
     let on_replica = crate::merge(siblings, Some(record)).unwrap();
     assert_eq!(texts(&on_replica, 0), ["all"]);
@@ -275,7 +276,7 @@ fn a_thousand_blind_writes_end_in_a_typed_error_and_a_context_helps() {
     for n in 0..1000 {
         bench.ask_in(CARTS, put_with(&format!("{n}"), &BLIND));
         bench.sync();
-        if let Response::Failed(failure) = bench.reply() {
+        if let ClientResponse::Failed(failure) = bench.reply() {
             assert_eq!(failure.kind, FailureKind::Precondition);
             assert!(failure.message.contains("100 siblings"), "{}", failure.message);
             refused += 1;
@@ -296,7 +297,7 @@ fn siblings_are_bounded_in_bytes_too() {
     let written = (0..100).take_while(|_| {
         bench.ask_in(CARTS, put_with(&large, &BLIND));
         bench.sync();
-        matches!(bench.reply(), Response::Written { .. })
+        matches!(bench.reply(), ClientResponse::Written { .. })
     });
     assert_eq!(written.count(), 13, "thirteen of these fit in 128 KiB");
 }
@@ -326,7 +327,7 @@ fn a_replica_acknowledges_once_all_siblings_are_durable() {
     bench.peer(2, their_write(1, cart(), theirs.clone()));
     assert_eq!(bench.sent(), []);
     bench.sync();
-    assert!(matches!(bench.sent()[..], [(2, Message::WriteReply { .. })]));
+    assert!(matches!(bench.sent()[..], [(2, Body::WriteReply { .. })]));
     assert_eq!(texts(&bench.store[&cart()], 0), ["theirs", "mine"]);
     // A duplicate write changes nothing and is acknowledged immediately.
     bench.peer(2, their_write(2, cart(), theirs));
@@ -343,36 +344,36 @@ fn only_fresh_versions_are_checked_for_clock_drift() {
     let (both, _) =
         Record::causal(Some(&old), &Context::new(), near, Some(b"near"), None, usize::MAX).unwrap();
     bench.peer(2, their_write(1, cart(), old.clone()));
-    assert!(matches!(bench.sent()[..], [(2, Message::Refused { .. })]));
+    assert!(matches!(bench.sent()[..], [(2, Body::Refused { .. })]));
     assert!(matches!(bench.reports()[..], [Report::ClockDrift { .. }]));
     // Repairs of old versions are accepted.
     bench.peer(
         2,
-        Message::Write {
+        Body::Write {
             op: their_op(2),
             key: cart(),
             record: old,
             minted: None,
-            stand_in_for: None,
+            fallback_for: None,
             relay: Vec::new(),
         },
     );
     bench.sync();
-    assert!(matches!(bench.sent()[..], [(2, Message::WriteReply { .. })]));
+    assert!(matches!(bench.sent()[..], [(2, Body::WriteReply { .. })]));
     assert_eq!(bench.reports(), []);
     bench.peer(
         2,
-        Message::Write {
+        Body::Write {
             op: their_op(3),
             key: cart(),
             record: both,
             minted: Some(near.time),
-            stand_in_for: None,
+            fallback_for: None,
             relay: Vec::new(),
         },
     );
     bench.sync();
-    assert!(matches!(bench.sent()[..], [(2, Message::WriteReply { .. })]));
+    assert!(matches!(bench.sent()[..], [(2, Body::WriteReply { .. })]));
     // A version from the future neither blocks other writes nor prevents its replacement.
     let (values, seen) = read(&mut bench);
     assert_eq!(values, ["far", "near"]);
@@ -389,7 +390,7 @@ fn a_record_of_the_other_mode_is_rejected() {
         Record::causal(None, &Context::new(), dot(0), Some(b"v"), None, usize::MAX).unwrap();
     for (key, record) in [(cart(), record(0, "v")), (key("k"), causal)] {
         bench.peer(2, their_write(1, key, record));
-        assert!(matches!(bench.sent()[..], [(2, Message::Refused { .. })]));
+        assert!(matches!(bench.sent()[..], [(2, Body::Refused { .. })]));
     }
     bench.assert_idle();
 }
@@ -402,8 +403,8 @@ fn a_read_merges_the_siblings_of_all_responses() {
     let (nodes, op) = bench.asked();
     let (theirs, _) =
         Record::causal(None, &Context::new(), dot(5), Some(b"theirs"), None, usize::MAX).unwrap();
-    bench.peer(nodes[0], Message::ReadReply { op, record: Some(theirs) });
-    let Response::Value { record, replicas, context, .. } = bench.reply() else {
+    bench.peer(nodes[0], Body::ReadReply { op, record: Some(theirs) });
+    let ClientResponse::Value { record, replicas, context, .. } = bench.reply() else {
         panic!("expected a value")
     };
     assert_eq!(texts(&record.unwrap(), 0), ["theirs", "mine"]);
@@ -413,7 +414,7 @@ fn a_read_merges_the_siblings_of_all_responses() {
     let repairs = bench.sent();
     assert!(matches!(
         &repairs[..],
-        [(_, Message::Write { record, minted: None, .. })] if record.versions().count() == 2
+        [(_, Body::Write { record, minted: None, .. })] if record.versions().count() == 2
     ));
     assert_eq!(bench.log.len(), 1, "both replicas are repaired");
     bench.sync();

@@ -2,10 +2,10 @@
 
 use kvorum_quorum::Level;
 
-use crate::shard::Input;
+use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
 use crate::shard::tests::hints::appended;
-use crate::{Failure, FailureKind, Message, NodeId, Op, PeerShard, Record, ShardIndex};
+use crate::{Body, FailureKind, NodeId, Op, PeerShard, Record, RequestError, ShardIndex};
 
 /// Node 1 in `dc`, with 2 and 3; the other data centre has 4, 5 and 6.
 fn node(me: u64, down: &[u64]) -> Bench {
@@ -22,7 +22,7 @@ fn writes(bench: &mut Bench) -> (Vec<(u64, Vec<u64>)>, Option<Op>) {
     let sent = bench.sent();
     let op = sent.first().map(|(_, message)| message.op());
     let write = |(node, message)| match message {
-        Message::Write { relay, stand_in_for: None, .. } => {
+        Body::Write { relay, fallback_for: None, .. } => {
             (node, relay.into_iter().map(|node| node.0).collect())
         }
         other => panic!("{other:?} is not a write"),
@@ -32,7 +32,7 @@ fn writes(bench: &mut Bench) -> (Vec<(u64, Vec<u64>)>, Option<Op>) {
 
 fn acked(bench: &mut Bench, nodes: &[u64], op: Op, record: &Record) {
     for node in nodes {
-        bench.peer(*node, Message::WriteReply { op, newest: record.dot() });
+        bench.peer(*node, Body::WriteReply { op, newest: record.dot() });
     }
 }
 
@@ -59,20 +59,20 @@ fn a_remote_data_centre_gets_one_copy_to_relay() {
 fn relayed_writes_are_acknowledged_to_the_coordinator() {
     let coordinator = PeerShard { node: NodeId(1), shard: ShardIndex(3) };
     let (record, minted) = (record(0, "v"), Some(at(0)));
-    let relayed = Message::Relayed {
+    let relayed = Body::Relayed {
         coordinator,
         op: their_op(1),
         key: key("k"),
         record: record.clone(),
         minted,
     };
-    let ack = Message::WriteReply { op: their_op(1), newest: record.dot() };
+    let ack = Body::WriteReply { op: their_op(1), newest: record.dot() };
 
     let mut bench = node(4, &[]);
     // Non-replicas are skipped.
     let relay = [5, 6, 8].map(NodeId).to_vec();
     let (record, op) = (record.clone(), their_op(1));
-    bench.peer(1, Message::Write { op, key: key("k"), record, minted, stand_in_for: None, relay });
+    bench.peer(1, Body::Write { op, key: key("k"), record, minted, fallback_for: None, relay });
     assert_eq!(
         bench.sent(),
         [(5, relayed.clone()), (6, relayed.clone())],
@@ -90,11 +90,11 @@ fn relayed_writes_are_acknowledged_to_the_coordinator() {
     // Rejections also go to the coordinator, not the relay.
     let mut bench = node(7, &[]);
     bench.peer(4, relayed.clone());
-    assert!(matches!(bench.sent()[..], [(1, Message::Refused { .. })]));
+    assert!(matches!(bench.sent()[..], [(1, Body::Refused { .. })]));
     let mut bench = node(5, &[]);
-    bench.handle(Input::LogFailed(crate::StoreError::Io("no space".into())));
+    bench.handle(ShardInput::LogFailed(crate::StoreError::Io("no space".into())));
     bench.peer(4, relayed);
-    assert!(matches!(bench.sent()[..], [(1, Message::Refused { .. })]));
+    assert!(matches!(bench.sent()[..], [(1, Body::Refused { .. })]));
 }
 
 #[test]
@@ -102,8 +102,8 @@ fn when_the_relay_fails_the_others_get_the_write_from_the_coordinator() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 4] = [
         |bench, op| bench.reject(4, op),
-        |bench, op| bench.handle(Input::Unsent { to: NodeId(4), op }),
-        |bench, _| bench.handle(Input::PeerLost(NodeId(4))),
+        |bench, op| bench.handle(ShardInput::Unsent { to: NodeId(4), op }),
+        |bench, _| bench.handle(ShardInput::PeerLost(NodeId(4))),
         |bench, _| bench.down(&[4]),
     ];
     for fail in ways {
@@ -135,7 +135,7 @@ fn a_relay_failure_does_not_resend_to_replicas_that_acknowledged() {
 #[test]
 fn local_quorum_does_not_wait_for_remote_replicas_and_hints_them_later() {
     let mut bench = node(1, &[]);
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     bench.ask(put("k", "v", Level::LocalQuorum));
     let (_, op) = writes(&mut bench);
     let record = bench.log[0].2.clone();
@@ -176,8 +176,8 @@ fn each_quorum_needs_both_data_centres_and_names_missing_replicas() {
     let mut bench = node(1, &[4]);
     bench.ask(put("k", "v", Level::EachQuorum));
     let (_, op) = writes(&mut bench);
-    let failure_there = Failure::new(FailureKind::Overloaded, "busy");
-    bench.peer(6, Message::Refused { op: op.unwrap(), failure: failure_there });
+    let failure_there = RequestError::new(FailureKind::Overloaded, "busy");
+    bench.peer(6, Body::Refused { op: op.unwrap(), failure: failure_there });
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Indeterminate);
 }
 
@@ -188,7 +188,7 @@ fn reads_ask_their_own_data_centre_first_however_fast_the_other_is() {
     {
         let mut bench = node(1, &[]);
         for (node, latency) in [(2, 80), (3, 90), (4, 9), (5, 4), (6, 1)] {
-            *bench.shard.common.peers.latency_of(NodeId(node)) =
+            *bench.shard.parts.cx.peers_mut().latency_of(NodeId(node)) =
                 kvorum_quorum::Latency::new(ms(latency));
         }
         bench.ask(get("k", level));
@@ -213,7 +213,7 @@ fn fallbacks_in_the_same_data_centre_are_preferred() {
         let sent = bench.sent();
         let stand_ins: Vec<u64> = sent
             .iter()
-            .filter(|(_, message)| matches!(message, Message::Write { stand_in_for: Some(_), .. }))
+            .filter(|(_, message)| matches!(message, Body::Write { fallback_for: Some(_), .. }))
             .map(|(node, _)| *node)
             .collect();
         assert_eq!(stand_ins, [expected]);
@@ -228,20 +228,20 @@ fn an_unresponsive_relay_is_bypassed() {
     assert_eq!(to, [2, 3, 4]);
     let newest = bench.log[0].2.dot();
     bench.sync();
-    bench.peer(2, Message::WriteReply { op, newest });
+    bench.peer(2, Body::WriteReply { op, newest });
     bench.wait(ms(900));
     for (node, _) in bench.sent() {
-        bench.peer(node, Message::WriteReply { op, newest });
+        bench.peer(node, Body::WriteReply { op, newest });
     }
-    assert!(matches!(bench.reply(), crate::Response::Written { .. }), "5 and 6 are healthy");
+    assert!(matches!(bench.reply(), crate::ClientResponse::Written { .. }), "5 and 6 are healthy");
 }
 
 #[test]
 fn local_quorum_refers_to_the_data_centre_that_received_the_request() {
     // Node 7 is not a replica, and shares a data centre with 1, 2 and 3.
     let rejected = |op| {
-        let failure = Failure::new(FailureKind::Rejected, "2 and 3 are down");
-        Message::ForwardReply { op, response: crate::Response::Failed(failure) }
+        let failure = RequestError::new(FailureKind::Rejected, "2 and 3 are down");
+        Body::ForwardReply { op, response: crate::ClientResponse::Failed(failure) }
     };
     let mut bench = node(7, &[2, 3]);
     bench.ask(strict(put("k", "v", Level::LocalQuorum)));
@@ -271,7 +271,7 @@ fn local_quorum_without_local_replicas_becomes_quorum() {
     });
     bench.ask(put("k", "v", Level::LocalQuorum));
     let sent = bench.sent();
-    let [(_, Message::Forward { request, .. })] = &sent[..] else { panic!("{sent:?}") };
+    let [(_, Body::Forward { request, .. })] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!(request.operation, put("k", "v", Level::Quorum));
 }
 
@@ -283,7 +283,7 @@ fn the_write_back_of_a_strict_read_intersects_the_next_read_at_its_level() {
     bench.ask(strict(get("k", Level::Quorum)));
     let (to, op) = bench.asked();
     assert_eq!(to, [2, 3, 4]);
-    to.iter().for_each(|node| bench.peer(*node, Message::ReadReply { op, record: None }));
+    to.iter().for_each(|node| bench.peer(*node, Body::ReadReply { op, record: None }));
     let (to, op) = bench.asked();
     assert_eq!(to, [2, 3, 4]);
     acked(&mut bench, &[2], op, &newest);
@@ -298,7 +298,7 @@ fn a_data_centre_with_one_of_its_replicas_uses_the_global_quorum_by_default() {
         let setup = Setup { me: 4, layout: Some(incomplete_centre()), ..Setup::default() };
         let mut bench = Bench::new(setup);
         let mut request = put("k", "v", Level::One);
-        if let crate::Operation::Put { level, .. } = &mut request {
+        if let crate::ClientOperation::Put { level, .. } = &mut request {
             *level = None;
         }
         bench.ask_in(keyspace, request);

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
-use crate::shard::{Input, Report};
-use crate::{Attempt, FailureKind, Message, NodeId, Op, Operation, Replicas, Response};
+use crate::shard::{Report, ShardInput};
+use crate::{Attempt, Body, ClientOperation, ClientResponse, FailureKind, NodeId, Op, Replicas};
 
-fn an_answer() -> Response {
-    Response::Value {
+fn an_answer() -> ClientResponse {
+    ClientResponse::Value {
         record: None,
         context: Bytes::new(),
         as_of_ms: 0,
@@ -17,7 +17,7 @@ fn an_answer() -> Response {
 }
 
 /// A non-replica that has forwarded `operation`, with the recipient and operation id.
-fn forwarded(operation: Operation) -> (Bench, u64, Op) {
+fn forwarded(operation: ClientOperation) -> (Bench, u64, Op) {
     let mut bench = Bench::node(4);
     bench.ask(operation);
     let (to, op) = bench.asked();
@@ -33,7 +33,7 @@ fn a_request_is_forwarded_to_one_replica_and_its_response_returned() {
         let mut bench = Bench::node(4);
         let request = bench.ask(operation.clone());
         let mut sent = bench.sent();
-        let Some((node, Message::Forward { op, request: sent_request })) = sent.pop() else {
+        let Some((node, Body::Forward { op, request: sent_request })) = sent.pop() else {
             panic!("{sent:?}")
         };
         assert_eq!(sent, [], "to one only");
@@ -44,10 +44,10 @@ fn a_request_is_forwarded_to_one_replica_and_its_response_returned() {
             sent_request.timeout
         );
         let other = node % 3 + 1;
-        bench.peer(other, Message::ForwardReply { op, response: an_answer() });
+        bench.peer(other, Body::ForwardReply { op, response: an_answer() });
         assert_eq!(bench.replies(), [], "that node was not the recipient");
-        bench.peer(node, Message::ForwardReply { op, response: an_answer() });
-        bench.peer(node, Message::ForwardReply { op, response: an_answer() });
+        bench.peer(node, Body::ForwardReply { op, response: an_answer() });
+        bench.peer(node, Body::ForwardReply { op, response: an_answer() });
         assert_eq!(bench.replies(), [(request, an_answer())]);
         bench.wait(ms(2000));
         bench.assert_idle();
@@ -60,14 +60,14 @@ fn an_unsent_request_tries_each_replica_in_turn() {
         let (mut bench, first, op) = forwarded(strict(operation));
         let mut asked = vec![first];
         for _ in 0..2 {
-            bench.handle(Input::Unsent { to: NodeId(*asked.last().unwrap()), op });
+            bench.handle(ShardInput::Unsent { to: NodeId(*asked.last().unwrap()), op });
             asked.extend(bench.asked().0);
         }
         asked.sort_unstable();
         assert_eq!(asked, [1, 2, 3]);
-        bench.handle(Input::Unsent { to: NodeId(1), op });
-        bench.handle(Input::Unsent { to: NodeId(2), op });
-        bench.handle(Input::Unsent { to: NodeId(3), op });
+        bench.handle(ShardInput::Unsent { to: NodeId(1), op });
+        bench.handle(ShardInput::Unsent { to: NodeId(2), op });
+        bench.handle(ShardInput::Unsent { to: NodeId(3), op });
         assert_eq!(failure(&bench.reply()).kind, FailureKind::Rejected);
         assert_eq!(bench.reports().len(), 3);
         bench.assert_idle();
@@ -78,7 +78,7 @@ fn an_unsent_request_tries_each_replica_in_turn() {
 fn a_lost_write_is_indeterminate_and_a_lost_read_is_retried_elsewhere() {
     type Lose = fn(&mut Bench, u64);
     let ways: [Lose; 2] = [
-        |bench, node| bench.handle(Input::PeerLost(NodeId(node))),
+        |bench, node| bench.handle(ShardInput::PeerLost(NodeId(node))),
         |bench, node| bench.down(&[node]),
     ];
     for lose in ways {
@@ -95,7 +95,7 @@ fn a_lost_write_is_indeterminate_and_a_lost_read_is_retried_elsewhere() {
         let (to, again) = bench.asked();
         assert_ne!(to, [node]);
         assert_eq!(again, op);
-        bench.peer(to[0], Message::ForwardReply { op, response: an_answer() });
+        bench.peer(to[0], Body::ForwardReply { op, response: an_answer() });
         assert_eq!(bench.reply(), an_answer());
         bench.assert_idle();
     }
@@ -122,8 +122,8 @@ fn a_rejected_request_tries_the_next_replica_and_returns_the_last_error() {
     let mut bench = Bench::node(5);
     bench.ask(put("k", "v", Level::Quorum));
     let reject = |op, why: &str| {
-        let failure = crate::Failure::new(FailureKind::Rejected, why);
-        Message::ForwardReply { op, response: Response::Failed(failure) }
+        let failure = crate::RequestError::new(FailureKind::Rejected, why);
+        Body::ForwardReply { op, response: ClientResponse::Failed(failure) }
     };
     let mut asked = Vec::new();
     for why in ["its clock", "its disk", "its name"] {
@@ -149,9 +149,9 @@ fn an_overload_error_is_passed_to_the_client() {
 fn a_request_is_forwarded_once_and_not_again() {
     let mut bench = Bench::node(4);
     let request = request(put("k", "v", Level::One), ms(500));
-    bench.peer(5, Message::Forward { op: their_op(1), request });
+    bench.peer(5, Body::Forward { op: their_op(1), request: request.into() });
     let sent = bench.sent();
-    let [(5, Message::ForwardReply { op, response })] = &sent[..] else { panic!("{sent:?}") };
+    let [(5, Body::ForwardReply { op, response })] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!((*op, failure(response).kind), (their_op(1), FailureKind::Rejected));
     bench.assert_idle();
 }
@@ -160,14 +160,14 @@ fn a_request_is_forwarded_once_and_not_again() {
 fn a_replica_coordinates_for_the_node_that_forwarded() {
     let mut bench = Bench::node(1);
     let request = request(put("k", "v", Level::Quorum), ms(500));
-    bench.peer(4, Message::Forward { op: their_op(1), request });
+    bench.peer(4, Body::Forward { op: their_op(1), request: request.into() });
     let (to, op) = bench.asked();
     assert_eq!(to, [2, 3]);
     let newest = bench.log[0].2.dot();
     bench.sync();
-    bench.peer(3, Message::WriteReply { op, newest });
+    bench.peer(3, Body::WriteReply { op, newest });
     let sent = bench.sent();
-    let [(4, Message::ForwardReply { op, response })] = &sent[..] else { panic!("{sent:?}") };
+    let [(4, Body::ForwardReply { op, response })] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!(*op, their_op(1));
     assert_eq!(written(response).1.answered, 2);
     bench.assert_idle();
@@ -190,7 +190,7 @@ fn with_no_replica_up_a_request_is_rejected() {
 #[test]
 fn a_write_rejected_for_overload_can_be_retried() {
     let mut operation = put("k", "v", Level::Quorum);
-    if let Operation::Put { attempt, .. } = &mut operation {
+    if let ClientOperation::Put { attempt, .. } = &mut operation {
         *attempt = Some(Attempt { id: 7, retried_after_ms: None, first_asked: None });
     }
     let (mut bench, node, op) = forwarded(operation.clone());
@@ -205,7 +205,7 @@ fn a_replica_with_a_stalled_disk_is_not_chosen_to_coordinate() {
     let mut bench = Bench::node(4);
     let mut view = crate::View::clone(bench.shard.view());
     view.conditions.stalled_disks = [NodeId(1), NodeId(3)].into();
-    bench.handle(Input::View(view.into()));
+    bench.handle(ShardInput::View(view.into()));
     for _ in 0..3 {
         bench.ask(put("k", "v", Level::Quorum));
         assert_eq!(bench.asked().0, [2]);

@@ -4,15 +4,15 @@ use bytes::Bytes;
 use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
-use crate::shard::{Input, Report, StoreError};
-use crate::{FailureKind, Message, NodeId, Op, Operation, Record, Replicas};
+use crate::shard::{Report, ShardInput, StoreError};
+use crate::{Body, ClientOperation, FailureKind, NodeId, Op, Record, Replicas};
 
-fn holds(op: Op, record: &Record) -> Message {
-    Message::ReadReply { op, record: Some(record.clone()) }
+fn holds(op: Op, record: &Record) -> Body {
+    Body::ReadReply { op, record: Some(record.clone()) }
 }
 
-fn lacks(op: Op) -> Message {
-    Message::ReadReply { op, record: None }
+fn lacks(op: Op) -> Body {
+    Body::ReadReply { op, record: None }
 }
 
 fn replicas(wanted: u8, answered: u8, agreed: u8) -> Replicas {
@@ -115,10 +115,10 @@ fn deleted_and_expired_values_are_absent() {
 fn a_value_lives_as_long_as_its_ttl() {
     let mut bench = Bench::node(1);
     for (ttl_ms, expires) in [(250, WALL + 250), (u64::MAX, u64::MAX)] {
-        let Operation::Put { key, value, level, .. } = put("k", "v", Level::One) else {
+        let ClientOperation::Put { key, value, level, .. } = put("k", "v", Level::One) else {
             unreachable!()
         };
-        bench.ask(Operation::Put {
+        bench.ask(ClientOperation::Put {
             key,
             value,
             level,
@@ -158,8 +158,8 @@ fn a_failed_or_slow_replica_is_replaced_by_the_next() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 5] = [
         |bench, op| bench.reject(2, op),
-        |bench, op| bench.handle(Input::Unsent { to: NodeId(2), op }),
-        |bench, _| bench.handle(Input::PeerLost(NodeId(2))),
+        |bench, op| bench.handle(ShardInput::Unsent { to: NodeId(2), op }),
+        |bench, _| bench.handle(ShardInput::PeerLost(NodeId(2))),
         |bench, _| bench.down(&[2]),
         |bench, _| bench.wait(ms(60)),
     ];
@@ -183,7 +183,7 @@ fn a_broken_connection_does_not_exclude_a_replica_not_yet_queried() {
     let mut bench = Bench::node(1);
     bench.ask(get("k", Level::Quorum));
     let (_, op) = bench.asked();
-    bench.handle(Input::PeerLost(NodeId(3)));
+    bench.handle(ShardInput::PeerLost(NodeId(3)));
     bench.reject(2, op);
     assert_eq!(bench.asked(), (vec![3], op));
     bench.peer(3, lacks(op));
@@ -277,7 +277,7 @@ fn peer_failure_reports_are_rate_limited() {
     for _ in 0..100 {
         bench.ask(get("k", Level::Quorum));
         let (_, op) = bench.asked();
-        bench.handle(Input::Unsent { to: NodeId(2), op });
+        bench.handle(ShardInput::Unsent { to: NodeId(2), op });
         let (_, op) = bench.asked();
         bench.peer(3, lacks(op));
     }
@@ -285,6 +285,6 @@ fn peer_failure_reports_are_rate_limited() {
     bench.wait(ms(100));
     bench.ask(get("k", Level::Quorum));
     let (_, op) = bench.asked();
-    bench.handle(Input::Unsent { to: NodeId(2), op });
+    bench.handle(ShardInput::Unsent { to: NodeId(2), op });
     assert_eq!(bench.reports(), [Report::PeerFailed(NodeId(2))]);
 }

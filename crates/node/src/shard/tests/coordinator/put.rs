@@ -3,11 +3,11 @@
 use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
-use crate::shard::{Input, Report};
-use crate::{FailureKind, Message, NodeId, Replicas};
+use crate::shard::{Report, ShardInput};
+use crate::{Body, FailureKind, NodeId, Replicas};
 
-fn ack(op: crate::Op, record: &crate::Record) -> Message {
-    Message::WriteReply { op, newest: record.dot() }
+fn ack(op: crate::Op, record: &crate::Record) -> Body {
+    Body::WriteReply { op, newest: record.dot() }
 }
 
 /// The last appended record.
@@ -187,8 +187,8 @@ fn a_write_fails_as_soon_as_its_quorum_is_impossible() {
     type Fail = fn(&mut Bench, u64, crate::Op);
     let ways: [Fail; 4] = [
         |bench, node, op| bench.reject(node, op),
-        |bench, node, op| bench.handle(Input::Unsent { to: NodeId(node), op }),
-        |bench, node, _| bench.handle(Input::PeerLost(NodeId(node))),
+        |bench, node, op| bench.handle(ShardInput::Unsent { to: NodeId(node), op }),
+        |bench, node, _| bench.handle(ShardInput::PeerLost(NodeId(node))),
         |bench, node, _| bench.down(if node == 2 { &[2] } else { &[2, 3] }),
     ];
     for fail in ways {
@@ -212,8 +212,8 @@ fn an_acknowledgement_still_counts_after_its_peer_is_lost() {
     let (_, op) = bench.asked();
     let record = minted(&bench);
     bench.peer(2, ack(op, &record));
-    bench.handle(Input::PeerLost(NodeId(2)));
-    bench.handle(Input::PeerLost(NodeId(3)));
+    bench.handle(ShardInput::PeerLost(NodeId(2)));
+    bench.handle(ShardInput::PeerLost(NodeId(3)));
     bench.sync();
     assert_eq!(written(&bench.reply()).1.answered, 2);
     bench.assert_idle();

@@ -3,14 +3,14 @@
 use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
-use crate::shard::{Input, Report};
-use crate::{FailureKind, Message, NodeId, Op, Record, Replicas, Response};
+use crate::shard::{Report, ShardInput};
+use crate::{Body, ClientResponse, FailureKind, NodeId, Op, Record, Replicas};
 
 const LONG: &str = "a value that is longer than the sixty-four bytes up to which a record is sent \
                     rather than compared";
 
-fn holds(op: Op, record: Option<&Record>) -> Message {
-    Message::ReadReply { op, record: record.cloned() }
+fn holds(op: Op, record: Option<&Record>) -> Body {
+    Body::ReadReply { op, record: record.cloned() }
 }
 
 fn agreed(wanted: u8, agreed: u8) -> Replicas {
@@ -27,9 +27,7 @@ fn repairs_as(bench: &mut Bench) -> (Vec<(u64, Record)>, Option<Op>) {
     let sent = bench.sent();
     let op = sent.first().map(|(_, message)| message.op());
     let repair = |(node, message)| match message {
-        Message::Write { record, minted: None, stand_in_for: None, relay, .. }
-            if relay.is_empty() =>
-        {
+        Body::Write { record, minted: None, fallback_for: None, relay, .. } if relay.is_empty() => {
             (node, record)
         }
         other => panic!("{other:?} is not a repair"),
@@ -60,11 +58,11 @@ fn stale_replicas_are_repaired_after_the_response() {
     bench.sync();
     assert_eq!(bench.store[&key("k")], new, "this node was behind, too");
     for (node, message) in
-        [(3, Message::WriteReply { op, newest: new.dot() }), (2, holds(op, Some(&old)))]
+        [(3, Body::WriteReply { op, newest: new.dot() }), (2, holds(op, Some(&old)))]
     {
         bench.peer(node, message);
     }
-    bench.handle(Input::Unsent { to: NodeId(3), op });
+    bench.handle(ShardInput::Unsent { to: NodeId(3), op });
     assert_eq!(bench.reports(), [Report::PeerFailed(NodeId(3))]);
     bench.assert_idle();
 }
@@ -106,13 +104,13 @@ fn a_long_record_is_compared_and_a_short_one_sent() {
         let known = is_compared.then(|| held.digest());
         for (_, message) in &sent {
             assert!(
-                matches!(message, Message::Read { known: digest, .. } if *digest == known),
+                matches!(message, Body::Read { known: digest, .. } if *digest == known),
                 "{message:?}"
             );
         }
         let op = sent[0].1.op();
         if is_compared {
-            bench.peer(2, Message::ReadSame { op });
+            bench.peer(2, Body::ReadSame { op });
             bench.peer(3, holds(op, Some(&record(-50, LONG))));
             let (found, replicas) = value(&bench.reply());
             assert_eq!(
@@ -135,9 +133,9 @@ fn no_digest_is_sent_while_the_local_read_is_pending() {
     bench.hold_reads = true;
     bench.ask(get("k", Level::Quorum));
     let sent = bench.sent();
-    assert!(matches!(sent[..], [(2, Message::Read { known: None, .. })]), "{sent:?}");
+    assert!(matches!(sent[..], [(2, Body::Read { known: None, .. })]), "{sent:?}");
     // `ReadSame` is ignored if no digest was sent.
-    bench.peer(2, Message::ReadSame { op: sent[0].1.op() });
+    bench.peer(2, Body::ReadSame { op: sent[0].1.op() });
     bench.release();
     assert_eq!(bench.replies(), []);
 }
@@ -147,15 +145,15 @@ fn a_replica_confirms_only_a_matching_digest() {
     let (mine, other) = (record(0, LONG), record(1, LONG));
     let mut bench = Bench::node(2);
     for (slot, known, expected) in [
-        (1, &mine, Message::ReadSame { op: their_op(1) }),
-        (2, &other, Message::ReadReply { op: their_op(2), record: Some(mine.clone()) }),
+        (1, &mine, Body::ReadSame { op: their_op(1) }),
+        (2, &other, Body::ReadReply { op: their_op(2), record: Some(mine.clone()) }),
     ] {
         bench.store.insert(key("k"), mine.clone());
-        let read = |name| Message::Read {
+        let read = |name| Body::Read {
             op: their_op(slot),
             key: key(name),
             known: Some(known.digest()),
-            stand_in_for: None,
+            fallback_for: None,
         };
         bench.peer(1, read("k"));
         assert_eq!(bench.sent(), [(1, expected)]);
@@ -165,10 +163,10 @@ fn a_replica_confirms_only_a_matching_digest() {
     // A digest is confirmed only once the record is durable.
     bench.peer(1, their_write(3, key("k"), other.clone()));
     let known = Some(other.digest());
-    bench.peer(3, Message::Read { op: their_op(4), key: key("k"), known, stand_in_for: None });
+    bench.peer(3, Body::Read { op: their_op(4), key: key("k"), known, fallback_for: None });
     assert_eq!(bench.sent(), []);
     bench.sync();
-    assert!(bench.sent().contains(&(3, Message::ReadSame { op: their_op(4) })));
+    assert!(bench.sent().contains(&(3, Body::ReadSame { op: their_op(4) })));
 }
 
 #[test]
@@ -181,7 +179,7 @@ fn a_strict_read_responds_once_w_replicas_hold_its_result() {
     assert_eq!((sent, bench.replies()), (vec![(2, new.clone())], vec![]));
     bench.peer(2, holds(op, Some(&new)));
     assert_eq!(bench.replies(), [], "a late read response does not count for the write-back");
-    bench.peer(2, Message::WriteReply { op: repair.unwrap(), newest: new.dot() });
+    bench.peer(2, Body::WriteReply { op: repair.unwrap(), newest: new.dot() });
     assert_eq!(value(&bench.reply()), (Some("new".into()), agreed(2, 2)));
     bench.assert_idle();
 }
@@ -202,8 +200,8 @@ fn a_write_back_uses_another_replica_when_one_fails() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 3] = [
         |bench, op| bench.reject(2, op),
-        |bench, op| bench.handle(Input::Unsent { to: NodeId(2), op }),
-        |bench, _| bench.handle(Input::PeerLost(NodeId(2))),
+        |bench, op| bench.handle(ShardInput::Unsent { to: NodeId(2), op }),
+        |bench, _| bench.handle(ShardInput::PeerLost(NodeId(2))),
     ];
     for fail in ways {
         let new = record(0, "new");
@@ -214,7 +212,7 @@ fn a_write_back_uses_another_replica_when_one_fails() {
         assert_eq!(sent, [(2, new.clone())]);
         fail(&mut bench, op);
         assert_eq!((repairs(&mut bench), bench.replies()), (vec![(3, new.clone())], vec![]));
-        bench.peer(3, Message::WriteReply { op, newest: new.dot() });
+        bench.peer(3, Body::WriteReply { op, newest: new.dot() });
         assert_eq!(value(&bench.reply()).1, agreed(2, 2));
         // With no replica left, the read fails and names the missing ones.
         let (mut bench, _, op) = strictly_read(Some(&new));
@@ -244,7 +242,7 @@ fn a_write_back_timeout_fails_the_strict_read() {
         message.contains("durable on 2 of 3 replicas, but it is on 1; n2 did not respond in time"),
         "{message}"
     );
-    bench.peer(2, Message::WriteReply { op, newest: dot(0) });
+    bench.peer(2, Body::WriteReply { op, newest: dot(0) });
     bench.assert_idle();
 }
 
@@ -260,7 +258,7 @@ fn an_absent_key_needs_no_repair() {
     bench.peer(2, holds(op, Some(&record(-50, "old"))));
     let (sent, op) = repairs_as(&mut bench);
     assert_eq!((sent, bench.replies()), (vec![(2, gone.clone())], vec![]));
-    bench.peer(2, Message::WriteReply { op: op.unwrap(), newest: gone.dot() });
+    bench.peer(2, Body::WriteReply { op: op.unwrap(), newest: gone.dot() });
     assert_eq!(value(&bench.reply()).0, None);
 }
 
@@ -274,7 +272,7 @@ fn measured() -> Bench {
         bench.peer(3, holds(op, None));
         bench.wait(ms(36));
         bench.peer(2, holds(op, None));
-        assert!(matches!(bench.reply(), Response::Value { .. }));
+        assert!(matches!(bench.reply(), ClientResponse::Value { .. }));
     }
     bench
 }
@@ -294,7 +292,8 @@ fn reads_prefer_the_fastest_replica_and_hedge_within_a_budget() {
         bench.peer(3, holds(op, None));
         bench.reply();
         // Keep the slow response from raising the estimate.
-        *bench.shard.common.peers.latency_of(NodeId(3)) = kvorum_quorum::Latency::new(ms(4));
+        *bench.shard.parts.cx.peers_mut().latency_of(NodeId(3)) =
+            kvorum_quorum::Latency::new(ms(4));
     }
     let count = |reads: &[usize]| reads.iter().sum::<usize>();
     assert_eq!(count(&hedged[..16]), 16, "the saved budget is spent first");
@@ -305,7 +304,7 @@ fn reads_prefer_the_fastest_replica_and_hedge_within_a_budget() {
 #[test]
 fn hedged_requests_are_not_latency_samples() {
     let mut bench = measured();
-    let before = *bench.shard.common.peers.latency_of(NodeId(2));
+    let before = *bench.shard.parts.cx.peers_mut().latency_of(NodeId(2));
     bench.ask(get("k", Level::Quorum));
     let (_, op) = bench.asked();
     bench.wait(ms(100));
@@ -313,9 +312,9 @@ fn hedged_requests_are_not_latency_samples() {
     bench.wait(ms(100));
     bench.peer(2, holds(op, None));
     bench.reply();
-    assert_eq!(*bench.shard.common.peers.latency_of(NodeId(2)), before);
+    assert_eq!(*bench.shard.parts.cx.peers_mut().latency_of(NodeId(2)), before);
     assert!(
-        bench.shard.common.peers.latency_of(NodeId(3)).p95() >= ms(200),
+        bench.shard.parts.cx.peers_mut().latency_of(NodeId(3)).p95() >= ms(200),
         "the unresponsive replica is now known to be slow"
     );
 }

@@ -5,11 +5,11 @@ use kvorum_quorum::Level;
 use kvorum_vclock::{Dot, Timestamp};
 
 use crate::shard::tests::bench::*;
-use crate::shard::{Input, StoreError};
-use crate::{ActorId, FailureKind, Message, Op, Record, Replicas};
+use crate::shard::{ShardInput, StoreError};
+use crate::{ActorId, Body, FailureKind, Op, Record, Replicas};
 
-fn newest(op: Op, newest: Dot<ActorId>) -> Message {
-    Message::WriteReply { op, newest }
+fn newest(op: Op, newest: Dot<ActorId>) -> Body {
+    Body::WriteReply { op, newest }
 }
 
 fn minted(bench: &Bench) -> Record {
@@ -175,7 +175,7 @@ fn nothing_is_appended_again_after_the_log_failed() {
     bench.ask(put("k", "v", Level::Quorum));
     let (_, first) = bench.asked();
     bench.sync();
-    bench.handle(Input::LogFailed(StoreError::Io("no space".to_owned())));
+    bench.handle(ShardInput::LogFailed(StoreError::Io("no space".to_owned())));
     bench.peer(2, newest(first, dot(100)));
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Indeterminate);
     assert_eq!(bench.log.len(), 0);

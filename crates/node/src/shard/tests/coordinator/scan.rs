@@ -6,10 +6,10 @@ use kvorum_ring::PartitionId;
 
 use crate::request::Scan;
 use crate::shard::tests::bench::*;
-use crate::{FailureKind, Message, Op, Operation, Record, Response, StoredKey};
+use crate::{Body, ClientOperation, ClientResponse, FailureKind, Op, Record, StoredKey};
 
-fn scan(prefix: &'static str, after: Option<&'static str>, limit_bytes: u32) -> Operation {
-    Operation::Scan(Scan {
+fn scan(prefix: &'static str, after: Option<&'static str>, limit_bytes: u32) -> ClientOperation {
+    ClientOperation::Scan(Scan {
         partition: PARTITION,
         prefix: Bytes::from_static(prefix.as_bytes()),
         after: after.map(|after| Bytes::from_static(after.as_bytes())),
@@ -24,12 +24,12 @@ fn row(name: &str, record: &Record) -> (StoredKey, Record) {
     (key(name), record.clone())
 }
 
-fn page(op: Op, rows: &[(StoredKey, Record)], more: bool) -> Message {
-    Message::ScanReply { op, rows: rows.to_vec(), more, digest: None }
+fn page(op: Op, rows: &[(StoredKey, Record)], more: bool) -> Body {
+    Body::ScanReply { op, rows: rows.to_vec(), more, digest: None }
 }
 
-fn found(response: &Response) -> (Vec<String>, Option<String>) {
-    let Response::Page { rows, next, .. } = response else {
+fn found(response: &ClientResponse) -> (Vec<String>, Option<String>) {
+    let ClientResponse::Page { rows, next, .. } = response else {
         panic!("expected a page, not {response:?}")
     };
     let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
@@ -83,16 +83,16 @@ fn paging_returns_every_key_once() {
     }
     let (mut returned, mut after, mut pages) = (Vec::new(), None, 0);
     loop {
-        let Operation::Scan(mut request) = scan("k", None, 200) else { unreachable!() };
+        let ClientOperation::Scan(mut request) = scan("k", None, 200) else { unreachable!() };
         request.after = after;
-        bench.ask(Operation::Scan(request));
+        bench.ask(ClientOperation::Scan(request));
         for (_, message) in bench.sent() {
             peer.peer(1, message);
         }
         for (_, message) in peer.sent() {
             bench.peer(2, message);
         }
-        let Response::Page { rows, next, .. } = bench.reply() else { panic!("a page") };
+        let ClientResponse::Page { rows, next, .. } = bench.reply() else { panic!("a page") };
         let bytes: usize = rows
             .iter()
             .map(|(name, record)| {
@@ -116,9 +116,9 @@ fn a_page_respects_the_entry_limit() {
     let mut bench = Bench::node(1);
     bench.store.extend(["a", "b", "c"].map(|name| row(name, &record(-1, "v"))));
     for (limit, next) in [(0, Some("a")), (2, Some("b")), (3, None), (9, None)] {
-        let Operation::Scan(mut request) = scan("", None, 4096) else { unreachable!() };
+        let ClientOperation::Scan(mut request) = scan("", None, 4096) else { unreachable!() };
         (request.limit_rows, request.level) = (Some(limit), Some(Level::One));
-        bench.ask(Operation::Scan(request));
+        bench.ask(ClientOperation::Scan(request));
         assert_eq!(found(&bench.reply()).1.as_deref(), next);
     }
 }
@@ -138,9 +138,9 @@ fn a_page_with_more_but_no_resume_key_counts_as_a_failure() {
 fn a_cursor_beyond_the_prefix_finds_nothing() {
     let mut bench = Bench::node(1);
     bench.store.extend(["a", "b", "c"].map(|name| row(name, &record(-1, "v"))));
-    let Operation::Scan(mut request) = scan("a", Some("b"), 4096) else { unreachable!() };
+    let ClientOperation::Scan(mut request) = scan("a", Some("b"), 4096) else { unreachable!() };
     request.level = Some(Level::One);
-    bench.ask(Operation::Scan(request));
+    bench.ask(ClientOperation::Scan(request));
     assert_eq!(found(&bench.reply()), (vec![], None));
 }
 
@@ -148,9 +148,9 @@ fn a_cursor_beyond_the_prefix_finds_nothing() {
 fn a_partition_that_does_not_exist_is_invalid() {
     let mut bench = Bench::node(1);
     for partition in [1, u16::MAX] {
-        let Operation::Scan(mut request) = scan("", None, 4096) else { unreachable!() };
+        let ClientOperation::Scan(mut request) = scan("", None, 4096) else { unreachable!() };
         request.partition = PartitionId(partition);
-        bench.ask(Operation::Scan(request));
+        bench.ask(ClientOperation::Scan(request));
         assert_eq!(failure(&bench.reply()).kind, FailureKind::Invalid);
     }
     bench.assert_idle();

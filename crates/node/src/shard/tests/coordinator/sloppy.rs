@@ -4,28 +4,28 @@ use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
 use crate::shard::tests::hints::{appended, reported_queues, started};
-use crate::shard::{HintQueue, Input, Report};
-use crate::{ActorId, FailureKind, Message, NodeId, Op, Record, Replicas};
+use crate::shard::{HintQueue, Report, ShardInput};
+use crate::{ActorId, Body, FailureKind, NodeId, Op, Record, Replicas};
 
 /// Takes the requests sent to fallbacks, each with the replica that it substitutes for.
 fn fallback_requests(bench: &mut Bench) -> Vec<(u64, u64, Op)> {
     let fallback_write = |(node, message)| match message {
-        Message::Write { op, stand_in_for: Some(target), minted: Some(_), .. }
-        | Message::Read { op, stand_in_for: Some(target), .. } => Some((node, target.0, op)),
+        Body::Write { op, fallback_for: Some(target), minted: Some(_), .. }
+        | Body::Read { op, fallback_for: Some(target), .. } => Some((node, target.0, op)),
         _ => None,
     };
     bench.sent().into_iter().filter_map(fallback_write).collect()
 }
 
 /// Another coordinator's write that uses this node as a fallback for `target`.
-fn fallback_write(slot: u32, record: &Record, target: u64) -> Message {
-    let (minted, stand_in_for) = (Some(record.time()), Some(NodeId(target)));
-    Message::Write {
+fn fallback_write(slot: u32, record: &Record, target: u64) -> Body {
+    let (minted, fallback_for) = (Some(record.time()), Some(NodeId(target)));
+    Body::Write {
         op: their_op(slot),
         key: key("k"),
         record: record.clone(),
         minted,
-        stand_in_for,
+        fallback_for,
         relay: vec![],
     }
 }
@@ -34,8 +34,8 @@ fn fallbacks(down: &[u64]) -> Setup {
     Setup { fallbacks: true, down: down.to_vec(), ..Setup::default() }
 }
 
-fn holds(op: Op, record: Option<Record>) -> Message {
-    Message::ReadReply { op, record }
+fn holds(op: Op, record: Option<Record>) -> Body {
+    Body::ReadReply { op, record }
 }
 
 fn sloppy(wanted: u8, answered: u8, agreed: u8) -> Replicas {
@@ -56,7 +56,7 @@ fn a_fallback_replaces_a_down_replica_and_counts_towards_the_quorum() {
     let record = bench.log[0].2.clone();
     bench.sync();
     assert_eq!(bench.replies(), []);
-    bench.peer(4, Message::WriteReply { op, newest: record.dot() });
+    bench.peer(4, Body::WriteReply { op, newest: record.dot() });
     assert_eq!(written(&bench.reply()), (record.dot(), sloppy(2, 2, 2)));
     assert!(matches!(reported_queues(&mut bench)[..], [HintQueue { target: NodeId(3), .. }]));
     bench.assert_idle();
@@ -67,8 +67,8 @@ fn a_failed_fallback_is_replaced_until_none_is_left() {
     type Fail = fn(&mut Bench, u64, Op);
     let ways: [Fail; 4] = [
         |bench, node, op| bench.reject(node, op),
-        |bench, node, op| bench.handle(Input::Unsent { to: NodeId(node), op }),
-        |bench, node, _| bench.handle(Input::PeerLost(NodeId(node))),
+        |bench, node, op| bench.handle(ShardInput::Unsent { to: NodeId(node), op }),
+        |bench, node, _| bench.handle(ShardInput::PeerLost(NodeId(node))),
         |bench, node, _| bench.down(if node == 4 { &[2, 3, 4] } else { &[2, 3, 4, 5] }),
     ];
     for fail in ways {
@@ -130,9 +130,9 @@ fn a_late_replica_response_makes_the_write_non_sloppy() {
     bench.sync();
     bench.wait(ms(260));
     let (_, _, op) = fallback_requests(&mut bench)[0];
-    bench.peer(3, Message::WriteReply { op, newest: record.dot() });
+    bench.peer(3, Body::WriteReply { op, newest: record.dot() });
     assert_eq!(written(&bench.reply()).1, Replicas { sloppy: false, ..sloppy(2, 2, 2) });
-    bench.peer(4, Message::WriteReply { op, newest: record.dot() });
+    bench.peer(4, Body::WriteReply { op, newest: record.dot() });
     assert_eq!(
         (bench.shard.settling(), appended(&bench)),
         (0, vec![]),
@@ -145,7 +145,7 @@ fn a_late_replica_response_makes_the_write_non_sloppy() {
 fn a_non_replica_forwards_while_a_replica_is_up_and_otherwise_acts_as_fallback() {
     let mut bench = started(Setup { me: 4, ..fallbacks(&[1, 2]) });
     bench.ask(put("k", "v", Level::Quorum));
-    assert!(matches!(bench.sent()[..], [(3, Message::Forward { .. })]));
+    assert!(matches!(bench.sent()[..], [(3, Body::Forward { .. })]));
     bench.down(&[1, 2, 3]);
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Indeterminate);
 
@@ -159,7 +159,7 @@ fn a_non_replica_forwards_while_a_replica_is_up_and_otherwise_acts_as_fallback()
         assert_eq!(owed.len(), 1, "the coordinator is itself the fallback for one replica");
         assert!((1..=3).contains(&owed[0]) && owed[0] != other);
         let newest = bench.log.back().unwrap().2.dot();
-        bench.peer(5, Message::WriteReply { op, newest });
+        bench.peer(5, Body::WriteReply { op, newest });
         assert_eq!(bench.replies(), [], "the local hint is not durable yet");
         bench.sync();
         assert_eq!(written(&bench.reply()), (newest, sloppy(2, 2, 2)));
@@ -178,11 +178,11 @@ fn a_node_without_a_replica_whose_forwards_are_not_sent_coordinates_itself() {
     bench.ask(put("k", "v", Level::One));
     for _ in 0..3 {
         let (to, op) = bench.asked();
-        bench.handle(Input::Unsent { to: NodeId(to[0]), op });
+        bench.handle(ShardInput::Unsent { to: NodeId(to[0]), op });
     }
     let (to, op) = bench.asked();
     assert_eq!(to.len(), 3, "as coordinator, the node tries all replicas again");
-    to.iter().for_each(|node| bench.handle(Input::Unsent { to: NodeId(*node), op }));
+    to.iter().for_each(|node| bench.handle(ShardInput::Unsent { to: NodeId(*node), op }));
     bench.sync();
     assert_eq!(written(&bench.reply()).1, sloppy(1, 1, 1));
 }
@@ -197,10 +197,7 @@ fn a_fallback_stores_the_write_as_a_hint_and_reports_its_newest_version() {
             assert_eq!(bench.sent(), [], "not before it is durable");
             bench.sync();
         }
-        assert_eq!(
-            bench.sent(),
-            [(1, Message::WriteReply { op: their_op(slot), newest: new.dot() })]
-        );
+        assert_eq!(bench.sent(), [(1, Body::WriteReply { op: their_op(slot), newest: new.dot() })]);
     }
     assert_eq!((bench.pairs(), bench.hint_rows()), (vec![], 2));
     assert!(matches!(
@@ -209,16 +206,16 @@ fn a_fallback_stores_the_write_as_a_hint_and_reports_its_newest_version() {
     ));
     bench.peer(1, fallback_write(3, &new, 5));
     assert!(
-        matches!(bench.sent()[..], [(1, Message::Refused { .. })]),
+        matches!(bench.sent()[..], [(1, Body::Refused { .. })]),
         "node 5 holds no replica of it"
     );
 
     // A read returns the key's hints for any replica, and none of other keys.
-    let read = |slot, name, target| Message::Read {
+    let read = |slot, name, target| Body::Read {
         op: their_op(slot),
         key: key(name),
         known: None,
-        stand_in_for: Some(NodeId(target)),
+        fallback_for: Some(NodeId(target)),
     };
     for (slot, name, target, expected) in
         [(4, "k", 3, Some(&new)), (5, "k", 2, Some(&new)), (6, "other", 3, None)]
@@ -235,7 +232,7 @@ fn a_fallback_with_full_hint_storage_rejects_writes() {
     let limits = crate::Limits { hints, ..crate::Limits::default() };
     let mut bench = started(Setup { me: 4, limits, ..fallbacks(&[1, 2, 3]) });
     bench.peer(1, fallback_write(1, &record(0, "v"), 3));
-    assert!(matches!(bench.sent()[..], [(1, Message::Refused { .. })]));
+    assert!(matches!(bench.sent()[..], [(1, Body::Refused { .. })]));
     // Nor can it be a fallback for its own writes.
     bench.ask(put("k", "v", Level::One));
     let asked = fallback_requests(&mut bench);
@@ -297,7 +294,7 @@ fn a_fallback_without_a_hint_does_not_count_at_level_all() {
     let (node, _, op) = fallback_requests(&mut bench)[0];
     bench.peer(2, holds(op, None));
     bench.peer(node, holds(op, None));
-    bench.handle(Input::Unsent { to: NodeId(3), op });
+    bench.handle(ShardInput::Unsent { to: NodeId(3), op });
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Rejected);
 }
 
@@ -343,12 +340,12 @@ fn a_non_replica_reads_its_own_hints() {
 }
 
 /// A non-replica that coordinates a request itself after every forward has failed.
-fn after_failed_forwards(operation: crate::Operation) -> Bench {
+fn after_failed_forwards(operation: crate::ClientOperation) -> Bench {
     let mut bench = started(Setup { me: 4, ..fallbacks(&[]) });
     bench.ask(operation);
     for _ in 0..3 {
         let (nodes, op) = bench.asked();
-        bench.handle(Input::Unsent { to: NodeId(nodes[0]), op });
+        bench.handle(ShardInput::Unsent { to: NodeId(nodes[0]), op });
     }
     bench
 }
@@ -360,7 +357,7 @@ fn a_coordinator_accepts_its_own_fallback_write_after_its_clock_steps_back() {
     assert_eq!(replicas.len(), 3, "all replicas are tried again");
     bench.now.unix_ms -= 60_000;
     for node in replicas {
-        bench.handle(Input::Unsent { to: NodeId(node), op });
+        bench.handle(ShardInput::Unsent { to: NodeId(node), op });
     }
     bench.sync();
     let replicas = written(&bench.reply()).1;
@@ -386,7 +383,7 @@ fn a_distant_replica_gets_its_round_trip_and_a_stalled_fallback_comes_last() {
         let mut view = crate::View::clone(bench.shard.view());
         view.conditions.round_trips = [2, 3].map(|node| (NodeId(node), ms(400))).into();
         view.conditions.stalled_disks.insert(NodeId(4));
-        bench.handle(Input::View(view.into()));
+        bench.handle(ShardInput::View(view.into()));
         bench.ask(operation);
         bench.sync();
         bench.wait(ms(400));

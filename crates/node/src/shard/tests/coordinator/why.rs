@@ -5,24 +5,23 @@ use kvorum_quorum::Level;
 
 use crate::shard::StoreError;
 use crate::shard::tests::bench::*;
-use crate::{Explanation, Message, NodeId, Op, Operation, Record, Response};
+use crate::{Body, ClientOperation, ClientResponse, Explanation, NodeId, Op, Record};
 
-pub(in crate::shard::tests) fn why() -> Operation {
-    Operation::Why { key: Bytes::from_static(b"k") }
+pub(in crate::shard::tests) fn why() -> ClientOperation {
+    ClientOperation::Why { key: Bytes::from_static(b"k") }
 }
 
 /// The recipients and operation ids of the replica query and the hint query.
 pub(in crate::shard::tests) fn questions(bench: &mut Bench) -> ((Vec<u64>, Op), (Vec<u64>, Op)) {
     let sent = bench.sent();
-    let of = |sort: fn(&Message) -> bool| {
+    let of = |sort: fn(&Body) -> bool| {
         let asked: Vec<_> = sent.iter().filter(|(_, message)| sort(message)).collect();
         let op = asked.first().expect("a request was sent").1.op();
         assert!(asked.iter().all(|(_, message)| message.op() == op), "{asked:?}");
         (asked.iter().map(|(node, _)| *node).collect::<Vec<_>>(), op)
     };
-    let reads =
-        of(|message| matches!(message, Message::Read { known: None, stand_in_for: None, .. }));
-    let hints = of(|message| matches!(message, Message::ReadHints { .. }));
+    let reads = of(|message| matches!(message, Body::Read { known: None, fallback_for: None, .. }));
+    let hints = of(|message| matches!(message, Body::ReadHints { .. }));
     assert_eq!(sent.len(), reads.0.len() + hints.0.len(), "{sent:?}");
     assert_ne!(reads.1, hints.1);
     (reads, hints)
@@ -31,14 +30,14 @@ pub(in crate::shard::tests) fn questions(bench: &mut Bench) -> ((Vec<u64>, Op), 
 /// Responds from `nodes` that they have no hints.
 pub(in crate::shard::tests) fn keep_nothing(bench: &mut Bench, nodes: &[u64], op: Op) {
     for node in nodes {
-        bench.peer(*node, Message::HintsReply { op, hints: Vec::new() });
+        bench.peer(*node, Body::HintsReply { op, hints: Vec::new() });
     }
 }
 
 /// Takes the only reply.
 pub(in crate::shard::tests) fn explanation(bench: &mut Bench) -> Explanation {
     match bench.reply() {
-        Response::Why(explanation) => explanation,
+        ClientResponse::Why(explanation) => explanation,
         other => panic!("expected an explanation, not {other:?}"),
     }
 }
@@ -55,7 +54,7 @@ fn every_replica_is_queried_and_listed() {
     let ((nodes, op), (members, hints)) = questions(&mut bench);
     assert_eq!(nodes, [2, 3]);
     keep_nothing(&mut bench, &members, hints);
-    bench.peer(2, Message::ReadReply { op, record: None });
+    bench.peer(2, Body::ReadReply { op, record: None });
     assert_eq!(bench.replies(), [], "one replica has not responded");
     bench.reject(3, op);
     let expected =
@@ -81,7 +80,7 @@ fn an_unresponsive_replica_does_not_block_the_other_results() {
     bench.hold_reads = false;
     bench.release();
     keep_nothing(&mut bench, &members, hints);
-    bench.peer(2, Message::ReadReply { op, record: Some(record(0, "theirs")) });
+    bench.peer(2, Body::ReadReply { op, record: Some(record(0, "theirs")) });
     bench.wait(ms(2900));
     assert_eq!(bench.replies(), []);
     bench.wait(ms(200));
@@ -100,8 +99,8 @@ fn pending_writes_are_awaited_and_a_non_replica_can_coordinate() {
     bench.ask(why());
     let ((_, op), (members, hints)) = questions(&mut bench);
     keep_nothing(&mut bench, &members, hints);
-    bench.peer(2, Message::ReadReply { op, record: None });
-    bench.peer(3, Message::ReadReply { op, record: None });
+    bench.peer(2, Body::ReadReply { op, record: None });
+    bench.peer(3, Body::ReadReply { op, record: None });
     assert_eq!(bench.replies().len(), 0);
     bench.sync();
     assert_eq!(bench.replies().len(), 2);
@@ -112,7 +111,7 @@ fn pending_writes_are_awaited_and_a_non_replica_can_coordinate() {
     assert_eq!((nodes.len(), members.len()), (3, 4));
     keep_nothing(&mut outsider, &members, hints);
     for node in nodes {
-        outsider.peer(node, Message::ReadReply { op, record: None });
+        outsider.peer(node, Body::ReadReply { op, record: None });
     }
     let explanation = explanation(&mut outsider);
     assert!(

@@ -5,8 +5,8 @@ use kvorum_quorum::Level;
 use super::why::{explanation, keep_nothing, questions, why};
 use crate::shard::tests::bench::*;
 use crate::shard::tests::hints::started;
-use crate::shard::{Input, StoreError};
-use crate::{Explanation, KeptHint, Message, NodeId, Op, Outline, Record};
+use crate::shard::{ShardInput, StoreError};
+use crate::{Body, Explanation, KeptHint, NodeId, Op, Outline, Record};
 
 /// A hint for `target` that contains `record`.
 fn hint(target: u64, owed: bool, record: &Record) -> KeptHint {
@@ -18,7 +18,7 @@ fn hint(target: u64, owed: bool, record: &Record) -> KeptHint {
 }
 
 fn respond_with_hints(bench: &mut Bench, node: u64, op: Op, hints: &[KeptHint]) {
-    bench.peer(node, Message::HintsReply { op, hints: hints.to_vec() });
+    bench.peer(node, Body::HintsReply { op, hints: hints.to_vec() });
 }
 
 /// The listed hints, each with the node that stores it.
@@ -41,24 +41,24 @@ fn silent(explanation: &Explanation) -> Vec<u64> {
 /// Responds from `nodes` that they have no record.
 fn hold_nothing(bench: &mut Bench, nodes: &[u64], op: Op) {
     for node in nodes {
-        bench.peer(*node, Message::ReadReply { op, record: None });
+        bench.peer(*node, Body::ReadReply { op, record: None });
     }
 }
 
 /// Stores a durable write on this node as a fallback for `target`.
 fn fallback_write(bench: &mut Bench, target: u64, record: &Record) {
-    let (minted, stand_in_for) = (Some(record.time()), Some(NodeId(target)));
-    let write = Message::Write {
+    let (minted, fallback_for) = (Some(record.time()), Some(NodeId(target)));
+    let write = Body::Write {
         op: their_op(1),
         key: key("k"),
         record: record.clone(),
         minted,
-        stand_in_for,
+        fallback_for,
         relay: vec![],
     };
     bench.peer(5, write);
     bench.sync();
-    assert!(matches!(bench.sent()[..], [(5, Message::WriteReply { .. })]));
+    assert!(matches!(bench.sent()[..], [(5, Body::WriteReply { .. })]));
 }
 
 #[test]
@@ -123,16 +123,16 @@ fn local_hints_are_listed_for_replicas_and_fallbacks() {
 fn a_member_lists_its_durable_hints_even_while_recovering() {
     for recovering in [vec![], vec![1]] {
         let mut bench = started(Setup { down: vec![2, 3], recovering, ..Setup::default() });
-        bench.peer(4, Message::ReadHints { op: their_op(1), key: key("k") });
-        assert_eq!(bench.sent(), [(4, Message::HintsReply { op: their_op(1), hints: vec![] })]);
+        bench.peer(4, Body::ReadHints { op: their_op(1), key: key("k") });
+        assert_eq!(bench.sent(), [(4, Body::HintsReply { op: their_op(1), hints: vec![] })]);
         bench.ask(put("k", "v", Level::One));
         let written = bench.log[0].2.clone();
         bench.sent();
-        bench.peer(4, Message::ReadHints { op: their_op(2), key: key("k") });
+        bench.peer(4, Body::ReadHints { op: their_op(2), key: key("k") });
         assert_eq!(bench.sent(), [], "it is not durable");
         bench.sync();
         let mut sent = bench.sent();
-        let Some((4, Message::HintsReply { op, hints })) = sent.pop() else { panic!("{sent:?}") };
+        let Some((4, Body::HintsReply { op, hints })) = sent.pop() else { panic!("{sent:?}") };
         assert_eq!(op, their_op(2));
         assert_eq!(hints, [hint(3, false, &written), hint(2, false, &written)]);
     }
@@ -146,11 +146,11 @@ fn counted_and_best_effort_hints_are_listed_separately_and_per_key() {
     let spare = bench.log[0].2.clone();
     bench.sync();
     bench.sent();
-    bench.peer(4, Message::ReadHints { op: their_op(1), key: key("other") });
-    bench.peer(4, Message::ReadHints { op: their_op(2), key: key("k") });
+    bench.peer(4, Body::ReadHints { op: their_op(1), key: key("other") });
+    bench.peer(4, Body::ReadHints { op: their_op(2), key: key("k") });
     let hints = vec![hint(3, true, &record(0, "owed")), hint(3, false, &spare)];
     let replies = [(1, vec![]), (2, hints)]
-        .map(|(op, hints)| (4, Message::HintsReply { op: their_op(op), hints }));
+        .map(|(op, hints)| (4, Body::HintsReply { op: their_op(op), hints }));
     assert_eq!(bench.sent(), replies);
 }
 
@@ -158,9 +158,9 @@ fn counted_and_best_effort_hints_are_listed_separately_and_per_key() {
 fn a_store_error_fails_the_hint_query() {
     let mut bench = started(Setup::default());
     bench.hold_reads = true;
-    bench.peer(4, Message::ReadHints { op: their_op(1), key: key("k") });
+    bench.peer(4, Body::ReadHints { op: their_op(1), key: key("k") });
     bench.fail_load(StoreError::Io("gone".to_owned()));
-    assert!(matches!(&bench.sent()[..], [(4, Message::Refused { op, .. })] if *op == their_op(1)));
+    assert!(matches!(&bench.sent()[..], [(4, Body::Refused { op, .. })] if *op == their_op(1)));
 
     bench.ask(why());
     let ((nodes, op), (members, hints)) = questions(&mut bench);
@@ -177,8 +177,8 @@ fn an_unresponsive_member_is_named_without_affecting_other_results() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 5] = [
         |bench, op| bench.reject(4, op),
-        |bench, op| bench.handle(Input::Unsent { to: NodeId(4), op }),
-        |bench, _| bench.handle(Input::PeerLost(NodeId(4))),
+        |bench, op| bench.handle(ShardInput::Unsent { to: NodeId(4), op }),
+        |bench, _| bench.handle(ShardInput::PeerLost(NodeId(4))),
         |bench, _| bench.down(&[4]),
         |bench, _| bench.wait(ms(510)),
     ];
@@ -212,7 +212,7 @@ fn a_lost_replica_fails_both_queries() {
     let ((_, op), (_, hints)) = questions(&mut bench);
     hold_nothing(&mut bench, &[2], op);
     keep_nothing(&mut bench, &[2, 4, 5], hints);
-    bench.handle(Input::PeerLost(NodeId(3)));
+    bench.handle(ShardInput::PeerLost(NodeId(3)));
     let explanation = explanation(&mut bench);
     assert!(
         explanation.replicas[2].held.as_ref().unwrap_err().contains("disconnected"),
@@ -247,11 +247,11 @@ fn the_first_response_counts_and_late_ones_are_ignored() {
     respond_with_hints(&mut bench, 4, hints, &[hint(2, true, &record(0, "first"))]);
     respond_with_hints(&mut bench, 4, hints, &[hint(2, true, &record(1, "second"))]);
     bench.reject(4, hints);
-    bench.handle(Input::PeerLost(NodeId(4)));
+    bench.handle(ShardInput::PeerLost(NodeId(4)));
     // Responses to the other query, or from a node that was not queried.
     respond_with_hints(&mut bench, 5, op, &[hint(2, true, &record(0, "astray"))]);
     respond_with_hints(&mut bench, 77, hints, &[hint(2, true, &record(0, "stranger"))]);
-    bench.peer(5, Message::ReadReply { op: hints, record: Some(record(0, "astray")) });
+    bench.peer(5, Body::ReadReply { op: hints, record: Some(record(0, "astray")) });
     keep_nothing(&mut bench, &[2, 3], hints);
     hold_nothing(&mut bench, &nodes, op);
     assert_eq!(bench.replies(), [], "node 5 has not responded yet");
@@ -287,7 +287,7 @@ fn down_members_are_named_but_queried_only_if_they_are_replicas() {
     assert_eq!(members, [2, 3, 4]);
     hold_nothing(&mut bench, &nodes, op);
     keep_nothing(&mut bench, &[2, 4], hints);
-    bench.handle(Input::Unsent { to: NodeId(3), op: hints });
+    bench.handle(ShardInput::Unsent { to: NodeId(3), op: hints });
     assert_eq!(silent(&explanation(&mut bench)), [3, 5]);
     bench.reports();
     bench.assert_idle();

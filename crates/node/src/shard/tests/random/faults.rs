@@ -63,7 +63,7 @@ impl World {
         self.nodes[node].scans.clear();
         let lost = |call: &&mut Call| call.node == node && call.completed.is_none();
         self.calls.iter_mut().filter(lost).for_each(|call| call.is_lost = true);
-        self.handle(node, Input::Started);
+        self.handle(node, ShardInput::Started);
     }
 
     /// Updates a node's view of which nodes are reachable.
@@ -74,7 +74,7 @@ impl World {
         if view_spec.down != down {
             view_spec.down = down;
             let view = view_spec.view();
-            self.handle(node, Input::View(view));
+            self.handle(node, ShardInput::View(view));
         }
     }
 }

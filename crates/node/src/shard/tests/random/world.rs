@@ -7,9 +7,12 @@ use kvorum_quorum::Level;
 use kvorum_vclock::Timestamp;
 
 use super::super::super::*;
-use super::super::bench::{ROW, ViewSpec, catalog, get, layout, ms, put, request, strict};
+use super::super::bench::{ROW, ViewSpec, catalog, get, layout, ms, options, put, request, strict};
 use super::faults::{Faults, Random};
-use crate::{ActorId, KeyRange, Record, ShardIndex};
+use crate::{
+    ActorId, Body, ClientOperation, ClientResponse, KeyRange, NodeId, Now, Op, PeerMessage,
+    PeerShard, Record, ShardIndex, StoredKey,
+};
 
 pub(super) struct Node {
     pub(super) shard: Shard,
@@ -29,7 +32,7 @@ pub(super) struct Call {
     pub(super) is_strict: bool,
     pub(super) value: Option<String>,
     pub(super) invoked: u64,
-    pub(super) completed: Option<(u64, Response)>,
+    pub(super) completed: Option<(u64, ClientResponse)>,
     /// Whether the receiving node has crashed since.
     pub(super) is_lost: bool,
 }
@@ -44,7 +47,7 @@ pub(super) struct World {
     processes: u64,
     pub(super) nodes: Vec<Node>,
     /// Messages in flight, with sender and recipient.
-    bag: Vec<(PeerShard, NodeId, Message)>,
+    bag: Vec<(PeerShard, NodeId, PeerMessage)>,
     pub(super) calls: Vec<Call>,
     /// Peak number of hint rows.
     pub(super) most_hints: usize,
@@ -94,7 +97,7 @@ impl World {
             });
         }
         if faults.absence {
-            (0..world.nodes.len()).for_each(|node| world.handle(node, Input::Started));
+            (0..world.nodes.len()).for_each(|node| world.handle(node, ShardInput::Started));
         }
         world
     }
@@ -112,7 +115,7 @@ impl World {
             limits: Limits { repair_every: None, ..Limits::default() },
             seed: self.random.next(),
         };
-        Shard::new(config, view_spec.view())
+        Shard::with_options(options(config), view_spec.view())
     }
 
     pub(super) fn now(&self, node: usize) -> Now {
@@ -121,34 +124,35 @@ impl World {
         Now { elapsed: self.elapsed, unix_ms }
     }
 
-    pub(super) fn handle(&mut self, node: usize, input: Input) {
+    pub(super) fn handle(&mut self, node: usize, input: ShardInput) {
         let (now, mut effects) = (self.now(node), Vec::new());
-        self.nodes[node].shard.handle(now, input, &mut effects);
+        self.nodes[node].shard.step(now, input, &mut effects);
         self.perform(node, effects);
     }
 
-    fn perform(&mut self, node: usize, effects: Vec<Effect>) {
+    fn perform(&mut self, node: usize, effects: Vec<ShardEffect>) {
         let me = PeerShard { node: NodeId(node as u64 + 1), shard: ShardIndex(0) };
         for effect in effects {
             match effect {
-                Effect::Reply { to, response } => {
+                ShardEffect::Reply { to, response } => {
                     let call = &mut self.calls[to.request as usize];
                     assert!(call.completed.is_none(), "request {} gets only one reply", to.request);
                     call.completed = Some((self.step, response));
                 }
-                Effect::Send { to, message, .. } => self.bag.push((me, to.node, message)),
-                Effect::Append { seq, key, record } => {
+                ShardEffect::Send { to, message, .. } => self.bag.push((me, to.node, message)),
+                ShardEffect::Append { seq, key, record } => {
                     self.nodes[node].log.push_back((seq, key, Some(record)));
                 }
-                Effect::Erase { seq, key } => self.nodes[node].log.push_back((seq, key, None)),
-                Effect::Load { op, key, .. } => {
+                ShardEffect::Erase { seq, key } => self.nodes[node].log.push_back((seq, key, None)),
+                ShardEffect::Load { op, key, .. } => {
                     self.nodes[node].loads.push((op, key));
-                    self.handle(node, Input::Loading { op });
+                    self.handle(node, ShardInput::Loading { op });
                 }
-                Effect::Scan { op, range, limit_bytes, .. } => {
+                ShardEffect::Scan { op, range, limit_bytes, .. } => {
                     self.nodes[node].scans.push((op, range, limit_bytes));
                 }
-                Effect::Report(_) => {}
+                ShardEffect::Report(_) | ShardEffect::GcReport(_) => {}
+                ShardEffect::DeleteRanges(_) => unreachable!("range deletes are off"),
             }
         }
     }
@@ -164,7 +168,7 @@ impl World {
         let operation = if is_strict { strict(operation) } else { operation };
         self.invoke(key, node, is_strict, value, operation);
         if self.random.one_in(4) {
-            self.invoke(key, node, false, None, Operation::Why { key: Bytes::from(name) });
+            self.invoke(key, node, false, None, ClientOperation::Why { key: name.into() });
         }
     }
 
@@ -174,7 +178,7 @@ impl World {
         node: usize,
         is_strict: bool,
         value: Option<String>,
-        operation: Operation,
+        operation: ClientOperation,
     ) {
         let from = ClientRef { session: 0, request: self.calls.len() as u64 };
         self.calls.push(Call {
@@ -186,7 +190,7 @@ impl World {
             completed: None,
             is_lost: false,
         });
-        self.handle(node, Input::Client { from, request: request(operation, ms(500)) });
+        self.handle(node, ShardInput::Client { from, request: request(operation, ms(500)) });
     }
 
     /// Delivers, drops or duplicates a message in flight.
@@ -198,24 +202,24 @@ impl World {
         let (from, to, message) = self.bag.swap_remove(at);
         let (sender, receiver) = (from.node.0 as usize - 1, to.0 as usize - 1);
         // Forwarded requests are not idempotent, and real streams never duplicate them.
-        let may_repeat = !matches!(message, Message::Forward { .. });
+        let may_repeat = !matches!(*message.0, Body::Forward { .. });
         if self.faults.repetition && may_repeat && self.random.one_in(8) {
             self.bag.push((from, to, message.clone()));
         }
         let is_cut = self.nodes[sender].is_down || self.nodes[receiver].is_down;
         if is_cut || self.faults.loss && self.random.one_in(12) {
             if message.is_request() && self.random.one_in(2) {
-                self.handle(sender, Input::Unsent { to, op: message.op() });
+                self.handle(sender, ShardInput::Unsent { to, op: message.op() });
             }
             return;
         }
-        self.handle(receiver, Input::Peer { from, row: ROW, until: Duration::MAX, message });
+        self.handle(receiver, ShardInput::Peer { from, row: ROW, until: Duration::MAX, message });
     }
 
     fn sync(&mut self, node: usize) {
         let some = self.random.below(self.nodes[node].log.len() + 1);
         if let Some(seq) = self.store(node, some) {
-            self.handle(node, Input::Durable(seq));
+            self.handle(node, ShardInput::Durable(seq));
         }
     }
 
@@ -237,10 +241,13 @@ impl World {
         let at = self.random.below((loads.len() + scans.len()).max(1));
         let input = if at < loads.len() {
             let (op, key) = loads.swap_remove(at);
-            Input::Loaded { op, result: Ok(store.get(&key).cloned()) }
+            ShardInput::Loaded { op, result: Ok(store.get(&key).cloned()) }
         } else if !scans.is_empty() {
             let (op, range, limit_bytes) = scans.swap_remove(at - loads.len());
-            Input::Scanned { op, result: Ok(super::super::bench::page(store, &range, limit_bytes)) }
+            ShardInput::Scanned {
+                op,
+                result: Ok(super::super::bench::page(store, &range, limit_bytes)),
+            }
         } else {
             return;
         };
@@ -251,9 +258,7 @@ impl World {
         self.elapsed += span;
         for node in 0..self.nodes.len() {
             if self.nodes[node].shard.next_timeout().is_some_and(|at| at <= self.elapsed) {
-                let (now, mut effects) = (self.now(node), Vec::new());
-                self.nodes[node].shard.handle_timeout(now, &mut effects);
-                self.perform(node, effects);
+                self.handle(node, ShardInput::Timeout);
             }
         }
         self.most_hints = self.most_hints.max(self.hints());
@@ -271,7 +276,7 @@ impl World {
             _ if self.faults.loss && self.random.one_in(40) => {
                 let lost = NodeId(self.random.next() % 3 + 1);
                 if lost.0 as usize != node + 1 {
-                    self.handle(node, Input::PeerLost(lost));
+                    self.handle(node, ShardInput::PeerLost(lost));
                 }
             }
             _ if calls && self.faults.absence => match self.random.below(12) {
@@ -335,10 +340,14 @@ impl World {
                 is_lost: false,
             });
             let operation = get(&format!("k{key}"), Level::All);
-            self.handle(0, Input::Client { from: client, request: request(operation, ms(60_000)) });
+            self.handle(
+                0,
+                ShardInput::Client { from: client, request: request(operation, ms(60_000)) },
+            );
         }
         self.settle();
-        let is_read = |call: &Call| matches!(call.completed, Some((_, Response::Value { .. })));
+        let is_read =
+            |call: &Call| matches!(call.completed, Some((_, ClientResponse::Value { .. })));
         assert!(self.calls[from..].iter().all(is_read), "every replica can be read");
     }
 }

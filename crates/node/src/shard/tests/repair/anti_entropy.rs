@@ -6,8 +6,8 @@ use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 
 use crate::shard::tests::bench::*;
-use crate::shard::{Agreement, Input, Limits, PullProgress, Report, StoreError};
-use crate::{KeyspaceId, Lane, Message, NodeId, Record, StoredKey};
+use crate::shard::{Agreement, Limits, PullProgress, Report, ShardInput, StoreError};
+use crate::{Body, KeyspaceId, Lane, NodeId, Record, StoredKey};
 
 /// Three connected nodes that replicate the only partition. Client writes reach only the nodes that
 /// a test specifies.
@@ -34,7 +34,7 @@ impl Trio {
         let nodes: Vec<Bench> = (1..).zip(holds).map(node).collect();
         let mut trio = Self { nodes, repairs: 0, rows: vec![], asked: vec![], reports: vec![] };
         for node in &mut trio.nodes {
-            node.handle(Input::Started);
+            node.handle(ShardInput::Started);
         }
         trio.talk();
         trio
@@ -50,12 +50,10 @@ impl Trio {
                 for (to, lane, message) in self.nodes[from].sent_in_lanes() {
                     is_quiet = false;
                     self.repairs += usize::from(lane == Lane::Bulk);
-                    if let Message::FetchReply { rows, .. } | Message::ScanReply { rows, .. } =
-                        &message
-                    {
+                    if let Body::FetchReply { rows, .. } | Body::ScanReply { rows, .. } = &message {
                         self.rows.extend(rows.iter().map(|(key, _)| key.clone()));
                     }
-                    if matches!(message, Message::Compare { .. }) {
+                    if matches!(message, Body::Compare { .. }) {
                         self.asked.push((from as u64 + 1, to));
                     }
                     if let Some(node) = self.nodes.get_mut(to as usize - 1) {
@@ -129,7 +127,7 @@ fn only_missing_entries_are_transferred() {
 /// erased.
 #[test]
 fn a_returning_partition_starts_without_a_tree() {
-    use crate::shard::repair::trees::Trees;
+    use crate::shard::store::trees::Trees;
     use crate::shard::{LogSeq, Page};
 
     let (view, partition) = (view(1, Some(layout(3, false)), &[]), PartitionId(0));
@@ -151,7 +149,7 @@ fn known_differences_are_compared_first() {
     let hints = kvorum_hints::Config { bytes: 0, ..kvorum_hints::Config::default() };
     let limits = Limits { hints, ..Limits::default() };
     let mut bench = Bench::new(Setup { limits, down: vec![2], ..setup });
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     let view = bench.view_spec.view();
     let is_last = |name: &String| view.partition_of(name.as_bytes()) == Some(PartitionId(2));
     let last = (0..).map(|n| format!("k{n}")).find(is_last);
@@ -161,9 +159,9 @@ fn known_differences_are_compared_first() {
     let mut compared = Vec::new();
     for _ in 0..4 {
         for (node, message) in bench.sent() {
-            if let Message::Compare { op, partition, .. } = message {
+            if let Body::Compare { op, partition, .. } = message {
                 compared.push((node, partition.0));
-                bench.peer(node, Message::CompareReply { op, answers: Vec::new() });
+                bench.peer(node, Body::CompareReply { op, answers: Vec::new() });
             }
         }
         bench.wait(ms(1000));
@@ -185,7 +183,7 @@ fn replicas_in_sync_exchange_only_a_few_hashes() {
 fn a_new_repair_rate_applies_immediately() {
     let mut trio = Trio::new([rows(500), rows(500), rows(500)], &[]);
     let handle = |trio: &mut Trio, rate| {
-        trio.nodes.iter_mut().for_each(|node| node.handle(Input::RepairRate(rate)));
+        trio.nodes.iter_mut().for_each(|node| node.handle(ShardInput::RepairRate(rate)));
     };
     handle(&mut trio, Some(16));
     trio.wait(2);
@@ -226,7 +224,7 @@ fn trees_track_writes_while_they_are_built() {
     let mut late = Bench::new(Setup { me: 3, repairs: true, ..Setup::default() });
     late.store.extend(all.clone());
     late.hold_reads = true;
-    late.handle(Input::Started);
+    late.handle(ShardInput::Started);
     let mut changed = all.clone();
     // Write before, within and after the page being read, including new keys. Some writes become
     // durable late.
@@ -235,7 +233,10 @@ fn trees_track_writes_while_they_are_built() {
         let new = row(&format!("k{n:04}a"), 0);
         for (key, record) in [(changed[n as usize].0.clone(), newer.clone()), new.clone()] {
             late.peer(1, their_write(7, key, record));
-            while late.held.iter().any(|effect| matches!(effect, crate::shard::Effect::Load { .. }))
+            while late
+                .held
+                .iter()
+                .any(|effect| matches!(effect, crate::shard::ShardEffect::Load { .. }))
             {
                 late.release();
             }
@@ -261,7 +262,7 @@ fn trees_track_writes_while_they_are_built() {
     for node in 0..2 {
         let mut equal = Bench::new(Setup { me: node + 1, repairs: true, ..Setup::default() });
         equal.store.extend(changed.clone());
-        equal.handle(Input::Started);
+        equal.handle(ShardInput::Started);
         trio.nodes[node as usize] = equal;
     }
     trio.nodes[2] = late;
@@ -356,11 +357,11 @@ fn a_failing_peer_does_not_block_comparisons_with_others() {
     let mut trio = Trio::new([rows(50), rows(50), rows(50)], &[]);
     trio.wait(2);
     // Node 3 has lost its disk, but gossip still shows it as up.
-    trio.nodes[2].handle(Input::LogFailed(crate::shard::StoreError::Io("gone".into())));
+    trio.nodes[2].handle(ShardInput::LogFailed(crate::shard::StoreError::Io("gone".into())));
     trio.nodes[0].store.remove(&key("k0007"));
     let mut lacking = Bench::new(Setup { me: 1, repairs: true, ..Setup::default() });
     lacking.store = core::mem::take(&mut trio.nodes[0].store);
-    lacking.handle(Input::Started);
+    lacking.handle(ShardInput::Started);
     trio.nodes[0] = lacking;
     trio.wait(10);
     assert_eq!(trio.nodes[0].pairs(), trio.nodes[1].pairs());
@@ -372,14 +373,14 @@ fn a_failing_peer_does_not_block_comparisons_with_others() {
 #[test]
 fn an_empty_response_ends_a_comparison() {
     let mut bench = Bench::new(Setup { repairs: true, ..Setup::default() });
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     bench.wait(ms(10));
     let mut asked = 0;
     for _ in 0..100 {
         for (node, message) in bench.sent() {
-            if let Message::Compare { op, .. } = message {
+            if let Body::Compare { op, .. } = message {
                 asked += 1;
-                bench.peer(node, Message::CompareReply { op, answers: Vec::new() });
+                bench.peer(node, Body::CompareReply { op, answers: Vec::new() });
             }
         }
     }
@@ -390,9 +391,9 @@ fn an_empty_response_ends_a_comparison() {
 fn a_node_whose_store_has_failed_has_nothing_to_compare() {
     let mut trio = Trio::new([rows(9), rows(9), rows(9)], &[]);
     trio.wait(5);
-    trio.nodes[0].handle(Input::LogFailed(StoreError::Io("no space left".to_owned())));
+    trio.nodes[0].handle(ShardInput::LogFailed(StoreError::Io("no space left".to_owned())));
     trio.reports.clear();
-    trio.nodes[0].handle(Input::Repair { run: 1 });
+    trio.nodes[0].handle(ShardInput::Repair { run: 1 });
     trio.wait(5);
     let reported = trio.reports.iter().filter_map(|report| match report {
         Report::Repair { progress, .. } if progress.run == 1 => Some(progress.waiting),
@@ -405,8 +406,8 @@ fn a_node_whose_store_has_failed_has_nothing_to_compare() {
 #[test]
 fn a_requested_repair_finds_a_node_in_sync_whose_peers_have_nothing_to_give() {
     let mut trio = Trio::new([rows(501), rows(500), rows(500)], &[]);
-    trio.nodes[0].handle(Input::Repair { run: 1 });
-    trio.nodes[1..].iter_mut().for_each(|node| node.handle(Input::RepairRate(Some(1))));
+    trio.nodes[0].handle(ShardInput::Repair { run: 1 });
+    trio.nodes[1..].iter_mut().for_each(|node| node.handle(ShardInput::RepairRate(Some(1))));
     trio.wait(20);
     let at_end = trio.reports.iter().find_map(|report| match report {
         Report::Repair { progress, agreements, .. } if progress.run == 1 => {

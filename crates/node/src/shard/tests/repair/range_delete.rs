@@ -3,15 +3,15 @@
 use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
-use crate::shard::{Input, Page, RangeDelete, StoreError};
-use crate::{Message, RowVersion};
+use crate::shard::{RangeDelete, ShardInput, StoreError};
+use crate::{Body, RowVersion};
 
 /// Node 1 after it has lost its partition, with one write in the log.
 fn moved_away() -> Bench {
     let mut bench = Bench::node(1);
-    bench.shard.use_range_deletes();
-    bench.shard.cache_versions(1 << 10);
-    bench.handle(Input::Started);
+    bench.shard.reconfigure(|options| options.range_deletes = true);
+    bench.shard.reconfigure(|options| options.version_cache_bytes = 1 << 10);
+    bench.handle(ShardInput::Started);
     bench.peer(2, their_write(1, key("a"), record(1, "v")));
     bench.update_view(|it| (it.layout, it.row) = (Some(without_the_first()), RowVersion(2)));
     bench
@@ -21,31 +21,32 @@ fn requested(bench: &mut Bench) -> RangeDelete {
     bench.sync();
     bench.wait(ms(8000));
     bench.sent();
-    bench.shard.take_range_delete().expect("cleanup has started")
+    bench.range_delete.take().expect("cleanup has started")
 }
 
 fn complete(bench: &mut Bench, delete: &RangeDelete) {
     bench.store.retain(|key, _| !delete.ranges.iter().any(|it| it.contains(key.as_bytes())));
-    bench.handle(Input::Scanned { op: delete.op, result: Ok(Page::default()) });
+    bench.handle(ShardInput::RangesDeleted { op: delete.op, result: Ok(()) });
 }
 
 #[test]
 fn a_partition_is_dropped_at_once_after_earlier_appends_are_durable() {
     let mut bench = moved_away();
     bench.wait(ms(8000));
-    assert_eq!(bench.shard.take_range_delete(), None);
+    assert_eq!(bench.range_delete.take(), None);
     let delete = requested(&mut bench);
     complete(&mut bench, &delete);
     bench.wait(ms(8000));
     assert_eq!((bench.pairs(), bench.erased.len()), (vec![], 0));
-    assert_eq!(bench.shard.take_range_delete(), None, "empty keyspaces are skipped");
+    assert_eq!(bench.range_delete.take(), None, "empty keyspaces are skipped");
 }
 
 #[test]
 fn a_failed_range_delete_is_retried() {
     let mut bench = moved_away();
     let first = requested(&mut bench);
-    bench.handle(Input::Scanned { op: first.op, result: Err(StoreError::Io("no".into())) });
+    let result = Err(StoreError::Io("no".into()));
+    bench.handle(ShardInput::RangesDeleted { op: first.op, result });
     assert_eq!(requested(&mut bench).ranges, first.ranges);
 }
 
@@ -57,7 +58,7 @@ fn a_returning_partition_rejects_writes_until_its_range_delete_is_done() {
     // The first is still stored, but acknowledging it would be wrong as well.
     for record in [record(1, "v"), record(2, "w")] {
         bench.peer(2, their_write(2, key("a"), record));
-        assert!(matches!(bench.sent()[..], [(2, Message::Refused { .. })]));
+        assert!(matches!(bench.sent()[..], [(2, Body::Refused { .. })]));
     }
     bench.ask(put("b", "v", Level::One));
     assert_eq!(failure(&bench.reply()).kind, crate::FailureKind::Rejected);
@@ -67,6 +68,6 @@ fn a_returning_partition_rejects_writes_until_its_range_delete_is_done() {
     bench.peer(2, their_write(3, key("a"), record(2, "w")));
     bench.sync();
     bench.wait(ms(8000));
-    assert_eq!(bench.shard.take_range_delete(), None);
+    assert_eq!(bench.range_delete.take(), None);
     assert_eq!(bench.pairs(), [(key("a"), record(2, "w"))]);
 }

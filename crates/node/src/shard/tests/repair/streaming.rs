@@ -7,10 +7,10 @@ use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 
 use crate::shard::tests::bench::*;
-use crate::shard::{Input, Page, PullProgress, Report, StoreError};
+use crate::shard::{Page, PullProgress, Report, ShardInput, StoreError};
 use crate::{
-    Alteration, Catalog, CatalogChange, DEFAULT_KEYSPACE, Digest, FailureKind, KeyRange,
-    KeyspaceId, Lane, Message, NodeId, Op, Record, StoredKey,
+    Alteration, Body, Catalog, CatalogChange, DEFAULT_KEYSPACE, Digest, FailureKind, KeyRange,
+    KeyspaceId, Lane, NodeId, Op, Record, StoredKey,
 };
 
 /// A catalog with only the default keyspace, whose writes need at least `min_write` replicas.
@@ -29,7 +29,7 @@ fn only_default(min_write: u8) -> std::sync::Arc<Catalog> {
 /// A harness in which node 1 is recovering.
 pub(in crate::shard::tests) fn recovering_node(setup: Setup) -> Bench {
     let mut bench = Bench::new(Setup { recovering: [vec![1], setup.recovering].concat(), ..setup });
-    bench.handle(Input::Started);
+    bench.handle(ShardInput::Started);
     bench
 }
 
@@ -40,15 +40,15 @@ pub(in crate::shard::tests) fn with_default(min_write: u8) -> Setup {
 /// Takes the only page request.
 pub(in crate::shard::tests) fn page(bench: &mut Bench) -> (u64, Op, KeyRange) {
     let sent = bench.sent_in_lanes();
-    let [(node, Lane::Bulk, Message::Scan { op, range, fetches: true, .. })] = &sent[..] else {
+    let [(node, Lane::Bulk, Body::Scan { op, range, is_streaming: true, .. })] = &sent[..] else {
         panic!("expected one page request, not {sent:?}")
     };
     (*node, *op, range.clone())
 }
 
-fn page_of(op: Op, rows: Vec<(StoredKey, Record)>, more: bool) -> Message {
+fn page_of(op: Op, rows: Vec<(StoredKey, Record)>, more: bool) -> Body {
     let digest = Some(Digest::of_rows(&rows));
-    Message::ScanReply { op, rows, more, digest }
+    Body::ScanReply { op, rows, more, digest }
 }
 
 /// Responds to every request with an empty page. Returns the queried nodes and partitions.
@@ -56,7 +56,7 @@ pub(in crate::shard::tests) fn answer_all(bench: &mut Bench) -> BTreeSet<(u64, u
     let mut asked = BTreeSet::new();
     loop {
         let sent = bench.sent();
-        let Some((node, Message::Scan { op, range, .. })) = sent.first() else { return asked };
+        let Some((node, Body::Scan { op, range, .. })) = sent.first() else { return asked };
         assert_eq!(sent.len(), 1, "one page at a time");
         asked.insert((*node, range.place().unwrap().1.0));
         bench.peer(*node, page_of(*op, vec![], false));
@@ -100,16 +100,16 @@ fn the_next_page_is_requested_once_the_previous_one_is_durable() {
 fn a_corrupt_foreign_or_unsorted_page_is_discarded() {
     let rows = || vec![(key("a"), record(0, "v")), (key("b"), record(0, "v"))];
     let elsewhere = StoredKey::new(KeyspaceId(9), PARTITION, b"a");
-    type Spoil<'a> = Box<dyn Fn(Op) -> Message + 'a>;
+    type Spoil<'a> = Box<dyn Fn(Op) -> Body + 'a>;
     let foreign = vec![(elsewhere, record(0, "v"))];
     let pages: [Spoil<'_>; 6] = [
-        Box::new(|op| Message::ScanReply {
+        Box::new(|op| Body::ScanReply {
             op,
             rows: rows(),
             more: false,
             digest: Some(Digest([0; 16])),
         }),
-        Box::new(|op| Message::ScanReply { op, rows: rows(), more: false, digest: None }),
+        Box::new(|op| Body::ScanReply { op, rows: rows(), more: false, digest: None }),
         Box::new(|op| page_of(op, foreign.clone(), false)),
         Box::new(|op| page_of(op, rows().into_iter().rev().collect(), false)),
         Box::new(|op| page_of(op, [rows(), rows()].concat(), false)),
@@ -148,8 +148,8 @@ fn a_lost_page_is_requested_again() {
     type Fail = fn(&mut Bench, u64, Op);
     let ways: [Fail; 4] = [
         |bench, node, op| bench.reject(node, op),
-        |bench, node, op| bench.handle(Input::Unsent { to: NodeId(node), op }),
-        |bench, node, _| bench.handle(Input::PeerLost(NodeId(node))),
+        |bench, node, op| bench.handle(ShardInput::Unsent { to: NodeId(node), op }),
+        |bench, node, _| bench.handle(ShardInput::PeerLost(NodeId(node))),
         |bench, _, _| bench.wait(ms(10_000)),
     ];
     for fail in ways {
@@ -208,7 +208,7 @@ fn a_partition_is_not_complete_until_its_appends_are_durable() {
         });
         reported.next_back()
     };
-    while let Some((node, Message::Scan { op, .. })) = bench.sent().first() {
+    while let Some((node, Body::Scan { op, .. })) = bench.sent().first() {
         bench.peer(*node, page_of(*op, vec![], false));
     }
     assert_eq!(filled(&mut bench), Some(0));
@@ -235,7 +235,7 @@ fn steps_stay_small_until_requests_stop() {
     let mut bench = recovering_node(with_default(3));
     let step = |bench: &mut Bench| {
         let asked = bench.sent().into_iter().find_map(|(node, message)| match message {
-            Message::Scan { op, limit_bytes, fetches: true, .. } => Some((node, op, limit_bytes)),
+            Body::Scan { op, limit_bytes, is_streaming: true, .. } => Some((node, op, limit_bytes)),
             _ => None,
         });
         asked.expect("the next page is requested")
@@ -287,18 +287,18 @@ fn a_recovering_node_serves_resync_scans() {
     let mut bench = recovering_node(with_default(3));
     bench.sent();
     bench.store.insert(key("a"), record(0, "v"));
-    let scan = |fetches| Message::Scan {
+    let scan = |is_streaming| Body::Scan {
         op: their_op(1),
         range: range.clone(),
         limit_bytes: 1000,
-        fetches,
+        is_streaming,
     };
     bench.peer(2, scan(true));
     let Page { rows, more } = Page { rows: vec![(key("a"), record(0, "v"))], more: false };
     let digest = Some(Digest::of_rows(&rows));
-    assert_eq!(bench.sent(), [(2, Message::ScanReply { op: their_op(1), rows, more, digest })]);
+    assert_eq!(bench.sent(), [(2, Body::ScanReply { op: their_op(1), rows, more, digest })]);
     bench.peer(2, scan(false));
     let sent = bench.sent();
-    let [(2, Message::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
+    let [(2, Body::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!(failure.kind, FailureKind::Rejected);
 }

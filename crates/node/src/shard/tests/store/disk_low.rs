@@ -5,15 +5,16 @@ use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Context;
 
-use crate::shard::Input;
+use crate::shard::ShardInput;
 use crate::shard::tests::bench::*;
-use crate::{FailureKind, Message, NodeId, Record, Response, StoredKey};
+use crate::{Body, Cause, ClientResponse, DiskSpace, FailureKind, NodeId, Record, StoredKey};
 
 /// The recipient and kind of each rejection sent. Other messages are ignored.
 fn rejections(bench: &mut Bench) -> Vec<(u64, FailureKind)> {
     let rejection = |(node, message)| match message {
-        Message::Refused { failure, .. } => {
+        Body::Refused { failure, .. } => {
             assert!(failure.message.contains("disk is almost full"), "{}", failure.message);
+            assert_eq!(failure.cause, Some(Cause::DiskFull));
             Some((node, failure.kind))
         }
         _ => None,
@@ -26,12 +27,12 @@ fn low_disk_space_rejects_writes_but_not_reads_until_space_is_freed() {
     let mut bench = Bench::node(1);
     let stored = record(-50, "v");
     bench.store.insert(key("k"), stored.clone());
-    bench.handle(Input::DiskLow(true));
-    bench.shard.set_disk_critical(true);
+    bench.handle(ShardInput::DiskSpace(DiskSpace::Critical));
 
     for write in [put("k", "w", Level::One), delete("k", Level::One)] {
         bench.ask(write);
         let reply = bench.reply();
+        assert_eq!(failure(&reply).cause, Some(Cause::DiskFull));
         assert_eq!(
             failure(&reply).kind,
             FailureKind::Rejected,
@@ -44,13 +45,12 @@ fn low_disk_space_rejects_writes_but_not_reads_until_space_is_freed() {
         );
     }
     bench.ask(get("k", Level::One));
-    assert!(
-        matches!(bench.reply(), Response::Value { record: Some(found), .. } if found == stored)
-    );
+    let reply = bench.reply();
+    assert!(matches!(reply, ClientResponse::Value { record: Some(found), .. } if found == stored));
 
     let write = their_write(1, key("k"), record(0, "w"));
     bench.peer(2, write.clone());
-    let relayed = Message::Relayed {
+    let relayed = Body::Relayed {
         coordinator: crate::PeerShard { node: NodeId(3), shard: crate::ShardIndex(0) },
         op: their_op(2),
         key: key("k"),
@@ -63,20 +63,19 @@ fn low_disk_space_rejects_writes_but_not_reads_until_space_is_freed() {
         [(2, FailureKind::Rejected), (3, FailureKind::Rejected)],
         "rejections go to the coordinators"
     );
-    bench
-        .peer(2, Message::Read { op: their_op(3), key: key("k"), known: None, stand_in_for: None });
+    bench.peer(2, Body::Read { op: their_op(3), key: key("k"), known: None, fallback_for: None });
     assert!(matches!(
         &bench.sent()[..],
-        [(2, Message::ReadReply { record: Some(found), .. })] if *found == stored
+        [(2, Body::ReadReply { record: Some(found), .. })] if *found == stored
     ));
     assert_eq!(bench.log.len(), 0, "nothing is appended");
 
-    bench.handle(Input::DiskLow(false));
+    bench.handle(ShardInput::DiskSpace(DiskSpace::Enough));
     bench.peer(2, write);
     bench.ask(put("other", "w", Level::One));
     assert_eq!(bench.log.len(), 2);
     bench.sync();
-    assert!(matches!(bench.reply(), Response::Written { .. }));
+    assert!(matches!(bench.reply(), ClientResponse::Written { .. }));
 }
 
 #[test]
@@ -84,24 +83,24 @@ fn low_disk_space_skips_local_read_repair_but_serves_the_newest_value() {
     let new = record(0, "new");
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(-50, "old"));
-    bench.handle(Input::DiskLow(true));
-    let is_new = |reply: Response| {
+    bench.handle(ShardInput::DiskSpace(DiskSpace::Low));
+    let is_new = |reply: ClientResponse| {
         matches!(
             reply,
-            Response::Value { record: Some(found), .. } if found == new
+            ClientResponse::Value { record: Some(found), .. } if found == new
         )
     };
     bench.ask(get("k", Level::Quorum));
     let (to, op) = bench.asked();
-    bench.peer(to[0], Message::ReadReply { op, record: Some(new.clone()) });
+    bench.peer(to[0], Body::ReadReply { op, record: Some(new.clone()) });
     assert!(is_new(bench.reply()));
     // A strict read needs two replicas to hold its result. This one cannot, so the third must.
     bench.ask(strict(get("k", Level::Quorum)));
     let (to, op) = bench.asked();
-    bench.peer(to[0], Message::ReadReply { op, record: Some(new.clone()) });
+    bench.peer(to[0], Body::ReadReply { op, record: Some(new.clone()) });
     let (repaired, op) = bench.asked();
     assert!(repaired[0] != to[0] && bench.replies().is_empty());
-    bench.peer(repaired[0], Message::WriteReply { op, newest: new.dot() });
+    bench.peer(repaired[0], Body::WriteReply { op, newest: new.dot() });
     assert!(is_new(bench.reply()));
     assert_eq!(bench.log.len(), 0);
 }
@@ -113,11 +112,11 @@ fn a_write_rejected_for_low_disk_space_is_hinted() {
     let (to, op) = bench.asked();
     assert_eq!(to, [2, 3]);
     let newest = bench.log[0].2.dot();
-    let failure = crate::Failure::new(FailureKind::Rejected, "its disk is almost full");
-    bench.peer(2, Message::Refused { op, failure });
-    bench.peer(3, Message::WriteReply { op, newest });
+    let failure = crate::RequestError::new(FailureKind::Rejected, "its disk is almost full");
+    bench.peer(2, Body::Refused { op, failure });
+    bench.peer(3, Body::WriteReply { op, newest });
     bench.sync();
-    assert!(matches!(bench.reply(), Response::Written { .. }));
+    assert!(matches!(bench.reply(), ClientResponse::Written { .. }));
     bench.wait(ms(1000));
     assert_eq!(bench.queues.iter().map(|queue| queue.target).collect::<Vec<_>>(), [NodeId(2)]);
 }
@@ -125,13 +124,13 @@ fn a_write_rejected_for_low_disk_space_is_hinted() {
 #[test]
 fn deletes_are_stored_and_hinted_until_disk_space_is_critical() {
     let mut bench = crate::shard::tests::hints::started(Setup::default());
-    bench.handle(Input::DiskLow(true));
+    bench.handle(ShardInput::DiskSpace(DiskSpace::Low));
     bench.down(&[3]);
     bench.ask(put("k", "v", Level::One));
     assert!(failure(&bench.reply()).message.contains("delete keys"));
     bench.ask(delete("k", Level::One));
     bench.sync();
-    assert!(matches!(bench.reply(), Response::Written { .. }));
+    assert!(matches!(bench.reply(), ClientResponse::Written { .. }));
     bench.wait(ms(1000));
     bench.sync();
     assert!(bench.queues.iter().any(|queue| queue.target == NodeId(3)));
@@ -141,7 +140,7 @@ fn deletes_are_stored_and_hinted_until_disk_space_is_critical() {
     bench.peer(2, tombstone("a"));
     bench.peer(2, their_write(2, key("b"), record(0, "v")));
     assert_eq!((rejections(&mut bench).len(), bench.log.len()), (1, 1));
-    bench.shard.set_disk_critical(true);
+    bench.handle(ShardInput::DiskSpace(DiskSpace::Critical));
     bench.peer(2, tombstone("c"));
     assert_eq!((rejections(&mut bench).len(), bench.log.len()), (1, 1));
 }
@@ -155,7 +154,7 @@ fn a_causal_delete_may_carry_only_siblings_that_are_already_stored() {
     let sibling = write(None, -20, Some(b"sibling"));
     let deleted = write(Some(&sibling), -10, None);
     let mut bench = Bench::node(1);
-    bench.handle(Input::DiskLow(true));
+    bench.handle(ShardInput::DiskSpace(DiskSpace::Low));
     bench.peer(2, their_write(1, cart.clone(), deleted.clone()));
     assert_eq!((rejections(&mut bench).len(), bench.log.len()), (1, 0));
     bench.store.insert(cart.clone(), sibling);

@@ -3,8 +3,8 @@
 use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
-use crate::shard::{Input, Report, StoreError};
-use crate::{FailureKind, Message, Response};
+use crate::shard::{Report, ShardInput, StoreError};
+use crate::{Body, ClientResponse, FailureKind};
 
 fn no_space() -> StoreError {
     StoreError::Io("no space left".to_owned())
@@ -14,13 +14,13 @@ fn corruption() -> StoreError {
     StoreError::Corruption("bad block".to_owned())
 }
 
-fn write(slot: u32, name: &str) -> Message {
+fn write(slot: u32, name: &str) -> Body {
     their_write(slot, key(name), record(0, "v"))
 }
 
 fn rejections(bench: &mut Bench) -> Vec<(u32, FailureKind)> {
     let rejection = |(_, message)| match message {
-        Message::Refused { op, failure } => Some((op.slot, failure.kind)),
+        Body::Refused { op, failure } => Some((op.slot, failure.kind)),
         _ => None,
     };
     bench.sent().into_iter().filter_map(rejection).collect()
@@ -32,12 +32,12 @@ fn a_read_waiting_for_the_log_uses_another_replica_if_it_fails() {
     bench.ask(put("k", "v", Level::All));
     bench.sent();
     bench.ask(get("k", Level::One));
-    bench.handle(Input::LogFailed(no_space()));
+    bench.handle(ShardInput::LogFailed(no_space()));
     let (to, op) = bench.asked();
     assert_eq!(to, [2]);
     bench.replies();
-    bench.peer(2, Message::ReadReply { op, record: None });
-    assert!(matches!(bench.reply(), Response::Value { .. }));
+    bench.peer(2, Body::ReadReply { op, record: None });
+    assert!(matches!(bench.reply(), ClientResponse::Value { .. }));
 }
 
 #[test]
@@ -47,13 +47,13 @@ fn a_log_failure_fails_all_waiters_and_rejects_new_requests() {
     bench.peer(2, write(1, "theirs"));
     bench.peer(
         3,
-        Message::Read { op: their_op(2), key: key("theirs"), known: None, stand_in_for: None },
+        Body::Read { op: their_op(2), key: key("theirs"), known: None, fallback_for: None },
     );
     bench.hold_reads = true;
     bench.ask(put("loading", "v", Level::One));
     bench.peer(2, write(3, "loading"));
     bench.sent();
-    bench.handle(Input::LogFailed(no_space()));
+    bench.handle(ShardInput::LogFailed(no_space()));
     let replies = bench.replies();
     let kinds: Vec<_> = replies.iter().map(|(_, response)| failure(response).kind).collect();
     assert_eq!(
@@ -68,14 +68,13 @@ fn a_log_failure_fails_all_waiters_and_rejects_new_requests() {
     // From now on, nothing is accepted, appended or reported.
     let appended = bench.log.len();
     bench.release();
-    bench.handle(Input::LogFailed(no_space()));
+    bench.handle(ShardInput::LogFailed(no_space()));
     for operation in [get("k", Level::One), put("k", "v", Level::One)] {
         bench.ask(operation);
         assert_eq!(failure(&bench.reply()).kind, rejected);
     }
     bench.peer(2, write(4, "k"));
-    bench
-        .peer(2, Message::Read { op: their_op(5), key: key("k"), known: None, stand_in_for: None });
+    bench.peer(2, Body::Read { op: their_op(5), key: key("k"), known: None, fallback_for: None });
     assert_eq!(rejections(&mut bench), [(4, rejected), (5, rejected)]);
     assert_eq!(bench.log.len(), appended);
     bench.assert_idle();
@@ -87,10 +86,10 @@ fn a_write_that_others_hold_is_acknowledged_even_if_the_log_here_failed() {
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = bench.asked();
     let newest = bench.log[0].2.dot();
-    bench.handle(Input::LogFailed(no_space()));
+    bench.handle(ShardInput::LogFailed(no_space()));
     bench.reports();
     for node in [2, 3] {
-        bench.peer(node, Message::WriteReply { op, newest });
+        bench.peer(node, Body::WriteReply { op, newest });
     }
     assert_eq!(written(&bench.reply()).1.answered, 2);
     bench.assert_idle();
@@ -108,8 +107,7 @@ fn a_corrupt_record_is_not_overwritten() {
     assert!(failure(&reply).message.contains("bad block"), "{}", failure(&reply).message);
     assert_eq!(rejections(&mut bench), [(1, FailureKind::DataLoss)]);
     assert_eq!((bench.log.len(), bench.shard.overlaid_keys()), (0, 0));
-    bench
-        .peer(3, Message::Read { op: their_op(2), key: key("k"), known: None, stand_in_for: None });
+    bench.peer(3, Body::Read { op: their_op(2), key: key("k"), known: None, fallback_for: None });
     bench.fail_load(corruption());
     assert_eq!(rejections(&mut bench), [(2, FailureKind::DataLoss)]);
     bench.assert_idle();
@@ -118,5 +116,5 @@ fn a_corrupt_record_is_not_overwritten() {
     bench.ask(put("k", "v", Level::One));
     bench.release();
     bench.sync();
-    assert!(matches!(bench.reply(), Response::Written { .. }));
+    assert!(matches!(bench.reply(), ClientResponse::Written { .. }));
 }

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
-use crate::shard::{Input, StoreError};
-use crate::{Message, NodeId, Record};
+use crate::shard::{ShardInput, StoreError};
+use crate::{Body, NodeId, Record};
 
 /// A harness with its outstanding requests from clients and other coordinators.
 struct Scenario {
@@ -15,7 +15,7 @@ struct Scenario {
     requests: BTreeSet<u64>,
     theirs: BTreeSet<u32>,
     /// The shard's own requests that have no response yet.
-    outbox: Vec<(u64, Message)>,
+    outbox: Vec<(u64, Body)>,
     has_failed: bool,
 }
 
@@ -23,13 +23,13 @@ impl Scenario {
     fn new(setup: Setup, hold_reads: bool) -> Self {
         let mut bench = Bench::new(setup);
         bench.store.insert(key("old"), record(-50, "old"));
-        bench.handle(Input::Started);
+        bench.handle(ShardInput::Started);
         bench.hold_reads = hold_reads;
         let (requests, theirs) = (BTreeSet::new(), BTreeSet::new());
         Self { bench, requests, theirs, outbox: Vec::new(), has_failed: false }
     }
 
-    fn ask(&mut self, operation: crate::Operation) {
+    fn ask(&mut self, operation: crate::ClientOperation) {
         let request = self.bench.ask(operation);
         self.requests.insert(request);
     }
@@ -37,13 +37,13 @@ impl Scenario {
     /// Uses this node as a fallback for node 3: writes `record`, or reads if it is `None`.
     fn fallback_write(&mut self, slot: u32, record: Option<Record>) {
         self.theirs.insert(slot);
-        let (op, key, stand_in_for) = (their_op(slot), key("b"), Some(NodeId(3)));
+        let (op, key, fallback_for) = (their_op(slot), key("b"), Some(NodeId(3)));
         let message = match record {
             Some(record) => {
                 let minted = Some(record.time());
-                Message::Write { op, key, record, minted, stand_in_for, relay: vec![] }
+                Body::Write { op, key, record, minted, fallback_for, relay: vec![] }
             }
-            None => Message::Read { op, key, known: None, stand_in_for },
+            None => Body::Read { op, key, known: None, fallback_for },
         };
         self.bench.peer(2, message);
     }
@@ -75,14 +75,15 @@ impl Scenario {
         if answers {
             for (node, message) in core::mem::take(&mut self.outbox) {
                 match message {
-                    Message::Write { op, record, .. } => {
-                        self.bench.peer(node, Message::WriteReply { op, newest: record.dot() });
+                    Body::Write { op, record, .. } => {
+                        self.bench.peer(node, Body::WriteReply { op, newest: record.dot() });
                     }
-                    Message::Read { op, .. } => {
-                        self.bench.peer(node, Message::ReadReply { op, record: None });
+                    Body::Read { op, .. } => {
+                        self.bench.peer(node, Body::ReadReply { op, record: None });
                     }
                     message => {
-                        self.bench.handle(Input::Unsent { to: NodeId(node), op: message.op() });
+                        self.bench
+                            .handle(ShardInput::Unsent { to: NodeId(node), op: message.op() });
                     }
                 }
             }
@@ -126,7 +127,7 @@ impl Scenario {
 
     fn fail(&mut self) {
         self.has_failed = true;
-        self.bench.handle(Input::LogFailed(StoreError::Io("no space left".into())));
+        self.bench.handle(ShardInput::LogFailed(StoreError::Io("no space left".into())));
     }
 
     /// Runs all operations to completion.

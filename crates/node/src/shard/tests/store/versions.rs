@@ -3,12 +3,12 @@
 use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
-use crate::{Message, Record};
+use crate::{Body, Record};
 
 /// A node that has stored `record` under the key `k`, and whose loads wait from then on.
 fn after_writing(record: &Record) -> Bench {
     let mut bench = Bench::node(1);
-    bench.shard.cache_versions(1 << 10);
+    bench.shard.reconfigure(|options| options.version_cache_bytes = 1 << 10);
     bench.peer(2, their_write(1, key("k"), record.clone()));
     bench.sync();
     assert_eq!(bench.sent().len(), 1);
@@ -16,9 +16,9 @@ fn after_writing(record: &Record) -> Bench {
     bench
 }
 
-fn read(known: &Record) -> Message {
+fn read(known: &Record) -> Body {
     let known = Some(known.digest());
-    Message::Read { op: their_op(2), key: key("k"), known, stand_in_for: None }
+    Body::Read { op: their_op(2), key: key("k"), known, fallback_for: None }
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn a_winning_write_needs_no_load_and_is_acknowledged_only_when_durable() {
     bench.peer(2, their_write(2, key("k"), new.clone()));
     assert_eq!((bench.held.len(), bench.sent()), (0, vec![]));
     bench.sync();
-    assert_eq!(bench.sent(), [(2, Message::WriteReply { op: their_op(2), newest: new.dot() })]);
+    assert_eq!(bench.sent(), [(2, Body::WriteReply { op: their_op(2), newest: new.dot() })]);
     assert_eq!(bench.store[&key("k")], new);
 
     bench.ask(put("k", "mine", Level::One));
@@ -57,7 +57,7 @@ fn only_the_durable_version_is_confirmed_without_a_load() {
     let (old, new) = (record(0, "old"), record(10, "new"));
     let mut bench = after_writing(&old);
     bench.peer(2, read(&old));
-    assert_eq!(bench.sent(), [(2, Message::ReadSame { op: their_op(2) })]);
+    assert_eq!(bench.sent(), [(2, Body::ReadSame { op: their_op(2) })]);
     bench.peer(2, read(&new));
     assert_eq!((bench.held.len(), bench.sent()), (1, vec![]));
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::cluster::*;
-use crate::shard::Input;
-use crate::strong::{CallInput, Condition, Entry, Evaluation, Expiry, Update, Updated};
-use crate::{FailureKind, Operation, Response};
+use crate::shard::ShardInput;
+use crate::strong::{CallInput, Condition, Entry, Evaluation, Expiry, Update};
+use crate::{ClientOperation, ClientResponse, FailureKind};
 
 /// Evaluates `add`, `slow`, `peek`, `grow`, and `pad`, which adds and has a large output.
 pub(super) fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
@@ -27,13 +27,12 @@ pub(super) fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
     }
 }
 
-fn call(name: &str, id: u64) -> Operation {
-    let update = Update::Call { call: bytes(name), needs_space: true };
-    attempt(update.into_operation(bytes("k"), None), id, None)
+fn call(name: &str, id: u64) -> ClientOperation {
+    attempt(update("k", Update::Call { call: bytes(name), needs_space: true }), id, None)
 }
 
 /// Has `A` commit these calls from `D`, and die before it responds.
-fn lose_responses(cluster: &mut Cluster, calls: Vec<Operation>) -> Vec<Ticket> {
+fn lose_responses(cluster: &mut Cluster, calls: Vec<ClientOperation>) -> Vec<Ticket> {
     cluster.drop_if(|it| it.to == D);
     let tickets = calls.into_iter().map(|call| cluster.ask(D, call)).collect();
     cluster.run();
@@ -57,7 +56,7 @@ fn a_call_returns_its_output_and_writes_only_a_change() {
 fn calls_wait_for_their_protocol() {
     let mut cluster = Cluster::led();
     let view = cluster.node(B).shard.view().as_ref().clone().with_protocol(11);
-    cluster.handle(B, Input::View(Arc::new(view)));
+    cluster.handle(B, ShardInput::View(Arc::new(view)));
     assert!(failure(&cluster.call(B, call("add", 1))).message.contains("upgrade all nodes"));
 }
 
@@ -66,8 +65,8 @@ fn a_type_tag_is_stored_and_survives_without_the_value() {
     let mut cluster = Cluster::led();
     let (condition, expiry) = (Condition::Absent, Expiry::At(u64::MAX));
     let set = Update::SetTyped { condition, value: bytes("v"), tag: 3, expiry };
-    let version = cluster.update(D, set.into_operation(bytes("k"), None)).unwrap().version;
-    let Response::Value { record: Some(record), .. } = cluster.call(B, get("k")) else {
+    let version = cluster.update(D, update("k", set)).unwrap().version;
+    let ClientResponse::Value { record: Some(record), .. } = cluster.call(B, get("k")) else {
         panic!("the key exists")
     };
     assert_eq!(record.entry(), Some(Entry::new(bytes("v"), 3, Some(u64::MAX))));
@@ -165,7 +164,7 @@ fn a_record_keeps_only_the_newest_large_outputs() {
     let mut cluster = Cluster::led();
     cluster.call(D, call("add", 0));
     let tickets = lose_responses(&mut cluster, (1..=3).map(|id| call("pad", id)).collect());
-    let output = |response| Updated::from_response(response).unwrap().output.len();
+    let output = |response: ClientResponse| response.into_updated().unwrap().output.len();
     let sizes: Vec<_> = tickets.into_iter().map(|it| output(cluster.finish(it))).collect();
     assert_eq!(sizes, [0, 0, 10_000]);
     assert_eq!(cluster.get(B, "k").unwrap(), "4");
@@ -183,7 +182,7 @@ fn a_deposed_leader_does_not_repeat_a_version_after_a_truncation() {
     cluster.run();
     assert_eq!(cluster.stored(A, "k"), None);
     cluster.heal();
-    assert!(Updated::from_response(cluster.finish(ticket)).unwrap().version > before);
+    assert!(cluster.finish(ticket).into_updated().unwrap().version > before);
 }
 
 #[test]

@@ -13,11 +13,12 @@ use kvorum_vclock::Timestamp;
 
 use crate::cluster::conditions::Conditions;
 pub(super) use crate::shard::tests::bench::{PARTITION, failure, ms};
-use crate::shard::tests::bench::{ROW, ViewSpec, WALL, catalog, layout, page};
-use crate::shard::{Effect, Input, Limits, LogSeq, Report, Shard, ShardConfig};
+use crate::shard::tests::bench::{ROW, ViewSpec, WALL, catalog, layout, options, page};
+use crate::shard::{Limits, LogSeq, Report, Shard, ShardConfig, ShardEffect, ShardInput};
+use crate::strong::ClientAnchor;
 use crate::{
-    ActorId, Fitness, KeyspaceChange, KeyspaceId, Now, Record, Response, RowVersion, ShardIndex,
-    StoredKey,
+    ActorId, ClientResponse, Fitness, KeyspaceChange, KeyspaceId, Now, Record, RowVersion,
+    ShardIndex, ShardOptions, StoredKey,
 };
 
 pub(super) use client::*;
@@ -43,7 +44,9 @@ pub(super) struct Cluster {
     pub(super) conditions: Conditions,
     pub(super) protocol: u32,
     pub(super) network: Network,
-    replies: Vec<Option<Response>>,
+    /// The anchor of the next request.
+    pub(super) anchor: Option<ClientAnchor>,
+    replies: Vec<Option<ClientResponse>>,
     processes: u64,
 }
 
@@ -52,7 +55,7 @@ pub(super) struct Node {
     /// The durable records.
     pub(super) disk: BTreeMap<StoredKey, Record>,
     log: VecDeque<(LogSeq, StoredKey, Option<Record>)>,
-    reads: VecDeque<Effect>,
+    reads: VecDeque<ShardEffect>,
     /// The number of appends so far, including those of marks.
     pub(super) appends: usize,
     /// Whether appends stay undurable.
@@ -115,6 +118,7 @@ impl Cluster {
             conditions: Conditions::default(),
             protocol: crate::strong::ANCHOR_PROTOCOL,
             network: Network::default(),
+            anchor: None,
             replies: Vec::new(),
             processes: 0,
         };
@@ -122,7 +126,7 @@ impl Cluster {
             let shard = cluster.process(me);
             cluster.nodes.push(Node::new(shard));
         }
-        NODES.into_iter().for_each(|node| cluster.handle(node, Input::Started));
+        NODES.into_iter().for_each(|node| cluster.handle(node, ShardInput::Started));
         cluster.wait(ms(5000));
         cluster
     }
@@ -149,9 +153,8 @@ impl Cluster {
             limits: Limits { repair_every, tree_bytes: 1 << 16, ..Limits::default() },
             seed: (1000 * self.processes) << 32 | self.processes,
         };
-        let mut shard = Shard::new(config, ViewSpec { me, ..self.spec.clone() }.view());
-        shard.set_evaluator(super::calls::evaluate);
-        shard
+        let options = ShardOptions { evaluator: Some(super::calls::evaluate), ..options(config) };
+        Shard::with_options(options, ViewSpec { me, ..self.spec.clone() }.view())
     }
 
     pub(super) fn node(&mut self, node: u64) -> &mut Node {
@@ -170,12 +173,13 @@ impl Cluster {
     /// The live nodes that believe that they lead.
     pub(super) fn leaders(&self) -> Vec<u64> {
         let leads = |node: &u64| !self.at(*node).is_dead && self.register(*node).term().is_some();
-        let has_register = |node: &u64| self.at(*node).shard.common.register(PARTITION).is_some();
+        let has_register =
+            |node: &u64| self.at(*node).shard.parts.store.register(PARTITION).is_some();
         NODES.into_iter().filter(has_register).filter(leads).collect()
     }
 
     pub(super) fn register(&self, node: u64) -> &kvorum_register::Replica {
-        self.at(node).shard.common.register(PARTITION).expect("the marks are loaded")
+        self.at(node).shard.parts.store.register(PARTITION).expect("the marks are loaded")
     }
 
     /// The number of appends of each node so far.
@@ -190,35 +194,36 @@ impl Cluster {
     }
 
     /// Gives a node an input. Nothing else happens until the cluster runs.
-    pub(super) fn handle(&mut self, node: u64, input: Input) {
+    pub(super) fn handle(&mut self, node: u64, input: ShardInput) {
         let (now, mut effects) = (self.now(node), Vec::new());
         if !self.at(node).is_dead {
-            self.node(node).shard.handle(now, input, &mut effects);
+            self.node(node).shard.step(now, input, &mut effects);
             self.perform(node, effects);
         }
     }
 
-    fn perform(&mut self, me: u64, effects: Vec<Effect>) {
+    fn perform(&mut self, me: u64, effects: Vec<ShardEffect>) {
         for effect in effects {
             let node = &mut self.nodes[me as usize - 1];
             match effect {
-                Effect::Reply { to, response } => {
+                ShardEffect::Reply { to, response } => {
                     let earlier = self.replies[to.request as usize].replace(response);
                     assert_eq!(earlier, None, "a request gets only one reply");
                 }
-                Effect::Send { to, row, until, message, .. } => {
-                    self.network.send(self.elapsed, (me, to.node.0), row, until, message);
+                ShardEffect::Send { to, row, until, message, .. } => {
+                    self.network.send(self.elapsed, (me, to.node.0), row, until, *message.0);
                 }
-                Effect::Append { seq, key, record } => {
+                ShardEffect::Append { seq, key, record } => {
                     node.appends += 1;
                     node.log.push_back((seq, key, Some(record)));
                 }
-                Effect::Erase { seq, key } => node.log.push_back((seq, key, None)),
-                Effect::Load { .. } | Effect::Scan { .. } => node.reads.push_back(effect),
-                Effect::Report(Report::Pull { filled, .. }) => {
+                ShardEffect::Erase { seq, key } => node.log.push_back((seq, key, None)),
+                ShardEffect::Load { .. } | ShardEffect::Scan { .. } => node.reads.push_back(effect),
+                ShardEffect::Report(Report::Pull { filled, .. }) => {
                     node.filled = filled.first().map(|(_, row)| *row).or(node.filled);
                 }
-                Effect::Report(_) => {}
+                ShardEffect::Report(_) | ShardEffect::GcReport(_) => {}
+                ShardEffect::DeleteRanges(_) => unreachable!("range deletes are off"),
             }
         }
     }
@@ -233,7 +238,7 @@ impl Cluster {
                 None => disk.remove(&key),
             };
         }
-        self.handle(me, Input::Durable(last));
+        self.handle(me, ShardInput::Durable(last));
         true
     }
 
@@ -241,11 +246,11 @@ impl Cluster {
     fn read(&mut self, me: u64) -> bool {
         let Node { reads, disk, .. } = self.node(me);
         let input = match reads.pop_front() {
-            Some(Effect::Load { op, key, .. }) => {
-                Input::Loaded { op, result: Ok(disk.get(&key).cloned()) }
+            Some(ShardEffect::Load { op, key, .. }) => {
+                ShardInput::Loaded { op, result: Ok(disk.get(&key).cloned()) }
             }
-            Some(Effect::Scan { op, range, limit_bytes, .. }) => {
-                Input::Scanned { op, result: Ok(page(disk, &range, limit_bytes)) }
+            Some(ShardEffect::Scan { op, range, limit_bytes, .. }) => {
+                ShardInput::Scanned { op, result: Ok(page(disk, &range, limit_bytes)) }
             }
             _ => return false,
         };
@@ -261,9 +266,7 @@ impl Cluster {
         }
         let is_due = self.at(me).shard.next_timeout().is_some_and(|at| at <= self.elapsed);
         if is_due {
-            let (now, mut effects) = (self.now(me), Vec::new());
-            self.node(me).shard.handle_timeout(now, &mut effects);
-            self.perform(me, effects);
+            self.handle(me, ShardInput::Timeout);
         }
         is_due
     }

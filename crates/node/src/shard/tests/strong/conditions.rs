@@ -2,14 +2,13 @@
 
 use super::cluster::*;
 use crate::strong::{Condition, Expiry, Update};
-use crate::{FailureKind, NodeId, Operation};
+use crate::{ClientOperation, FailureKind, NodeId};
 
 const HOUR_MS: i64 = 3_600_000;
 
-fn expiring(key: &str, ttl_ms: u64) -> Operation {
+fn expiring(key: &str, ttl_ms: u64) -> ClientOperation {
     let expiry = Expiry::Ttl(Some(ttl_ms));
-    Update::Set { condition: Condition::Always, value: bytes("v"), expiry }
-        .into_operation(bytes(key), None)
+    update(key, Update::Set { condition: Condition::Always, value: bytes("v"), expiry })
 }
 
 /// `C` is down, and the leader's clock is off. The nodes know the clocks of those in `heard`.

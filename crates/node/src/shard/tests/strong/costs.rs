@@ -1,17 +1,21 @@
 //! The messages, round trips and log writes that `docs/internals/strong.md` promises.
 
 use super::cluster::*;
-use crate::strong::{Condition, Updated};
-use crate::{Operation, Response};
+use crate::strong::Condition;
+use crate::{ClientOperation, ClientResponse};
 
 /// The messages, the round trips, and the appends of each replica that concurrent requests take.
-fn cost(cluster: &mut Cluster, node: u64, requests: Vec<Operation>) -> (usize, u128, [usize; 3]) {
+fn cost(
+    cluster: &mut Cluster,
+    node: u64,
+    requests: Vec<ClientOperation>,
+) -> (usize, u128, [usize; 3]) {
     cluster.network.latency = ms(1);
     cluster.network.log.clear();
     let (start, before) = (cluster.elapsed, cluster.appends());
     let tickets: Vec<_> = requests.into_iter().map(|it| cluster.ask(node, it)).collect();
     for ticket in tickets {
-        assert!(!matches!(cluster.finish(ticket), Response::Failed(_)));
+        assert!(!matches!(cluster.finish(ticket), ClientResponse::Failed(_)));
     }
     let round_trips = (cluster.elapsed - start).as_millis() / 2;
     cluster.wait(ms(10));
@@ -61,7 +65,7 @@ fn commands_that_arrive_during_a_proposal_share_the_next_one_in_order() {
     cluster.release(|_| true);
     assert_eq!([first, second, last].map(|it| sum(cluster.finish(it))), [1, 2, 1]);
     let current =
-        [found, gone].map(|it| Updated::from_response(cluster.finish(it)).unwrap().current);
+        [found, gone].map(|ticket| cluster.finish(ticket).into_updated().unwrap().current);
     assert_eq!(current, [Some(bytes("2")), None]);
     assert_eq!(cluster.appends()[0], before[0] + 1);
 }
@@ -77,13 +81,15 @@ fn a_write_is_acknowledged_only_once_a_quorum_has_synced_it() {
         cluster.sync(node);
         cluster.run();
     }
-    assert!(matches!(cluster.reply(write), Some(Response::Written { .. })));
+    assert!(matches!(cluster.reply(write), Some(ClientResponse::Written { .. })));
 }
 
 #[test]
 fn followers_accept_and_vote_from_cached_versions_without_a_load() {
     let mut cluster = Cluster::led();
-    [B, C].into_iter().for_each(|node| cluster.node(node).shard.cache_versions(1 << 10));
+    [B, C].into_iter().for_each(|node| {
+        cluster.node(node).shard.reconfigure(|options| options.version_cache_bytes = 1 << 10)
+    });
     cluster.put(A, "k", "old");
     cluster.run();
     [B, C].into_iter().for_each(|node| cluster.node(node).holds_reads = true);

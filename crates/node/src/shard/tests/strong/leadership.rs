@@ -2,9 +2,9 @@
 
 use super::cluster::*;
 use super::load::Load;
-use crate::shard::Input;
+use crate::shard::ShardInput;
 use crate::strong::Condition;
-use crate::{ClockFault, FailureKind, Response};
+use crate::{Cause, ClientResponse, ClockFault, DiskSpace, FailureKind};
 
 /// The virtual time that a write at `node` takes after the leader has failed.
 fn failover_ms(node: u64, fail: impl Fn(&mut Cluster)) -> u128 {
@@ -68,7 +68,8 @@ fn the_preferred_replica_takes_a_busy_partition_back_after_30_s() {
 
 #[test]
 fn a_leader_with_a_full_disk_or_a_wrong_clock_hands_over() {
-    let full_disk = |cluster: &mut Cluster| cluster.handle(A, Input::DiskLow(true));
+    let full_disk =
+        |cluster: &mut Cluster| cluster.handle(A, ShardInput::DiskSpace(DiskSpace::Low));
     let wrong_clock = |cluster: &mut Cluster| {
         cluster.node(A).skew_ms = 3_600_000;
         cluster.node(A).fitness.clock = Some(ClockFault::Off { by_ms: 3_600_000 });
@@ -95,14 +96,17 @@ fn a_leader_with_a_full_disk_or_a_wrong_clock_hands_over() {
 fn full_disks_serve_reads_and_deletes_even_in_a_new_term() {
     let mut cluster = Cluster::led();
     cluster.put(A, "k", "v");
-    [A, B, C].into_iter().for_each(|node| cluster.handle(node, Input::DiskLow(true)));
+    [A, B, C]
+        .into_iter()
+        .for_each(|node| cluster.handle(node, ShardInput::DiskSpace(DiskSpace::Low)));
     for node in [A, B, D] {
         let response = cluster.call(node, set_if("k", Condition::Always, "more"));
+        assert_eq!(failure(&response).cause, Some(Cause::DiskFull));
         assert_eq!(failure(&response).kind, FailureKind::Rejected);
         assert!(failure(&response).message.contains("disk is almost full"), "{response:?}");
     }
     cluster.kill(A);
-    assert!(matches!(cluster.call(B, delete("first")), Response::Written { .. }));
+    assert!(matches!(cluster.call(B, delete("first")), ClientResponse::Written { .. }));
     assert_eq!(cluster.get(C, "first"), None);
     assert_eq!(cluster.get(C, "k").unwrap(), "v");
 }
@@ -110,11 +114,11 @@ fn full_disks_serve_reads_and_deletes_even_in_a_new_term() {
 #[test]
 fn a_write_that_full_followers_refuse_names_the_reason() {
     let mut cluster = Cluster::led();
-    [B, C].into_iter().for_each(|node| cluster.handle(node, Input::DiskLow(true)));
+    [B, C].into_iter().for_each(|node| cluster.handle(node, ShardInput::DiskSpace(DiskSpace::Low)));
     let response = cluster.call(A, put("k", "v"));
     assert_eq!(failure(&response).kind, FailureKind::Indeterminate);
     assert!(failure(&response).message.contains("disk is almost full"), "{response:?}");
-    assert!(matches!(cluster.call(A, delete("k")), Response::Written { .. }));
+    assert!(matches!(cluster.call(A, delete("k")), ClientResponse::Written { .. }));
 }
 
 #[test]
@@ -139,7 +143,7 @@ fn a_leader_whose_log_fails_hands_over() {
     let write = cluster.ask(B, attempt(increment("k"), 1, None));
     cluster.run();
     cluster.heal();
-    cluster.handle(A, Input::LogFailed(crate::StoreError::Io("broken".into())));
+    cluster.handle(A, ShardInput::LogFailed(crate::StoreError::Io("broken".into())));
     assert_eq!(sum(cluster.finish(write)), 1);
     assert_eq!(sum(cluster.call(D, increment("k"))), 2);
 }

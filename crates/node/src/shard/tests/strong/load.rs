@@ -3,7 +3,6 @@
 use core::time::Duration;
 
 use super::cluster::*;
-use crate::strong::Updated;
 
 pub(super) struct Load {
     /// Each client's node, and its request in flight.
@@ -43,7 +42,7 @@ impl Load {
     fn collect(&mut self, cluster: &Cluster) {
         for (_, ticket) in &mut self.clients {
             if let Some(response) = ticket.and_then(|it| cluster.reply(it)) {
-                let version = Updated::from_response(response.clone()).unwrap().version;
+                let version = response.clone().into_updated().unwrap().version;
                 self.results.push((sum(response.clone()), version));
                 *ticket = None;
             }

@@ -5,11 +5,27 @@ use kvorum_quorum::Level;
 use super::cluster::*;
 use crate::shard::tests::bench::{self, CARTS};
 use crate::strong::{Condition, Expiry, Update};
-use crate::{Consistency, DEFAULT_KEYSPACE, FailureKind, Operation};
+use crate::{Cause, ClientOperation, Consistency, DEFAULT_KEYSPACE, FailureKind};
 
 #[test]
 fn every_node_serves_every_operation() {
-    let mut cluster = Cluster::new();
+    serve_every_operation(&mut Cluster::new());
+}
+
+#[test]
+fn any_node_may_send_the_old_encodings() {
+    for node in [A, B, D] {
+        let mut cluster = Cluster::new();
+        cluster.network.old_sender = Some(node);
+        serve_every_operation(&mut cluster);
+        cluster.collect_for(3 * GRACE);
+        assert_eq!([A, B, C].map(|node| cluster.stored(node, "k1")), [None, None, None]);
+        cluster.kill(A);
+        assert_eq!(sum(cluster.call(D, increment("count"))), 6);
+    }
+}
+
+fn serve_every_operation(cluster: &mut Cluster) {
     for (count, node) in (1..).zip([D, B, A, C, E]) {
         let key = &format!("k{node}");
         assert_eq!(cluster.get(node, key), None);
@@ -87,8 +103,7 @@ fn the_purge_deletes_expired_values_that_nobody_reads() {
         let mut cluster = Cluster::led();
         let set = |key: &str, ttl_ms| {
             let (condition, value) = (Condition::Always, bytes("v"));
-            let update = Update::Set { condition, value, expiry: Expiry::Ttl(Some(ttl_ms)) };
-            update.into_operation(bytes(key), None)
+            update(key, Update::Set { condition, value, expiry: Expiry::Ttl(Some(ttl_ms)) })
         };
         let keys: Vec<_> = (0..100).map(|n| format!("k{n}")).collect();
         keys.iter().for_each(|key| drop(cluster.call(A, set(key, 1000))));
@@ -107,10 +122,13 @@ fn the_purge_deletes_expired_values_that_nobody_reads() {
 #[test]
 fn an_increment_of_text_or_beyond_the_range_changes_nothing() {
     let mut cluster = Cluster::led();
-    for (value, reason) in [("text", "not a decimal"), ("9223372036854775807", "does not fit")] {
+    for (value, reason, cause) in [
+        ("text", "not a decimal", Cause::NotAnInteger),
+        ("9223372036854775807", "does not fit", Cause::Overflow),
+    ] {
         cluster.put(A, "k", value);
         let failure = cluster.update(B, increment("k")).unwrap_err();
-        assert_eq!(failure.kind, FailureKind::Precondition);
+        assert_eq!((failure.kind, failure.cause), (FailureKind::Precondition, Some(cause)));
         assert!(failure.message.contains(reason), "{failure}");
         assert_eq!(cluster.get(C, "k").unwrap(), value);
     }
@@ -120,7 +138,7 @@ fn an_increment_of_text_or_beyond_the_range_changes_nothing() {
 fn other_consistency_levels_are_refused() {
     let mut cluster = Cluster::led();
     let consistency = Some(Consistency::Sloppy);
-    let mut refused = vec![Operation::Get { key: bytes("k"), level: None, consistency }];
+    let mut refused = vec![ClientOperation::Get { key: bytes("k"), level: None, consistency }];
     for level in [Level::One, Level::LocalQuorum, Level::All] {
         refused.extend([bench::get("k", level), bench::put("k", "v", level)]);
         refused.push(bench::delete("k", level));
@@ -128,6 +146,7 @@ fn other_consistency_levels_are_refused() {
     for operation in refused {
         let response = cluster.call(A, operation);
         assert_eq!(failure(&response).kind, FailureKind::Precondition);
+        assert_eq!(failure(&response).cause, Some(Cause::WrongMode));
         assert!(failure(&response).message.contains("`locks` is strong"), "{response:?}");
     }
     assert_eq!(text(&cluster.call(A, bench::strict(get("k")))), None);
@@ -136,11 +155,20 @@ fn other_consistency_levels_are_refused() {
 #[test]
 fn a_causal_context_is_refused() {
     let mut cluster = Cluster::led();
-    for mut write in [put("first", "v"), delete("first")] {
-        if let Operation::Put { context, .. } | Operation::Delete { context, .. } = &mut write {
-            *context = bytes("context");
+    // From an older peer, the last one would be a command to delete the key.
+    for (mut write, sent) in [
+        (put("first", "v"), &b"context"[..]),
+        (delete("first"), b"context"),
+        (put("first", ""), &[0xf5, 0, 4, 0]),
+    ] {
+        if let ClientOperation::Put { context, .. } | ClientOperation::Delete { context, .. } =
+            &mut write
+        {
+            *context = sent.into();
         }
-        assert_eq!(failure(&cluster.call(A, write)).kind, FailureKind::Invalid);
+        for node in [A, D] {
+            assert_eq!(failure(&cluster.call(node, write.clone())).kind, FailureKind::Invalid);
+        }
     }
 }
 
@@ -152,6 +180,7 @@ fn other_modes_refuse_updates() {
             let ticket = cluster.ask_in(D, keyspace, update);
             let response = cluster.finish(ticket);
             assert_eq!(failure(&response).kind, FailureKind::Precondition);
+            assert_eq!(failure(&response).cause, Some(Cause::WrongMode));
             assert!(failure(&response).message.contains("--mode strong"), "{response:?}");
         }
     }

@@ -1,14 +1,14 @@
 //! The rules for updates that are sent more than once.
 
 use super::cluster::*;
-use crate::strong::{ClientAnchor, Condition, Updated};
-use crate::{FailureKind, Operation, Response};
+use crate::strong::{ClientAnchor, Condition};
+use crate::{ClientOperation, ClientResponse, FailureKind};
 
-fn first(id: u64) -> Operation {
+fn first(id: u64) -> ClientOperation {
     attempt(increment("k"), id, None)
 }
 
-fn retry(id: u64) -> Operation {
+fn retry(id: u64) -> ClientOperation {
     attempt(increment("k"), id, Some(100))
 }
 
@@ -18,8 +18,8 @@ pub(super) fn anchor(cluster: &mut Cluster) -> ClientAnchor {
     ClientAnchor::issue(&cluster.spec.view(), cluster.now(D).unix_ms).unwrap()
 }
 
-fn send(cluster: &mut Cluster, anchor: ClientAnchor, mut write: Operation) -> Response {
-    anchor.attach(&mut write, LOCKS, &cluster.spec.view());
+fn send(cluster: &mut Cluster, anchor: ClientAnchor, write: ClientOperation) -> ClientResponse {
+    cluster.anchor = Some(anchor);
     cluster.call(D, write)
 }
 
@@ -29,7 +29,7 @@ fn crowd_out(cluster: &mut Cluster, node: u64) {
 }
 
 #[track_caller]
-fn assert_indeterminate(response: &Response, reason: &str) {
+fn assert_indeterminate(response: &ClientResponse, reason: &str) {
     let failure = failure(response);
     assert_eq!(failure.kind, FailureKind::Indeterminate);
     assert!(failure.message.contains(reason), "{failure}");
@@ -73,7 +73,7 @@ fn a_failed_retry_rules_out_a_late_first_attempt_even_on_a_hot_key() {
     let anchor = anchor(&mut cluster);
     let swap = |age| attempt(set_if("k", Condition::Value(bytes("40")), "swapped"), 1, age);
     let response = send(&mut cluster, anchor, swap(Some(100)));
-    assert!(!Updated::from_response(response).unwrap().is_applied);
+    assert!(!response.into_updated().unwrap().is_applied);
     crowd_out(&mut cluster, A);
     cluster.kill(A);
     assert!(ClientAnchor::renewal(&send(&mut cluster, anchor, swap(None))).is_some());
@@ -133,7 +133,7 @@ fn a_stale_anchor_is_renewed_by_whoever_chose_it() {
         let version = ClientAnchor::renewal(&send(&mut cluster, stale, write())).unwrap();
         assert_eq!(cluster.get(B, "k").unwrap(), "41");
         let response = send(&mut cluster, ClientAnchor { version, ..stale }, write());
-        assert!(matches!(response, Response::Written { .. }), "{response:?}");
+        assert!(matches!(response, ClientResponse::Written { .. }), "{response:?}");
     }
 }
 

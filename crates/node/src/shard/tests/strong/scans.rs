@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::cluster::*;
 use crate::request::Scan;
 use crate::strong::{Condition, Expiry, Update};
-use crate::{Operation, Response};
+use crate::{ClientOperation, ClientResponse};
 
 /// All entries as `key=value`, read in pages of at most `rows`.
 fn scan(cluster: &mut Cluster, node: u64, rows: u32) -> Vec<String> {
@@ -20,8 +20,10 @@ fn scan(cluster: &mut Cluster, node: u64, rows: u32) -> Vec<String> {
             keys_only: false,
             level: None,
         };
-        let response = cluster.call(node, Operation::Scan(scan));
-        let Response::Page { rows, next, as_of_ms, .. } = response else { panic!("{response:?}") };
+        let response = cluster.call(node, ClientOperation::Scan(scan));
+        let ClientResponse::Page { rows, next, as_of_ms, .. } = response else {
+            panic!("{response:?}")
+        };
         for (key, record) in rows {
             let value = record.live_versions(as_of_ms).next().unwrap().value.unwrap();
             found.push(String::from_utf8([key, Bytes::from("="), value].concat()).unwrap());
@@ -79,7 +81,7 @@ fn a_scan_settles_the_keys_of_an_earlier_term_page_by_page() {
 fn a_scan_leaves_expiry_to_the_clock_of_the_leader() {
     let mut cluster = Cluster::led();
     let (condition, value, expiry) = (Condition::Always, bytes("v"), Expiry::Ttl(Some(1000)));
-    cluster.call(A, Update::Set { condition, value, expiry }.into_operation(bytes("k"), None));
+    cluster.call(A, update("k", Update::Set { condition, value, expiry }));
     cluster.node(B).skew_ms = 5000;
     assert_eq!(scan(&mut cluster, B, 10), ["k=v"]);
     assert_eq!(cluster.get(B, "k").unwrap(), "v");

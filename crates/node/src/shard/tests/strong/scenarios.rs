@@ -2,7 +2,7 @@
 
 use super::cluster::*;
 use super::load::Load;
-use crate::Response;
+use crate::ClientResponse;
 use crate::strong::{Condition, Expiry, Update, Updated};
 
 #[test]
@@ -34,7 +34,7 @@ fn equal_records_of_an_earlier_term_are_no_quorum() {
 
     cluster.heal();
     cluster.release(|_| true);
-    assert!(matches!(cluster.finish(rival), Response::Written { .. }));
+    assert!(matches!(cluster.finish(rival), ClientResponse::Written { .. }));
     for read in reads {
         let value = text(&cluster.finish(read)).unwrap();
         assert!(value == "10" || value == "11", "{value}");
@@ -66,9 +66,10 @@ fn a_write_whose_leader_dies_applies_once() {
         (increment("k"), true, "2"),
         (increment("k"), false, "2"),
     ];
-    for (mut write, arrives, expected) in cases {
+    for (write, arrives, expected) in cases {
         let mut cluster = Cluster::led();
-        super::retries::anchor(&mut cluster).attach(&mut write, LOCKS, &cluster.spec.view());
+        let anchor = Some(super::retries::anchor(&mut cluster));
+        cluster.anchor = anchor;
         cluster.drop_if(move |it| it.to == A || it.from == A && !(arrives && it.to == C));
         let first = cluster.ask(A, attempt(write.clone(), 1, None));
         cluster.run();
@@ -76,8 +77,9 @@ fn a_write_whose_leader_dies_applies_once() {
         cluster.kill(A);
         cluster.heal();
         assert_eq!(sum(cluster.call(B, increment("k"))), 1 + i64::from(arrives));
+        cluster.anchor = anchor;
         let retry = cluster.call(C, attempt(write, 1, Some(100)));
-        assert!(!matches!(retry, Response::Failed(_)), "{retry:?}");
+        assert!(!matches!(retry, ClientResponse::Failed(_)), "{retry:?}");
         assert_eq!(cluster.get(B, "k").unwrap(), expected);
     }
 }
@@ -178,7 +180,7 @@ fn a_lock_that_expired_by_a_fast_clock_stays_expired() {
     let mut cluster = Cluster::led();
     cluster.node(A).skew_ms = 10_000;
     let (condition, value, expiry) = (Condition::Absent, bytes("mine"), Expiry::Ttl(Some(1000)));
-    let lock = Update::Set { condition, value, expiry }.into_operation(bytes("lock"), None);
+    let lock = update("lock", Update::Set { condition, value, expiry });
     let Updated { version, .. } = cluster.update(A, lock.clone()).unwrap();
     assert_eq!(cluster.get(A, "lock").unwrap(), "mine");
     cluster.wait(ms(1000));
@@ -268,7 +270,7 @@ fn a_move_needs_majorities_of_both_the_old_and_the_new_replicas() {
         cluster.drop_if(move |it| !(it.touches(A) && it.touches(other)));
         for operation in [get("k"), put("k", "new")] {
             let response = cluster.call(A, operation);
-            assert_eq!(!matches!(response, Response::Failed(_)), is_enough, "{response:?}");
+            assert_eq!(!matches!(response, ClientResponse::Failed(_)), is_enough, "{response:?}");
         }
     }
 }

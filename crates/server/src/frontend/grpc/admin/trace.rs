@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{Operation, Response, TraceEvent, TraceStep};
+use kvorum_node::{ClientOperation, ClientResponse, TraceEvent, TraceStep};
 use kvorum_wire::internal::v1;
 
 use super::timeout;
 use crate::api::admin::{Admin, AdminError};
-use crate::api::data::ClientRequest;
+use crate::api::data::ApiRequest;
 use crate::codec;
 use crate::frontend::grpc::call_time::CallTime;
 use crate::runtime::mailbox::Traced;
@@ -21,8 +21,8 @@ pub(super) async fn trace(
     let view = admin.view();
     let v1::TraceRequest { keyspace, key, value, timeout_ms } = request;
     let operation = match value {
-        None => Operation::Get { key, level: None, consistency: None },
-        Some(value) => Operation::Put {
+        None => ClientOperation::Get { key, level: None, consistency: None },
+        Some(value) => ClientOperation::Put {
             key,
             value,
             ttl_ms: None,
@@ -34,7 +34,7 @@ pub(super) async fn trace(
             copy: None,
         },
     };
-    let request = ClientRequest::new(keyspace, time.remaining(timeout(timeout_ms)), operation);
+    let request = ApiRequest::new(keyspace, time.remaining(timeout(timeout_ms)), operation);
     let Traced { response, steps } = admin.trace(request).await?;
     let start = steps.first().map_or(Duration::ZERO, |step| step.at);
     let steps = steps.into_iter().map(|TraceStep { at, event, node }| v1::TraceStep {
@@ -43,7 +43,7 @@ pub(super) async fn trace(
         node: view.name_of(node),
     });
     let error = match response {
-        Response::Failed(failure) => Some(codec::client::error_to_wire(failure)),
+        ClientResponse::Failed(failure) => Some(codec::client::error_to_wire(failure)),
         _ => None,
     };
     Ok(v1::TraceResponse { node: view.name_of(view.me), steps: steps.collect(), error })

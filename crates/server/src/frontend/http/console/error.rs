@@ -3,7 +3,7 @@
 use axum::http::header::WWW_AUTHENTICATE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use kvorum_node::{Failure, FailureKind};
+use kvorum_node::{FailureKind, RequestError};
 use serde_json::{Value, json};
 
 use super::{json_response, to_bytes};
@@ -87,8 +87,8 @@ impl From<Refusal> for ApiError {
     }
 }
 
-impl From<Failure> for ApiError {
-    fn from(Failure { kind, message, .. }: Failure) -> Self {
+impl From<RequestError> for ApiError {
+    fn from(RequestError { kind, message, .. }: RequestError) -> Self {
         let kind = match kind {
             FailureKind::Invalid | FailureKind::Precondition => ErrorKind::Invalid,
             FailureKind::Overloaded => ErrorKind::Overloaded,

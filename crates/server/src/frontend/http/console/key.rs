@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{Response, TraceEvent};
+use kvorum_node::{ClientResponse, TraceEvent};
 use kvorum_vclock::Timestamp;
 use kvorum_wire::internal::v1;
 use serde_json::{Value, json};
@@ -80,7 +80,7 @@ pub(super) async fn trace(
         json!({ "at_us": at_us, "event": event, "node": view.name_of(step.node) })
     });
     let error = match response {
-        Response::Failed(failure) => Some(ApiError::from(failure).to_json()),
+        ClientResponse::Failed(failure) => Some(ApiError::from(failure).to_json()),
         _ => None,
     };
     let node = viewer.admin().node_name();

@@ -5,7 +5,7 @@
 //! a deadlock, so the node must hold either their requests or their replies. It cannot know which
 //! are smaller, and lets both grow equally, which takes at most twice the least that would do.
 
-use kvorum_redis::Error;
+use kvorum_redis::{Error, Reason};
 
 use crate::frontend::redis::memory::Grant;
 
@@ -101,6 +101,7 @@ impl Usage {
              shorter pipelines, or read replies while sending",
             self.total() >> 10
         ))
+        .with_reason(Reason::Memory)
     }
 
     fn allowance(&self, usual: usize) -> usize {

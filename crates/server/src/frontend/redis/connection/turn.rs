@@ -169,7 +169,8 @@ impl Connection {
         match &reply {
             Reply::Error(error) if Some(error) != self.rejection.as_ref() && has_later() => {
                 let why = error.as_str().strip_prefix("TRYAGAIN ");
-                why.map(|why| Error::new(format!("ERR not applied: {why}")).into()).unwrap_or(reply)
+                why.map(|why| error.reworded(format!("ERR not applied: {why}")).into())
+                    .unwrap_or(reply)
             }
             _ => reply,
         }

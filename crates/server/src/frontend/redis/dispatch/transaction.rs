@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use kvorum_redis::pipeline::Access;
-use kvorum_redis::{Command, Error, Reply};
+use kvorum_redis::{Command, Error, Reason, Reply};
 
 use super::{Dispatcher, Step, weight};
 use crate::frontend::redis::store::{Args, Job, parse_database};
@@ -92,7 +92,10 @@ impl Dispatcher {
         let extra = match command.name() {
             // They would take effect only after the commands on data that follow them.
             "auth" | "hello" | "subscribe" | "unsubscribe" => {
-                return self.reject(Error::fixed("ERR Command not allowed inside a transaction"));
+                return self.reject(
+                    Error::fixed("ERR Command not allowed inside a transaction")
+                        .with_reason(Reason::UnsupportedCommand),
+                );
             }
             "ping" | "echo" | "select" | "unwatch" | "time" => 0,
             _ if needs_store => 0,
@@ -102,11 +105,12 @@ impl Dispatcher {
             transaction.bytes += weight(args) + extra;
             let limit = MAX_BYTES.min(self.server.store.memory.limits.buffers);
             if transaction.bytes > limit {
-                return self.reject(Error::new(format!(
+                let error = Error::new(format!(
                     "ERR the transaction exceeds the limit of {} MiB; split it, or send a pipeline \
                      without MULTI",
                     limit >> 20
-                )));
+                ));
+                return self.reject(error.with_reason(Reason::TransactionSize));
             }
             // A slice would keep all the input that arrived with it.
             let args: Args = args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
@@ -142,7 +146,7 @@ impl Dispatcher {
         // Inside a transaction no command is running, so the watch can be dropped at once.
         let _ = self.discard();
         let reason = error.as_str().trim_start_matches("ERR ");
-        Step::reply(Error::new(format!("EXECABORT Transaction discarded because of: {reason}")))
+        Step::reply(error.reworded(format!("EXECABORT Transaction discarded because of: {reason}")))
     }
 
     /// Runs the local commands of a transaction, and puts their replies among those of the store.

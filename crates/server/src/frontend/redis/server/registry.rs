@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use kvorum_auth::ANONYMOUS;
 use kvorum_redis::resp::Protocol;
-use kvorum_redis::{Command, Error};
+use kvorum_redis::{Command, Error, Reason};
 
 use super::{Server, protocol_version};
 use crate::api::Principal;
@@ -202,7 +202,8 @@ pub(super) fn label(what: &str, text: &[u8]) -> Result<String, Error> {
     if text.len() > MAX_LABEL_BYTES {
         return Err(Error::new(format!(
             "ERR {what} cannot be longer than {MAX_LABEL_BYTES} bytes"
-        )));
+        ))
+        .with_reason(Reason::RequestSize));
     }
     Ok(String::from_utf8_lossy(text).into_owned())
 }

@@ -7,9 +7,10 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use kvorum_node::strong::{Update, Updated};
 use kvorum_node::{
-    Attempt, KeyspaceId, Limits, Operation, PAIR_BYTES_RANGE, Record, Response, View, request,
+    Attempt, ClientOperation, ClientResponse, KeyspaceId, Limits, PAIR_BYTES_RANGE, Record, View,
+    request,
 };
-use kvorum_redis::{Context, Slot};
+use kvorum_redis::{Context, Reason, Slot};
 use kvorum_ring::PartitionId;
 use tokio::time::Instant;
 
@@ -62,11 +63,17 @@ enum Presence {
 pub(super) fn check_key(key: &[u8]) -> Result<(), Fault> {
     let limit = Limits::default().key_bytes;
     match key.len() {
-        0 => Err(Fault::refused("the key is empty; a key must have at least one byte")),
-        bytes if bytes > limit => Err(Fault::refused(format_args!(
-            "the key has {bytes} bytes, but at most {limit} are allowed; use a shorter key, such \
-             as a hash of this one"
-        ))),
+        0 => Err(Fault::limit(
+            Reason::KeySize,
+            "the key is empty; a key must have at least one byte",
+        )),
+        bytes if bytes > limit => Err(Fault::limit(
+            Reason::KeySize,
+            format_args!(
+                "the key has {bytes} bytes, but at most {limit} are allowed; use a shorter key, \
+                 such as a hash of this one"
+            ),
+        )),
         _ => Ok(()),
     }
 }
@@ -137,13 +144,13 @@ impl<'a> Db<'a> {
     }
 
     pub(super) async fn read(self, key: &Bytes) -> Result<Found, Fault> {
-        let get = || Operation::Get { key: key.clone(), level: None, consistency: None };
+        let get = || ClientOperation::Get { key: key.clone(), level: None, consistency: None };
         let (response, memory) = match check_key(key) {
             Ok(()) => self.fetch(RequestKind::Get, get).await?,
             Err(_) => self.nothing()?,
         };
         let record = match response {
-            Some(Response::Value { record, .. }) => record,
+            Some(ClientResponse::Value { record, .. }) => record,
             Some(_) => return Err(unexpected()),
             None => None,
         };
@@ -162,7 +169,7 @@ impl<'a> Db<'a> {
         rows: Option<u32>,
     ) -> Result<Page, Fault> {
         let scan = || {
-            Operation::Scan(request::Scan {
+            ClientOperation::Scan(request::Scan {
                 partition: PartitionId(partition as u16),
                 prefix: prefix.clone(),
                 after: after.clone(),
@@ -174,7 +181,7 @@ impl<'a> Db<'a> {
         };
         let (response, memory) = self.fetch(RequestKind::Scan, scan).await?;
         match response {
-            Some(Response::Page { rows, next, .. }) => {
+            Some(ClientResponse::Page { rows, next, .. }) => {
                 // A key may share its buffer with the values of its page.
                 let row =
                     |(key, record): &(Bytes, Record)| (Bytes::copy_from_slice(key), record.tag());
@@ -194,7 +201,7 @@ impl<'a> Db<'a> {
                 Ok(false) => return self.admit(Right::Read).map(|()| 0),
                 Ok(true) => match data::with_view(count) {
                     Some(count) => return Ok(count),
-                    None => Fault::Unavailable(data::with_view(View::not_ready_because)),
+                    None => Fault::Unavailable(data::with_view(View::not_ready_because), None),
                 },
                 Err(fault) => fault,
             };
@@ -218,7 +225,7 @@ impl<'a> Db<'a> {
                 let request = self.database.update(retry.timeout(), key, update, attempt);
                 let answer = self.link.send(RequestKind::CompareAndSet, bytes, usize::MAX, request);
                 let (response, _) = answer.await?.expect("the reply to a write is always kept");
-                Ok(Updated::from_response(response)?)
+                Ok(response.into_updated()?)
             };
             match attempt.await {
                 Err(fault) => retry.after(fault).await?,
@@ -272,8 +279,8 @@ impl<'a> Db<'a> {
     async fn fetch(
         self,
         kind: RequestKind,
-        operation: impl Fn() -> Operation,
-    ) -> Result<(Option<Response>, Reservation), Fault> {
+        operation: impl Fn() -> ClientOperation,
+    ) -> Result<(Option<ClientResponse>, Reservation), Fault> {
         // A read that is repeated for lack of memory keeps its place.
         let ticket = self.link.account.ticket();
         let mut cost = Cost::Request(0);
@@ -304,7 +311,7 @@ impl<'a> Db<'a> {
     }
 
     /// The result of a read that needs no request.
-    fn nothing(self) -> Result<(Option<Response>, Reservation), Fault> {
+    fn nothing(self) -> Result<(Option<ClientResponse>, Reservation), Fault> {
         self.admit(Right::Read).map(|()| (None, self.link.account.hold(0)))
     }
 
@@ -331,7 +338,7 @@ impl<'a> Db<'a> {
         let name = self.database.keyspace();
         let explain = |why: &str| format!("cannot {verb} the keyspace `{name}`: {why}");
         match fault.in_preparation() {
-            Fault::Unavailable(why) => Fault::Unavailable(explain(&why)),
+            Fault::Unavailable(why, reason) => Fault::Unavailable(explain(&why), reason),
             Fault::Refused(error) if error.code() == "ERR" => {
                 Fault::refused(explain(Fault::Refused(error).why()))
             }
@@ -341,7 +348,7 @@ impl<'a> Db<'a> {
 }
 
 pub(super) fn out_of_date() -> Fault {
-    Fault::Unavailable("this node's list of keyspaces is out of date".to_owned())
+    Fault::Unavailable("this node's list of keyspaces is out of date".to_owned(), None)
 }
 
 fn unexpected() -> Fault {

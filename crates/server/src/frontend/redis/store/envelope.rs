@@ -6,6 +6,7 @@
 //! ```
 //!
 //! No program or outcome starts with that byte. The output for a small value is only its outcome.
+//! The errors in an outcome have their reasons only if the call has an envelope.
 
 use bytes::{Buf, Bytes};
 

@@ -12,7 +12,6 @@ use kvorum_script::{Call, Limit, Limits};
 use super::db::Db;
 use super::envelope::{Envelope, wrap_output};
 use super::fault::Fault;
-use crate::api::Incompatibility;
 use crate::frontend::redis::memory::{Cost, Reservation};
 
 /// The time that the scripts of one task have on a worker.
@@ -75,7 +74,7 @@ pub(crate) fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
         return Evaluation::Keep { output: wrap_output(needed, &[]), steps };
     }
     let limit = MAX_OUTPUT_BYTES - Envelope::BYTES;
-    let mut output = outcome.ok().and_then(|outcome| outcome.encode_within(limit));
+    let mut output = outcome.ok().and_then(|outcome| outcome.encode_for(envelope.is_some(), limit));
     if envelope.is_some() && needed > SMALL_CALL_BYTES {
         output = output.map(|output| wrap_output(needed, &output));
     }
@@ -96,15 +95,10 @@ pub(super) fn decode_entry(entry: &strong::Entry) -> Result<Entry, Error> {
     Ok(Entry::new(kind, entry.value.clone(), entry.expires_at_ms))
 }
 
-/// Whether an error comes from one of our limits, where Redis would have run the command.
-pub(super) fn is_limit(error: &Error) -> bool {
-    Incompatibility::of(error.as_str()).is_some()
-}
-
-/// Fails with the first reply that comes from one of our limits.
+/// Fails with the first reply that comes from one of our limits, where Redis would have gone on.
 pub(super) fn within_limits(replies: &[Reply]) -> Result<(), Error> {
     replies.iter().try_for_each(|reply| match reply {
-        Reply::Error(error) if is_limit(error) => Err(error.clone()),
+        Reply::Error(error) if error.reason().is_some() => Err(error.clone()),
         _ => Ok(()),
     })
 }
@@ -226,5 +220,32 @@ impl Tier {
                 Ending::Reply(limit.error(&limits).into())
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_redis::{Reason, Step};
+
+    use super::*;
+
+    #[test]
+    fn only_a_real_limit_drops_the_writes_of_a_script() {
+        for (ending, expected) in [
+            ("return redis.error_reply('my max-pair')", None),
+            ("redis.pcall('nope') error('my max-pair')", None),
+            ("return redis.pcall('setrange', 'k', 99, 'x')", Some(Reason::ValueSize)),
+            ("error(select(2, pcall(redis.call, 'nope')))", Some(Reason::UnsupportedInScript)),
+        ] {
+            let source = format!("redis.call('set', 'k', 'v') {ending}");
+            let script = Script::new(source.into(), Vec::new(), Vec::new(), false);
+            let program = Program::new(vec![Step::Script(script)]);
+            let mut context = Context::new(0, 0);
+            context.max_value_bytes = 10;
+            let mut slot = Slot::new(None, context);
+            let result = Tier::worker(WORKER_BYTES).run(&program, b"k", &mut slot, 0);
+            assert!(slot.is_changed(), "{ending}");
+            assert_eq!(result.err().map(|error| error.reason()), expected.map(Some), "{ending}");
+        }
     }
 }

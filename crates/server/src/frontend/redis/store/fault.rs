@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use kvorum_node::control::ChangeErrorKind;
-use kvorum_node::{DISK_LOW, Failure, FailureKind};
-use kvorum_redis::{Error, Reply};
+use kvorum_node::{Cause, FailureKind, RequestError};
+use kvorum_redis::{Error, Reason, Reply};
 use tokio::time::Instant;
 
 use super::random;
@@ -24,13 +24,13 @@ const NO_MEMORY: &str = "other clients' requests and replies use this node's mem
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Fault {
     /// Not applied, and another attempt may succeed.
-    Unavailable(String),
+    Unavailable(String, Option<Reason>),
     /// Not applied, because of the user's rate limit.
     Limited { wait: Duration, why: String },
     /// Not applied, and another attempt would fail too.
     Refused(Error),
     /// Possibly applied, in whole or in part.
-    Indeterminate(String),
+    Indeterminate(String, Option<Reason>),
     /// Not applied for lack of memory. It runs again once the earlier replies have been sent.
     NotNext,
 }
@@ -40,7 +40,21 @@ impl Fault {
         Self::Refused(Error::new(format!("ERR {why}")))
     }
 
-    pub(super) fn of_reply(failure: Failure, refusal: Option<RefusalKind>) -> Self {
+    /// A refusal of something that Redis would do.
+    pub(super) fn limit(reason: Reason, why: impl std::fmt::Display) -> Self {
+        Self::Refused(Error::new(format!("ERR {why}")).with_reason(reason))
+    }
+
+    pub(super) fn reason(&self) -> Option<Reason> {
+        match self {
+            Self::Unavailable(_, reason) | Self::Indeterminate(_, reason) => *reason,
+            Self::Refused(error) => error.reason(),
+            Self::NotNext => Some(Reason::Memory),
+            Self::Limited { .. } => None,
+        }
+    }
+
+    pub(super) fn of_reply(failure: RequestError, refusal: Option<RefusalKind>) -> Self {
         match refusal {
             Some(kind) => Refusal { kind, message: failure.message }.into(),
             None => failure.into(),
@@ -50,7 +64,7 @@ impl Fault {
     /// The fault of a step that only prepares a command, which is thus not applied in any case.
     pub(super) fn in_preparation(self) -> Self {
         match self {
-            Self::Indeterminate(why) => Self::Unavailable(why),
+            Self::Indeterminate(why, reason) => Self::Unavailable(why, reason),
             other => other,
         }
     }
@@ -58,7 +72,9 @@ impl Fault {
     /// The explanation, for use within another one.
     pub(super) fn why(&self) -> &str {
         match self {
-            Self::Unavailable(why) | Self::Limited { why, .. } | Self::Indeterminate(why) => why,
+            Self::Unavailable(why, _) | Self::Limited { why, .. } | Self::Indeterminate(why, _) => {
+                why
+            }
             Self::Refused(error) => error.as_str().strip_prefix("ERR ").unwrap_or(error.as_str()),
             Self::NotNext => NO_MEMORY,
         }
@@ -75,7 +91,7 @@ impl From<Refusal> for Fault {
         match kind {
             RefusalKind::Unauthenticated => Self::Refused(Error::new(format!("NOAUTH {why}"))),
             RefusalKind::PermissionDenied => Self::Refused(Error::new(format!("NOPERM {why}"))),
-            RefusalKind::NotReady => Self::Unavailable(why),
+            RefusalKind::NotReady => Self::Unavailable(why, None),
             RefusalKind::RateLimited { retry_after_ms } => {
                 Self::Limited { wait: Duration::from_millis(retry_after_ms.into()), why }
             }
@@ -83,19 +99,17 @@ impl From<Refusal> for Fault {
     }
 }
 
-impl From<Failure> for Fault {
-    fn from(Failure { kind, message: why }: Failure) -> Self {
-        // No kind of failure means a full disk, but all its messages have this clause.
-        let full_disk = DISK_LOW.split(',').next().unwrap_or(DISK_LOW);
+impl From<RequestError> for Fault {
+    fn from(RequestError { kind, message: why, cause, .. }: RequestError) -> Self {
         match kind {
-            FailureKind::Rejected if why.contains(full_disk) => {
+            FailureKind::Rejected if cause == Some(Cause::DiskFull) => {
                 Self::Refused(Error::new(format!("OOM {why}")))
             }
             FailureKind::Rejected | FailureKind::Overloaded | FailureKind::TimedOut => {
-                Self::Unavailable(why)
+                Self::Unavailable(why, None)
             }
             FailureKind::Indeterminate => {
-                Self::Indeterminate(why.trim_start_matches("indeterminate: ").to_owned())
+                Self::Indeterminate(why.trim_start_matches("indeterminate: ").to_owned(), None)
             }
             FailureKind::Invalid | FailureKind::Precondition | FailureKind::DataLoss => {
                 Self::refused(why)
@@ -109,13 +123,13 @@ impl From<AdminError> for Fault {
         match error {
             AdminError::Request(failure) => failure.into(),
             AdminError::Refused(refusal) => refusal.into(),
-            AdminError::Internal(why) => Self::Indeterminate(why),
+            AdminError::Internal(why) => Self::Indeterminate(why, None),
             AdminError::Change(error) => match error.kind {
                 // The last two mean that this node's catalog was out of date.
                 ChangeErrorKind::Rejected | ChangeErrorKind::Exists | ChangeErrorKind::Missing => {
-                    Self::Unavailable(error.message)
+                    Self::Unavailable(error.message, None)
                 }
-                ChangeErrorKind::Indeterminate => Self::Indeterminate(error.message),
+                ChangeErrorKind::Indeterminate => Self::Indeterminate(error.message, None),
                 ChangeErrorKind::Invalid | ChangeErrorKind::Refused => Self::refused(error.message),
             },
         }
@@ -127,7 +141,7 @@ impl From<Shortage> for Fault {
         match shortage {
             Shortage::NotNext => Self::NotNext,
             Shortage::TooLarge(error) => Self::Refused(error),
-            Shortage::GivenUp => Self::Unavailable(NO_MEMORY.to_owned()),
+            Shortage::GivenUp => Self::Unavailable(NO_MEMORY.to_owned(), Some(Reason::Memory)),
         }
     }
 }
@@ -141,14 +155,16 @@ impl From<Error> for Fault {
 impl From<Fault> for Error {
     /// Some clients repeat a command after `TRYAGAIN`, so that means "certainly not applied".
     fn from(fault: Fault) -> Self {
-        match fault {
-            Fault::Unavailable(why) | Fault::Limited { why, .. } => {
+        let reason = fault.reason();
+        let error = match fault {
+            Fault::Unavailable(why, _) | Fault::Limited { why, .. } => {
                 Self::new(format!("TRYAGAIN {why}"))
             }
             Fault::NotNext => Self::new(format!("TRYAGAIN {NO_MEMORY}")),
             Fault::Refused(error) => error,
-            Fault::Indeterminate(why) => Self::new(format!("ERR indeterminate: {why}")),
-        }
+            Fault::Indeterminate(why, _) => Self::indeterminate(&why),
+        };
+        error.with_reason(reason)
     }
 }
 
@@ -181,7 +197,7 @@ impl Retry {
     pub(super) async fn after(&mut self, fault: Fault) -> Result<(), Fault> {
         let backoff = self.backoff.mul_f64(0.5 + (random() % 512) as f64 / 1024.0);
         let wait = match &fault {
-            Fault::Unavailable(_) => backoff,
+            Fault::Unavailable(..) => backoff,
             Fault::Limited { wait, .. } if self.waits_for_rate_limit => *wait + backoff,
             _ => return Err(fault),
         };
@@ -201,7 +217,7 @@ mod tests {
     use super::*;
 
     fn error(kind: FailureKind, why: &str) -> String {
-        Error::from(Fault::from(Failure::new(kind, why))).to_string()
+        Error::from(Fault::from(RequestError::new(kind, why))).to_string()
     }
 
     #[test]
@@ -217,8 +233,12 @@ mod tests {
 
     #[test]
     fn a_full_disk_is_out_of_memory_unless_the_write_may_be_applied() {
-        let why = format!("n1: {DISK_LOW}");
-        assert!(error(FailureKind::Rejected, &why).starts_with("OOM n1: its disk"));
-        assert!(error(FailureKind::Indeterminate, &why).starts_with("ERR indeterminate"));
+        let full = |kind| {
+            let mut failure = RequestError::new(kind, "why");
+            failure.cause = Some(Cause::DiskFull);
+            Error::from(Fault::from(failure)).to_string()
+        };
+        assert_eq!(full(FailureKind::Rejected), "OOM why");
+        assert_eq!(full(FailureKind::Indeterminate), "ERR indeterminate: why");
     }
 }

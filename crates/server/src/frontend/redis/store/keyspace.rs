@@ -98,9 +98,10 @@ pub(super) async fn flush_all(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fa
             others.retain(|database| !known.contains(database));
             truncate(db, &others, &retry).await.map_err(|fault| match known.is_empty() {
                 true => fault,
-                false => {
-                    Fault::Indeterminate(format!("some databases are not flushed: {}", fault.why()))
-                }
+                false => Fault::Indeterminate(
+                    format!("some databases are not flushed: {}", fault.why()),
+                    fault.reason(),
+                ),
             })
         };
         match attempt.await {

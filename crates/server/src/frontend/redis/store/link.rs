@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
 use futures_util::task::AtomicWaker;
-use kvorum_node::Response;
+use kvorum_node::ClientResponse;
 use slab::Slab;
 use tokio::sync::oneshot;
 
@@ -14,7 +14,7 @@ use super::fault::Fault;
 use super::transaction::Watch;
 use super::{Piece, Shared, lock};
 use crate::api::Principal;
-use crate::api::data::{ClientRequest, Counted, Reply, ReplySink, RequestKind, Session};
+use crate::api::data::{ApiRequest, Counted, Reply, ReplySink, RequestKind, Session};
 use crate::frontend::redis::memory::{Account, Reservation};
 use crate::runtime::usage::{Outcome, Port};
 
@@ -46,7 +46,7 @@ struct Queued {
     id: usize,
     kind: RequestKind,
     bytes: usize,
-    request: ClientRequest,
+    request: ApiRequest,
 }
 
 enum Awaited {
@@ -59,7 +59,7 @@ enum Awaited {
     Abandoned,
 }
 
-type Answered = Result<Result<(Response, Reservation), Dropped>, Fault>;
+type Answered = Result<Result<(ClientResponse, Reservation), Dropped>, Fault>;
 
 /// The response to a read had this size, and there was no memory for it.
 #[derive(Debug)]
@@ -124,7 +124,7 @@ impl Link {
         kind: RequestKind,
         bytes: usize,
         permit_bytes: usize,
-        request: ClientRequest,
+        request: ApiRequest,
     ) -> Answer<'_> {
         let mut exchange = lock(&self.exchange);
         let id = exchange.awaited.insert(Awaited::Pending { waker: None, permit_bytes });
@@ -181,7 +181,7 @@ impl ReplySink for Sink {
             return self.wake();
         };
         let answered = match reply.response {
-            Response::Failed(failure) => {
+            ClientResponse::Failed(failure) => {
                 exchange.failure = Some(failure.kind.into());
                 Err(Fault::of_reply(failure, reply.refusal))
             }

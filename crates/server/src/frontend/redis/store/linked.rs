@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::{StreamExt, stream};
-use kvorum_redis::{Entry, Reply};
+use kvorum_redis::{Entry, Reason, Reply};
 
 use super::db::{Db, check_key};
 use super::evaluator::{Tier, escalate};
@@ -50,7 +50,7 @@ pub(super) async fn run(
     keys.dedup();
     let mut run = Run { db, keys, tasks: Arc::new(tasks), earlier, union: None };
     run.repeat().await.map_err(|Stopped { replies, fault }| match (&run.union, fault) {
-        (None, fault) | (_, fault @ Fault::Indeterminate(_)) => Stopped { replies, fault },
+        (None, fault) | (_, fault @ Fault::Indeterminate(..)) => Stopped { replies, fault },
         (Some(union), fault) => halfway(fault.why(), std::slice::from_ref(union), &[]).into(),
     })
 }
@@ -73,7 +73,7 @@ impl Run<'_> {
                 return Ok(replies);
             }
             let retry = retry.get_or_insert_with(|| Retry::new(true));
-            retry.after(Fault::Unavailable(CONTENDED.to_owned())).await?;
+            retry.after(contended()).await?;
         }
     }
 
@@ -89,7 +89,7 @@ impl Run<'_> {
         for Write { key, .. } in &writes {
             check_key(&key.1)?;
             if self.earlier.get(key).is_some_and(|version| *version != versions[key]) {
-                return Err(Fault::Unavailable(CONTENDED.to_owned()).into());
+                return Err(contended().into());
             }
         }
         self.apply(&writes, versions, detach(replies, values.bytes() + results.bytes())).await
@@ -126,11 +126,11 @@ impl Run<'_> {
                 && matches!(self.tasks[0], Task::Gather { extends_set: true, .. });
             let kept = index.min(is_union.into());
             let mut applied = index;
-            let mut is_certain = !matches!(fault, Some(Fault::Indeterminate(_)));
+            let mut is_certain = !matches!(fault, Some(Fault::Indeterminate(..)));
             while is_certain && let Some(last) = writes[kept..applied].last() {
                 match self.store(&last.key, last.before.as_ref(), &mut versions).await {
                     Ok(true) => {}
-                    Err(Fault::Indeterminate(_)) => is_certain = false,
+                    Err(Fault::Indeterminate(..)) => is_certain = false,
                     _ => break,
                 }
                 applied -= 1;
@@ -170,12 +170,19 @@ impl Run<'_> {
     }
 }
 
+fn contended() -> Fault {
+    Fault::Unavailable(CONTENDED.to_owned(), Some(Reason::MultiKeyInterrupted))
+}
+
 fn halfway(why: &str, written: &[Write], unknown: &[Write]) -> Fault {
-    Fault::Indeterminate(format!(
-        "the request has run only in part (keys written: {}; perhaps written: {}): {why}",
-        names(written),
-        names(unknown)
-    ))
+    Fault::Indeterminate(
+        format!(
+            "the request has run only in part (keys written: {}; perhaps written: {}): {why}",
+            names(written),
+            names(unknown)
+        ),
+        Some(Reason::MultiKeyInterrupted),
+    )
 }
 
 fn names(writes: &[Write]) -> String {

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvorum_node::strong::{MAX_CALL_BYTES, Update};
 use kvorum_redis::pipeline::reply_bytes;
-use kvorum_redis::{Entry, Error, Exhausted, Outcome, Program, Reply, Step};
+use kvorum_redis::{Entry, Error, Exhausted, Outcome, Program, Reason, Reply, Step};
 
+use super::compat;
 use super::db::{Db, check_key};
 use super::envelope::{self, Envelope};
 use super::evaluator::{Replies, Tier, escalate};
@@ -61,7 +62,7 @@ pub(super) async fn write_back(
     let now = db.shared().node.clock.now();
     if data::with_view(|view| view.agreed_time_ms(key, now)).is_none() {
         let why = "the clocks of the key's replicas disagree; see `kvctl health`";
-        return Err(Fault::Unavailable(why.to_owned()));
+        return Err(Fault::Unavailable(why.to_owned(), None));
     }
     let is_delete = entry.is_none();
     let program = Program::conditional(version, vec![entry.map_or(Step::Delete, Step::Store)]);
@@ -83,7 +84,8 @@ pub(super) fn detach(replies: Vec<Reply>, shared_bytes: usize) -> Vec<Reply> {
         return replies;
     }
     let shared = Outcome::Replies(replies);
-    match (Outcome::decode(&shared.encode()), shared) {
+    let encoded = shared.encode_for(true, usize::MAX).unwrap_or_default();
+    match (Outcome::decode(&encoded), shared) {
         (Ok(Outcome::Replies(replies)), _) | (_, Outcome::Replies(replies)) => replies,
         _ => unreachable!("the outcome was made from replies"),
     }
@@ -103,10 +105,11 @@ async fn call(
     // A value is copied into the call, the request, the record, the log and the messages.
     let copies = 5 * bytes;
     let mut cost = Cost::Request(copies + program.steps.len() * size_of::<Reply>());
+    let has_envelope = data::with_view(|view| view.protocol() >= envelope::PROTOCOL);
     let updated = loop {
         let permit = db.acquire(cost).await?;
         let mut call = program.encode();
-        if data::with_view(|view| view.protocol() >= envelope::PROTOCOL) {
+        if has_envelope {
             let reply_bytes = permit.bytes.saturating_sub(copies) + permit.slack;
             call = Envelope { is_contended, reply_bytes }.wrap(&call);
         }
@@ -122,9 +125,13 @@ async fn call(
     };
     if updated.output.is_empty() {
         let why = "the command has run, but its reply was lost when the key's leader changed";
-        return Err(Fault::Indeterminate(why.to_owned()));
+        return Err(Fault::Indeterminate(why.to_owned(), None));
     }
-    match Outcome::decode(&updated.output).map_err(|_| malformed())? {
+    let mut outcome = Outcome::decode(&updated.output).map_err(|_| malformed())?;
+    if !has_envelope && let Outcome::Replies(replies) = &mut outcome {
+        replies.iter_mut().for_each(compat::restore_reasons);
+    }
+    match outcome {
         Outcome::Replies(mut replies) if replies.len() != program.steps.len() => {
             Err(match replies.pop() {
                 Some(Reply::Error(error)) => error.into(),
@@ -157,7 +164,7 @@ async fn run_slowly(db: Db<'_>, key: &Bytes, program: &Program) -> Result<Replie
         }
         let why = "other clients keep changing the key while this command runs; nothing was \
                    written. Do less in one transaction or script";
-        retry.after(Fault::Unavailable(why.to_owned())).await?;
+        retry.after(Fault::Unavailable(why.to_owned(), Some(Reason::WorkLimit))).await?;
     }
 }
 
@@ -181,5 +188,5 @@ async fn run_here(
 }
 
 fn malformed() -> Fault {
-    Fault::Indeterminate("the result from the key's leader is malformed".to_owned())
+    Fault::Indeterminate("the result from the key's leader is malformed".to_owned(), None)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use kvorum_node::Limits;
-use kvorum_redis::{Budget, Error, Exhausted, Kind, Reply, glob, number};
+use kvorum_redis::{Budget, Error, Exhausted, Kind, Reason, Reply, glob, number};
 use tokio::time::Instant;
 
 use super::cursor::Cursor;
@@ -59,7 +59,9 @@ impl Pattern {
         }
         let glob = self.glob.clone();
         let keys = db.shared().workers.run(move || select(Budget::FULL, glob.as_ref(), &rows));
-        keys.await?.map_err(|_| Fault::refused("the pattern takes too long to match; simplify it"))
+        keys.await?.map_err(|_| {
+            Fault::limit(Reason::WorkLimit, "the pattern takes too long to match; simplify it")
+        })
     }
 }
 
@@ -77,7 +79,10 @@ impl TimeLimit {
             return Ok(());
         }
         let seconds = MAX_TIME.as_secs();
-        Err(Fault::refused(format_args!("the keys cannot be read within {seconds} s; {remedy}")))
+        Err(Fault::limit(
+            Reason::WorkLimit,
+            format_args!("the keys cannot be read within {seconds} s; {remedy}"),
+        ))
     }
 }
 

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvorum_node::strong::{Condition, Expiry, Update};
-use kvorum_redis::{Command, Error, Reply, Script, Slot, Step, number};
+use kvorum_redis::{Command, Error, Reason, Reply, Script, Slot, Step, number};
 use kvorum_script::sha1_hex;
 
 use super::db::Db;
@@ -66,9 +66,15 @@ pub(super) async fn load(db: Db<'_>, source: &Bytes) -> Result<Reply, Fault> {
     let key = Bytes::from(digest.clone());
     let (value, expiry) = (source.clone(), Expiry::Ttl(Some(0)));
     let update = Update::Set { condition: Condition::Always, value, expiry };
-    let stored = db.with(db.database.scripts()).update(&key, update, source.len()).await;
-    // Storing a script twice does no harm.
-    stored.map_err(Fault::in_preparation)?;
+    let scripts = db.with(db.database.scripts());
+    let stored = scripts.update(&key, update, source.len()).await;
+    stored.map_err(|fault| match fault {
+        Fault::Refused(error) if source.len() > scripts.context(&key).max_value_bytes => {
+            Fault::Refused(error.with_reason(Reason::ValueSize))
+        }
+        // Storing a script twice does no harm.
+        fault => fault.in_preparation(),
+    })?;
     cache.insert(&digest, source, storage);
     Ok(Reply::Bulk(key))
 }

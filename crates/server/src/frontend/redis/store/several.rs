@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use kvorum_redis::pipeline::reply_bytes;
-use kvorum_redis::{Command, Entry, Kind, Reply, Slot, Step};
+use kvorum_redis::{Command, Entry, Kind, Reason, Reply, Slot, Step};
 
 use super::db::{Db, check_key};
 use super::fault::Fault;
@@ -104,7 +104,7 @@ pub(super) async fn each(
     let mut first_fault = None;
     let mut touched = 0;
     while let Some((index, Some(result))) = results.next().await {
-        if matches!(result, Ok(_) | Err(Fault::Indeterminate(_))) {
+        if matches!(result, Ok(_) | Err(Fault::Indeterminate(..))) {
             touched = index + 1;
         }
         match result {
@@ -118,14 +118,15 @@ pub(super) async fn each(
     }
     match first_fault {
         None => Ok(sum.map_or(Reply::OK, Reply::Integer)),
-        Some((done, fault)) if touched > 0 && command.is_write() => {
-            Err(Fault::Indeterminate(format!(
+        Some((done, fault)) if touched > 0 && command.is_write() => Err(Fault::Indeterminate(
+            format!(
                 "the command is not atomic across keys, and has run on the first {done} of its \
                  {count} keys, and perhaps on the next {}: {}",
                 touched - done,
                 fault.why()
-            )))
-        }
+            ),
+            Some(Reason::MultiKeyInterrupted),
+        )),
         Some((_, fault)) => Err(fault),
     }
 }

@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use kvorum_redis::pipeline::reply_bytes;
-use kvorum_redis::{Command, Error, Reply};
+use kvorum_redis::{Command, Error, Reason, Reply};
 
 use super::db::Db;
-use super::evaluator::{is_limit, within_limits};
+use super::evaluator::within_limits;
 use super::fault::Fault;
 use super::link::Link;
 use super::linked::{self, Stopped, Versions};
@@ -39,7 +39,13 @@ pub(super) struct Watch {
     key: Bytes,
     version: u64,
     /// Why the transaction must fail, if the client may believe that more is watched.
-    flaw: Option<&'static str>,
+    flaw: Option<Flaw>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Flaw {
+    Failed,
+    SecondKey,
 }
 
 /// A part of a transaction that starts when the one before it has ended.
@@ -65,18 +71,18 @@ struct Run<'a> {
 pub(super) async fn watch(db: Db<'_>, keys: &[Bytes]) -> Result<Reply, Fault> {
     let (database, key) = (db.database, &keys[0]);
     let is_one_key = keys.iter().all(|other| other == key);
-    if let Some(watch) = db.link.watch().as_mut().filter(|it| it.flaw != Some(FAILED_WATCH)) {
+    if let Some(watch) = db.link.watch().as_mut().filter(|watch| watch.flaw != Some(Flaw::Failed)) {
         if is_one_key && (watch.database, &watch.key) == (database, key) {
             return Ok(Reply::OK);
         }
-        watch.flaw = Some(ONE_WATCHED_KEY);
-        return Err(Fault::refused(ONE_WATCHED_KEY));
+        watch.flaw = Some(Flaw::SecondKey);
+        return Err(Fault::limit(Reason::MultiKeyWatch, ONE_WATCHED_KEY));
     }
     // A client may have sent its transaction without waiting for this reply.
-    let flaw = Some(FAILED_WATCH);
+    let flaw = Some(Flaw::Failed);
     *db.link.watch() = Some(Watch { database, key: Bytes::new(), version: 0, flaw });
     if !is_one_key {
-        return Err(Fault::refused(ONE_WATCHED_KEY));
+        return Err(Fault::limit(Reason::MultiKeyWatch, ONE_WATCHED_KEY));
     }
     let version = db.read(key).await?.version;
     let key = Bytes::copy_from_slice(key);
@@ -93,7 +99,8 @@ pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, A
         Ok(planned) => planned,
         Err(Fault::Refused(error)) => {
             let why = error.as_str().strip_prefix("ERR ").unwrap_or(error.as_str());
-            let error = Error::new(format!("EXECABORT Transaction discarded because of: {why}"));
+            let error =
+                error.reworded(format!("EXECABORT Transaction discarded because of: {why}"));
             return Outcome::Aborted(error.into());
         }
         Err(fault) => return Outcome::Aborted(fault.into()),
@@ -120,7 +127,7 @@ pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, A
     }
     match run.fault {
         _ if run.is_watch_broken => Outcome::Aborted(Reply::NullArray),
-        Some(fault @ Fault::Indeterminate(_)) if is_atomic => Outcome::Aborted(fault.into()),
+        Some(fault @ Fault::Indeterminate(..)) if is_atomic => Outcome::Aborted(fault.into()),
         Some(fault) if !run.may_be_applied => Outcome::Aborted(fault.into()),
         _ => Outcome::Replies(run.replies),
     }
@@ -176,7 +183,7 @@ fn discards_across_stages(tasks: &[Task]) -> Result<bool, Fault> {
         } else if let Task::Other(flushed, command, _) = task
             && read.iter().any(|database| flushes(command, *flushed, *database))
         {
-            return Err(Fault::refused(FLUSH_AFTER_READ));
+            return Err(Fault::limit(Reason::MultiKeyInterrupted, FLUSH_AFTER_READ));
         }
     }
     let mut touched = BTreeSet::new();
@@ -217,16 +224,25 @@ fn divide(tasks: Vec<Task>, is_linked: bool) -> Vec<Part> {
 fn check(link: &Link, watch: Option<Watch>, mut parts: Vec<Part>) -> Result<Vec<Part>, Fault> {
     let is_watched = watch.is_some();
     if let Some(Watch { database, key, version, flaw }) = watch {
-        flaw.map_or(Ok(()), |why| Err(Fault::refused(why)))?;
+        match flaw {
+            Some(Flaw::Failed) => return Err(Fault::refused(FAILED_WATCH)),
+            Some(Flaw::SecondKey) => {
+                return Err(Fault::limit(Reason::MultiKeyWatch, ONE_WATCHED_KEY));
+            }
+            None => {}
+        }
         if let Some(Part::Stage(stage)) = parts.first_mut() {
             stage.require(database, key, version);
         }
     }
-    match is_on_one_key(&parts) {
-        false if is_watched => Err(Fault::refused(OTHER_THAN_WATCHED)),
-        false if link.shared.has_single_key_transactions => Err(Fault::refused(SEVERAL_KEYS)),
-        _ => Ok(parts),
+    let is_atomic = is_on_one_key(&parts);
+    if !is_atomic && is_watched {
+        return Err(Fault::limit(Reason::MultiKeyWatch, OTHER_THAN_WATCHED));
     }
+    if !is_atomic && link.shared.has_single_key_transactions {
+        return Err(Fault::limit(Reason::MultiKeyTransaction, SEVERAL_KEYS));
+    }
+    Ok(parts)
 }
 
 /// Whether a transaction touches at most one key.
@@ -299,7 +315,7 @@ impl Run<'_> {
                 self.memory.add(reply_bytes(&reply));
                 reply
             }
-            Err(Fault::Refused(error)) if !is_limit(&error) => error.into(),
+            Err(Fault::Refused(error)) if error.reason().is_none() => error.into(),
             Err(fault) => self.fail(fault).into(),
         };
         self.replies.push(reply);
@@ -308,19 +324,29 @@ impl Run<'_> {
     /// Notes a failure, and returns the error for the commands that it has hit. That is never
     /// `TRYAGAIN`, for which some clients would repeat the parts that were applied.
     fn fail(&mut self, fault: Fault) -> Error {
-        self.may_be_applied |= matches!(fault, Fault::Indeterminate(_));
+        self.may_be_applied |= matches!(fault, Fault::Indeterminate(..));
         self.fault.get_or_insert_with(|| fault.clone());
         match fault {
-            Fault::Refused(_) | Fault::Indeterminate(_) => fault.into(),
-            _ => not_applied(fault.why()),
+            Fault::Refused(_) | Fault::Indeterminate(..) => fault.into(),
+            _ => not_applied(Some(&fault)),
         }
     }
 
     fn skipped(&self) -> Error {
-        not_applied(self.fault.as_ref().map_or("", Fault::why))
+        not_applied(self.fault.as_ref())
     }
 }
 
-fn not_applied(why: &str) -> Error {
+fn not_applied(fault: Option<&Fault>) -> Error {
+    let why = fault.map_or("", Fault::why);
+    let reason = match fault.and_then(Fault::reason) {
+        Some(
+            reason @ (Reason::UnsupportedInScript
+            | Reason::UnsupportedCommand
+            | Reason::MultiKeyScript),
+        ) => reason,
+        _ => Reason::MultiKeyInterrupted,
+    };
     Error::new(format!("ERR the transaction has run only in part, and without this command: {why}"))
+        .with_reason(reason)
 }

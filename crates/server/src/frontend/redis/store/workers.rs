@@ -38,7 +38,7 @@ impl Workers {
             }
         }));
         let why = "this node's workers are busy with slow scripts or large commands";
-        async { result.await.map_err(|_| Fault::Unavailable(why.to_owned())) }
+        async { result.await.map_err(|_| Fault::Unavailable(why.to_owned(), None)) }
     }
 }
 
@@ -82,7 +82,7 @@ mod tests {
             };
             let mut blocked: Vec<_> = (0..QUEUE + 10).map(block).map(Box::pin).collect();
             blocked.retain_mut(|task| match task.now_or_never() {
-                Some(result) => !matches!(result, Err(Fault::Unavailable(_))),
+                Some(result) => !matches!(result, Err(Fault::Unavailable(..))),
                 None => true,
             });
             assert!(blocked.len() <= QUEUE + 4, "{} tasks were accepted", blocked.len());

@@ -1,7 +1,8 @@
 use std::mem::ManuallyDrop;
 use std::sync::mpsc;
 
-use kvorum_node::Replicas;
+use kvorum_node::{ActorId, Record, strong};
+use kvorum_vclock::{Dot, Timestamp};
 
 use super::*;
 use crate::runtime::usage::Outcome;
@@ -26,8 +27,11 @@ impl ReplySink for mpsc::Sender<Reply> {
 fn respond(sessions: &mut Sessions, session: SessionId, kind: RequestKind) {
     let pending = Pending::new(0, kind, 0, Some(started(kind)));
     let (to, _) = sessions.register(session, pending).unwrap();
-    let (context, replicas) = (vec![0; 1 << 20].into(), Replicas::default());
-    let response = Response::Value { record: None, context, as_of_ms: 0, replicas };
+    let dot = Dot { time: Timestamp::MIN, actor: ActorId(0) };
+    let value = vec![0; 1 << 20];
+    let outcome = strong::Outcome::unapplied(Some(Record::lww(dot, Some(&value), None)));
+    let response =
+        if kind.is_write() { ClientResponse::Outcome(outcome) } else { outcome.into_value() };
     sessions.reply(to, response, 1, Vec::new());
 }
 
@@ -38,7 +42,7 @@ fn a_session_that_reads_nothing_still_gets_the_outcomes_of_its_updates() {
         sessions.open(Destination::Stream(Box::new(sink), Port::Client), Client::default());
     let mut is_delivered = |kind| {
         respond(&mut sessions, session, kind);
-        matches!(replies.recv().unwrap().response, Response::Value { .. })
+        replies.recv().unwrap().response.record().is_some()
     };
     assert!(!(0..64).all(|_| is_delivered(RequestKind::Get)));
     assert!(is_delivered(RequestKind::CompareAndSet) && is_delivered(RequestKind::Increment));
@@ -51,7 +55,7 @@ fn a_read_that_is_discarded_as_unread_counts_as_overloaded() {
         sessions.open(Destination::Stream(Box::new(sink), Port::Client), Client::default());
     (0..64).for_each(|_| respond(&mut sessions, session, RequestKind::Get));
     let seen = replies.try_iter().map(|reply| match reply.response {
-        Response::Failed(_) => Outcome::Overloaded,
+        ClientResponse::Failed(_) => Outcome::Overloaded,
         _ => Outcome::Ok,
     });
     let counted = sessions.counting.recorder.outcomes();
@@ -71,8 +75,8 @@ fn a_request_whose_client_has_gone_is_counted_once_by_its_reply() {
     sessions.close(session);
     assert_eq!((sessions.in_flight(), sessions.counting.recorder.outcomes()), (0, vec![]));
     for to in requests.into_iter().chain(requests) {
-        let failure = Failure::new(FailureKind::Indeterminate, "no answer");
-        sessions.reply(to, Response::Failed(failure), 1, Vec::new());
+        let failure = RequestError::new(FailureKind::Indeterminate, "no answer");
+        sessions.reply(to, ClientResponse::Failed(failure), 1, Vec::new());
     }
     assert_eq!(sessions.counting.recorder.outcomes(), [Outcome::Indeterminate]);
 }
@@ -87,7 +91,7 @@ fn a_caller_that_reads_nothing_still_gets_the_outcomes_of_its_updates() {
         respond(&mut sessions, session, kind);
         // Dropping would look for a shard loop, and this thread has none.
         let reply = ManuallyDrop::new(receiver.try_recv().unwrap());
-        (matches!(reply.reply.response, Response::Value { .. }), is_slow)
+        (reply.reply.response.record().is_some(), is_slow)
     };
     assert!(!(0..64).all(|_| call(RequestKind::Get).0));
     assert_eq!(call(RequestKind::CompareAndSet), (true, false));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{A, Cluster, NODES, Node, ViewSpec, ms};
-use crate::shard::Input;
+use crate::shard::ShardInput;
 use crate::{
     GcTimes, KeyspaceChange, Layout, LayoutChange, NodeId, Record, RowVersion, StoredKey, View,
 };
@@ -24,7 +24,7 @@ impl Cluster {
         let mut view =
             view.with_fitness(self.at(me).fitness).with_gc(gc).with_protocol(self.protocol);
         view.conditions = self.conditions.clone();
-        self.handle(me, Input::View(Arc::new(view)));
+        self.handle(me, ShardInput::View(Arc::new(view)));
     }
 
     /// Gives all nodes the current view.
@@ -47,7 +47,7 @@ impl Cluster {
     /// Ends a process. Its connections break, but gossip still has it as up.
     pub(in super::super) fn kill(&mut self, node: u64) {
         self.node(node).is_dead = true;
-        NODES.into_iter().for_each(|other| self.handle(other, Input::PeerLost(NodeId(node))));
+        NODES.into_iter().for_each(|other| self.handle(other, ShardInput::PeerLost(NodeId(node))));
     }
 
     /// Starts a new process on the node's durable records, with garbage collection off.
@@ -58,7 +58,7 @@ impl Cluster {
         let fresh = Node::new(self.process(me));
         let Node { disk, skew_ms, .. } = core::mem::replace(self.node(me), fresh);
         (self.node(me).disk, self.node(me).skew_ms) = (disk, skew_ms);
-        self.handle(me, Input::Started);
+        self.handle(me, ShardInput::Started);
     }
 
     /// Restarts a node on another disk. It is recovering until [`Self::finish_streaming`].
@@ -113,6 +113,6 @@ impl Cluster {
     /// Starts anti-entropy on a node, which pulls from the other replicas.
     pub(in super::super) fn repair(&mut self, node: u64) {
         self.processes += 1;
-        self.handle(node, Input::Repair { run: self.processes });
+        self.handle(node, ShardInput::Repair { run: self.processes });
     }
 }

@@ -3,10 +3,12 @@
 use core::time::Duration;
 use std::collections::VecDeque;
 
+use kvorum_register::Message::Prepare;
+
 use super::{Cluster, NODES};
-use crate::shard::Input;
-use crate::shard::strong::is_partition_key;
-use crate::{HINTS_KEYSPACE, Message, NodeId, PeerShard, RowVersion, ShardIndex};
+use crate::message::strong::{KeyRequest, Leadership};
+use crate::shard::ShardInput;
+use crate::{Body, NodeId, PeerMessage, PeerShard, RowVersion, ShardIndex, compat};
 
 /// The purpose of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +33,7 @@ pub(in super::super) struct Packet {
     pub(in super::super) from: u64,
     pub(in super::super) to: u64,
     pub(in super::super) kind: Kind,
-    pub(in super::super) message: Message,
+    pub(in super::super) message: Body,
     row: RowVersion,
     until: Duration,
     due: Duration,
@@ -47,25 +49,21 @@ pub(in super::super) struct Network {
     pub(in super::super) log: Vec<Packet>,
     /// The messages that a rule has held.
     pub(in super::super) held: Vec<Packet>,
+    /// The node that sends the encodings of peer protocol 13.
+    pub(in super::super) old_sender: Option<u64>,
     in_flight: VecDeque<Packet>,
     drops: Vec<Rule>,
     holds: Vec<Rule>,
 }
 
-fn kind_of(message: &Message) -> Kind {
+fn kind_of(message: &Body) -> Kind {
     match message {
-        Message::Forward { .. } => Kind::Forward,
-        Message::Write { record, .. } if record.is_strong() => Kind::Accept,
-        Message::Write { key, .. } if is_partition_key(key) => Kind::Partition,
-        Message::Write { key, record, .. } if key.keyspace() != HINTS_KEYSPACE => {
-            let value = record.versions().next().and_then(|version| version.value);
-            match value.as_deref() {
-                Some([5, ..]) => Kind::Prepare,
-                Some([6]) => Kind::Vote,
-                _ => Kind::Other,
-            }
-        }
-        Message::Compare { .. } | Message::Fetch { .. } => Kind::Pull,
+        Body::Forward { .. } => Kind::Forward,
+        Body::StrongKey { request: KeyRequest::Prepare(_), .. } => Kind::Prepare,
+        Body::StrongKey { request: KeyRequest::Vote, .. } => Kind::Vote,
+        Body::StrongKey { request: KeyRequest::Accept(_), .. } => Kind::Accept,
+        Body::Leadership { .. } => Kind::Partition,
+        Body::Compare { .. } | Body::Fetch { .. } => Kind::Pull,
         message if message.is_request() => Kind::Other,
         _ => Kind::Response,
     }
@@ -74,9 +72,7 @@ fn kind_of(message: &Message) -> Kind {
 impl Packet {
     /// Whether the message asks for a promise for the whole partition, and cannot be declined.
     pub(in super::super) fn is_prepare(&self) -> bool {
-        let Message::Write { record, .. } = &self.message else { return false };
-        let value = record.versions().next().and_then(|version| version.value);
-        self.kind == Kind::Partition && value.is_some_and(|it| it.starts_with(&[0, 1]))
+        matches!(self.message, Body::Leadership { request: Leadership::Register(Prepare(_)), .. })
     }
 
     /// Whether the message goes from or to a node.
@@ -92,7 +88,7 @@ impl Network {
         (from, to): (u64, u64),
         row: RowVersion,
         until: Duration,
-        message: Message,
+        message: Body,
     ) {
         let (kind, due) = (kind_of(&message), now + self.latency);
         let packet = Packet { from, to, kind, message, row, until, due };
@@ -125,7 +121,7 @@ impl Cluster {
     pub(in super::super) fn isolate(&mut self, node: u64) {
         self.drop_if(move |packet| packet.touches(node));
         for other in NODES.into_iter().filter(|other| *other != node) {
-            self.handle(other, Input::PeerLost(NodeId(node)));
+            self.handle(other, ShardInput::PeerLost(NodeId(node)));
         }
     }
 
@@ -153,10 +149,13 @@ impl Cluster {
         };
         let Packet { from, to, message, row, until, .. } = packet;
         if !self.at(to).is_dead {
+            let is_old = self.network.old_sender == Some(from);
+            let body = if is_old { compat::peer::encode(message) } else { message };
+            let message = PeerMessage::new(body);
             let from = PeerShard { node: NodeId(from), shard: ShardIndex(0) };
-            self.handle(to, Input::Peer { from, row, until, message });
+            self.handle(to, ShardInput::Peer { from, row, until, message });
         } else if message.is_request() {
-            self.handle(from, Input::Unsent { to: NodeId(to), op: message.op() });
+            self.handle(from, ShardInput::Unsent { to: NodeId(to), op: message.op() });
         }
         true
     }

@@ -1,0 +1,100 @@
+//! Converts the messages between the replicas of strong keyspaces to and from protobuf.
+
+use bytes::Bytes;
+use kvorum_register::{self as register, Ballot, Term};
+use kvorum_wire::internal::v1;
+
+use super::{BadFrame, required};
+use crate::Record;
+use crate::message::strong::{KeyRequest, Leadership, Reply, Vote};
+
+pub(super) fn leadership_to_wire(request: Leadership) -> v1::leadership::Request {
+    use v1::leadership::Request as Wire;
+    match request {
+        Leadership::Register(message) => Wire::Register(encoded(|out| message.encode(out))),
+        Leadership::Campaign(term) => Wire::Campaign(encoded(|out| term.encode(out))),
+        Leadership::LeaderIsAlive(term) => Wire::LeaderIsAlive(encoded(|out| term.encode(out))),
+        Leadership::Collect => Wire::Collect(v1::Nothing {}),
+        Leadership::Probe => Wire::Probe(v1::Nothing {}),
+    }
+}
+
+pub(super) fn leadership_from_wire(
+    request: v1::leadership::Request,
+) -> Result<Leadership, BadFrame> {
+    use v1::leadership::Request as Wire;
+    Ok(match request {
+        Wire::Register(bytes) => {
+            let message = register::Message::decode(&mut &bytes[..]);
+            Leadership::Register(required(message, "valid register message")?)
+        }
+        Wire::Campaign(term) => Leadership::Campaign(term_from_wire(&term)?),
+        Wire::LeaderIsAlive(term) => Leadership::LeaderIsAlive(term_from_wire(&term)?),
+        Wire::Collect(_) => Leadership::Collect,
+        Wire::Probe(_) => Leadership::Probe,
+    })
+}
+
+pub(super) fn key_request_to_wire(request: KeyRequest) -> v1::strong_key::Request {
+    use v1::strong_key::Request as Wire;
+    match request {
+        KeyRequest::Prepare(term) => Wire::Prepare(encoded(|out| term.encode(out))),
+        KeyRequest::Vote => Wire::Vote(v1::Nothing {}),
+        KeyRequest::Accept(record) => Wire::Accept(record.as_bytes().clone()),
+    }
+}
+
+pub(super) fn key_request_from_wire(
+    request: v1::strong_key::Request,
+) -> Result<KeyRequest, BadFrame> {
+    use v1::strong_key::Request as Wire;
+    Ok(match request {
+        Wire::Prepare(term) => KeyRequest::Prepare(term_from_wire(&term)?),
+        Wire::Vote(_) => KeyRequest::Vote,
+        Wire::Accept(record) => KeyRequest::Accept(strong_record(record)?),
+    })
+}
+
+pub(super) fn reply_to_wire(reply: Reply) -> v1::StrongReply {
+    use v1::strong_reply::Reply as Wire;
+    let reply = match reply {
+        Reply::Standing { is_working_leader } => Wire::IsWorkingLeader(is_working_leader),
+        Reply::Record(Some(record)) => Wire::Record(record.as_bytes().clone()),
+        Reply::Record(None) => Wire::NoRecord(v1::Nothing {}),
+        Reply::Vote(Vote::For(ballot)) => Wire::Vote(encoded(|out| ballot.encode(out))),
+        Reply::Vote(Vote::Abstain) => Wire::Abstain(v1::Nothing {}),
+        Reply::Refused(term) => Wire::Refused(encoded(|out| term.encode(out))),
+    };
+    v1::StrongReply { reply: Some(reply) }
+}
+
+pub(super) fn reply_from_wire(reply: v1::StrongReply) -> Result<Reply, BadFrame> {
+    use v1::strong_reply::Reply as Wire;
+    Ok(match required(reply.reply, "reply")? {
+        Wire::IsWorkingLeader(is_working_leader) => Reply::Standing { is_working_leader },
+        Wire::Record(record) => Reply::Record(Some(strong_record(record)?)),
+        Wire::NoRecord(_) => Reply::Record(None),
+        Wire::Vote(ballot) => Reply::Vote(Vote::For(ballot_from_wire(&ballot)?)),
+        Wire::Abstain(_) => Reply::Vote(Vote::Abstain),
+        Wire::Refused(term) => Reply::Refused(term_from_wire(&term)?),
+    })
+}
+
+pub(super) fn encoded(encode: impl FnOnce(&mut Vec<u8>)) -> Bytes {
+    let mut bytes = Vec::with_capacity(32);
+    encode(&mut bytes);
+    bytes.into()
+}
+
+pub(super) fn ballot_from_wire(mut bytes: &[u8]) -> Result<Ballot, BadFrame> {
+    required(Ballot::decode(&mut bytes), "valid ballot")
+}
+
+fn term_from_wire(mut bytes: &[u8]) -> Result<Term, BadFrame> {
+    required(Term::decode(&mut bytes), "valid term")
+}
+
+fn strong_record(bytes: Bytes) -> Result<Record, BadFrame> {
+    let record = Record::parse(bytes)?;
+    required(record.is_strong().then_some(record), "strong record")
+}

@@ -1,0 +1,173 @@
+//! Tests of both encodings of peer messages.
+
+mod repair_costs;
+mod samples;
+
+use prost::Message as _;
+
+use super::*;
+use crate::compat::command::decode_outcome;
+use crate::compat::peer::{decode_request, strong_reply};
+use crate::strong::command::dot_of;
+use crate::{Catalog, Cause, DEFAULT_KEYSPACE, DISK_LOW, FailureKind, KeyspaceChange, Secret};
+
+const TO: PeerShard = PeerShard { node: NodeId(1), shard: ShardIndex(3) };
+const ROW: RowVersion = RowVersion(4);
+
+fn sent(body: &Body, protocol: u32) -> Bytes {
+    PeerMessage::new(body.clone()).into_frame(TO, ROW, protocol).encode_to_vec().into()
+}
+
+fn received(body: &Body, protocol: u32) -> Body {
+    let frame = v1::Frame::decode(sent(body, protocol)).unwrap();
+    // A relayed write goes to the shard that owns the key, and carries the coordinator's shard.
+    let to = if let Body::Relayed { coordinator, .. } = body { *coordinator } else { TO };
+    assert_eq!(shard_of(&frame).unwrap(), to.shard);
+    assert_eq!(frame.row, ROW.0);
+    assert_eq!(is_request(&frame), body.is_request());
+    PeerMessage::from_frame(frame).unwrap().into_body()
+}
+
+#[test]
+fn every_message_round_trips_in_both_encodings() {
+    let create =
+        KeyspaceChange::CreateStrong { name: "locks".into(), ttl_ms: None, pair_bytes: None };
+    let catalog = Catalog::found(Secret([7; 32])).apply(&create).unwrap().0;
+    let locks = catalog.by_name("locks").unwrap().id;
+    for seed in 0..64 {
+        for body in samples::ordinary(seed).into_iter().chain(samples::typed(seed, locks)) {
+            assert_eq!(received(&body, 14), body, "seed {seed}");
+            let released = kvorum_wire::v1::Frame::decode(sent(&body, 13)).unwrap();
+            assert_eq!(sent(&body, 13), released.encode_to_vec(), "seed {seed}: an unknown field");
+            for protocol in [13, 14] {
+                let mut arrived = received(&body, protocol);
+                assert!(decode_request(&mut arrived, &catalog), "seed {seed}: {body:?}");
+                assert_eq!(as_awaited(arrived, &body), body, "seed {seed}, protocol {protocol}");
+            }
+        }
+    }
+}
+
+/// Interprets a response as the operation does that awaits one like `awaited`.
+fn as_awaited(arrived: Body, awaited: &Body) -> Body {
+    let op = arrived.op();
+    match (arrived, awaited) {
+        (arrived, Body::StrongReply { .. }) => {
+            Body::StrongReply { op, reply: strong_reply(arrived).unwrap() }
+        }
+        (
+            Body::ForwardReply { response, .. },
+            Body::ForwardReply { response: ClientResponse::Outcome(_), .. },
+        ) => Body::ForwardReply { op, response: decode_outcome(response) },
+        (arrived, _) => arrived,
+    }
+}
+
+/// Each paragraph of `released.txt` is a frame in hexadecimal, as the codec of b6c8fef3 wrote it.
+#[test]
+fn protocol_13_reproduces_the_released_frames() {
+    let recorded: Vec<_> = include_str!("tests/released.txt").split("\n\n").collect();
+    let bodies: Vec<_> = (0..3).flat_map(samples::ordinary).collect();
+    assert_eq!(bodies.len(), recorded.len());
+    for (body, frame) in bodies.iter().zip(recorded) {
+        assert_eq!(format!("{:x}", sent(body, 13)), frame.replace('\n', ""), "{body:?}");
+    }
+}
+
+#[test]
+fn a_cause_is_sent_from_protocol_14_on_and_otherwise_found_in_the_text() {
+    let op = Op::UNNAMED;
+    let refused = |failure| Body::Refused { op, failure };
+    let failed = |failure| Body::ForwardReply { op, response: ClientResponse::Failed(failure) };
+    let plain = RequestError::new(FailureKind::Rejected, "no");
+    for cause in [Cause::DiskFull, Cause::WrongMode, Cause::NotAnInteger, Cause::Overflow] {
+        for wrap in [&refused as &dyn Fn(RequestError) -> Body, &failed] {
+            let body = wrap(plain.clone().with_cause(cause));
+            assert_eq!(received(&body, 14), body);
+            assert_eq!(sent(&body, 13), sent(&wrap(plain.clone()), 13));
+        }
+    }
+    let full =
+        refused(RequestError::new(FailureKind::Rejected, DISK_LOW).with_cause(Cause::DiskFull));
+    assert_eq!(received(&full, 13), full);
+}
+
+#[test]
+fn malformed_frames_are_rejected() {
+    let write = |key: &'static [u8], record: &'static [u8]| v1::Write {
+        stored_key: key.into(),
+        record: record.into(),
+        ..v1::Write::default()
+    };
+    for message in [
+        None,
+        Some(Wire::LeftMs(1)),
+        Some(Wire::Write(Box::new(write(b"short", b"")))),
+        Some(Wire::Write(Box::new(write(b"long enough", b"no record")))),
+        Some(Wire::ReadHints(v1::ReadHints::default())),
+        Some(Wire::Forward(Box::default())),
+        Some(Wire::Compare(v1::Compare { partition: 65_536, ..Default::default() })),
+        Some(Wire::Fetch(Box::new(v1::Fetch { parts: vec![0], ..Default::default() }))),
+        Some(Wire::Fetch(Box::new(v1::Fetch {
+            held: b"short".as_slice().into(),
+            ..Default::default()
+        }))),
+        Some(Wire::FetchReply(Box::default())),
+        Some(Wire::ForwardReply(v1::ForwardReply::default())),
+    ] {
+        assert!(decode(v1::Frame { message, ..Default::default() }).is_err());
+    }
+    let far = v1::Frame {
+        shard: 65_536,
+        message: Some(Wire::ReadReply(v1::ReadReply::default())),
+        ..Default::default()
+    };
+    assert!(decode(far).is_err());
+}
+
+#[test]
+fn malformed_typed_frames_are_rejected() {
+    use v1::command::Action;
+    use v1::update::{Change, Condition};
+    use v1::{leadership, strong_key, strong_reply::Reply};
+
+    let nothing = v1::Nothing {};
+    let lww = Record::lww(dot_of(Timestamp::MIN), None, None).as_bytes().clone();
+    let on_partition = |partition, request| Wire::Leadership(v1::Leadership { partition, request });
+    let on_key = |keyspace, request| {
+        let stored_key = StoredKey::new(keyspace, PartitionId(0), b"k").as_bytes().clone();
+        Wire::StrongKey(v1::StrongKey { stored_key, request })
+    };
+    let reply = |reply| Wire::StrongReply(v1::StrongReply { reply });
+    let command =
+        |hops, action| Wire::Command(Box::new(v1::Command { hops, action, ..Default::default() }));
+    let update = |change, condition, anchor| {
+        command(1, Some(Action::Update(v1::Update { change, condition, expiry: None, anchor })))
+    };
+    let wide_tag = Change::SetTyped(v1::TaggedValue { value: Bytes::new(), tag: 256 });
+    let legacy = v1::UpdateAnchor { is_legacy: true, ..Default::default() };
+    for message in [
+        on_partition(0, None),
+        on_partition(65_536, Some(leadership::Request::Probe(nothing))),
+        on_partition(0, Some(leadership::Request::Register(Bytes::new()))),
+        on_partition(0, Some(leadership::Request::Campaign(Bytes::new()))),
+        on_key(DEFAULT_KEYSPACE, None),
+        on_key(DEFAULT_KEYSPACE, Some(strong_key::Request::Accept(lww.clone()))),
+        on_key(HINTS_KEYSPACE, Some(strong_key::Request::Vote(nothing))),
+        reply(None),
+        reply(Some(Reply::Record(lww))),
+        reply(Some(Reply::Vote(Bytes::new()))),
+        Wire::Checkpoint(v1::Checkpoint::default()),
+        command(1, None),
+        command(256, Some(Action::Read(nothing))),
+        command(1, Some(Action::Resolve(v1::Resolve::default()))),
+        update(None, None, None),
+        update(Some(Change::Delete(nothing)), None, None),
+        update(Some(wide_tag), Some(Condition::Always(nothing)), None),
+        update(Some(Change::Increment(1)), None, Some(legacy)),
+        Wire::Outcome(Box::new(v1::Outcome { status: 99, ..Default::default() })),
+    ] {
+        let frame = v1::Frame { message: Some(message), ..Default::default() };
+        assert!(decode(frame.clone()).is_err(), "{frame:?}");
+    }
+}

@@ -1,0 +1,86 @@
+//! The settings and storage ids of keyspaces.
+//!
+//! Requests can race with a truncation. Nodes learn of a keyspace's new storage id at different
+//! times, which is handled like a replica set change (`dispatch/peers.rs`):
+//!
+//! - A replica that has retired a request's storage id responds with `ReplicaSetChanged`, and so
+//!   never serves the old data. One that does not know the id yet parks the request.
+//! - A coordinator that learns of the truncation starts its requests again under the new id. What a
+//!   write had stored under the old id is gone, so it still takes effect only once.
+
+use core::cmp::Ordering;
+
+use super::Context;
+use crate::{
+    Body, Consistency, DEFAULT_PAIR_BYTES, FailureKind, KeyspaceId, RequestError, Settings,
+};
+
+/// Room for a record's metadata, so that two siblings of the maximum size fit.
+const SIBLING_OVERHEAD_BYTES: usize = 4 << 10;
+
+impl Context {
+    /// The settings of a keyspace, given its id or its storage id.
+    pub(crate) fn settings(&self, id: KeyspaceId) -> Settings {
+        let keyspace = self.view.keyspace(id).or_else(|| self.view.catalog.by_storage_id(id));
+        keyspace.map(|keyspace| keyspace.settings).unwrap_or_default()
+    }
+
+    /// The request's consistency mode, or else the keyspace's default.
+    pub(crate) fn consistency_of(
+        &self,
+        keyspace: KeyspaceId,
+        asked: Option<Consistency>,
+    ) -> Consistency {
+        asked.unwrap_or_else(|| self.settings(keyspace).consistency)
+    }
+
+    /// The maximum entry size of a keyspace: key plus value.
+    pub(crate) fn pair_bytes(&self, keyspace: KeyspaceId) -> usize {
+        let cluster =
+            self.view.layout.as_ref().map_or(DEFAULT_PAIR_BYTES, |layout| layout.pair_bytes());
+        self.view.catalog.pair_bytes(keyspace).unwrap_or(cluster) as usize
+    }
+
+    /// The limit on the total size of a key's siblings, under a storage id.
+    pub(crate) fn sibling_bytes(&self, id: KeyspaceId) -> usize {
+        let cluster = self.view.layout.as_ref().map_or(0, |layout| layout.sibling_bytes());
+        let keyspace = self.view.catalog.by_storage_id(id);
+        let own = keyspace.and_then(|keyspace| self.view.catalog.pair_bytes(keyspace.id));
+        cluster.max(own.map_or(0, |bytes| 2 * bytes as usize + SIBLING_OVERHEAD_BYTES))
+    }
+
+    /// The storage id for a client's request to a keyspace.
+    ///
+    /// # Errors
+    /// The keyspace does not exist in this node's catalog.
+    pub(crate) fn storage_id(&self, keyspace: KeyspaceId) -> Result<KeyspaceId, RequestError> {
+        self.view.catalog.storage_id(keyspace).ok_or_else(|| self.no_keyspace(keyspace))
+    }
+
+    /// Checks that a storage id is live in this node's catalog.
+    pub(crate) fn admit_keyspace(&self, id: KeyspaceId) -> Result<(), RequestError> {
+        self.view.catalog.by_storage_id(id).map(drop).ok_or_else(|| self.no_keyspace(id))
+    }
+
+    fn no_keyspace(&self, id: KeyspaceId) -> RequestError {
+        let catalog = &self.view.catalog;
+        if id.0 < catalog.next_id() || catalog.is_retired(id) {
+            return RequestError::new(
+                FailureKind::Invalid,
+                format!("keyspace {} was dropped", id.0),
+            );
+        }
+        let message = format!("{} does not know keyspace {} yet; retry", self.my_name(), id.0);
+        RequestError::new(FailureKind::Rejected, message)
+    }
+
+    /// Whether the storage id of a coordinator's request is older or newer than this node's.
+    pub(crate) fn compare_storage_id(&self, message: &Body) -> Ordering {
+        let catalog = &self.view.catalog;
+        match message.storage_id().filter(|id| catalog.is_from_truncation(*id)) {
+            Some(id) if catalog.is_retired(id) => Ordering::Less,
+            Some(id) if catalog.by_storage_id(id).is_none() => Ordering::Greater,
+            _ => Ordering::Equal,
+        }
+    }
+}

@@ -1,0 +1,282 @@
+//! The top layer: passes each input, and the work that it causes, to the layer that it concerns.
+
+// First, because the other modules use its macros.
+#[macro_use]
+pub(crate) mod operations;
+mod durability;
+pub(crate) mod peers;
+mod requests;
+
+use std::sync::Arc;
+
+use crate::shard::context::queue::Ticket;
+use crate::shard::context::{Local, NoResponse, Origin};
+use crate::shard::coordinator::{Coordinator, CoordinatorEvent, coordinate, leave_partitions};
+use crate::shard::gc::Expired;
+use crate::shard::gc::marks_load::MarksLoad;
+use crate::shard::gc::purge::postpone_purge;
+use crate::shard::hints::HintEvent;
+use crate::shard::leader::partitions::{adopt_strong_view, note_new_leader, open_partition};
+use crate::shard::leader::probe::suspect;
+use crate::shard::operation::Task;
+use crate::shard::store::StoreEvent;
+use crate::shard::{leader, repair};
+use crate::{Catalog, ClientResponse, Now, Op, Shard, ShardEffect, ShardInput, StoreError, View};
+use operations::{BaseLoad, Parts, Pending};
+
+impl Shard {
+    /// Handles one input and appends the resulting effects to `out`.
+    pub fn step(&mut self, now: Now, input: ShardInput, out: &mut impl Extend<ShardEffect>) {
+        self.parts.cx.set_time(now);
+        self.on_input(input);
+        while let Some(ticket) = self.parts.cx.tickets().call() {
+            self.run_queued(ticket);
+        }
+        out.extend(self.parts.cx.effects());
+    }
+
+    fn on_input(&mut self, input: ShardInput) {
+        let cx = &mut self.parts.cx;
+        match input {
+            ShardInput::Client { from, request } => self.request(Origin::Client(from), request),
+            // The request has expired.
+            ShardInput::Peer { until, .. } if until <= cx.now().elapsed => {}
+            ShardInput::Peer { from, row, until, message } => {
+                self.peer(from, row, until, message.0);
+            }
+            ShardInput::Loaded { op, result } => match self.ops.get(op) {
+                Some(Pending::BaseLoad(_)) => self.base_loaded(op, result),
+                _ => dispatch!(self, op, on_loaded(result)),
+            },
+            ShardInput::Started => {
+                self.is_started = true;
+                self.adopt_in_background();
+            }
+            ShardInput::Loading { op } => dispatch!(self, op, on_slow_read()),
+            ShardInput::Scanned { op, result } => dispatch!(self, op, on_scanned(result)),
+            ShardInput::RangesDeleted { op, result } => {
+                dispatch!(self, op, on_ranges_deleted(result));
+            }
+            ShardInput::Durable(seq) => self.durable(seq),
+            ShardInput::LogFailed(error) => self.log_failed(&error),
+            ShardInput::Timeout => self.on_timeout(),
+            ShardInput::DiskSpace(space) => self.parts.store.set_space(space),
+            ShardInput::Unsent { to, op } => {
+                cx.report_failed(to);
+                suspect(&mut self.parts.leader(), to);
+                dispatch!(self, op, on_no_response(to, NoResponse::Unsent));
+            }
+            ShardInput::PeerLost(node) => self.peer_lost(node),
+            ShardInput::Repair { run } => self.repair.everything(&mut self.parts.repair(), run),
+            ShardInput::RepairRate(rate) => {
+                cx.options_mut().config.limits.repair_rate = rate;
+                self.repair.on_rate_change(&mut self.parts.repair());
+            }
+            ShardInput::TransferRate(rate) => {
+                cx.options_mut().config.limits.transfer_rate = rate;
+                self.repair.on_rate_change(&mut self.parts.repair());
+            }
+            ShardInput::View(view) => self.adopt(&view),
+        }
+    }
+
+    /// Fires all due timers, which time out or hedge operations.
+    fn on_timeout(&mut self) {
+        let now = self.parts.cx.now().elapsed;
+        self.hints.on_timeout(&mut self.parts.hints());
+        self.expire_parked_requests();
+        if self.repair.next_timeout().is_some_and(|at| at <= now) {
+            self.repair.advance(&mut self.parts.repair());
+        }
+        if self.collector.next_timeout().is_some_and(|at| at <= now) {
+            let Parts { cx, store, leader, gc, .. } = &mut self.parts;
+            self.collector.advance(&mut gc.env(cx, store), leader, self.hints.may_owe());
+        }
+        for op in self.parts.cx.take_woken() {
+            dispatch!(self, op, on_timeout());
+        }
+    }
+
+    fn run_queued(&mut self, ticket: Ticket) {
+        let parts = &mut self.parts;
+        if let Some(event) = parts.store.take_event(ticket) {
+            self.on_store_event(event);
+        } else if let Some(task) = parts.leader.take_task(ticket) {
+            match task {
+                Task::Spawn(operation) => self.spawn(Pending::Leader(operation)),
+                Task::Notify(op, result) => self.notify_leader(op, result),
+            }
+        } else if let Some(Task::Spawn(operation)) = parts.replica.take_task(ticket) {
+            self.spawn(Pending::Replica(operation));
+        } else if let Some(local) = parts.cx.take_local(ticket) {
+            self.on_local(local);
+        } else if let Some(task) = parts.coordinator.take_task(ticket) {
+            self.on_coordinator_task(task);
+        } else if let Some(task) = parts.hints.take_task(ticket) {
+            match task {
+                Task::Spawn(operation) => self.spawn(Pending::Hints(operation)),
+                Task::Event(HintEvent::Input(input)) => {
+                    self.hints.handle(&mut parts.hints(), input);
+                }
+                Task::Event(HintEvent::Recovered(page)) => {
+                    self.hints.recovered(&mut parts.hints(), page);
+                }
+            }
+        } else if let Some(task) = parts.repair.take_task(ticket) {
+            match task {
+                Task::Spawn(operation) => self.spawn(Pending::Repair(operation)),
+                Task::Event(outcome) => self.repair.done(&mut parts.repair(), outcome),
+            }
+        } else {
+            match parts.gc.take_task(ticket).expect("every ticket is in a queue") {
+                Task::Spawn(operation) => self.spawn(Pending::Gc(operation)),
+                Task::Notify(op, expired) => self.notify_purge(op, expired),
+                Task::Event(purged) => self.collector.on_purged(&mut parts.gc(), purged),
+            }
+        }
+    }
+
+    fn on_store_event(&mut self, event: StoreEvent) {
+        let parts = &mut self.parts;
+        match event {
+            StoreEvent::Load { key, in_background } => {
+                self.load_base(BaseLoad { key, in_background, reads_marks: false });
+            }
+            StoreEvent::LoadMarks(left) => self.spawn(Pending::Gc(Box::new(MarksLoad::new(left)))),
+            StoreEvent::MarksLoaded(partition) => open_partition(&mut parts.leader(), partition),
+            StoreEvent::MarksChanged => self.collector.wake(&parts.cx),
+            StoreEvent::Due(then) => self.run_after_durable(then),
+            StoreEvent::NotStored(op) => dispatch!(self, op, on_stored(Err(StoreError::TooLate))),
+            StoreEvent::NotPurged { purge, key, record } => {
+                if let Some(expired) = postpone_purge(&mut parts.leader(), key, &record) {
+                    self.notify_purge(purge, expired);
+                }
+            }
+            StoreEvent::Missed(missed) => self.hints.keep(&mut parts.hints(), missed),
+            StoreEvent::Differs(node, partition) => {
+                self.repair.done(&mut parts.repair(), repair::Outcome::Wanted(node, partition));
+            }
+            StoreEvent::Pull(partition, source) => {
+                self.repair.done(&mut parts.repair(), repair::Outcome::Pull(partition, source));
+            }
+            StoreEvent::LeaderChanged(partition) => {
+                for op in note_new_leader(&mut parts.leader(), partition) {
+                    self.notify_leader(op, leader::ChildResult::LeaderChanged);
+                }
+            }
+        }
+    }
+
+    fn on_local(&mut self, local: Local) {
+        match local {
+            Local::Message { until, message } => self.deliver_local(until, message.into_body()),
+            Local::Settle { parent, key, deadline, is_background } => {
+                let read = leader::settle(&self.parts.cx, parent, &key, deadline, is_background);
+                self.spawn(Pending::Leader(read));
+            }
+            Local::Settled { parent, key, found } => {
+                dispatch!(self, parent, on_settled(key, found));
+            }
+        }
+    }
+
+    fn on_coordinator_task(&mut self, task: Task<Coordinator>) {
+        match task {
+            Task::Spawn(operation) => self.spawn(Pending::Coordinator(operation)),
+            Task::Notify(op, result) => self.ops.run(&mut self.parts, op, |pending, parts| {
+                if let Pending::Coordinator(parent) = pending {
+                    parent.on_child_result(&mut parts.coordinator(), result);
+                }
+            }),
+            Task::Event(CoordinatorEvent::Coordinate(request)) => {
+                let origin = request.origin;
+                match coordinate(&mut self.parts.coordinator(), *request) {
+                    Ok(operation) => self.spawn(Pending::Coordinator(operation)),
+                    Err(failure) => self.parts.cx.respond(origin, ClientResponse::Failed(failure)),
+                }
+            }
+            Task::Event(CoordinatorEvent::Settle(mut page)) => {
+                page.fit(self.parts.cx.limits().operations.saturating_sub(self.operations()));
+                self.spawn(Pending::Coordinator(page));
+            }
+        }
+    }
+
+    fn spawn(&mut self, pending: Pending) {
+        self.ops.spawn(&mut self.parts, pending);
+    }
+
+    fn notify_leader(&mut self, op: Op, result: leader::ChildResult) {
+        self.ops.run(&mut self.parts, op, |pending, parts| {
+            if let Pending::Leader(operation) = pending {
+                operation.on_child_result(&mut parts.leader(), result);
+            }
+        });
+    }
+
+    fn notify_purge(&mut self, op: Op, expired: Expired) {
+        self.ops.run(&mut self.parts, op, |pending, parts| {
+            if let Pending::Gc(purge) = pending {
+                purge.on_child_result(&mut parts.gc(), expired);
+            }
+        });
+    }
+
+    /// Adopts a view for all new operations. Requests to nodes that are now down fail, and
+    /// operations whose replica set has changed restart.
+    fn adopt(&mut self, view: &Arc<View>) {
+        let before = self.parts.cx.set_view(Arc::clone(view));
+        self.parts.store.adopt_view(&self.parts.cx);
+        adopt_strong_view(&mut self.parts.leader(), &before);
+        let has_new_ids = !before.catalog.storage_ids().eq(view.catalog.storage_ids());
+        if has_new_ids {
+            self.leave_retired_ids(&before.catalog);
+        }
+        for node in view.members.keys().filter(|id| before.is_up(**id) && !view.is_up(**id)) {
+            self.peer_lost(*node);
+        }
+        if !before.has_same_layout(view) {
+            leave_partitions(&mut self.parts.coordinator(), &before);
+            for op in self.ops.select(|_| true) {
+                dispatch!(self, op, on_layout_change());
+            }
+        }
+        if has_new_ids || !before.has_same_layout(view) {
+            self.resume_parked_requests();
+        }
+        if self.is_started {
+            self.adopt_in_background();
+        }
+    }
+
+    /// Restarts or fails the operations whose storage id has been retired since `before`.
+    fn leave_retired_ids(&mut self, before: &Catalog) {
+        for op in self.ops.select(|_| true) {
+            let id = self.ops.get(op).and_then(|pending| call!(pending, storage_id()));
+            let Some(keyspace) = id.and_then(|id| before.by_storage_id(id)) else { continue };
+            let successor = self.parts.cx.storage_id(keyspace.id);
+            if successor.as_ref().ok() != id.as_ref() {
+                dispatch!(self, op, on_retired(successor));
+            }
+        }
+    }
+
+    /// Applies the view to background work. Requires the store to be open.
+    fn adopt_in_background(&mut self) {
+        let parts = &mut self.parts;
+        self.hints.recover(&mut parts.hints());
+        self.hints.adopt_view(&mut parts.hints());
+        self.collector.wake(&parts.cx);
+        if parts.cx.view().catalog.has_strong() {
+            parts.store.load_all_marks(&mut parts.cx);
+        }
+        if self.repair.adopt(&mut parts.repair()) {
+            // If there is no step, it has just ended and its outcome is queued.
+            for step in self.ops.select(|pending| matches!(pending, Pending::Repair(_))) {
+                self.ops.remove(step);
+                self.repair.on_step_aborted();
+            }
+        }
+        self.repair.advance(&mut parts.repair());
+    }
+}

@@ -1,0 +1,249 @@
+//! Passes peers' messages to the layers, under the right replica set version.
+//!
+//! A replica may acknowledge a write, lose its disk, and resync before the other replicas have that
+//! write. Only the last replica to acknowledge would then hold it. The cluster therefore agrees on
+//! a new replica set version, and acknowledgements from different versions are never counted
+//! together:
+//!
+//! - A request carries its sender's version. A receiver with a newer version ignores the request
+//!   and responds with `ReplicaSetChanged`. A receiver with an older one parks it until it learns
+//!   of the change.
+//! - A write that has waited for its base record is checked again before it is stored.
+//! - A coordinator that learns of a change restarts the count with the same record.
+
+use core::time::Duration;
+
+use kvorum_ring::PartitionId;
+
+use super::operations::{Parts, Pending};
+use crate::compat::peer::decode_request;
+use crate::message::response;
+use crate::message::strong::Leadership;
+use crate::shard::context::errors::shorten_timeout;
+use crate::shard::context::{Context, NoResponse, Origin, Requester};
+use crate::shard::leader::election::on_leadership;
+use crate::shard::leader::probe::suspect;
+use crate::shard::operation::InFlight;
+use crate::shard::repair::compare::answer_comparison;
+use crate::shard::replica::acceptor::{Needs, can_serve, on_key_request};
+use crate::shard::replica::{ReplicaRead, ReplicaScan, Serving};
+use crate::shard::{hints, repair, replica};
+use crate::strong::StrongMutant;
+use crate::{Body, FailureKind, NodeId, PeerShard, RequestError, RowVersion, Shard};
+
+/// Limits on parked requests: their number, total size and waiting time.
+const MAX_PARKED: usize = 1024;
+const MAX_PARKED_BYTES: usize = 8 << 20;
+const PARK_TIMEOUT: Duration = Duration::from_secs(5);
+/// A request parked because its sender has a newer replica set version.
+#[derive(Debug)]
+pub(crate) struct Parked {
+    from: PeerShard,
+    /// The recipient of the response.
+    coordinator: PeerShard,
+    row: RowVersion,
+    until: Duration,
+    message: Box<Body>,
+}
+
+impl Shard {
+    /// Handles a message from another node's shard. For a request, `until` is the deadline.
+    pub(super) fn peer(
+        &mut self,
+        from: PeerShard,
+        row: RowVersion,
+        until: Duration,
+        message: Box<Body>,
+    ) {
+        if message.is_load() {
+            self.parts.cx.count_request();
+        }
+        let coordinator = match *message {
+            Body::Relayed { coordinator, .. } => coordinator,
+            _ if message.is_request() => from,
+            _ => return self.receive(from, until, *message),
+        };
+        if let Err(failure) = self.admit_peer() {
+            return self.parts.cx.send(coordinator, Body::Refused { op: message.op(), failure });
+        }
+        if let Some(message) =
+            self.check_replica_set_version((from, coordinator), row, until, message)
+        {
+            self.receive(from, until, *message);
+        }
+    }
+
+    /// Handles a message that this shard sent to itself as a replica. After a WAL failure, local
+    /// writes are rejected just like those from peers.
+    pub(super) fn deliver_local(&mut self, until: Duration, mut message: Body) {
+        let Parts { cx, store, .. } = &self.parts;
+        if let Some(error) = store.log().failure().filter(|_| message.needs_log()) {
+            let failure = cx.own(RequestError::new(FailureKind::Rejected, error.to_string()));
+            message = Body::Refused { op: message.op(), failure };
+        }
+        self.receive(cx.me(), until, message);
+    }
+
+    fn receive(&mut self, from: PeerShard, until: Duration, mut message: Body) {
+        let env = &mut self.parts.replica();
+        let view = env.cx.view();
+        let row = message.partition(view).map(|id| view.row_version(id)).unwrap_or_default();
+        let shard =
+            if let Body::Relayed { coordinator, .. } = message { coordinator } else { from };
+        let requester = Requester { shard, op: message.op(), row };
+        if !decode_request(&mut message, &view.catalog) {
+            return env.cx.reject_request(requester, FailureKind::Invalid, replica::OTHER_MODE);
+        }
+        match message {
+            // The write is not relayed either. The coordinator treats the relay as failed.
+            Body::Write { ref record, .. } | Body::Relayed { ref record, .. }
+                if let Some(error) = env.store.space().shortage_for_record(record) =>
+            {
+                env.cx.refuse(requester, error);
+            }
+            Body::Write { key, record, minted, fallback_for, relay, .. } => {
+                let write = replica::Write { key, record, minted };
+                if !relay.is_empty() {
+                    replica::relay(env.cx, requester, &write, &relay);
+                }
+                replica::write_replica(env, requester, write, fallback_for);
+            }
+            Body::Relayed { key, record, minted, .. } => {
+                let write = replica::Write { key, record, minted };
+                replica::write_replica(env, requester, write, None);
+            }
+            Body::Read { key, fallback_for: Some(_), .. } => {
+                self.serve(hints::FallbackRead::new(&self.parts.cx, requester, &key, until));
+            }
+            Body::Read { op, key, known: Some(known), .. }
+                if replica::has_same_version(env, &key, known) =>
+            {
+                env.cx.send(from, Body::ReadSame { op });
+            }
+            Body::Read { key, known, .. } => {
+                self.serve(ReplicaRead { requester, key, known, until });
+            }
+            Body::ReadHints { key, .. } => {
+                self.serve(hints::HintLookup::new(&self.parts.cx, requester, &key, until));
+            }
+            Body::Scan { range, limit_bytes, is_streaming, .. } => {
+                self.serve(ReplicaScan::new(requester, range, limit_bytes, is_streaming, until));
+            }
+            Body::Compare { partition, questions, .. } => {
+                answer_comparison(&mut self.parts.repair(), requester, partition, &questions);
+            }
+            Body::Fetch { range, parts, held, limit_bytes, .. } => {
+                let wanted = (parts, *held);
+                self.serve(repair::ReplicaFetch::new(requester, range, wanted, limit_bytes, until));
+            }
+            Body::Forward { mut request, .. } => {
+                let left = until.saturating_sub(env.cx.now().elapsed);
+                request.timeout = request.timeout.min(shorten_timeout(left));
+                self.request(Origin::Peer(requester), *request);
+            }
+            Body::StrongKey { key, request, .. } => {
+                on_key_request(env, requester, key, request, until);
+            }
+            Body::Leadership { partition, request, .. } => {
+                let needs =
+                    if request == Leadership::Probe { Needs::Register } else { Needs::Vote };
+                if can_serve(env, requester, partition, needs) {
+                    on_leadership(&mut self.parts.leader(), requester, partition, request);
+                }
+            }
+            Body::Checkpoint { partition, message } => {
+                env.store.on_checkpoint_message(env.cx, from.node, partition, message);
+            }
+            Body::Refused { op, failure } => {
+                dispatch!(self, op, on_no_response(from.node, NoResponse::Rejected(failure)));
+            }
+            Body::ReplicaSetChanged { op } => {
+                env.cx.report_newer_replica_set(from.node);
+                dispatch!(self, op, on_newer_replica_set(from.node));
+            }
+            #[expect(unreachable_patterns, reason = "it includes the two responses above")]
+            response!(op) => dispatch!(self, op, on_response(from.node, message)),
+        }
+    }
+
+    fn serve(&mut self, operation: impl InFlight<Serving> + 'static) {
+        self.spawn(Pending::Replica(Box::new(operation)));
+    }
+
+    /// Fails the outstanding requests to `node`. Operations that have not contacted it yet may
+    /// still do so.
+    pub(super) fn peer_lost(&mut self, node: NodeId) {
+        suspect(&mut self.parts.leader(), node);
+        for op in self.ops.select(|pending| call!(pending, waits_for(node))) {
+            dispatch!(self, op, on_no_response(node, NoResponse::Lost));
+        }
+    }
+
+    pub(super) fn resume_parked_requests(&mut self) {
+        for Parked { from, row, until, message, .. } in core::mem::take(&mut self.parked) {
+            if until > self.parts.cx.now().elapsed {
+                self.peer(from, row, until, message);
+            }
+        }
+    }
+
+    /// Returns the request if its replica set version and storage id match this node's. Otherwise
+    /// parks it or notifies `coordinator`.
+    fn check_replica_set_version(
+        &mut self,
+        (from, coordinator): (PeerShard, PeerShard),
+        row: RowVersion,
+        until: Duration,
+        mut message: Box<Body>,
+    ) -> Option<Box<Body>> {
+        let cx = &mut self.parts.cx;
+        let partition = match &*message {
+            // The coordinator of a forwarded request uses its own view.
+            Body::Forward { .. } => None,
+            message => message.partition(cx.view()),
+        };
+        let layout = cx.view().layout.as_ref();
+        let exists = |id: &PartitionId| layout.is_none_or(|all| all.partitions().contains(*id));
+        let partition = partition.filter(|id| exists(id) && !cx.omits(StrongMutant::AnyRow));
+        let mine = partition.map_or(row, |partition| cx.view().row_version(partition));
+        let order = row.cmp(&mine).then_with(|| cx.compare_storage_id(&message));
+        if order.is_eq() {
+            return Some(message);
+        }
+        if order.is_lt() {
+            cx.send(coordinator, Body::ReplicaSetChanged { op: message.op() });
+            return None;
+        }
+        cx.report_newer_replica_set(from.node);
+        let bytes: usize = self.parked.iter().map(|parked| parked.message.weight()).sum();
+        if self.parked.len() < MAX_PARKED && bytes + message.weight() <= MAX_PARKED_BYTES {
+            let until = until.min(cx.now().elapsed.saturating_add(PARK_TIMEOUT));
+            message.detach();
+            self.parked.push(Parked { from, coordinator, row, until, message });
+        } else {
+            reject_parked(cx, coordinator, &message);
+        }
+        None
+    }
+
+    /// The earliest deadline of a parked request.
+    pub(crate) fn next_parked_deadline(&self) -> Option<Duration> {
+        self.parked.iter().map(|parked| parked.until).min()
+    }
+
+    /// Rejects the parked requests whose deadline has passed.
+    pub(super) fn expire_parked_requests(&mut self) {
+        let now = self.parts.cx.now().elapsed;
+        let expired = self.parked.extract_if(.., |parked| parked.until <= now);
+        for Parked { coordinator, message, .. } in expired {
+            reject_parked(&mut self.parts.cx, coordinator, &message);
+        }
+    }
+}
+
+fn reject_parked(cx: &mut Context, coordinator: PeerShard, message: &Body) {
+    let name = cx.my_name();
+    let why = format!("{name} has not received the latest cluster state yet; retry");
+    let failure = RequestError::new(FailureKind::Overloaded, why);
+    cx.send(coordinator, Body::Refused { op: message.op(), failure });
+}

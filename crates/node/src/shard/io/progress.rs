@@ -1,0 +1,66 @@
+//! The state of background work, as a shard reports it.
+
+use kvorum_ring::PartitionId;
+
+use crate::NodeId;
+
+/// A summary of the hints stored for one node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HintQueue {
+    /// The node that these hints are for.
+    pub target: NodeId,
+    /// Number of hints.
+    pub count: u64,
+    /// Total size of the hints.
+    pub bytes: u64,
+    /// Number of hints that counted towards a write quorum. These are never dropped.
+    pub owed: u64,
+    /// When the oldest hint was stored, in milliseconds since the Unix epoch.
+    pub oldest_unix_ms: u64,
+}
+
+/// The sync state of one partition with one other replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Agreement {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The other node.
+    pub node: NodeId,
+    /// Since when this node has had all of the other node's writes, in milliseconds since the Unix
+    /// epoch. `None` if writes are missing or the state is unknown.
+    pub since_ms: Option<u64>,
+    /// Time of the last comparison; 0 if never.
+    pub seen_ms: u64,
+    /// When both replicas were last found identical; 0 if never.
+    pub same_ms: u64,
+}
+
+/// A shard's anti-entropy progress.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RepairProgress {
+    /// The number of the last run that an operator started.
+    pub run: u64,
+    /// Number of pending comparisons, each of one partition with one peer.
+    pub waiting: u64,
+    /// Number of completed comparisons.
+    pub compared: u64,
+    /// Number of entries fetched.
+    pub rows: u64,
+    /// Bytes read locally and fetched.
+    pub bytes: u64,
+    /// Number of complete Merkle trees, one per keyspace and partition.
+    pub trees: u64,
+    /// Memory used by the trees, in bytes.
+    pub tree_bytes: u64,
+}
+
+/// The resync progress of a node or one of its shards.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PullProgress {
+    /// Number of partitions finished.
+    pub pulled: u32,
+    /// Total number of partitions to resync.
+    pub of: u32,
+    /// The bytes read and fetched so far. It keeps rising while a rate limit delays the next step.
+    pub bytes: u64,
+}

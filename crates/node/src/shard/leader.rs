@@ -1,0 +1,191 @@
+//! Strong keyspaces: every key is a Paxos register, and the keys of a partition share a leader.
+//! `kvorum-register` has the rules, and `docs/internals/strong.md` explains them.
+//!
+//! | module | job |
+//! |---|---|
+//! | `read` | serves a get from the votes of a quorum, on any replica |
+//! | `route` | takes a command to the leader, and retries it where that is safe |
+//! | `election` | finds the leader, or has one elected |
+//! | `probe` | notices quickly that a node does not respond |
+//! | `conditions` | allows for slow links and stalled disks |
+//! | `round` | on the leader: commits the queued commands of one key |
+//! | `batch`, `retries` | evaluates those commands; recognises retries |
+//! | `partitions` | each partition's elections, queues and checkpoints |
+//!
+//! This file starts requests. The replicas answer in `replica/acceptor.rs`.
+
+mod batch;
+mod conditions;
+pub(crate) mod election;
+pub(crate) mod partitions;
+pub(crate) mod probe;
+mod read;
+mod retries;
+mod round;
+mod route;
+
+use core::convert::Infallible;
+use core::time::Duration;
+
+use bytes::Bytes;
+use kvorum_ring::PartitionId;
+
+use crate::shard::context::{Context, Local, Origin};
+use crate::shard::operation::{InFlight, Layer, LayerEnv};
+use crate::strong::command::{Command, Outcome};
+use crate::strong::{CALL_PROTOCOL, KeyCommand, MAX_CALL_BYTES, Update};
+use crate::{
+    Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, FailureKind, KeyspaceId, Op,
+    PAIR_BYTES_RANGE, RequestError, StoredKey,
+};
+use read::Read;
+use round::JobResult;
+use route::Route;
+
+pub(crate) type Env<'a> = LayerEnv<'a, Leader>;
+
+/// A shard's state for the requests of strong keyspaces.
+#[derive(Debug, Default)]
+pub(crate) struct Leader {
+    partitions: partitions::Partitions,
+    suspects: probe::Suspects,
+    retries: retries::Retries,
+}
+
+impl Layer for Leader {
+    type Child = ChildResult;
+    type Event = Infallible;
+}
+
+#[derive(Debug)]
+pub(crate) enum ChildResult {
+    /// For a command: the result of its round.
+    Job(JobResult),
+    /// The partition's leader has changed.
+    LeaderChanged,
+}
+
+/// A command, and the recipient of its outcome.
+#[derive(Clone, Debug)]
+struct Call {
+    origin: Origin,
+    /// Converts the outcome into the response that the origin expects.
+    respond: fn(Outcome) -> ClientResponse,
+    keyspace: KeyspaceId,
+    partition: PartitionId,
+    key: Bytes,
+    command: Command,
+    attempt: Option<Attempt>,
+    /// The number of nodes that have forwarded the command.
+    hops: u8,
+    deadline: Duration,
+}
+
+impl Call {
+    fn start(self, env: &mut Env<'_>) {
+        let register = env.store.register(self.partition);
+        let is_complete = register.is_some_and(|register| register.group().is_complete());
+        match self.command {
+            Command::Read if is_complete => env.spawn(Read::new(self)),
+            _ => env.spawn(Route::new(self, env.cx.now().elapsed)),
+        }
+    }
+
+    /// Responds, and ends the current operation.
+    fn finish(&self, cx: &mut Context, result: Result<Outcome, RequestError>) {
+        cx.end();
+        if let Origin::Parent(op) = self.origin {
+            let found = result.map(|outcome| outcome.found);
+            return cx.send_local(Local::Settled { parent: op, key: self.key.clone(), found });
+        }
+        cx.respond(self.origin, result.map_or_else(ClientResponse::Failed, self.respond));
+    }
+}
+
+/// Checks that an operation fits the mode of its keyspace.
+pub(crate) fn admit_mode(cx: &Context, request: &ClientRequest) -> Result<(), RequestError> {
+    let name = || cx.view().keyspace(request.keyspace).map_or("NAME", |keyspace| &keyspace.name);
+    let is_strong = cx.view().catalog.is_strong(request.keyspace);
+    let why = if !is_strong && matches!(request.operation, ClientOperation::Command(_)) {
+        format!(
+            "compare-and-set and increments need a strong keyspace, and `{}` is not one; create \
+         one with `kvctl keyspace create NAME --mode strong`",
+            name()
+        )
+    } else if is_strong && !request.operation.allows_strict_quorum() {
+        format!(
+            "keyspace `{}` is strong, so every request uses a strict quorum of all replicas; omit \
+         the consistency level",
+            name()
+        )
+    } else {
+        return Ok(());
+    };
+    Err(RequestError::new(FailureKind::Precondition, why).with_cause(Cause::WrongMode))
+}
+
+/// Starts an admitted get, put, delete or update in a strong keyspace.
+pub(crate) fn start_strong(
+    env: &mut Env<'_>,
+    origin: Origin,
+    request: ClientRequest,
+    partition: PartitionId,
+    deadline: Duration,
+) -> Result<(), RequestError> {
+    let invalid = |why| RequestError::new(FailureKind::Invalid, why);
+    let keyspace = request.keyspace;
+    let respond = match request.operation {
+        ClientOperation::Get { .. } => Outcome::into_value,
+        ClientOperation::Command(_) => ClientResponse::Outcome,
+        _ => Outcome::into_written,
+    };
+    let KeyCommand { key, command, attempt, hops } = KeyCommand::of(request)
+        .ok_or_else(|| invalid("a strong keyspace takes no causal context; omit it"))?;
+    match command.update() {
+        Some(Update::Call { .. } | Update::SetTyped { .. })
+            if !matches!(origin, Origin::Peer(_)) && env.cx.view().protocol() < CALL_PROTOCOL =>
+        {
+            let why = format!(
+                "Redis commands and typed values need peer protocol {CALL_PROTOCOL}: upgrade \
+                 all nodes first"
+            );
+            return Err(RequestError::new(FailureKind::Precondition, why));
+        }
+        Some(Update::Call { call, .. }) if call.len() > MAX_CALL_BYTES => {
+            return Err(invalid("the commands for one key exceed 2 MiB; split them"));
+        }
+        Some(Update::Call { .. }) | None => {}
+        Some(update) if update.bytes() > 2 * *PAIR_BYTES_RANGE.end() as usize => {
+            return Err(invalid("the expected value exceeds 1 MiB; compare the version instead"));
+        }
+        Some(_) => {}
+    }
+    Call { origin, respond, keyspace, partition, key, command, attempt, hops, deadline }.start(env);
+    Ok(())
+}
+
+/// The operation for a [`Local::Settle`].
+pub(crate) fn settle(
+    cx: &Context,
+    parent: Op,
+    key: &StoredKey,
+    deadline: Duration,
+    is_background: bool,
+) -> Box<dyn InFlight<Leader>> {
+    let keyspace = cx.view().catalog.by_storage_id(key.keyspace());
+
+    let call = Call {
+        origin: Origin::Parent(parent),
+        respond: Outcome::into_value,
+        keyspace: keyspace.map_or(key.keyspace(), |keyspace| keyspace.id),
+        partition: key.partition(),
+        key: key.key(),
+        command: Command::ReadAtLeader,
+        attempt: None,
+        hops: 0,
+        deadline,
+    };
+    let mut route = Route::new(call, cx.now().elapsed);
+    route.is_background = is_background;
+    Box::new(route)
+}

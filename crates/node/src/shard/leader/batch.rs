@@ -1,0 +1,309 @@
+//! Evaluates the commands of one proposal, in order, on the leader's record of a key.
+
+use kvorum_register::{Ballot, Fate, Lineage, Term};
+use kvorum_vclock::Timestamp;
+
+use super::Env;
+use super::retries::{Seen, remember_receipts, seen_before};
+use super::round::Job;
+use crate::data::record::{History, Receipt, Receipts};
+use crate::shard::context::Context;
+use crate::shard::context::errors::READ_FIRST;
+use crate::shard::replica::clocks::{earliest_clock_ms, is_clock_confirmed, unconfirmed_clock};
+use crate::strong::command::{Command, Outcome};
+use crate::strong::update::{Decision, Entry, Environment, Status};
+use crate::strong::{CallInput, Evaluation, StrongMutant, Update};
+use crate::{FailureKind, Record, RequestError, StoredKey};
+
+/// A batch takes no more commands once its calls have handled this many bytes, or taken this many
+/// steps.
+const FULL_BYTES: usize = 8 << 20;
+const FULL_STEPS: u64 = 1_000_000;
+
+/// The state of a key between two commands.
+#[derive(Debug)]
+pub(super) struct Batch {
+    key: StoredKey,
+    term: Term,
+    given: Environment,
+    entry: Option<Entry>,
+    version: Timestamp,
+    /// The lowest version that the next change can have.
+    next_version: Timestamp,
+    history: History,
+    /// A record with `entry` and `version`, if one is at hand.
+    record: Option<Record>,
+    must_write: bool,
+    /// Whether a quorum confirms the time in `given`. If not, no expiry is set or acted on.
+    is_clock_confirmed: bool,
+    /// The number of unpinned receipts in the base.
+    receipts_before: usize,
+    receipts_added: usize,
+    calls: usize,
+    /// The size of the values that calls have worked on, and of their outputs.
+    call_bytes: usize,
+    call_steps: u64,
+}
+
+/// The result of a command, which holds once its batch is committed or verified.
+#[derive(Debug)]
+pub(super) struct Evaluated {
+    pub(super) result: Result<Outcome, RequestError>,
+    /// Whether the command has changed the key.
+    pub(super) is_change: bool,
+}
+
+impl Batch {
+    pub(super) fn new(
+        env: &Env<'_>,
+        key: &StoredKey,
+        term: Term,
+        base: Option<&Record>,
+        next_version: Timestamp,
+    ) -> Self {
+        let version = base.map_or(next_version, Record::time);
+        let next_version = next_version.max(base.map_or(Timestamp::MIN, |_| version.next()));
+        let is_clock_confirmed = is_clock_confirmed(env.cx, env.store, key.partition());
+        let unix_ms = if is_clock_confirmed {
+            env.cx.unix_ms()
+        } else {
+            earliest_clock_ms(env.cx, key.partition())
+        };
+        let mut history = History::default();
+        if let Some((ballot, known)) = base.and_then(|base| base.ballot().zip(base.history())) {
+            history = History { lineage: known.lineage.extended(ballot, term), ..known };
+            if ballot.term != term {
+                // The evicted receipts were in the memory of an earlier leader.
+                history.receipts.lost = history.receipts.evicted;
+            }
+            // A version floor, even another keyspace's, can make the versions jump ahead.
+            history.receipts.expire(next_version.min(Timestamp::from_parts(unix_ms, 0)));
+        } else if let Some(register) = env.store.register(key.partition()) {
+            history.lineage = Lineage::first(register.floor());
+        }
+        let default_ttl_ms = env.cx.settings(key.keyspace()).ttl_ms;
+        let mut batch = Self {
+            key: key.clone(),
+            term,
+            given: Environment { unix_ms, default_ttl_ms },
+            entry: base.and_then(Record::entry),
+            version,
+            next_version,
+            receipts_before: history.receipts.unpinned(),
+            receipts_added: 0,
+            calls: 0,
+            call_bytes: 0,
+            call_steps: 0,
+            history,
+            record: base.cloned(),
+            must_write: false,
+            is_clock_confirmed,
+        };
+        batch.expire();
+        batch
+    }
+
+    /// Whether the results hold only once a new record is committed.
+    pub(super) fn must_write(&self) -> bool {
+        self.must_write
+    }
+
+    /// Whether further calls would hold up the shard, or take much memory.
+    pub(super) fn is_full(&self) -> bool {
+        self.call_bytes >= FULL_BYTES || self.call_steps >= FULL_STEPS
+    }
+
+    /// Runs a command. A rejection means that this node cannot run it, but another one may.
+    pub(super) fn run(&mut self, env: &Env<'_>, job: &Job) -> Evaluated {
+        let unchanged = |result| Evaluated { result, is_change: false };
+        match &job.command {
+            Command::Resolve { storage_id, proposal } => {
+                // Only a committed record of this term rules the proposal out.
+                self.must_write = true;
+                let fate = self.history.lineage.fate(self.term, *proposal);
+                unchanged(match (*storage_id == self.key.keyspace()).then_some(fate) {
+                    Some(Fate::Applied) => {
+                        // The deposed leader may not have heard of the floor.
+                        let version = self.highest_unacknowledged(env.cx);
+                        Ok(Outcome { version, ..Outcome::unchanged(Status::Applied, None) })
+                    }
+                    Some(Fate::Lost) => Ok(Outcome::unchanged(Status::ConditionUnmet, None)),
+                    _ => Err(indeterminate("the key's history does not reach back far enough")),
+                })
+            }
+            _ if self.lacks_clock_for(self.entry.as_ref()) => {
+                unchanged(Err(unconfirmed_clock(env.cx, self.key.partition())))
+            }
+            Command::Read | Command::ReadAtLeader => {
+                unchanged(Ok(Outcome::unchanged(Status::Applied, self.found())))
+            }
+            Command::Update(update) | Command::Anchored(update, _) => {
+                if env.cx.omits(StrongMutant::BlindPut) && matches!(update, Update::Set { .. }) {
+                    self.history.receipts = Receipts::default();
+                }
+                let receipts = &self.history.receipts;
+                match seen_before(env, job, &self.key, self.term, receipts, self.next_version) {
+                    Seen::Never => match self.decide(env.cx, update) {
+                        Ok(Decision::Change { next, .. })
+                            if self.lacks_clock_for(next.as_ref()) =>
+                        {
+                            unchanged(Err(unconfirmed_clock(env.cx, self.key.partition())))
+                        }
+                        Ok(decision) => self.update(decision, job),
+                        Err(failure) => unchanged(Err(failure)),
+                    },
+                    Seen::Before(receipt)
+                        if receipt.status == Status::Applied
+                            && receipt.version <= self.highest_unacknowledged(env.cx) =>
+                    {
+                        unchanged(Err(below_floor()))
+                    }
+                    Seen::Before(receipt) => unchanged(Ok(self.replay(update, receipt))),
+                    Seen::Unknown(why) => unchanged(Err(indeterminate(why))),
+                    Seen::StaleAnchor(version) => unchanged(Ok(Outcome::stale_anchor(version))),
+                }
+            }
+        }
+    }
+
+    /// The record to propose.
+    pub(super) fn into_record(mut self, env: &mut Env<'_>, ballot: Ballot) -> Record {
+        let evicted = self.history.receipts.evict(self.receipts_before, self.receipts_added);
+        self.history.receipts.drop_large_outputs();
+        remember_receipts(env, &self.key, self.term, evicted);
+        Record::strong(ballot, &self.history, self.version, self.entry.as_ref())
+    }
+
+    /// The version floor. A leader that had not heard of it may have proposed a lower version
+    /// since, which no client must get as a fencing token.
+    fn highest_unacknowledged(&self, cx: &Context) -> Timestamp {
+        if cx.omits(StrongMutant::AcknowledgeBelowFloor) {
+            Timestamp::MIN
+        } else {
+            Timestamp::from_bits(cx.view().catalog.version_floor(self.key.keyspace()))
+        }
+    }
+
+    fn decide(&mut self, cx: &Context, update: &Update) -> Result<Decision, RequestError> {
+        let current = self.entry.as_ref().map(|entry| (entry, self.version.to_bits()));
+        let Update::Call { call, .. } = update else {
+            return Ok(update.apply(current, self.given));
+        };
+        let invalid =
+            |why| RequestError::new(FailureKind::Invalid, format!("{}{why}", cx.my_name()));
+        let evaluate = cx.options().evaluator.ok_or_else(|| invalid(" cannot evaluate calls"))?;
+        let key = self.key.key();
+        let keyspace = cx.view().catalog.by_storage_id(self.key.keyspace());
+        let pair_bytes =
+            cx.pair_bytes(keyspace.map_or(self.key.keyspace(), |keyspace| keyspace.id));
+        let input = CallInput {
+            key: &key,
+            current: self.entry.as_ref(),
+            version: current.map_or(0, |(_, version)| version),
+            unix_ms: self.given.unix_ms,
+            seed: self.next_version.to_bits().wrapping_add(self.calls as u64),
+            default_ttl_ms: self.given.default_ttl_ms,
+            max_value_bytes: pair_bytes.saturating_sub(key.len()),
+        };
+        let evaluation = evaluate(call, input);
+        if !input.allows(&evaluation) {
+            return Err(invalid(": the value or the result exceeds the size limit; split it"));
+        }
+        let (Evaluation::Keep { output, steps } | Evaluation::Change { output, steps, .. }) =
+            &evaluation;
+        self.call_steps = self.call_steps.saturating_add(*steps);
+        self.call_bytes += output.len() + input.current.map_or(0, |entry| entry.value.len());
+        self.calls += 1;
+        Ok(match evaluation {
+            Evaluation::Keep { output, .. } => Decision::Return(output),
+            Evaluation::Change { next, output, .. } => Decision::Change { next, output },
+        })
+    }
+
+    fn update(&mut self, decision: Decision, job: &Job) -> Evaluated {
+        let anchor = job.command.anchor();
+        if let Some(anchor) = anchor {
+            self.next_version = self.next_version.max(anchor.version.next());
+        }
+        let version = self.next_version;
+        let outcome = match decision {
+            Decision::Return(output) => {
+                Outcome { output, ..Outcome::unchanged(Status::ConditionUnmet, None) }
+            }
+            Decision::Keep(status) => Outcome::unchanged(status, self.found()),
+            Decision::Change { next, output } => {
+                let expires_at_ms = next.as_ref().and_then(|entry| entry.expires_at_ms);
+                self.change(next);
+                self.expire();
+                let applied = Outcome::unchanged(Status::Applied, None);
+                Outcome { version, expires_at_ms, output, ..applied }
+            }
+        };
+        let is_change = outcome.status == Status::Applied;
+        // A retry is written even if it changes nothing. That rules out a first attempt that is
+        // uncommitted or late, which could take effect after the client was told otherwise.
+        let is_retry = job.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some());
+        if let Some(attempt) = job.attempt.filter(|_| is_change || is_retry) {
+            self.receipts_added += 1;
+            self.history.receipts.add(Receipt {
+                id: attempt.id,
+                version,
+                status: outcome.status,
+                output: outcome.output.clone(),
+                is_pinned: is_retry && anchor.is_some_and(|anchor| anchor.is_legacy),
+            });
+            self.must_write = true;
+        }
+        Evaluated { result: Ok(outcome), is_change }
+    }
+
+    /// The first result of an update that has run before. It may be uncommitted.
+    fn replay(&mut self, update: &Update, receipt: Receipt) -> Outcome {
+        let Receipt { version, status, output, .. } = receipt;
+        self.must_write = true;
+        if status != Status::Applied {
+            let found = if matches!(update, Update::Call { .. }) { None } else { self.found() };
+            return Outcome { output, ..Outcome::unchanged(status, found) };
+        }
+        let entry = self.entry.as_ref().filter(|_| self.version == version);
+        let expires_at_ms = entry.and_then(|entry| entry.expires_at_ms);
+        Outcome { version, expires_at_ms, output, ..Outcome::unchanged(status, None) }
+    }
+
+    fn change(&mut self, next: Option<Entry>) {
+        self.entry = next;
+        self.version = self.next_version;
+        self.next_version = self.version.next();
+        self.record = None;
+        self.must_write = true;
+    }
+
+    fn lacks_clock_for(&self, entry: Option<&Entry>) -> bool {
+        !self.is_clock_confirmed && entry.is_some_and(|entry| entry.expires_at_ms.is_some())
+    }
+
+    /// Deletes an expired value. Expiry is a write, so that a slower clock cannot undo it.
+    fn expire(&mut self) {
+        let expires_at_ms = self.entry.as_ref().and_then(|entry| entry.expires_at_ms);
+        if self.is_clock_confirmed && expires_at_ms.is_some_and(|at_ms| at_ms <= self.given.unix_ms)
+        {
+            self.change(None);
+        }
+    }
+
+    /// The current value, as a record.
+    fn found(&mut self) -> Option<Record> {
+        let entry = self.entry.as_ref()?;
+        let build = || Record::strong(Ballot::ZERO, &History::default(), self.version, Some(entry));
+        Some(self.record.get_or_insert_with(build).clone())
+    }
+}
+
+/// The failure of an update whose version is not above the keyspace's floor.
+pub(super) fn below_floor() -> RequestError {
+    indeterminate("the keyspace's version floor was raised during the update")
+}
+
+fn indeterminate(why: &str) -> RequestError {
+    RequestError::new(FailureKind::Indeterminate, format!("indeterminate: {why}. {READ_FIRST}"))
+}

@@ -1,0 +1,176 @@
+//! What a leader or a candidate keeps in memory for each partition, and its checkpoints.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use kvorum_register::{Effect, Message, Replica};
+use kvorum_ring::PartitionId;
+use kvorum_vclock::Timestamp;
+
+use super::election::{Election, ask_leader_to_collect, is_polite};
+use super::round::Queue;
+use super::{ChildResult, Env};
+use crate::message::strong::Leadership;
+use crate::shard::context::Context;
+use crate::shard::store::registers::group;
+use crate::{Body, KeyspaceId, NodeId, Op, StoredKey, View};
+
+/// The interval at which a leader repeats its unanswered requests for promises and checkpoints.
+const RESEND_INTERVAL: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(super) struct Partitions(Vec<Option<Box<Partition>>>);
+
+#[derive(Debug)]
+pub(super) struct Partition {
+    pub(super) election: Election,
+    /// On the leader: the keys with commands in progress.
+    pub(super) queues: BTreeMap<StoredKey, Queue>,
+    /// The storage ids from truncations that this node, as the leader, has prepared a key under.
+    pub(super) confirmed: Vec<KeyspaceId>,
+    /// The version of the newest evicted receipt that this node no longer has in memory.
+    pub(super) forgotten_receipt: Timestamp,
+    /// Whether a tombstone on some replica waits for a checkpoint.
+    needs_checkpoint: bool,
+    checkpoint_at: Option<Duration>,
+    resent_at: Duration,
+}
+
+impl Partitions {
+    pub(super) fn get(&self, partition: PartitionId) -> Option<&Partition> {
+        self.0.get(usize::from(partition.0))?.as_deref()
+    }
+
+    pub(super) fn get_mut(&mut self, partition: PartitionId) -> Option<&mut Partition> {
+        self.0.get_mut(usize::from(partition.0))?.as_deref_mut()
+    }
+
+    fn loaded(&self) -> Vec<PartitionId> {
+        let all = (0..=u16::MAX).map(PartitionId).zip(&self.0);
+        all.filter(|(_, state)| state.is_some()).map(|(partition, _)| partition).collect()
+    }
+}
+
+/// Starts a partition's state, once its register is loaded.
+pub(crate) fn open_partition(env: &mut Env<'_>, partition: PartitionId) {
+    let state = Partition {
+        election: Election::new(env.cx.now().elapsed),
+        queues: BTreeMap::new(),
+        confirmed: Vec::new(),
+        forgotten_receipt: Timestamp::MIN,
+        needs_checkpoint: false,
+        checkpoint_at: None,
+        resent_at: Duration::ZERO,
+    };
+    let states = &mut env.state.partitions.0;
+    let at = usize::from(partition.0);
+    states.resize_with(states.len().max(at + 1), || None);
+    states[at] = Some(Box::new(state));
+}
+
+/// Calls a partition's register, if it is loaded. The store executes the effects that do not
+/// concern elections.
+pub(super) fn call_register<T>(
+    env: &mut Env<'_>,
+    partition: PartitionId,
+    call: impl FnOnce(&mut Replica, &mut Vec<Effect>) -> T,
+) -> Option<T> {
+    let mut effects = Vec::new();
+    let result =
+        env.store.with_register(env.cx, partition, |register, _| call(register, &mut effects));
+    for effect in effects {
+        match effect {
+            Effect::LeaderChanged => on_leader_changed(env, partition),
+            Effect::Send { to, message: Message::Prepare(term) }
+                if is_polite(env, partition) && env.store.log().failure().is_none() =>
+            {
+                if let Some(to) = env.cx.node_at(partition, to).filter(|replica| replica.up) {
+                    tell(env.cx, to.id, partition, Leadership::Campaign(term));
+                }
+            }
+            effect => env.store.execute_register(env.cx, partition, effect),
+        }
+    }
+    result
+}
+
+/// Applies a new view. A replica set change ends the partition's term.
+pub(crate) fn adopt_strong_view(env: &mut Env<'_>, before: &View) {
+    env.state.suspects.retain_members(env.cx.view());
+    if before.has_same_layout(env.cx.view()) {
+        return;
+    }
+    for partition in env.state.partitions.loaded() {
+        let group = group(env.cx.view(), partition);
+        call_register(env, partition, |register, out| register.set_group(group, out));
+    }
+}
+
+/// Sends a request about a partition that has no response.
+pub(super) fn tell(cx: &mut Context, to: NodeId, partition: PartitionId, request: Leadership) {
+    let message = Body::Leadership { op: Op::UNNAMED, partition, request };
+    cx.ask(to, cx.view().row_version(partition), Duration::MAX, message);
+}
+
+pub(super) fn on_leader_changed(env: &mut Env<'_>, partition: PartitionId) {
+    for op in note_new_leader(env, partition) {
+        env.notify(op, ChildResult::LeaderChanged);
+    }
+}
+
+/// Notes a change of the leader, and returns the operations that depend on who leads.
+pub(crate) fn note_new_leader(env: &mut Env<'_>, partition: PartitionId) -> Vec<Op> {
+    let Some(state) = env.state.partitions.get_mut(partition) else { return Vec::new() };
+    let mut ops = state.election.on_change(env.cx.now().elapsed);
+    ops.extend(state.queues.values().map(|queue| queue.round));
+    state.checkpoint_at = None;
+    ops
+}
+
+/// Asks the partition's leader for a checkpoint, at the next tick.
+pub(crate) fn request_strong_checkpoint(env: &mut Env<'_>, partition: PartitionId) {
+    if let Some(state) = env.state.partitions.get_mut(partition) {
+        state.needs_checkpoint = true;
+    }
+}
+
+/// Starts the checkpoints that are due, at most one per `interval` and partition, and repeats
+/// unanswered messages. Checkpoints let reads trust records of earlier terms, and let
+/// tombstones be purged.
+pub(crate) fn run_strong_checkpoints(env: &mut Env<'_>, interval: Duration) {
+    if !env.cx.view().catalog.has_strong() {
+        return;
+    }
+    let now = env.cx.now().elapsed;
+    let schema = env.cx.view().catalog.version();
+    for partition in env.state.partitions.loaded() {
+        let is_blocked =
+            env.cx.view().replicas(partition).any(|replica| replica.prevents_checkpoints());
+        let Some(state) = env.state.partitions.get_mut(partition) else { continue };
+        let Some(register) = env.store.register(partition) else { continue };
+        if register.term().is_none() {
+            if core::mem::take(&mut state.needs_checkpoint) {
+                ask_leader_to_collect(env, partition);
+            }
+            continue;
+        }
+        let is_due = (state.needs_checkpoint || register.is_checkpoint_due())
+            && state.checkpoint_at.is_none_or(|at| now >= at.saturating_add(interval));
+        let resends = now >= state.resent_at.saturating_add(RESEND_INTERVAL);
+        let has_started = call_register(env, partition, |register, out| {
+            let has_started = is_due && !is_blocked && register.start_checkpoint(schema, out);
+            if resends && !has_started {
+                register.resend(out);
+            }
+            has_started
+        });
+        let Some(state) = env.state.partitions.get_mut(partition) else { continue };
+        if has_started == Some(true) {
+            state.checkpoint_at = Some(now);
+            state.needs_checkpoint = false;
+        }
+        if resends {
+            state.resent_at = now;
+        }
+    }
+}

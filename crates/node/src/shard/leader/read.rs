@@ -1,0 +1,231 @@
+//! Serves a get on any complete replica, in one round trip and without a leader: if a quorum votes
+//! for this replica's record, that record is the committed one. Otherwise the leader decides.
+
+use core::time::Duration;
+
+use kvorum_register::{Ballot, Group, Place, Places};
+
+use super::conditions::{allowance, is_stalled};
+use super::election::has_quorum_up;
+use super::probe::{probe, responds};
+use super::route::Route;
+use super::{Call, Env, Leader};
+use crate::compat::peer::strong_reply;
+use crate::message::strong::{KeyRequest, Reply, Vote};
+use crate::shard::context::NoResponse;
+use crate::shard::operation::InFlight;
+use crate::shard::replica::acceptor::Voter;
+use crate::shard::replica::clocks::is_surely_live;
+use crate::strong::StrongMutant;
+use crate::strong::command::{Command, Outcome};
+use crate::strong::update::Status;
+use crate::{
+    Body, KeyspaceId, NodeId, Op, Record, Replicas, RequestError, StoreError, StoredKey, TraceEvent,
+};
+
+/// How long the first quorum has before all other replicas are asked. After [`GIVE_UP_AFTER`], the
+/// leader is.
+const HEDGE_AFTER: Duration = Duration::from_millis(20);
+const GIVE_UP_AFTER: Duration = Duration::from_millis(500);
+
+#[derive(Debug)]
+pub(crate) struct Read {
+    call: Call,
+    poll: Option<Poll>,
+}
+
+#[derive(Debug)]
+struct Poll {
+    op: Op,
+    key: StoredKey,
+    group: Group,
+    voter: Voter,
+    started_at: Duration,
+    /// The replicas that were asked, by place.
+    asked: Vec<(Place, NodeId)>,
+    /// The ballot that all votes so far are for.
+    ballot: Option<Ballot>,
+    agreed: Places,
+    /// This replica's record, once it is loaded.
+    own: Option<Option<Record>>,
+}
+
+impl Read {
+    pub(super) fn new(call: Call) -> Self {
+        Self { call, poll: None }
+    }
+
+    fn count(&mut self, env: &mut Env<'_>, place: Place, vote: Vote) {
+        let Some(poll) = &mut self.poll else { return };
+        match vote {
+            Vote::For(ballot) if *poll.ballot.get_or_insert(ballot) == ballot => {
+                poll.agreed = poll.agreed.with(place);
+            }
+            _ => return self.ask_leader(env),
+        }
+        let Some(own) = poll.own.take_if(|_| poll.group.is_quorum(poll.agreed)) else { return };
+        let found = own.filter(|record| !record.has_tombstone());
+        // A value is gone only once the leader has committed its end.
+        if let Some(record) = &found
+            && !is_surely_live(env.cx, env.store, self.call.partition, record)
+        {
+            return self.ask_leader(env);
+        }
+        let replicas = counted(&poll.group, poll.agreed);
+        let outcome = Outcome { replicas, ..Outcome::unchanged(Status::Applied, found) };
+        env.cx.time(crate::RequestPhase::Read, poll.started_at);
+        self.call.finish(env.cx, Ok(outcome));
+    }
+
+    fn ask_leader(&mut self, env: &mut Env<'_>) {
+        let call = Call { command: Command::ReadAtLeader, ..self.call.clone() };
+        env.spawn(Route::new(call, env.cx.now().elapsed));
+        env.cx.end();
+    }
+}
+
+/// The counts of a quorum, for the client.
+pub(super) fn counted(group: &Group, agreed: Places) -> Replicas {
+    let wanted = (group.old.len() / 2 + 1) as u8;
+    let answered = agreed.len() as u8;
+    Replicas { wanted, answered, agreed: answered, sloppy: false }
+}
+
+impl Poll {
+    /// Asks further replicas, nearest and fastest first, until `is_enough`.
+    fn ask(&mut self, env: &mut Env<'_>, until: Duration, is_enough: impl Fn(Places) -> bool) {
+        let partition = self.key.partition();
+        let mut asked: Places = self.asked.iter().map(|(at, _)| *at).chain(self.group.me).collect();
+        while !is_enough(asked) {
+            let voters = (self.group.complete | self.group.pending()) - asked;
+            let voters = voters.iter().filter_map(|at| Some((at, env.cx.node_at(partition, at)?)));
+            let best = voters.filter(|(_, voter)| voter.up).min_by_key(|(place, voter)| {
+                let is_far = voter.centre != env.cx.view().local_centre();
+                let turn = place.wrapping_sub(self.group.me.unwrap_or(0));
+                let is_impaired = !responds(env, voter) || is_stalled(env.cx, voter.id);
+                (is_impaired, voter.joins, is_far, env.cx.peers().slowness(voter.id), turn)
+            });
+            let Some((place, replica)) = best else { return };
+            asked = asked.with(place);
+            self.asked.push((place, replica.id));
+            let message =
+                Body::StrongKey { op: self.op, key: self.key.clone(), request: KeyRequest::Vote };
+            env.cx.ask(replica.id, env.cx.view().row_version(partition), until, message);
+        }
+    }
+
+    fn place_of(&self, node: NodeId) -> Option<Place> {
+        self.asked.iter().find(|(_, id)| *id == node).map(|(place, _)| *place)
+    }
+}
+
+impl InFlight<Leader> for Read {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
+        let Call { keyspace, partition, deadline, .. } = self.call;
+        let group = env.store.register(partition).map(|register| *register.group());
+        let (Ok(storage_id), Some(mut group)) = (env.cx.storage_id(keyspace), group) else {
+            return self.ask_leader(env);
+        };
+        if env.cx.omits(StrongMutant::GetOldSetOnly) {
+            group.new = group.old;
+        }
+        if !has_quorum_up(env, partition) {
+            return self.ask_leader(env);
+        }
+        let now = env.cx.now().elapsed;
+        let key = StoredKey::new(storage_id, partition, &self.call.key);
+        let poll = self.poll.insert(Poll {
+            op,
+            key: key.clone(),
+            group,
+            voter: Voter::new(env.cx, env.store, (storage_id, partition)),
+            started_at: now,
+            asked: Vec::new(),
+            ballot: None,
+            agreed: Places::EMPTY,
+            own: None,
+        });
+        poll.ask(env, deadline, |asked| group.is_quorum(asked));
+        env.cx.wake_at(deadline.min(now.saturating_add(HEDGE_AFTER)), op);
+        if env.store.load(env.cx, op, key, deadline).is_err() {
+            self.ask_leader(env);
+        }
+    }
+
+    fn waits_for(&self, node: NodeId) -> bool {
+        let is_waiting =
+            |poll: &Poll| poll.place_of(node).is_some_and(|at| !poll.agreed.contains(at));
+        self.poll.as_ref().is_some_and(is_waiting)
+    }
+
+    fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
+        let (Ok(record), Some(poll)) = (found, &mut self.poll) else {
+            return self.ask_leader(env);
+        };
+        env.cx.trace(Some(self.call.origin), TraceEvent::Read, env.cx.me().node);
+        let vote = poll.voter.vote(env.cx, env.store, record.as_ref());
+        let me = poll.group.me;
+        poll.own = Some(record);
+        self.count(env, me.expect("only a replica reads from votes"), vote);
+    }
+
+    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, response: Body) {
+        let Some(poll) = &self.poll else { return };
+        if let (Some(place), Some(Reply::Vote(vote))) =
+            (poll.place_of(from), strong_reply(response))
+        {
+            let took = env.cx.now().elapsed.saturating_sub(poll.started_at);
+            env.cx.peers_mut().latency_of(from).sample(took);
+            env.cx.trace(Some(self.call.origin), TraceEvent::Answered, from);
+            self.count(env, place, vote);
+        }
+    }
+
+    fn on_no_response(&mut self, env: &mut Env<'_>, from: NodeId, _: NoResponse) {
+        let Some(poll) = &mut self.poll else { return };
+        let failed = poll.place_of(from);
+        poll.ask(env, self.call.deadline, |_| false);
+        let others = poll.asked.iter().map(|(place, _)| *place).filter(|at| Some(*at) != failed);
+        if !poll.group.is_quorum(others.chain(poll.group.me).collect()) {
+            self.ask_leader(env);
+        }
+    }
+
+    fn on_layout_change(&mut self, env: &mut Env<'_>) {
+        if self.poll.as_ref().is_some_and(|poll| !poll.voter.is_current(env.cx)) {
+            self.ask_leader(env);
+        }
+    }
+
+    fn storage_id(&self) -> Option<KeyspaceId> {
+        self.poll.as_ref().map(|poll| poll.key.keyspace())
+    }
+
+    fn on_retired(&mut self, env: &mut Env<'_>, _: Result<KeyspaceId, RequestError>) {
+        self.ask_leader(env);
+    }
+
+    fn held_bytes(&self) -> usize {
+        let own = self.poll.as_ref().and_then(|poll| poll.own.as_ref()?.as_ref());
+        own.map_or(0, |record| record.as_bytes().len())
+    }
+
+    fn on_over_budget(&mut self, env: &mut Env<'_>, failure: RequestError) {
+        self.call.finish(env.cx, Err(failure));
+    }
+
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
+        let Some(poll) = &mut self.poll else { return };
+        let now = env.cx.now().elapsed;
+        let patience = GIVE_UP_AFTER + allowance(env.cx, self.call.partition);
+        let until = self.call.deadline.min(poll.started_at.saturating_add(patience));
+        if now >= until {
+            return self.ask_leader(env);
+        }
+        for (_, node) in poll.asked.iter().filter(|(place, _)| !poll.agreed.contains(*place)) {
+            probe(env, *node, self.call.partition);
+        }
+        poll.ask(env, self.call.deadline, |_| false);
+        env.cx.wake_at(until, poll.op);
+    }
+}

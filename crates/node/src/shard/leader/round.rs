@@ -1,0 +1,494 @@
+//! On the leader: commits the commands of one key. The key has one proposal in flight, and all
+//! commands that queue up meanwhile share the next one.
+//!
+//! ```text
+//! load the own record ─┬─ not caught up: prepare the key at a quorum, and load again
+//!                      └─ evaluate ─┬─ nothing changed: collect votes ─ write if they differ
+//!                                   └─ propose the new record, and wait for a quorum
+//! ```
+
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use kvorum_register::{Ballot, Place, Places, Term};
+use kvorum_vclock::Timestamp;
+
+use super::batch::{Batch, Evaluated};
+use super::conditions::allowance;
+use super::partitions::call_register;
+use super::probe::{PROBE_AFTER, probe};
+use super::read::counted;
+use super::{ChildResult, Env, Leader};
+use crate::compat::peer::strong_reply;
+use crate::message::strong::{KeyRequest, Reply, Vote};
+use crate::shard::context::{Context, NoResponse, Origin};
+use crate::shard::operation::InFlight;
+use crate::shard::replica::acceptor::Voter;
+use crate::shard::store::log::AfterDurable;
+use crate::shard::store::overlay::Waiter;
+use crate::strong::StrongMutant;
+use crate::strong::command::{Command, Outcome};
+use crate::{
+    Attempt, Body, FailureKind, KeyspaceId, Mode, NodeId, Op, Record, RequestError, StoreError,
+    StoredKey, TraceEvent, merge,
+};
+
+/// The maximum number of commands that share a proposal.
+const MAX_BATCH: usize = 256;
+/// The first interval between repeats of an unanswered request. It doubles each time.
+const RESEND_AFTER: Duration = Duration::from_millis(200);
+
+/// The commands that wait for a key's next proposal.
+#[derive(Debug)]
+pub(super) struct Queue {
+    pub(super) round: Op,
+    jobs: VecDeque<Job>,
+}
+
+#[derive(Debug)]
+pub(super) struct Job {
+    /// The operation that receives the [`JobResult`].
+    pub(super) op: Op,
+    pub(super) origin: Origin,
+    pub(super) command: Command,
+    pub(super) attempt: Option<Attempt>,
+    pub(super) deadline: Duration,
+}
+
+#[derive(Debug)]
+pub(crate) enum JobResult {
+    Done(Result<Outcome, RequestError>),
+    /// The command had no effect, and can be routed again.
+    NotRun,
+    /// The same, but this node cannot run it.
+    Declined(RequestError),
+    /// The term ended after the update was proposed.
+    Unresolved(Box<Unresolved>),
+    /// Not the result yet: a replica has rejected the proposal for this reason.
+    Delayed(String),
+}
+
+#[derive(Debug)]
+pub(crate) struct Unresolved {
+    pub(super) storage_id: KeyspaceId,
+    pub(super) proposal: Ballot,
+    /// The outcome, if the proposal has taken effect.
+    pub(super) outcome: Outcome,
+}
+
+#[derive(Debug)]
+pub(crate) struct Round {
+    op: Op,
+    key: StoredKey,
+    term: Term,
+    /// The newest record of a quorum, if the key had to be prepared.
+    prepared: Option<Option<Record>>,
+    /// Whether the next batch is written even if it changes nothing.
+    must_write: bool,
+    batch: Vec<(Job, Evaluated)>,
+    /// `None` while the own record is loaded.
+    poll: Option<Poll>,
+}
+
+/// A request to all replicas.
+#[derive(Debug)]
+struct Poll {
+    stage: Stage,
+    agreed: Places,
+    /// The replicas whose votes do not count.
+    dissenting: Places,
+    started_at: Duration,
+    resend_after: Duration,
+}
+
+#[derive(Debug)]
+enum Stage {
+    /// Holds the newest record so far.
+    Preparing(Option<Record>),
+    Verifying(Vote),
+    Accepting(Record),
+}
+
+/// Queues a command on the leader, and starts a round if the key has none.
+pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Job) {
+    if let Some(queue) = queue_of(env, key) {
+        return queue.jobs.push_back(job);
+    }
+    let state = env.state.partitions.get_mut(key.partition()).expect("a leader has its marks");
+    state.queues.insert(key.clone(), Queue { round: Op::UNNAMED, jobs: [job].into() });
+    env.spawn(Round {
+        op: Op::UNNAMED,
+        key: key.clone(),
+        term,
+        prepared: None,
+        must_write: false,
+        batch: Vec::new(),
+        poll: None,
+    });
+}
+
+/// Removes a command from its queue. Returns false if it has been evaluated already.
+pub(super) fn withdraw(env: &mut Env<'_>, key: &StoredKey, op: Op) -> bool {
+    let Some(Queue { jobs, .. }) = queue_of(env, key) else { return false };
+    jobs.iter().position(|job| job.op == op).and_then(|at| jobs.remove(at)).is_some()
+}
+
+/// Whether this leader knows the versions from before the last truncation of a key's keyspace.
+/// It does once a quorum has responded to its term under the new storage id. A deposed leader
+/// does not, and its successor could still commit what it proposes.
+fn knows_old_versions(env: &Env<'_>, key: &StoredKey) -> bool {
+    let state = env.state.partitions.get(key.partition());
+    !env.cx.view().catalog.is_from_truncation(key.keyspace())
+        || state.is_some_and(|state| state.confirmed.contains(&key.keyspace()))
+}
+
+fn confirm_truncation(env: &mut Env<'_>, key: &StoredKey) {
+    if !knows_old_versions(env, key)
+        && let Some(state) = env.state.partitions.get_mut(key.partition())
+    {
+        state.confirmed.retain(|id| env.cx.view().catalog.by_storage_id(*id).is_some());
+        state.confirmed.push(key.keyspace());
+    }
+}
+
+fn queue_of<'a>(env: &'a mut Env<'_>, key: &StoredKey) -> Option<&'a mut Queue> {
+    env.state.partitions.get_mut(key.partition())?.queues.get_mut(key)
+}
+
+fn notify_job(env: &mut Env<'_>, job: &Job, result: JobResult) {
+    env.notify(job.op, ChildResult::Job(result));
+}
+
+impl Round {
+    fn is_leading(&self, env: &Env<'_>) -> bool {
+        let register = env.store.register(self.key.partition());
+        register.is_some_and(|register| register.term() == Some(self.term))
+            && env.cx.view().catalog.by_storage_id(self.key.keyspace()).is_some()
+    }
+
+    /// Ends the round, and hands all commands back. With a `failure`, this node cannot run them.
+    fn end(&mut self, env: &mut Env<'_>, failure: Option<&RequestError>) {
+        let not_run = || failure.cloned().map_or(JobResult::NotRun, JobResult::Declined);
+        let proposal = match self.poll.take().map(|poll| poll.stage) {
+            Some(Stage::Accepting(record)) => record.ballot(),
+            _ => None,
+        };
+        for (job, Evaluated { result, is_change }) in self.batch.drain(..) {
+            let result = match (proposal, result) {
+                (Some(proposal), Ok(outcome)) if is_change => {
+                    let storage_id = self.key.keyspace();
+                    JobResult::Unresolved(Box::new(Unresolved { storage_id, proposal, outcome }))
+                }
+                _ => not_run(),
+            };
+            notify_job(env, &job, result);
+        }
+        let state = env.state.partitions.get_mut(self.key.partition());
+        let queue = state.and_then(|state| state.queues.remove(&self.key));
+        for job in queue.into_iter().flat_map(|queue| queue.jobs) {
+            notify_job(env, &job, not_run());
+        }
+        env.cx.end();
+    }
+
+    fn decline(&mut self, env: &mut Env<'_>, why: &str) {
+        let why = format!("{}: {why}", env.cx.my_name());
+        self.end(env, Some(&RequestError::new(FailureKind::Rejected, why)));
+    }
+
+    /// Evaluates the queued commands, and proposes or verifies the result.
+    fn evaluate(&mut self, env: &mut Env<'_>, stored: Option<Record>) {
+        let partition = self.key.partition();
+        let rules = env.store.rules(env.cx, partition);
+        // A delayed response may hold a value whose tombstone has been purged since.
+        let is_unsettled = |record: &Record| !rules.is_settled_record(record);
+        let prepared = self.prepared.clone().map(|newest| newest.filter(is_unsettled));
+        let base = merge(stored.clone(), prepared.clone().flatten());
+        if let Some(later) =
+            base.as_ref().and_then(Record::ballot).filter(|ballot| ballot.term > self.term)
+        {
+            call_register(env, partition, |register, out| register.promise(later.term, out));
+        }
+        let Some(register) = env.store.register(partition).filter(|_| self.is_leading(env)) else {
+            return self.end(env, None);
+        };
+        let is_up_to_date = register.is_up_to_date(stored.as_ref().and_then(Record::ballot));
+        if prepared.is_none() && !(is_up_to_date && knows_old_versions(env, &self.key)) {
+            let me = Places::EMPTY.with(self.term.place);
+            return self.start_poll(env, Stage::Preparing(None), me);
+        }
+        let floor = if env.cx.omits(StrongMutant::NoVersionFloor) {
+            0
+        } else {
+            env.cx.view().catalog.version_floor(self.key.keyspace())
+        };
+        let above = Timestamp::from_bits(register.version().max(floor));
+        let version = match env.store.mint(env.cx, partition, Timestamp::MIN, Mode::Lww) {
+            Ok(minted) => minted.time.max(above.next()),
+            Err(why) => return self.decline(env, &format!("cannot use its clock: {why}")),
+        };
+        let mut batch = Batch::new(env, &self.key, self.term, base.as_ref(), version);
+        while self.batch.len() < MAX_BATCH
+            && !batch.is_full()
+            && let Some(job) = queue_of(env, &self.key).and_then(|queue| queue.jobs.pop_front())
+        {
+            env.cx.trace(Some(job.origin), TraceEvent::Read, env.cx.me().node);
+            if job.deadline <= env.cx.now().elapsed {
+                notify_job(env, &job, JobResult::NotRun);
+                continue;
+            }
+            match batch.run(env, &job) {
+                Evaluated { result: Err(why), .. } if why.kind == FailureKind::Rejected => {
+                    notify_job(env, &job, JobResult::Declined(why));
+                }
+                evaluated => self.batch.push((job, evaluated)),
+            }
+        }
+        if self.batch.is_empty() {
+            return env.cx.restart();
+        }
+        let voter = Voter::new(env.cx, env.store, (self.key.keyspace(), partition));
+        let vote = voter.vote(env.cx, env.store, base.as_ref());
+        let is_verifiable = vote != Vote::Abstain && base == stored;
+        if is_verifiable && !batch.must_write() && !core::mem::take(&mut self.must_write) {
+            self.verify(env, vote);
+        } else {
+            self.propose(env, batch, stored.as_ref());
+        }
+    }
+
+    /// Asks for votes. The own record may be uncommitted, or this leader deposed.
+    fn verify(&mut self, env: &mut Env<'_>, vote: Vote) {
+        let mut agreed = Places::EMPTY;
+        match env.store.overlay().newest(&self.key) {
+            Some((_, seq)) => env.store.log_mut().wait(seq, AfterDurable::Stored(self.op)),
+            None => agreed = agreed.with(self.term.place),
+        }
+        self.start_poll(env, Stage::Verifying(vote), agreed);
+    }
+
+    fn propose(&mut self, env: &mut Env<'_>, batch: Batch, stored: Option<&Record>) {
+        let ballot = call_register(env, self.key.partition(), |register, _| register.propose());
+        let record = batch.into_record(env, ballot.flatten().expect("this node leads"));
+        let before = env.store.before(env.cx, &self.key, stored);
+        env.store.append(env.cx, &self.key, before, &record, AfterDurable::Stored(self.op));
+        self.prepared = None;
+        self.must_write = false;
+        self.start_poll(env, Stage::Accepting(record), Places::EMPTY);
+    }
+
+    fn start_poll(&mut self, env: &mut Env<'_>, stage: Stage, agreed: Places) {
+        let now = env.cx.now().elapsed;
+        let dissenting = Places::EMPTY;
+        let resend_after = RESEND_AFTER;
+        self.poll = Some(Poll { stage, agreed, dissenting, started_at: now, resend_after });
+        self.send(env.cx);
+        self.trace(env.cx, TraceEvent::Sent, env.cx.me().node);
+        env.cx.wake_at(now.saturating_add(PROBE_AFTER), self.op);
+        self.decide(env);
+    }
+
+    /// The other replicas that are up, and have not responded.
+    fn awaited<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = NodeId> + 'a {
+        let answered = self.poll.as_ref().map(|poll| poll.agreed | poll.dissenting);
+        let replicas = (0..).zip(cx.view().replicas(self.key.partition()));
+        let is_awaited =
+            move |at| at != self.term.place && answered.is_some_and(|places| !places.contains(at));
+        replicas.filter(move |(at, peer)| peer.up && is_awaited(*at)).map(|(_, peer)| peer.id)
+    }
+
+    fn send(&self, cx: &mut Context) {
+        let Some(poll) = &self.poll else { return };
+        let request = match &poll.stage {
+            Stage::Preparing(_) => KeyRequest::Prepare(self.term),
+            Stage::Verifying(_) => KeyRequest::Vote,
+            Stage::Accepting(record) => KeyRequest::Accept(record.clone()),
+        };
+        let message = Body::StrongKey { op: self.op, key: self.key.clone(), request };
+        let row = cx.view().row_version(self.key.partition());
+        for node in self.awaited(cx).collect::<Vec<_>>() {
+            cx.ask(node, row, Duration::MAX, message.clone());
+        }
+    }
+
+    fn count(&mut self, env: &mut Env<'_>, place: Place, agrees: bool) {
+        let Some(poll) = &mut self.poll else { return };
+        let side = if agrees { &mut poll.agreed } else { &mut poll.dissenting };
+        *side = side.with(place);
+        self.decide(env);
+    }
+
+    /// Finishes the poll, if its result is certain.
+    fn decide(&mut self, env: &mut Env<'_>) {
+        let Some(poll) = &mut self.poll else { return };
+        let Some(register) = env.store.register(self.key.partition()) else { return };
+        let mut group = *register.group();
+        match (&poll.stage, env.cx.mutants().strong) {
+            (Stage::Accepting(_), Some(StrongMutant::OldSetOnly)) => group.new = group.old,
+            (Stage::Verifying(_), Some(StrongMutant::LocalNoOp)) => poll.agreed = group.all(),
+            _ => {}
+        }
+        if !group.is_quorum(poll.agreed) {
+            if !group.is_quorum(group.all() - poll.dissenting) {
+                self.write_instead(env);
+            }
+            return;
+        }
+        if let Stage::Preparing(newest) = &mut poll.stage {
+            self.prepared = Some(newest.take());
+            confirm_truncation(env, &self.key);
+        }
+        let replicas = counted(&group, poll.agreed);
+        for (job, Evaluated { result, .. }) in self.batch.drain(..) {
+            let result = result.map(|outcome| Outcome { replicas, ..outcome });
+            notify_job(env, &job, JobResult::Done(result));
+        }
+        env.cx.restart();
+    }
+
+    /// Evaluates a batch again that votes could not confirm, and writes it.
+    fn write_instead(&mut self, env: &mut Env<'_>) {
+        if let Some(queue) = queue_of(env, &self.key) {
+            self.batch.drain(..).rev().for_each(|(job, _)| queue.jobs.push_front(job));
+        }
+        self.must_write = true;
+        env.cx.restart();
+    }
+
+    fn trace(&self, cx: &mut Context, event: TraceEvent, node: NodeId) {
+        for (job, _) in &self.batch {
+            cx.trace(Some(job.origin), event, node);
+        }
+    }
+}
+
+impl InFlight<Leader> for Round {
+    /// Its commands count themselves.
+    fn is_background(&self) -> bool {
+        true
+    }
+
+    /// Starts the next batch. Each poll has its own id, so that late responses are ignored.
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
+        self.op = op;
+        self.poll = None;
+        let is_leading = self.is_leading(env);
+        match queue_of(env, &self.key) {
+            Some(queue) if is_leading && !queue.jobs.is_empty() => queue.round = op,
+            _ => return self.end(env, None),
+        }
+        if let Some(error) = env.store.log().failure().cloned() {
+            return self.decline(env, &error.to_string());
+        }
+        if let Some((stored, _)) =
+            env.store.newest_or_wait(env.cx, &self.key, || Waiter::Operation(op), true)
+        {
+            self.evaluate(env, stored);
+        }
+    }
+
+    fn on_base_record(&mut self, env: &mut Env<'_>, stored: Result<Option<Record>, StoreError>) {
+        match stored {
+            Ok(stored) => self.evaluate(env, stored),
+            Err(error) => self.decline(env, &error.to_string()),
+        }
+    }
+
+    fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
+        match result {
+            Ok(()) => {
+                self.trace(env.cx, TraceEvent::Answered, env.cx.me().node);
+                self.count(env, self.term.place, true);
+            }
+            Err(error) => self.decline(env, &error.to_string()),
+        }
+    }
+
+    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, response: Body) {
+        let partition = self.key.partition();
+        let Some(place) = env.cx.place_of(partition, from) else { return };
+        let Some(poll) = &mut self.poll else { return };
+        let is_accepted = matches!(response, Body::WriteReply { .. });
+        let agrees = match (strong_reply(response), &mut poll.stage) {
+            (Some(Reply::Refused(term)), _) => {
+                call_register(env, partition, |register, out| register.promise(term, out));
+                return;
+            }
+            (Some(Reply::Record(record)), Stage::Preparing(newest)) => {
+                // A pending replica's record may be a leftover.
+                let is_complete = env.cx.node_at(partition, place).is_some_and(|peer| !peer.joins)
+                    || env.cx.omits(StrongMutant::NewcomerAsBase);
+                *newest = merge(newest.take(), record.filter(|_| is_complete));
+                true
+            }
+            (Some(Reply::Vote(vote)), Stage::Verifying(own)) => vote == *own,
+            (_, Stage::Accepting(_)) if is_accepted => true,
+            _ => return,
+        };
+        self.trace(env.cx, TraceEvent::Answered, from);
+        self.count(env, place, agrees);
+    }
+
+    /// A request that has failed is repeated, unless it only asked for a vote.
+    fn on_no_response(&mut self, env: &mut Env<'_>, from: NodeId, why: NoResponse) {
+        if let Some(Poll { stage: Stage::Verifying(_), .. }) = self.poll
+            && let Some(place) = env.cx.place_of(self.key.partition(), from)
+        {
+            self.count(env, place, false);
+        } else if let NoResponse::Rejected(failure) = why {
+            for (job, _) in &self.batch {
+                notify_job(env, job, JobResult::Delayed(failure.message.clone()));
+            }
+        }
+    }
+
+    /// The term ends as soon as this node learns of the new replica set too.
+    fn on_newer_replica_set(&mut self, _: &mut Env<'_>, _: NodeId) {}
+
+    fn on_child_result(&mut self, env: &mut Env<'_>, _: ChildResult) {
+        if !self.is_leading(env) {
+            self.end(env, None);
+        }
+    }
+
+    fn on_layout_change(&mut self, env: &mut Env<'_>) {
+        self.on_child_result(env, ChildResult::LeaderChanged);
+    }
+
+    fn storage_id(&self) -> Option<KeyspaceId> {
+        Some(self.key.keyspace())
+    }
+
+    fn on_retired(&mut self, env: &mut Env<'_>, _: Result<KeyspaceId, RequestError>) {
+        self.end(env, None);
+    }
+
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
+        let now = env.cx.now().elapsed;
+        if !self.is_leading(env) {
+            return self.end(env, None);
+        }
+        for node in self.awaited(env.cx).collect::<Vec<_>>() {
+            probe(env, node, self.key.partition());
+        }
+        let is_queue_empty = queue_of(env, &self.key).is_none_or(|queue| queue.jobs.is_empty());
+        let is_awaited = self.batch.iter().any(|(job, _)| now < job.deadline);
+        let Some(poll) = &mut self.poll else { return };
+        let due = poll.started_at.saturating_add(allowance(env.cx, self.key.partition()));
+        match poll.stage {
+            Stage::Verifying(_) if now >= due => return self.write_instead(env),
+            Stage::Preparing(_) if is_queue_empty => return self.end(env, None),
+            // The commands have timed out. The next proposal is based on this one.
+            Stage::Accepting(_) if !is_awaited => {
+                self.batch.clear();
+                return env.cx.restart();
+            }
+            _ => {}
+        }
+        if now >= due.saturating_add(poll.resend_after) {
+            poll.resend_after *= 2;
+            self.send(env.cx);
+        }
+        env.cx.wake_at(now.saturating_add(PROBE_AFTER), self.op);
+    }
+}

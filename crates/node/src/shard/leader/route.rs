@@ -1,0 +1,445 @@
+//! Takes a command to its partition's leader, on this node or another, and waits for the outcome.
+//!
+//! A command that certainly did not run is sent again. An update that may have run is sent again
+//! only if it has an id, as a retry. If this node was deposed while it proposed an update, it asks
+//! the next leader what became of the proposal, so a change of the leader fails no request.
+
+use core::time::Duration;
+
+use kvorum_vclock::Timestamp;
+
+use super::batch::below_floor;
+use super::conditions::{is_bypassed, obstacle_to_deposing};
+use super::election::{
+    Destination, campaign, destination, has_quorum_up, obstacle_to_leading, stop_waiting, take_back,
+};
+use super::probe::{PROBE_AFTER, is_suspected, probe, probe_suspects};
+use super::retries::anchor;
+use super::round::{Job, JobResult, Unresolved, enqueue, withdraw};
+use super::{Call, ChildResult, Env, Leader};
+use crate::compat::command::decode_outcome;
+use crate::shard::context::errors::{READ_FIRST, facts, shorten_timeout};
+use crate::shard::context::{Context, NoResponse, Origin};
+use crate::shard::operation::InFlight;
+use crate::strong::anchor::{Anchor, NO_STORAGE_ID, version_before};
+use crate::strong::command::{Command, Outcome};
+use crate::strong::update::Status;
+use crate::strong::{KeyCommand, Update};
+use crate::{
+    Attempt, Body, ClientOperation, ClientRequest, FailureKind, NodeId, Op, RequestError,
+    StoredKey, TraceEvent,
+};
+
+/// A command is forwarded at most this often: to a replica, to a relay, and to the leader.
+const MAX_HOPS: u8 = 3;
+/// The interval at which a waiting command looks for a leader again, or checks on it.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// A command fails once all usable replicas have declined it this often.
+const MAX_ROUNDS: u8 = 5;
+/// After this many stale anchors, an update goes without one. It then runs, but no retry of it can.
+const MAX_ANCHORS: u8 = 2;
+
+#[derive(Debug)]
+pub(crate) struct Route {
+    op: Op,
+    call: Call,
+    pub(crate) is_background: bool,
+    started_at: Duration,
+    stage: Stage,
+    /// The nodes that have declined the command in this round, and the last one's reason.
+    declined: Vec<NodeId>,
+    reason: Option<RequestError>,
+    rounds: u8,
+    /// Why a replica has last rejected the command's proposal.
+    rejection: Option<String>,
+    /// Whether an earlier attempt of this operation may take effect.
+    may_be_applied: bool,
+    /// How often this node may still give the update an anchor that a leader finds stale. Zero if
+    /// the anchor, or the lack of one, is the sender's.
+    anchors_left: u8,
+    /// The proposal whose fate is being asked for, instead of running the command.
+    unresolved: Option<Box<Unresolved>>,
+}
+
+#[derive(Debug)]
+enum Stage {
+    /// Waiting for a leader.
+    Searching,
+    /// In the queue of this key, or in its current round.
+    Queued(StoredKey),
+    Forwarded(NodeId),
+}
+
+impl Route {
+    pub(super) fn new(call: Call, now: Duration) -> Self {
+        let needs_anchor =
+            matches!((call.origin, &call.command), (Origin::Client(_), Command::Update(_)))
+                && call.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_none());
+        Self {
+            op: Op::UNNAMED,
+            call,
+            is_background: false,
+            started_at: now,
+            stage: Stage::Searching,
+            declined: Vec::new(),
+            reason: None,
+            rounds: 0,
+            rejection: None,
+            may_be_applied: false,
+            anchors_left: if needs_anchor { MAX_ANCHORS } else { 0 },
+            unresolved: None,
+        }
+    }
+
+    /// The command to send now, and its attempt.
+    fn command(&self, cx: &Context) -> (Command, Option<Attempt>) {
+        if let Some(Unresolved { storage_id, proposal, .. }) = self.unresolved.as_deref() {
+            return (Command::Resolve { storage_id: *storage_id, proposal: *proposal }, None);
+        }
+        let waited_ms = crate::gc::millis(cx.now().elapsed.saturating_sub(self.started_at));
+        let attempt = self.call.attempt.map(|attempt| {
+            let age_ms = attempt.retried_after_ms.or(self.may_be_applied.then_some(0));
+            Attempt { retried_after_ms: age_ms.map(|age| age.saturating_add(waited_ms)), ..attempt }
+        });
+        (self.call.command.clone(), attempt)
+    }
+
+    fn is_in_doubt(&self) -> bool {
+        self.may_be_applied || self.unresolved.is_some()
+    }
+
+    /// Anchors a client's update, and again after a truncation if no attempt may have run.
+    fn anchor(&mut self, env: &Env<'_>, key: &StoredKey) {
+        if self.anchors_left > 0
+            && !self.is_in_doubt()
+            && self.call.command.anchor().is_none_or(|anchor| anchor.storage_id != key.keyspace())
+            && let Some(update) = self.call.command.update()
+            && let Some(anchor) = anchor(env, key, update)
+        {
+            self.call.command = Command::Anchored(update.clone(), anchor);
+        }
+    }
+
+    /// Handles a first attempt that has not run. Only whoever chose its anchor knows that there has
+    /// been no retry, and may choose another.
+    fn on_stale_anchor(&mut self, cx: &mut Context, version: Timestamp) {
+        let (Command::Anchored(update, anchor), 1..) = (&self.call.command, self.anchors_left)
+        else {
+            return self.call.finish(cx, Ok(Outcome::stale_anchor(version)));
+        };
+        self.anchors_left -= 1;
+        self.call.command = match self.anchors_left {
+            0 => Command::Update(update.clone()),
+            _ => Command::Anchored(update.clone(), Anchor { version, ..*anchor }),
+        };
+        cx.restart();
+    }
+
+    /// Ends an update whose anchor has a storage id that is not in use any more.
+    fn on_truncated(&self, cx: &mut Context) {
+        let is_retry = self.call.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some());
+        if is_retry || self.is_in_doubt() {
+            self.give_up(cx, "the keyspace may have been truncated since the first attempt");
+        } else if let Origin::Client(_) = self.call.origin {
+            self.call.finish(cx, Ok(Outcome::stale_anchor(version_before(cx.unix_ms()))));
+        } else {
+            let why = "the keyspace was truncated meanwhile. Try again";
+            self.fail(cx, RequestError::new(FailureKind::Rejected, why));
+        }
+    }
+
+    /// Whether the command that was sent last changes nothing.
+    fn is_harmless(&self) -> bool {
+        self.unresolved.is_some() || self.call.command.update().is_none()
+    }
+
+    fn wake(&self, cx: &mut Context, after: Duration) {
+        let now = cx.now().elapsed;
+        cx.wake_at(self.call.deadline.min(now.saturating_add(after)), self.op);
+    }
+
+    /// Handles the lack of a replica to turn to.
+    fn wait_for_leader(&mut self, env: &mut Env<'_>, obstacle: Option<RequestError>) {
+        env.store.load_all_marks(env.cx);
+        self.reason = self.reason.take().or(obstacle);
+        self.rounds += u8::from(self.reason.is_some());
+        if self.call.hops > 0 || self.rounds >= MAX_ROUNDS {
+            return self.fail_without_leader(env.cx);
+        }
+        self.declined.clear();
+        self.wake(env.cx, POLL_INTERVAL * (1 + u32::from(self.rounds)));
+    }
+
+    fn fail_without_leader(&mut self, cx: &mut Context) {
+        let failure = self.reason.take().unwrap_or_else(|| {
+            let name = cx.my_name();
+            let why = format!("{name} found no leader for that key in time. Try again");
+            RequestError::new(FailureKind::Rejected, why)
+        });
+        self.fail(cx, failure);
+    }
+
+    /// Fails with the error of the last attempt, unless an earlier one may take effect.
+    fn fail(&self, cx: &mut Context, mut failure: RequestError) {
+        if self.is_in_doubt() && failure.kind != FailureKind::Indeterminate {
+            let why = facts(&failure.message);
+            let why = format!("indeterminate: the leader changed, and then: {why}. {READ_FIRST}");
+            failure = RequestError::new(FailureKind::Indeterminate, why);
+        }
+        self.call.finish(cx, Err(failure));
+    }
+
+    /// Fails a command that may have run, because of `cause`.
+    fn give_up(&self, cx: &mut Context, cause: &str) {
+        let failure = match self.call.command.update() {
+            Some(_) => RequestError::new(
+                FailureKind::Indeterminate,
+                format!("indeterminate: {cause}. {READ_FIRST}"),
+            ),
+            None => RequestError::new(FailureKind::TimedOut, format!("{cause}. Try again")),
+        };
+        self.call.finish(cx, Err(failure));
+    }
+
+    /// Sends a command that may have run again, and returns whether that is safe.
+    fn repeat(&mut self, cx: &mut Context) -> bool {
+        let is_safe = self.is_harmless() || self.call.attempt.is_some();
+        if is_safe {
+            self.may_be_applied |= !self.is_harmless();
+            cx.restart();
+        }
+        is_safe
+    }
+
+    fn decline(&mut self, cx: &mut Context, node: NodeId, reason: RequestError) {
+        self.declined.push(node);
+        self.reason = Some(reason);
+        cx.restart();
+    }
+
+    fn on_outcome(&mut self, cx: &mut Context, result: Result<Outcome, RequestError>) {
+        match (self.unresolved.take(), result) {
+            (None, Ok(Outcome { status: Status::StaleAnchor, version, .. })) => {
+                self.on_stale_anchor(cx, version);
+            }
+            (None, Ok(outcome)) => self.call.finish(cx, Ok(outcome)),
+            (None, Err(failure)) => self.fail(cx, failure),
+            (Some(unresolved), Ok(Outcome { status: Status::Applied, version: floor, .. }))
+                if unresolved.outcome.version <= floor =>
+            {
+                self.call.finish(cx, Err(below_floor()));
+            }
+            (Some(unresolved), Ok(Outcome { status: Status::Applied, replicas, .. })) => {
+                self.call.finish(cx, Ok(Outcome { replicas, ..unresolved.outcome }));
+            }
+            (Some(_), Ok(_)) => cx.restart(),
+            (Some(_), Err(_)) if self.repeat(cx) => {}
+            (Some(_), Err(_)) => {
+                self.give_up(cx, "the leader changed, and the next one cannot tell the outcome");
+            }
+        }
+    }
+}
+
+impl InFlight<Leader> for Route {
+    fn is_background(&self) -> bool {
+        self.is_background
+    }
+
+    /// Takes the next step. Each one has its own id, so that late responses are ignored.
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
+        self.op = op;
+        self.stage = Stage::Searching;
+        let Call { origin, keyspace, partition, hops, deadline, .. } = self.call;
+        let storage_id = match env.cx.storage_id(keyspace) {
+            Ok(storage_id) => storage_id,
+            Err(failure) => return self.fail(env.cx, failure),
+        };
+        let key = StoredKey::new(storage_id, partition, &self.call.key);
+        self.anchor(env, &key);
+        if let Some(Anchor { storage_id: anchored, .. }) = self.call.command.anchor()
+            && anchored != storage_id
+        {
+            if anchored == NO_STORAGE_ID || env.cx.view().catalog.is_retired(anchored) {
+                return self.on_truncated(env.cx);
+            }
+            // This node has yet to learn of a truncation.
+            if env.cx.now().elapsed < deadline {
+                return self.wake(env.cx, POLL_INTERVAL);
+            }
+        }
+        if env.cx.now().elapsed >= deadline {
+            return self.fail_without_leader(env.cx);
+        }
+        if !has_quorum_up(env, partition) {
+            return self.fail(env.cx, too_few_replicas(env.cx, &self.call));
+        }
+        probe_suspects(env, partition);
+        let (command, attempt) = self.command(env.cx);
+        let needs_space = command.update().is_some_and(Update::needs_space);
+        let obstacle = obstacle_to_leading(env, needs_space)
+            .or_else(|| obstacle_to_deposing(env, partition))
+            .filter(|_| env.cx.holds(partition));
+        let is_excluded = |node| {
+            self.declined.contains(&node)
+                || hops > 0 && matches!(origin, Origin::Peer(sender) if sender.shard.node == node)
+                || node == env.cx.me().node && obstacle.is_some()
+        };
+        match destination(env, partition, hops > 0, is_excluded) {
+            Some(Destination::Here(term)) => {
+                enqueue(env, &key, term, Job { op, origin, command, attempt, deadline });
+                self.stage = Stage::Queued(key);
+                self.wake(env.cx, Duration::MAX);
+            }
+            Some(Destination::Campaign) => {
+                campaign(env, partition, Some(op));
+                self.wake(env.cx, POLL_INTERVAL);
+            }
+            Some(Destination::Node(node)) if hops < MAX_HOPS => {
+                let timeout = shorten_timeout(deadline.saturating_sub(env.cx.now().elapsed));
+                let command =
+                    KeyCommand { key: self.call.key.clone(), command, attempt, hops: hops + 1 };
+                let request =
+                    ClientRequest::new(keyspace, timeout, ClientOperation::Command(command));
+                let message = Body::Forward { op, request: Box::new(request) };
+                env.cx.trace(Some(origin), TraceEvent::HandedOn, node);
+                env.cx.ask(node, env.cx.view().row_version(partition), deadline, message);
+                // The sender may have given up on that node already.
+                if hops > 0 && attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some()) {
+                    probe(env, node, partition);
+                }
+                take_back(env, partition);
+                self.stage = Stage::Forwarded(node);
+                self.wake(env.cx, PROBE_AFTER);
+            }
+            _ => self.wait_for_leader(env, obstacle),
+        }
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.call.key.len() + self.call.command.update().map_or(0, Update::bytes)
+    }
+
+    fn waits_for(&self, node: NodeId) -> bool {
+        matches!(self.stage, Stage::Forwarded(to) if to == node)
+    }
+
+    fn on_child_result(&mut self, env: &mut Env<'_>, result: ChildResult) {
+        if let ChildResult::Job(JobResult::NotRun | JobResult::Unresolved(_)) = result {
+            // This node is deposed. The next leader may be any other, even the sender.
+            self.call.hops = 0;
+        }
+        match result {
+            ChildResult::LeaderChanged if matches!(self.stage, Stage::Searching) => {
+                env.cx.restart();
+            }
+            ChildResult::Job(JobResult::Done(result)) => self.on_outcome(env.cx, result),
+            ChildResult::Job(JobResult::NotRun) => env.cx.restart(),
+            ChildResult::Job(JobResult::Declined(why)) => {
+                self.decline(env.cx, env.cx.me().node, why);
+            }
+            ChildResult::Job(JobResult::Delayed(why)) => self.rejection = Some(why),
+            ChildResult::Job(JobResult::Unresolved(unresolved)) => {
+                self.unresolved = Some(unresolved);
+                env.cx.restart();
+            }
+            _ => {}
+        }
+    }
+
+    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, response: Body) {
+        let Body::ForwardReply { response, .. } = response else { return };
+        if !self.waits_for(from) {
+            return;
+        }
+        match decode_outcome(response).into_outcome() {
+            Err(failure) if failure.kind == FailureKind::Rejected => {
+                self.decline(env.cx, from, failure);
+            }
+            result => {
+                if let (Ok(outcome), Some(anchor)) = (&result, self.call.command.anchor())
+                    && outcome.status == Status::Applied
+                    && self.unresolved.is_none()
+                {
+                    let key =
+                        StoredKey::new(anchor.storage_id, self.call.partition, &self.call.key);
+                    env.state.retries.remember_version(key, outcome.version);
+                }
+                self.on_outcome(env.cx, result);
+            }
+        }
+    }
+
+    fn on_no_response(&mut self, env: &mut Env<'_>, from: NodeId, why: NoResponse) {
+        match why {
+            _ if !self.waits_for(from) => {}
+            NoResponse::Rejected(failure) if failure.kind == FailureKind::Rejected => {
+                self.decline(env.cx, from, failure);
+            }
+            NoResponse::Rejected(failure) => self.on_outcome(env.cx, Err(failure)),
+            NoResponse::Unsent => env.cx.restart(),
+            NoResponse::Lost if self.repeat(env.cx) => {}
+            NoResponse::Lost => {
+                let name = env.cx.view().name_of(from);
+                self.give_up(env.cx, &format!("lost the connection to {name}, the key's leader"));
+            }
+        }
+    }
+
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
+        let is_late = env.cx.now().elapsed >= self.call.deadline;
+        match &self.stage {
+            Stage::Searching => {
+                stop_waiting(env, self.call.partition, self.op);
+                env.cx.restart();
+            }
+            Stage::Queued(key) if !is_late => {
+                if is_bypassed(env, self.call.partition, env.cx.me().node)
+                    && withdraw(env, key, self.op)
+                {
+                    return env.cx.restart();
+                }
+                self.wake(env.cx, Duration::MAX);
+            }
+            Stage::Queued(key) if withdraw(env, key, self.op) => {
+                let why =
+                    "timed out behind earlier operations on that key, which wait for a quorum";
+                self.fail(
+                    env.cx,
+                    RequestError::new(FailureKind::Rejected, format!("{why}. Try again")),
+                );
+            }
+            Stage::Queued(_) => match &self.rejection {
+                Some(why) => self.give_up(env.cx, &format!("too few replicas accepted ({why})")),
+                None => self.give_up(env.cx, "too few replicas responded in time"),
+            },
+            &Stage::Forwarded(node) if is_late => {
+                env.cx.report_failed(node);
+                let name = env.cx.view().name_of(node);
+                self.give_up(env.cx, &format!("{name}, the key's leader, did not respond in time"));
+            }
+            &Stage::Forwarded(node) => {
+                probe(env, node, self.call.partition);
+                let is_given_up =
+                    is_suspected(env, node) || is_bypassed(env, self.call.partition, node);
+                if !(is_given_up && self.repeat(env.cx)) {
+                    self.wake(env.cx, POLL_INTERVAL);
+                }
+            }
+        }
+    }
+}
+
+fn too_few_replicas(cx: &Context, call: &Call) -> RequestError {
+    let replicas = cx.view().replicas(call.partition);
+    let down: Vec<_> =
+        replicas.clone().filter(|replica| !replica.up).map(|replica| replica.id).collect();
+    let names: Vec<_> = down.iter().map(|id| cx.view().name_of(*id)).collect();
+    let why = format!(
+        "a strong keyspace needs a majority of the key's {} replicas, but these are down: {}. \
+         Start them, or use another node if this one is cut off",
+        replicas.count(),
+        names.join(", ")
+    );
+    RequestError::new(FailureKind::Rejected, why)
+}

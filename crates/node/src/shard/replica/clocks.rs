@@ -1,0 +1,60 @@
+//! Whether the clocks of a partition's replicas agree, which the expiry of strong keys needs.
+
+use kvorum_ring::PartitionId;
+
+use crate::cluster::conditions::clocks_agree;
+use crate::shard::context::Context;
+use crate::shard::store::Store;
+use crate::shard::store::registers::places;
+use crate::strong::StrongMutant;
+use crate::{FailureKind, Record, Replica, RequestError};
+
+/// Whether the clocks of a quorum, as last heard, agree with this replica's.
+pub(crate) fn is_clock_confirmed(cx: &Context, store: &Store, partition: PartitionId) -> bool {
+    let agreeing = places(cx.view(), partition, |replica| has_my_time(cx, replica));
+    store.register(partition).is_some_and(|register| register.group().is_quorum(agreeing))
+        || cx.omits(StrongMutant::UnconfirmedClock)
+}
+
+/// Whether a record has a value that can be read without asking the leader about its expiry.
+pub(crate) fn is_surely_live(
+    cx: &Context,
+    store: &Store,
+    partition: PartitionId,
+    record: &Record,
+) -> bool {
+    let never_expires = record.is_live(u64::MAX);
+    never_expires
+        || record.is_live(cx.unix_ms())
+            && (is_clock_confirmed(cx, store, partition)
+                || peer_clocks_ms(cx, partition).all(|clock_ms| record.is_live(clock_ms)))
+}
+
+/// The time that the known clocks of all replicas have reached.
+pub(crate) fn earliest_clock_ms(cx: &Context, partition: PartitionId) -> u64 {
+    peer_clocks_ms(cx, partition).fold(cx.unix_ms(), u64::min)
+}
+
+pub(crate) fn unconfirmed_clock(cx: &Context, partition: PartitionId) -> RequestError {
+    let others = cx.view().replicas(partition).filter(|replica| !has_my_time(cx, replica));
+    let names: Vec<_> = others.map(|replica| cx.view().name_of(replica.id)).collect();
+    let why = format!(
+        "a key with an expiry needs a majority of its replicas to agree on the time, but {}'s \
+         clock is not confirmed by {}. Fix the wrong clock (NTP), or start the nodes that are \
+         down",
+        cx.my_name(),
+        names.join(", ")
+    );
+    RequestError::new(FailureKind::Rejected, why)
+}
+
+fn peer_clocks_ms(cx: &Context, partition: PartitionId) -> impl Iterator<Item = u64> {
+    let clock = |replica: Replica| cx.view().conditions.clock_ms(replica.id, cx.now());
+    cx.view().replicas(partition).filter_map(clock)
+}
+
+fn has_my_time(cx: &Context, replica: &Replica) -> bool {
+    replica.id == cx.me().node
+        || (cx.view().conditions.clock_ms(replica.id, cx.now()))
+            .is_some_and(|clock_ms| clocks_agree(clock_ms, cx.now().unix_ms))
+}

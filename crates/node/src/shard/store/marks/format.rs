@@ -1,0 +1,45 @@
+//! Encodes a partition's marks as a record in the internal keyspace.
+//!
+//! ```text
+//! key:      3
+//! stored:   closed (8) | floor (8) | rebuilt (8) | 1 if the partition may hold garbage, else 0
+//!           | the marks of strong keyspaces, if any, as `kvorum-register` encodes them
+//! ```
+
+use kvorum_checkpoint::Marks;
+use kvorum_ring::PartitionId;
+use kvorum_vclock::{Dot, Timestamp};
+
+use crate::{ActorId, HINTS_KEYSPACE, LogSeq, Record, StoredKey};
+use kvorum_register as register;
+
+const KEY: [u8; 1] = [3];
+
+/// All that a replica stores about a partition.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct StoredMarks {
+    pub(crate) marks: Marks,
+    pub(crate) may_have_garbage: bool,
+    pub(crate) strong: register::Marks,
+}
+
+pub(crate) fn marks_key(partition: PartitionId) -> StoredKey {
+    StoredKey::new(HINTS_KEYSPACE, partition, &KEY)
+}
+
+/// The stored form. The log position serves as its timestamp, so that it supersedes the last one.
+pub(super) fn marks_record(stored: StoredMarks, seq: LogSeq) -> Record {
+    let mut value = [&stored.marks.to_bytes()[..], &[stored.may_have_garbage.into()]].concat();
+    if stored.strong != register::Marks::default() {
+        stored.strong.encode(&mut value);
+    }
+    Record::lww(Dot { time: Timestamp::from_bits(seq.0), actor: ActorId(0) }, Some(&value), None)
+}
+
+pub(crate) fn parse_marks(record: &Record) -> Option<StoredMarks> {
+    let value = record.versions().next()?.value?;
+    let (flag, mut rest) = value.get(Marks::BYTES..)?.split_first()?;
+    let strong =
+        if rest.is_empty() { Default::default() } else { register::Marks::decode(&mut rest)? };
+    Some(StoredMarks { marks: Marks::from_bytes(&value)?, may_have_garbage: *flag != 0, strong })
+}

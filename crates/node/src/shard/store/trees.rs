@@ -1,0 +1,397 @@
+//! Merkle trees over this node's data, for comparison with other replicas (`kvorum-merkle`). There
+//! is one per keyspace and partition.
+//!
+//! A tree is updated on every append. Data from an earlier process is scanned once, page by page,
+//! while writes continue; until then the tree is unavailable. Trees are not persisted, so they work
+//! with every engine.
+//!
+//! Only the dots of a record's versions are hashed. Other differences between replicas that are in
+//! sync, such as expired values that one has already removed, are ignored.
+
+mod slots;
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use kvorum_merkle::{Item, KeyHash, MAX_LEVEL, Secret, Tree};
+use kvorum_ring::PartitionId;
+
+use crate::{KeyspaceId, LogSeq, Page, Record, StoredKey, View};
+use slots::{Slot, Slots};
+
+/// Identifies a tree.
+pub(crate) type TreeName = (KeyspaceId, PartitionId);
+
+/// Maximum keys per bucket in a newly built tree. Fewer cost memory, and more cost traffic for each
+/// difference. The tree is rebuilt at sixteen times this number.
+const BUCKET_KEYS: u64 = 4;
+/// The level of the finest tree, which takes half a megabyte.
+const FINEST: u8 = 8;
+
+#[derive(Debug)]
+pub(crate) struct Trees {
+    /// `None` if trees are disabled or the cluster secret is not known yet.
+    secret: Option<Secret>,
+    limit_bytes: usize,
+    shards: usize,
+    /// Indexed by keyspace, then by the partition's index within this shard.
+    slots: BTreeMap<KeyspaceId, Slots>,
+    /// The tree of an empty partition.
+    empty: Tree,
+    /// The partitions replicated both here and on another node.
+    partitions: Vec<PartitionId>,
+    /// The keyspace being searched for a non-empty partition, and whether it has had an untracked
+    /// write since the search started.
+    searched: Option<(KeyspaceId, bool)>,
+    /// Where to resume the search for unbuilt trees.
+    unread_from: Option<TreeName>,
+    /// Trees whose data could not be read, with the time of the next attempt.
+    unreadable: BTreeMap<TreeName, Duration>,
+    /// Trees that have outgrown their buckets.
+    crowded: BTreeSet<TreeName>,
+    /// Total size of all buckets. `finest` is the highest level that keeps it within the limit.
+    bytes: usize,
+    finest: u8,
+}
+
+/// A tree under construction.
+#[derive(Debug)]
+struct Unfinished {
+    tree: Tree,
+    /// The last key that was read.
+    after: Option<StoredKey>,
+    /// Appends to keys beyond `after` that the scan may not see. An erasure has no item.
+    recent: BTreeMap<StoredKey, (LogSeq, Option<Item>)>,
+}
+
+/// A key's contribution to its tree before a write.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Contribution {
+    key: Option<KeyHash>,
+    item: Option<Item>,
+}
+
+impl Trees {
+    /// A `limit_bytes` of zero disables trees.
+    pub(crate) fn new(limit_bytes: usize, shards: usize) -> Self {
+        Self {
+            secret: None,
+            limit_bytes,
+            shards,
+            slots: BTreeMap::new(),
+            empty: Tree::default(),
+            partitions: Vec::new(),
+            searched: None,
+            unread_from: None,
+            unreadable: BTreeMap::new(),
+            crowded: BTreeSet::new(),
+            bytes: 0,
+            finest: FINEST,
+        }
+    }
+
+    /// Updates the set of keyspaces, and of partitions that this shard shares with other nodes.
+    pub(crate) fn adopt(&mut self, view: &View, partitions: Vec<PartitionId>) {
+        let Some(shared) = view.catalog.secret().filter(|_| self.limit_bytes > 0) else { return };
+        if self.secret.is_none() {
+            let mut hash = blake3::Hasher::new_derive_key("kvorum v1 trees");
+            hash.update(&shared.0);
+            let mut secret = [0; 16];
+            hash.finalize_xof().fill(&mut secret);
+            self.secret = Some(Secret::new(&secret));
+        }
+        let keyspaces = || view.catalog.storage_ids();
+        let is_known = keyspaces().all(|id| self.slots.contains_key(&id));
+        if is_known && self.slots.len() == keyspaces().count() && partitions == self.partitions {
+            return;
+        }
+        // Changes to a partition are not tracked while it is unshared, and its data may have been
+        // erased since it was scanned.
+        let before: BTreeSet<PartitionId> = self.partitions.drain(..).collect();
+        let after: BTreeSet<PartitionId> = partitions.iter().copied().collect();
+        self.partitions = partitions;
+        for partition in before.symmetric_difference(&after) {
+            let index = self.index(*partition);
+            self.slots.values_mut().for_each(|slots| slots.forget(index));
+            self.searched = None;
+        }
+        self.slots.retain(|id, _| view.catalog.by_storage_id(*id).is_some());
+        let is_known = |(id, partition): &TreeName| {
+            view.catalog.by_storage_id(*id).is_some() && after.contains(partition)
+        };
+        self.crowded.retain(is_known);
+        for id in keyspaces() {
+            self.slots.entry(id).or_default();
+        }
+        self.unread_from = Some((KeyspaceId(0), PartitionId(0)));
+        self.measure();
+    }
+
+    /// Whether trees are being maintained.
+    pub(crate) fn are_kept(&self) -> bool {
+        self.secret.is_some()
+    }
+
+    /// The partitions that are compared with other nodes.
+    pub(crate) fn partitions(&self) -> &[PartitionId] {
+        &self.partitions
+    }
+
+    fn index(&self, partition: PartitionId) -> usize {
+        usize::from(partition.0) / self.shards
+    }
+
+    fn slot(&mut self, (keyspace, partition): TreeName) -> Option<&mut Slot> {
+        let index = self.index(partition);
+        self.slots.get_mut(&keyspace)?.get_mut(index)
+    }
+
+    /// The tree, if it is complete.
+    pub(crate) fn tree(&self, (keyspace, partition): TreeName) -> Option<&Tree> {
+        let slots = self.slots.get(&keyspace)?;
+        let index = self.index(partition);
+        match slots.get(index) {
+            Some(Slot::Complete(tree)) => Some(tree),
+            Some(Slot::Unfinished(_)) => None,
+            None => slots.is_empty(index).then_some(&self.empty),
+        }
+    }
+
+    /// The tree item for a key at the version in `record`.
+    pub(crate) fn item(&self, key: &StoredKey, record: &Record) -> Option<Item> {
+        let secret = self.secret.as_ref()?;
+        Some(record.with_dots(|dots| secret.item(secret.key(key.as_bytes()), dots)))
+    }
+
+    /// Captures a key's contribution to its tree before it is overwritten.
+    pub(crate) fn contribution(&self, key: &StoredKey, stored: Option<&Record>) -> Contribution {
+        let Some(secret) = &self.secret else { return Contribution::default() };
+        let index = self.index(key.partition());
+        let is_followed = |slots: &&Slots| slots.get(index).is_some() || slots.is_empty(index);
+        if self.slots.get(&key.keyspace()).filter(is_followed).is_none() {
+            return Contribution::default();
+        }
+        let hash = secret.key(key.as_bytes());
+        let item = |record: &Record| record.with_dots(|dots| secret.item(hash, dots));
+        Contribution { key: Some(hash), item: stored.map(item) }
+    }
+
+    /// Updates the tree for an appended record, or for an erasure if there is none.
+    pub(crate) fn appended(
+        &mut self,
+        key: &StoredKey,
+        Contribution { key: hash, item: before }: Contribution,
+        record: Option<&Record>,
+        seq: LogSeq,
+    ) {
+        let (Some(secret), Some(hash)) = (&self.secret, hash) else {
+            if let Some((searched, is_written)) = &mut self.searched {
+                *is_written |= *searched == key.keyspace();
+            }
+            return;
+        };
+        let item = record.map(|record| record.with_dots(|dots| secret.item(hash, dots)));
+        let name = (key.keyspace(), key.partition());
+        let finest = self.finest;
+        let tree = match self.slot(name) {
+            None => return,
+            Some(Slot::Unfinished(reading))
+                if reading.after.as_ref().is_none_or(|after| key > after) =>
+            {
+                reading.recent.insert(key.clone(), (seq, item));
+                return;
+            }
+            Some(Slot::Unfinished(reading)) => &mut reading.tree,
+            Some(Slot::Complete(tree)) => tree,
+        };
+        if let Some(before) = before {
+            tree.remove(before);
+            return item.into_iter().for_each(|item| tree.insert(item));
+        }
+        let Some(item) = item else { return };
+        let was_empty = tree.heap_bytes() == 0;
+        tree.insert(item);
+        let level = tree.level();
+        let keys = tree.len();
+        let bytes = tree.heap_bytes();
+        if was_empty {
+            self.bytes += bytes;
+        }
+        if keys > (16 * BUCKET_KEYS) << (2 * level) && level < finest {
+            self.crowded.insert(name);
+        }
+        if self.bytes > self.limit_bytes {
+            self.save_memory();
+        }
+    }
+
+    /// The next tree to build, within the partition `of` if one is given.
+    pub(crate) fn next_unread(
+        &mut self,
+        now: Duration,
+        of: Option<PartitionId>,
+    ) -> Option<TreeName> {
+        while let Some(entry) = self.unreadable.first_entry().filter(|entry| *entry.get() <= now) {
+            self.unread_from =
+                self.unread_from.map_or(Some(*entry.key()), |from| Some(from.min(*entry.key())));
+            entry.remove();
+        }
+        let is_unread = |slots: &Slots, name: TreeName| {
+            !slots.is_known(self.index(name.1)) && !self.unreadable.contains_key(&name)
+        };
+        if let Some(partition) = of {
+            let mut slots = self.slots.iter();
+            let found = slots.find(|(id, slots)| is_unread(slots, (**id, partition)));
+            return found.map(|(keyspace, _)| (*keyspace, partition));
+        }
+        if let Some((from, first)) = self.unread_from {
+            for (keyspace, slots) in self.slots.range(from..) {
+                let mut partitions = self.partitions.iter();
+                let found = partitions.find(|partition| {
+                    (*keyspace > from || **partition >= first)
+                        && is_unread(slots, (*keyspace, **partition))
+                });
+                if let Some(partition) = found {
+                    self.unread_from = Some((*keyspace, *partition));
+                    return self.unread_from;
+                }
+            }
+            self.unread_from = None;
+        }
+        self.crowded.first().copied()
+    }
+
+    /// Starts a search for data in the keyspace if the tree's state is unknown, because many
+    /// partitions may be empty. Earlier appends must be durable before the search runs.
+    pub(crate) fn search(&mut self, name: TreeName) -> bool {
+        let index = self.index(name.1);
+        let is_unread = |slots: &Slots| !slots.is_known(index) && slots.get(index).is_none();
+        let is_unread = self.slots.get(&name.0).is_some_and(is_unread);
+        self.searched = is_unread.then_some((name.0, false));
+        is_unread
+    }
+
+    /// Handles a search result: `first` is the first non-empty partition from this one on. Marks
+    /// those before it as empty, and returns whether that completes this tree.
+    pub(crate) fn found(&mut self, name: TreeName, first: Option<PartitionId>) -> bool {
+        let Some((keyspace, false)) = self.searched.take() else { return false };
+        let is_empty = |id: &PartitionId| *id >= name.1 && first.is_none_or(|first| *id < first);
+        let indexes: Vec<usize> =
+            self.partitions.iter().filter(|id| is_empty(id)).map(|id| self.index(*id)).collect();
+        if let Some(slots) = self.slots.get_mut(&keyspace) {
+            for index in indexes {
+                if slots.get(index).is_none() {
+                    slots.set_empty(index);
+                }
+            }
+        }
+        self.tree(name).is_some()
+    }
+
+    /// Starts or resumes building a tree. Returns true if no page has been read yet, in which case
+    /// earlier appends must become durable first.
+    pub(crate) fn begin(&mut self, name: TreeName) -> bool {
+        self.crowded.remove(&name);
+        let finest = self.finest;
+        let index = self.index(name.1);
+        let Some(slots) = self.slots.get_mut(&name.0) else { return false };
+        if let Some(Slot::Unfinished(reading)) = slots.get(index) {
+            return reading.after.is_none();
+        }
+        let tree = Tree::new(finest);
+        let reading = Unfinished { tree, after: None, recent: BTreeMap::new() };
+        slots.set(index, Slot::Unfinished(Box::new(reading)));
+        // From now on, an outgrown tree is found like any other unbuilt tree.
+        self.unread_from = self.unread_from.map_or(Some(name), |from| Some(from.min(name)));
+        self.measure();
+        true
+    }
+
+    /// Discards a tree whose data cannot be read, and retries at `again`.
+    pub(crate) fn give_up(&mut self, name: TreeName, again: Duration) {
+        let index = self.index(name.1);
+        if let Some(slots) = self.slots.get_mut(&name.0) {
+            slots.forget(index);
+            self.unreadable.insert(name, again);
+        }
+    }
+
+    /// The last key that was read for a tree.
+    pub(crate) fn read_after(&mut self, name: TreeName) -> Option<StoredKey> {
+        match self.slot(name) {
+            Some(Slot::Unfinished(reading)) => reading.after.clone(),
+            _ => None,
+        }
+    }
+
+    /// Adds the next page to a tree. Appends up to `durable` were durable when it was read.
+    pub(crate) fn read(&mut self, name: TreeName, page: &Page, durable: LogSeq) {
+        let rows: Vec<_> = page
+            .rows
+            .iter()
+            .filter_map(|(key, record)| Some((key, self.item(key, record)?)))
+            .collect();
+        let Some(Slot::Unfinished(reading)) = self.slot(name) else { return };
+        let last = page.rows.last().map(|(key, _)| key).filter(|_| page.more);
+        for (key, item) in rows {
+            if let Some(item) = reading.recent.remove(key).map_or(Some(item), |(_, newer)| newer) {
+                reading.tree.insert(item);
+            }
+        }
+        // Add new keys within the page's range, and keep appends that the next page may not show
+        // yet.
+        let is_within = |key: &StoredKey| last.is_none_or(|last| key <= last);
+        for (key, (_, item)) in &reading.recent {
+            if let Some(item) = item.filter(|_| is_within(key)) {
+                reading.tree.insert(item);
+            }
+        }
+        reading.recent.retain(|key, (seq, _)| !is_within(key) && *seq > durable);
+        if let Some(last) = last {
+            reading.after = Some(last.clone());
+            return;
+        }
+        let mut tree = core::mem::take(&mut reading.tree);
+        tree.coarsen(level_for(tree.len()));
+        let index = self.index(name.1);
+        let Some(slots) = self.slots.get_mut(&name.0) else { return };
+        if tree.is_empty() {
+            return slots.set_empty(index);
+        }
+        self.bytes += tree.heap_bytes();
+        slots.set(index, Slot::Complete(tree));
+        if self.bytes > self.limit_bytes {
+            self.save_memory();
+        }
+    }
+
+    /// The number of complete trees, and their size in bytes.
+    pub(crate) fn count(&self) -> (u64, u64) {
+        let overhead: usize = self.slots.values().map(Slots::overhead_bytes).sum();
+        (self.slots.values().map(Slots::count).sum(), (self.bytes + overhead) as u64)
+    }
+
+    fn complete(&mut self) -> impl Iterator<Item = &mut Tree> {
+        self.slots.values_mut().flat_map(Slots::complete)
+    }
+
+    fn measure(&mut self) {
+        self.bytes = self.complete().map(|tree| tree.heap_bytes()).sum();
+    }
+
+    /// Coarsens the finest trees until all fit in memory. Coarser trees find the same differences,
+    /// with more traffic for each.
+    fn save_memory(&mut self) {
+        while self.bytes > self.limit_bytes && self.finest > 0 {
+            self.finest -= 1;
+            let finest = self.finest;
+            self.complete().for_each(|tree| tree.coarsen(finest));
+            self.measure();
+        }
+    }
+}
+
+/// The level for a tree with this many keys.
+fn level_for(keys: u64) -> u8 {
+    (0..MAX_LEVEL).find(|level| keys <= BUCKET_KEYS << (2 * level)).unwrap_or(MAX_LEVEL)
+}

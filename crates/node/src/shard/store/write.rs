@@ -1,0 +1,200 @@
+//! Changes to stored records. Each one updates the log, the overlay, the cached versions, the
+//! Merkle trees and the garbage index together.
+
+use kvorum_register::Ballot;
+
+use super::index::Garbage;
+use super::log::AfterDurable;
+use super::overlay::{Merged, Waiter};
+use super::rules::{Change, Rejection, Rules};
+use super::trees::Contribution;
+use super::{Newest, Store, StoreEvent};
+use crate::shard::context::Context;
+use crate::strong::StrongMutant;
+use crate::{FailureKind, GcMutant, HINTS_KEYSPACE, Record, ShardEffect, StoredKey};
+
+/// The reason why a write from a closed period is rejected.
+pub(crate) const TOO_OLD: &str = "the write is older than the garbage collection grace period \
+    (--gc-grace); check the coordinator's clock";
+
+/// A record's share in the structures that summarise the store, which its successor takes over.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Before {
+    tree: Contribution,
+    garbage: Option<Garbage>,
+}
+
+impl Store {
+    /// Captures a stored record before it is replaced.
+    pub(crate) fn before(&self, cx: &Context, key: &StoredKey, stored: Option<&Record>) -> Before {
+        Before { tree: self.trees.contribution(key, stored), garbage: self.garbage_in(cx, stored) }
+    }
+
+    /// Appends a record that replaces the previous one, and runs `then` once it is durable.
+    pub(crate) fn append(
+        &mut self,
+        cx: &mut Context,
+        key: &StoredKey,
+        before: Before,
+        record: &Record,
+        then: AfterDurable,
+    ) {
+        self.track_garbage(cx, key, before.garbage, Some(record));
+        if record.is_strong() {
+            self.cover_version(cx, key.partition(), record);
+        }
+        let seq = self.log.append(key.as_bytes().len() + record.as_bytes().len(), then);
+        self.trees.appended(key, before.tree, Some(record), seq);
+        self.versions.appended(key, Some(record));
+        self.overlay.appended(key.clone(), Some(record.clone()), seq);
+        cx.emit(ShardEffect::Append { seq, key: key.clone(), record: record.clone() });
+    }
+
+    /// Appends the removal of a record from a partition that this node replicates.
+    fn remove(&mut self, cx: &mut Context, key: &StoredKey, before: Before, then: AfterDurable) {
+        self.track_garbage(cx, key, before.garbage, None);
+        self.erase(cx, key, then);
+        self.trees.appended(key, before.tree, None, self.log.appended());
+    }
+
+    /// Appends the removal of a key that is in no Merkle tree, and runs `then` once it is durable.
+    pub(crate) fn erase(&mut self, cx: &mut Context, key: &StoredKey, then: AfterDurable) {
+        let seq = self.log.append(key.as_bytes().len(), then);
+        self.versions.appended(key, None);
+        self.overlay.appended(key.clone(), None, seq);
+        cx.emit(ShardEffect::Erase { seq, key: key.clone() });
+    }
+
+    /// Merges a written record into the stored one, and notifies `then` once the result is durable.
+    pub(crate) fn merge(
+        &mut self,
+        cx: &mut Context,
+        key: &StoredKey,
+        record: Record,
+        then: Merged,
+    ) {
+        self.change(cx, key, Change::Write(record), then);
+    }
+
+    /// Changes a key's record, and notifies `then` once the result is durable.
+    pub(crate) fn change(
+        &mut self,
+        cx: &mut Context,
+        key: &StoredKey,
+        change: Change,
+        then: Merged,
+    ) {
+        if let Some(base) = self.replaced_by(cx, key, &change) {
+            return self.apply(cx, (Some(base), None), &key.detached(), change, then);
+        }
+        // A merge that originates locally is background work: a repair, or a hint for a departed
+        // node.
+        let is_asked_for =
+            matches!(then, Merged::Reply(requester) if requester.shard.node != cx.me().node);
+        let waiter = || Waiter::Merge { change: change.clone(), then };
+        if let Some(newest) = self.newest_or_wait(cx, key, waiter, !is_asked_for) {
+            self.apply(cx, newest, &key.detached(), change, then);
+        }
+    }
+
+    /// Applies a change to a known base. The key is retained, so it must be detached.
+    pub(crate) fn apply(
+        &mut self,
+        cx: &mut Context,
+        (newest, durable_at): Newest,
+        key: &StoredKey,
+        change: Change,
+        then: Merged,
+    ) {
+        if let (Merged::Reply(requester), Some(record)) = (then, change.record())
+            && (record.is_causal() || record.is_strong())
+            && key.keyspace() != HINTS_KEYSPACE
+            && let Some(why) = self.space.shortage_for_merge(newest.as_ref(), record)
+        {
+            return cx.refuse(requester, why);
+        }
+        let is_accept = matches!(change, Change::Accept(_));
+        if let (Merged::Reply(requester), Change::Accept(record)) = (then, &change)
+            && !self.accepts(cx, requester, key.partition(), record, newest.as_ref())
+        {
+            return;
+        }
+        let mut rules = self.rules_for(cx, key);
+        if let Change::Write(record) = &change {
+            let is_settled = record.time().millis() <= rules.marks.floor;
+            if cx.omits_gc(GcMutant::NotClosed) {
+                rules.marks.closed = rules.marks.floor;
+            } else if cx.omits_gc(GcMutant::LateCopies) && is_settled {
+                rules = Rules::default();
+            }
+        }
+        if is_accept && cx.omits(StrongMutant::LateCopies) {
+            rules.strong_floor = Ballot::ZERO;
+        }
+        let is_purge = matches!(change, Change::Purge);
+        let is_mirror = matches!(change, Change::Mirror(_));
+        let (merged, pruned) = match rules.apply(newest.as_ref(), change) {
+            Ok(applied) => applied,
+            Err(rejection) => return self.reject_closed(cx, key, rejection, then),
+        };
+        cx.report_pruned(key, pruned);
+        if is_purge
+            && let (Merged::Notify(purge), Some(kept)) = (then, &merged)
+            && kept.is_strong()
+        {
+            self.raise(cx, StoreEvent::NotPurged { purge, key: key.clone(), record: kept.clone() });
+        }
+        let then = then.when_durable(merged.as_ref());
+        if merged == newest {
+            return match durable_at {
+                // The proposal may have raised the promise.
+                _ if is_accept => self.when_all_is_durable(cx, then),
+                Some(seq) => self.log.wait(seq, then),
+                None => self.raise(cx, StoreEvent::Due(then)),
+            };
+        }
+        if is_purge {
+            let size = |record: &Option<Record>| {
+                record.as_ref().map_or(0, |record| key.as_bytes().len() + record.as_bytes().len())
+            };
+            self.totals.purged += 1;
+            self.totals.purged_bytes += size(&newest).saturating_sub(size(&merged)) as u64;
+        }
+        let mut before = self.before(cx, key, newest.as_ref());
+        let Some(merged) = merged else { return self.remove(cx, key, before, then) };
+        if is_mirror && newest.is_some_and(|newest| !merged.covers(&newest)) {
+            // Only an erasure may take a key back to an older version.
+            self.remove(cx, key, before, AfterDurable::Nothing);
+            before = self.before(cx, key, None);
+        }
+        self.append(cx, key, before, &merged.detached(), then);
+    }
+
+    /// Rejects a write that would add a closed version. Repair supplies it, if it is to exist.
+    fn reject_closed(
+        &mut self,
+        cx: &mut Context,
+        key: &StoredKey,
+        rejection: Rejection,
+        then: Merged,
+    ) {
+        match (then, rejection) {
+            // This kind of failure makes the sender drop its hint.
+            (Merged::Reply(requester), Rejection::TooOld) => {
+                cx.reject_request(requester, FailureKind::Invalid, TOO_OLD);
+            }
+            (Merged::Reply(requester), Rejection::MissingSibling) => {
+                let why = "is missing an older sibling of that key, which it is fetching; retry";
+                cx.reject_request(requester, FailureKind::Rejected, why);
+                let from = requester.shard.node;
+                if from != cx.me().node
+                    && cx.view().replicas(key.partition()).any(|replica| replica.id == from)
+                {
+                    self.raise(cx, StoreEvent::Differs(from, key.partition()));
+                }
+            }
+            (Merged::Notify(op), _) => self.raise(cx, StoreEvent::NotStored(op)),
+            (Merged::NoReply, _) => {}
+        }
+    }
+}

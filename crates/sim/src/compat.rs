@@ -1,0 +1,31 @@
+//! The separate lists of violations in an [`Outcome`], which older programs read and change.
+
+#![allow(deprecated)]
+
+use crate::{AnyViolation, Coverage, GcViolation, Outcome, Report, Simulation, StrongViolation};
+
+impl Outcome {
+    /// The violations of all checkers.
+    pub fn violations(&self) -> impl Iterator<Item = AnyViolation<'_>> {
+        let strong = self.strong_violations.iter().map(AnyViolation::Strong);
+        let gc = self.gc_violations.iter().map(AnyViolation::Gc);
+        strong.chain(gc).chain(self.report.violations.iter().map(AnyViolation::General))
+    }
+
+    pub(crate) fn new(
+        simulation: Simulation,
+        report: Report,
+        gc_violations: Vec<GcViolation>,
+        strong_violations: Vec<StrongViolation>,
+    ) -> Self {
+        Self {
+            report,
+            coverage: Coverage::default(),
+            gc_violations,
+            strong_violations,
+            simulation,
+            gray_schedule: Vec::new(),
+            gc_schedule: Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! A shard's message in transit: its encoded frame, and what faults and counters select it by.
+
+use core::time::Duration;
+
+use bytes::Bytes;
+use kvorum_checkpoint as checkpoint;
+use kvorum_node::{HINTS_KEYSPACE, PeerMessage, PeerShard, Record, RowVersion, StoredKey, View};
+use kvorum_register as register;
+use kvorum_ring::PartitionId;
+use kvorum_vclock::Timestamp;
+use kvorum_wire::internal::v1;
+use prost::Message as _;
+use v1::frame::Message as Wire;
+
+use crate::gc::marks::marks_key;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Packet {
+    frame: Bytes,
+    pub(crate) content: Content,
+    /// `None` for a response.
+    pub(crate) partition: Option<PartitionId>,
+    /// The record that it writes or proposes.
+    pub(crate) record: Option<Record>,
+    /// What the frame rounds off a forwarded request's timeout. Simulated timeouts are exact.
+    pub(crate) timeout_fraction: Duration,
+}
+
+/// The kind of a message, which is the same in every peer protocol.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Content {
+    /// A write, a hint, a read repair, or a request about a strong key.
+    Write {
+        minted: Option<Timestamp>,
+        is_fallback: bool,
+    },
+    /// A write that another replica has passed on.
+    Relayed,
+    /// A request about a partition's leader, and its message for the register, if any.
+    Leadership(Option<register::Message>),
+    Checkpoint(checkpoint::Message),
+    /// A request of anti-entropy or streaming.
+    Pull,
+    /// A forwarded request or command.
+    Forward,
+    ForwardReply,
+    Other,
+}
+
+impl Packet {
+    /// Encodes a message in the peer protocol of its sender's view.
+    pub(crate) fn encode(
+        mut message: PeerMessage,
+        to: PeerShard,
+        row: RowVersion,
+        view: &View,
+    ) -> Self {
+        let partition = message.partition(view);
+        let nanos = message.forwarded_mut().map_or(0, |request| request.timeout.subsec_nanos());
+        let frame = message.into_frame(to, row, view.protocol());
+        let body = frame.message.as_ref().expect("a shard's frame has a message");
+        let record = record_in(body);
+        Self {
+            frame: frame.encode_to_vec().into(),
+            content: content_of(body, record.as_ref()).expect("a shard's frame is well-formed"),
+            partition,
+            record,
+            timeout_fraction: Duration::new(0, nanos % 1_000_000),
+        }
+    }
+
+    pub(crate) fn decode(&self) -> v1::Frame {
+        v1::Frame::decode(self.frame.clone()).expect("an encoded frame must decode")
+    }
+
+    /// Whether it may change a replica's records, promises or marks in this partition.
+    pub(crate) fn writes_to(&self, partition: PartitionId) -> bool {
+        self.partition == Some(partition)
+            && matches!(
+                self.content,
+                Content::Write { .. }
+                    | Content::Relayed
+                    | Content::Leadership(_)
+                    | Content::Checkpoint(_)
+            )
+    }
+
+    /// The time of its record, or 0.
+    pub(crate) fn time_ms(&self) -> u64 {
+        self.record.as_ref().map_or(0, |record| record.time().millis())
+    }
+}
+
+pub(crate) fn message_in(frame: v1::Frame) -> PeerMessage {
+    PeerMessage::from_frame(frame).expect("the network corrupts no frame")
+}
+
+fn record_in(body: &Wire) -> Option<Record> {
+    let bytes = match body {
+        Wire::Write(write) => &write.record,
+        Wire::Relayed(write) => &write.record,
+        Wire::StrongKey(strong) => match &strong.request {
+            Some(v1::strong_key::Request::Accept(record)) => record,
+            _ => return None,
+        },
+        _ => return None,
+    };
+    Record::parse(bytes.clone()).ok()
+}
+
+fn content_of(body: &Wire, record: Option<&Record>) -> Option<Content> {
+    Some(match body {
+        Wire::Write(write) => {
+            let key = StoredKey::parse(write.stored_key.clone()).ok()?;
+            if key.keyspace() == HINTS_KEYSPACE {
+                return internal_content(&key, record?);
+            }
+            let minted = write.minted.map(Timestamp::from_bits);
+            Content::Write { minted, is_fallback: write.stand_in_for.is_some() }
+        }
+        Wire::StrongKey(_) => Content::Write { minted: None, is_fallback: false },
+        Wire::Relayed(_) => Content::Relayed,
+        Wire::Leadership(leadership) => Content::Leadership(match &leadership.request {
+            Some(v1::leadership::Request::Register(bytes)) => {
+                register::Message::decode(&mut &bytes[..])
+            }
+            _ => None,
+        }),
+        Wire::Checkpoint(step) => {
+            Content::Checkpoint(checkpoint::Message::from_bytes(&step.message)?)
+        }
+        Wire::Compare(_) | Wire::Fetch(_) => Content::Pull,
+        Wire::Scan(scan) if scan.fetches => Content::Pull,
+        Wire::Forward(_) | Wire::Command(_) => Content::Forward,
+        Wire::ForwardReply(_) | Wire::Outcome(_) => Content::ForwardReply,
+        _ => Content::Other,
+    })
+}
+
+/// Peer protocols below 14 send checkpoints and leadership as writes to the internal keyspace; see
+/// `compat/peer.rs` in `kvorum-node`.
+fn internal_content(key: &StoredKey, record: &Record) -> Option<Content> {
+    let value = record.versions().next()?.value?;
+    if *key == marks_key(key.partition()) {
+        return checkpoint::Message::from_bytes(&value).map(Content::Checkpoint);
+    }
+    let message =
+        value.strip_prefix(&[0]).and_then(|mut rest| register::Message::decode(&mut rest));
+    Some(Content::Leadership(message))
+}
