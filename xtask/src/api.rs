@@ -3,6 +3,7 @@
 //! A release's API is recorded once, as text, in `tests/released/COMMIT/api`. The check therefore
 //! needs neither Git history nor a build of the old code. `rustdoc` produces the JSON, `index`
 //! finds the public paths, `describe` and `render` turn items into text, and `listing` compares.
+//! `unreleased` checks the items that no release has.
 
 mod describe;
 mod index;
@@ -11,6 +12,7 @@ mod render;
 pub(crate) mod rustdoc;
 #[cfg(test)]
 mod tests;
+mod unreleased;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -52,7 +54,19 @@ pub(crate) fn check(root: &Path, revision: Option<&str>) -> Result<()> {
         }
         println!("{} public paths of commit {commit} are intact", released.len());
     }
-    Ok(())
+    if revision.is_some() {
+        return Ok(());
+    }
+    let released = &releases[release::LATEST];
+    unreleased::check(root, released, &list(&libraries, released))
+}
+
+/// Rewrites the list of the working tree's unreleased public items.
+pub(crate) fn update(root: &Path) -> Result<()> {
+    let releases = recorded(&root.join("tests/released"))?;
+    let released = &releases[release::LATEST];
+    let libraries = rustdoc::document(&Checkout::current(root)?)?;
+    unreleased::write(root, released, &list(&libraries, released))
 }
 
 /// How a library's API compares with its last release.

@@ -17,6 +17,23 @@ const FOLDERS: [&str; 8] =
     ["docs", "deploy", "crates", "bin", "benches", "examples", "tests", "xtask"];
 
 pub(crate) fn check(root: &Path) -> Result<()> {
+    let mut wrong = Vec::new();
+    for path in &texts(root)? {
+        let text =
+            fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let name = path.strip_prefix(root).unwrap_or(path).display();
+        let is_markdown = path.extension().is_some_and(|extension| extension == "md");
+        let found = too_long(&text, is_markdown);
+        wrong.extend(found.map(|(line, length)| format!("{name}:{line} has {length} characters")));
+    }
+    if !wrong.is_empty() {
+        bail!("lines with more than {MAX_COLUMNS} characters:\n  {}", wrong.join("\n  "));
+    }
+    Ok(())
+}
+
+/// The project's Markdown, Rust and protobuf files.
+pub(crate) fn texts(root: &Path) -> Result<Vec<PathBuf>> {
     let mut texts = Vec::new();
     for entry in entries(root)? {
         if is_text(&entry) {
@@ -29,19 +46,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
             find_texts(&folder, &mut texts)?;
         }
     }
-    let mut wrong = Vec::new();
-    for path in &texts {
-        let text =
-            fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-        let name = path.strip_prefix(root).unwrap_or(path).display();
-        let is_markdown = path.extension().is_some_and(|extension| extension == "md");
-        let found = too_long(&text, is_markdown);
-        wrong.extend(found.map(|(line, length)| format!("{name}:{line} has {length} characters")));
-    }
-    if !wrong.is_empty() {
-        bail!("lines with more than {MAX_COLUMNS} characters:\n  {}", wrong.join("\n  "));
-    }
-    Ok(())
+    Ok(texts)
 }
 
 fn find_texts(folder: &Path, texts: &mut Vec<PathBuf>) -> Result<()> {

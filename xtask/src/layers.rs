@@ -1,9 +1,12 @@
 //! The layer table: the workspace crates that each crate may import. Dependencies only point down.
-//! `server` checks the same rule inside that crate, and `folders` limits the size of folders.
-//! `required` checks that the packages of the design stay in use.
+//! `server` and `node` check the same rule inside those crates, and `folders` limits the size of
+//! folders. `required` checks that the packages of the design stay in use, and `deprecated` that
+//! deprecated items do not.
 
+mod deprecated;
 mod folders;
 mod imports;
+mod node;
 mod required;
 mod server;
 
@@ -35,10 +38,25 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-script", &["kvorum-redis"]),
     // Text file encodings and compression.
     ("kvorum-textfile", &[]),
-    // Plain protobuf types; conversions live in the I/O layers.
+    // Plain protobuf types; conversions live in the crates that use them.
     ("kvorum-wire", &[]),
     // One node without I/O: storage is an effect.
-    ("kvorum-node", CONCEPTS),
+    (
+        "kvorum-node",
+        &[
+            "kvorum-ring",
+            "kvorum-vclock",
+            "kvorum-quorum",
+            "kvorum-gossip",
+            "kvorum-hints",
+            "kvorum-merkle",
+            "kvorum-paxos",
+            "kvorum-checkpoint",
+            "kvorum-register",
+            "kvorum-auth",
+            "kvorum-wire",
+        ],
+    ),
     // Storage engines behind one trait.
     ("kvorum-engine", &["kvorum-node", "kvorum-lsm"]),
     (
@@ -55,6 +73,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-checkpoint",
             "kvorum-register",
             "kvorum-history",
+            "kvorum-wire",
         ],
     ),
     // The I/O layers. `server` also imports the concept crates whose types appear in `node`'s API.
@@ -118,22 +137,11 @@ const TABLE: &[(&str, &[&str])] = &[
     ("xtask", &[]),
 ];
 
-const CONCEPTS: &[&str] = &[
-    "kvorum-ring",
-    "kvorum-vclock",
-    "kvorum-quorum",
-    "kvorum-gossip",
-    "kvorum-hints",
-    "kvorum-merkle",
-    "kvorum-paxos",
-    "kvorum-checkpoint",
-    "kvorum-register",
-    "kvorum-auth",
-];
-
 pub(crate) fn check(root: &Path) -> Result<()> {
     let mut wrong = violations(&cargo::metadata(root)?.packages);
     wrong.extend(server::violations(&root.join("crates/server/src"))?);
+    wrong.extend(node::violations(&root.join("crates/node/src"))?);
+    wrong.extend(deprecated::violations(root)?);
     wrong.extend(folders::violations(root)?);
     wrong.extend(required::violations(root)?);
     if !wrong.is_empty() {

@@ -52,7 +52,7 @@ enum Task {
     /// Run all CI checks: format, layers, purity, columns, links, crates, clippy, docs, API,
     /// features, tests and examples.
     Ci,
-    /// Check the dependency layers between crates and inside the server, and folder sizes.
+    /// Check the dependency layers between and inside crates, deprecated uses, and folder sizes.
     Layers,
     /// Check that pure crates ban clocks, threads and sockets, and forbid unsafe code.
     Purity,
@@ -60,7 +60,8 @@ enum Task {
     Columns,
     /// Check the relative links and anchors of all Markdown files.
     Links,
-    /// Check that the libraries still offer the public API of every release in tests/released.
+    /// Check that the libraries still offer the public API of every release in tests/released,
+    /// and that xtask/unreleased-api.txt lists every other public item.
     Api {
         /// Check this commit instead of the working tree.
         #[arg(long, value_name = "COMMIT")]
@@ -68,6 +69,9 @@ enum Task {
         /// Record the API of this released commit instead of checking.
         #[arg(long, value_name = "COMMIT", conflicts_with = "of")]
         record: Option<String>,
+        /// Rewrite the list of unreleased public items instead of checking.
+        #[arg(long, conflicts_with_all = ["of", "record"])]
+        update: bool,
     },
     /// Check the metadata, files and links in the package of every published crate.
     Crates,
@@ -125,7 +129,8 @@ fn main() -> Result<()> {
         Task::Columns => columns::check(&root),
         Task::Links => links::check(&root),
         Task::Api { record: Some(commit), .. } => api::record(&root, &commit),
-        Task::Api { of, record: None } => api::check(&root, of.as_deref()),
+        Task::Api { update: true, .. } => api::update(&root),
+        Task::Api { of, .. } => api::check(&root, of.as_deref()),
         Task::Crates => crates::check(&root),
         Task::Features { crates } => features::check(&root, &crates),
         Task::Release(args) => release::prepare::run(&root, &args),

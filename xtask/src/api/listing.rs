@@ -10,8 +10,8 @@
 //!     implements Clone, Send
 //! ```
 //!
-//! Every released fact must still hold, and new facts are free. The exception is `requires`, the
-//! items that implementors of a trait must define: that list may only shrink.
+//! Every released fact must still hold, and new facts break nothing. The exception is `requires`,
+//! the items that implementors of a trait must define: that list may only shrink.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
@@ -40,6 +40,31 @@ impl Listing {
 
     pub(super) fn len(&self) -> usize {
         self.facts.len()
+    }
+
+    /// Every path, and every named member, as in `kvorum_ring::Example fn new`.
+    pub(super) fn items(&self) -> BTreeSet<String> {
+        let mut items: BTreeSet<String> = self.facts.keys().cloned().collect();
+        for (path, facts) in &self.facts {
+            for fact in facts {
+                let words: Vec<&str> = subject(fact).split(' ').collect();
+                if let [.., kind, name] = words[..]
+                    && matches!(kind, "fn" | "const" | "type" | "field" | "variant" | "feature")
+                    && name != "fn"
+                {
+                    items.insert(format!("{path} {kind} {name}"));
+                }
+            }
+        }
+        items
+    }
+
+    /// The paths of the exhaustive structs and enums.
+    pub(super) fn closed_types(&self) -> BTreeSet<&str> {
+        let is_closed =
+            |facts: &BTreeSet<String>| facts.iter().any(|fact| subject(fact) == "closed");
+        let closed = self.facts.iter().filter(|(_, facts)| is_closed(facts));
+        closed.map(|(path, _)| path.as_str()).collect()
     }
 
     /// The text of one crate's paths.

@@ -220,3 +220,27 @@ fn protobuf_types_may_neither_grow_nor_shrink() {
     assert_eq!(compare(&small, &large).len(), 3);
     assert_eq!(compare(&large, &small).len(), 3);
 }
+
+#[test]
+fn unlisted_items_stale_entries_and_new_exhaustive_types_are_caught() {
+    let listing = |source: &str| list(&document(&[("demo", source)]), &Listing::default());
+    let released = listing("pub struct Old;");
+    let open = listing(
+        "pub struct Old; impl Old { pub async fn f() {} } pub const fn g() {}
+         #[non_exhaustive] pub enum New { A }",
+    );
+    let closed =
+        listing("pub struct Old; pub enum A { B } pub struct C(pub u8); pub struct D(u8);");
+    let root = tempfile::tempdir().unwrap();
+    fs::create_dir(root.path().join("xtask")).unwrap();
+    let problems = |listed: &Listing, current: &Listing| -> Vec<String> {
+        unreleased::write(root.path(), &released, listed).unwrap();
+        let Err(error) = unreleased::check(root.path(), &released, current) else { return vec![] };
+        error.to_string().lines().skip(1).map(|line| line.trim().to_owned()).collect()
+    };
+    let items = ["demo::New", "demo::New variant A", "demo::Old fn f", "demo::g"];
+    assert_eq!(problems(&open, &open), [""; 0]);
+    assert_eq!(problems(&released, &open), items.map(|item| format!("not listed: {item}")));
+    assert_eq!(problems(&open, &released), items.map(|item| format!("stale: {item}")));
+    assert_eq!(problems(&closed, &closed), ["demo::A", "demo::C"]);
+}

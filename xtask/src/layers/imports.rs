@@ -1,6 +1,7 @@
 //! Collects the paths that a crate's modules name outside test code: in `use` items, in types and
-//! expressions, and in the arguments of macros.
+//! expressions, and in the arguments of macros. Also notes where types and their methods are.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -24,8 +25,40 @@ pub(super) struct Import {
 
 #[derive(Default)]
 pub(super) struct Imports {
-    pub(super) top_level_modules: Vec<String>,
+    modules: Vec<Vec<String>>,
     pub(super) all: Vec<Import>,
+    /// The name of each struct and enum, and the module that defines it.
+    pub(super) types: Vec<(String, Vec<String>)>,
+    /// The files with `impl` blocks, by the name of the type.
+    pub(super) impls: BTreeMap<String, BTreeSet<PathBuf>>,
+}
+
+impl Imports {
+    /// The names of the modules directly inside `parent`.
+    pub(super) fn children(&self, parent: &[&str]) -> Vec<&str> {
+        let modules = self.modules.iter().filter_map(|module| module.split_last());
+        modules.filter(|(_, outer)| *outer == parent).map(|(name, _)| name.as_str()).collect()
+    }
+
+    /// Where `import` leads, through the `use` items of each of the modules `facades` in turn.
+    pub(super) fn origin<'a>(&'a self, import: &'a Import, facades: &[&[&str]]) -> Vec<&'a str> {
+        let mut path: Vec<&str> = import.path.iter().map(String::as_str).collect();
+        for &facade in facades {
+            let end = 1 + facade.len();
+            if path.len() <= end || path[0] != "crate" || path[1..end] != *facade {
+                continue;
+            }
+            let name = Some(path[end]);
+            let defines =
+                |other: &&Import| other.module == facade && other.alias.as_deref() == name;
+            if let Some(reexport) = self.all.iter().find(defines) {
+                let is_relative = self.children(facade).contains(&reexport.path[0].as_str());
+                let start = if is_relative { end } else { 0 };
+                path.splice(start..=end, reexport.path.iter().map(String::as_str));
+            }
+        }
+        path
+    }
 }
 
 /// Follows the `mod` items from `lib.rs` in `source`.
@@ -148,15 +181,32 @@ impl Visit<'_> for Collector {
     }
 
     fn visit_item_mod(&mut self, item: &syn::ItemMod) {
-        if self.module.is_empty() {
-            self.imports.top_level_modules.push(item.ident.to_string());
-        }
         self.module.push(item.ident.to_string());
+        self.imports.modules.push(self.module.clone());
         if item.content.is_none() {
             self.pending.push(self.module.clone());
         }
         visit::visit_item_mod(self, item);
         self.module.pop();
+    }
+
+    fn visit_item_struct(&mut self, item: &syn::ItemStruct) {
+        self.imports.types.push((item.ident.to_string(), self.module.clone()));
+        visit::visit_item_struct(self, item);
+    }
+
+    fn visit_item_enum(&mut self, item: &syn::ItemEnum) {
+        self.imports.types.push((item.ident.to_string(), self.module.clone()));
+        visit::visit_item_enum(self, item);
+    }
+
+    fn visit_item_impl(&mut self, item: &syn::ItemImpl) {
+        if let syn::Type::Path(target) = &*item.self_ty
+            && let Some(name) = target.path.segments.last()
+        {
+            self.imports.impls.entry(name.ident.to_string()).or_default().insert(self.file.clone());
+        }
+        visit::visit_item_impl(self, item);
     }
 
     fn visit_item_use(&mut self, item: &syn::ItemUse) {

@@ -1,6 +1,6 @@
 //! The layers inside `kvorum-server`: a top-level module imports only from those below it.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::Result;
@@ -9,8 +9,8 @@ use super::imports::{self, Import};
 
 /// The top-level modules, from top to bottom. `lib.rs` is above all of them.
 const LAYERS: &[&str] = &[
-    "wiring", "frontend", "api", "runtime", "peer", "storage", "codec", "report", "net", "config",
-    // Only re-exports, from `host` and `kvorum-engine`.
+    "compat", "wiring", "frontend", "api", "runtime", "peer", "storage", "codec", "report", "net",
+    "config", // `memory` only re-exports, from `host` and `kvorum-engine`.
     "memory", "host", "error",
 ];
 
@@ -21,25 +21,11 @@ const PROTOCOL_NEUTRAL: [&str; 3] = ["api", "runtime", "report"];
 pub(super) fn violations(source: &Path) -> Result<Vec<String>> {
     let imports = imports::collect(source)?;
     let mut violations = BTreeSet::new();
-    for module in imports.top_level_modules.iter().filter(|module| depth(module).is_none()) {
+    for module in imports.children(&[]).into_iter().filter(|module| depth(module).is_none()) {
         violations.insert(format!("server: `{module}` is not in xtask/src/layers/server.rs"));
     }
-    // The origin of each `crate::Name` that `lib.rs` imports.
-    let mut reexports = HashMap::new();
-    for import in imports.all.iter().filter(|import| import.module.is_empty()) {
-        let is_local = imports.top_level_modules.contains(&import.path[0]);
-        let prefix = is_local.then_some("crate").into_iter();
-        let origin: Vec<&str> = prefix.chain(import.path.iter().map(String::as_str)).collect();
-        reexports.extend(import.alias.as_deref().map(|alias| (alias, origin)));
-    }
     for import in &imports.all {
-        let mut path: Vec<&str> = import.path.iter().map(String::as_str).collect();
-        if let ["crate", name, ref rest @ ..] = path[..]
-            && let Some(origin) = reexports.get(name)
-        {
-            path = [origin, rest].concat();
-        }
-        if let Some(reason) = objection(import, &path) {
+        if let Some(reason) = objection(import, &imports.origin(import, &[&[]])) {
             let (file, written) = (import.file.display(), import.path.join("::"));
             violations.insert(format!("server: {file} names {written}, {reason}"));
         }
