@@ -137,7 +137,7 @@ impl Bench {
                 }
                 ShardEffect::Scan { .. } if self.hold_reads => self.held.push_back(effect),
                 ShardEffect::Load { .. } | ShardEffect::Scan { .. } => {
-                    inputs.push_back(self.read(effect))
+                    inputs.push_back(self.read(effect));
                 }
                 ShardEffect::Report(Report::Hints { queues, .. }) => self.queues = queues,
                 ShardEffect::Report(report) => self.reports.push(report),

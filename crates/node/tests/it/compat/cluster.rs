@@ -198,7 +198,7 @@ impl Cluster {
                 self.log(node, &record.as_ref().map(Record::as_bytes));
             }
             Message::Read { .. } | Message::ReadHints { .. } | Message::Scan { .. } => {
-                self.count("read")
+                self.count("read");
             }
             Message::Compare { .. } | Message::Fetch { .. } => self.count("repair"),
             Message::Forward { .. } => self.count("forward"),

@@ -88,7 +88,7 @@ fn a_write_is_acknowledged_only_once_a_quorum_has_synced_it() {
 fn followers_accept_and_vote_from_cached_versions_without_a_load() {
     let mut cluster = Cluster::led();
     [B, C].into_iter().for_each(|node| {
-        cluster.node(node).shard.reconfigure(|options| options.version_cache_bytes = 1 << 10)
+        cluster.node(node).shard.reconfigure(|options| options.version_cache_bytes = 1 << 10);
     });
     cluster.put(A, "k", "old");
     cluster.run();
