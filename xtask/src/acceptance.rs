@@ -18,7 +18,7 @@ use clap::ValueEnum;
 
 use crate::process::Programs;
 use crate::release::{self, Checkout};
-use crate::{cargo, ci};
+use crate::{cargo, ci, examples, features};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -52,6 +52,8 @@ enum Part {
     Backup,
     /// Writes expiring keys for twenty minutes; disk use, memory and scan time must stay level.
     Churn,
+    /// Compiles each crate alone, and runs its example project against its package.
+    Crates,
     /// Installs the Debian package and runs the image, in a private root directory; needs root.
     Packages,
     /// Compiles the image's programs from the files that .dockerignore admits; needs buildah.
@@ -101,6 +103,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
             Part::Tests => tests,
             Part::Backup => backup::run,
             Part::Churn => churn::run,
+            Part::Crates => crates,
             Part::Packages => packages::run,
             Part::DockerContext => docker_context::run,
             Part::Install => install::run,
@@ -109,6 +112,12 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
         crate::step(name.get_name(), || run(&context))?;
     }
     Ok(())
+}
+
+fn crates(context: &Context<'_>) -> Result<()> {
+    features::check(context.root, &[])?;
+    let programs = context.args.new_programs.clone();
+    examples::check(context.root, &examples::Args { programs, ..Default::default() })
 }
 
 fn tests(context: &Context<'_>) -> Result<()> {

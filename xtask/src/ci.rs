@@ -6,7 +6,7 @@ use std::process::{Child, Command};
 use anyhow::{Context, Result, ensure};
 use tempfile::NamedTempFile;
 
-use crate::{api, cargo, columns, crates, examples, features, layers, links, purity, step};
+use crate::{api, cargo, columns, crates, layers, links, purity, step};
 
 /// The one selection that clippy and all tests use. Another would compile the libraries again.
 const EVERYTHING: [&str; 3] = ["--workspace", "--all-features", "--locked"];
@@ -38,9 +38,8 @@ pub(crate) fn run(root: &Path) -> Result<()> {
         let arguments = ["doc", "--workspace", "--no-deps", "--locked", &features];
         cargo(root, &arguments, &[("RUSTDOCFLAGS", "-D warnings")])
     })?;
-    // After the docs, whose checked dependencies they reuse.
+    // After the docs, whose checked dependencies it reuses.
     step("api", || api::check(root, None))?;
-    step("features", || features::check(root, &[]))?;
     let skip_log = NamedTempFile::new()?;
     let run = |command: &mut Command| cargo::run(command.env("TESTS_SKIP_LOG", skip_log.path()));
     step("default tests", || run(&mut tests(root)?))?;
@@ -53,10 +52,6 @@ pub(crate) fn run(root: &Path) -> Result<()> {
         run(command.args(NOT_IN_CI).arg("--skip=long::"))
     })?;
     step("long tests", || run(ignored_tests(root)?.args(["long::", &one_thread_per_cpu()])))?;
-    step("examples", || {
-        let programs = Some(programs(root)?);
-        examples::check(root, &examples::Args { programs, ..Default::default() })
-    })?;
     step("simulations", || simulating.finish())?;
     let skipped = std::fs::read_to_string(skip_log.path())?;
     let count = skipped.lines().count();

@@ -50,7 +50,7 @@ struct Args {
 #[derive(Debug, Subcommand)]
 enum Task {
     /// Run all CI checks: format, layers, purity, columns, links, crates, clippy, docs, API,
-    /// features, tests and examples.
+    /// tests and simulations.
     Ci,
     /// Check the dependency layers between and inside crates, deprecated uses, and folder sizes.
     Layers,
