@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use kvorum_node::*;
+use kvorum_node::{ClientResponse::Failed, *};
 use kvorum_ring::{Partitions, Replication};
 
 fn main() {
@@ -28,9 +28,7 @@ fn main() {
     shard.step(at(Duration::ZERO), ShardInput::Client { from, request }, &mut effects);
 
     // `ShardEffect::Load` gets no answer, so only the timers are left.
-    let failed = |effect: &ShardEffect| {
-        matches!(effect, ShardEffect::Reply { response: ClientResponse::Failed { .. }, .. })
-    };
+    let failed = |effect: &_| matches!(effect, ShardEffect::Reply { response: Failed(_), .. });
     while let Some(due) = shard.next_timeout() {
         shard.step(at(due), ShardInput::Timeout, &mut effects);
         if effects.iter().any(failed) {
