@@ -106,6 +106,9 @@ pub struct Checked {
     pub note: &'static str,
 }
 
+/// A read from [`Engine::snapshot_get`].
+pub type SnapshotGet = Box<dyn FnOnce() -> Result<Option<Record>, StoreError> + Send>;
+
 /// A storage engine. Implemented by `lsm`, `sled` and `memory`.
 pub trait Engine: Send + Sync {
     /// Reads a record without blocking on disk I/O.
@@ -113,6 +116,12 @@ pub trait Engine: Send + Sync {
 
     /// Announces calls of [`Engine::try_get`] for these stored keys. It is only a hint.
     fn prefetch(&self, _keys: &[&[u8]]) {}
+
+    /// Prepares a read that may block, and that will show no batch submitted from now on. `None` if
+    /// the engine has no snapshots.
+    fn snapshot_get(&self, _key: &StoredKey) -> Option<SnapshotGet> {
+        None
+    }
 
     /// Reads a record. May block.
     ///

@@ -36,7 +36,7 @@ use self::hot::HotRecords;
 use super::{
     Batch, Checked, Completions, Damage, Durability, Engine, Figure, Opening, Submitted, TryGet,
 };
-use crate::{FailureCause, Shares, bounds, keyspace_range};
+use crate::{FailureCause, Shares, SnapshotGet, bounds, keyspace_range};
 
 /// The maximum time between log syncs with durability `interval`.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
@@ -276,6 +276,22 @@ impl Engine for LsmEngine {
             value.map(|value| record(key.as_bytes(), value)).transpose()
         };
         if is_cached(key) { self.hot.fill(key, read) } else { read() }
+    }
+
+    fn snapshot_get(&self, key: &StoredKey) -> Option<SnapshotGet> {
+        self.count_cached_blocks();
+        let key = key.clone();
+        let hot = Arc::clone(&self.hot);
+        let reports = Arc::clone(&self.reports);
+        // A fill has to start before its snapshot.
+        let stripe_count = hot.start_fill(&key);
+        let snapshot = self.db.snapshot();
+        Some(Box::new(move || {
+            let value = snapshot.get(key.as_bytes()).map_err(|error| reports.error(&error))?;
+            let found = value.map(|value| record(key.as_bytes(), value)).transpose()?;
+            hot.finish_fill(&key, found.as_ref().filter(|_| is_cached(&key)), stripe_count);
+            Ok(found)
+        }))
     }
 
     fn scan(&self, range: &KeyRange, limit_bytes: u32) -> Result<Page, StoreError> {

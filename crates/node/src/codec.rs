@@ -17,6 +17,7 @@ use kvorum_vclock::{Dot, Timestamp};
 use kvorum_wire::internal::v1;
 use v1::frame::Message as Wire;
 
+use crate::message::batch;
 use crate::{
     ActorId, BadRecord, BadStoredKey, Body, ClientResponse, Digest, HINTS_KEYSPACE, KeptHint,
     KeyRange, NodeId, Op, Outline, PeerMessage, PeerShard, Record, RequestError, RowVersion, Rows,
@@ -87,8 +88,19 @@ pub fn is_request(frame: &v1::Frame) -> bool {
                 | Wire::StrongKey(_)
                 | Wire::Checkpoint(_)
                 | Wire::Command(_)
+                | Wire::Batch(_)
         )
     )
+}
+
+/// The stored keys whose records the receiver of a frame is likely to read.
+pub fn keys_to_load(frame: &v1::Frame) -> impl Iterator<Item = &[u8]> {
+    let (key, packed) = match &frame.message {
+        Some(Wire::Write(write)) => (Some(&write.stored_key[..]), &[][..]),
+        Some(Wire::Batch(requests)) => (None, &requests[..]),
+        _ => (None, &[][..]),
+    };
+    key.into_iter().chain(batch::entries(packed).map(|entry| entry.key))
 }
 
 fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
@@ -181,6 +193,10 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
             request: Some(strong::key_request_to_wire(request)),
         }),
         Body::StrongReply { reply, .. } => Wire::StrongReply(strong::reply_to_wire(reply)),
+        Body::Batch { requests, .. } => Wire::Batch(requests),
+        Body::BatchReply { acknowledged, others, .. } => {
+            Wire::BatchReply(v1::BatchReply { acknowledged, others })
+        }
         Body::Checkpoint { partition, message } => Wire::Checkpoint(v1::Checkpoint {
             partition: partition.0.into(),
             message: message.to_bytes().into(),
@@ -298,6 +314,10 @@ fn decode(frame: v1::Frame) -> Result<Body, BadFrame> {
         Wire::Outcome(outcome) => {
             let response = ClientResponse::Outcome(command::outcome_from_wire(*outcome)?);
             Body::ForwardReply { op, response }
+        }
+        Wire::Batch(requests) => Body::Batch { op, requests },
+        Wire::BatchReply(v1::BatchReply { acknowledged, others }) => {
+            Body::BatchReply { op, acknowledged, others }
         }
         Wire::LeftMs(_) => return Err(BadFrame("it has only a send time".to_owned())),
     })

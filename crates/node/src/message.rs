@@ -1,5 +1,6 @@
 //! Messages between the shards of different nodes.
 
+pub(crate) mod batch;
 mod control;
 pub(crate) mod strong;
 
@@ -11,7 +12,7 @@ use kvorum_vclock::{Dot, Timestamp};
 use crate::strong::{Outcome, Update};
 use crate::{
     ActorId, ClientRequest, ClientResponse, KeptHint, KeyRange, KeyspaceId, NodeId, Op, Outline,
-    PeerShard, Record, RequestError, StoredKey, View,
+    PeerShard, Record, RequestError, ShardIndex, StoredKey, View,
 };
 pub use control::{ControlBody, ControlMessage, VoteAnswer, VoteRequest};
 use strong::{KeyRequest, Leadership, Reply};
@@ -57,10 +58,42 @@ impl PeerMessage {
     }
 
     /// The partition whose shard must receive the message; `None` for responses, which name their
-    /// shard.
+    /// shard, and for [batches](Self::batch_shards).
     #[must_use]
     pub fn partition(&self, view: &View) -> Option<PartitionId> {
         self.0.partition(view)
+    }
+
+    /// For a batch of requests, which of a node's `shards` must each receive a copy. Empty for all
+    /// other messages.
+    #[must_use]
+    pub fn batch_shards(&self, shards: usize) -> Vec<ShardIndex> {
+        let Body::Batch { requests, .. } = &*self.0 else { return Vec::new() };
+        let mut owners = Vec::new();
+        for entry in batch::entries(requests) {
+            let owner = ShardIndex((usize::from(entry.partition.0) % shards) as u16);
+            if !owners.contains(&owner) {
+                owners.push(owner);
+            }
+        }
+        owners
+    }
+
+    /// The requests of a batch, or its packed responses. Only for simulations.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unbatched(&self) -> Vec<Self> {
+        match &*self.0 {
+            Body::Batch { op, requests } => (0..)
+                .zip(batch::entries(requests))
+                .filter_map(|(position, entry)| entry.unpack(requests, op.request_at(position)))
+                .map(Self::new)
+                .collect(),
+            Body::BatchReply { op, others, .. } => {
+                batch::responses(*op, others).map(Self::new).collect()
+            }
+            _ => Vec::new(),
+        }
     }
 
     /// The client request that this message forwards. Only for simulations.
@@ -220,6 +253,15 @@ pub(crate) enum Body {
     StrongReply { op: Op, reply: Reply },
     /// A step of a garbage collection checkpoint. No operation awaits a response.
     Checkpoint { partition: PartitionId, message: kvorum_checkpoint::Message },
+    /// Requests of one kind. Each is checked and answered as if it had come alone.
+    Batch { op: Op, requests: Bytes },
+    /// The responses to a batch that have become ready together.
+    BatchReply {
+        op: Op,
+        /// The positions of the requests that need no more than an acknowledgement, as bits.
+        acknowledged: u64,
+        others: Bytes,
+    },
 }
 
 /// A 128-bit digest of a record or a page of records.
@@ -276,6 +318,7 @@ macro_rules! response {
             | Body::FetchReply { op: $op, .. }
             | Body::ForwardReply { op: $op, .. }
             | Body::StrongReply { op: $op, .. }
+            | Body::BatchReply { op: $op, .. }
             | Body::Refused { op: $op, .. }
             | Body::ReplicaSetChanged { op: $op }
     };
@@ -288,7 +331,8 @@ enum Subject<'a> {
     Range(&'a KeyRange),
     Partition(PartitionId),
     Request(&'a ClientRequest),
-    Response,
+    /// A response, or a batch.
+    Nothing,
 }
 
 impl Body {
@@ -317,6 +361,7 @@ impl Body {
             | Self::Forward { op, .. }
             | Self::Leadership { op, .. }
             | Self::StrongKey { op, .. }
+            | Self::Batch { op, .. }
             | response!(op) => *op,
             Self::Checkpoint { .. } => Op::UNNAMED,
         }
@@ -334,6 +379,7 @@ impl Body {
             | Self::Leadership { .. }
             | Self::StrongKey { .. }
             | Self::Checkpoint { .. }
+            | Self::Batch { .. }
             | Self::Forward { .. } => true,
             Self::Read { .. }
             | Self::ReadHints { .. }
@@ -356,7 +402,7 @@ impl Body {
             | Self::Leadership { partition, .. }
             | Self::Checkpoint { partition, .. } => Subject::Partition(*partition),
             Self::Forward { request, .. } => Subject::Request(request),
-            response!(_) => Subject::Response,
+            Self::Batch { .. } | response!(_) => Subject::Nothing,
         }
     }
 
@@ -366,7 +412,7 @@ impl Body {
             Subject::Range(range) => range.place().map(|(_, partition)| partition),
             Subject::Partition(partition) => Some(partition),
             Subject::Request(request) => request.partition(view),
-            Subject::Response => None,
+            Subject::Nothing => None,
         }
     }
 
@@ -380,7 +426,7 @@ impl Body {
         match self.subject() {
             Subject::Key(key) => Some(key.keyspace()),
             Subject::Range(range) => range.place().map(|(id, _)| id),
-            Subject::Partition(_) | Subject::Request(_) | Subject::Response => None,
+            Subject::Partition(_) | Subject::Request(_) | Subject::Nothing => None,
         }
     }
 
@@ -389,7 +435,7 @@ impl Body {
         match self.subject() {
             Subject::Key(key) => self.is_request() && key.keyspace() != crate::HINTS_KEYSPACE,
             Subject::Request(_) => true,
-            Subject::Range(_) | Subject::Partition(_) | Subject::Response => false,
+            Subject::Range(_) | Subject::Partition(_) | Subject::Nothing => false,
         }
     }
 
@@ -411,6 +457,7 @@ impl Body {
             | Self::Forward { .. }
             | Self::Leadership { .. }
             | Self::Checkpoint { .. }
+            | Self::Batch { .. }
             | response!(_) => {}
         }
     }
@@ -442,6 +489,9 @@ impl Body {
                 rows.iter().map(|(key, record)| row_weight(key, record)).sum()
             }
             Self::Scan { range, .. } => range.start.len(),
+            Self::Batch { requests: packed, .. } | Self::BatchReply { others: packed, .. } => {
+                packed.len()
+            }
             Self::Forward { request, .. } => {
                 use crate::ClientOperation::{Command, Delete, Get, Put, Scan, Why};
                 match &request.operation {

@@ -1,6 +1,11 @@
 //! Operations in flight, by slot and generation: a completion that arrives after its operation has
 //! ended finds the slot's generation changed and is ignored.
 
+use crate::message::batch::MAX_REQUESTS;
+
+/// Marks the slots that name a batch and a position in it. No operation's slot is nearly as high.
+const BATCHED: u32 = 1 << 30;
+
 /// Identifies one operation of one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Op {
@@ -13,6 +18,22 @@ pub struct Op {
 impl Op {
     /// A placeholder for an operation that has no id yet.
     pub(crate) const UNNAMED: Self = Self { slot: u32::MAX, generation: 0 };
+
+    /// The id of the batch that has this key in the slab of batches.
+    pub(crate) fn to_batch(self) -> Self {
+        Self { slot: BATCHED | self.slot << u8::BITS, ..self }
+    }
+
+    /// The id of a request in this batch. That of the first is the batch's own.
+    pub(crate) fn request_at(self, position: u8) -> Self {
+        Self { slot: self.slot | u32::from(position), ..self }
+    }
+
+    /// For a request in a batch: the batch's key in its slab, and the request's position.
+    pub(crate) fn in_batch(self) -> Option<(Self, u8)> {
+        let key = Self { slot: (self.slot & !BATCHED) >> u8::BITS, ..self };
+        (self.slot / BATCHED == 1).then_some((key, self.slot as u8 % MAX_REQUESTS))
+    }
 
     /// Packs the slot and generation into one word for the wire.
     #[must_use]

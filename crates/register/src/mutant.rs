@@ -66,6 +66,10 @@ pub enum Mutant {
     StalledDiskLeads,
     /// Timeouts ignore the measured round trips.
     FixedTimeouts,
+    /// A replica confirms a deposed leader's term for a read.
+    ReadAnyTerm,
+    /// A leader reads its own record although it has abandoned the proposal.
+    ReadAbandoned,
 }
 
 impl Mutant {
@@ -100,6 +104,8 @@ impl Mutant {
         Self::UnconfirmedClock,
         Self::StalledDiskLeads,
         Self::FixedTimeouts,
+        Self::ReadAnyTerm,
+        Self::ReadAbandoned,
     ];
 
     /// The group as a replica with this mutant sees it.

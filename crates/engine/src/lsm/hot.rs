@@ -140,14 +140,21 @@ impl HotRecords {
         key: &StoredKey,
         read: impl FnOnce() -> Result<Option<Record>, E>,
     ) -> Result<Option<Record>, E> {
-        let stripe_count = self.stripe(key).load(Ordering::Acquire);
-        let record = read()?;
-        if let Some(record) = &record {
+        let stripe_count = self.start_fill(key);
+        read().inspect(|record| self.finish_fill(key, record.as_ref(), stripe_count))
+    }
+
+    /// The count of a key's stripe, which must be taken before the store is read.
+    pub(super) fn start_fill(&self, key: &StoredKey) -> u64 {
+        self.stripe(key).load(Ordering::Acquire)
+    }
+
+    pub(super) fn finish_fill(&self, key: &StoredKey, record: Option<&Record>, stripe_count: u64) {
+        if let Some(record) = record {
             // Copy the key: it may be a slice of a whole message, which the cache must not pin.
             let key = Bytes::copy_from_slice(key.as_bytes());
             self.entries.insert(key, Entry { record: record.clone(), stripe_count });
         }
-        Ok(record)
     }
 
     /// Invalidates these stripes. Call after the new versions are visible in the store, and before

@@ -39,6 +39,7 @@ pub(super) fn key_request_to_wire(request: KeyRequest) -> v1::strong_key::Reques
     use v1::strong_key::Request as Wire;
     match request {
         KeyRequest::Prepare(term) => Wire::Prepare(encoded(|out| term.encode(out))),
+        KeyRequest::Confirm(term) => Wire::Confirm(encoded(|out| term.encode(out))),
         KeyRequest::Vote => Wire::Vote(v1::Nothing {}),
         KeyRequest::Accept(record) => Wire::Accept(record.as_bytes().clone()),
     }
@@ -50,6 +51,7 @@ pub(super) fn key_request_from_wire(
     use v1::strong_key::Request as Wire;
     Ok(match request {
         Wire::Prepare(term) => KeyRequest::Prepare(term_from_wire(&term)?),
+        Wire::Confirm(term) => KeyRequest::Confirm(term_from_wire(&term)?),
         Wire::Vote(_) => KeyRequest::Vote,
         Wire::Accept(record) => KeyRequest::Accept(strong_record(record)?),
     })

@@ -42,6 +42,8 @@ pub(crate) fn encode(body: Body) -> Body {
                 KeyRequest::Prepare(term) => wrap(5, |out| term.encode(out)),
                 KeyRequest::Vote => wrap(6, |_| {}),
                 KeyRequest::Accept(record) => record,
+                // It is never sent to older peers, which would reject this.
+                KeyRequest::Confirm(_) => wrap(u8::MAX, |_| {}),
             };
             Body::repeated_write(op, key, record)
         }

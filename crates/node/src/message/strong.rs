@@ -28,6 +28,9 @@ pub(crate) enum KeyRequest {
     Vote,
     /// Proposes a record. It is acknowledged like any write, or gets a [`Reply::Refused`].
     Accept(Record),
+    /// Asks whether no later term is promised. Only the key's storage id and partition count. The
+    /// response is a `ReadSame`, or a [`Reply::Refused`].
+    Confirm(Term),
 }
 
 #[derive(Clone, Debug, PartialEq)]

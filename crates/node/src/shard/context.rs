@@ -1,6 +1,7 @@
 //! The lowest layer: the time, this shard's identity, its view of the cluster and its limits, and
 //! the way out for effects. It knows nothing of stored data.
 
+mod batches;
 pub(crate) mod clock;
 mod deadlines;
 pub(crate) mod errors;
@@ -17,6 +18,7 @@ use kvorum_register::Place;
 use kvorum_ring::PartitionId;
 
 use crate::data::record::Pruned;
+use crate::message::batch::BATCH_PROTOCOL;
 use crate::message::strong::Reply;
 use crate::strong::StrongMutant;
 use crate::{
@@ -24,6 +26,7 @@ use crate::{
     PeerShard, Phases, Record, Replica, Report, RequestError, RequestPhase, RowVersion,
     ShardEffect, ShardOptions, StoredKey, TraceEvent, View,
 };
+use batches::Batches;
 use clock::Clock;
 use deadlines::Deadlines;
 use peers::Peers;
@@ -53,6 +56,7 @@ pub(crate) struct Context {
     disposition: Disposition,
     tickets: Tickets,
     local: Queue<Local>,
+    batches: Batches,
     out: Vec<ShardEffect>,
 }
 
@@ -120,6 +124,7 @@ impl Context {
             me: PeerShard { node: view.me, shard: config.index },
             clock: Clock::new(config.actor, config.max_drift_ms, config.seed),
             random: config.seed,
+            batches: Batches::new(config.seed),
             peers: Peers::new(config.hedge_after),
             options,
             view,
@@ -181,6 +186,19 @@ impl Context {
 
     pub(crate) fn peers_mut(&mut self) -> &mut Peers {
         &mut self.peers
+    }
+
+    pub(crate) fn batches(&self) -> &Batches {
+        &self.batches
+    }
+
+    pub(crate) fn batches_mut(&mut self) -> &mut Batches {
+        &mut self.batches
+    }
+
+    /// Whether requests are sent in batches.
+    pub(crate) fn is_batching(&self) -> bool {
+        self.options.batches && self.view.protocol() >= BATCH_PROTOCOL
     }
 
     pub(crate) fn phases(&mut self) -> &mut Phases {
@@ -278,7 +296,9 @@ impl Context {
     /// Sends a response.
     pub(crate) fn send(&mut self, to: PeerShard, message: Body) {
         debug_assert!(!message.is_request());
-        self.route(to, RowVersion::default(), Duration::MAX, message);
+        if !(self.options.batches && self.batches.add_response(to, &message)) {
+            self.route(to, RowVersion::default(), Duration::MAX, message);
+        }
     }
 
     pub(crate) fn reply(&mut self, requester: Requester, reply: Reply) {
@@ -291,6 +311,23 @@ impl Context {
     pub(crate) fn ask(&mut self, node: NodeId, row: RowVersion, until: Duration, message: Body) {
         let to = PeerShard { node, shard: self.me.shard };
         self.route(to, row, until, message);
+    }
+
+    /// Like [`Self::ask`], for a request about a key of `partition`, which may join a batch.
+    pub(crate) fn ask_batched(
+        &mut self,
+        (node, row): (NodeId, RowVersion),
+        partition: PartitionId,
+        until: Duration,
+        message: Body,
+    ) {
+        let to = PeerShard { node, shard: self.me.shard };
+        if !(self.is_batching()
+            && to != self.me
+            && self.batches.add_request(to, (partition, row), until, &message))
+        {
+            self.route(to, row, until, message);
+        }
     }
 
     fn route(&mut self, to: PeerShard, row: RowVersion, until: Duration, message: Body) {

@@ -21,7 +21,10 @@ use crate::shard::leader::probe::suspect;
 use crate::shard::operation::Task;
 use crate::shard::store::StoreEvent;
 use crate::shard::{leader, repair};
-use crate::{Catalog, ClientResponse, Now, Op, Shard, ShardEffect, ShardInput, StoreError, View};
+use crate::{
+    Catalog, ClientResponse, Lane, Now, Op, PeerMessage, RowVersion, Shard, ShardEffect,
+    ShardInput, StoreError, View,
+};
 use operations::{BaseLoad, Parts, Pending};
 
 impl Shard {
@@ -29,10 +32,32 @@ impl Shard {
     pub fn step(&mut self, now: Now, input: ShardInput, out: &mut impl Extend<ShardEffect>) {
         self.parts.cx.set_time(now);
         self.on_input(input);
+        self.run_all_queued();
+        out.extend(self.parts.cx.effects());
+    }
+
+    /// Whether messages wait for [`Self::flush`].
+    #[must_use]
+    pub fn needs_flush(&self) -> bool {
+        self.parts.cx.batches().needs_flush()
+    }
+
+    /// Sends the [batches](crate::ShardOptions::batches) that have been collected. Call it whenever
+    /// no further input is ready.
+    pub fn flush(&mut self, out: &mut impl Extend<ShardEffect>) {
+        let batches = self.parts.cx.batches_mut();
+        batches.sweep(|op| self.ops.get(op).is_some());
+        batches.flush(|to, until, message| {
+            let row = RowVersion::default();
+            let message = PeerMessage::new(message);
+            out.extend([ShardEffect::Send { to, lane: Lane::Requests, row, until, message }]);
+        });
+    }
+
+    fn run_all_queued(&mut self) {
         while let Some(ticket) = self.parts.cx.tickets().call() {
             self.run_queued(ticket);
         }
-        out.extend(self.parts.cx.effects());
     }
 
     fn on_input(&mut self, input: ShardInput) {
@@ -42,7 +67,7 @@ impl Shard {
             // The request has expired.
             ShardInput::Peer { until, .. } if until <= cx.now().elapsed => {}
             ShardInput::Peer { from, row, until, message } => {
-                self.peer(from, row, until, message.0);
+                self.peer(from, row, until, message.into_body());
             }
             ShardInput::Loaded { op, result } => match self.ops.get(op) {
                 Some(Pending::BaseLoad(_)) => self.base_loaded(op, result),
@@ -53,6 +78,10 @@ impl Shard {
                 self.adopt_in_background();
             }
             ShardInput::Loading { op } => dispatch!(self, op, on_slow_read()),
+            ShardInput::LoadingSnapshot { op } => {
+                dispatch!(self, op, on_slow_read());
+                self.overwrite_unread(op);
+            }
             ShardInput::Scanned { op, result } => dispatch!(self, op, on_scanned(result)),
             ShardInput::RangesDeleted { op, result } => {
                 dispatch!(self, op, on_ranges_deleted(result));
@@ -64,7 +93,12 @@ impl Shard {
             ShardInput::Unsent { to, op } => {
                 cx.report_failed(to);
                 suspect(&mut self.parts.leader(), to);
-                dispatch!(self, op, on_no_response(to, NoResponse::Unsent));
+                match op.in_batch() {
+                    Some((batch, _)) => self.for_waiters(batch, u64::MAX, |shard, _, op| {
+                        dispatch!(shard, op, on_no_response(to, NoResponse::Unsent));
+                    }),
+                    None => dispatch!(self, op, on_no_response(to, NoResponse::Unsent)),
+                }
             }
             ShardInput::PeerLost(node) => self.peer_lost(node),
             ShardInput::Repair { run } => self.repair.everything(&mut self.parts.repair(), run),

@@ -107,6 +107,12 @@ pub enum ShardInput {
         /// The operation that requested the load.
         op: Op,
     },
+    /// Like [`Self::Loading`], and the result will show none of the appends from now on. A write
+    /// that replaces the record then need not wait for it.
+    LoadingSnapshot {
+        /// The operation that requested the load.
+        op: Op,
+    },
     /// A [`ShardEffect::Scan`] has completed.
     Scanned {
         /// The operation that requested the scan.
@@ -422,12 +428,21 @@ pub struct ShardOptions {
     /// The function that evaluates [`Update::Call`](crate::strong::Update::Call). All nodes must
     /// use the same one.
     pub evaluator: Option<Evaluator>,
+    /// Whether messages to a peer are collected in batches, which the caller must then
+    /// [flush](crate::Shard::flush). Off by default. A shard serves batches either way.
+    pub batches: bool,
 }
 
 impl ShardOptions {
     /// The default options.
     #[must_use]
     pub fn new(config: ShardConfig) -> Self {
-        Self { config, version_cache_bytes: 1 << 20, range_deletes: true, evaluator: None }
+        Self {
+            config,
+            version_cache_bytes: 1 << 20,
+            range_deletes: true,
+            evaluator: None,
+            batches: false,
+        }
     }
 }

@@ -6,6 +6,7 @@ use core::fmt::Debug;
 use core::panic::{RefUnwindSafe, UnwindSafe};
 
 use bytes::Bytes;
+use kvorum_vclock::Timestamp;
 
 use crate::shard::context::queue::{Queue, Ticket};
 use crate::shard::context::{Context, NoResponse};
@@ -155,6 +156,9 @@ pub(crate) trait InFlight<L: Layer>:
         _stored: Result<Option<Record>, StoreError>,
     ) {
     }
+
+    /// Called instead, for a `Waiter::Overwrite`, with a timestamp that the base does not exceed.
+    fn on_base_bound(&mut self, _env: &mut LayerEnv<'_, L>, _bound: Timestamp) {}
 
     /// Called when the operation's write has become durable, or has failed.
     fn on_stored(&mut self, _env: &mut LayerEnv<'_, L>, _result: Result<(), StoreError>) {}

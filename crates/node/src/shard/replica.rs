@@ -19,8 +19,8 @@ use crate::shard::store::overlay::{Merged, Missed};
 use crate::shard::store::versions::CachedVersion;
 use crate::shard::store::write::TOO_OLD;
 use crate::{
-    ActorId, Body, Digest, FailureKind, HINTS_KEYSPACE, KeyRange, Mode, NodeId, Op, Page, Record,
-    Replica, Report, ShardEffect, StoreError, StoredKey,
+    ActorId, Body, Digest, FailureKind, HINTS_KEYSPACE, KeyRange, LogSeq, Mode, NodeId, Op, Page,
+    Record, Replica, Report, ShardEffect, StoreError, StoredKey,
 };
 use acceptor::Voter;
 
@@ -157,6 +157,7 @@ pub(crate) struct ReplicaRead {
     pub(crate) known: Option<Digest>,
     /// The coordinator's deadline.
     pub(crate) until: Duration,
+    pub(crate) settled_at: Option<LogSeq>,
 }
 
 impl InFlight<Serving> for ReplicaRead {
@@ -192,6 +193,8 @@ impl InFlight<Serving> for ReplicaRead {
     fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
         match found {
             Ok(record) => {
+                let before = (self.requester.row, self.settled_at);
+                env.store.cache_loaded(env.cx, before, &self.key, record.as_ref());
                 let record =
                     record.and_then(|record| env.store.readable(env.cx, &self.key, record));
                 respond_to_read(env.cx, self.requester, record, self.known);

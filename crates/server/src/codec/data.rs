@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-pub(crate) use kvorum_node::codec::is_request;
 use kvorum_node::codec::{BadFrame, shard_of};
+pub(crate) use kvorum_node::codec::{is_request, keys_to_load};
 use kvorum_node::{PeerMessage, RowVersion, ShardIndex};
 use kvorum_wire::internal::v1;
 use v1::frame::Message as Wire;
@@ -41,14 +41,4 @@ pub(crate) fn receive(frame: v1::Frame) -> Result<Received, BadFrame> {
 pub(crate) fn leaving(since_open: Duration) -> v1::Frame {
     let left_ms = u64::try_from(since_open.as_millis()).unwrap_or(u64::MAX);
     v1::Frame { message: Some(Wire::LeftMs(left_ms)), ..Default::default() }
-}
-
-/// The stored key whose record the receiver of a frame is likely to read.
-pub(crate) fn key_to_load(frame: &v1::Frame) -> Option<&[u8]> {
-    match &frame.message {
-        Some(Wire::Write(write)) => Some(&write.stored_key),
-        Some(Wire::Read(read)) => Some(&read.stored_key),
-        Some(Wire::StrongKey(request)) => Some(&request.stored_key),
-        _ => None,
-    }
 }

@@ -249,7 +249,7 @@ impl PeerService {
         });
         let deliver = move |(message, arrived): (v1::Frames, Instant)| {
             shard_loop::with(|shard_loop| {
-                shard_loop.prefetch(message.frames.iter().filter_map(codec::data::key_to_load));
+                shard_loop.prefetch(message.frames.iter().flat_map(codec::data::keys_to_load));
                 let frames = message.frames.into_iter().map(codec::data::receive);
                 shard_loop.peer_frames(from, &mut transit, frames, arrived);
                 if transit.is_always_late() {

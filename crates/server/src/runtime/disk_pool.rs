@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kvorum_engine::SnapshotGet;
 use kvorum_node::{KeyRange, Op, ShardInput, StoreError, StoredKey};
 
 use crate::engine::Engine;
@@ -26,6 +27,7 @@ pub(crate) struct Job {
 
 pub(crate) enum Work {
     Get(StoredKey),
+    SnapshotGet(SnapshotGet),
     Scan(KeyRange, u32),
     DropRanges(Vec<KeyRange>),
 }
@@ -74,11 +76,11 @@ impl DiskPool {
     }
 
     pub(crate) fn submit(&self, job: Job) {
-        if matches!(job.work, Work::Get(_)) {
+        if matches!(job.work, Work::Get(_) | Work::SnapshotGet(_)) {
             self.progress.reads.start(self.clock.elapsed());
         }
         let queue = match job.work {
-            Work::Get(_) | Work::Scan(..) => &self.reads,
+            Work::Get(_) | Work::SnapshotGet(_) | Work::Scan(..) => &self.reads,
             Work::DropRanges(_) => &self.deletes,
         };
         queue.jobs().0.push_back(job);
@@ -124,13 +126,14 @@ fn serve(engine: &dyn Engine, clock: Clock, queue: &Queue, progress: &DiskProgre
         };
         let Job { op, work, until, to } = job;
         let input = match work {
-            Work::Get(_) if until <= clock.now().elapsed => {
+            Work::Get(_) | Work::SnapshotGet(_) if until <= clock.now().elapsed => {
                 ShardInput::Loaded { op, result: Err(StoreError::TooLate) }
             }
             Work::Scan(..) if until <= clock.now().elapsed => {
                 ShardInput::Scanned { op, result: Err(StoreError::TooLate) }
             }
             Work::Get(key) => ShardInput::Loaded { op, result: engine.get(&key) },
+            Work::SnapshotGet(get) => ShardInput::Loaded { op, result: get() },
             Work::Scan(range, limit_bytes) => {
                 ShardInput::Scanned { op, result: engine.scan(&range, limit_bytes) }
             }

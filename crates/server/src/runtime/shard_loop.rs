@@ -81,6 +81,8 @@ pub(crate) struct ShardLoop {
     /// When the timer task wakes next. `rearm` notifies it of an earlier time.
     armed: Option<Duration>,
     rearm: Arc<Notify>,
+    /// Wakes the task that sends the shard's batches, after all connections that are ready.
+    flush: Arc<Notify>,
 }
 
 /// Runs `f` with this thread's loop.
@@ -103,6 +105,7 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
     let me = PeerShard { node: shared.me, shard: index };
     let peers = Peers::new(me, clock, shared.credentials.clone(), shared.protocols.clone());
     let sessions = Sessions::new(index, shared.usage.recorder(index.0.into()));
+    let flush = Arc::new(Notify::new());
     let this = ShardLoop {
         index,
         shard,
@@ -116,6 +119,7 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
         draining: false,
         armed: None,
         rearm: Arc::clone(&rearm),
+        flush: Arc::clone(&flush),
     };
     CURRENT.set(Some(this));
     with(|this| {
@@ -126,6 +130,12 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
         loop {
             let mail = mailbox.take().await;
             with(|this| this.read(mail));
+        }
+    });
+    tokio::spawn(async move {
+        loop {
+            flush.notified().await;
+            with(ShardLoop::flush_and_end_turn);
         }
     });
     tokio::spawn(submit_batches(changed, disk_space));
@@ -236,13 +246,13 @@ impl ShardLoop {
             }
             self.work(now);
         }
-        self.end_turn();
+        self.flush_and_end_turn();
     }
 
     /// Runs one complete turn.
     fn run(&mut self) {
         self.work(self.shared.clock.now());
-        self.end_turn();
+        self.flush_and_end_turn();
     }
 
     /// Delivers queued inputs to the shard until none is left. With many inputs, call this after
@@ -291,8 +301,14 @@ impl ShardLoop {
                             self.inputs.push_back(ShardInput::Loaded { op, result: Err(error) });
                         }
                         TryGet::WouldBlock => {
-                            self.inputs.push_back(ShardInput::Loading { op });
-                            self.use_disk(op, Work::Get(key), until);
+                            let (input, work) = match self.shared.engine.snapshot_get(&key) {
+                                Some(get) => {
+                                    (ShardInput::LoadingSnapshot { op }, Work::SnapshotGet(get))
+                                }
+                                None => (ShardInput::Loading { op }, Work::Get(key)),
+                            };
+                            self.inputs.push_back(input);
+                            self.use_disk(op, work, until);
                         }
                     }
                 }
@@ -351,8 +367,22 @@ impl ShardLoop {
         self.inputs.push_back(ShardInput::Durable(seq));
     }
 
+    fn flush_and_end_turn(&mut self) {
+        while self.shard.needs_flush() {
+            self.shard.flush(&mut self.effects);
+            self.perform();
+            if !self.inputs.is_empty() {
+                self.work(self.shared.clock.now());
+            }
+        }
+        self.end_turn();
+    }
+
     /// Ends a turn by posting its mail, in one batch per thread.
     pub(crate) fn end_turn(&mut self) {
+        if self.shard.needs_flush() {
+            self.flush.notify_one();
+        }
         for (shard, mail) in std::mem::take(&mut self.mail) {
             self.shared.mailboxes[usize::from(shard.0)].post(mail);
         }

@@ -507,6 +507,7 @@ fn start_threads(
     let version_bytes = crate::memory::Shares::of(config.memory).version_bytes() as usize;
     let start = |index: ShardIndex| {
         let mut options = ShardOptions::new(process.shard_config(index, config.shards, limits)?);
+        options.batches = true;
         options.version_cache_bytes = version_bytes / config.shards;
         options.evaluator = Some(crate::frontend::redis::evaluate);
         let shard = Shard::with_options(options, Arc::clone(first_view));

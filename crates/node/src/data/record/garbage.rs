@@ -57,7 +57,10 @@ impl Record {
 
     /// Whether the record contains the tombstone of a delete, as opposed to an expired value.
     pub(crate) fn has_tombstone(&self) -> bool {
-        self.versions().any(|it| it.value.is_none() && it.expires_at_ms.is_none())
+        if !self.is_causal() {
+            return self.body()[1] == TOMBSTONE;
+        }
+        self.versions().any(|version| version.value.is_none() && version.expires_at_ms.is_none())
     }
 
     /// Whether the record contains this version, or one that supersedes it.

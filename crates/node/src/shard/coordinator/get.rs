@@ -28,7 +28,8 @@ use crate::{
     RequestError, RequestPhase, StoreError, StoredKey, TraceEvent,
 };
 
-/// Records up to this size are transferred instead of compared by digest.
+/// Records up to this size are transferred instead of compared by digest. In a batch, `lww`
+/// records are always compared: their digests need no hash, and their values need not be loaded.
 const SMALL: usize = 64;
 
 #[derive(Debug)]
@@ -231,13 +232,17 @@ impl Get {
 
     fn ask(&mut self, cx: &mut Context, replica: usize) {
         let known = match &self.own {
-            Own::Known(Some(record)) if record.as_bytes().len() > SMALL => Some(record.digest()),
+            Own::Known(Some(record))
+                if record.as_bytes().len() > SMALL || cx.is_batching() && !record.is_causal() =>
+            {
+                Some(record.digest())
+            }
             _ => None,
         };
-        let (node, row) = self.reading.preference.address(replica);
+        let to = self.reading.preference.address(replica);
         let (op, key) = (self.op, self.key.clone());
         let message = Body::Read { op, key, known, fallback_for: None };
-        cx.ask(node, row, self.reading.deadline, message);
+        cx.ask_batched(to, self.key.partition(), self.reading.deadline, message);
     }
 
     /// Queries the replicas whose requests were waiting for the local digest, with or without it.

@@ -1,7 +1,7 @@
 //! Coordinates a put or delete.
 //!
-//! 1. Read the stored record, unless the overlay has it or its version is cached. The operation
-//!    waits for nothing else.
+//! 1. Read the stored record, unless the overlay has it or its version is cached. If the read needs
+//!    the disk, an `lww` write usually goes ahead (`store/trees/overwrites.rs`).
 //! 2. Mint a version above it, and send the record to the local WAL and the other replicas
 //!    concurrently (`spread.rs`).
 //! 3. Each replica responds with its newest version once the record is durable (`votes.rs`). If one
@@ -179,7 +179,10 @@ impl Put {
         {
             return self.write_above(env, Some(&stored.placeholder()));
         }
-        let waiter = || Waiter::Operation(self.op);
+        let waiter = || match self.intent.mode {
+            Mode::Lww => Waiter::Overwrite(self.op),
+            Mode::Causal => Waiter::Operation(self.op),
+        };
         if let Some((stored, _)) = env.store.newest_or_wait(env.cx, &self.intent.key, waiter, false)
         {
             self.write_above(env, stored.as_ref());
@@ -388,6 +391,11 @@ impl InFlight<Coordinator> for Put {
             }
             _ => {}
         }
+    }
+
+    fn on_base_bound(&mut self, env: &mut Env<'_>, bound: Timestamp) {
+        self.above = self.above.max(Some(bound));
+        self.on_base_record(env, Ok(None));
     }
 
     /// Handles the result of the local write.

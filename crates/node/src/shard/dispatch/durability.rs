@@ -88,6 +88,27 @@ impl Shard {
         self.spawn(Pending::BaseLoad(load));
     }
 
+    /// Lets a write go ahead of the slow load of its base record, if it is certain to replace that.
+    pub(super) fn overwrite_unread(&mut self, load: Op) {
+        let Some(Pending::BaseLoad(BaseLoad { key, reads_marks: false, .. })) = self.ops.get(load)
+        else {
+            return;
+        };
+        let key = key.clone();
+        let Some(bound) = self.parts.store.overwritten_bound(&self.parts.cx, &key) else { return };
+        for waiter in self.parts.store.overlay_mut().loaded(&key) {
+            match waiter {
+                Waiter::Overwrite(op) => dispatch!(self, op, on_base_bound(bound)),
+                waiter => self.resume_waiter(Ok((None, None)), &key, waiter),
+            }
+        }
+        if self.parts.store.overlay().newest(&key).is_some() {
+            self.parts.store.trees_mut().replaced_unread(load, &key);
+        } else {
+            self.ops.remove(load);
+        }
+    }
+
     /// Resumes the waiters of a base record in arrival order. Merging into a corrupt record is not
     /// allowed, because it may hide an acknowledged version.
     pub(super) fn base_loaded(&mut self, op: Op, found: Result<Option<Record>, StoreError>) {
@@ -100,6 +121,9 @@ impl Shard {
         }
         let Some(Pending::BaseLoad(load)) = self.ops.remove(op) else { return };
 
+        if self.parts.store.on_overwritten_loaded(&self.parts.cx, op, &load.key, &found) {
+            return;
+        }
         let failure = self.parts.store.log().failure().cloned();
         let is_deleted = self.parts.store.range_deletes().covers(&load.key);
         let failure = failure.or(is_deleted.then_some(StoreError::TooLate));
@@ -125,7 +149,7 @@ impl Shard {
     ) {
         let Parts { cx, store, .. } = &mut self.parts;
         match (waiter, newest) {
-            (Waiter::Operation(op), newest) => {
+            (Waiter::Operation(op) | Waiter::Overwrite(op), newest) => {
                 let stored = newest.map(|(record, _)| record);
                 dispatch!(self, op, on_base_record(stored));
             }

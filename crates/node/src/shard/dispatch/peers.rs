@@ -13,12 +13,13 @@
 
 use core::time::Duration;
 
+use bytes::Bytes;
 use kvorum_ring::PartitionId;
 
 use super::operations::{Parts, Pending};
 use crate::compat::peer::decode_request;
-use crate::message::response;
 use crate::message::strong::Leadership;
+use crate::message::{batch, response};
 use crate::shard::context::errors::shorten_timeout;
 use crate::shard::context::{Context, NoResponse, Origin, Requester};
 use crate::shard::leader::election::on_leadership;
@@ -29,7 +30,7 @@ use crate::shard::replica::acceptor::{Needs, can_serve, on_key_request};
 use crate::shard::replica::{ReplicaRead, ReplicaScan, Serving};
 use crate::shard::{hints, repair, replica};
 use crate::strong::StrongMutant;
-use crate::{Body, FailureKind, NodeId, PeerShard, RequestError, RowVersion, Shard};
+use crate::{Body, FailureKind, NodeId, Op, PeerShard, RequestError, RowVersion, Shard};
 
 /// Limits on parked requests: their number, total size and waiting time.
 const MAX_PARKED: usize = 1024;
@@ -43,7 +44,7 @@ pub(crate) struct Parked {
     coordinator: PeerShard,
     row: RowVersion,
     until: Duration,
-    message: Box<Body>,
+    message: Body,
 }
 
 impl Shard {
@@ -53,15 +54,16 @@ impl Shard {
         from: PeerShard,
         row: RowVersion,
         until: Duration,
-        message: Box<Body>,
+        message: Body,
     ) {
         if message.is_load() {
             self.parts.cx.count_request();
         }
-        let coordinator = match *message {
+        let coordinator = match message {
+            Body::Batch { op, requests } => return self.receive_batch(from, op, &requests, until),
             Body::Relayed { coordinator, .. } => coordinator,
             _ if message.is_request() => from,
-            _ => return self.receive(from, until, *message),
+            _ => return self.receive_response(from.node, message),
         };
         if let Err(failure) = self.admit_peer() {
             return self.parts.cx.send(coordinator, Body::Refused { op: message.op(), failure });
@@ -69,7 +71,7 @@ impl Shard {
         if let Some(message) =
             self.check_replica_set_version((from, coordinator), row, until, message)
         {
-            self.receive(from, until, *message);
+            self.receive(from, until, message);
         }
     }
 
@@ -121,7 +123,8 @@ impl Shard {
                 env.cx.send(from, Body::ReadSame { op });
             }
             Body::Read { key, known, .. } => {
-                self.serve(ReplicaRead { requester, key, known, until });
+                let settled_at = env.store.settled_at(&key);
+                self.serve(ReplicaRead { requester, key, known, until, settled_at });
             }
             Body::ReadHints { key, .. } => {
                 self.serve(hints::HintLookup::new(&self.parts.cx, requester, &key, until));
@@ -154,15 +157,71 @@ impl Shard {
             Body::Checkpoint { partition, message } => {
                 env.store.on_checkpoint_message(env.cx, from.node, partition, message);
             }
-            Body::Refused { op, failure } => {
-                dispatch!(self, op, on_no_response(from.node, NoResponse::Rejected(failure)));
+            Body::Batch { .. } => unreachable!("a batch is unpacked before its checks"),
+            response!(_) => self.receive_response(from.node, message),
+        }
+    }
+
+    /// Handles the requests of a batch that belong to this shard, and have not expired.
+    fn receive_batch(&mut self, from: PeerShard, batch: Op, packed: &Bytes, latest: Duration) {
+        for (position, entry) in (0..).zip(batch::entries(packed)) {
+            let cx = &mut self.parts.cx;
+            let until = entry.until(packed, latest);
+            if !cx.owns(entry.partition) || until <= cx.now().elapsed {
+                continue;
             }
-            Body::ReplicaSetChanged { op } => {
-                env.cx.report_newer_replica_set(from.node);
-                dispatch!(self, op, on_newer_replica_set(from.node));
+            let op = batch.request_at(position);
+            if let Some(request) = entry.unpack(packed, op) {
+                self.peer(from, entry.row, until, request);
+                self.run_all_queued();
+            } else {
+                let requester = Requester { shard: from, op, row: entry.row };
+                cx.reject_request(requester, FailureKind::Rejected, "cannot decode the request");
             }
-            #[expect(unreachable_patterns, reason = "it includes the two responses above")]
-            response!(op) => dispatch!(self, op, on_response(from.node, message)),
+        }
+    }
+
+    fn receive_response(&mut self, from: NodeId, response: Body) {
+        let op = response.op();
+        let Some((batch, position)) = op.in_batch() else {
+            return self.deliver_response(op, from, response);
+        };
+        let Body::BatchReply { acknowledged, others, .. } = response else {
+            return self.for_waiters(batch, 1 << position, |shard, _, op| {
+                shard.deliver_response(op, from, response.clone());
+            });
+        };
+        self.for_waiters(batch, acknowledged, |shard, kind, op| {
+            shard.deliver_response(op, from, kind.acknowledgement(op));
+        });
+        for response in batch::responses(op, &others) {
+            self.receive_response(from, response);
+        }
+    }
+
+    /// Ends the wait of the operations at these positions of a batch, one after the other.
+    pub(super) fn for_waiters(
+        &mut self,
+        batch: Op,
+        positions: u64,
+        notify: impl Fn(&mut Self, batch::Kind, Op),
+    ) {
+        while let Some((kind, op)) = self.parts.cx.batches_mut().take_waiter(batch, positions) {
+            notify(self, kind, op);
+            self.run_all_queued();
+        }
+    }
+
+    fn deliver_response(&mut self, op: Op, from: NodeId, response: Body) {
+        match response {
+            Body::Refused { failure, .. } => {
+                dispatch!(self, op, on_no_response(from, NoResponse::Rejected(failure)));
+            }
+            Body::ReplicaSetChanged { .. } => {
+                self.parts.cx.report_newer_replica_set(from);
+                dispatch!(self, op, on_newer_replica_set(from));
+            }
+            _ => dispatch!(self, op, on_response(from, response)),
         }
     }
 
@@ -194,10 +253,10 @@ impl Shard {
         (from, coordinator): (PeerShard, PeerShard),
         row: RowVersion,
         until: Duration,
-        mut message: Box<Body>,
-    ) -> Option<Box<Body>> {
+        mut message: Body,
+    ) -> Option<Body> {
         let cx = &mut self.parts.cx;
-        let partition = match &*message {
+        let partition = match &message {
             // The coordinator of a forwarded request uses its own view.
             Body::Forward { .. } => None,
             message => message.partition(cx.view()),

@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use kvorum_register::{Effect, Message, Replica};
+use kvorum_register::{Ballot, Effect, Message, Replica};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
@@ -30,6 +30,8 @@ pub(super) struct Partition {
     pub(super) confirmed: Vec<KeyspaceId>,
     /// The version of the newest evicted receipt that this node no longer has in memory.
     pub(super) forgotten_receipt: Timestamp,
+    /// The highest proposal for which this node has stopped waiting. It may be uncommitted.
+    pub(super) abandoned: Ballot,
     /// Whether a tombstone on some replica waits for a checkpoint.
     needs_checkpoint: bool,
     checkpoint_at: Option<Duration>,
@@ -58,6 +60,7 @@ pub(crate) fn open_partition(env: &mut Env<'_>, partition: PartitionId) {
         queues: BTreeMap::new(),
         confirmed: Vec::new(),
         forgotten_receipt: Timestamp::MIN,
+        abandoned: Ballot::ZERO,
         needs_checkpoint: false,
         checkpoint_at: None,
         resent_at: Duration::ZERO,

@@ -1,12 +1,16 @@
 //! Serves a get on any complete replica, in one round trip and without a leader: if a quorum votes
 //! for this replica's record, that record is the committed one. Otherwise the leader decides.
+//!
+//! A leader that has caught up knows which of its records are committed. It only asks whether its
+//! term is still current, once for all reads of a partition that leave together.
 
 use core::time::Duration;
 
-use kvorum_register::{Ballot, Group, Place, Places};
+use kvorum_register::{Ballot, Group, Place, Places, Term};
 
 use super::conditions::{allowance, is_stalled};
 use super::election::has_quorum_up;
+use super::partitions::call_register;
 use super::probe::{probe, responds};
 use super::route::Route;
 use super::{Call, Env, Leader};
@@ -32,6 +36,8 @@ const GIVE_UP_AFTER: Duration = Duration::from_millis(500);
 pub(crate) struct Read {
     call: Call,
     poll: Option<Poll>,
+    /// Whether the leader's record has turned out to need votes.
+    needs_votes: bool,
 }
 
 #[derive(Debug)]
@@ -40,6 +46,8 @@ struct Poll {
     key: StoredKey,
     group: Group,
     voter: Voter,
+    /// This node's term, if the others confirm that instead of voting.
+    term: Option<Term>,
     started_at: Duration,
     /// The replicas that were asked, by place.
     asked: Vec<(Place, NodeId)>,
@@ -52,17 +60,22 @@ struct Poll {
 
 impl Read {
     pub(super) fn new(call: Call) -> Self {
-        Self { call, poll: None }
+        Self { call, poll: None, needs_votes: false }
     }
 
     fn count(&mut self, env: &mut Env<'_>, place: Place, vote: Vote) {
         let Some(poll) = &mut self.poll else { return };
         match vote {
             Vote::For(ballot) if *poll.ballot.get_or_insert(ballot) == ballot => {
-                poll.agreed = poll.agreed.with(place);
+                self.agree(env, place);
             }
-            _ => return self.ask_leader(env),
+            _ => self.ask_leader(env),
         }
+    }
+
+    fn agree(&mut self, env: &mut Env<'_>, place: Place) {
+        let Some(poll) = &mut self.poll else { return };
+        poll.agreed = poll.agreed.with(place);
         let Some(own) = poll.own.take_if(|_| poll.group.is_quorum(poll.agreed)) else { return };
         let found = own.filter(|record| !record.has_tombstone());
         // A value is gone only once the leader has committed its end.
@@ -82,6 +95,23 @@ impl Read {
         env.spawn(Route::new(call, env.cx.now().elapsed));
         env.cx.end();
     }
+}
+
+/// This node's term, if it leads, has caught up, and is not writing the key.
+fn quiet_term(env: &Env<'_>, key: &StoredKey) -> Option<Term> {
+    let register = env.store.register(key.partition())?;
+    let state = env.state.partitions.get(key.partition())?;
+    register.term().filter(|_| register.is_up_to_date(None) && !state.queues.contains_key(key))
+}
+
+/// Whether the leader of `term` knows that the record for which it votes is committed.
+fn is_committed(env: &Env<'_>, poll: &Poll, term: Term, vote: Vote) -> bool {
+    let Vote::For(ballot) = vote else { return false };
+    let state = env.state.partitions.get(poll.key.partition());
+    let is_finished = state.is_some_and(|state| ballot > state.abandoned)
+        || env.cx.omits(StrongMutant::ReadAbandoned);
+    quiet_term(env, &poll.key) == Some(term)
+        && (ballot <= poll.voter.floor() || ballot.term == term && is_finished)
 }
 
 /// The counts of a quorum, for the client.
@@ -108,9 +138,18 @@ impl Poll {
             let Some((place, replica)) = best else { return };
             asked = asked.with(place);
             self.asked.push((place, replica.id));
-            let message =
-                Body::StrongKey { op: self.op, key: self.key.clone(), request: KeyRequest::Vote };
-            env.cx.ask(replica.id, env.cx.view().row_version(partition), until, message);
+            let row = env.cx.view().row_version(partition);
+            let op = self.op;
+            if let Some(term) = self.term {
+                // Without the key and the deadline, the requests of a partition's reads are equal.
+                let key = StoredKey::new(self.key.keyspace(), partition, &[0]);
+                let message = Body::StrongKey { op, key, request: KeyRequest::Confirm(term) };
+                env.cx.ask_batched((replica.id, row), partition, Duration::MAX, message);
+            } else {
+                let message =
+                    Body::StrongKey { op, key: self.key.clone(), request: KeyRequest::Vote };
+                env.cx.ask_batched((replica.id, row), partition, until, message);
+            }
         }
     }
 
@@ -139,6 +178,7 @@ impl InFlight<Leader> for Read {
             key: key.clone(),
             group,
             voter: Voter::new(env.cx, env.store, (storage_id, partition)),
+            term: quiet_term(env, &key).filter(|_| env.cx.is_batching() && !self.needs_votes),
             started_at: now,
             asked: Vec::new(),
             ballot: None,
@@ -164,6 +204,10 @@ impl InFlight<Leader> for Read {
         };
         env.cx.trace(Some(self.call.origin), TraceEvent::Read, env.cx.me().node);
         let vote = poll.voter.vote(env.cx, env.store, record.as_ref());
+        if poll.term.is_some_and(|term| !is_committed(env, poll, term, vote)) {
+            self.needs_votes = true;
+            return env.cx.restart();
+        }
         let me = poll.group.me;
         poll.own = Some(record);
         self.count(env, me.expect("only a replica reads from votes"), vote);
@@ -171,13 +215,22 @@ impl InFlight<Leader> for Read {
 
     fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, response: Body) {
         let Some(poll) = &self.poll else { return };
-        if let (Some(place), Some(Reply::Vote(vote))) =
-            (poll.place_of(from), strong_reply(response))
-        {
-            let took = env.cx.now().elapsed.saturating_sub(poll.started_at);
-            env.cx.peers_mut().latency_of(from).sample(took);
-            env.cx.trace(Some(self.call.origin), TraceEvent::Answered, from);
-            self.count(env, place, vote);
+        let Some(place) = poll.place_of(from) else { return };
+        let took = env.cx.now().elapsed.saturating_sub(poll.started_at);
+        env.cx.peers_mut().latency_of(from).sample(took);
+        env.cx.trace(Some(self.call.origin), TraceEvent::Answered, from);
+        match (poll.term, response) {
+            (Some(_), Body::ReadSame { .. }) => self.agree(env, place),
+            (_, response) => match strong_reply(response) {
+                Some(Reply::Vote(vote)) => self.count(env, place, vote),
+                Some(Reply::Refused(term)) => {
+                    call_register(env, self.call.partition, |register, out| {
+                        register.promise(term, out)
+                    });
+                    self.ask_leader(env);
+                }
+                _ => {}
+            },
         }
     }
 

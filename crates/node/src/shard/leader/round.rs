@@ -166,13 +166,20 @@ impl Round {
             && env.cx.view().catalog.by_storage_id(self.key.keyspace()).is_some()
     }
 
+    /// Ends the poll in progress, and returns its proposal, if it has one.
+    fn abandon_poll(&mut self, env: &mut Env<'_>) -> Option<Ballot> {
+        let Stage::Accepting(record) = self.poll.take()?.stage else { return None };
+        let proposal = record.ballot()?;
+        if let Some(state) = env.state.partitions.get_mut(self.key.partition()) {
+            state.abandoned = state.abandoned.max(proposal);
+        }
+        Some(proposal)
+    }
+
     /// Ends the round, and hands all commands back. With a `failure`, this node cannot run them.
     fn end(&mut self, env: &mut Env<'_>, failure: Option<&RequestError>) {
         let not_run = || failure.cloned().map_or(JobResult::NotRun, JobResult::Declined);
-        let proposal = match self.poll.take().map(|poll| poll.stage) {
-            Some(Stage::Accepting(record)) => record.ballot(),
-            _ => None,
-        };
+        let proposal = self.abandon_poll(env);
         for (job, Evaluated { result, is_change }) in self.batch.drain(..) {
             let result = match (proposal, result) {
                 (Some(proposal), Ok(outcome)) if is_change => {
@@ -307,7 +314,7 @@ impl Round {
         let message = Body::StrongKey { op: self.op, key: self.key.clone(), request };
         let row = cx.view().row_version(self.key.partition());
         for node in self.awaited(cx).collect::<Vec<_>>() {
-            cx.ask(node, row, Duration::MAX, message.clone());
+            cx.ask_batched((node, row), self.key.partition(), Duration::MAX, message.clone());
         }
     }
 
@@ -339,6 +346,7 @@ impl Round {
             confirm_truncation(env, &self.key);
         }
         let replicas = counted(&group, poll.agreed);
+        self.poll = None;
         for (job, Evaluated { result, .. }) in self.batch.drain(..) {
             let result = result.map(|outcome| Outcome { replicas, ..outcome });
             notify_job(env, &job, JobResult::Done(result));
@@ -371,7 +379,7 @@ impl InFlight<Leader> for Round {
     /// Starts the next batch. Each poll has its own id, so that late responses are ignored.
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
-        self.poll = None;
+        self.abandon_poll(env);
         let is_leading = self.is_leading(env);
         match queue_of(env, &self.key) {
             Some(queue) if is_leading && !queue.jobs.is_empty() => queue.round = op,

@@ -303,7 +303,8 @@ impl InFlight<Leader> for Route {
                     ClientRequest::new(keyspace, timeout, ClientOperation::Command(command));
                 let message = Body::Forward { op, request: Box::new(request) };
                 env.cx.trace(Some(origin), TraceEvent::HandedOn, node);
-                env.cx.ask(node, env.cx.view().row_version(partition), deadline, message);
+                let row = env.cx.view().row_version(partition);
+                env.cx.ask_batched((node, row), partition, deadline, message);
                 // The sender may have given up on that node already.
                 if hops > 0 && attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some()) {
                     probe(env, node, partition);

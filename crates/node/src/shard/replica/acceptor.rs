@@ -17,7 +17,9 @@ use crate::shard::store::rules::Change;
 use crate::shard::store::versions::CachedVersion;
 use crate::strong::StrongMutant;
 use crate::strong::command::dot_of;
-use crate::{Body, FailureKind, KeyspaceId, Op, Page, Record, RowVersion, StoreError, StoredKey};
+use crate::{
+    Body, FailureKind, KeyspaceId, LogSeq, Op, Page, Record, RowVersion, StoreError, StoredKey,
+};
 
 /// A replica's state from before it reads records, against which they become votes.
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +38,10 @@ impl Voter {
     ) -> Self {
         let floor = store.register(partition).map_or(Ballot::ZERO, kvorum_register::Replica::floor);
         Self { storage_id, partition, row: cx.view().row_version(partition), floor }
+    }
+
+    pub(crate) fn floor(&self) -> Ballot {
+        self.floor
     }
 
     /// Whether the records are still this node's. After a move or a truncation they are deleted,
@@ -120,6 +126,14 @@ pub(crate) fn on_key_request(
     match request {
         KeyRequest::Prepare(term) => read_key(env, requester, key, Some(term), until),
         KeyRequest::Vote => read_key(env, requester, key, None, until),
+        KeyRequest::Confirm(term) => {
+            let promised = env.store.register(key.partition()).expect("it can vote").promised();
+            if promised <= term || env.cx.omits(StrongMutant::ReadAnyTerm) {
+                env.cx.send(requester.shard, Body::ReadSame { op: requester.op });
+            } else {
+                env.cx.reply(requester, Reply::Refused(promised));
+            }
+        }
         KeyRequest::Accept(record) => {
             env.store.change(env.cx, &key, Change::Accept(record), Merged::Reply(requester));
         }
@@ -141,7 +155,8 @@ fn read_key(
         let vote = voter.vote(env.cx, env.store, Some(&version.placeholder()));
         return env.cx.reply(requester, Reply::Vote(vote));
     }
-    env.spawn(KeyRead { op: Op::UNNAMED, requester, key, voter, term, until });
+    let settled_at = env.store.settled_at(&key);
+    env.spawn(KeyRead { op: Op::UNNAMED, requester, key, voter, term, until, settled_at });
 }
 
 /// Reads a key for a vote, or for a leader that has not caught up.
@@ -154,6 +169,7 @@ pub(crate) struct KeyRead {
     /// The term to promise first, if a leader asks.
     term: Option<Term>,
     until: Duration,
+    settled_at: Option<LogSeq>,
 }
 
 impl KeyRead {
@@ -202,6 +218,8 @@ impl InFlight<Serving> for KeyRead {
                 env.cx.reply(self.requester, Reply::Record(record));
             }
             Ok(record) => {
+                let before = (self.requester.row, self.settled_at);
+                env.store.cache_loaded(env.cx, before, &self.key, record.as_ref());
                 let vote = self.voter.vote(env.cx, env.store, record.as_ref());
                 env.cx.reply(self.requester, Reply::Vote(vote));
             }

@@ -32,6 +32,9 @@ pub(crate) struct Due {
 
 impl Garbage {
     pub(crate) fn of(record: &Record, grace: Duration) -> Option<Self> {
+        if record.single_value_expiry() == Some(None) {
+            return None;
+        }
         if record.is_strong() && !record.has_tombstone() {
             let due_ms = record.versions().next()?.expires_at_ms?;
             return Some(Self { due_ms, is_tombstone: false, is_strong_value: true });
@@ -133,11 +136,16 @@ impl Index {
         }
     }
 
-    pub(crate) fn remove(&mut self, key: &StoredKey, garbage: Garbage) {
-        if let Some(tally) = self.keyspaces.get_mut(&key.keyspace()) {
+    /// Stops counting garbage. If it stays listed, its purge finds nothing to do.
+    pub(crate) fn uncount(&mut self, keyspace: KeyspaceId, garbage: Garbage) {
+        if let Some(tally) = self.keyspaces.get_mut(&keyspace) {
             let count = tally.count(garbage);
             *count = count.saturating_sub(1);
         }
+    }
+
+    pub(crate) fn remove(&mut self, key: &StoredKey, garbage: Garbage) {
+        self.uncount(key.keyspace(), garbage);
         let list = self.list_of(garbage);
         if list.keys.remove(&(garbage.due_ms, key.clone())) {
             list.bytes -= weight(key);

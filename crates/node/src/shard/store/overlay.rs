@@ -13,6 +13,7 @@ use kvorum_vclock::{Dot, Timestamp};
 
 use super::log::AfterDurable;
 use super::rules::Change;
+use crate::message::batch::NONE_NEWER;
 use crate::shard::context::Requester;
 use crate::{ActorId, LogSeq, NodeId, Op, Record, StoredKey};
 
@@ -21,6 +22,8 @@ use crate::{ActorId, LogSeq, NodeId, Op, Record, StoredKey};
 pub(crate) enum Waiter {
     /// An operation to resume.
     Operation(Op),
+    /// The same, but a bound on the base's timestamp would be enough.
+    Overwrite(Op),
     /// A change to apply to the base.
     Merge { change: Change, then: Merged },
     /// A missed write to merge into the stored hint.
@@ -57,12 +60,12 @@ impl Merged {
         matches!(self, Self::Reply(requester) if requester.shard.node != me)
     }
 
-    pub(crate) fn when_durable(self, newest: Option<&Record>) -> AfterDurable {
+    /// `newest` is the version to report, if there is one.
+    pub(crate) fn when_durable(self, newest: Option<Dot<ActorId>>) -> AfterDurable {
         match self {
             Self::Notify(op) => AfterDurable::Stored(op),
             Self::Reply(requester) => {
-                let none = Dot { time: Timestamp::MIN, actor: ActorId(0) };
-                AfterDurable::Written { requester, newest: newest.map_or(none, Record::dot) }
+                AfterDurable::Written { requester, newest: newest.unwrap_or(NONE_NEWER) }
             }
             Self::NoReply => AfterDurable::Nothing,
         }
@@ -73,7 +76,7 @@ impl Waiter {
     /// The size of the waiting record, if it belongs to another coordinator's write.
     fn record_bytes(&self, me: NodeId) -> Option<usize> {
         let (record, then) = match self {
-            Self::Operation(_) => return None,
+            Self::Operation(_) | Self::Overwrite(_) => return None,
             Self::Merge { change, then } => (change.record()?, then),
             Self::Hint(missed) => (&missed.record, &missed.then),
         };
@@ -171,9 +174,13 @@ impl Overlay {
     /// Removes an operation that ended before its base record was loaded.
     pub(crate) fn forget_waiter(&mut self, key: &StoredKey, op: Op) {
         if let Some(Slot::Loading(waiters)) = self.slots.get_mut(key) {
-            waiters
-                .retain(|waiter| !matches!(waiter, Waiter::Operation(waiting) if *waiting == op));
+            waiters.retain(|waiter| !matches!(waiter, Waiter::Operation(its) | Waiter::Overwrite(its) if *its == op));
         }
+    }
+
+    /// Those who wait for a key's base record.
+    pub(crate) fn waiters(&self, key: &StoredKey) -> &[Waiter] {
+        if let Some(Slot::Loading(waiters)) = self.slots.get(key) { waiters } else { &[] }
     }
 
     /// Completes a load and returns its waiters in order.

@@ -178,7 +178,7 @@ impl Rules {
     }
 
     /// The common case, which needs no look at the versions.
-    fn is_recent(&self, record: &Record) -> bool {
+    pub(super) fn is_recent(&self, record: &Record) -> bool {
         !record.is_causal() && record.time().millis() > self.marks.closed
     }
 

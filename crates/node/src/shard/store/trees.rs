@@ -8,6 +8,7 @@
 //! Only the dots of a record's versions are hashed. Other differences between replicas that are in
 //! sync, such as expired values that one has already removed, are ignored.
 
+mod overwrites;
 mod slots;
 
 use core::time::Duration;
@@ -17,6 +18,7 @@ use kvorum_merkle::{Item, KeyHash, MAX_LEVEL, Secret, Tree};
 use kvorum_ring::PartitionId;
 
 use crate::{KeyspaceId, LogSeq, Page, Record, StoredKey, View};
+use overwrites::Overwrites;
 use slots::{Slot, Slots};
 
 /// Identifies a tree.
@@ -47,8 +49,9 @@ pub(crate) struct Trees {
     unread_from: Option<TreeName>,
     /// Trees whose data could not be read, with the time of the next attempt.
     unreadable: BTreeMap<TreeName, Duration>,
-    /// Trees that have outgrown their buckets.
-    crowded: BTreeSet<TreeName>,
+    overwrites: Overwrites,
+    /// Trees that have outgrown their buckets, or contain a replaced record that could not be read.
+    outdated: BTreeSet<TreeName>,
     /// Total size of all buckets. `finest` is the highest level that keeps it within the limit.
     bytes: usize,
     finest: u8,
@@ -84,7 +87,8 @@ impl Trees {
             searched: None,
             unread_from: None,
             unreadable: BTreeMap::new(),
-            crowded: BTreeSet::new(),
+            overwrites: Overwrites::default(),
+            outdated: BTreeSet::new(),
             bytes: 0,
             finest: FINEST,
         }
@@ -119,7 +123,8 @@ impl Trees {
         let is_known = |(id, partition): &TreeName| {
             view.catalog.by_storage_id(*id).is_some() && after.contains(partition)
         };
-        self.crowded.retain(is_known);
+        self.outdated.retain(is_known);
+        self.overwrites.discard(|name| !is_known(&name));
         for id in keyspaces() {
             self.slots.entry(id).or_default();
         }
@@ -191,6 +196,9 @@ impl Trees {
             return;
         };
         let item = record.map(|record| record.with_dots(|dots| secret.item(hash, dots)));
+        if let Some(record) = record {
+            self.overwrites.note(key, record);
+        }
         let name = (key.keyspace(), key.partition());
         let finest = self.finest;
         let tree = match self.slot(name) {
@@ -218,7 +226,7 @@ impl Trees {
             self.bytes += bytes;
         }
         if keys > (16 * BUCKET_KEYS) << (2 * level) && level < finest {
-            self.crowded.insert(name);
+            self.outdated.insert(name);
         }
         if self.bytes > self.limit_bytes {
             self.save_memory();
@@ -258,7 +266,7 @@ impl Trees {
             }
             self.unread_from = None;
         }
-        self.crowded.first().copied()
+        self.outdated.first().copied()
     }
 
     /// Starts a search for data in the keyspace if the tree's state is unknown, because many
@@ -291,7 +299,8 @@ impl Trees {
     /// Starts or resumes building a tree. Returns true if no page has been read yet, in which case
     /// earlier appends must become durable first.
     pub(crate) fn begin(&mut self, name: TreeName) -> bool {
-        self.crowded.remove(&name);
+        self.outdated.remove(&name);
+        self.overwrites.discard(|other| other == name);
         let finest = self.finest;
         let index = self.index(name.1);
         let Some(slots) = self.slots.get_mut(&name.0) else { return false };
@@ -309,6 +318,7 @@ impl Trees {
 
     /// Discards a tree whose data cannot be read, and retries at `again`.
     pub(crate) fn give_up(&mut self, name: TreeName, again: Duration) {
+        self.overwrites.discard(|other| other == name);
         let index = self.index(name.1);
         if let Some(slots) = self.slots.get_mut(&name.0) {
             slots.forget(index);
@@ -326,6 +336,7 @@ impl Trees {
 
     /// Adds the next page to a tree. Appends up to `durable` were durable when it was read.
     pub(crate) fn read(&mut self, name: TreeName, page: &Page, durable: LogSeq) {
+        page.rows.iter().for_each(|(key, record)| self.overwrites.note(key, record));
         let rows: Vec<_> = page
             .rows
             .iter()

@@ -1,4 +1,4 @@
-//! Remembers the versions of recently written values, so that most overwrites, digest reads and
+//! Remembers the versions of recently used values, so that most overwrites, digest reads and
 //! votes need no stored record.
 //!
 //! A write needs the stored record's version, to issue a higher one and to update the Merkle tree
@@ -18,11 +18,12 @@ use kvorum_register::{Ballot, Term};
 use kvorum_vclock::{Dot, Timestamp};
 
 use super::Store;
+use super::marks::State;
 use super::rules::Change;
 use crate::data::record::History;
 use crate::shard::context::Context;
 use crate::strong::update::{self, PLAIN};
-use crate::{ActorId, HINTS_KEYSPACE, Record, StoredKey};
+use crate::{ActorId, HINTS_KEYSPACE, LogSeq, Record, RowVersion, StoredKey};
 
 /// A [`KeyId`] and an encoded [`CachedVersion`]: one CPU cache line.
 type Entry = [u64; 8];
@@ -232,6 +233,29 @@ impl Store {
         }
         stored_keys.retain(|key| versions.get(key).is_none());
         stored_keys
+    }
+
+    /// The last append, unless a load of `key` that starts now could miss a change.
+    pub(crate) fn settled_at(&self, key: &StoredKey) -> Option<LogSeq> {
+        (!self.overlay.contains(key)).then(|| self.log.appended())
+    }
+
+    /// Caches the version of a loaded record, unless it may have changed. `row` and
+    /// [`settled_at`](Self::settled_at) are from before the load.
+    pub(crate) fn cache_loaded(
+        &mut self,
+        cx: &Context,
+        (row, settled_at): (RowVersion, Option<LogSeq>),
+        key: &StoredKey,
+        record: Option<&Record>,
+    ) {
+        if settled_at == Some(self.log.appended())
+            && cx.view().row_version(key.partition()) == row
+            && self.partitions.get(key.partition()).is_some_and(State::is_complete)
+            && !self.range_deletes.covers(key)
+        {
+            self.versions.appended(key, record);
+        }
     }
 
     /// The version of a key's value, if it is cached and durable.

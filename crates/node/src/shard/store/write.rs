@@ -2,6 +2,7 @@
 //! Merkle trees and the garbage index together.
 
 use kvorum_register::Ballot;
+use kvorum_vclock::Timestamp;
 
 use super::index::Garbage;
 use super::log::AfterDurable;
@@ -11,7 +12,9 @@ use super::trees::Contribution;
 use super::{Newest, Store, StoreEvent};
 use crate::shard::context::Context;
 use crate::strong::StrongMutant;
-use crate::{FailureKind, GcMutant, HINTS_KEYSPACE, Record, ShardEffect, StoredKey};
+use crate::{
+    FailureKind, GcMutant, HINTS_KEYSPACE, Op, Record, ShardEffect, StoreError, StoredKey,
+};
 
 /// The reason why a write from a closed period is rejected.
 pub(crate) const TOO_OLD: &str = "the write is older than the garbage collection grace period \
@@ -97,6 +100,43 @@ impl Store {
         }
     }
 
+    /// A bound on the timestamp of a record that is being loaded, if its only waiter is a write
+    /// that replaces any record up to there.
+    pub(crate) fn overwritten_bound(&self, cx: &Context, key: &StoredKey) -> Option<Timestamp> {
+        let bound = self.trees.bound(key)?;
+        let wins = match self.overlay.waiters(key) {
+            // Another key's wrong timestamp must not spread.
+            [Waiter::Overwrite(_)] => bound.millis() <= cx.now().unix_ms,
+            [Waiter::Merge { change: Change::Write(record), .. }] => {
+                !record.is_strong()
+                    && self.rules_for(cx, key).is_recent(record)
+                    && record.time() > bound
+            }
+            _ => false,
+        };
+        (wins && self.log.failure().is_none() && !self.range_deletes.covers(key)).then_some(bound)
+    }
+
+    /// Accounts for a record that was replaced while `op` loaded it. Returns false if it was not.
+    pub(crate) fn on_overwritten_loaded(
+        &mut self,
+        cx: &Context,
+        op: Op,
+        key: &StoredKey,
+        found: &Result<Option<Record>, StoreError>,
+    ) -> bool {
+        let is_replaced = self.trees.finish_unread(op, key, found);
+        if is_replaced
+            && let Ok(record) = found
+            && let Some(garbage) = self.garbage_in(cx, record.as_ref())
+            && let Some((index, _)) = self.index_mut(key.partition())
+        {
+            // Its listing may be that of its successor too.
+            index.uncount(key.keyspace(), garbage);
+        }
+        is_replaced
+    }
+
     /// Applies a change to a known base. The key is retained, so it must be detached.
     pub(crate) fn apply(
         &mut self,
@@ -133,6 +173,10 @@ impl Store {
         }
         let is_purge = matches!(change, Change::Purge);
         let is_mirror = matches!(change, Change::Mirror(_));
+        // A batch's response lists only the writes that have lost.
+        let is_batched =
+            matches!(then, Merged::Reply(requester) if requester.op.in_batch().is_some());
+        let written = change.record().filter(|_| is_batched).map(Record::dot);
         let (merged, pruned) = match rules.apply(newest.as_ref(), change) {
             Ok(applied) => applied,
             Err(rejection) => return self.reject_closed(cx, key, rejection, then),
@@ -144,7 +188,8 @@ impl Store {
         {
             self.raise(cx, StoreEvent::NotPurged { purge, key: key.clone(), record: kept.clone() });
         }
-        let then = then.when_durable(merged.as_ref());
+        let then =
+            then.when_durable(merged.as_ref().map(Record::dot).filter(|dot| Some(*dot) > written));
         if merged == newest {
             return match durable_at {
                 // The proposal may have raised the promise.

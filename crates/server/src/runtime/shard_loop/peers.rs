@@ -126,11 +126,21 @@ impl ShardLoop {
                 Ok(Received::Message(Unpacked { shard, row, timeout, message })) => {
                     let partition = message.partition(&view);
                     let by_key = message.is_request() || partition.is_some();
-                    let owner: ShardIndex = if by_key { self.owner(partition) } else { shard };
+                    let mut owner: ShardIndex = if by_key { self.owner(partition) } else { shard };
                     let until =
                         timeout.map_or(Duration::MAX, |timeout| left.saturating_add(timeout));
                     if timeout.is_some() {
                         transit.note(until, now.elapsed);
+                    }
+                    let shards = self.shared.mailboxes.len();
+                    if shards > 1
+                        && let [first, ref others @ ..] = message.batch_shards(shards)[..]
+                    {
+                        owner = first;
+                        for other in others {
+                            let message = message.clone();
+                            self.route(*other, ShardInput::Peer { from, row, until, message });
+                        }
                     }
                     self.route(owner, ShardInput::Peer { from, row, until, message });
                     self.work(now);
@@ -138,12 +148,15 @@ impl ShardLoop {
                 Err(bad) => tracing::warn!(peer = %view.name_of(from.node), "{bad}; it is ignored"),
             }
         }
-        self.end_turn();
+        self.flush_and_end_turn();
     }
 
     /// Handles a broken or failed connection. Queued frames are known to be unsent; sent ones may
     /// be lost.
     fn on_connection_lost(&mut self, node: NodeId, lane: Lane, unsent: Vec<Outgoing>) {
+        // The outbox is closed, so batches that are still open become known as unsent too.
+        self.shard.flush(&mut self.effects);
+        self.perform();
         let requests = unsent.iter().filter(|it| it.is_request());
         let ops = requests.map(|it| Op::from_bits(it.frame.op));
         self.inputs.extend(ops.map(|op| ShardInput::Unsent { to: node, op }));

@@ -389,7 +389,9 @@ impl ShardLoop {
         }
         let Ticket { from, reserved_at } = ticket;
         self.shard.phases().add(RequestPhase::Begin, now.elapsed.saturating_sub(reserved_at));
-        let owner = self.owner(request.partition(view));
+        // With one shard, hashing the key here would be wasted.
+        let has_choice = self.shared.mailboxes.len() > 1;
+        let owner = if has_choice { self.owner(request.partition(view)) } else { self.index };
         if owner == self.index {
             self.start_here(from, request, deadline, now.elapsed);
             self.work(now);

@@ -58,9 +58,9 @@ impl Get {
             }
             return can_store;
         }
-        let (node, row) = preference.address(replica);
+        let to = preference.address(replica);
         let message = Body::repeated_write(self.op, self.key.clone(), record);
-        env.cx.ask(node, row, Duration::MAX, message);
+        env.cx.ask_batched(to, preference.partition(), Duration::MAX, message);
         true
     }
 

@@ -57,11 +57,11 @@ impl Put {
                 (_, None) => env.store.merge(env.cx, key, record, Merged::Notify(self.op)),
             }
         } else {
-            let (node, row) = self.preference.address(replica);
+            let to = self.preference.address(replica);
             let relay = others.iter().map(|other| self.preference.replica(other).id).collect();
             let (op, key) = (self.op, key.clone());
             let message = Body::Write { op, key, record, minted, fallback_for: None, relay };
-            env.cx.ask(node, row, Duration::MAX, message);
+            env.cx.ask_batched(to, self.preference.partition(), Duration::MAX, message);
         }
     }
 

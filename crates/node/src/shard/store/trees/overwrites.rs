@@ -1,0 +1,86 @@
+//! Lets an `lww` write replace a record that is still being read from the disk.
+//!
+//! A complete tree has seen every record of its partition, so it can bound their timestamps. A write
+//! above the bound wins, whatever is stored. The replaced version then stays in the tree until the
+//! read ends, which can only cause a needless comparison.
+
+use core::hash::BuildHasher;
+use std::collections::BTreeMap;
+
+use foldhash::fast::FixedState;
+use kvorum_vclock::Timestamp;
+
+use super::{Slot, TreeName, Trees};
+use crate::{Op, Record, StoreError, StoredKey};
+
+/// So many that concurrent writes seldom share a bound.
+const BOUNDS: usize = 1 << 12;
+/// Further writes wait for their reads, so that they cannot outrun the disk.
+const MAX_READS: usize = 256;
+
+#[derive(Debug, Default)]
+pub(super) struct Overwrites {
+    /// The highest timestamps, by the hash of the key.
+    bounds: Vec<Timestamp>,
+    /// The reads of replaced records, with their trees unless those have been discarded.
+    reads: BTreeMap<Op, Option<TreeName>>,
+}
+
+impl Overwrites {
+    /// Raises a key's bound. The ids of retryable writes count until they may be dropped.
+    pub(super) fn note(&mut self, key: &StoredKey, record: &Record) {
+        if record.is_strong() || record.is_causal() {
+            return;
+        }
+        let ids_until = Timestamp::from_parts(record.retry_ids_until_ms().unwrap_or(0), u16::MAX);
+        self.bounds.resize(BOUNDS, Timestamp::MIN);
+        let bound = &mut self.bounds[index(key)];
+        *bound = record.time().max(ids_until).max(*bound);
+    }
+
+    pub(super) fn discard(&mut self, is_discarded: impl Fn(TreeName) -> bool) {
+        for name in self.reads.values_mut() {
+            name.take_if(|name| is_discarded(*name));
+        }
+    }
+}
+
+impl Trees {
+    /// A timestamp above which an `lww` write needs nothing of the key's stored record.
+    pub(crate) fn bound(&self, key: &StoredKey) -> Option<Timestamp> {
+        self.tree((key.keyspace(), key.partition()))
+            .filter(|_| self.overwrites.reads.len() < MAX_READS)?;
+        Some(self.overwrites.bounds.get(index(key)).copied().unwrap_or(Timestamp::MIN))
+    }
+
+    /// Notes that the record which `op` reads has been replaced, as if it were absent.
+    pub(crate) fn replaced_unread(&mut self, op: Op, key: &StoredKey) {
+        self.overwrites.reads.insert(op, Some((key.keyspace(), key.partition())));
+    }
+
+    /// Takes a replaced record out of its tree. Returns false if `op` has not read such a record.
+    pub(crate) fn finish_unread(
+        &mut self,
+        op: Op,
+        key: &StoredKey,
+        found: &Result<Option<Record>, StoreError>,
+    ) -> bool {
+        let Some(name) = self.overwrites.reads.remove(&op) else { return false };
+        match (name, found) {
+            (Some(name), Ok(Some(record))) => {
+                if let Some(item) = self.item(key, record)
+                    && let Some(Slot::Complete(tree)) = self.slot(name)
+                {
+                    tree.remove(item);
+                }
+            }
+            (Some(name), Err(_)) => drop(self.outdated.insert(name)),
+            _ => {}
+        }
+        true
+    }
+}
+
+fn index(key: &StoredKey) -> usize {
+    FixedState::default().hash_one(&key.as_bytes()[..]) as usize % BOUNDS
+}
