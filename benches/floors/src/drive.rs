@@ -1,6 +1,7 @@
-//! Closed-loop clients that talk to servers directly. Each has its own connection and one request
-//! in flight.
+//! Clients that talk to servers directly. Each has its own connection and at most one request in
+//! flight.
 
+use std::cell::Cell;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -9,6 +10,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow};
 use bytes::BytesMut;
 use hdrhistogram::Histogram;
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
+    timerfd_settime,
+};
+use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, LocalOptions};
@@ -66,7 +72,7 @@ pub(crate) struct Measured {
     pub(crate) server_cpu: Duration,
 }
 
-/// The measured period. Only operations that lie entirely within it count.
+/// The measured period. In a closed loop, only operations that lie entirely within it count.
 #[derive(Debug, Clone, Copy)]
 struct Window {
     begin: Instant,
@@ -74,19 +80,22 @@ struct Window {
 }
 
 /// Runs the load. Clients are assigned to `servers` round-robin. `processes` are the servers' PIDs,
-/// and `dialogue` creates each client's protocol from its number.
+/// and `dialogue` creates each client's protocol from its number. With a `rate` per second, the
+/// loop is open.
 pub(crate) fn drive<D: Dialogue>(
     load: &Load,
+    rate: Option<u32>,
     servers: &[SocketAddr],
     processes: &[u32],
     dialogue: impl Fn(usize) -> D,
 ) -> Result<Measured> {
     let runtime = Builder::new_current_thread().enable_all().build_local(LocalOptions::default());
-    runtime.context("cannot start")?.block_on(measure(load, servers, processes, dialogue))
+    runtime.context("cannot start")?.block_on(measure(load, rate, servers, processes, dialogue))
 }
 
 async fn measure<D: Dialogue>(
     load: &Load,
+    rate: Option<u32>,
     servers: &[SocketAddr],
     processes: &[u32],
     dialogue: impl Fn(usize) -> D,
@@ -100,9 +109,16 @@ async fn measure<D: Dialogue>(
     }
     let begin = Instant::now() + load.warm_up;
     let window = Window { begin, end: begin + load.duration };
+    let next_due = Rc::new(Cell::new(Instant::now()));
     let mut clients = JoinSet::new();
     for (number, connection) in connections.into_iter().enumerate() {
-        clients.spawn_local(work(connection, dialogue(number), window));
+        let dialogue = dialogue(number);
+        match rate {
+            Some(rate) => {
+                clients.spawn_local(open_loop(connection, dialogue, window, rate, next_due.clone()))
+            }
+            None => clients.spawn_local(closed_loop(connection, dialogue, window)),
+        };
     }
     sleep_until(window.begin.into()).await;
     let (own_before, servers_before, from) = (cpu::own(), cpu::of(processes)?, Instant::now());
@@ -124,7 +140,7 @@ async fn measure<D: Dialogue>(
     })
 }
 
-async fn work(
+async fn closed_loop(
     mut server: TcpStream,
     mut dialogue: impl Dialogue,
     window: Window,
@@ -133,13 +149,7 @@ async fn work(
     let mut received = BytesMut::with_capacity(RECEIVE_BYTES);
     let mut start = Instant::now();
     while start < window.end {
-        server.write_all(dialogue.ask()).await?;
-        while !dialogue.is_answered(&received)? {
-            if server.read_buf(&mut received).await? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
-        }
-        received.clear();
+        exchange(&mut server, &mut dialogue, &mut received).await?;
         let end = Instant::now();
         if window.begin <= start && end <= window.end {
             latencies
@@ -148,6 +158,50 @@ async fn work(
         start = end;
     }
     Ok(latencies)
+}
+
+/// Takes operations from a schedule that all clients share, and times them from when they are due.
+async fn open_loop(
+    mut server: TcpStream,
+    mut dialogue: impl Dialogue,
+    window: Window,
+    rate: u32,
+    next_due: Rc<Cell<Instant>>,
+) -> io::Result<Histogram<u64>> {
+    let mut latencies = histogram();
+    let mut received = BytesMut::with_capacity(RECEIVE_BYTES);
+    // Tokio's timers round up to milliseconds, which would count as latency.
+    let timer = AsyncFd::new(timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)?)?;
+    while next_due.get() < window.end {
+        let due = next_due.replace(next_due.get() + Duration::from_secs(1) / rate);
+        let wait = due.saturating_duration_since(Instant::now());
+        if !wait.is_zero() {
+            let it_value = Timespec::try_from(wait).map_err(io::Error::other)?;
+            let once = Itimerspec { it_interval: Timespec::default(), it_value };
+            timerfd_settime(timer.get_ref(), TimerfdTimerFlags::empty(), &once)?;
+            timer.readable().await?.clear_ready();
+        }
+        exchange(&mut server, &mut dialogue, &mut received).await?;
+        if window.begin <= due {
+            latencies.saturating_record(due.elapsed().as_nanos() as u64);
+        }
+    }
+    Ok(latencies)
+}
+
+async fn exchange(
+    server: &mut TcpStream,
+    dialogue: &mut impl Dialogue,
+    received: &mut BytesMut,
+) -> io::Result<()> {
+    server.write_all(dialogue.ask()).await?;
+    while !dialogue.is_answered(received)? {
+        if server.read_buf(received).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+    received.clear();
+    Ok(())
 }
 
 fn histogram() -> Histogram<u64> {

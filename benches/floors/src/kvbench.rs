@@ -104,6 +104,25 @@ impl Kvbench {
         Ok(())
     }
 
+    /// Runs an open loop with one connection per client. It ends by count, because `--duration`
+    /// would omit the operations that still queue at the end.
+    pub(crate) fn open_loop(
+        &self,
+        endpoints: &str,
+        load: &Load,
+        workload: Workload,
+        rate: u32,
+    ) -> Result<Report> {
+        let file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
+        let ops = (load.duration * rate).as_secs();
+        let mut command = self.command("run", endpoints, load.value_size);
+        command.args(["--workload", workload.name(), "--distribution", "uniform"]);
+        command.args(["--clients", &load.clients.to_string(), "--own-connections"]);
+        command.args(["--rate", &rate.to_string(), "--ops", &ops.to_string()]);
+        output(command.args(["--warm-up", &millis(load.warm_up), "--report"]).arg(file.path()))?;
+        read(file.path())
+    }
+
     fn command(&self, name: &str, endpoints: &str, value_size: u16) -> Command {
         let mut command = Command::new(&self.program);
         command.args([name, "-e", endpoints, "--records", &self.records.to_string()]);

@@ -56,9 +56,24 @@ impl Redis {
 
     /// Writes to random keys, with one connection per client.
     pub(crate) fn put(&self, load: &Load, records: u64) -> Result<Report> {
+        self.run(load, records, Workload::Put, None)
+    }
+
+    /// Like [`Self::put`], for either workload. With a `rate` per second, the loop is open.
+    pub(crate) fn run(
+        &self,
+        load: &Load,
+        records: u64,
+        workload: Workload,
+        rate: Option<u32>,
+    ) -> Result<Report> {
         let puts = |client| Puts::new(records, load.value_size, client);
-        let measured = drive(load, &[self.address], &self.processes(), puts)?;
-        Ok(Report::new("redis", Workload::Put, load, &measured))
+        let gets = |client| Gets(puts(client));
+        let measured = match workload {
+            Workload::Put => drive(load, rate, &[self.address], &self.processes(), puts)?,
+            Workload::Get => drive(load, rate, &[self.address], &self.processes(), gets)?,
+        };
+        Ok(Report::new("redis", workload, load, &measured))
     }
 
     pub(crate) fn processes(&self) -> Vec<u32> {
@@ -111,6 +126,11 @@ impl Puts {
         Puts { records, value, random: client as u64, commands: Vec::new() }
     }
 
+    /// A random key, named as by `valkey-benchmark`.
+    fn next_key(&mut self) -> String {
+        format!("key:{:012}", self.next_record())
+    }
+
     /// A random record number (SplitMix64).
     fn next_record(&mut self) -> u64 {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -123,7 +143,7 @@ impl Puts {
 
 impl Dialogue for Puts {
     fn ask(&mut self) -> &[u8] {
-        let key = format!("user{:012}", self.next_record());
+        let key = self.next_key();
         self.commands.clear();
         let head =
             format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n${}\r\n", key.len(), self.value.len());
@@ -149,6 +169,26 @@ impl Dialogue for Puts {
     }
 }
 
+/// One client's reads of the keys that it would write. Each must find a value.
+#[derive(Debug)]
+struct Gets(Puts);
+
+impl Dialogue for Gets {
+    fn ask(&mut self) -> &[u8] {
+        let key = self.0.next_key();
+        self.0.commands = format!("*2\r\n$3\r\nGET\r\n${}\r\n{key}\r\n", key.len()).into_bytes();
+        &self.0.commands
+    }
+
+    fn is_answered(&self, received: &BytesMut) -> io::Result<bool> {
+        let head = format!("${}\r\n", self.0.value.len());
+        if head.bytes().zip(&received[..]).any(|(expected, byte)| expected != *byte) {
+            return Err(io::Error::other(format!("GET returned {}", received.escape_ascii())));
+        }
+        Ok(received.len() >= head.len() + self.0.value.len() + 2)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -158,7 +198,7 @@ mod tests {
         let mut puts = Puts::new(1, 3, 0);
         let value = puts.value.clone();
         let asked = puts.ask().to_vec();
-        let set = b"*3\r\n$3\r\nSET\r\n$16\r\nuser000000000000\r\n$3\r\n";
+        let set = b"*3\r\n$3\r\nSET\r\n$16\r\nkey:000000000000\r\n$3\r\n";
         assert!(asked.starts_with(set), "{}", asked.escape_ascii());
         assert_eq!(asked[set.len()..][..3], value);
         let answered = |bytes: &[u8]| puts.is_answered(&BytesMut::from(bytes)).ok();

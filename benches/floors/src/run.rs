@@ -28,7 +28,8 @@ pub(crate) fn run(args: &RunArgs) -> Result<()> {
 /// Starts the servers of a baseline, runs the load, and stops them.
 pub(crate) fn measure(target: Target, workload: Workload, load: &Load) -> Result<Report> {
     let servers = Servers::start(target)?;
-    let measured =
-        drive(load, &servers.addresses, &servers.processes(), |_| Echoed::new(load.value_size))?;
+    let measured = drive(load, None, &servers.addresses, &servers.processes(), |_| {
+        Echoed::new(load.value_size)
+    })?;
     Ok(Report::new(target.name(), workload, load, &measured))
 }

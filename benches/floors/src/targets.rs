@@ -47,8 +47,12 @@ fn run_stage(args: &TargetsArgs, tools: &Tools, rows: &[Row], samples: &mut Samp
     for round in 1..=args.rounds.get() {
         for step in &steps {
             let what = format!("round {round} of {}: {step}", args.rounds);
-            let sample = stage.measure(*step).with_context(|| what.clone())?;
+            let mut sample = stage.measure(*step).with_context(|| what.clone())?;
             eprintln!("{what}: {:.0} ops/s, {:.1} us/op", sample.throughput, sample.cpu_us);
+            if rows.iter().any(|row| row.has_latency() && row.jobs().contains(&step.job)) {
+                let rate = (sample.throughput / 2.0).ceil() as u32;
+                sample.p99_us = Some(stage.p99_us(*step, rate).context(what)?);
+            }
             samples.entry(*step).or_default().push(sample);
         }
         // Neither side always runs first.

@@ -86,6 +86,11 @@ impl Store {
 }
 
 impl Row {
+    /// Whether latency at half of the peak rate is measured too.
+    pub(super) fn has_latency(&self) -> bool {
+        self.subject.store == Store::Kvorum && self.subject.clients == Clients::Own
+    }
+
     pub(super) fn jobs(&self) -> [Job; 2] {
         [self.subject, self.reference]
     }

@@ -17,7 +17,7 @@ use super::rows::{Clients, Operation, Store, VALUE_SIZE};
 use super::table::Sample;
 use super::tools::Tools;
 use super::valkey::Benchmark;
-use crate::args::Load;
+use crate::args::{Load, Workload};
 use crate::cluster::{Cluster, NODES, Programs};
 use crate::cpu;
 use crate::kvbench::Kvbench;
@@ -80,6 +80,31 @@ impl<'a> Stage<'a> {
             eprintln!("warning: other servers used {:.0}% of a core during {step}", share * 1e2);
         }
         Ok(sample)
+    }
+
+    /// The p99 latency of puts or gets on 64 connections, in an open loop at `rate` per second.
+    pub(super) fn p99_us(&mut self, Step { job, build }: Step, rate: u32) -> Result<f64> {
+        let all: Vec<u32> = self.stores.values().flat_map(Servers::processes).collect();
+        cpu::settle_briefly(&all)?;
+        self.seed += 1;
+        let args = self.setup.args;
+        let load = Load {
+            clients: NonZeroUsize::try_from(64)?,
+            duration: args.duration / 2,
+            warm_up: args.warm_up,
+            value_size: VALUE_SIZE,
+        };
+        let workload = if job.operation == Operation::Get { Workload::Get } else { Workload::Put };
+        let report = match &self.stores[&(job.store, build)] {
+            Servers::Valkey(valkey) => valkey.run(&load, args.records.get(), workload, Some(rate)),
+            Servers::Kvorum(cluster) => {
+                let seed = format!("--seed {}", self.seed);
+                let kvbench = self.setup.kvbench(job.store, build)?.with(&seed);
+                kvbench.open_loop(&cluster.endpoints, &load, workload, rate)
+            }
+            Servers::RedisPort(..) | Servers::Etcd(_) => unreachable!("no row has their latency"),
+        };
+        Ok(report?.latency()?.p99)
     }
 
     /// Waits until all servers are idle, and measures. Unless the servers of other stores stayed
@@ -171,7 +196,11 @@ impl Setup<'_> {
         let load = Load { clients, duration, warm_up, value_size: job.store.value_size() };
         let own_connections = job.clients == Clients::Own;
         let report = kvbench.measure(&endpoints, &processes, &load, workload, own_connections)?;
-        Ok(Sample { throughput: report.throughput, cpu_us: report.server_cpu_us_per_op })
+        Ok(Sample {
+            throughput: report.throughput,
+            cpu_us: report.server_cpu_us_per_op,
+            p99_us: None,
+        })
     }
 
     fn kvbench(&self, store: Store, build: Build) -> Result<Kvbench> {

@@ -16,6 +16,8 @@ pub(super) struct Sample {
     pub(super) throughput: f64,
     /// The CPU time of the store's servers per operation.
     pub(super) cpu_us: f64,
+    /// The latency at half of that throughput.
+    pub(super) p99_us: Option<f64>,
 }
 
 /// The measurements of each step, by round.
@@ -57,6 +59,8 @@ pub(super) struct Figures {
     ratio_range: [f64; 2],
     server_cpu_us_per_op: f64,
     reference_server_cpu_us_per_op: f64,
+    half_rate_p99_us: Option<f64>,
+    reference_half_rate_p99_us: Option<f64>,
 }
 
 impl Table {
@@ -82,6 +86,7 @@ impl Table {
             "target",
             "result",
             "server CPU, µs/op",
+            "p99 at half rate, ms",
         ];
         let mut lines = vec![header.map(str::to_owned).to_vec()];
         lines.extend(self.rows.iter().map(Outcome::cells));
@@ -92,7 +97,7 @@ impl Table {
         }
         format!(
             "{}\nMedians of {} alternating rounds of {} s, with {} records ({} beyond memory).\n\
-             Server CPU is that of all three servers: Kvorum / reference.\n",
+             Server CPU, of all three servers, and p99 are Kvorum / reference.\n",
             markdown(&lines),
             self.rounds,
             self.seconds,
@@ -126,6 +131,10 @@ impl Outcome {
             format!("{:?}", self.target),
             if self.met { "met" } else { "missed" }.to_owned(),
             format!("{:.1} / {:.1}", it.server_cpu_us_per_op, it.reference_server_cpu_us_per_op),
+            match self.current.half_rate_p99_us.zip(self.current.reference_half_rate_p99_us) {
+                Some((own, reference)) => format!("{:.2} / {:.2}", own / 1e3, reference / 1e3),
+                None => "-".to_owned(),
+            },
         ]
     }
 }
@@ -135,6 +144,10 @@ impl Figures {
         let ratios = subject.iter().zip(reference).map(|(it, to)| it.throughput / to.throughput);
         let throughput = |samples: &[Sample]| median(samples.iter().map(|it| it.throughput));
         let cpu = |samples: &[Sample]| rounded(median(samples.iter().map(|it| it.cpu_us)), 1);
+        let p99 = |samples: &[Sample]| {
+            let rounds: Option<Vec<f64>> = samples.iter().map(|sample| sample.p99_us).collect();
+            rounds.map(|rounds| median(rounds.into_iter()).round())
+        };
         let range = [ratios.clone().fold(f64::MAX, f64::min), ratios.clone().fold(0.0, f64::max)];
         Figures {
             throughput: throughput(subject).round(),
@@ -143,6 +156,8 @@ impl Figures {
             ratio_range: range.map(|ratio| rounded(ratio, 2)),
             server_cpu_us_per_op: cpu(subject),
             reference_server_cpu_us_per_op: cpu(reference),
+            half_rate_p99_us: p99(subject),
+            reference_half_rate_p99_us: p99(reference),
         }
     }
 }
@@ -158,7 +173,11 @@ pub(super) mod tests {
         let row = selected(name, "").unwrap()[0];
         let steps =
             [Build::Current, Build::Before].map(|it| row.jobs().map(|job| Step::new(job, it)));
-        let sample = |&throughput: &f64| Sample { throughput, cpu_us: 1e6 / throughput };
+        let sample = |&throughput: &f64| Sample {
+            throughput,
+            cpu_us: 1e6 / throughput,
+            p99_us: Some(3e7 / throughput),
+        };
         let samples = throughputs.iter().map(|rounds| rounds.iter().map(sample).collect());
         Outcome::new(&row, &steps.into_iter().flatten().zip(samples).collect()).unwrap()
     }
@@ -168,7 +187,8 @@ pub(super) mod tests {
         // The ratio of the medians would be 1.5, and miss the target.
         let put = outcome("put", &[&[18e3, 9e3, 15e3], &[10e3, 4e3, 12e3]]);
         let cells = ["15,000", "10,000", "-", "1.80", "1.25-2.25", "1.75", "met", "66.7 / 100.0"];
-        assert_eq!(put.cells()[1..], cells);
+        assert_eq!(put.cells()[1..9], cells);
+        assert_eq!(put.cells()[9..], ["2.00 / 3.00"]);
         assert!(outcome("put", &[&[175.0], &[100.0]]).met);
         assert!(!outcome("put", &[&[174.0], &[100.0]]).met);
     }

@@ -60,7 +60,7 @@ impl Benchmark<'_> {
         let csv = String::from_utf8_lossy(&said.stdout);
         let rate = requests_per_second(&csv)
             .with_context(|| format!("valkey-benchmark reported no throughput: {csv}"))?;
-        Ok(Sample { throughput: rate * useful, cpu_us: cpu? * 1e6 / (rate * useful) })
+        Ok(Sample { throughput: rate * useful, cpu_us: cpu? * 1e6 / (rate * useful), p99_us: None })
     }
 
     fn command(&self, value_size: u16, words: &str) -> Command {
