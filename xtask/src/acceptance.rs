@@ -40,6 +40,9 @@ pub(crate) struct Args {
     /// [default: target/verify]
     #[arg(long, value_name = "DIR")]
     target_dir: Option<PathBuf>,
+    /// For `upgrade`: flags for the nodes of both versions, such as `--shards 4`.
+    #[arg(last = true)]
+    node_flags: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

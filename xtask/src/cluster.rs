@@ -16,7 +16,7 @@ pub(crate) const PORTS: std::ops::Range<u16> = 30_000..32_000;
 pub(crate) struct Cluster {
     directory: PathBuf,
     /// Additional flags for every node.
-    flags: &'static [&'static str],
+    flags: Vec<String>,
     nodes: Vec<Node>,
 }
 
@@ -34,11 +34,12 @@ impl Cluster {
         programs: &Programs,
         size: usize,
         directory: &Path,
-        flags: &'static [&'static str],
+        flags: &[&str],
     ) -> Result<Self> {
         let addresses = PORTS.map(|port| format!("127.0.0.1:{port}"));
         let mut free = addresses.filter(|address| TcpListener::bind(address).is_ok());
         let mut next = || free.next().with_context(|| format!("no port in {PORTS:?} is free"));
+        let flags = flags.iter().copied().map(String::from).collect();
         let mut cluster = Self { directory: directory.to_owned(), flags, nodes: Vec::new() };
         for _ in 0..size {
             cluster.nodes.push(Node {
@@ -65,7 +66,7 @@ impl Cluster {
         command.args(["--peer-listen", &node.peer, "--http-listen", &node.http]);
         // A version without a Redis port would refuse the flag.
         command.env("KVORUM_REDIS_LISTEN", &node.redis);
-        command.arg("--data-dir").arg(&data).args(self.flags);
+        command.arg("--data-dir").arg(&data).args(&self.flags);
         match index {
             0 => command.args(["--initial-nodes", &self.nodes.len().to_string()]),
             _ => command.args(["--seeds", &self.nodes[0].peer]),

@@ -35,17 +35,18 @@ type Entries = BTreeMap<String, String>;
 
 pub(super) fn run(context: &Context<'_>) -> Result<()> {
     let new = context.new_programs()?;
+    let flags: Vec<&str> = context.args.node_flags.iter().map(String::as_str).collect();
     for (index, old) in context.old_programs()?.iter().enumerate() {
         let directory = context.directory.join(index.to_string());
         fs::create_dir(&directory)?;
-        upgrade(old, &new, &directory)?;
+        upgrade(old, &new, &directory, &flags)?;
     }
     Ok(())
 }
 
-fn upgrade(old: &Programs, new: &Programs, directory: &Path) -> Result<()> {
+fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> Result<()> {
     println!("starting {NODES} nodes from {}", old.directory().display());
-    let mut cluster = Cluster::start(old, NODES, directory, &[])?;
+    let mut cluster = Cluster::start(old, NODES, directory, flags)?;
     let mut expected = import(&cluster, old, directory)?;
     let before = retry("the release's peer protocol", || check_protocol(&cluster, new))?;
     let start =
