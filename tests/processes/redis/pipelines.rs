@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::harness::{Raw, Value, request, start};
-use crate::harness::{Cluster, REDIS, wait_for};
+use crate::harness::{Cluster, REDIS, assert_success, binary, finish, wait_for};
 
 /// A TTL that outlasts the test. A key's expiry then tells when its command ran.
 const TTL_MS: u64 = 3_600_000;
@@ -61,6 +61,27 @@ fn replies_keep_their_order_and_a_write_shares_a_round_with_its_expiry() {
             assert_ne!(observer.run("TTL session").integer(), -1, "the key had no TTL");
         }
     });
+}
+
+/// The keys of one batch then belong to several shards of its receiver.
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn nodes_with_different_shard_counts_serve_pipelines() {
+    let flags = ["1", "2", "3"].map(|shards| [&REDIS[..], &["--shards", shards]].concat());
+    let cluster = Cluster::of(&flags.each_ref().map(Vec::as_slice), &["--partitions", "16"], None);
+    let commands = |name: &str| Vec::from_iter((0..100).map(|key| format!("{name} k{key}")));
+    for (count, node) in (1..).zip(&cluster.nodes) {
+        let mut client = ready(&node.redis);
+        assert_eq!(client.pipeline(&commands("INCR")), vec![Value::Integer(count); 100]);
+        assert_eq!(client.pipeline(&commands("GET")), vec![Value::bulk(format!("{count}")); 100]);
+
+        // At level `all` and without retries, one lost request or response is an error.
+        let run = "run --load --records 100 --value-size 100 --workload a --ops 300 --warm-up 0s \
+                   --strict -r all -w all --no-retries --timeout 30s --assert errors<0.1%";
+        let mut kvbench = binary("kvbench");
+        kvbench.args(run.split(' ')).args(["-e", &node.client]);
+        assert_success(&finish(kvbench), run);
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvorum_wire::{plain, v1};
+use kvorum_wire::{internal, plain, v1};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -750,6 +750,29 @@ fn invalid_frames() -> Vec<v1::Frame> {
     frames
 }
 
+/// Batches of every kind, and responses to none: malformed, cut short or too long.
+fn invalid_batches() -> internal::v1::Frames {
+    use internal::v1::frame::Message;
+    use internal::v1::{BatchReply, Frame, Frames};
+    let entry = |partition: u16| {
+        let lengths = [0, 9, 0, 9];
+        let row = 1_u64.to_be_bytes();
+        let key = [&[0; 4][..], &partition.to_be_bytes(), b"key"].concat();
+        [&lengths[..], &row, &[0; 8], &key, b"no record"].concat()
+    };
+    let entries = [0, 1, 60_000].map(entry).concat().repeat(22);
+    let reply = BatchReply { acknowledged: u64::MAX, others: garbage(7, 100).into() };
+    let mut messages = vec![Message::BatchReply(reply)];
+    for kind in 0..=6 {
+        let packed = Bytes::from([&[kind][..], &[0; 8], &entries].concat());
+        messages.extend([0, 5, 60, packed.len()].map(|end| Message::Batch(packed.slice(..end))));
+    }
+    let frames = messages.iter().flat_map(|message| {
+        [0, 1 << 62].map(|op| Frame { op, message: Some(message.clone()), ..Frame::default() })
+    });
+    Frames { frames: frames.collect() }
+}
+
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn invalid_frames_from_a_member_are_harmless() {
@@ -772,6 +795,11 @@ fn invalid_frames_from_a_member_are_harmless() {
                 let request = introduced(tokio_stream::iter(messages), &introduction);
                 let mut end = member.lane(request).await.unwrap().into_inner();
                 let ended: Result<Option<v1::Nothing>, Status> = end.message().await;
+                assert!(matches!(ended, Ok(None)), "{ended:?}");
+
+                let mut member = internal::v1::peer_client::PeerClient::new(channel(&peer).await);
+                let request = introduced(tokio_stream::iter([invalid_batches()]), &introduction);
+                let ended = member.lane(request).await.unwrap().into_inner().message().await;
                 assert!(matches!(ended, Ok(None)), "{ended:?}");
             }
         });
