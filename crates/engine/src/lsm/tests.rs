@@ -137,6 +137,29 @@ fn the_hot_cache_saves_disk_reads_and_never_hides_a_write() {
 }
 
 #[test]
+fn a_snapshot_read_ignores_later_batches_and_leaves_no_stale_hot_record() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, journal) = open(directory.path());
+    let old = record(1, b"old", None);
+    let new = record(2, b"new", None);
+    submit(&engine, 1, vec![(key("a"), old.clone())]);
+    journal.wait(1);
+    let [early, late, absent] =
+        ["a", "a", "b"].map(|name| engine.snapshot_get(&key(name)).unwrap());
+    assert_eq!(early(), Ok(Some(old.clone())));
+    assert_eq!(engine.hot.get(&key("a")), Some(old.clone()));
+
+    submit(&engine, 2, vec![(key("a"), new.clone()), (key("b"), new.clone())]);
+    journal.wait(2);
+    engine.db.flush().unwrap();
+    engine.compact().unwrap();
+    assert_eq!(late(), Ok(Some(old)));
+    assert_eq!(absent(), Ok(None));
+    assert_eq!(engine.hot.get(&key("a")), None);
+    assert_eq!(engine.get(&key("a")), Ok(Some(new)));
+}
+
+#[test]
 fn page_cache_hits_are_read_inline_and_periodically_cached() {
     use kvorum_lsm::disk::{Disk, RealDisk};
 

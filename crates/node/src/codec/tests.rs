@@ -1,5 +1,6 @@
 //! Tests of both encodings of peer messages.
 
+mod batches;
 mod repair_costs;
 mod samples;
 

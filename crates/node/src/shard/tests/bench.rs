@@ -112,8 +112,10 @@ impl Bench {
             match effect {
                 ShardEffect::Reply { to, response } => self.replies.push((to.request, response)),
                 ShardEffect::Send { to, lane, message, row, .. } => {
+                    // Each request in a batch has its own replica set version.
+                    let is_batch = matches!(*message.0, Body::Batch { .. });
                     assert!(
-                        !message.is_request() || row == self.view_spec.row,
+                        !message.is_request() || is_batch || row == self.view_spec.row,
                         "{message:?}: {row:?}"
                     );
                     assert_ne!(
@@ -321,6 +323,14 @@ impl Bench {
     /// Takes the messages sent to peers.
     pub(super) fn sent(&mut self) -> Vec<(u64, Body)> {
         self.sent_in_lanes().into_iter().map(|(node, _, message)| (node, message)).collect()
+    }
+
+    /// Sends the open batches, and takes the messages sent to peers.
+    pub(super) fn flushed(&mut self) -> Vec<(u64, Body)> {
+        let mut effects = Vec::new();
+        self.shard.flush(&mut effects);
+        self.perform(effects, &mut VecDeque::new());
+        self.sent()
     }
 
     /// Takes the messages sent to peers, with their connections.

@@ -3,4 +3,5 @@
 mod disk_low;
 mod failure;
 mod lost_log;
+mod overwrites;
 mod versions;

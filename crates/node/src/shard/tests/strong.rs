@@ -4,6 +4,7 @@
 mod calls;
 mod cluster;
 mod conditions;
+mod confirmations;
 mod costs;
 mod leadership;
 mod load;

@@ -2,8 +2,9 @@
 
 use kvorum_quorum::Level;
 
+use crate::shard::store::log::AfterDurable;
 use crate::shard::tests::bench::*;
-use crate::{Body, Record};
+use crate::{Body, Record, ShardEffect, ShardInput};
 
 /// A node that has stored `record` under the key `k`, and whose loads wait from then on.
 fn after_writing(record: &Record) -> Bench {
@@ -97,4 +98,52 @@ fn keys_with_a_cached_version_are_filtered_out_of_a_batch() {
         uncached
     );
     assert_eq!(Bench::node(1).shard.without_cached_version(batch.clone()), batch);
+}
+
+/// A node that has `record` under the key `k` from an earlier process, and whose loads wait.
+fn after_restart(record: &Record) -> Bench {
+    let mut bench = Bench::node(1);
+    bench.shard.reconfigure(|options| options.version_cache_bytes = 1 << 10);
+    let parts = &mut bench.shard.parts;
+    parts.store.on_marks_loaded(&mut parts.cx, PARTITION, None);
+    bench.store.insert(key("k"), record.clone());
+    bench.hold_reads = true;
+    bench
+}
+
+#[test]
+fn a_read_caches_the_version() {
+    let stored = record(0, "v");
+    let mut bench = after_restart(&stored);
+    bench.peer(2, read(&stored));
+    bench.release();
+    bench.peer(2, read(&stored));
+    assert_eq!(bench.sent(), vec![(2, Body::ReadSame { op: their_op(2) }); 2]);
+}
+
+#[test]
+fn a_read_that_a_write_or_an_erasure_overtakes_caches_nothing() {
+    let nothing: fn(&mut Bench) = |_| {};
+    let write: fn(&mut Bench) = |bench| {
+        bench.peer(2, their_write(3, key("k"), record(10, "new")));
+        bench.release();
+    };
+    let erase: fn(&mut Bench) = |bench| {
+        let parts = &mut bench.shard.parts;
+        parts.store.erase(&mut parts.cx, &key("k"), AfterDurable::Nothing);
+        bench.handle(ShardInput::Timeout);
+    };
+    for (before, during) in [(nothing, write), (nothing, erase), (erase, nothing)] {
+        let old = record(0, "old");
+        let mut bench = after_restart(&old);
+        before(&mut bench);
+        bench.peer(2, read(&old));
+        let Some(ShardEffect::Load { op, .. }) = bench.held.pop_front() else { panic!("no load") };
+        during(&mut bench);
+        bench.sync();
+        bench.handle(ShardInput::Loaded { op, result: Ok(Some(old.clone())) });
+        bench.sent();
+        bench.peer(2, read(&old));
+        assert_eq!((bench.held.len(), bench.sent()), (1, vec![]));
+    }
 }

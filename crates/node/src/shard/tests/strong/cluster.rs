@@ -264,6 +264,12 @@ impl Cluster {
         if !holds_reads && self.read(me) || !holds_log && self.sync(me) {
             return true;
         }
+        if self.at(me).shard.needs_flush() {
+            let mut effects = Vec::new();
+            self.node(me).shard.flush(&mut effects);
+            self.perform(me, effects);
+            return true;
+        }
         let is_due = self.at(me).shard.next_timeout().is_some_and(|at| at <= self.elapsed);
         if is_due {
             self.handle(me, ShardInput::Timeout);

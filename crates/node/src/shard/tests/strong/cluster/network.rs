@@ -19,6 +19,7 @@ pub(in super::super) enum Kind {
     Prepare,
     Vote,
     Accept,
+    Confirm,
     /// Elections, probes and checkpoints.
     Partition,
     /// A request of anti-entropy, streaming or a leader's pull.
@@ -62,6 +63,8 @@ fn kind_of(message: &Body) -> Kind {
         Body::StrongKey { request: KeyRequest::Prepare(_), .. } => Kind::Prepare,
         Body::StrongKey { request: KeyRequest::Vote, .. } => Kind::Vote,
         Body::StrongKey { request: KeyRequest::Accept(_), .. } => Kind::Accept,
+        Body::StrongKey { request: KeyRequest::Confirm(_), .. } => Kind::Confirm,
+        Body::Batch { .. } => kind_of(&PeerMessage::new(message.clone()).unbatched()[0].0),
         Body::Leadership { .. } => Kind::Partition,
         Body::Compare { .. } | Body::Fetch { .. } => Kind::Pull,
         message if message.is_request() => Kind::Other,
