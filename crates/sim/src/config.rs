@@ -44,7 +44,7 @@ pub struct SimConfig {
     pub centres: usize,
     /// The replication factor across all data centres, at most `nodes`.
     pub replication: u8,
-    /// Number of shards per node.
+    /// Number of shards per node. From peer protocol 14, every third node has one more.
     pub shards: u16,
     /// Number of partitions, a power of two.
     pub partitions: u32,

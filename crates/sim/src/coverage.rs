@@ -11,6 +11,7 @@ use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
 use crate::disk::Disk;
+use crate::environment::packet::Packet;
 
 /// How often a run reached each of some rare situations; see [`World::run_with_coverage`].
 ///
@@ -78,6 +79,20 @@ pub struct Coverage {
     /// In the scenarios `hung-disk` and `wide-area`, the time from the start of the fault to the
     /// deadline of the last update that failed at an intact node.
     pub outage_ms: u64,
+    /// Batches of which the receiver rejected some requests on arrival, but not all.
+    pub batches_partly_rejected: u64,
+    /// Batches of several requests whose sender and receiver disagreed on a replica set.
+    pub batches_across_layouts: u64,
+    /// Batches of several requests that the network dropped.
+    pub batches_lost: u64,
+    /// Batches of several requests that the network duplicated.
+    pub batches_repeated: u64,
+    /// Batches that went to several shards of their receiver.
+    pub batches_split: u64,
+    /// Requests to confirm a leader's term for reads.
+    pub term_confirmations: u64,
+    /// Writes that were appended while the record that they replace was still being read.
+    pub writes_ahead_of_reads: u64,
 }
 
 /// The state that one process needs to recognise those situations.
@@ -91,6 +106,10 @@ pub(crate) struct Observer {
     loads: BTreeMap<(usize, Op), StoredKey>,
     /// The key whose load is the current input.
     loaded: Option<StoredKey>,
+    /// The key whose snapshot read the current input announces.
+    loading: Option<StoredKey>,
+    /// The number of requests rejected since the last packet arrived.
+    pub(crate) rejections: usize,
 }
 
 impl Observer {
@@ -108,6 +127,7 @@ impl Observer {
         coverage: &mut Coverage,
     ) {
         self.loaded = None;
+        self.loading = None;
         match input {
             ShardInput::Client { request, .. } => {
                 coverage.reads_of_failed_writes += u64::from(reads_failed(request, view, disk));
@@ -120,6 +140,9 @@ impl Observer {
                 coverage.partitions_lost_during_repair += u64::from(is_lost);
                 !is_lost
             }),
+            ShardInput::LoadingSnapshot { op } => {
+                self.loading = self.loads.get(&(shard, *op)).cloned();
+            }
             ShardInput::Loaded { op, .. } => self.loaded = self.loads.remove(&(shard, *op)),
             _ => {}
         }
@@ -128,6 +151,24 @@ impl Observer {
     /// Observes a request of anti-entropy or streaming.
     pub(crate) fn pull(&mut self, shard: usize, partition: PartitionId, op: Op) {
         self.repairs.insert(partition, (shard, op));
+    }
+
+    /// Observes a packet after this number of shards have handled it.
+    pub(crate) fn received(
+        &self,
+        packet: &Packet,
+        shards: usize,
+        view: &View,
+        coverage: &mut Coverage,
+    ) {
+        if packet.has_several_requests() {
+            let parts = &packet.parts;
+            coverage.batches_partly_rejected +=
+                u64::from((1..parts.len()).contains(&self.rejections));
+            coverage.batches_across_layouts +=
+                u64::from(parts.iter().any(|part| part.crosses_layouts(view)));
+            coverage.batches_split += u64::from(shards > 1);
+        }
     }
 
     /// Ends the effects of the current input.
@@ -149,6 +190,9 @@ impl Observer {
                     let is_reused = disk.hinted_from.replace(ceiling) == Some(ceiling);
                     coverage.hints_under_reused_ceiling += u64::from(is_reused);
                 }
+            }
+            ShardEffect::Append { key, .. } => {
+                coverage.writes_ahead_of_reads += u64::from(self.loading.as_ref() == Some(key));
             }
             ShardEffect::Load { op, key, .. } => {
                 coverage.chained_loads += u64::from(self.loaded.as_ref() == Some(key));

@@ -15,7 +15,7 @@ use kvorum_node::{
     PeerShard,
 };
 
-use crate::config::sabotage::Sabotage;
+use crate::config::sabotage::{IoSabotage, Sabotage};
 use crate::coverage::Coverage;
 use crate::environment::clock::WallClock;
 use crate::environment::event::{Event, Generation, HostIndex, Local, Queue, Route, Sent};
@@ -42,7 +42,9 @@ pub(crate) struct Environment {
     pub(crate) agreement: Agreement,
     pub(crate) disk_random: Random,
     pub(crate) identities: Random,
+    batch_random: Random,
     pub(crate) sabotage: Option<Sabotage>,
+    pub(crate) io_sabotage: Option<IoSabotage>,
     pub(crate) gc: Option<GcConfig>,
     pub(crate) strong: Option<StrongConfig>,
     pub(crate) gray: GraySchedule,
@@ -106,10 +108,12 @@ impl Environment {
             agreement: Agreement::default(),
             disk_random: Random::stream(config.seed, Purpose::Disk),
             identities,
+            batch_random: Random::stream(config.seed, Purpose::Batches),
             failed_saves: config.faults.failed_saves_permille,
             failed_loads: config.faults.failed_loads_permille,
             slow_disks: config.slow_disks,
             sabotage: config.sabotage,
+            io_sabotage: simulation.io_sabotage,
             gc,
             strong,
             gray: GraySchedule::default(),
@@ -281,6 +285,15 @@ impl Environment {
         }
     }
 
+    /// How long a shard collects batches. A real one does so while further inputs are ready.
+    pub(crate) fn batch_delay(&mut self) -> Duration {
+        match self.batch_random.below(100) {
+            0..65 => Duration::ZERO,
+            65..88 => self.batch_random.micros(20, 500),
+            _ => self.batch_random.millis(1, 6),
+        }
+    }
+
     /// The delay until the engine completes its next step of background work.
     pub(crate) fn until_engine_works(&mut self, is_slow: bool) -> Duration {
         match (is_slow, self.slow_disks) {
@@ -304,11 +317,16 @@ impl Environment {
         packet: &Packet,
     ) -> bool {
         let route = self.route(self.host_of(from.node), self.host_of(to));
-        let is_forward = matches!(packet.content, Content::Forward);
-        self.stats.forwarded += u64::from(is_forward);
+        let is_forward = matches!(packet.first().content, Content::Forward);
+        self.stats.forwarded += u64::from(is_forward) * packet.parts.len() as u64;
         // A forwarded request has no dot, so a duplicate would be written twice; see the README.
         let may_repeat = !is_forward || self.sabotage == Some(Sabotage::RepeatForwards);
         let fate = self.network.fate(route.from.0, route.to.0, may_repeat);
+        if packet.has_several_requests() {
+            self.coverage.batches_lost += u64::from(matches!(fate, Fate::Lost));
+            self.coverage.batches_repeated +=
+                u64::from(matches!(fate, Fate::Arrives { again: Some(_), .. }));
+        }
         let sent = Sent { at: self.now, timeout };
         self.apply_fate(route, fate, || Event::Peer {
             route,

@@ -12,7 +12,7 @@
 //! | configuration | [`SimConfig`], [`Mix`], [`Levels`], [`Clocks`], [`Retries`] |
 //! | fault injection | [`FaultRates`], [`Fault`], [`Trouble`] |
 //! | scripted scenarios | [`Scenario`] |
-//! | injected bugs | [`Sabotage`] |
+//! | injected bugs | [`Sabotage`], [`IoSabotage`] |
 //! | checking | [`Outcome::violations`]; most checkers are in `kvorum-history` |
 //! | results | [`Report`], [`Stats`], [`Coverage`] |
 //! | garbage collection | [`GcScenario`], [`GcSabotage`] |
@@ -43,7 +43,7 @@ pub mod workload;
 mod world;
 
 pub use config::retries::Retries;
-pub use config::sabotage::Sabotage;
+pub use config::sabotage::{IoSabotage, Sabotage};
 pub use config::scenario::Scenario;
 pub use config::{Clocks, Levels, MOST_NODES, SimConfig};
 pub use coverage::Coverage;

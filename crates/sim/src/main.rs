@@ -12,8 +12,8 @@ use clap::Parser;
 use kvorum_node::strong::StrongMutant;
 use kvorum_node::{Consistency, GC_PROTOCOL, Mode};
 use kvorum_sim::{
-    Coverage, GcSabotage, GcScenario, MOST_NODES, Outcome, PEER_PROTOCOLS, Sabotage, Scenario,
-    SimConfig, Simulation, Stats, StrongScenario, StrongScript, TraceSink,
+    Coverage, GcSabotage, GcScenario, IoSabotage, MOST_NODES, Outcome, PEER_PROTOCOLS, Sabotage,
+    Scenario, SimConfig, Simulation, Stats, StrongScenario, StrongScript, TraceSink,
 };
 
 /// Simulates a Kvorum cluster under faults, and checks its guarantees.
@@ -116,6 +116,9 @@ struct Options {
     /// Let nodes whose log has lost its tail start without recovery, to test the checkers
     #[arg(long, conflicts_with = "no_gray_faults")]
     ignore_lost_log_tails: bool,
+    /// Inject a bug into batches or snapshot reads, to test the checkers
+    #[arg(long, value_name = "BUG")]
+    io_sabotage: Option<IoSabotage>,
     /// Run a garbage collection scenario
     #[arg(
         long,
@@ -223,6 +226,7 @@ impl Options {
         simulation.mistakes = self.mistakes;
         simulation.truncations = self.truncations;
         simulation.ignores_lost_log_tails = self.ignore_lost_log_tails;
+        simulation.io_sabotage = self.io_sabotage;
         if self.no_gc || simulation.protocol < GC_PROTOCOL && !self.upgrade && !self.gc {
             simulation.gc = None;
         }

@@ -24,7 +24,7 @@ use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 use kvorum_wire::internal::v1;
 
-use crate::config::sabotage::Sabotage;
+use crate::config::sabotage::{IoSabotage, Sabotage};
 use crate::coverage::{Observer, reads_failed};
 use crate::disk::{Disk, SaveOutcome};
 use crate::environment::Environment;
@@ -34,6 +34,8 @@ use crate::gc::GRACE;
 use crate::verdict::watch::Place;
 use crate::workload::attempt_of;
 
+/// The first peer protocol with batches. Runs below it also have no snapshot reads.
+pub(crate) const BATCH_PROTOCOL: u32 = 14;
 /// Timestamps further ahead than this are rejected. It exceeds the clock lease and any single clock
 /// jump, but not their sum, so nodes occasionally reject each other's writes.
 const MAX_DRIFT_MS: u64 = 30_000;
@@ -95,6 +97,8 @@ pub(crate) struct Process {
     engine_is_due: bool,
     /// The due time of each state machine's timer: the control plane first, then the shards.
     timers: Vec<Option<Duration>>,
+    /// For each shard, since when it has been collecting batches.
+    batching_since: Vec<Option<Duration>>,
     /// The latency of a message between threads.
     hop: Duration,
     observer: Observer,
@@ -199,6 +203,7 @@ impl Process {
             control,
             published: view,
             timers: vec![None; 1 + shards.len()],
+            batching_since: vec![None; shards.len()],
             shards,
             hop: env.disk_random.micros(5, 200),
             observer: Observer::new(disk.ceiling),
@@ -310,8 +315,8 @@ impl Process {
         self.turn(shard, ShardInput::Client { from, request }, disk, env);
     }
 
-    /// Routes a peer message: a request to the shard that owns its partition, a response to the
-    /// addressed shard.
+    /// Routes a peer message: a request to the shard that owns its partition, a batch to all
+    /// that own a part of it, and a response to the addressed shard.
     pub(crate) fn peer(
         &mut self,
         from: PeerShard,
@@ -320,7 +325,7 @@ impl Process {
         disk: &mut Disk,
         env: &mut Environment,
     ) {
-        use v1::frame::Message::{Fetch, Scan, WriteReply};
+        use v1::frame::Message::{BatchReply, Fetch, Scan, WriteReply};
         let mut frame = packet.decode();
         if env.sabotage == Some(Sabotage::SourcesSkipped) && self.host < 3 {
             match &mut frame.message {
@@ -329,12 +334,22 @@ impl Process {
                 _ => {}
             }
         }
+        if env.io_sabotage == Some(IoSabotage::ExceptionsAcknowledged)
+            && let Some(BatchReply(reply)) = &mut frame.message
+        {
+            for exception in message_in(packet.decode()).unbatched() {
+                // The upper half of a request's id is that of its batch, plus its position.
+                reply.acknowledged |= 1 << ((exception.op().to_bits() - frame.op) >> 32);
+            }
+        }
         let is_acknowledgement = matches!(frame.message, Some(WriteReply(_)));
         let addressed = frame.shard as usize % self.shards.len();
         let mut row = RowVersion(frame.row);
         let mut message = message_in(frame);
         let partition = message.partition(self.view());
-        let shard = self.shard_of(partition).unwrap_or(addressed);
+        let mut owners = message.batch_shards(self.shards.len());
+        let last_owner = owners.pop().map(|owner| usize::from(owner.0));
+        let shard = last_owner.or(self.shard_of(partition)).unwrap_or(addressed);
         let view = self.shards[shard].view();
         if let (Some(Sabotage::RowsIgnored), Some(partition)) = (env.sabotage, partition) {
             row = view.row_version(partition);
@@ -343,7 +358,9 @@ impl Process {
             request.timeout += packet.timeout_fraction;
             env.coverage.reads_of_failed_writes += u64::from(reads_failed(request, view, disk));
         }
-        self.observe_late_copy(packet, disk, env);
+        for part in &packet.parts {
+            self.observe_late_copy(part, disk, env);
+        }
         let until = self.now(env).elapsed.saturating_add(timeout);
         let is_third = |node: &NodeId| *node != from.node && *node != env.id(self.host);
         if env.sabotage == Some(Sabotage::CountTwice)
@@ -354,13 +371,19 @@ impl Process {
             let message = message.clone();
             self.turn(shard, ShardInput::Peer { from, row, until, message }, disk, env);
         }
-        let trigger = match packet.content {
+        let trigger = match packet.first().content {
             Content::Write { .. } | Content::Leadership(_) | Content::Checkpoint(_) => {
                 Trigger::Write
             }
             _ => Trigger::Other,
         };
+        self.observer.rejections = 0;
+        for owner in &owners {
+            let input = ShardInput::Peer { from, row, until, message: message.clone() };
+            self.run(usize::from(owner.0), input, trigger, disk, env);
+        }
         self.run(shard, ShardInput::Peer { from, row, until, message }, trigger, disk, env);
+        self.observer.received(packet, owners.len() + 1, self.view(), &mut env.coverage);
     }
 
     /// Notifies all shards that the connection to a peer broke.
@@ -377,6 +400,7 @@ impl Process {
             Local::Control(input) => self.control_turn(input, disk, env),
             Local::GcReport(report) => self.gc_reported(report, disk, env),
             Local::Timer { machine, due } => self.timer(machine, due, disk, env),
+            Local::SendBatches { shard } => self.send_batches(shard, disk, env),
             Local::Load { shard, op, key, until } => {
                 let is_late = self.now(env).elapsed >= until;
                 let result =
@@ -432,10 +456,27 @@ impl Process {
             let now = self.now(env);
             self.observer.input(shard, &input, self.shards[shard].view(), disk, &mut env.coverage);
             self.shards[shard].step(now, input, &mut effects);
+            // Writes that a view causes can be counted only in batches of their own.
+            if trigger == Trigger::View && self.batching_since[shard].is_none()
+                || env.strong.is_some_and(|strong| strong.script.is_some())
+            {
+                self.shards[shard].flush(&mut effects);
+            }
             self.perform(shard, trigger, &mut effects, &mut inputs, disk, env);
             trigger = Trigger::Other;
         }
         self.end_turn(shard, disk, env);
+    }
+
+    fn send_batches(&mut self, shard: usize, disk: &mut Disk, env: &mut Environment) {
+        let mut inputs = VecDeque::new();
+        let mut effects = Vec::new();
+        self.shards[shard].flush(&mut effects);
+        self.perform(shard, Trigger::Other, &mut effects, &mut inputs, disk, env);
+        self.batching_since[shard] = None;
+        for input in inputs {
+            self.turn(shard, input, disk, env);
+        }
     }
 
     fn timer(&mut self, machine: usize, due: Duration, disk: &mut Disk, env: &mut Environment) {
@@ -455,11 +496,16 @@ impl Process {
         }
     }
 
-    /// Ends a turn: starts a group commit unless one is in progress, checks the shard's limits, and
-    /// sets its timer.
+    /// Ends a turn: schedules the shard's batches, starts a group commit unless one is in progress,
+    /// checks the shard's limits, and sets its timer.
     fn end_turn(&mut self, shard: usize, disk: &mut Disk, env: &mut Environment) {
         self.observer.end_turn();
         self.submit_gc_effects(shard, env);
+        if self.shards[shard].needs_flush() && self.batching_since[shard].is_none() {
+            self.batching_since[shard] = Some(env.now);
+            let delay = env.batch_delay();
+            env.local(self.host, delay, Local::SendBatches { shard });
+        }
         if disk.begin_flush() {
             self.flushing_since = Some(self.now(env).elapsed);
             let latency = env.flush_latency(disk.is_slow());
@@ -527,6 +573,7 @@ fn new_shard(config: ShardConfig, view: &Arc<View>, env: &Environment) -> Shard 
     let mut options = ShardOptions::new(config);
     options.evaluator = Some(crate::strong::calls::evaluate);
     options.version_cache_bytes = env.version_cache_bytes;
+    options.batches = !env.sabotage.is_some_and(Sabotage::needs_single_frames);
     options.range_deletes &= env.gc.is_some();
     let mut shard = Shard::with_options(options, Arc::clone(view));
     if let Some(sabotage) = env.gc.and_then(|gc| gc.sabotage) {

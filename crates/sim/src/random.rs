@@ -47,6 +47,8 @@ pub(crate) enum Purpose {
     Upgrade,
     /// How the clients of a strong keyspace behave.
     StrongHabits,
+    /// How long shards collect batches.
+    Batches,
 }
 
 impl Random {

@@ -12,6 +12,7 @@ use kvorum_node::strong::{ANCHOR_PROTOCOL, CALL_PROTOCOL, STRONG_PROTOCOL};
 use kvorum_node::{BACKUP_PROTOCOL, GC_PROTOCOL};
 
 use crate::config::SimConfig;
+use crate::config::sabotage::IoSabotage;
 use crate::config::scenario::Scenario;
 use crate::coverage::Coverage;
 use crate::environment::trace::TraceSink;
@@ -63,6 +64,8 @@ pub struct Simulation {
     pub truncations: Option<bool>,
     /// A sabotage: a node whose WAL has lost synced writes starts without recovery.
     pub ignores_lost_log_tails: bool,
+    /// A bug in batches or snapshot reads.
+    pub io_sabotage: Option<IoSabotage>,
 }
 
 /// The result of a [`Simulation`].
@@ -138,6 +141,7 @@ impl Simulation {
             mistakes: None,
             truncations: None,
             ignores_lost_log_tails: false,
+            io_sabotage: None,
         }
     }
 
@@ -233,7 +237,9 @@ impl Simulation {
             (self.truncations == Some(false), " --truncations false"),
             (self.ignores_lost_log_tails, " --ignore-lost-log-tails"),
         ];
-        flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).collect()
+        let sabotage = self.io_sabotage.map(|bug| format!(" --io-sabotage {}", name(bug)));
+        let flags = flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag));
+        flags.chain(sabotage.as_deref()).collect()
     }
 
     fn replay_strong(&self, strong: StrongConfig) -> String {

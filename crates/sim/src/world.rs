@@ -39,7 +39,7 @@ use crate::environment::trace::TraceSink;
 use crate::faults::{self, Trouble};
 use crate::gc::SLOW_REPAIR;
 use crate::gray::HUNG_HOST;
-use crate::process::{Misconfiguration, Process, Settings};
+use crate::process::{BATCH_PROTOCOL, Misconfiguration, Process, Settings};
 use crate::random::{Purpose, Random};
 use crate::report::Report;
 use crate::simulation::{Outcome, PEER_PROTOCOLS, Simulation};
@@ -126,13 +126,17 @@ impl World {
             };
             let is_intact = host != HUNG_HOST
                 && strong.is_some_and(|strong| strong.scenario == Some(StrongScenario::HungDisk));
+            // A batch is split only between nodes with different numbers of shards.
+            let has_extra_shard = host % 3 == 2 && simulation.first_protocol() >= BATCH_PROTOCOL;
+            let shards = config.shards + u16::from(has_extra_shard);
+            let disk_config = SimConfig { shards, ..config.clone() };
             let settings = Settings {
                 host,
                 id: env.id(host),
                 address: env.address(host),
                 seeds,
                 founding: founding.clone(),
-                shards: config.shards,
+                shards,
                 dc: config.centre(host),
                 rack: host % config.racks,
                 misconfiguration: Misconfiguration::None,
@@ -142,7 +146,7 @@ impl World {
                 unlimited: limits(Limits::default()),
             };
             let directory = DirectoryId(host as u64 + 1);
-            Host { settings, disk: Disk::new(directory, &config, host), process: None }
+            Host { settings, disk: Disk::new(directory, &disk_config, host), process: None }
         };
         let hosts = (0..config.nodes).map(host).collect();
         let mut clients = Clients::new(&config, partitions);

@@ -74,7 +74,22 @@ pub enum Sabotage {
     RemovalLate,
 }
 
+/// A further bug in the simulated I/O layer. [`Sabotage`] cannot get new variants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum IoSabotage {
+    /// A batch's response also acknowledges the requests that it lists as exceptions.
+    ExceptionsAcknowledged,
+    /// A read that is announced as a snapshot shows later appends.
+    SnapshotsFaked,
+}
+
 impl Sabotage {
+    /// Whether it forges or edits the frames of single requests, so that nodes must not batch them.
+    pub(crate) fn needs_single_frames(self) -> bool {
+        matches!(self, Self::CountTwice | Self::RepairSkipped | Self::RowsIgnored)
+    }
+
     /// The name on the command line.
     pub(crate) fn name(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())

@@ -109,6 +109,8 @@ pub(crate) enum Local {
     GcReport(GcReport),
     /// A state machine's timer: 0 is the control plane, and `i + 1` is shard `i`.
     Timer { machine: usize, due: Duration },
+    /// A shard sends the batches that it has collected.
+    SendBatches { shard: usize },
     /// A deferred point read executes.
     Load { shard: usize, op: Op, key: StoredKey, until: Duration },
     /// A deferred range scan executes.

@@ -17,13 +17,22 @@ use crate::gc::marks::marks_key;
 #[derive(Clone, Debug)]
 pub(crate) struct Packet {
     frame: Bytes,
+    /// The requests or packed responses of a batch, or else the message itself. Never empty.
+    pub(crate) parts: Vec<Part>,
+    /// What the frame rounds off a forwarded request's timeout. Simulated timeouts are exact.
+    pub(crate) timeout_fraction: Duration,
+}
+
+/// One request or response.
+#[derive(Clone, Debug)]
+pub(crate) struct Part {
     pub(crate) content: Content,
     /// `None` for a response.
     pub(crate) partition: Option<PartitionId>,
+    /// The sender's version of that partition's replica set when the packet left.
+    row: Option<RowVersion>,
     /// The record that it writes or proposes.
     pub(crate) record: Option<Record>,
-    /// What the frame rounds off a forwarded request's timeout. Simulated timeouts are exact.
-    pub(crate) timeout_fraction: Duration,
 }
 
 /// The kind of a message, which is the same in every peer protocol.
@@ -38,12 +47,16 @@ pub(crate) enum Content {
     Relayed,
     /// A request about a partition's leader, and its message for the register, if any.
     Leadership(Option<register::Message>),
+    /// A leader's request to confirm its term for reads.
+    TermConfirmation,
     Checkpoint(checkpoint::Message),
     /// A request of anti-entropy or streaming.
     Pull,
     /// A forwarded request or command.
     Forward,
     ForwardReply,
+    /// The response to a request that was not executed. It is never part of a batch.
+    Rejection,
     Other,
 }
 
@@ -55,22 +68,54 @@ impl Packet {
         row: RowVersion,
         view: &View,
     ) -> Self {
-        let partition = message.partition(view);
         let nanos = message.forwarded_mut().map_or(0, |request| request.timeout.subsec_nanos());
+        let mut parts = Vec::new();
+        for inner in message.unbatched() {
+            let partition = inner.partition(view);
+            parts.push(Part::of(&inner.into_frame(to, row, view.protocol()), partition, view));
+        }
+        let partition = message.partition(view);
         let frame = message.into_frame(to, row, view.protocol());
-        let body = frame.message.as_ref().expect("a shard's frame has a message");
-        let record = record_in(body);
+        if parts.is_empty() {
+            parts.push(Part::of(&frame, partition, view));
+        }
         Self {
             frame: frame.encode_to_vec().into(),
-            content: content_of(body, record.as_ref()).expect("a shard's frame is well-formed"),
-            partition,
-            record,
+            parts,
             timeout_fraction: Duration::new(0, nanos % 1_000_000),
         }
     }
 
     pub(crate) fn decode(&self) -> v1::Frame {
         v1::Frame::decode(self.frame.clone()).expect("an encoded frame must decode")
+    }
+
+    /// The part by which faults select the packet, since a batch holds one kind.
+    pub(crate) fn first(&self) -> &Part {
+        &self.parts[0]
+    }
+
+    pub(crate) fn has_several_requests(&self) -> bool {
+        self.parts.len() > 1 && self.first().partition.is_some()
+    }
+}
+
+impl Part {
+    fn of(frame: &v1::Frame, partition: Option<PartitionId>, view: &View) -> Self {
+        let body = frame.message.as_ref().expect("a shard's frame has a message");
+        let record = record_in(body);
+        Self {
+            content: content_of(body, record.as_ref()).expect("a shard's frame is well-formed"),
+            partition,
+            row: partition.map(|partition| view.row_version(partition)),
+            record,
+        }
+    }
+
+    /// Whether a receiver with this view has another version of the replica set than the sender.
+    pub(crate) fn crosses_layouts(&self, view: &View) -> bool {
+        view.layout.is_some()
+            && self.row != self.partition.map(|partition| view.row_version(partition))
     }
 
     /// Whether it may change a replica's records, promises or marks in this partition.
@@ -118,6 +163,11 @@ fn content_of(body: &Wire, record: Option<&Record>) -> Option<Content> {
             let minted = write.minted.map(Timestamp::from_bits);
             Content::Write { minted, is_fallback: write.stand_in_for.is_some() }
         }
+        Wire::StrongKey(strong)
+            if matches!(strong.request, Some(v1::strong_key::Request::Confirm(_))) =>
+        {
+            Content::TermConfirmation
+        }
         Wire::StrongKey(_) => Content::Write { minted: None, is_fallback: false },
         Wire::Relayed(_) => Content::Relayed,
         Wire::Leadership(leadership) => Content::Leadership(match &leadership.request {
@@ -133,6 +183,7 @@ fn content_of(body: &Wire, record: Option<&Record>) -> Option<Content> {
         Wire::Scan(scan) if scan.fetches => Content::Pull,
         Wire::Forward(_) | Wire::Command(_) => Content::Forward,
         Wire::ForwardReply(_) | Wire::Outcome(_) => Content::ForwardReply,
+        Wire::Refused(_) | Wire::RowChanged(_) => Content::Rejection,
         _ => Content::Other,
     })
 }

@@ -66,15 +66,17 @@ pub(crate) enum Traffic {
 impl Traffic {
     pub(crate) fn includes(self, lane: Lane, packet: &Packet) -> bool {
         let is_hint = self == Self::Hints && lane == Lane::Bulk;
-        match packet.content {
+        match packet.first().content {
             Content::Write { is_fallback: true, .. } => self == Self::FallbackWrites || is_hint,
-            Content::Write { .. } | Content::Relayed => self == Self::ReplicaWrites || is_hint,
+            Content::Write { .. } | Content::Relayed | Content::TermConfirmation => {
+                self == Self::ReplicaWrites || is_hint
+            }
             Content::Checkpoint(Closed { .. } | Floor(_)) => {
                 matches!(self, Self::Checkpoints | Self::Floors)
             }
             Content::Checkpoint(_) | Content::Leadership(_) => self == Self::Checkpoints,
             Content::Pull => self == Self::Pulls,
-            Content::Forward | Content::ForwardReply | Content::Other => false,
+            Content::Forward | Content::ForwardReply | Content::Rejection | Content::Other => false,
         }
     }
 }

@@ -14,7 +14,7 @@ use super::Process;
 use crate::disk::Disk;
 use crate::environment::Environment;
 use crate::environment::event::Local;
-use crate::environment::packet::{Content, Packet};
+use crate::environment::packet::{Content, Part};
 use crate::gc::watch::{Change, Role};
 
 impl Process {
@@ -83,23 +83,18 @@ impl Process {
     }
 
     /// Counts the writes that arrive after the checkpoint that covers them has started.
-    pub(super) fn observe_late_copy(
-        &self,
-        packet: &Packet,
-        disk: &mut Disk,
-        env: &mut Environment,
-    ) {
-        if let Content::Write { minted: Some(time), is_fallback: true } = packet.content
+    pub(super) fn observe_late_copy(&self, part: &Part, disk: &mut Disk, env: &mut Environment) {
+        if let Content::Write { minted: Some(time), is_fallback: true } = part.content
             && let Some(times) = self.view().gc()
         {
-            let straddles_fence = (time.millis()..packet.time_ms()).contains(&times.fence_ms);
+            let straddles_fence = (time.millis()..part.time_ms()).contains(&times.fence_ms);
             env.coverage.late_imports_beside_siblings += u64::from(straddles_fence);
         }
-        if let Content::Write { is_fallback: false, .. } = packet.content
-            && let Some(partition) = packet.partition
+        if let Content::Write { is_fallback: false, .. } = part.content
+            && let Some(partition) = part.partition
             && env.gc.is_some()
         {
-            let time_ms = packet.time_ms();
+            let time_ms = part.time_ms();
             let marks = disk.marks(partition);
             if time_ms <= marks.floor {
                 env.coverage.writes_below_floor += 1;

@@ -13,12 +13,12 @@ use kvorum_node::{
 };
 use kvorum_wire::internal::v1;
 
-use super::{Process, Trigger};
-use crate::config::sabotage::Sabotage;
+use super::{BATCH_PROTOCOL, Process, Trigger};
+use crate::config::sabotage::{IoSabotage, Sabotage};
 use crate::disk::{Disk, File};
 use crate::environment::Environment;
 use crate::environment::event::{Event, Local};
-use crate::environment::packet::{Content, Packet, message_in};
+use crate::environment::packet::{Content, Packet, Part, message_in};
 
 impl Process {
     /// Executes a shard's effects.
@@ -32,6 +32,8 @@ impl Process {
         disk: &mut Disk,
         env: &mut Environment,
     ) {
+        // A version that appears now may have waited in an open batch.
+        let issued = self.batching_since[shard].unwrap_or(env.now)..=env.now;
         for effect in effects.drain(..) {
             env.trace.record(env.now, format_args!("n{}.{shard} -> {effect:?}", self.host));
             self.observer.effect(shard, &effect, disk, &mut env.coverage);
@@ -41,7 +43,9 @@ impl Process {
                     let op = message.op();
                     let is_request = message.is_request();
                     let packet = Packet::encode(message, to, row, self.shards[shard].view());
-                    self.observe_send(shard, op, trigger, &packet, env);
+                    for part in &packet.parts {
+                        self.observe_send(shard, op, trigger, part, env);
+                    }
                     if let Some(reply) =
                         env.sabotage.and_then(|bug| forge_reply(bug, lane, &packet))
                     {
@@ -59,9 +63,10 @@ impl Process {
                         });
                         continue;
                     }
-                    if let (Content::Write { .. }, Some(record)) = (&packet.content, &packet.record)
-                    {
-                        env.watch.versions_of(Some(env.now), record);
+                    if let Content::Write { .. } = packet.first().content {
+                        for record in packet.parts.iter().filter_map(|part| part.record.as_ref()) {
+                            env.watch.versions_of(Some(&issued), record);
+                        }
                     }
                     let from =
                         PeerShard { node: env.id(self.host), shard: ShardIndex(shard as u16) };
@@ -72,8 +77,8 @@ impl Process {
                 }
                 ShardEffect::Append { seq, key, record, .. } => {
                     // A hint's version may have been issued earlier.
-                    let minted_now = (key.keyspace() != HINTS_KEYSPACE).then_some(env.now);
-                    env.watch.versions_of(minted_now, &record);
+                    let issued = (key.keyspace() != HINTS_KEYSPACE).then_some(&issued);
+                    env.watch.versions_of(issued, &record);
                     // Hints duplicate writes that are recorded elsewhere.
                     if key.keyspace() != HINTS_KEYSPACE {
                         env.watch.append(self.actor, &key, &record, || disk.newest(&key));
@@ -90,6 +95,13 @@ impl Process {
                 {
                     inputs.push_back(ShardInput::Loaded { op, result: Ok(None) });
                 }
+                ShardEffect::Load { op, key, until, .. }
+                    if env.io_sabotage == Some(IoSabotage::SnapshotsFaked) =>
+                {
+                    inputs.push_back(ShardInput::LoadingSnapshot { op });
+                    let delay = env.disk_random.millis(5, 20);
+                    env.local(self.host, delay, Local::Load { shard, op, key, until });
+                }
                 ShardEffect::Load { op, key, until, .. } => match self.disk_delay(env) {
                     None => {
                         inputs.push_back(ShardInput::Loaded {
@@ -99,7 +111,11 @@ impl Process {
                     }
                     // The engine may read at any time between the request and the response.
                     Some(delay) if env.disk_random.permille(500) => {
-                        inputs.push_back(ShardInput::Loading { op });
+                        inputs.push_back(if self.view().protocol() >= BATCH_PROTOCOL {
+                            ShardInput::LoadingSnapshot { op }
+                        } else {
+                            ShardInput::Loading { op }
+                        });
                         let input = ShardInput::Loaded { op, result: self.load(&key, disk, env) };
                         env.local(self.host, delay, Local::Shard { shard, input });
                     }
@@ -134,10 +150,12 @@ impl Process {
         shard: usize,
         op: Op,
         trigger: Trigger,
-        packet: &Packet,
+        part: &Part,
         env: &mut Environment,
     ) {
-        match (&packet.content, packet.partition) {
+        match (&part.content, part.partition) {
+            (Content::Rejection, _) => self.observer.rejections += 1,
+            (Content::TermConfirmation, _) => env.coverage.term_confirmations += 1,
             (Content::Pull, Some(partition)) => self.observer.pull(shard, partition, op),
             (Content::Write { minted: Some(_), .. }, _) if trigger == Trigger::View => {
                 env.stats.sent_again += 1;
@@ -269,13 +287,13 @@ fn forge_reply(sabotage: Sabotage, lane: Lane, packet: &Packet) -> Option<v1::fr
     use Content::{Checkpoint, Leadership, Pull, Write};
     use v1::frame::Message::{Compare, CompareReply, WriteReply};
     const SAME: u32 = 0;
-    match (sabotage, &packet.content) {
+    match (sabotage, &packet.first().content) {
         // This spares hints, which use another peer connection.
         (
             Sabotage::RepairSkipped,
             Write { minted: None, is_fallback: false } | Leadership(_) | Checkpoint(_),
         ) if lane == Lane::Requests => {
-            let newest = packet.record.as_ref().map(Record::dot);
+            let newest = packet.first().record.as_ref().map(Record::dot);
             let reply = newest
                 .map(|dot| v1::WriteReply { timestamp: dot.time.to_bits(), actor: dot.actor.0 });
             Some(WriteReply(reply.unwrap_or_default()))

@@ -13,7 +13,7 @@ use kvorum_node::strong::StrongMutant;
 use crate::config::{Clocks, SimConfig};
 use crate::faults::{FaultRates, LosableDisks};
 use crate::simulation::Simulation;
-use step::Action::{Add, Delete, Get, Put, PutWithId, Touch};
+use step::Action::{Add, Delete, Get, Put, PutIfAbsent, PutWithId, Touch};
 use step::Node::{A, B, C, D};
 use step::Step::{
     Allow, BackUp, Begin, Call, Drop, Hold, Leave, LoseDisk, RaiseVersionFloor, Replace, Restart,
@@ -72,6 +72,10 @@ pub enum StrongScript {
     StaleReplicaSet,
     /// A leader proposes a write before it hears that the version floor has been raised.
     StaleVersionFloor,
+    /// A deposed leader finds a condition unmet.
+    DeposedCondition,
+    /// A leader serves a get after it has given up on a proposal that no other replica has.
+    AbandonedProposal,
 }
 
 impl Simulation {
@@ -124,6 +128,13 @@ impl StrongScript {
                 Allow(Accepts), Wait(1),
             ],
             Self::DeposedReader => vec![depose(A), Call(B, Add(1)), Call(A, Get)],
+            Self::DeposedCondition => vec![
+                depose(A), Call(B, Add(1)), Call(B, Delete), Call(A, PutIfAbsent),
+            ],
+            Self::AbandonedProposal => vec![
+                Drop(Accepts, &[A], ALL), Drop(Pulls, &[B, C], ALL), Call(A, Put), Wait(1),
+                Call(A, Get), depose(A), Call(B, Get),
+            ],
             Self::LaggingReplica => vec![
                 Drop(Accepts, &[A], &[B]), Drop(Pulls, &[B], ALL),
                 Call(A, Add(1)), Wait(CHECKPOINT),
@@ -151,7 +162,10 @@ impl StrongScript {
                 Drop(Accepts, &[A], ALL), Drop(Checkpoints, ALL, ALL), Drop(Pulls, &[A, C], &[B]),
                 Call(A, Add(1)), Wait(CHECKPOINT),
                 depose(A), Hold(Accepts, &[B], &[C]), Begin(B, Add(2)), Wait(2),
-                Allow(Checkpoints), Wait(3 * CHECKPOINT), Call(A, Get),
+                Allow(Checkpoints), Wait(3 * CHECKPOINT),
+                // C reads from A's vote. A itself would ask for its term, and find it ended.
+                Allow(Requests), Drop(Requests, &[B], &[A]), Drop(Requests, &[C], &[B]),
+                Call(C, Get),
                 Allow(Accepts), Wait(1),
             ],
             Self::LostWrite => vec![

@@ -175,11 +175,12 @@ impl Workload {
                 }
             }
             Action::Put | Action::PutWithId => self.write_if(key, true, None, Condition::Always),
+            Action::PutIfAbsent => self.write_if(key, true, None, Condition::Absent),
             Action::Delete => self.write_if(key, false, None, Condition::Always),
             Action::Touch => self.overwrite(1 - key),
         };
         if let Some(attempt) = attempt_of(&mut task.operation) {
-            let has_id = !matches!(action, Action::Put | Action::Delete);
+            let has_id = !matches!(action, Action::Put | Action::PutIfAbsent | Action::Delete);
             let id = self.random.next();
             *attempt = has_id.then_some(Attempt { id, retried_after_ms: None, first_asked: None });
         }

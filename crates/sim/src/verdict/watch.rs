@@ -4,6 +4,7 @@
 mod removed_nodes;
 
 use core::fmt;
+use core::ops::RangeInclusive;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -180,9 +181,13 @@ impl Watch {
         *waited_for = (*waited_for).max(until);
     }
 
-    /// Observes the versions of a record that is stored or sent. If `minted_now` is given,
-    /// previously unseen versions were issued at that time.
-    pub(crate) fn versions_of(&mut self, minted_now: Option<Duration>, record: &Record) {
+    /// Observes the versions of a record that is stored or sent. If `issued` is given,
+    /// previously unseen versions were issued in that period.
+    pub(crate) fn versions_of(
+        &mut self,
+        issued: Option<&RangeInclusive<Duration>>,
+        record: &Record,
+    ) {
         if record.is_strong() {
             return;
         }
@@ -191,12 +196,13 @@ impl Watch {
                 continue;
             };
             let is_new = self.minted.entry(write).or_default().insert(version.dot);
-            let Some(now) = minted_now.filter(|_| is_new) else { continue };
+            let Some(issued) = issued.filter(|_| is_new) else { continue };
             if let Some(until) = self.waited_for.get(&write)
-                && now > *until
+                && issued.start() > until
             {
-                self.late.insert(write, now - *until);
+                self.late.insert(write, *issued.start() - *until);
             }
+            let now = *issued.end();
             let ahead =
                 Duration::from_millis(version.dot.time.millis().saturating_sub(exact_unix_ms(now)));
             if ahead > MAX_DRIFT + self.unverifiable_lead {

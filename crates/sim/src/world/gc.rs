@@ -109,7 +109,7 @@ impl World {
         }
         if let Event::Peer { route, lane, packet, .. } = &event
             && Traffic::Checkpoints.includes(*lane, packet)
-            && let Some(partition) = packet.partition
+            && let Some(partition) = packet.first().partition
         {
             self.release_into_checkpoint(route.to.0, partition);
             return self.disturb_checkpoint(*route, event);
@@ -126,7 +126,10 @@ impl World {
         let GcFaults { random, active, .. } = &mut self.gc_faults;
         let mut is_released = |event: &mut Event| {
             let Event::Peer { route, packet, .. } = event else { return false };
-            let is_covered = packet.writes_to(partition) && packet.time_ms() <= closed_ms;
+            let is_covered = packet
+                .parts
+                .iter()
+                .any(|part| part.writes_to(partition) && part.time_ms() <= closed_ms);
             route.to.0 == host && is_covered && random.permille(300)
         };
         let mut released = Vec::new();

@@ -3,7 +3,7 @@
 use core::ops::Range;
 
 use kvorum_sim::{
-    Coverage, Outcome, Report, Sabotage, Scenario, SimConfig, Simulation, Stats, run,
+    Coverage, IoSabotage, Outcome, Report, Sabotage, Scenario, SimConfig, Simulation, Stats, run,
 };
 
 pub(crate) fn assert_clean(report: &Report) {
@@ -58,6 +58,16 @@ pub(crate) fn assert_detected(
         .map(|seed| run(break_it(SimConfig::from_seed(seed))))
         .find(|report| report.violations.iter().any(|violation| by.contains(&violation.kind())));
     found.unwrap_or_else(|| panic!("{seeds} seeds did not expose the injected bug"))
+}
+
+/// Asserts that one of the checkers in `by` detects a sabotage, in a run that is clean without it.
+pub(crate) fn assert_io_detected(sabotage: IoSabotage, by: &[&str], config: fn(u64) -> SimConfig) {
+    let found = (0..100).map(config).map(Simulation::new).find(|simulation| {
+        let mut sabotaged = simulation.clone();
+        sabotaged.io_sabotage = Some(sabotage);
+        sabotaged.run(None).violation_kinds().any(|kind| by.contains(&kind))
+    });
+    clean_outcome(found.unwrap_or_else(|| panic!("no seed exposes {sabotage:?}")));
 }
 
 pub(crate) fn inject(sabotage: Sabotage) -> impl Fn(SimConfig) -> SimConfig {

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use kvorum_node::Consistency;
 use kvorum_quorum::Level;
-use kvorum_sim::{FaultRates, Levels, Mix, Sabotage, Scenario, SimConfig, run};
+use kvorum_sim::{FaultRates, Levels, Mix, Sabotage, Scenario, SimConfig, Simulation, Stats, run};
 
-use crate::common::{assert_clean, assert_detected, assert_reaches, clean_runs, inject};
+use crate::common::{
+    assert_clean, assert_detected, assert_reaches, clean_outcome, clean_runs, inject,
+};
 
 fn config(seed: u64) -> SimConfig {
     SimConfig::from_seed(seed).with_scenario(Scenario::Growth)
@@ -15,7 +17,13 @@ fn config(seed: u64) -> SimConfig {
 
 #[test]
 fn partitions_move_and_no_write_is_lost() {
-    let total = clean_runs(0..18, Scenario::Growth);
+    let mut total = Stats::default();
+    let mut batches_across_layouts = 0;
+    for outcome in (0..18).map(config).map(Simulation::standard).map(clean_outcome) {
+        total.add(&outcome.report.stats);
+        batches_across_layouts += outcome.coverage.batches_across_layouts;
+    }
+    assert!(batches_across_layouts > 0);
     assert!(total.layouts > 100 && total.crashes > 100 && total.acknowledged > 5000, "{total}");
 }
 

@@ -1,8 +1,9 @@
 //! Anti-entropy makes replicas converge after any faults. Without it, they stay divergent.
 
-use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats, run};
+use kvorum_node::Mode;
+use kvorum_sim::{FaultRates, IoSabotage, Sabotage, Scenario, SimConfig, Stats, run};
 
-use crate::common::{assert_clean, assert_detected, inject, run_clean};
+use crate::common::{assert_clean, assert_detected, assert_io_detected, inject, run_clean};
 
 fn config(seed: u64) -> SimConfig {
     SimConfig { ticks: 5000, ..SimConfig::from_seed(seed).with_scenario(Scenario::Repair) }
@@ -22,6 +23,21 @@ fn anti_entropy_alone_makes_replicas_converge() {
 fn a_comparison_that_is_faked_is_detected() {
     assert_detected(20, &["handoff", "convergence"], |config| {
         inject(Sabotage::ComparisonFaked)(config.with_scenario(Scenario::Repair))
+    });
+}
+
+/// The read takes the new version out of the Merkle tree, which then equals that of a replica that
+/// has missed the write. A restart would rebuild the tree, and a second write would change it.
+#[test]
+fn a_snapshot_read_that_shows_a_later_write_is_detected() {
+    assert_io_detected(IoSabotage::SnapshotsFaked, &["handoff", "convergence"], |seed| SimConfig {
+        faults: FaultRates { mean_gap: FaultRates::ORDINARY.mean_gap, cut: 1, ..FaultRates::NONE },
+        partitions: 64,
+        keys: 400,
+        clients: 2,
+        ticks: 2000,
+        slow_disks: false,
+        ..config(seed).with_mode(Mode::Lww)
     });
 }
 

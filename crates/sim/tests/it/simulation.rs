@@ -9,18 +9,27 @@ use std::sync::Arc;
 use kvorum_history::{Operation, Outcome};
 use kvorum_node::Mode;
 use kvorum_sim::{
-    Clocks, Fault, FaultRates, Levels, Mix, Report, Sabotage, Scenario, SimConfig, Simulation,
-    Stats, Trouble, Violation, run, shrink,
+    Clocks, Fault, FaultRates, IoSabotage, Levels, Mix, Report, Sabotage, Scenario, SimConfig,
+    Simulation, Stats, Trouble, Violation, run, shrink,
 };
 
-use crate::common::{assert_clean, assert_detected, clean_outcome, inject, run_clean};
+use crate::common::{
+    assert_clean, assert_detected, assert_io_detected, clean_outcome, inject, run_clean,
+};
 
 fn all_are_clean(seeds: Range<u64>, simulation: fn(SimConfig) -> Simulation) {
     let mut total = Stats::default();
+    let mut reached = Vec::new();
     for seed in seeds {
-        let report = clean_outcome(simulation(SimConfig::from_seed(seed))).report;
-        total.add(&report.stats);
+        let outcome = clean_outcome(simulation(SimConfig::from_seed(seed)));
+        total.add(&outcome.report.stats);
+        reached.push(outcome.coverage);
     }
+    assert!(reached.iter().any(|coverage| coverage.batches_partly_rejected > 0));
+    assert!(reached.iter().any(|coverage| coverage.batches_lost > 0));
+    assert!(reached.iter().any(|coverage| coverage.batches_repeated > 0));
+    assert!(reached.iter().any(|coverage| coverage.batches_split > 0));
+    assert!(reached.iter().any(|coverage| coverage.writes_ahead_of_reads > 0));
     // A clean run is meaningful only with enough writes and enough faults.
     assert!(total.acknowledged > 30_000 && total.reads > 30_000, "{total}");
     assert!(
@@ -336,6 +345,11 @@ fn a_double_counted_acknowledgement_is_detected() {
     assert_detected(500, &["durability"], |config| {
         inject(Sabotage::CountTwice)(SimConfig { ticks: 1500, ..config })
     });
+}
+
+#[test]
+fn a_batch_response_that_acknowledges_its_exceptions_is_detected() {
+    assert_io_detected(IoSabotage::ExceptionsAcknowledged, &["quorum"], SimConfig::from_seed);
 }
 
 #[test]

@@ -57,6 +57,7 @@ fn a_run_has_every_operation_purges_its_garbage_and_replays() {
         coverage.conditions_met,
         coverage.conditions_unmet,
         coverage.keys_scanned,
+        coverage.term_confirmations,
         coverage.versions_purged + coverage.garbage_kept_for_retries,
     ];
     assert!(!counts.contains(&0), "{coverage:?}");

@@ -1,18 +1,19 @@
 //! Each rule of strong keyspaces is needed, and a checker notices its absence.
 
 use kvorum_node::strong::StrongMutant::{self, *};
-use kvorum_sim::{SimConfig, Simulation, StrongScript};
+use kvorum_sim::{PEER_PROTOCOLS, SimConfig, Simulation, StrongScript};
 
 /// Seeds vary the latencies and the order of repair, so a few miss a situation.
 const SEEDS: u64 = 8;
 
 /// Asserts that each mutant breaks linearizability, or the version floor, in a run that is clean
 /// without it.
-fn check(script: StrongScript, mutants: &[StrongMutant]) {
+fn check(script: StrongScript, protocol: u32, mutants: &[StrongMutant]) {
     let mut unnoticed = mutants.to_vec();
     for seed in 0..SEEDS {
-        let simulation =
+        let mut simulation =
             Simulation::standard(SimConfig::from_seed(seed)).with_strong_script(script);
+        simulation.protocol = protocol;
         let outcome = simulation.clone().run(None);
         assert!(outcome.is_clean(), "{}", outcome.complaint());
         unnoticed.retain(|mutant| {
@@ -28,11 +29,16 @@ fn check(script: StrongScript, mutants: &[StrongMutant]) {
     panic!("{SEEDS} seeds of {script:?} did not expose {unnoticed:?}");
 }
 
+#[test]
+fn a_deposed_leader_serves_no_stale_get_without_term_confirmations() {
+    check(StrongScript::DeposedReader, 13, &[LocalNoOp]);
+}
+
 macro_rules! scripts {
     ($($test:ident: $script:ident finds $($mutant:ident),+;)+) => {
         $(#[test]
         fn $test() {
-            check(StrongScript::$script, &[$($mutant),+]);
+            check(StrongScript::$script, *PEER_PROTOCOLS.end(), &[$($mutant),+]);
         })+
 
         #[test]
@@ -49,7 +55,9 @@ macro_rules! scripts {
 
 scripts! {
     a_deposed_leader_commits_nothing: DeposedWriter finds NoPromise, AcceptAnyTerm;
-    a_deposed_leader_serves_no_stale_get: DeposedReader finds LocalNoOp;
+    a_deposed_leader_serves_no_stale_get: DeposedReader finds ReadAnyTerm;
+    a_deposed_leader_judges_no_condition: DeposedCondition finds LocalNoOp;
+    a_leader_does_not_read_an_abandoned_proposal: AbandonedProposal finds ReadAbandoned;
     a_new_leader_learns_what_it_missed: LaggingReplica finds NoRead, ConfirmMajority;
     a_restarted_leader_takes_a_new_term: RestartedLeader finds TermReused;
     a_retry_is_applied_once: LateRetry finds NoIds, BlindPut;

@@ -4,7 +4,7 @@ use kvorum_node::{ControlInput, Record, Report};
 use kvorum_register::Message::{Confirm, Floor, Spread};
 
 use crate::environment::event::{Event, HostIndex, Local};
-use crate::environment::packet::{Content, Packet};
+use crate::environment::packet::{Content, Part};
 
 /// A node by its part at the start: A, B and C are the replicas, in order of preference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +23,7 @@ pub(crate) enum Action {
     Add(i64),
     Put,
     PutWithId,
+    PutIfAbsent,
     Delete,
     /// Writes another key with an id, so that the partition has a leader.
     Touch,
@@ -61,7 +62,7 @@ pub(crate) enum Step {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Traffic {
-    /// Forwarded commands, elections, probes, per-key reads and proposals.
+    /// Forwarded commands, elections, probes, term confirmations, per-key reads and proposals.
     Requests,
     /// Only the proposals.
     Accepts,
@@ -87,7 +88,7 @@ impl Traffic {
         match (self, event) {
             (Self::Control, Event::Control { route, .. }) => Some((route.from.0, route.to.0)),
             (_, Event::Peer { route, packet, .. }) => {
-                self.includes(packet).then_some((route.from.0, route.to.0))
+                self.includes(packet.first()).then_some((route.from.0, route.to.0))
             }
             (
                 Self::Progress,
@@ -104,19 +105,22 @@ impl Traffic {
         }
     }
 
-    fn includes(self, packet: &Packet) -> bool {
-        match packet.content {
+    fn includes(self, part: &Part) -> bool {
+        match part.content {
             Content::Leadership(Some(Floor(_))) => matches!(self, Self::Checkpoints | Self::Floors),
             Content::Leadership(Some(Spread { .. } | Confirm(_))) => self == Self::Checkpoints,
-            Content::Write { .. } if packet.record.as_ref().is_some_and(Record::is_strong) => {
+            Content::Write { .. } if part.record.as_ref().is_some_and(Record::is_strong) => {
                 matches!(self, Self::Requests | Self::Accepts)
             }
-            Content::Write { .. } | Content::Leadership(_) | Content::Forward => {
-                self == Self::Requests
-            }
+            Content::Write { .. }
+            | Content::Leadership(_)
+            | Content::TermConfirmation
+            | Content::Forward => self == Self::Requests,
             Content::ForwardReply => self == Self::Results,
             Content::Pull => self == Self::Pulls,
-            Content::Relayed | Content::Checkpoint(_) | Content::Other => false,
+            Content::Relayed | Content::Checkpoint(_) | Content::Rejection | Content::Other => {
+                false
+            }
         }
     }
 }
