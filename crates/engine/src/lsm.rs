@@ -285,9 +285,9 @@ impl Engine for LsmEngine {
         let reports = Arc::clone(&self.reports);
         // A fill has to start before its snapshot.
         let stripe_count = hot.start_fill(&key);
-        let snapshot = self.db.snapshot();
+        let get = self.db.defer_get(key.as_bytes().clone());
         Some(Box::new(move || {
-            let value = snapshot.get(key.as_bytes()).map_err(|error| reports.error(&error))?;
+            let value = get().map_err(|error| reports.error(&error))?;
             let found = value.map(|value| record(key.as_bytes(), value)).transpose()?;
             hot.finish_fill(&key, found.as_ref().filter(|_| is_cached(&key)), stripe_count);
             Ok(found)

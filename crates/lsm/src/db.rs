@@ -324,6 +324,16 @@ impl Db {
         self.engine().range(Edges::prefix(prefix.as_ref()), None)
     }
 
+    /// Returns a function that reads the value that a key has now, for example on another thread.
+    /// Like an iterator, it keeps files and memtables alive. Unlike a snapshot, it does not hold up
+    /// compaction filters.
+    pub fn defer_get<K: AsRef<[u8]>>(
+        &self,
+        key: K,
+    ) -> impl FnOnce() -> Result<Option<Value>> + use<K> {
+        self.engine().defer_get(key)
+    }
+
     /// Takes a point-in-time snapshot of the database.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {

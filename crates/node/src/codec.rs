@@ -95,11 +95,12 @@ pub fn is_request(frame: &v1::Frame) -> bool {
 
 /// The stored keys whose records the receiver of a frame is likely to read.
 pub fn keys_to_load(frame: &v1::Frame) -> impl Iterator<Item = &[u8]> {
-    let (key, packed) = match &frame.message {
-        Some(Wire::Write(write)) => (Some(&write.stored_key[..]), &[][..]),
-        Some(Wire::Batch(requests)) => (None, &requests[..]),
-        _ => (None, &[][..]),
+    let key = match &frame.message {
+        Some(Wire::Write(write)) => Some(&write.stored_key[..]),
+        Some(Wire::Read(read)) => Some(&read.stored_key[..]),
+        _ => None,
     };
+    let packed = if let Some(Wire::Batch(packed)) = &frame.message { &packed[..] } else { &[] };
     key.into_iter().chain(batch::entries(packed).map(|entry| entry.key))
 }
 

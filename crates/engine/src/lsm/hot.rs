@@ -150,7 +150,7 @@ impl HotRecords {
     }
 
     pub(super) fn finish_fill(&self, key: &StoredKey, record: Option<&Record>, stripe_count: u64) {
-        if let Some(record) = record {
+        if let Some(record) = record.filter(|_| self.start_fill(key) == stripe_count) {
             // Copy the key: it may be a slice of a whole message, which the cache must not pin.
             let key = Bytes::copy_from_slice(key.as_bytes());
             self.entries.insert(key, Entry { record: record.clone(), stripe_count });

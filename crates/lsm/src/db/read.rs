@@ -98,11 +98,16 @@ impl Engine {
         // Load this after the view. The view holds a prefix of the write history, and the reader
         // sees the published part of it.
         let at = snapshot.unwrap_or_else(|| self.snapshots.visible());
-        match find(&view, key, at, Reach::Disk)? {
-            Lookup::Found(value) => Ok(Some(value)),
-            Lookup::Absent => Ok(None),
-            Lookup::OnDisk => unreachable!("disk reads are allowed"),
-        }
+        read(&view, key, at)
+    }
+
+    pub(crate) fn defer_get<K: AsRef<[u8]>>(
+        &self,
+        key: K,
+    ) -> impl FnOnce() -> Result<Option<Value>> + use<K> {
+        let view = self.views.load();
+        let at = self.snapshots.visible();
+        move || read(&view, key.as_ref(), at)
     }
 
     /// Returns the latest value of a key, if that is possible without blocking.
@@ -123,12 +128,7 @@ impl Engine {
     ) -> Result<Vec<Option<Value>>> {
         let view = self.views.load();
         let at = snapshot.unwrap_or_else(|| self.snapshots.visible());
-        let get = |key: &K| match find(&view, key.as_ref(), at, Reach::Disk)? {
-            Lookup::Found(value) => Ok(Some(value)),
-            Lookup::Absent => Ok(None),
-            Lookup::OnDisk => unreachable!("disk reads are allowed"),
-        };
-        keys.iter().map(get).collect()
+        keys.iter().map(|key| read(&view, key.as_ref(), at)).collect()
     }
 
     /// Returns the entries of a range at `snapshot`, or the latest ones.
@@ -146,6 +146,14 @@ impl Engine {
         let dropped: Vec<_> = view.version.dropped.iter().filter(overlaps).cloned().collect();
         let skip = move |key: &[u8], sequence| covered(&dropped, key, sequence);
         Range::new(Box::new(cursor), at, edges, Box::new(skip))
+    }
+}
+
+fn read(view: &View, key: &[u8], at: Sequence) -> Result<Option<Value>> {
+    match find(view, key, at, Reach::Disk)? {
+        Lookup::Found(value) => Ok(Some(value)),
+        Lookup::Absent => Ok(None),
+        Lookup::OnDisk => unreachable!("disk reads are allowed"),
     }
 }
 

@@ -268,33 +268,35 @@ impl Message {
 
     pub(super) fn from_typed(body: Body) -> Self {
         convert_message!(body, Body => Message,
-                    Body::Write { op, key, record, minted, fallback_for, relay } => {
-                        Self::Write { op, key, record, minted, stand_in_for: fallback_for, relay }
-                    }
-                    Body::Read { op, key, known, fallback_for } => {
-                        Self::Read { op, key, known, stand_in_for: fallback_for }
-                    }
-                    Body::Scan { op, range, limit_bytes, is_streaming } => {
-                        Self::Scan { op, range, limit_bytes, fetches: is_streaming }
-                    }
-                    Body::Fetch { op, range, parts, held, limit_bytes } => {
-                        Self::Fetch { op, range, parts, held: *held, limit_bytes }
-                    }
-                    Body::Forward { op, request } => {
-                        Self::Forward { op, request: Request::from_typed(*request) }
-                    }
-                    Body::ForwardReply { op, response } => {
-                        Self::ForwardReply { op, response: Response::from_typed(response) }
-                    }
-                    Body::Refused { op, failure } => {
-                        Self::Refused { op, failure: Failure::from_typed(failure) }
-                    }
-                    Body::ReplicaSetChanged { op } => Self::RowChanged { op },
-                    typed @ (Body::Leadership { .. }
-                    | Body::StrongKey { .. }
-                    | Body::StrongReply { .. }
-                    | Body::Checkpoint { .. }) => Self::from_typed(peer::encode(typed)),
-        Body::Batch { .. } | Body::BatchReply { .. } => unreachable!("only `Shard::flush` sends batches"),
-                )
+            Body::Write { op, key, record, minted, fallback_for, relay } => {
+                Self::Write { op, key, record, minted, stand_in_for: fallback_for, relay }
+            }
+            Body::Read { op, key, known, fallback_for } => {
+                Self::Read { op, key, known, stand_in_for: fallback_for }
+            }
+            Body::Scan { op, range, limit_bytes, is_streaming } => {
+                Self::Scan { op, range, limit_bytes, fetches: is_streaming }
+            }
+            Body::Fetch { op, range, parts, held, limit_bytes } => {
+                Self::Fetch { op, range, parts, held: *held, limit_bytes }
+            }
+            Body::Forward { op, request } => {
+                Self::Forward { op, request: Request::from_typed(*request) }
+            }
+            Body::ForwardReply { op, response } => {
+                Self::ForwardReply { op, response: Response::from_typed(response) }
+            }
+            Body::Refused { op, failure } => {
+                Self::Refused { op, failure: Failure::from_typed(failure) }
+            }
+            Body::ReplicaSetChanged { op } => Self::RowChanged { op },
+            typed @ (Body::Leadership { .. }
+            | Body::StrongKey { .. }
+            | Body::StrongReply { .. }
+            | Body::Checkpoint { .. }) => Self::from_typed(peer::encode(typed)),
+            Body::Batch { .. } | Body::BatchReply { .. } => {
+                unreachable!("only `Shard::flush` sends batches")
+            }
+        )
     }
 }

@@ -92,7 +92,7 @@ impl Requests {
         self.len == MAX_REQUESTS
     }
 
-    /// Adds a request of this batch's kind, and returns its position. Equal confirmations share one.
+    /// Adds a request of this batch's kind, and returns its position, which confirmations share.
     pub(crate) fn push(
         &mut self,
         partition: PartitionId,

@@ -174,7 +174,10 @@ impl Overlay {
     /// Removes an operation that ended before its base record was loaded.
     pub(crate) fn forget_waiter(&mut self, key: &StoredKey, op: Op) {
         if let Some(Slot::Loading(waiters)) = self.slots.get_mut(key) {
-            waiters.retain(|waiter| !matches!(waiter, Waiter::Operation(its) | Waiter::Overwrite(its) if *its == op));
+            waiters.retain(|waiter| match waiter {
+                Waiter::Operation(waiting) | Waiter::Overwrite(waiting) => *waiting != op,
+                _ => true,
+            });
         }
     }
 

@@ -124,6 +124,7 @@ impl Trees {
             view.catalog.by_storage_id(*id).is_some() && after.contains(partition)
         };
         self.outdated.retain(is_known);
+        self.overwrites.ids_until_ms.retain(|id, _| self.slots.contains_key(id));
         self.overwrites.discard(|name| !is_known(&name));
         for id in keyspaces() {
             self.slots.entry(id).or_default();

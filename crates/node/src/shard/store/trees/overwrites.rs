@@ -1,8 +1,8 @@
 //! Lets an `lww` write replace a record that is still being read from the disk.
 //!
-//! A complete tree has seen every record of its partition, so it can bound their timestamps. A write
-//! above the bound wins, whatever is stored. The replaced version then stays in the tree until the
-//! read ends, which can only cause a needless comparison.
+//! A complete tree has seen every record of its partition, so it can bound their timestamps. A
+//! write above the bound wins, whatever is stored. The replaced version then stays in the tree
+//! until the read ends, which can only cause a needless comparison.
 
 use core::hash::BuildHasher;
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use foldhash::fast::FixedState;
 use kvorum_vclock::Timestamp;
 
 use super::{Slot, TreeName, Trees};
-use crate::{Op, Record, StoreError, StoredKey};
+use crate::{KeyspaceId, Op, Record, StoreError, StoredKey};
 
 /// So many that concurrent writes seldom share a bound.
 const BOUNDS: usize = 1 << 12;
@@ -22,20 +22,25 @@ const MAX_READS: usize = 256;
 pub(super) struct Overwrites {
     /// The highest timestamps, by the hash of the key.
     bounds: Vec<Timestamp>,
+    /// Until when a keyspace's records have ids of retryable writes, which their successors keep.
+    pub(super) ids_until_ms: BTreeMap<KeyspaceId, u64>,
     /// The reads of replaced records, with their trees unless those have been discarded.
     reads: BTreeMap<Op, Option<TreeName>>,
 }
 
 impl Overwrites {
-    /// Raises a key's bound. The ids of retryable writes count until they may be dropped.
+    /// Raises a key's bound.
     pub(super) fn note(&mut self, key: &StoredKey, record: &Record) {
         if record.is_strong() || record.is_causal() {
             return;
         }
-        let ids_until = Timestamp::from_parts(record.retry_ids_until_ms().unwrap_or(0), u16::MAX);
+        if let Some(until_ms) = record.retry_ids_until_ms() {
+            let known = self.ids_until_ms.entry(key.keyspace()).or_default();
+            *known = until_ms.max(*known);
+        }
         self.bounds.resize(BOUNDS, Timestamp::MIN);
         let bound = &mut self.bounds[index(key)];
-        *bound = record.time().max(ids_until).max(*bound);
+        *bound = record.time().max(*bound);
     }
 
     pub(super) fn discard(&mut self, is_discarded: impl Fn(TreeName) -> bool) {
@@ -50,7 +55,9 @@ impl Trees {
     pub(crate) fn bound(&self, key: &StoredKey) -> Option<Timestamp> {
         self.tree((key.keyspace(), key.partition()))
             .filter(|_| self.overwrites.reads.len() < MAX_READS)?;
-        Some(self.overwrites.bounds.get(index(key)).copied().unwrap_or(Timestamp::MIN))
+        let Overwrites { bounds, ids_until_ms, .. } = &self.overwrites;
+        let ids_until_ms = ids_until_ms.get(&key.keyspace()).copied().unwrap_or(0);
+        bounds.get(index(key)).copied().max(Some(Timestamp::from_parts(ids_until_ms, u16::MAX)))
     }
 
     /// Notes that the record which `op` reads has been replaced, as if it were absent.
