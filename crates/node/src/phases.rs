@@ -81,7 +81,8 @@ pub struct Spread {
 impl Spread {
     /// Records one sample.
     pub fn add(&mut self, took: Duration) {
-        let reached = took.as_nanos().div_ceil(FIRST_BOUND.as_nanos()).max(1);
+        let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
+        let reached = nanos.div_ceil(FIRST_BOUND.as_nanos() as u64).max(1);
         let bucket = reached.next_power_of_two().trailing_zeros() as usize;
         self.counts[bucket.min(BUCKETS - 1)] += 1;
         self.total = self.total.saturating_add(took);

@@ -13,7 +13,7 @@ use crate::cluster::conditions::{Conditions, clocks_agree};
 use crate::cluster::layout::MemberIndex;
 use crate::{
     ActorId, Address, Catalog, ClusterId, Fitness, GcTimes, Keyspace, KeyspaceId, Layout, NodeId,
-    Now, RowVersion,
+    Now, Row, RowVersion,
 };
 
 /// An immutable snapshot of the cluster.
@@ -280,7 +280,11 @@ impl View {
     /// The replicas of a partition in layout order. Empty if there is no layout or no such
     /// partition.
     pub fn replicas(&self, partition: PartitionId) -> impl Iterator<Item = Replica> + Clone {
-        (0..self.row(partition).len()).filter_map(move |slot| self.replica(partition, slot))
+        let row = self.layout.as_ref().map(|layout| layout.row(partition)).unwrap_or_default();
+        self.row(partition)
+            .iter()
+            .enumerate()
+            .map(move |(slot, index)| self.placed(*index, &row, slot))
     }
 
     /// Whether a majority of a partition's replicas serve. During a move, a request needs a
@@ -296,13 +300,16 @@ impl View {
     /// The replica at a position in the partition's replica set.
     pub(crate) fn replica(&self, partition: PartitionId, slot: usize) -> Option<Replica> {
         let index = *self.row(partition).get(slot)?;
-        let row = self.layout.as_ref()?.row(partition);
-        Some(Replica {
+        Some(self.placed(index, &self.layout.as_ref()?.row(partition), slot))
+    }
+
+    fn placed(&self, index: MemberIndex, row: &Row, slot: usize) -> Replica {
+        Replica {
             silent: row.silent.contains(slot),
             joins: row.joining.contains(slot),
             leaves: row.leaving.contains(slot),
             ..self.member_states[usize::from(index)]
-        })
+        }
     }
 
     fn row(&self, partition: PartitionId) -> &[MemberIndex] {

@@ -136,8 +136,10 @@ impl Record {
     }
 
     /// The encoding without the list of attempts, or the header of a strong record.
+    #[inline]
     fn body(&self) -> &[u8] {
-        &self.0[if self.is_strong() { strong::body(&self.0) } else { attempts::body(&self.0) }..]
+        let bytes = &self.0[..];
+        &bytes[if self.is_strong() { strong::body(bytes) } else { attempts::body(bytes) }..]
     }
 
     /// Whether this is a record of a `causal` keyspace.
@@ -154,6 +156,7 @@ impl Record {
         Some((flags == EXPIRES).then(|| self.u64_at(HEADER)))
     }
 
+    #[inline]
     fn u64_at(&self, at: usize) -> u64 {
         let mut word = [0; 8];
         word.copy_from_slice(&self.body()[at..at + 8]);
@@ -217,7 +220,10 @@ impl Record {
     /// Whether a reader at that wall-clock time sees any value.
     #[must_use]
     pub fn is_live(&self, unix_ms: u64) -> bool {
-        self.live_versions(unix_ms).next().is_some()
+        match self.single_value_expiry() {
+            Some(expiry) => expiry.is_none_or(|at| at > unix_ms),
+            None => self.live_versions(unix_ms).next().is_some(),
+        }
     }
 
     /// The causal context of a read of this record. A write with it replaces all these versions.

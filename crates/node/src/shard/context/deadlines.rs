@@ -23,8 +23,9 @@ impl Deadlines {
     /// Wakes `op` at the first tick at or after `at`. Beyond `HORIZON` it is woken early and must
     /// re-arm the timer.
     fn add(&mut self, now: Duration, at: Duration, op: Op) {
-        let tick = at.min(now.saturating_add(HORIZON)).as_nanos().div_ceil(TICK.as_nanos());
-        self.ticks.entry(u64::try_from(tick).unwrap_or(u64::MAX)).or_default().push(op);
+        let nanos = u64::try_from(at.min(now.saturating_add(HORIZON)).as_nanos());
+        let tick = nanos.map_or(u64::MAX, |nanos| nanos.div_ceil(TICK_MS * 1_000_000));
+        self.ticks.entry(tick).or_default().push(op);
     }
 
     /// Removes and returns the due operations, by tick and then in insertion order.

@@ -49,6 +49,10 @@ pub(crate) struct Preference {
     silent: ReplicaSet,
     /// Whether a replica is joining or leaving.
     is_changing: bool,
+    /// The replicas in other data centres.
+    remote: ReplicaSet,
+    /// The number of live fallbacks.
+    fallbacks: usize,
 }
 
 impl Preference {
@@ -92,6 +96,8 @@ impl Preference {
             unreadable: ReplicaSet::EMPTY,
             silent: ReplicaSet::EMPTY,
             is_changing: false,
+            remote: ReplicaSet::EMPTY,
+            fallbacks: 0,
         };
         it.update_states();
         it
@@ -101,8 +107,13 @@ impl Preference {
     fn update_states(&mut self) {
         (self.down, self.unreadable) = (ReplicaSet::EMPTY, ReplicaSet::EMPTY);
         (self.silent, self.is_changing) = (ReplicaSet::EMPTY, false);
+        self.remote = ReplicaSet::EMPTY;
+        self.fallbacks = self.candidates().count();
         for position in 0..self.len {
-            let Replica { up, silent, joins, leaves, .. } = self.replica(position);
+            let Replica { up, silent, joins, leaves, centre, .. } = self.replica(position);
+            if centre != self.view.local_centre() {
+                self.remote.insert(position);
+            }
             self.is_changing |= joins || leaves;
             if silent {
                 self.silent.insert(position);
@@ -151,7 +162,7 @@ impl Preference {
 
     /// Whether a replica is in this node's data centre.
     pub(crate) fn is_local(&self, position: usize) -> bool {
-        self.replica(position).centre == self.view.local_centre()
+        !self.remote.contains(position)
     }
 
     /// The replica's node, and the replica set version to tag requests with.
@@ -182,7 +193,8 @@ impl Preference {
     }
 
     pub(crate) fn position_of(&self, node: NodeId) -> Option<usize> {
-        (0..self.len).find(|position| self.replica(*position).id == node)
+        let index = self.view.replicas(self.partition).position(|replica| replica.id == node)?;
+        (0..self.len).find(|position| self.index(*position) == index)
     }
 
     /// The live fallbacks for a replica: this node if it is not a replica, then the next nodes
@@ -197,7 +209,7 @@ impl Preference {
 
     /// Number of usable fallbacks, which is zero for a strict request.
     pub(crate) fn fallback_count(&self, consistency: Consistency) -> usize {
-        if consistency == Consistency::Sloppy { self.candidates().count() } else { 0 }
+        if consistency == Consistency::Sloppy { self.fallbacks } else { 0 }
     }
 
     fn candidates(&self) -> impl Iterator<Item = Replica> + '_ {
@@ -205,7 +217,7 @@ impl Preference {
             candidate.up && (candidate.id != self.view.me || !self.contains_me)
         };
         // A coordinator that is not a replica is the nearest fallback.
-        let is_outside = !self.view.holds(self.partition);
+        let is_outside = !self.contains_me && !self.view.holds(self.partition);
         let me = is_outside.then(|| self.view.standing_of(self.view.me)).flatten();
         let others =
             self.view.fallbacks(self.partition).filter(|candidate| candidate.id != self.view.me);
@@ -227,11 +239,8 @@ impl Preference {
     /// The replicas of each remote data centre.
     pub(crate) fn remote_centres(&self) -> Vec<ReplicaSet> {
         let mut centres: Vec<(u8, ReplicaSet)> = Vec::new();
-        for position in 0..self.len {
+        for position in self.remote.iter() {
             let centre = self.replica(position).centre;
-            if centre == self.view.local_centre() {
-                continue;
-            }
             match centres.iter_mut().find(|(known, _)| *known == centre) {
                 Some((_, members)) => drop(members.insert(position)),
                 None => centres.push((centre, ReplicaSet::single(position))),
@@ -264,6 +273,15 @@ impl Preference {
     pub(crate) fn requirement(&self, asked: RequestedLevel) -> Result<Requirement, RequestError> {
         let level =
             asked.level.or(asked.keyspace_level).unwrap_or_else(|| self.view.default_level());
+        // Nearly every request is this case, and the general one copies the result a dozen times.
+        let majority = QuorumSet { members: self.all(), need: (self.len / 2 + 1) as u8 };
+        if level == Level::Quorum
+            && !self.is_changing
+            && majority.need >= asked.min_replicas
+            && let Ok(requirement) = Requirement::from_sets(&[majority])
+        {
+            return Ok(requirement);
+        }
         let resolve = |is_counted: fn(&Replica) -> bool| self.resolve_for(level, asked, is_counted);
         let requirement = if self.is_changing {
             resolve(|replica| !replica.joins).and_then(|before| {

@@ -167,7 +167,6 @@ impl Put {
         if let Err(failure) = self.refresh_quorum(env.cx) {
             return self.abort(env.cx, failure);
         }
-        env.cx.watch(Some(self.deadline), &mut self.wake, self.op);
         if !self.preference.contains_me() {
             // A non-replica has no record to merge into.
             return self.write_above(env, None);
@@ -179,6 +178,7 @@ impl Put {
         {
             return self.write_above(env, Some(&stored.placeholder()));
         }
+        env.cx.watch(Some(self.deadline), &mut self.wake, self.op);
         let waiter = || match self.intent.mode {
             Mode::Lww => Waiter::Overwrite(self.op),
             Mode::Causal => Waiter::Operation(self.op),
@@ -297,17 +297,21 @@ impl Put {
         version: NewVersion,
     ) {
         let now = env.cx.now();
-        let counted = requirement.sets().iter().map(|set| self.preference.round_trip(set.members));
+        let all = self.preference.all();
+        let longest = self.preference.round_trip(all);
+        let round_trip =
+            |members| if members == all { longest } else { self.preference.round_trip(members) };
+        let counted = requirement.sets().iter().map(|set| round_trip(set.members));
         let cover_after = FALLBACK_AFTER + counted.max().unwrap_or_default();
         let config = quorum::WriteConfig {
             requirement,
-            replicas: self.preference.all(),
+            replicas: all,
             down: self.preference.down(),
             stand_ins: self.preference.fallback_count(self.consistency),
             deadline: self.deadline,
             cover_after,
             // A relay that fails costs a second round trip.
-            settle_after: SETTLE_AFTER + 2 * self.preference.round_trip(self.preference.all()),
+            settle_after: SETTLE_AFTER + 2 * longest,
         };
         let mut decisions = env.state.decisions();
         let tally = quorum::Write::start(now.elapsed, config, &mut decisions);

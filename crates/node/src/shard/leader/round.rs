@@ -9,6 +9,7 @@
 
 use core::time::Duration;
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use kvorum_register::{Ballot, Place, Places, Term};
 use kvorum_vclock::Timestamp;
@@ -30,7 +31,7 @@ use crate::strong::StrongMutant;
 use crate::strong::command::{Command, Outcome};
 use crate::{
     Attempt, Body, FailureKind, KeyspaceId, Mode, NodeId, Op, Record, RequestError, StoreError,
-    StoredKey, TraceEvent, merge,
+    StoredKey, TraceEvent, View, merge,
 };
 
 /// The maximum number of commands that share a proposal.
@@ -122,7 +123,7 @@ pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Job) 
         term,
         prepared: None,
         must_write: false,
-        batch: Vec::new(),
+        batch: Vec::with_capacity(1),
         poll: None,
     });
 }
@@ -296,9 +297,9 @@ impl Round {
     }
 
     /// The other replicas that are up, and have not responded.
-    fn awaited<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = NodeId> + 'a {
+    fn awaited<'a>(&'a self, view: &'a View) -> impl Iterator<Item = NodeId> + 'a {
         let answered = self.poll.as_ref().map(|poll| poll.agreed | poll.dissenting);
-        let replicas = (0..).zip(cx.view().replicas(self.key.partition()));
+        let replicas = (0..).zip(view.replicas(self.key.partition()));
         let is_awaited =
             move |at| at != self.term.place && answered.is_some_and(|places| !places.contains(at));
         replicas.filter(move |(at, peer)| peer.up && is_awaited(*at)).map(|(_, peer)| peer.id)
@@ -313,7 +314,8 @@ impl Round {
         };
         let message = Body::StrongKey { op: self.op, key: self.key.clone(), request };
         let row = cx.view().row_version(self.key.partition());
-        for node in self.awaited(cx).collect::<Vec<_>>() {
+        let view = Arc::clone(cx.view());
+        for node in self.awaited(&view) {
             cx.ask_batched((node, row), self.key.partition(), Duration::MAX, message.clone());
         }
     }
@@ -476,7 +478,7 @@ impl InFlight<Leader> for Round {
         if !self.is_leading(env) {
             return self.end(env, None);
         }
-        for node in self.awaited(env.cx).collect::<Vec<_>>() {
+        for node in self.awaited(env.cx.view()).collect::<Vec<_>>() {
             probe(env, node, self.key.partition());
         }
         let is_queue_empty = queue_of(env, &self.key).is_none_or(|queue| queue.jobs.is_empty());
