@@ -54,6 +54,7 @@ impl Engine {
             self.advance_watermark(manifest)?;
         }
         self.counters.edits.add(1);
+        next.files().for_each(|(_, file)| file.open_if_cached());
         let next = Arc::new(next);
         let kept = |sealed: &&Sealed| {
             flushed.is_none_or(|flushed| !Arc::ptr_eq(&flushed.memtable, &sealed.memtable))

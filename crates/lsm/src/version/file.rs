@@ -116,6 +116,15 @@ impl File {
         Ok(self.reader.get_or_init(|| table))
     }
 
+    /// Opens the table if its first block was cached while it was written. Only an open table
+    /// serves its cached blocks without blocking, and evicts them when it is dropped.
+    pub(crate) fn open_if_cached(&self) {
+        if self.opened().is_none() && self.env.cache.peek(self.meta.number, 0).is_some() {
+            // After a failure, the first read tries again and reports the error.
+            let _ = self.table();
+        }
+    }
+
     /// Returns the table's reader if it is already open.
     pub(crate) fn opened(&self) -> Option<&Table> {
         self.reader.get()

@@ -200,6 +200,16 @@ fn try_get_never_reads_the_disk() {
 }
 
 #[test]
+fn a_new_table_is_served_from_the_cache_and_leaves_it_when_dropped() {
+    let (_, db) = db();
+    db.put("a", "value").unwrap();
+    db.flush().unwrap();
+    assert!(matches!(db.try_get("a").unwrap(), TryGet::Found(value) if value == "value"));
+    db.drop_range::<str>(..).unwrap();
+    assert_eq!(db.cache_bytes(), 0);
+}
+
+#[test]
 fn a_large_table_is_synced_incrementally() {
     let syncs_of_a_flush = |mebibytes: usize| {
         let (disk, options) = (SimDisk::new(3), Options::default().durability(Durability::Never));
