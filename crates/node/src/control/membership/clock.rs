@@ -26,6 +26,8 @@ use crate::{Bar, ClockFault, Fitness, Layout, MAX_DRIFT, NodeId, Now};
 const MAX_OFFSET_MS: i64 = MAX_DRIFT.as_millis() as i64 / 2;
 /// The offset at which it resumes. The gap provides hysteresis.
 const RESUME_OFFSET_MS: i64 = MAX_OFFSET_MS / 4 * 3;
+/// It also resumes after this long within the gap, or one delayed message could stop it for good.
+const RESUME_AFTER: Duration = Duration::from_secs(30);
 /// How long a peer's last clock sample stays valid.
 const SAMPLE_TTL: Duration = Duration::from_secs(10);
 /// Within this window, a sample that makes a peer look further behind is attributed to delay.
@@ -39,6 +41,8 @@ const REPUBLISH_DELTA_MS: i64 = 1000;
 pub(in crate::control) struct PeerClocks {
     samples: BTreeMap<NodeId, Sample>,
     fault: Option<ClockFault>,
+    /// When the offset was last above the limit, or unknown.
+    off_at: Duration,
     /// See [`Fitness::wall_at_zero_ms`].
     wall_at_zero_ms: Option<i64>,
     /// See [`Fitness::is_clock_judged`].
@@ -119,8 +123,13 @@ impl PeerClocks {
     pub(in crate::control) fn evaluate(&mut self, now: Now) -> Option<ClockFault> {
         self.samples.retain(|_, sample| now.elapsed.saturating_sub(sample.at) <= SAMPLE_TTL);
         let was_off = self.fault.is_some();
-        let bound = if was_off { RESUME_OFFSET_MS } else { MAX_OFFSET_MS };
-        let fault = match self.offset_ms(now) {
+        let offset_ms = self.offset_ms(now);
+        if offset_ms.is_none_or(|by_ms| by_ms.saturating_abs() > MAX_OFFSET_MS) {
+            self.off_at = now.elapsed;
+        }
+        let is_recent = was_off && now.elapsed.saturating_sub(self.off_at) < RESUME_AFTER;
+        let bound = if is_recent { RESUME_OFFSET_MS } else { MAX_OFFSET_MS };
+        let fault = match offset_ms {
             // With too few peers, a fault persists unless a remaining peer agrees with this clock.
             None if was_off && self.agrees_with_one(bound, now) => None,
             None => self.fault,
@@ -308,5 +317,20 @@ mod tests {
             let wrong = if is_fixed { 0 } else { 60_000 };
             assert_eq!(clocks.evaluate(at(60_000, WALL + 60_000 + wrong)).is_none(), is_fixed);
         }
+    }
+
+    #[test]
+    fn a_clock_within_the_limit_recovers_from_a_delayed_message() {
+        let mut clocks = PeerClocks::default();
+        let mut is_off = |second: u64, ahead_ms: u64| {
+            let now = Now { elapsed: Duration::from_secs(second), unix_ms: (100 + second) * 1000 };
+            for peer in [1, 2] {
+                clocks.record(NodeId(peer), now.unix_ms - ahead_ms, now);
+            }
+            clocks.evaluate(now).is_some()
+        };
+        assert!(is_off(0, 16_000));
+        assert!(is_off(29, 14_000));
+        assert!(!is_off(30, 14_000));
     }
 }
