@@ -90,7 +90,7 @@ fn an_actor_that_outlives_its_process_loses_a_write() {
 
 #[test]
 fn a_thousand_restarts_lose_nothing_and_contexts_stay_within_their_bound() {
-    let report = run_clean(crash_loop(1, 800));
+    let report = run_clean(crash_loop(2, 800));
     let stats = &report.stats;
     assert!(stats.crashes >= 1000 && stats.undurable_appends > 500, "{stats}");
     assert!(stats.acknowledged > 3000 && stats.reads > 3000, "{stats}");

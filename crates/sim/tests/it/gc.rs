@@ -69,8 +69,9 @@ fn a_fallback_must_refuse_writes_below_its_fence() {
 /// the replicas then ignored.
 #[test]
 fn an_import_beside_a_newer_sibling_is_not_lost() {
-    let outcome = clean_outcome(simulation(1, Mode::Causal, GcScenario::LateFallbacks));
-    assert!(outcome.coverage.late_imports_beside_siblings > 0, "{:?}", outcome.coverage);
+    assert_reaches(2, Mode::Causal, GcScenario::LateFallbacks, |coverage| {
+        coverage.late_imports_beside_siblings > 0
+    });
 }
 
 #[test]

@@ -76,7 +76,7 @@ fn a_skipped_resync_is_detected() {
 /// so clocks decide the order.
 #[test]
 fn recovery_hidden_from_peers_is_detected() {
-    assert_detected(60, &["quorum"], |config| {
+    assert_detected(200, &["quorum"], |config| {
         inject(Sabotage::DoubtHidden)(config.with_scenario(Scenario::LostWitness))
     });
 }

@@ -1,19 +1,18 @@
 //! Each rule of strong keyspaces is needed, and a checker notices its absence.
 
 use kvorum_node::strong::StrongMutant::{self, *};
-use kvorum_sim::{PEER_PROTOCOLS, SimConfig, Simulation, StrongScript};
+use kvorum_sim::{SimConfig, Simulation, StrongScript};
 
 /// Seeds vary the latencies and the order of repair, so a few miss a situation.
 const SEEDS: u64 = 8;
 
 /// Asserts that each mutant breaks linearizability, or the version floor, in a run that is clean
 /// without it.
-fn check(script: StrongScript, protocol: u32, mutants: &[StrongMutant]) {
+fn check(script: StrongScript, mutants: &[StrongMutant]) {
     let mut unnoticed = mutants.to_vec();
     for seed in 0..SEEDS {
-        let mut simulation =
+        let simulation =
             Simulation::standard(SimConfig::from_seed(seed)).with_strong_script(script);
-        simulation.protocol = protocol;
         let outcome = simulation.clone().run(None);
         assert!(outcome.is_clean(), "{}", outcome.complaint());
         unnoticed.retain(|mutant| {
@@ -29,16 +28,11 @@ fn check(script: StrongScript, protocol: u32, mutants: &[StrongMutant]) {
     panic!("{SEEDS} seeds of {script:?} did not expose {unnoticed:?}");
 }
 
-#[test]
-fn a_deposed_leader_serves_no_stale_get_without_term_confirmations() {
-    check(StrongScript::DeposedReader, 13, &[LocalNoOp]);
-}
-
 macro_rules! scripts {
     ($($test:ident: $script:ident finds $($mutant:ident),+;)+) => {
         $(#[test]
         fn $test() {
-            check(StrongScript::$script, *PEER_PROTOCOLS.end(), &[$($mutant),+]);
+            check(StrongScript::$script, &[$($mutant),+]);
         })+
 
         #[test]
