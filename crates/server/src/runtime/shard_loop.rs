@@ -81,7 +81,8 @@ pub(crate) struct ShardLoop {
     /// When the timer task wakes next. `rearm` notifies it of an earlier time.
     armed: Option<Duration>,
     rearm: Arc<Notify>,
-    /// Wakes the task that sends the shard's batches, after all connections that are ready.
+    /// Wakes the task that sends the shard's batches, after all connections that are ready. An
+    /// earlier flush would cost each peer a second system call.
     flush: Arc<Notify>,
 }
 
@@ -135,7 +136,7 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
     tokio::spawn(async move {
         loop {
             flush.notified().await;
-            with(ShardLoop::flush_and_end_turn);
+            with(ShardLoop::flush);
         }
     });
     tokio::spawn(submit_batches(changed, disk_space));
@@ -246,13 +247,13 @@ impl ShardLoop {
             }
             self.work(now);
         }
-        self.flush_and_end_turn();
+        self.end_turn();
     }
 
     /// Runs one complete turn.
     fn run(&mut self) {
         self.work(self.shared.clock.now());
-        self.flush_and_end_turn();
+        self.end_turn();
     }
 
     /// Delivers queued inputs to the shard until none is left. With many inputs, call this after
@@ -367,15 +368,12 @@ impl ShardLoop {
         self.inputs.push_back(ShardInput::Durable(seq));
     }
 
-    fn flush_and_end_turn(&mut self) {
-        while self.shard.needs_flush() {
-            self.shard.flush(&mut self.effects);
-            self.perform();
-            if !self.inputs.is_empty() {
-                self.work(self.shared.clock.now());
-            }
+    fn flush(&mut self) {
+        self.shard.flush(&mut self.effects);
+        self.perform();
+        if !self.inputs.is_empty() {
+            self.run();
         }
-        self.end_turn();
     }
 
     /// Ends a turn by posting its mail, in one batch per thread.

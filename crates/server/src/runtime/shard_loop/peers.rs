@@ -148,15 +148,14 @@ impl ShardLoop {
                 Err(bad) => tracing::warn!(peer = %view.name_of(from.node), "{bad}; it is ignored"),
             }
         }
-        self.flush_and_end_turn();
+        self.end_turn();
     }
 
     /// Handles a broken or failed connection. Queued frames are known to be unsent; sent ones may
     /// be lost.
     fn on_connection_lost(&mut self, node: NodeId, lane: Lane, unsent: Vec<Outgoing>) {
         // The outbox is closed, so batches that are still open become known as unsent too.
-        self.shard.flush(&mut self.effects);
-        self.perform();
+        self.flush();
         let requests = unsent.iter().filter(|it| it.is_request());
         let ops = requests.map(|it| Op::from_bits(it.frame.op));
         self.inputs.extend(ops.map(|op| ShardInput::Unsent { to: node, op }));
