@@ -82,7 +82,9 @@ impl Engine for MemoryEngine {
                 content.remove(key.as_bytes());
                 continue;
             };
-            let key = Bytes::clone(key.as_bytes());
+            // Both may be slices of a whole batch.
+            let key = Bytes::copy_from_slice(key.as_bytes());
+            let record = record.detached();
             content.bytes += (key.len() + record.as_bytes().len()) as u64;
             if let Some(before) = content.records.insert(Bytes::clone(&key), record) {
                 content.bytes -= (key.len() + before.as_bytes().len()) as u64;

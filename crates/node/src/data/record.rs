@@ -27,7 +27,7 @@ mod tests;
 use core::cmp::Ordering;
 use core::fmt;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use kvorum_vclock::{Context, Dot, Timestamp};
 
 use crate::{ActorId, Digest};
@@ -107,9 +107,10 @@ impl Record {
     /// the encoded record outlives the request.
     #[must_use]
     pub fn lww(dot: Dot<ActorId>, value: Option<&[u8]>, expires_at_ms: Option<u64>) -> Self {
-        let mut bytes = BytesMut::with_capacity(HEADER + 8 + value.map_or(0, <[u8]>::len));
+        // With spare capacity, `Bytes` would allocate a second time.
+        let mut bytes = Vec::with_capacity(HEADER - 1 + Cell { value, expires_at_ms }.len());
         put_lww(&mut bytes, dot, value, expires_at_ms);
-        Self(bytes.freeze())
+        Self(bytes.into())
     }
 
     /// Validates encoded bytes from a peer or an engine.
@@ -166,10 +167,11 @@ impl Record {
     /// The newest dot that the record has seen. For an `lww` record, the dot of its only version.
     #[must_use]
     pub fn dot(&self) -> Dot<ActorId> {
-        if self.is_causal() {
+        let Some([LWW, _, dot @ ..]) = self.body().first_chunk::<HEADER>() else {
             return causal::newest(self);
-        }
-        Dot { time: Timestamp::from_bits(self.u64_at(2)), actor: ActorId(self.u64_at(10)) }
+        };
+        let dot = u128::from_be_bytes(*dot);
+        Dot { time: Timestamp::from_bits((dot >> 64) as u64), actor: ActorId(dot as u64) }
     }
 
     /// The time of its newest dot.
@@ -361,7 +363,7 @@ pub(crate) fn merge_telling(a: Option<Record>, b: Option<Record>) -> (Option<Rec
     }
 }
 
-fn merge_two(a: &Record, b: &Record) -> (Record, Pruned) {
+pub(crate) fn merge_two(a: &Record, b: &Record) -> (Record, Pruned) {
     if a.is_strong() || b.is_strong() {
         let newer = if (b.ballot(), &b.0) > (a.ballot(), &a.0) { b } else { a };
         return (newer.clone(), Pruned::new());

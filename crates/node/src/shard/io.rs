@@ -187,7 +187,8 @@ pub enum ShardEffect {
         /// The request or response.
         message: PeerMessage,
     },
-    /// Append a record to the write-ahead log and store it. Sequence numbers are consecutive.
+    /// Append a record to the write-ahead log and store it. Sequence numbers are consecutive. The
+    /// key and the record may share the memory of a batch, so copy them to keep them.
     #[non_exhaustive]
     Append {
         /// The sequence number to acknowledge with [`ShardInput::Durable`].

@@ -163,7 +163,9 @@ impl Shard {
     }
 
     /// Handles the requests of a batch that belong to this shard, and have not expired.
-    fn receive_batch(&mut self, from: PeerShard, batch: Op, packed: &Bytes, latest: Duration) {
+    fn receive_batch(&mut self, from: PeerShard, batch: Op, packed: &[u8], latest: Duration) {
+        // Its records are kept until they are durable, and must not pin the receive buffer.
+        let packed = &Bytes::copy_from_slice(packed);
         for (position, entry) in (0..).zip(batch::entries(packed)) {
             let cx = &mut self.parts.cx;
             let until = entry.until(packed, latest);

@@ -215,8 +215,7 @@ impl Store {
     /// The rules for changes to the keys of a partition.
     pub(crate) fn rules(&self, cx: &Context, partition: PartitionId) -> Rules {
         let Some(state) = self.partitions.get(partition) else { return Rules::default() };
-        let strong_floor =
-            self.register(partition).map(kvorum_register::Replica::floor).unwrap_or_default();
+        let strong_floor = state.register.floor();
         let rules = Rules { is_incomplete: !state.is_complete, strong_floor, ..Rules::default() };
         let Some(times) = cx.view().gc() else { return rules };
         // The stored floor of an incomplete replica says nothing about its data.

@@ -7,7 +7,7 @@ use kvorum_checkpoint::Marks;
 use kvorum_register::Ballot;
 use kvorum_vclock::Timestamp;
 
-use crate::data::record::{Pruned, merge_telling};
+use crate::data::record::{Pruned, merge_telling, merge_two};
 use crate::{Record, Version, merge};
 
 /// A change to a key's record, by its origin.
@@ -174,7 +174,11 @@ impl Rules {
                 }
             }),
         };
-        merge_telling(stored.cloned(), record)
+        if let (Some(stored), Some(record)) = (stored, &record) {
+            let (merged, pruned) = merge_two(stored, record);
+            return (Some(merged), pruned);
+        }
+        (record.or_else(|| stored.cloned()), Pruned::new())
     }
 
     /// The common case, which needs no look at the versions.

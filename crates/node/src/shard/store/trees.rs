@@ -207,7 +207,7 @@ impl Trees {
             Some(Slot::Unfinished(reading))
                 if reading.after.as_ref().is_none_or(|after| key > after) =>
             {
-                reading.recent.insert(key.clone(), (seq, item));
+                reading.recent.insert(key.detached(), (seq, item));
                 return;
             }
             Some(Slot::Unfinished(reading)) => &mut reading.tree,

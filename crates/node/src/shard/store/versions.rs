@@ -118,7 +118,7 @@ impl Versions {
 
     fn find(&self, id: &KeyId) -> Option<(usize, usize)> {
         let pair = self.index(id);
-        let is_own = |entry: &Entry| entry[..ID_WORDS] == *id;
+        let is_own = |entry: &Entry| entry.iter().zip(id).all(|(word, wanted)| word == wanted);
         Some((pair, self.pairs.get(pair)?.iter().position(is_own)?))
     }
 

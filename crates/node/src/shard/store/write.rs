@@ -88,7 +88,7 @@ impl Store {
         then: Merged,
     ) {
         if let Some(base) = self.replaced_by(cx, key, &change) {
-            return self.apply(cx, (Some(base), None), &key.detached(), change, then);
+            return self.apply(cx, (Some(base), None), key, change, then);
         }
         // A merge that originates locally is background work: a repair, or a hint for a departed
         // node.
@@ -96,7 +96,7 @@ impl Store {
             matches!(then, Merged::Reply(requester) if requester.shard.node != cx.me().node);
         let waiter = || Waiter::Merge { change: change.clone(), then };
         if let Some(newest) = self.newest_or_wait(cx, key, waiter, !is_asked_for) {
-            self.apply(cx, newest, &key.detached(), change, then);
+            self.apply(cx, newest, key, change, then);
         }
     }
 
@@ -137,7 +137,7 @@ impl Store {
         is_replaced
     }
 
-    /// Applies a change to a known base. The key is retained, so it must be detached.
+    /// Applies a change to a known base.
     pub(crate) fn apply(
         &mut self,
         cx: &mut Context,
@@ -206,13 +206,17 @@ impl Store {
             self.totals.purged_bytes += size(&newest).saturating_sub(size(&merged)) as u64;
         }
         let mut before = self.before(cx, key, newest.as_ref());
-        let Some(merged) = merged else { return self.remove(cx, key, before, then) };
+        let Some(merged) = merged else { return self.remove(cx, &key.detached(), before, then) };
         if is_mirror && newest.is_some_and(|newest| !merged.covers(&newest)) {
             // Only an erasure may take a key back to an older version.
-            self.remove(cx, key, before, AfterDurable::Nothing);
+            self.remove(cx, &key.detached(), before, AfterDurable::Nothing);
             before = self.before(cx, key, None);
         }
-        self.append(cx, key, before, &merged.detached(), then);
+        if is_batched {
+            // The batch as a whole has been detached from its receive buffer.
+            return self.append(cx, key, before, &merged, then);
+        }
+        self.append(cx, &key.detached(), before, &merged.detached(), then);
     }
 
     /// Rejects a write that would add a closed version. Repair supplies it, if it is to exist.

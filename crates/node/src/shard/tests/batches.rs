@@ -130,7 +130,7 @@ fn only_the_put_that_lost_to_a_newer_version_is_repeated() {
 #[test]
 fn large_records_travel_alone() {
     let [coordinator, replica] = &mut pair();
-    let large = "v".repeat(1 << 16);
+    let large = "v".repeat(1 << 13);
     coordinator.ask(put("k", &large, Level::All));
     assert!(matches!(deliver(coordinator, replica)[..], [Body::Write { .. }]));
     deliver(replica, coordinator);
