@@ -17,7 +17,7 @@ use crate::cargo::{self, Package};
 
 /// The crates whose build scripts compile C, which even `cargo check` runs.
 const C_LIBRARIES: [&str; 3] = ["aws-lc-sys", "mlua-sys", "zstd-sys"];
-/// The builds of one C library that this check has time for. Lua has two, because the crate `cc` has fewer
+/// The most variants in which one C library is built. Lua has two, because the crate `cc` has fewer
 /// features in `kvorum-script` than next to `aws-lc-sys`.
 const MAX_C_BUILDS: usize = 2;
 
