@@ -116,6 +116,10 @@ impl Process {
         if env.gc.is_some() && key.keyspace() != HINTS_KEYSPACE {
             let view = self.shards[shard].view();
             let role = match view.catalog.by_storage_id(key.keyspace()) {
+                // Checkpoints go on without it, and it is resynced before it counts again.
+                Some(_) if after.is_some() && env.watch.removed_nodes.is_unaware(view) => {
+                    Role::None
+                }
                 Some(_) => Role::of(view, disk, key.partition()),
                 None => Role::None,
             };

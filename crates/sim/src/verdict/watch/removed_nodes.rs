@@ -48,6 +48,13 @@ impl RemovedNodes {
         }
     }
 
+    /// Whether a node has been removed, and has yet to learn that.
+    pub(crate) fn is_unaware(&self, view: &View) -> bool {
+        view.layout.as_ref().is_some_and(|layout| {
+            !layout.is_removed(view.me) && self.epochs.get(&view.me) > Some(&layout.epoch())
+        })
+    }
+
     /// Whether a view includes all removals.
     pub(crate) fn are_known_to(&self, view: &View) -> bool {
         self.epochs.values().max().copied() <= view.layout.as_ref().map(|layout| layout.epoch())
