@@ -195,7 +195,8 @@ fn a_run_needs_no_flags_and_its_log_survives_a_kill() {
     let log = crate::harness::wait_for("an interval without a tag is on disk", || {
         let log = std::fs::read_to_string(at("a.hlog")).ok()?;
         let is_untagged = |line: &str| line.starts_with(|first: char| first.is_ascii_digit());
-        log.lines().any(is_untagged).then_some(log)
+        // The read may have met a line that is being written.
+        (log.ends_with('\n') && log.lines().any(is_untagged)).then_some(log)
     });
     running.kill();
     assert_eq!(report(&at("run.json"))["misses"], 0);
