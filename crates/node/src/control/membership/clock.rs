@@ -26,7 +26,7 @@ use crate::{Bar, ClockFault, Fitness, Layout, MAX_DRIFT, NodeId, Now};
 const MAX_OFFSET_MS: i64 = MAX_DRIFT.as_millis() as i64 / 2;
 /// The offset at which it resumes. The gap provides hysteresis.
 const RESUME_OFFSET_MS: i64 = MAX_OFFSET_MS / 4 * 3;
-/// It also resumes after this long within the gap, or one delayed message could stop it for good.
+/// It also resumes after this long within the limit, since a delayed message can cause a fault.
 const RESUME_AFTER: Duration = Duration::from_secs(30);
 /// How long a peer's last clock sample stays valid.
 const SAMPLE_TTL: Duration = Duration::from_secs(10);
