@@ -39,6 +39,8 @@ pub(super) enum Operation {
 /// How requests are kept in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Clients {
+    /// One request at a time.
+    One,
     /// 64 connections, with one request each.
     Own,
     /// 64 requests on one connection to each server.
@@ -112,6 +114,8 @@ pub(super) fn all() -> Vec<Row> {
             Own, [(KvorumForLargeValues, Put), (ValkeyForLargeValues, Put)]),
         row("valkey", "put", "put, 64 connections / Valkey", 1.7,
             Own, [(Kvorum, Put), (Valkey, Put)]),
+        row("valkey", "put-1", "put, one client / Valkey", 1.3,
+            One, [(Kvorum, Put), (Valkey, Put)]),
         row("valkey", "get", "quorum get, 64 connections / Valkey's single copy", 0.9,
             Own, [(Kvorum, Get), (Valkey, Get)]),
         row("memory", "memory-get", "get, beyond memory / within memory", 0.65,
@@ -176,7 +180,7 @@ pub(super) mod tests {
     #[test]
     fn rows_are_selected_by_name_or_group() {
         let names = |rows: Vec<Row>| rows.iter().map(|row| row.name).collect::<Vec<_>>();
-        assert_eq!(selected("", "").unwrap().len(), 16);
+        assert_eq!(selected("", "").unwrap().len(), 17);
         assert_eq!(names(selected("memory put", "memory-get").unwrap()), ["put", "memory-put"]);
         assert_eq!(selected("", "valkey redis cas-etcd").unwrap().len(), 6);
         assert!(selected("", "puts").unwrap_err().to_string().contains("no row or group puts"));

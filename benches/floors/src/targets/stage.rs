@@ -191,8 +191,11 @@ impl Setup<'_> {
         if job.operation == Operation::HotIncrement {
             kvbench.records = 1;
         }
-        let clients =
-            NonZeroUsize::try_from(if job.clients == Clients::Pipelined { 256 } else { 64 })?;
+        let clients = NonZeroUsize::try_from(match job.clients {
+            Clients::One => 1,
+            Clients::Own | Clients::Shared => 64,
+            Clients::Pipelined => 256,
+        })?;
         let load = Load { clients, duration, warm_up, value_size: job.store.value_size() };
         let own_connections = job.clients == Clients::Own;
         let report = kvbench.measure(&endpoints, &processes, &load, workload, own_connections)?;

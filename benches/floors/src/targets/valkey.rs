@@ -74,8 +74,11 @@ impl Benchmark<'_> {
 
 /// The arguments that describe the requests, and the share of those requests that are operations.
 fn requests(job: Job) -> (String, f64) {
-    let (connections, pipeline) =
-        if job.clients == Clients::Pipelined { (16, 16) } else { (64, 1) };
+    let (connections, pipeline) = match job.clients {
+        Clients::One => (1, 1),
+        Clients::Own | Clients::Shared => (64, 1),
+        Clients::Pipelined => (16, 16),
+    };
     let command = match job.operation {
         Operation::Get | Operation::StrongGet => GET,
         Operation::Increment | Operation::HotIncrement => INCR,
