@@ -2,5 +2,4 @@
 
 pub mod context;
 pub(crate) mod key;
-pub(crate) mod openings;
 pub(crate) mod record;

@@ -55,7 +55,6 @@ pub use compat::{
 pub use control::{Control, ControlConfig, ControlEffect, ControlInput, MemberMeta};
 pub use data::context;
 pub use data::key::{BadStoredKey, KeyRange, StoredKey};
-pub use data::openings::{CURSOR_PROTOCOL, Openings};
 pub use data::record::{
     BadRecord, CONTEXT_ENTRIES, MAX_SIBLINGS, Outline, RECORD_OVERHEAD, Record, Unwritable,
     Version, merge,
@@ -81,10 +80,9 @@ pub use request::{
     Explanation, FailureKind, Holding, KeptHint, Replicas, RequestError,
 };
 pub use shard::{
-    Agreement, ClientRef, DISK_LOW, DiskSpace, Divergence, HINTS_KEYSPACE, HintQueue, Limits,
-    LogSeq, Page, PullProgress, RangeDelete, RepairMutant, RepairProgress, Report, ScanPage,
-    ScanSince, Shard, ShardConfig, ShardEffect, ShardInput, ShardOptions, StoreError, TraceEvent,
-    TraceStep, VerifyReport,
+    Agreement, ClientRef, DISK_LOW, DiskSpace, HINTS_KEYSPACE, HintQueue, Limits, LogSeq, Page,
+    PullProgress, RangeDelete, RepairProgress, Report, Shard, ShardConfig, ShardEffect, ShardInput,
+    ShardOptions, StoreError, TraceEvent, TraceStep,
 };
 
 /// A node's network address, as `host:port`.

@@ -2,7 +2,6 @@
 //! `kvorum-history`.
 
 pub(crate) mod agreement;
-pub(crate) mod repair;
 pub(crate) mod watch;
 
 mod repetition;

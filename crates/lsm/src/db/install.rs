@@ -74,7 +74,6 @@ impl Engine {
                 lock(&self.reclaimer.policy).profiles.remove(number);
             }
         }
-        self.reclaimer.saved.mark_outdated();
         Ok(())
     }
 

@@ -2,14 +2,12 @@
 
 use core::fmt;
 use core::iter::FusedIterator;
-use std::sync::Arc;
 
 use super::bounds::Edges;
 use super::snapshot::SnapshotCursor;
 use crate::cursor::Cursor;
 use crate::error::Result;
 use crate::key::Sequence;
-use crate::table::Scan;
 
 type Skip = Box<dyn Fn(&[u8], Sequence) -> bool + Send>;
 
@@ -23,7 +21,6 @@ type Skip = Box<dyn Fn(&[u8], Sequence) -> bool + Send>;
 /// After an error, it yields no more entries.
 pub struct Range {
     cursor: SnapshotCursor<Box<dyn Cursor + Send>, Skip>,
-    scan: Arc<Scan>,
 }
 
 impl Range {
@@ -32,15 +29,8 @@ impl Range {
         snapshot: Sequence,
         range: Edges,
         skip: Skip,
-        scan: Arc<Scan>,
     ) -> Self {
-        Self { cursor: SnapshotCursor::new(cursor, snapshot, range, skip), scan }
-    }
-
-    /// Announces that only about `bytes` more of keys and values will be taken from the front, so
-    /// that little is read beyond them. It is only a hint, and does not end the range.
-    pub fn limit_readahead(&mut self, bytes: usize) {
-        self.scan.stop_after(bytes);
+        Self { cursor: SnapshotCursor::new(cursor, snapshot, range, skip) }
     }
 
     /// Returns the next key and value from the front.
@@ -48,7 +38,7 @@ impl Range {
     /// # Errors
     /// Fails if a file is unreadable or corrupt.
     pub fn next_entry(&mut self) -> Result<Option<(&[u8], &[u8])>> {
-        Ok(self.cursor.next()?.inspect(|(key, value)| self.scan.advance(key.len() + value.len())))
+        self.cursor.next()
     }
 
     /// Returns the next key and value from the back.

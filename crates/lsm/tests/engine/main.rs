@@ -7,7 +7,6 @@ mod faults;
 mod features;
 mod lost_writes;
 mod model;
-mod pages;
 mod quarantine;
 mod refusals;
 mod space;

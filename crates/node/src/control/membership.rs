@@ -11,7 +11,6 @@ pub(super) mod meta;
 mod tls;
 pub(super) mod transfer;
 pub(super) mod upgrade;
-pub(super) mod verify;
 
 use core::time::Duration;
 use std::collections::BTreeMap;

@@ -11,7 +11,7 @@ use super::status::Inspector;
 use super::topology::Topology;
 use super::{
     ChangeError, ClusterStatus, Control, EventLog, Figures, Health, LayoutRequest, NodeChange,
-    Problem, Status, VerifyStatus,
+    Problem, Status,
 };
 use crate::{Agreement, Cluster, GcStatus, HintQueue, Layout, NodeId, RepairProgress};
 
@@ -76,12 +76,6 @@ impl Control {
     #[must_use]
     pub fn gc_status(&self) -> Option<GcStatus> {
         self.inspector().gc_status()
-    }
-
-    /// The state of background verification.
-    #[must_use]
-    pub fn verify_status(&self) -> VerifyStatus {
-        self.inspector().verify_status()
     }
 
     /// The control plane's metrics.
@@ -180,7 +174,6 @@ impl Control {
             identity: &self.identity,
             consensus: &self.consensus,
             horizon: &self.horizon,
-            verification: &self.verification,
             reports: &self.reports,
             publisher: &self.publisher,
         }

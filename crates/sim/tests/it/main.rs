@@ -4,7 +4,6 @@ mod agreement;
 mod causality;
 mod common;
 mod consistency;
-mod cursors;
 mod expiry;
 mod gc;
 mod gray;

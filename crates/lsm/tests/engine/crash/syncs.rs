@@ -1,6 +1,5 @@
 //! Checks that every sync in the engine is necessary. Each is skipped in turn, wherever it occurs,
-//! and the crash test must detect data loss. The labels give the source locations. The sync of
-//! `PROFILES` is exempt, because that file is disposable.
+//! and the crash test must detect data loss. The labels give the source locations.
 
 use kvorum_lsm::disk::sim::Operation;
 

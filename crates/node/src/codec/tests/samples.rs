@@ -140,7 +140,6 @@ pub(super) fn ordinary(seed: u64) -> Vec<Body> {
         },
         Body::CompareReply {
             op,
-            details: None,
             answers: vec![
                 Answer::Same,
                 Answer::Parts(u16::MAX),
@@ -152,9 +151,8 @@ pub(super) fn ordinary(seed: u64) -> Vec<Body> {
         },
         Body::Fetch {
             op,
-            since: None,
             range: KeyRange::of_partition(KeyspaceId(1), PartitionId(9), b"", None),
-            parts: [Part::WHOLE, Part::new(3, 63).unwrap()].into(),
+            parts: vec![Part::WHOLE, Part::new(3, 63).unwrap()],
             held: Box::new(held.sorted()),
             limit_bytes: draws.number() as u32,
         },

@@ -75,8 +75,6 @@ pub enum ProblemKind {
     ClocksDisagree,
     /// Partitions lack a majority of working replicas. It comes before its causes.
     NoQuorum,
-    /// Verification has found values that differ between replicas, and are too old to repair.
-    Diverged,
 }
 
 impl ProblemKind {
@@ -99,7 +97,6 @@ impl ProblemKind {
             Self::DiskStalled => "disk_stalled",
             Self::ClocksDisagree => "clocks_disagree",
             Self::NoQuorum => "no_quorum",
-            Self::Diverged => "diverged",
         }
     }
 }
@@ -141,7 +138,6 @@ impl Inspector<'_> {
         if problems.is_empty() {
             problems.extend(self.unfinished_bootstrap());
         }
-        problems.extend(self.divergences());
         Health {
             problems,
             nodes_up: self

@@ -7,7 +7,7 @@ use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::trees::TreeName;
-use crate::{KeyRange, Op, ScanPage, ScanSince, StoreError};
+use crate::{KeyRange, Op, Page, ShardEffect, StoreError, row_weight};
 
 /// Delay before retrying a failed read.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -17,7 +17,6 @@ pub(crate) struct Sweep {
     op: Op,
     tree: TreeName,
     stage: Stage,
-    verifies: bool,
 }
 
 #[derive(Debug, PartialEq)]
@@ -29,12 +28,7 @@ enum Stage {
 
 impl Sweep {
     pub(super) fn new(tree: TreeName) -> Self {
-        Self { op: Op::UNNAMED, tree, stage: Stage::Searching, verifies: false }
-    }
-
-    /// A sweep that bypasses the caches, and passes garbage to the index.
-    pub(super) fn verifying(tree: TreeName) -> Self {
-        Self { verifies: true, ..Self::new(tree) }
+        Self { op: Op::UNNAMED, tree, stage: Stage::Searching }
     }
 
     /// Waits for earlier appends to become durable before reading, because the tree tracks only
@@ -54,8 +48,7 @@ impl Sweep {
             let after = env.store.trees_mut().read_after(self.tree).map(|key| key.key());
             (KeyRange::of_partition(keyspace, partition, &[], after.as_deref()), PAGE_BYTES)
         };
-        let verify = self.verifies && self.stage == Stage::Reading;
-        env.cx.emit(ScanSince { range, since: 0, limit_bytes, verify }.effect(op, Duration::MAX));
+        env.cx.emit(ShardEffect::Scan { op, range, limit_bytes, until: Duration::MAX });
     }
 
     /// Reads the next page of the partition.
@@ -91,7 +84,7 @@ impl InFlight<Pace> for Sweep {
         }
     }
 
-    fn on_page(&mut self, env: &mut Env<'_>, page: Result<ScanPage, StoreError>) {
+    fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
         let Ok(page) = page else {
             let retry_at = env.cx.now().elapsed.saturating_add(RETRY_DELAY);
             env.store.trees_mut().give_up(self.tree, retry_at);
@@ -106,13 +99,7 @@ impl InFlight<Pace> for Sweep {
         }
         let durable = env.store.log().durable();
         env.store.trees_mut().read(self.tree, &page, durable);
-        for (key, record) in page.rows.iter().filter(|_| self.verifies) {
-            if let Some(garbage) = env.store.garbage_in(env.cx, Some(record))
-                && let Some((index, limit_bytes)) = env.store.index_mut(key.partition())
-            {
-                index.refill(key, garbage, limit_bytes);
-            }
-        }
-        self.end(env, Some(page.examined_bytes));
+        let bytes = page.rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();
+        self.end(env, Some(bytes));
     }
 }

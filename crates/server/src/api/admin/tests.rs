@@ -29,7 +29,6 @@ fn setup() -> (Arc<NodeHandle>, Control) {
     let figures = Figures::default();
     let (publisher, snapshot) = watch::channel(Snapshot {
         gc: None,
-        verification: Arc::default(),
         problems: Arc::default(),
         cluster: None,
         duplicate_of: None,

@@ -153,7 +153,6 @@ impl World {
                 }
                 ShardEffect::Report(_) | ShardEffect::GcReport(_) => {}
                 ShardEffect::DeleteRanges(_) => unreachable!("range deletes are off"),
-                other => unreachable!("{other:?} needs openings"),
             }
         }
     }
