@@ -252,6 +252,26 @@ groups:
           summary: "{{ $labels.instance }} has found corrupt files."
           runbook_url: docs/alerts.md#kvorumcorruption
 
+      - alert: KvorumReplicasDiverged
+        expr: kvorum_verify_diverged_keys > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has diverged from other replicas. Write or delete the keys in its
+            log again, or restart the replica that is wrong with an empty data directory.
+          runbook_url: docs/alerts.md#kvorumreplicasdiverged
+
+      # Twice the default --verify-interval.
+      - alert: KvorumVerificationOverdue
+        expr: kvorum_verify_oldest_age_seconds > 14 * 86400 and kvorum_verify_partitions_due > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "A partition of {{ $labels.instance }} has not been verified for 14 days."
+          runbook_url: docs/alerts.md#kvorumverificationoverdue
+
       - alert: KvorumWriteStalls
         expr: rate(kvorum_lsm_stops_total[5m]) > 0
         for: 10m

@@ -409,9 +409,9 @@ rebalancing, use `kvctl layout show --watch`.")]
   kvctl health -o json --timeout 1s
 
 Exits with 0 if the cluster is healthy, including during normal rebalancing.
-Exits with 1 if a node is down or rejects writes, replicas are missing,
-rebalancing is stuck, two nodes share a name, or the layout does not match the
-replication factor. Exits with 3 if no node responds.")]
+Exits with 1 if a node is down or rejects writes, replicas are missing or have
+diverged, rebalancing is stuck, two nodes share a name, or the layout does not
+match the replication factor. Exits with 3 if no node responds.")]
     Health,
     /// Show live request rates, latency and resource usage of all nodes
     Top(TopArgs),

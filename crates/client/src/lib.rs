@@ -46,7 +46,7 @@ pub use admin::security::users::{
 pub use admin::status::{InStep, Load, Member, Place, Ring, Share, Status};
 pub use admin::trace::{Trace, TraceEvent, TraceStep};
 pub use admin::tracker::MemberTracker;
-pub use admin::verify::{Verification, VerifiedNode};
+pub use admin::verify::{Verification, VerifiedNode, VerifyProgress};
 pub use admin::watch::{MemberEvent, StatusWatch, Watched};
 pub use admin::why::{Why, WhyBallot, WhyEntry, WhyHint, WhyReplica, WhyVersion};
 pub use backup::{BackupRecord, ImportUsersOptions, ImportedUsers, LastBackup};

@@ -14,7 +14,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_node::{
-    KeyRange, KeyspaceId, LogSeq, Page, Phases, Record, ShardIndex, StoreError, StoredKey,
+    KeyRange, KeyspaceId, LogSeq, Openings, Page, Phases, Record, ScanPage, ScanSince, ShardIndex,
+    StoreError, StoredKey,
 };
 
 pub use figure::{Figure, FigureKind, Number, Unit};
@@ -135,6 +136,31 @@ pub trait Engine: Send + Sync {
     /// # Errors
     /// The read fails, or the data is corrupt.
     fn scan(&self, range: &KeyRange, limit_bytes: u32) -> Result<Page, StoreError>;
+
+    /// The sequence number of the last visible change, or `None` if the engine has none. It counts
+    /// the changes of all shards, unlike [`LogSeq`]. Non-blocking, and still valid after closing.
+    fn sequence(&self) -> Option<u64> {
+        None
+    }
+
+    /// Reads one page of the records that were written after a [sequence number](Engine::sequence).
+    /// May block. The page is limited by the bytes examined, so any page may be empty.
+    ///
+    /// # Errors
+    /// The read fails, or the data is corrupt. The default implementation always fails.
+    fn scan_since(&self, _scan: &ScanSince) -> Result<ScanPage, StoreError> {
+        Err(StoreError::Io("this storage engine has no sequence numbers".to_owned()))
+    }
+
+    /// Adds this opening of the store, with a random `id`, to the stored list and returns that, or
+    /// `None` if the engine has no sequence numbers. Call it once, before any other write. It
+    /// blocks until the list is as durable as any other write.
+    ///
+    /// # Errors
+    /// The write fails.
+    fn record_opening(&self, _id: u64) -> Result<Option<Openings>, StoreError> {
+        Ok(None)
+    }
 
     /// Submits a batch. Never blocks on disk I/O.
     fn submit(&self, batch: Batch) -> Submitted;

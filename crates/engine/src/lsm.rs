@@ -25,11 +25,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_lsm::{
-    Batch as LogBatch, Compression, Db, Error, GroupTimes, OnMiss, Options, TryGet as Found, Value,
+    Batch as LogBatch, Compression, Db, Error, GroupTimes, OnMiss, Options, PageOptions,
+    TryGet as Found, Value,
 };
 use kvorum_node::{
-    KeyRange, KeyspaceId, LogSeq, Page, Phases, Record, RequestPhase, ShardIndex, StoreError,
-    StoredKey,
+    KeyRange, KeyspaceId, LogSeq, Openings, Page, Phases, Record, RequestPhase, ScanPage,
+    ScanSince, ShardIndex, StoreError, StoredKey,
 };
 
 use self::hot::HotRecords;
@@ -296,14 +297,41 @@ impl Engine for LsmEngine {
 
     fn scan(&self, range: &KeyRange, limit_bytes: u32) -> Result<Page, StoreError> {
         let Some(range) = bounds(range) else { return Ok(Page::default()) };
-        let rows = self.db.range::<[u8]>(range).map(|row| {
-            let (key, value) = row.map_err(|error| self.reports.error(&error))?;
-            let record = parse(&key, value)?;
-            let key = StoredKey::parse(key.into())
-                .map_err(|bad| StoreError::Corruption(bad.to_string()))?;
-            Ok((key, record))
-        });
+        let mut entries = self.db.range::<[u8]>(range);
+        entries.limit_readahead(limit_bytes as usize);
+        let rows =
+            entries.map(|entry| parse_row(entry.map_err(|error| self.reports.error(&error))?));
         super::fill_page(rows, limit_bytes)
+    }
+
+    fn sequence(&self) -> Option<u64> {
+        Some(self.db.sequence())
+    }
+
+    fn scan_since(&self, scan: &ScanSince) -> Result<ScanPage, StoreError> {
+        let mut page = ScanPage::default();
+        let Some(range) = bounds(&scan.range) else { return Ok(page) };
+        let options =
+            PageOptions::new(scan.limit_bytes as usize).since(scan.since).verify(scan.verify);
+        let found = self
+            .db
+            .scan_page::<[u8]>(range, options)
+            .map_err(|error| self.reports.error(&error))?;
+        page.rows = found.entries.into_iter().map(parse_row).collect::<Result<_, _>>()?;
+        page.resume_after = found.resume_after.map(parse_key).transpose()?;
+        page.examined_bytes = found.examined_bytes;
+        Ok(page)
+    }
+
+    fn record_opening(&self, id: u64) -> Result<Option<Openings>, StoreError> {
+        let key = Openings::key();
+        // A corrupt table must not prevent the start. Without the list, peers pull from zero.
+        let stored = self.get(&key).ok().flatten();
+        let openings = Openings::new(stored.as_ref(), id, self.db.sequence());
+        log_batch(&[(key, Some(openings.record()))])
+            .and_then(|batch| self.db.write(batch, self.durability))
+            .map_err(|error| store_error(&error))?;
+        Ok(Some(openings))
     }
 
     fn submit(&self, batch: Batch) -> Submitted {
@@ -434,6 +462,15 @@ fn record(key: &[u8], value: Value) -> Result<Record, StoreError> {
 fn parse(key: &[u8], value: Vec<u8>) -> Result<Record, StoreError> {
     Record::parse(Bytes::from(value))
         .map_err(|bad| StoreError::Corruption(format!("{}: {bad}", key.escape_ascii())))
+}
+
+fn parse_key(key: Vec<u8>) -> Result<StoredKey, StoreError> {
+    StoredKey::parse(key.into()).map_err(|bad| StoreError::Corruption(bad.to_string()))
+}
+
+fn parse_row((key, value): (Vec<u8>, Vec<u8>)) -> Result<(StoredKey, Record), StoreError> {
+    let record = parse(&key, value)?;
+    Ok((parse_key(key)?, record))
 }
 
 fn damage(error: &Error) -> Damage {

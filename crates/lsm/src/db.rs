@@ -41,6 +41,7 @@ mod watermark;
 
 pub use self::commit::GroupTimes;
 pub use self::ingest::IngestWriter;
+pub use self::read::page::{Page, PageOptions};
 pub use self::read::{OnMiss, Snapshot, TryGet, Value};
 pub use self::repair::{Repaired, repair, repair_on};
 pub use self::ticket::Ticket;
@@ -324,6 +325,26 @@ impl Db {
         self.engine().range(Edges::prefix(prefix.as_ref()), None)
     }
 
+    /// Returns the sequence number of the last visible write, or 0 if there is none. It does not
+    /// block, and also works after [`close`](Self::close).
+    #[must_use]
+    pub fn sequence(&self) -> Sequence {
+        self.engine().snapshots.visible()
+    }
+
+    /// Reads one page of a key range as of now, optionally only the keys written
+    /// [since a sequence number](crate#scanning-changes).
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable or corrupt; see [`Error::damaged_table`].
+    pub fn scan_page<K: AsRef<[u8]> + ?Sized>(
+        &self,
+        range: impl RangeBounds<K>,
+        options: PageOptions,
+    ) -> Result<Page> {
+        self.engine().scan_page(&Edges::new(&range), options)
+    }
+
     /// Returns a function that reads the value that a key has now, for example on another thread.
     /// Like an iterator, it keeps files and memtables alive. Unlike a snapshot, it does not hold up
     /// compaction filters.
@@ -603,6 +624,7 @@ impl Owner {
         if sealed.is_ok() {
             // Files that cannot be deleted now are deleted on the next open.
             let _ = engine.clean();
+            engine.save_profiles();
         }
         // No more files will be deleted, so another process can take over the directory.
         engine.guard.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();

@@ -40,6 +40,8 @@ pub(crate) enum Job {
     Inspect,
     /// Estimate the garbage that this table of this level holds or creates.
     Survey(usize, Arc<File>),
+    /// Save the profiles of the tables.
+    SaveProfiles,
 }
 
 /// The running jobs, and the threads that wait for them.

@@ -6,6 +6,7 @@
 //! 000012.log         a segment of the write-ahead log
 //! 000013.table       an SSTable
 //! SYNCED             how far the WAL and the manifest were synced
+//! PROFILES           estimates of the garbage in tables; disposable, so recovery ignores it
 //! LOCK               excludes other processes
 //! damaged/           quarantined corrupt files
 //! *.new              temporary; discarded after a crash
@@ -88,6 +89,10 @@ pub(crate) fn lock(dir: &Path) -> PathBuf {
 
 pub(crate) fn watermark(dir: &Path) -> PathBuf {
     dir.join("SYNCED")
+}
+
+pub(crate) fn profiles(dir: &Path) -> PathBuf {
+    dir.join("PROFILES")
 }
 
 pub(crate) fn manifest(dir: &Path, number: u64) -> PathBuf {

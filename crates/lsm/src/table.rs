@@ -57,7 +57,7 @@ use crate::options::Compression;
 
 pub(crate) use block::Block;
 pub(crate) use builder::{NOT_ASCENDING, TableBuilder, TableMeta};
-pub(crate) use cursor::TableCursor;
+pub(crate) use cursor::{Scan, TableCursor};
 pub(crate) use hash::hash;
 pub(crate) use partition::Partition;
 pub(crate) use prefetch::prefetch;

@@ -87,6 +87,7 @@ pub struct Comparison<T> {
     /// The salt of the last queries.
     salt: u64,
     is_same: bool,
+    is_exact: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -138,7 +139,15 @@ impl<T: Clone> Comparison<T> {
     pub fn new(direction: Direction, parts: impl IntoIterator<Item = (T, Part)>) -> Self {
         let open = parts.into_iter().map(|(tree, part)| Open { tree, part, differs: false });
         let (open, asked, found) = (open.collect(), Vec::new(), VecDeque::new());
-        Self { direction, open, asked, found, salt: 0, is_same: true }
+        Self { direction, open, asked, found, salt: 0, is_same: true, is_exact: false }
+    }
+
+    /// Makes the descent compare 64-bit hashes instead of fingerprints, at several times the
+    /// traffic. Every range that is not reported was then equal when it was compared, so one pass
+    /// suffices, even while both sides take writes. The peer needs no change.
+    #[must_use]
+    pub fn exact(self) -> Self {
+        Self { is_exact: true, ..self }
     }
 
     /// Whether all ranges compared so far are equal.
@@ -209,6 +218,18 @@ impl<T: Clone> Comparison<T> {
             match answer {
                 Answer::Same => {}
                 Answer::Unknown => self.unknown(open.tree),
+                Answer::Checks(theirs) if self.is_exact && own.level() > open.part.level() => {
+                    self.is_same = false;
+                    let finer = if theirs.len() == FAN_OUT { 1 } else { STEP };
+                    for part in open.part.below(finer.min(own.level() - open.part.level())) {
+                        self.open.push_front(Open {
+                            tree: open.tree.clone(),
+                            part,
+                            differs: false,
+                        });
+                    }
+                }
+                _ if self.is_exact => self.differs(open.tree, open.part),
                 Answer::Parts(parts) if open.differs => self.descend(own, &open, finer, *parts),
                 Answer::Checks(theirs) if !open.differs => {
                     self.is_same = false;

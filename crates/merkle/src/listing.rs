@@ -8,6 +8,7 @@ use crate::Item;
 
 /// A key fingerprint, a version and a content fingerprint.
 const ENTRY_BYTES: usize = 4 + 8 + 2;
+const WIDE_ENTRY_BYTES: usize = 8 + 8 + 8;
 
 /// Describes a replica's keys in 14 bytes each, so that a peer can send the entries that are
 /// missing or outdated.
@@ -21,13 +22,14 @@ pub struct Listing {
     salt: u64,
     entries: Vec<Entry>,
     is_sorted: bool,
+    pub(crate) is_wide: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
-    key: u32,
+    key: u64,
     version: u64,
-    content: u16,
+    content: u64,
 }
 
 /// The state of a key in a peer's listing, relative to the local version.
@@ -68,7 +70,14 @@ impl Listing {
     /// Creates an empty listing. Use a new salt for each listing; a counter is sufficient.
     #[must_use]
     pub fn new(salt: u64) -> Self {
-        Self { salt, entries: Vec::new(), is_sorted: true }
+        Self { salt, entries: Vec::new(), is_sorted: true, is_wide: false }
+    }
+
+    /// Like [`Self::new`], but with 64-bit fingerprints, in 24 bytes per key. Use it if no later
+    /// listing would make up for a miss.
+    #[must_use]
+    pub fn wide(salt: u64) -> Self {
+        Self { is_wide: true, ..Self::new(salt) }
     }
 
     /// Number of keys.
@@ -118,14 +127,15 @@ impl Listing {
         }
     }
 
-    /// Encodes the listing as its salt and 14 bytes per key.
+    /// Encodes the listing as its salt and 14 bytes per key, or 24 if it is [wide](Self::wide).
     #[must_use]
     pub fn to_bytes(&self) -> (u64, Vec<u8>) {
         let mut bytes = Vec::with_capacity(self.entries.len() * ENTRY_BYTES);
+        let (key_bytes, content_bytes) = widths(self.is_wide);
         for Entry { key, version, content } in &self.entries {
-            bytes.extend_from_slice(&key.to_be_bytes());
+            bytes.extend_from_slice(&key.to_be_bytes()[8 - key_bytes..]);
             bytes.extend_from_slice(&version.to_be_bytes());
-            bytes.extend_from_slice(&content.to_be_bytes());
+            bytes.extend_from_slice(&content.to_be_bytes()[8 - content_bytes..]);
         }
         (self.salt, bytes)
     }
@@ -135,28 +145,42 @@ impl Listing {
     /// # Errors
     /// Fails if the length is not a multiple of 14.
     pub fn from_bytes(salt: u64, bytes: &[u8]) -> Result<Self, BadListing> {
-        let (entries, rest) = bytes.as_chunks::<ENTRY_BYTES>();
-        if !rest.is_empty() {
-            return Err(BadListing { len: bytes.len() });
+        Self::decode(salt, bytes, false).ok_or(BadListing { len: bytes.len() })
+    }
+
+    /// Decodes a [wide](Self::wide) listing; `None` if the length is not a multiple of 24.
+    #[must_use]
+    pub fn from_wide_bytes(salt: u64, bytes: &[u8]) -> Option<Self> {
+        Self::decode(salt, bytes, true)
+    }
+
+    pub(crate) fn decode(salt: u64, bytes: &[u8], is_wide: bool) -> Option<Self> {
+        let entries = bytes.chunks_exact(if is_wide { WIDE_ENTRY_BYTES } else { ENTRY_BYTES });
+        if !entries.remainder().is_empty() {
+            return None;
         }
-        let entry = |bytes: &[u8; ENTRY_BYTES]| {
-            let [a, b, c, d, version @ .., y, z] = *bytes;
-            Entry {
-                key: u32::from_be_bytes([a, b, c, d]),
-                version: u64::from_be_bytes(version),
-                content: u16::from_be_bytes([y, z]),
-            }
+        let number = |bytes: &[u8]| bytes.iter().fold(0, |high, byte| high << 8 | u64::from(*byte));
+        let entry = |bytes: &[u8]| {
+            let (key, rest) = bytes.split_at(widths(is_wide).0);
+            Entry { key: number(key), version: number(&rest[..8]), content: number(&rest[8..]) }
         };
-        let entries: Vec<Entry> = entries.iter().map(entry).collect();
+        let entries: Vec<Entry> = entries.map(entry).collect();
         let is_sorted = entries.is_sorted();
-        Ok(Self { salt, entries, is_sorted }.sorted())
+        Some(Self { salt, entries, is_sorted, is_wide }.sorted())
     }
 
     fn entry(&self, item: Item, version: u64) -> Entry {
         // Keys in one bucket share their leading bits, so rehash before truncating.
         let hasher = SipHasher13::new_with_keys(self.salt, 0);
-        let fingerprint = |number: u64| hasher.hash(&number.to_le_bytes());
-        let (key, content) = (fingerprint(item.key.0) >> 32, fingerprint(item.digest) >> 48);
-        Entry { key: key as u32, version, content: content as u16 }
+        let fingerprint =
+            |number: u64, bytes: usize| hasher.hash(&number.to_le_bytes()) >> (64 - 8 * bytes);
+        let (key_bytes, content_bytes) = widths(self.is_wide);
+        let key = fingerprint(item.key.0, key_bytes);
+        Entry { key, version, content: fingerprint(item.digest, content_bytes) }
     }
+}
+
+/// The bytes of a key's fingerprint, and of its content's.
+fn widths(is_wide: bool) -> (usize, usize) {
+    if is_wide { (8, 8) } else { (4, 2) }
 }

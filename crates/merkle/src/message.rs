@@ -22,6 +22,7 @@ const VERSION: u8 = 1;
 /// | 1, `Answers` | salt, count, and for each a tag: 0 `Same`, 1 `Differs`, 2 and checks, 3 and a bitmask, 4 `Unknown` |
 /// | 2, `Pull` | range, salt, length in bytes, and the bytes of [`Listing::to_bytes`] |
 /// | 3, `Push` | range |
+/// | 4, `Pull` | as kind 2, with a [wide](Listing::wide) listing |
 ///
 /// Checks are a count, 4 or 16, and that many fingerprints.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,7 +78,7 @@ impl Message {
                 put_list(out, answers, put_answer);
             }
             Self::Pull { tree, part, listing } => {
-                out.push(2);
+                out.push(if listing.is_wide { 4 } else { 2 });
                 put_range(out, *tree, *part);
                 let (salt, entries) = listing.to_bytes();
                 put_varint(out, salt);
@@ -108,11 +109,11 @@ impl Message {
         let message = match input.byte()? {
             0 => Self::Questions { salt: input.varint()?, questions: list(input, max, question)? },
             1 => Self::Answers { salt: input.varint()?, answers: list(input, max, answer)? },
-            2 => {
+            kind @ (2 | 4) => {
                 let (tree, part) = range(input)?;
                 let (salt, len) = (input.varint()?, input.varint()?);
-                let listing = Listing::from_bytes(salt, input.take(len)?)
-                    .map_err(|_| DecodeError::Invalid("listing"))?;
+                let listing = Listing::decode(salt, input.take(len)?, kind == 4)
+                    .ok_or(DecodeError::Invalid("listing"))?;
                 Self::Pull { tree, part, listing }
             }
             3 => range(input).map(|(tree, part)| Self::Push { tree, part })?,

@@ -12,14 +12,16 @@ use crate::{Item, KeyHash};
 /// A hash tree over buckets of keys.
 ///
 /// A bucket's hash is the XOR of its items' digests, and an inner node's hash is the XOR of its
-/// children. Only the buckets are stored: an update changes one word, and the hash of a range is
-/// computed from its buckets on demand. Hashes do not depend on insertion order.
+/// children. Only the buckets and the root are stored: an update changes two words, and the hash of
+/// a range is computed from its buckets on demand. Hashes do not depend on insertion order.
 #[derive(Clone, Debug, Default)]
 pub struct Tree {
     level: u8,
     /// Allocated on the first insert.
     buckets: Vec<u64>,
     items: u64,
+    /// The XOR of all buckets.
+    root: u64,
 }
 
 impl Tree {
@@ -27,7 +29,7 @@ impl Tree {
     /// No memory is allocated before the first insert.
     #[must_use]
     pub fn new(level: u8) -> Self {
-        Self { level: level.min(MAX_LEVEL), buckets: Vec::new(), items: 0 }
+        Self { level: level.min(MAX_LEVEL), buckets: Vec::new(), items: 0, root: 0 }
     }
 
     /// The level of the leaf buckets.
@@ -71,14 +73,15 @@ impl Tree {
             self.buckets = vec![0; buckets(self.level)];
         }
         self.buckets[Part::of(key, self.level).index() as usize] ^= digest;
+        self.root ^= digest;
     }
 
     /// Returns the hash of a range, or `None` if the range is finer than the buckets.
     #[must_use]
     pub fn sum(&self, part: Part) -> Option<u64> {
         let finer = self.level.checked_sub(part.level())?;
-        if self.buckets.is_empty() {
-            return Some(0);
+        if part == Part::WHOLE || self.buckets.is_empty() {
+            return Some(self.root);
         }
         Some(self.buckets[below(part, finer)].iter().fold(0, |sum, bucket| sum ^ bucket))
     }

@@ -18,6 +18,7 @@ use kvorum_wire::internal::v1;
 use v1::frame::Message as Wire;
 
 use crate::message::batch;
+use crate::message::repair::{Details, Since};
 use crate::{
     ActorId, BadRecord, BadStoredKey, Body, ClientResponse, Digest, HINTS_KEYSPACE, KeptHint,
     KeyRange, NodeId, Op, Outline, PeerMessage, PeerShard, Record, RequestError, RowVersion, Rows,
@@ -81,6 +82,7 @@ pub fn is_request(frame: &v1::Frame) -> bool {
                 | Wire::Read(_)
                 | Wire::ReadHints(_)
                 | Wire::Scan(_)
+                | Wire::Targets(_)
                 | Wire::Compare(_)
                 | Wire::Fetch(_)
                 | Wire::Forward(_)
@@ -159,8 +161,14 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
             partition: partition.0.into(),
             questions: questions.iter().map(repair::question_to_wire).collect(),
         }),
-        Body::CompareReply { answers, .. } => Wire::CompareReply(repair::answers_to_wire(&answers)),
-        Body::Fetch { range, parts, held, limit_bytes, .. } => {
+        Body::CompareReply { answers, details, .. } => {
+            Wire::CompareReply(Box::new(repair::answers_to_wire(&answers, details)))
+        }
+        Body::Targets { cursors, need, .. } => {
+            Wire::Targets(repair::cursors_to_wire(cursors, need))
+        }
+        Body::TargetsReply { targets, .. } => Wire::TargetsReply(repair::targets_to_wire(targets)),
+        Body::Fetch { range, parts, held, since, limit_bytes, .. } => {
             let KeyRange { start, after_start, end } = range;
             let (salt, held) = held.to_bytes();
             Wire::Fetch(Box::new(v1::Fetch {
@@ -171,6 +179,8 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
                 salt,
                 held: held.into(),
                 limit_bytes,
+                since: since.as_ref().map(|since| since.sequence),
+                target: since.and_then(|since| since.target).map(repair::seq_to_wire),
             }))
         }
         Body::FetchReply { rows, up_to, digest, sum, .. } => {
@@ -264,13 +274,28 @@ fn decode(frame: v1::Frame) -> Result<Body, BadFrame> {
             }
         }
         Wire::CompareReply(reply) => {
-            Body::CompareReply { op, answers: repair::answers_from_wire(&reply)? }
+            let answers = repair::answers_from_wire(&reply)?;
+            let v1::CompareReply { opening, sums, is_settling, .. } = *reply;
+            let details = opening.map(|opening| Details { opening, sums, is_settling });
+            Body::CompareReply { op, answers, details }
+        }
+        Wire::Targets(request) => repair::cursors_from_wire(op, request)?,
+        Wire::TargetsReply(reply) => {
+            Body::TargetsReply { op, targets: repair::targets_from_wire(reply)? }
         }
         Wire::Fetch(fetch) => Body::Fetch {
             op,
             range: KeyRange { start: fetch.start, after_start: fetch.after_start, end: fetch.end },
             parts: fetch.parts.into_iter().map(repair::part).collect::<Result<_, _>>()?,
-            held: Box::new(Listing::from_bytes(fetch.salt, &fetch.held)?),
+            held: Box::new(match fetch.since {
+                Some(_) => {
+                    required(Listing::from_wide_bytes(fetch.salt, &fetch.held), "valid listing")?
+                }
+                None => Listing::from_bytes(fetch.salt, &fetch.held)?,
+            }),
+            since: fetch.since.map(|sequence| {
+                Box::new(Since { sequence, target: fetch.target.map(repair::seq_from_wire) })
+            }),
             limit_bytes: fetch.limit_bytes,
         },
         Wire::FetchReply(reply) => Body::FetchReply {

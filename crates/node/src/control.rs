@@ -37,7 +37,9 @@ use core::time::Duration;
 
 use kvorum_gossip::{Evidence, Input, Setup};
 
-use crate::{Address, ControlBody, ControlMessage, GcReport, NodeId, Now, Secret};
+use crate::{
+    Address, ControlBody, ControlMessage, Divergence, GcReport, NodeId, Now, Secret, VerifyReport,
+};
 use consensus::Consensus;
 use consensus::acceptor::Ask;
 use context::Context;
@@ -48,6 +50,7 @@ use identity::split_brain::locate;
 use membership::clock::PeerClocks;
 use membership::disk::StallDetector;
 use membership::transfer::Transfer;
+use membership::verify::Verification;
 use membership::{GossipEffect, Membership};
 use publisher::Publisher;
 use reports::{FollowUp, ShardReports};
@@ -66,10 +69,12 @@ pub use io::{ControlConfig, ControlEffect, ControlInput, Load, MemberMeta, Saved
 pub use membership::STATES;
 pub use membership::events::{EVENT_KINDS, EventLog, MemberChange, MemberEvent};
 pub use membership::upgrade::UpgradeHold;
+pub use membership::verify::VerifyProgress;
 pub use note::Note;
 pub use reports::MergedReports;
 pub use status::figures::Figures;
 pub use status::health::{Health, Problem, ProblemKind};
+pub use status::verify::VerifyStatus;
 pub use status::voters::{ClusterMember, ClusterStatus};
 pub use status::{MemberState, MemberStatus, Status};
 
@@ -81,6 +86,7 @@ pub struct Control {
     clock: PeerClocks,
     disk: StallDetector,
     transfer: Transfer,
+    verification: Verification,
     identity: Identity,
     consensus: Consensus,
     horizon: Horizon,
@@ -149,6 +155,7 @@ impl Control {
             clock: PeerClocks::default(),
             disk: StallDetector::default(),
             transfer: Transfer::default(),
+            verification: Verification::default(),
             identity,
             consensus,
             horizon: Horizon::new(gc_grace, config.shards, config.clock_floor),
@@ -245,6 +252,12 @@ impl Control {
         self.settle(out);
     }
 
+    /// Takes a [`ShardEffect::VerifyReport`](crate::ShardEffect::VerifyReport). Returns the
+    /// divergences that are new in it, for the caller to log.
+    pub fn handle_verify_report(&mut self, report: VerifyReport) -> Vec<Divergence> {
+        self.verification.record(report)
+    }
+
     /// Takes the time, as in [`Now::elapsed`], since which the log or the store's reads have waited
     /// for the disk without any progress; `None` if nothing waits. Call it before each
     /// [`Control::handle_timeout`], which publishes the verdict.
@@ -274,6 +287,7 @@ impl Control {
         let owed_hints = self.reports.owed_hints();
         self.transfer.watch(now.elapsed, &mut self.members, layout, owed_hints);
         self.horizon.watch(now.elapsed, &mut self.members, layout, owed_hints > 0);
+        self.verification.announce(now.elapsed, &mut self.members);
         if !self.identity.incarnation().is_fenced() {
             let effects = self.members.handle_timeout(now.elapsed);
             self.apply_gossip(effects);

@@ -2,4 +2,5 @@
 
 pub mod context;
 pub(crate) mod key;
+pub(crate) mod openings;
 pub(crate) mod record;

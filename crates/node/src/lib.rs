@@ -55,6 +55,7 @@ pub use compat::{
 pub use control::{Control, ControlConfig, ControlEffect, ControlInput, MemberMeta};
 pub use data::context;
 pub use data::key::{BadStoredKey, KeyRange, StoredKey};
+pub use data::openings::{CURSOR_PROTOCOL, Openings};
 pub use data::record::{
     BadRecord, CONTEXT_ENTRIES, MAX_SIBLINGS, Outline, RECORD_OVERHEAD, Record, Unwritable,
     Version, merge,
@@ -80,9 +81,10 @@ pub use request::{
     Explanation, FailureKind, Holding, KeptHint, Replicas, RequestError,
 };
 pub use shard::{
-    Agreement, ClientRef, DISK_LOW, DiskSpace, HINTS_KEYSPACE, HintQueue, Limits, LogSeq, Page,
-    PullProgress, RangeDelete, RepairProgress, Report, Shard, ShardConfig, ShardEffect, ShardInput,
-    ShardOptions, StoreError, TraceEvent, TraceStep,
+    Agreement, ClientRef, DISK_LOW, DiskSpace, Divergence, HINTS_KEYSPACE, HintQueue, Limits,
+    LogSeq, Page, PullProgress, RangeDelete, RepairMutant, RepairProgress, Report, ScanPage,
+    ScanSince, Shard, ShardConfig, ShardEffect, ShardInput, ShardOptions, StoreError, TraceEvent,
+    TraceStep, VerifyReport,
 };
 
 /// A node's network address, as `host:port`.

@@ -2,6 +2,7 @@
 
 pub(crate) mod batch;
 mod control;
+pub(crate) mod repair;
 pub(crate) mod strong;
 
 use bytes::Bytes;
@@ -9,6 +10,8 @@ use kvorum_merkle::{Answer, Listing, Mine, Part, Question};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
+use crate::data::openings::StoreSeq;
+use crate::message::repair::{Details, Since, Targets, TreeNeed};
 use crate::strong::{Outcome, Update};
 use crate::{
     ActorId, ClientRequest, ClientResponse, KeptHint, KeyRange, KeyspaceId, NodeId, Op, Outline,
@@ -191,6 +194,10 @@ pub(crate) enum Body {
         /// The digest of the entries, if the requester is streaming.
         digest: Option<Digest>,
     },
+    /// Starts pulls. The shard of the first partition answers for those that it owns.
+    Targets { op: Op, cursors: Vec<(PartitionId, Option<StoreSeq>)>, need: TreeNeed },
+    /// The sender's last sequence number, and the state of those partitions.
+    TargetsReply { op: Op, targets: Targets },
     /// Asks the receiver to compare parts of its Merkle trees with the requester's.
     Compare {
         op: Op,
@@ -203,6 +210,7 @@ pub(crate) enum Body {
         op: Op,
         /// In the order of the questions.
         answers: Vec<Answer>,
+        details: Option<Details>,
     },
     /// Requests the records in a range that the requester is missing.
     Fetch {
@@ -210,9 +218,11 @@ pub(crate) enum Body {
         /// The range, which lies within one partition.
         range: KeyRange,
         /// Restricts the request to keys in these parts of the Merkle tree.
-        parts: Vec<Part>,
+        parts: Box<[Part]>,
         /// A listing of the requester's records in those parts.
         held: Box<Listing>,
+        /// Set by a pull with cursors, whose listing is wide.
+        since: Option<Box<Since>>,
         /// The response ends when its keys and records reach this many bytes.
         limit_bytes: u32,
     },
@@ -314,6 +324,7 @@ macro_rules! response {
             | Body::ReadReply { op: $op, .. }
             | Body::HintsReply { op: $op, .. }
             | Body::ScanReply { op: $op, .. }
+            | Body::TargetsReply { op: $op, .. }
             | Body::CompareReply { op: $op, .. }
             | Body::FetchReply { op: $op, .. }
             | Body::ForwardReply { op: $op, .. }
@@ -345,7 +356,8 @@ impl Body {
     pub(crate) fn lane(&self) -> Lane {
         use Body::{Compare, CompareReply, Fetch, FetchReply, Scan, ScanReply};
         let is_bulk = matches!(self, Scan { .. } | Compare { .. } | Fetch { .. })
-            || matches!(self, ScanReply { .. } | CompareReply { .. } | FetchReply { .. });
+            || matches!(self, ScanReply { .. } | CompareReply { .. } | FetchReply { .. })
+            || matches!(self, Self::Targets { .. } | Self::TargetsReply { .. });
         if is_bulk { Lane::Bulk } else { Lane::Requests }
     }
 
@@ -356,6 +368,7 @@ impl Body {
             | Self::Read { op, .. }
             | Self::ReadHints { op, .. }
             | Self::Scan { op, .. }
+            | Self::Targets { op, .. }
             | Self::Compare { op, .. }
             | Self::Fetch { op, .. }
             | Self::Forward { op, .. }
@@ -384,6 +397,7 @@ impl Body {
             Self::Read { .. }
             | Self::ReadHints { .. }
             | Self::Scan { .. }
+            | Self::Targets { .. }
             | Self::Compare { .. }
             | Self::Fetch { .. }
             | response!(_) => false,
@@ -401,6 +415,9 @@ impl Body {
             Self::Compare { partition, .. }
             | Self::Leadership { partition, .. }
             | Self::Checkpoint { partition, .. } => Subject::Partition(*partition),
+            Self::Targets { cursors, .. } => {
+                cursors.first().map_or(Subject::Nothing, |(first, _)| Subject::Partition(*first))
+            }
             Self::Forward { request, .. } => Subject::Request(request),
             Self::Batch { .. } | response!(_) => Subject::Nothing,
         }
@@ -452,6 +469,7 @@ impl Body {
                 *key = key.detached();
             }
             Self::Scan { .. }
+            | Self::Targets { .. }
             | Self::Compare { .. }
             | Self::Fetch { .. }
             | Self::Forward { .. }
@@ -479,6 +497,10 @@ impl Body {
             }
             Self::HintsReply { hints, .. } => {
                 hints.iter().map(|hint| 16 + hint.versions.len() * size_of::<Outline>()).sum()
+            }
+            Self::Targets { cursors, .. } => size_of_val(&cursors[..]),
+            Self::TargetsReply { targets, .. } => {
+                targets.partitions.iter().map(|summary| 64 + 4 * summary.changed.len()).sum()
             }
             Self::Compare { questions, .. } => questions.iter().map(question_weight).sum(),
             Self::CompareReply { answers, .. } => answers.iter().map(answer_weight).sum(),

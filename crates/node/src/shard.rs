@@ -22,18 +22,19 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use crate::strong::StrongMutant;
-use crate::{GcMutant, Phases, View};
+use crate::{GcMutant, NodeId, Phases, View};
 use context::Context;
 use dispatch::operations::{Operations, Parts};
 use dispatch::peers::Parked;
+use kvorum_ring::PartitionId;
 
 #[expect(deprecated, reason = "released paths")]
 pub use crate::compat::{Effect, Input, partition_of_message, partition_of_request};
 pub use context::trace::{TraceEvent, TraceStep};
 pub use io::{
-    Agreement, ClientRef, DiskSpace, HINTS_KEYSPACE, HintQueue, Limits, LogSeq, Page, PullProgress,
-    RangeDelete, RepairProgress, Report, ShardConfig, ShardEffect, ShardInput, ShardOptions,
-    StoreError,
+    Agreement, ClientRef, DiskSpace, Divergence, HINTS_KEYSPACE, HintQueue, Limits, LogSeq, Page,
+    PullProgress, RangeDelete, RepairMutant, RepairProgress, Report, ScanPage, ScanSince,
+    ShardConfig, ShardEffect, ShardInput, ShardOptions, StoreError, VerifyReport,
 };
 pub use store::disk_space::DISK_LOW;
 
@@ -148,6 +149,33 @@ impl Shard {
     /// Takes the trace of a completed request.
     pub fn followed(&mut self, client: ClientRef) -> Option<Vec<TraceStep>> {
         self.parts.cx.followed(client)
+    }
+
+    /// The Merkle trees and the index of garbage, for [`Openings::seal`](crate::Openings::seal). It
+    /// is valid only if all appends reach the store, and no input follows.
+    pub fn save(&mut self) -> Vec<u8> {
+        gc::purge::abandon(&mut self.parts.gc());
+        store::saved::save(&self.parts.cx, &self.parts.store)
+    }
+
+    /// Whether [`Self::save`] would omit trees, because they depend on outstanding loads.
+    #[must_use]
+    pub fn awaits_loads(&self) -> bool {
+        self.parts.store.trees().awaiting_loads().next().is_some()
+    }
+
+    /// The valid cursors, each with its source's opening and sequence number. Only for simulations.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cursors(&self) -> Vec<(PartitionId, NodeId, u64, u64)> {
+        let cursors = self.parts.store.cursors().iter();
+        cursors.map(|(partition, node, at)| (partition, node, at.opening, at.sequence)).collect()
+    }
+
+    /// Switches off one rule of repair. Only for simulations.
+    #[doc(hidden)]
+    pub fn mutate_repair(&mut self, mutant: RepairMutant) {
+        self.parts.cx.mutants().repair = Some(mutant);
     }
 
     /// Switches off one rule of garbage collection. Only for simulations.

@@ -55,6 +55,14 @@ pub struct Pull {
     purpose: Purpose,
 }
 
+impl Pull {
+    /// Whether a checkpoint needs the pull, rather than a leader that catches up.
+    #[must_use]
+    pub fn is_for_checkpoint(&self) -> bool {
+        matches!(self.purpose, Purpose::Spread(_))
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Purpose {
     CatchUp(Term),

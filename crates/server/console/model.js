@@ -71,6 +71,7 @@ export function conditionsOf(member) {
     member.store_failed && ["bad", "store failed"],
     member.disk_low && ["bad", "disk almost full"],
     member.clock_wrong && ["bad", "clock wrong"],
+    member.verification?.diverged_keys > 0 && ["warn", "diverged"],
     recovering && ["warn", `recovering ${recovering.done}/${recovering.total}`],
     answer === "older" && ["idle", "older version"],
     answer === "silent" && isExpected && ["warn", "no response"],

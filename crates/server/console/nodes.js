@@ -40,7 +40,7 @@ function centre({ name, members }) {
 }
 
 function nodeCard(member) {
-  const { stats, load } = member;
+  const { stats, load, verification } = member;
   const share = (permille) => meter(permille == null ? null : permille / 1000);
   const about = [
     member.client,
@@ -67,6 +67,10 @@ function nodeCard(member) {
       ["CPU", percent(stats?.cpu)],
       ["Memory", share(load?.memory_permille)],
       ["Disk", share(load?.disk_permille)],
+      ["Due to verify", count(verification?.due)],
+      ["Oldest unverified", verification?.oldest_partition == null ? UNKNOWN
+        : `partition ${verification.oldest_partition}`],
+      ["Unverified for", duration(verification?.oldest_age_ms)],
       ["Connections", count(stats?.connections)],
       isLost ? ["Last heard", ago(member.heartbeat_age_ms)]
         : ["Uptime", duration(stats?.uptime_ms)],

@@ -25,6 +25,7 @@ const REMEDIES = new Map(Object.entries({
   clock_wrong: () => ["Correct its clock, then check:", kvctl("status")],
   clocks_disagree: () => ["Correct the wrong clock, then check:", kvctl("health")],
   disk_stalled: () => ["Repair its disk or stop the node, then check:", kvctl("health")],
+  diverged: () => ["Compare the replicas of a key from its log:", kvctl("why", ["KEY"])],
   not_admitted: (node) => ["See what adding it would change:", kvctl("layout plan add", node)],
   rebalance_stuck: () => ["See which moves are waiting:", kvctl("layout show")],
   under_replicated: () => ["Follow the placement of replicas:", kvctl("layout show --watch")],

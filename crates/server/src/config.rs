@@ -97,6 +97,21 @@ pub const DEFAULT_GC_GRACE: Duration = Duration::from_secs(10 * 60);
 /// The default threshold of the slow-request log.
 pub(crate) const DEFAULT_SLOW_REQUEST: Duration = Duration::from_millis(500);
 
+/// The pace of background verification.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct VerifySettings {
+    /// Across all shards; 0 switches verification off.
+    pub(crate) bytes_per_second: u64,
+    pub(crate) interval: Duration,
+}
+
+impl Default for VerifySettings {
+    /// A terabyte takes three days of each week.
+    fn default() -> Self {
+        Self { bytes_per_second: 4 << 20, interval: Duration::from_secs(7 * 24 * 60 * 60) }
+    }
+}
+
 /// The original name of [`Plan`].
 pub type FoundingConfig = Plan;
 

@@ -9,7 +9,9 @@ impl Outcome {
     pub fn violations(&self) -> impl Iterator<Item = AnyViolation<'_>> {
         let strong = self.strong_violations.iter().map(AnyViolation::Strong);
         let gc = self.gc_violations.iter().map(AnyViolation::Gc);
-        strong.chain(gc).chain(self.report.violations.iter().map(AnyViolation::General))
+        let general = self.report.violations.iter().map(AnyViolation::General);
+        let repair = self.repair_violations.iter().map(AnyViolation::Repair);
+        strong.chain(gc).chain(general).chain(repair)
     }
 
     pub(crate) fn new(
@@ -24,6 +26,7 @@ impl Outcome {
             gc_violations,
             strong_violations,
             simulation,
+            repair_violations: Vec::new(),
             gray_schedule: Vec::new(),
             gc_schedule: Vec::new(),
         }

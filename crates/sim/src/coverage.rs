@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_node::{
-    ClientOperation, ClientRequest, HINTS_KEYSPACE, Layout, Op, ShardEffect, ShardInput, StoredKey,
-    View,
+    ClientOperation, ClientRequest, Layout, Op, ShardEffect, ShardInput, StoredKey, View,
 };
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
 use crate::disk::Disk;
+use crate::disk::store::is_hint;
 use crate::environment::packet::Packet;
 
 /// How often a run reached each of some rare situations; see [`World::run_with_coverage`].
@@ -93,6 +93,16 @@ pub struct Coverage {
     pub term_confirmations: u64,
     /// Writes that were appended while the record that they replace was still being read.
     pub writes_ahead_of_reads: u64,
+    /// Checks of a valid repair cursor against the stores of both replicas.
+    pub cursors_checked: u64,
+    /// Pages that were scanned since a sequence number above 0.
+    pub scans_since: u64,
+    /// The bytes that those scans and verification examined.
+    pub bytes_examined: u64,
+    /// Processes that started with the state saved at a clean stop.
+    pub saved_states_loaded: u64,
+    /// Completed verifications of a partition.
+    pub verifications: u64,
 }
 
 /// The state that one process needs to recognise those situations.
@@ -108,6 +118,8 @@ pub(crate) struct Observer {
     loaded: Option<StoredKey>,
     /// The key whose snapshot read the current input announces.
     loading: Option<StoredKey>,
+    /// The verifications that each shard has reported.
+    verified: BTreeMap<usize, u64>,
     /// The number of requests rejected since the last packet arrived.
     pub(crate) rejections: usize,
 }
@@ -185,7 +197,7 @@ impl Observer {
         coverage: &mut Coverage,
     ) {
         match effect {
-            ShardEffect::Append { key, .. } if key.keyspace() == HINTS_KEYSPACE => {
+            ShardEffect::Append { key, .. } if is_hint(key) => {
                 if let Some(ceiling) = self.ceiling.take() {
                     let is_reused = disk.hinted_from.replace(ceiling) == Some(ceiling);
                     coverage.hints_under_reused_ceiling += u64::from(is_reused);
@@ -193,6 +205,10 @@ impl Observer {
             }
             ShardEffect::Append { key, .. } => {
                 coverage.writes_ahead_of_reads += u64::from(self.loading.as_ref() == Some(key));
+            }
+            ShardEffect::VerifyReport(report) => {
+                let before = self.verified.insert(shard, report.verified).unwrap_or(0);
+                coverage.verifications += report.verified - before;
             }
             ShardEffect::Load { op, key, .. } => {
                 coverage.chained_loads += u64::from(self.loaded.as_ref() == Some(key));

@@ -25,7 +25,7 @@ use crate::random::Random;
 mod expiry;
 pub(crate) mod store;
 
-use store::{CrashKind, Store};
+use store::{CrashKind, Store, is_hint};
 
 /// The WAL sync interval when not every commit is synced.
 const SYNC_EVERY: Duration = Duration::from_millis(500);
@@ -270,7 +270,7 @@ impl Disk {
             self.stored += 1;
             let is_forgotten = match self.sabotage {
                 Some(Sabotage::ForgottenRecords) => self.stored.is_multiple_of(10),
-                Some(Sabotage::HintsForgotten) => key.keyspace() == HINTS_KEYSPACE,
+                Some(Sabotage::HintsForgotten) => is_hint(key),
                 Some(Sabotage::RemovalLate) if record.is_some() => self.erased.remove(key),
                 Some(Sabotage::RemovalLate) if key.keyspace() != HINTS_KEYSPACE => {
                     self.erased.insert(key.clone());
@@ -440,6 +440,16 @@ impl Disk {
         (self.store_id, self.marker) = (store_id, marker);
         self.store.restore(medium);
         self.data_loss = Some(DataLoss::Restored);
+    }
+
+    /// Stores all queued appends and the states of the shards, unless the disk fails.
+    /// [`crash`](Self::crash) must follow.
+    pub(crate) fn close(&mut self, states: &[Vec<u8>]) {
+        let batches = self.batches(self.log.pending.len());
+        self.log.flushing = 0;
+        if self.store.close(batches, states).is_ok() {
+            self.log.pending.clear();
+        }
     }
 
     /// Simulates a crash. The group commit in progress may reach the disk fully or partly, and so

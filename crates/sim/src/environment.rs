@@ -15,6 +15,7 @@ use kvorum_node::{
     PeerShard,
 };
 
+use crate::config::repair::RepairConfig;
 use crate::config::sabotage::{IoSabotage, Sabotage};
 use crate::coverage::Coverage;
 use crate::environment::clock::WallClock;
@@ -43,6 +44,8 @@ pub(crate) struct Environment {
     pub(crate) disk_random: Random,
     pub(crate) identities: Random,
     batch_random: Random,
+    pub(crate) repair_random: Random,
+    pub(crate) repair: RepairConfig,
     pub(crate) sabotage: Option<Sabotage>,
     pub(crate) io_sabotage: Option<IoSabotage>,
     pub(crate) gc: Option<GcConfig>,
@@ -78,6 +81,7 @@ impl Environment {
         let Simulation { ref config, gc, strong, .. } = *simulation;
         let mut identities = Random::stream(config.seed, Purpose::Identity);
         let mut shape = Random::stream(config.seed.rotate_left(32), Purpose::Shape);
+        let mut repair_random = Random::stream(config.seed, Purpose::Repair);
         let skew = config.clocks.max_skew_ms;
         let entry = |host| Entry {
             id: NodeId(identities.next()),
@@ -109,6 +113,8 @@ impl Environment {
             disk_random: Random::stream(config.seed, Purpose::Disk),
             identities,
             batch_random: Random::stream(config.seed, Purpose::Batches),
+            repair: RepairConfig::draw(simulation, &mut repair_random),
+            repair_random,
             failed_saves: config.faults.failed_saves_permille,
             failed_loads: config.faults.failed_loads_permille,
             slow_disks: config.slow_disks,

@@ -137,7 +137,8 @@ impl GraySchedule {
 
     /// The extra delay of an event inside a process, if it completes I/O that starts now.
     pub(crate) fn disk_delay(&self, on: HostIndex, local: &Local, now: Duration) -> Duration {
-        let is_read = matches!(local, Local::Load { .. } | Local::Scan { .. });
+        let is_read =
+            matches!(local, Local::Load { .. } | Local::Scan { .. } | Local::ScanSince { .. });
         let is_write = matches!(
             local,
             Local::LogFlushed | Local::EngineWorks | Local::FileWritten | Local::RangeDelete { .. }

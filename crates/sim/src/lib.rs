@@ -59,6 +59,7 @@ pub use strong::script::StrongScript;
 pub use strong::violation::{StrongViolation, StrongViolationKind};
 pub use strong::{StrongConfig, StrongScenario};
 pub use verdict::Violation;
+pub use verdict::repair::RepairViolation;
 pub use verdict::watch::Place;
 pub use workload::Mix;
 pub use world::World;

@@ -116,7 +116,7 @@ struct Options {
     /// Let nodes whose log has lost its tail start without recovery, to test the checkers
     #[arg(long, conflicts_with = "no_gray_faults")]
     ignore_lost_log_tails: bool,
-    /// Inject a bug into batches or snapshot reads, to test the checkers
+    /// Inject a bug into batches, snapshot reads or scans, to test the checkers
     #[arg(long, value_name = "BUG")]
     io_sabotage: Option<IoSabotage>,
     /// Run a garbage collection scenario

@@ -6,12 +6,14 @@
 mod engine;
 mod gc;
 mod perform;
+mod repair;
 
 use core::num::NonZeroU8;
 use core::time::Duration;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kvorum_gossip as gossip;
 use kvorum_node::control::{ClusterChange, Founding, LayoutRequest, Load, Proposal};
 use kvorum_node::{
@@ -190,8 +192,13 @@ impl Process {
             seed: env.identities.next(),
         };
         let configs: Vec<ShardConfig> = (0..settings.shards).map(shard).collect();
-        let shards: Vec<Shard> =
-            configs.into_iter().map(|config| new_shard(config, &view, env)).collect();
+        let saved = disk.store.saved_states();
+        env.coverage.saved_states_loaded += u64::from(saved.is_some());
+        let mut saved = saved.into_iter().flatten();
+        let shards: Vec<Shard> = configs
+            .into_iter()
+            .map(|config| new_shard(config, saved.next(), &view, disk, env))
+            .collect();
         let mut process = Self {
             host: settings.host,
             started: env.now,
@@ -325,7 +332,7 @@ impl Process {
         disk: &mut Disk,
         env: &mut Environment,
     ) {
-        use v1::frame::Message::{BatchReply, Fetch, Scan, WriteReply};
+        use v1::frame::Message::{BatchReply, CompareReply, Fetch, Scan, WriteReply};
         let mut frame = packet.decode();
         if env.sabotage == Some(Sabotage::SourcesSkipped) && self.host < 3 {
             match &mut frame.message {
@@ -333,6 +340,12 @@ impl Process {
                 Some(Fetch(fetch)) => fetch.end = Some(fetch.start.clone()),
                 _ => {}
             }
+        }
+        if env.sabotage == Some(Sabotage::ComparisonFaked)
+            && let Some(CompareReply(reply)) = &mut frame.message
+        {
+            const SAME: u32 = 0;
+            reply.answers.fill(SAME);
         }
         if env.io_sabotage == Some(IoSabotage::ExceptionsAcknowledged)
             && let Some(BatchReply(reply)) = &mut frame.message
@@ -415,6 +428,15 @@ impl Process {
                     self.scan(&range, limit_bytes, disk, env)
                 };
                 self.turn(shard, ShardInput::Scanned { op, result }, disk, env);
+            }
+            Local::ScanSince { shard, op, scan, until } => {
+                let is_late = self.now(env).elapsed >= until;
+                let result = if is_late {
+                    Err(StoreError::TooLate)
+                } else {
+                    repair::scan_since(*scan, disk, env)
+                };
+                self.turn(shard, ShardInput::ScannedSince { op, result }, disk, env);
             }
             Local::RangeDelete { shard, delete } => self.delete_ranges(shard, &delete, disk, env),
             Local::LogFlushed => self.log_flushed(disk, env),
@@ -569,12 +591,23 @@ impl Process {
     }
 }
 
-fn new_shard(config: ShardConfig, view: &Arc<View>, env: &Environment) -> Shard {
+fn new_shard(
+    config: ShardConfig,
+    saved: Option<Bytes>,
+    view: &Arc<View>,
+    disk: &Disk,
+    env: &Environment,
+) -> Shard {
     let mut options = ShardOptions::new(config);
     options.evaluator = Some(crate::strong::calls::evaluate);
     options.version_cache_bytes = env.version_cache_bytes;
     options.batches = !env.sabotage.is_some_and(Sabotage::needs_single_frames);
     options.range_deletes &= env.gc.is_some();
+    options.openings.clone_from(&disk.store.openings);
+    options.saved = saved;
+    options.verify_rate = env.repair.verify_rate;
+    options.verify_interval = env.repair.verify_interval;
+    options.resume_bytes = env.repair.resume_bytes;
     let mut shard = Shard::with_options(options, Arc::clone(view));
     if let Some(sabotage) = env.gc.and_then(|gc| gc.sabotage) {
         shard.mutate_gc(sabotage.mutant());

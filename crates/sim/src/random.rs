@@ -49,6 +49,8 @@ pub(crate) enum Purpose {
     StrongHabits,
     /// How long shards collect batches.
     Batches,
+    /// The settings of repair, the ids of openings, and which stops are clean.
+    Repair,
 }
 
 impl Random {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use clap::ValueEnum;
 use kvorum_node::strong::{ANCHOR_PROTOCOL, CALL_PROTOCOL, STRONG_PROTOCOL};
-use kvorum_node::{BACKUP_PROTOCOL, GC_PROTOCOL};
+use kvorum_node::{BACKUP_PROTOCOL, CURSOR_PROTOCOL, GC_PROTOCOL};
 
 use crate::config::SimConfig;
 use crate::config::sabotage::IoSabotage;
@@ -24,6 +24,7 @@ use crate::report::Report;
 use crate::strong::StrongConfig;
 use crate::strong::violation::StrongViolation;
 use crate::verdict::Violation;
+use crate::verdict::repair::RepairViolation;
 use crate::world::World;
 
 /// The peer protocols that simulated nodes support, as real ones do.
@@ -64,7 +65,7 @@ pub struct Simulation {
     pub truncations: Option<bool>,
     /// A sabotage: a node whose WAL has lost synced writes starts without recovery.
     pub ignores_lost_log_tails: bool,
-    /// A bug in batches or snapshot reads.
+    /// A bug in batches, snapshot reads or scans.
     pub io_sabotage: Option<IoSabotage>,
 }
 
@@ -83,6 +84,7 @@ pub struct Outcome {
     #[deprecated(note = "use `Outcome::violations`")]
     pub strong_violations: Vec<StrongViolation>,
     pub(crate) simulation: Simulation,
+    pub(crate) repair_violations: Vec<RepairViolation>,
     pub(crate) gray_schedule: Vec<GrayTrouble>,
     pub(crate) gc_schedule: Vec<GcTrouble>,
 }
@@ -97,6 +99,8 @@ pub enum AnyViolation<'a> {
     Gc(&'a GcViolation),
     /// From those of strong keyspaces.
     Strong(&'a StrongViolation),
+    /// From those of repair cursors and verification.
+    Repair(&'a RepairViolation),
 }
 
 impl AnyViolation<'_> {
@@ -107,6 +111,7 @@ impl AnyViolation<'_> {
             Self::General(violation) => violation.kind(),
             Self::Gc(violation) => violation.kind.name(),
             Self::Strong(violation) => violation.kind.name(),
+            Self::Repair(violation) => violation.kind.name(),
         }
     }
 }
@@ -117,6 +122,7 @@ impl fmt::Display for AnyViolation<'_> {
             Self::General(violation) => write!(f, "{violation}"),
             Self::Gc(violation) => write!(f, "{violation}"),
             Self::Strong(violation) => write!(f, "{violation}"),
+            Self::Repair(violation) => write!(f, "{violation}"),
         }
     }
 }
@@ -213,6 +219,12 @@ impl Simulation {
         self.protocol.clamp(needed, *PEER_PROTOCOLS.end())
     }
 
+    /// Whether nodes repair with cursors at some point, for which they need Merkle trees.
+    pub(crate) fn has_cursors(&self) -> bool {
+        let has_trees = self.config.repairs || self.gc.is_some();
+        has_trees && (self.upgrades || self.first_protocol() >= CURSOR_PROTOCOL)
+    }
+
     pub(crate) fn has_mistakes(&self) -> bool {
         self.config.scenario == Some(Scenario::Growth)
             && self.mistakes.unwrap_or(self.config.seed % 4 == 2)
@@ -301,12 +313,13 @@ impl Outcome {
         let mut strong = BTreeMap::new();
         for violation in self.violations() {
             match violation {
-                AnyViolation::General(_) => continue,
+                AnyViolation::General(_) | AnyViolation::Repair(_) => continue,
                 AnyViolation::Gc(found) => gc.entry(found.kind).or_insert(violation),
                 AnyViolation::Strong(found) => strong.entry(found.kind).or_insert(violation),
             };
         }
         text.extend(gc.values().chain(strong.values()).map(|violation| format!("\n{violation}")));
+        text.extend(self.repair_violations.iter().map(|violation| format!("\n{violation}")));
         text
     }
 

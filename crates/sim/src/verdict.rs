@@ -2,6 +2,7 @@
 //! `kvorum-history`.
 
 pub(crate) mod agreement;
+pub(crate) mod repair;
 pub(crate) mod watch;
 
 mod repetition;

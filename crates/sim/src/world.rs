@@ -1,6 +1,7 @@
 //! The event loop over hosts, clients and faults, and the phases of a run: faults, healing, final
 //! reads, and checking.
 
+mod cursors;
 mod gc;
 mod gray;
 mod growth;
@@ -202,6 +203,9 @@ impl World {
             self.create_keyspace();
             self.truncate_keyspace();
         }
+        if self.simulation.has_cursors() {
+            self.check_cursors();
+        }
         match strong.and_then(|it| it.script) {
             Some(script) => self.run_script(script),
             None => self.run_fault_phase(),
@@ -229,6 +233,7 @@ impl World {
         let gc_violations = self.env.watch.purges.violations;
         Outcome {
             coverage: self.env.coverage,
+            repair_violations: self.env.watch.repair,
             gray_schedule: self.env.gray.troubles,
             gc_schedule: self.gc_faults.schedule,
             ..Outcome::new(self.simulation, report, gc_violations, strong_violations)
@@ -458,6 +463,7 @@ impl World {
             Event::Truncate => self.submit_truncation(),
             Event::Truncating { host, ticket } => self.poll_truncation(host, ticket),
             Event::Audit => self.audit_floors(),
+            Event::CheckCursors => self.check_cursors(),
             Event::Begins(trouble) if !self.env.faults_ended => self.begin(trouble),
             Event::Ends(trouble) if !self.env.faults_ended => self.end(trouble),
             Event::Begins(_) | Event::Ends(_) => {}

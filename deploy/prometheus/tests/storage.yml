@@ -173,3 +173,36 @@ tests:
             exp_annotations:
               summary: "n4 holds back garbage collection in kvorum."
               runbook_url: docs/alerts.md#kvorumgcheldback
+
+  - name: a partition has diverged and stays unverified, while n2 has a longer interval
+    interval: 1m
+    input_series:
+      - series: kvorum_verify_diverged_keys{job="kvorum", instance="n1"}
+        values: 0 2x70
+      - series: kvorum_verify_oldest_age_seconds{job="kvorum", instance="n1"}
+        values: 1209600+60x70
+      - series: kvorum_verify_partitions_due{job="kvorum", instance="n1"}
+        values: 1x70
+      - series: kvorum_verify_oldest_age_seconds{job="kvorum", instance="n2"}
+        values: 1209600+60x70
+      - series: kvorum_verify_partitions_due{job="kvorum", instance="n2"}
+        values: 0x70
+    alert_rule_test:
+      - {eval_time: 0m, alertname: KvorumReplicasDiverged, exp_alerts: []}
+      - eval_time: 1m
+        alertname: KvorumReplicasDiverged
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvorum, instance: n1}
+            exp_annotations:
+              summary: >-
+                n1 has diverged from other replicas. Write or delete the keys in its log again, or
+                restart the replica that is wrong with an empty data directory.
+              runbook_url: docs/alerts.md#kvorumreplicasdiverged
+      - {eval_time: 1h, alertname: KvorumVerificationOverdue, exp_alerts: []}
+      - eval_time: 61m
+        alertname: KvorumVerificationOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvorum, instance: n1}
+            exp_annotations:
+              summary: "A partition of n1 has not been verified for 14 days."
+              runbook_url: docs/alerts.md#kvorumverificationoverdue

@@ -164,6 +164,15 @@ fn kvnode_rejects_invalid_settings() {
         USAGE,
         &["partitions", "power of two"],
     );
+    for (setting, values, allowed) in [
+        ("verify-rate", ["fast", "100", "-1"], "at least 1KiB"),
+        ("verify-interval", ["weekly", "0s", "366d"], "from 1s to 365d"),
+    ] {
+        for value in values {
+            let flag = format!("--{setting}={value}");
+            assert_node_fails(node(&data, &[&flag]), USAGE, &[setting, value, allowed]);
+        }
+    }
 
     let mut variable = node(&data, &[]);
     variable.env("KVORUM_WEIGHT", "heavy");

@@ -254,9 +254,11 @@ mod acceptance {
         wait_for("n4 is added", || {
             cluster.kvctl("n1", &["node", "add", "n4"]).status.success().then_some(())
         });
+        let mut received = 0.0_f64;
         for is_last in [false, true] {
             let fetched = || cluster.node("n4").metric("kvorum_repair_keys_total");
             wait_for("n4 has received keys", || (fetched() > 0.0).then_some(()));
+            received = received.max(fetched());
             cluster.node_mut("n4").kill();
             if !is_last {
                 cluster.node_mut("n4").restart();
@@ -276,10 +278,10 @@ mod acceptance {
         assert_nothing_is_lost_or_stale(verify);
         cluster.assert_filled("n5", 5000);
 
-        // Each deletion is an engine operation, and n4 receives no other writes.
+        // Each deletion is an engine operation, as is the record of the store's opening.
         cluster.node_mut("n4").restart();
         let erased = || cluster.node("n4").metric("kvorum_lsm_operations_total");
-        wait_for("n4 deletes its partial data", || (erased() > 0.0).then_some(()));
+        wait_for("n4 deletes its partial data", || (erased() > received).then_some(()));
         cluster.assert_filled("n4", 5000);
     }
 

@@ -207,7 +207,7 @@ fn a_node_without_a_quorum_names_the_others_and_has_no_figures_for_them() {
     );
     assert_eq!(second["version"], healthy["version"]);
     assert_eq!(named(&healthy["keyspaces"], "locks")["mode"], "strong");
-    // The first regular comparison can be a minute away.
+    // The first regular comparison can be seconds away.
     cluster.run("n1", &["repair"]);
     let partitions =
         visitor.json_when("/api/partitions", |it| it["sync"].as_str().unwrap().contains('s'));

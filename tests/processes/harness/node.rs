@@ -298,6 +298,21 @@ impl Node {
         self.process.as_mut().expect("the node should be running")
     }
 
+    /// Waits until this process has verified as many partitions as it shares with other nodes.
+    pub(crate) fn wait_until_verified(&self) {
+        wait_for(&format!("{} has verified its partitions", self.name), || {
+            let shared = self.metric("kvorum_partitions_shared");
+            (shared > 0.0 && self.metric("kvorum_verify_partitions_total") >= shared).then_some(())
+        });
+    }
+
+    /// Stops the node cleanly.
+    pub(crate) fn stop(&mut self) {
+        self.process().signal(Signal::TERM);
+        assert!(self.process().wait().success(), "{}", self.log());
+        self.process = None;
+    }
+
     /// Kills the node with SIGKILL.
     pub(crate) fn kill(&mut self) {
         self.process().kill();

@@ -59,6 +59,12 @@ impl Process {
         self.child.id()
     }
 
+    /// The bytes read so far, including those from the page cache.
+    pub(crate) fn read_bytes(&self) -> u64 {
+        let counters = std::fs::read_to_string(format!("/proc/{}/io", self.id())).unwrap();
+        counters.lines().find_map(|line| line.strip_prefix("rchar: ")).unwrap().parse().unwrap()
+    }
+
     /// The CPU time used so far.
     pub(crate) fn cpu_time(&self) -> Duration {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id())).unwrap();

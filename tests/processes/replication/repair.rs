@@ -1,6 +1,8 @@
 //! Anti-entropy repair: a replica receives its missing writes automatically, without hints or
 //! reads. No other data is transferred.
 
+mod restarts;
+
 use std::collections::BTreeMap;
 
 use crate::harness::{Cluster, assert_success, block_on, client, kvctl, scan_one, wait_for};
@@ -47,7 +49,8 @@ fn assert_repairs_only_missed_writes(entries: usize, rewritten: usize) {
     let left = entries - rewritten / 10;
     let mut cluster = Cluster::start(3, FLAGS);
     import(&cluster, "n1", (0..entries).map(|n| (n, format!("old {n}"))));
-    cluster.node_mut("n3").kill();
+    // A crash would leave it without trees, and a fetched record could then be sent back once.
+    cluster.node_mut("n3").stop();
     import(&cluster, "n1", (0..rewritten).map(|n| (n, format!("new {n}"))));
     let deleted: Vec<String> = (left..entries).map(key).collect();
     for keys in deleted.chunks(500) {

@@ -34,12 +34,13 @@ fn restart_with_tables(node: &mut Node) -> PathBuf {
     tables(node).pop().expect("the node should have a table")
 }
 
-/// Flips bits in the middle of a file, in place.
+/// Flips one bit in the middle of a file, in place.
 fn corrupt(table: &Path) {
     let file: File = OpenOptions::new().read(true).write(true).open(table).unwrap();
-    let (mut bytes, middle) = ([0; 16], file.metadata().unwrap().len() / 2);
-    file.read_exact_at(&mut bytes, middle).unwrap();
-    file.write_all_at(&bytes.map(|byte| !byte), middle).unwrap();
+    let middle = file.metadata().unwrap().len() / 2;
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, middle).unwrap();
+    file.write_all_at(&[byte[0] ^ 1], middle).unwrap();
 }
 
 fn name(table: &Path) -> &str {
@@ -80,22 +81,45 @@ fn wait_until_repaired(cluster: &Cluster, name: &str) {
     wait_until_recovered(cluster, name);
 }
 
-/// After this, anti-entropy does not read the tables, and leaves corruption for others to find.
-fn wait_until_n2_is_in_sync(cluster: &Cluster) {
-    wait_for("n2 has read all its data for anti-entropy", || {
-        (cluster.node("n2").metric("kvorum_partitions_in_step") == 16.0).then_some(())
+/// Fills the cluster, and returns a table of n2 that its restart no longer needs to read.
+fn settled_table(cluster: &mut Cluster) -> PathBuf {
+    put_all(cluster, "n1", "v");
+    put_ballast(cluster);
+    let table = restart_with_tables(cluster.node_mut("n2"));
+    cluster.wait_until_up(3);
+    // This builds the missing trees at once.
+    cluster.run("n1", &["repair", "--watch"]);
+    wait_for("n2 has no partition left to verify", || {
+        (cluster.node("n2").metric("kvorum_verify_partitions_due") == 0.0).then_some(())
     });
+    table
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn background_verification_heals_a_flipped_bit_that_no_client_reads() {
+    let mut cluster = start(&[]);
+    let table = settled_table(&mut cluster);
+    let node = cluster.node_mut("n2");
+    node.stop();
+    node.variables.push(("KVORUM_VERIFY_INTERVAL", "2s".to_owned()));
+    node.restart();
+    // The next pass must not rely on blocks that this one has cached.
+    node.wait_until_verified();
+    corrupt(&table);
+    wait_until_repaired(&cluster, "n2");
+    assert_set_aside(cluster.node("n2"), &table);
+    assert_intact(&cluster, 3);
+    assert_stores_all_locally(&mut cluster, "n2", "v");
+    let count = cluster.run("n2", &["count", "--prefix", "ballast", "-r", "one"]);
+    assert_eq!(count.trim(), BALLAST.to_string());
 }
 
 #[test]
 fn verify_finds_latent_corruption_and_the_node_recovers() {
     let mut cluster = start(&[]);
-    put_all(&cluster, "n1", "v");
-    put_ballast(&cluster);
-    let table = restart_with_tables(cluster.node_mut("n2"));
-    cluster.wait_until_up(3);
+    let table = settled_table(&mut cluster);
     assert_intact(&cluster, 3);
-    wait_until_n2_is_in_sync(&cluster);
     corrupt(&table);
     let (code, report, printed) = verify(&cluster, "n3");
     assert_eq!((code, &report["sound"]), (Some(5), &false.into()), "{report}, {printed}");

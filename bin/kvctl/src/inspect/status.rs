@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use kvorum_cli::{Failure, one_line};
-use kvorum_client::{Member, RedisIncompatibility, RedisStatus, Status};
+use kvorum_client::{Member, RedisIncompatibility, RedisStatus, Status, VerifyProgress};
 
 use crate::cluster::centres::fetch_majority_warning;
 use crate::inspect::states::meaning;
@@ -35,6 +35,9 @@ pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
         for holdup in status.gc.iter().flat_map(|gc| &gc.held_back_by) {
             text += &wrapped(&format!("note: {}", one_line(&holdup.message)), width);
         }
+        if let Some(line) = verification(&status.verification) {
+            text += &wrapped(&one_line(&line), width);
+        }
         if let Some(backup) = &status.last_backup {
             let age_ms = u64::try_from(backup.age.as_millis()).unwrap_or(u64::MAX);
             let line = format!("last backup: {} ago ({})", age(age_ms), backup.id);
@@ -54,6 +57,19 @@ async fn fetch_impact(target: &Target, status: &Status) -> Option<String> {
     }
     let mut problems = target.client.admin().health().await.ok()?.details.into_iter();
     problems.find(|problem| problem.kind == "no_quorum").map(|problem| problem.message)
+}
+
+/// Sums up background verification over all members.
+fn verification(members: &[VerifyProgress]) -> Option<String> {
+    let oldest = members.iter().max_by_key(|member| member.oldest_age)?;
+    let due: u64 = members.iter().map(|member| u64::from(member.due)).sum();
+    let replicas: u64 = members.iter().map(|member| u64::from(member.partitions)).sum();
+    Some(format!(
+        "verification: {due} of {replicas} replicas due; oldest: partition {} on {} ({})",
+        oldest.oldest_partition?,
+        oldest.node,
+        age(u64::try_from(oldest.oldest_age?.as_millis()).unwrap_or(u64::MAX)),
+    ))
 }
 
 /// Describes the Redis port of the responding node, and what applications have missed on it.

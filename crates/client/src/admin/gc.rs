@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use kvorum_wire::internal::v1;
 
-use crate::{LastBackup, RedisStatus, Status, ValueType, Why, WhyBallot};
+use crate::{LastBackup, RedisStatus, Status, ValueType, VerifyProgress, Why, WhyBallot};
 
-/// A [`Status`] with the state of garbage collection, of the Redis port and of backups.
+/// A [`Status`] with the state of garbage collection, the Redis port, backups and verification.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StatusWithGc {
@@ -19,6 +19,8 @@ pub struct StatusWithGc {
     pub redis: Option<RedisStatus>,
     /// `None` if no backup has been recorded.
     pub last_backup: Option<LastBackup>,
+    /// The members that report background verification, sorted by name.
+    pub verification: Vec<VerifyProgress>,
 }
 
 /// A [`Why`] with the reasons why the key's tombstone or expired value is still stored.
@@ -73,7 +75,8 @@ impl From<v1::StatusResponse> for StatusWithGc {
         });
         let redis = response.redis.take().map(RedisStatus::from);
         let last_backup = response.last_backup.take().map(LastBackup::from_wire);
-        Self { status: response.into(), gc, redis, last_backup }
+        let verification = response.verification.drain(..).map(VerifyProgress::from_wire).collect();
+        Self { status: response.into(), gc, redis, last_backup, verification }
     }
 }
 

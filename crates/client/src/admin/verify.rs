@@ -1,4 +1,5 @@
-//! Scrubbing: each member reads all of its data and reports corruption.
+//! Scrubbing: each member reads all of its data and reports corruption. Also the progress of the
+//! verification that members run by themselves.
 
 use core::time::Duration;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -40,6 +41,37 @@ pub struct VerifiedNode {
     pub damage: Vec<String>,
     /// An engine-specific remark; may be empty.
     pub note: String,
+}
+
+/// Background verification on one member. Its figures may be some seconds old.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VerifyProgress {
+    /// The member's name.
+    pub node: String,
+    /// The number of partitions that it holds.
+    pub partitions: u32,
+    /// The number of those that await verification.
+    pub due: u32,
+    /// The partition that has gone longest without verification, if there is one.
+    pub oldest_partition: Option<u32>,
+    /// The time since that partition was verified, or else since the member first held it.
+    pub oldest_age: Option<Duration>,
+    /// A lower bound on the keys for which other replicas have values that repair may not copy.
+    pub diverged_keys: u64,
+}
+
+impl VerifyProgress {
+    pub(super) fn from_wire(progress: v1::VerifyProgress) -> Self {
+        Self {
+            node: progress.node,
+            partitions: progress.partitions,
+            due: progress.due,
+            oldest_partition: progress.oldest_partition,
+            oldest_age: progress.oldest_age_ms.map(Duration::from_millis),
+            diverged_keys: progress.diverged_keys,
+        }
+    }
 }
 
 /// Bytes read and total bytes, for each member.

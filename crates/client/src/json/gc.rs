@@ -7,7 +7,7 @@ use serde::{Serialize, Serializer};
 
 use crate::{
     GcStatus, GcWait, LastBackup, RedisIncompatibility, RedisStatus, Status, StatusWithGc,
-    ValueType, WhyBallot, WhyWithGc,
+    ValueType, VerifyProgress, WhyBallot, WhyWithGc,
 };
 
 /// As [`why`](super::why), with the field `purge_waits_for`, and for a stored key of a `strong`
@@ -41,10 +41,17 @@ impl Serialize for StatusWithGc {
             gc: Option<&'a GcStatus>,
             redis: Option<&'a RedisStatus>,
             last_backup: Option<&'a LastBackup>,
+            verification: &'a [VerifyProgress],
         }
         let (gc, redis) = (self.gc.as_ref(), self.redis.as_ref());
-        Shape { status: &self.status, gc, redis, last_backup: self.last_backup.as_ref() }
-            .serialize(serializer)
+        Shape {
+            status: &self.status,
+            gc,
+            redis,
+            last_backup: self.last_backup.as_ref(),
+            verification: &self.verification,
+        }
+        .serialize(serializer)
     }
 }
 
@@ -56,6 +63,15 @@ shape!(GcStatus, |it| {
 });
 
 shape!(GcWait, |it| { reason: it.reason, node: it.node, until: it.until_ms, message: it.message });
+
+shape!(VerifyProgress, |progress| {
+    node: progress.node,
+    partitions: progress.partitions,
+    due: progress.due,
+    oldest_partition: progress.oldest_partition,
+    oldest_age_ms: progress.oldest_age.map(millis),
+    diverged_keys: progress.diverged_keys,
+});
 
 shape!(RedisStatus, |it| {
     address: it.address,

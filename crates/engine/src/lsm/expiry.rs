@@ -38,6 +38,11 @@ impl CompactionFilter for Expiry {
         }
     }
 
+    fn hint_id(&self) -> Option<&str> {
+        // Raise the number when `hint` changes for existing records.
+        Some("expiry 1")
+    }
+
     fn now(&self) -> u64 {
         (self.unix_ms)().saturating_sub(self.grace_ms)
     }

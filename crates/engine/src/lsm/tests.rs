@@ -319,6 +319,47 @@ fn compaction_drops_expired_values_but_keeps_versions() {
 }
 
 #[test]
+fn an_opening_is_one_write_and_extends_the_stored_list() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut stored = None;
+    for sequence in 0..3 {
+        let engine = open(directory.path()).0;
+        let expected = Openings::new(stored.as_ref(), 70 + sequence, sequence).record();
+        assert_eq!(engine.record_opening(70 + sequence).unwrap().unwrap().record(), expected);
+        stored = engine.get(&Openings::key()).unwrap();
+        assert_eq!(stored, Some(expected));
+        engine.close().unwrap();
+        assert_eq!(engine.sequence(), Some(sequence + 1));
+    }
+}
+
+#[test]
+fn a_scan_since_selects_later_writes_and_reports_a_corrupt_table() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, journal) = open(directory.path());
+    let rows = ["a", "b"].map(|name| (key(name), record(1, b"value", None)));
+    submit(&engine, 1, rows.to_vec());
+    journal.wait(1);
+    engine.db.flush().unwrap();
+    let range = KeyRange::of_partition(KeyspaceId(1), PartitionId(7), b"", None);
+    let mut scan = ScanSince::new(range, 1, 1);
+    let page = engine.scan_since(&scan).unwrap();
+    assert!(page.rows.is_empty() && page.examined_bytes > 0);
+    assert_eq!(page.resume_after, Some(key("a")));
+
+    let table = files(directory.path(), ".table").pop().unwrap();
+    let mut bytes = std::fs::read(&table).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    std::fs::write(&table, &bytes).unwrap();
+    scan.limit_bytes = u32::MAX;
+    assert_eq!(engine.scan_since(&scan).unwrap().rows, rows[1..]);
+    scan.verify = true;
+    assert!(matches!(engine.scan_since(&scan), Err(StoreError::Corruption(_))));
+    let reported = journal.damaged.lock().unwrap()[0].clone();
+    assert_eq!(reported.table.as_deref(), table.file_name().unwrap().to_str());
+}
+
+#[test]
 fn a_background_compaction_reports_a_corrupt_table() {
     let directory = tempfile::tempdir().unwrap();
     let (engine, journal) = open(directory.path());

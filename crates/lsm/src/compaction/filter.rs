@@ -18,6 +18,13 @@ pub trait CompactionFilter: Send + Sync + 'static {
         Hint::default()
     }
 
+    /// Names the behaviour of [`hint`](Self::hint), so that the database can save its summary of
+    /// the hints. Change the name whenever a stored entry would get another hint. With `None`, the
+    /// default, every table is sampled again after each open.
+    fn hint_id(&self) -> Option<&str> {
+        None
+    }
+
     /// Returns the time on the clock that [`Hint::expires`] refers to, in any unit.
     fn now(&self) -> u64 {
         0

@@ -1,6 +1,6 @@
 //! Decides which entries a compaction keeps. It discards versions that no reader can see,
 //! tombstones that no longer shadow a value, entries in dropped ranges, and entries that the
-//! compaction filter removes.
+//! compaction filter removes. Survivors keep their sequence numbers, which paged scans select by.
 
 use super::filter::{CompactionFilter, Decision};
 use crate::batch::MAX_VALUE;

@@ -37,6 +37,10 @@ impl Engine {
         if garbage > MAX_OBSOLETE_BYTES {
             return Some(Job::Clean);
         }
+        // A backlog of compactions must not postpone this indefinitely.
+        if self.claim_profile_save() {
+            return Some(Job::SaveProfiles);
+        }
         let limits = Limits { room: self.room(&state.busy), ..self.limits(&view.version) };
         // When space is short, jobs that free some go before those that need some.
         let is_urgent = self.is_short_of_space();
@@ -150,6 +154,10 @@ impl Engine {
                 _ => Ok(()),
             },
             Job::Clean => self.clean().map(|_| ()),
+            Job::SaveProfiles => {
+                self.save_profiles();
+                Ok(())
+            }
             Job::Inspect => self.inspect_memtable(),
             Job::Survey(level, file) => {
                 self.survey(level, &file);

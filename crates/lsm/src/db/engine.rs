@@ -1,7 +1,7 @@
 //! The shared state of an open database.
 //!
-//! Lock order: WAL, manifest, job state, reclamation policy, free space, next view. Readers take
-//! none of these locks.
+//! Lock order: WAL, manifest, saved profiles, job state, reclamation policy, free space, next view.
+//! Readers take none of these locks.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -74,6 +74,7 @@ impl Engine {
                 lock(&self.reclaimer.policy).profiles.remove(number);
             }
         }
+        self.reclaimer.saved.mark_outdated();
         Ok(())
     }
 

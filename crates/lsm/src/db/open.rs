@@ -121,6 +121,7 @@ impl Engine {
         };
         engine.counters.torn_bytes.add(torn);
         engine.note_pressure(&view);
+        engine.load_profiles();
         Ok(Arc::new(engine))
     }
 }

@@ -2,6 +2,7 @@
 //! at the first version visible to the reader.
 
 pub(super) mod cursors;
+pub(super) mod page;
 pub(super) mod snapshots;
 pub(super) mod views;
 
@@ -11,11 +12,12 @@ use core::ops::Deref;
 use std::sync::Arc;
 
 use self::views::View;
+use super::compact::bounds;
 use super::engine::Engine;
 use crate::error::Result;
 use crate::iter::{EdgeKind, Edges, MergeCursor, Range};
 use crate::key::{Kind, Sequence};
-use crate::table::{self, Lookup, Reach};
+use crate::table::{self, Lookup, Reach, Scan};
 use crate::version::dropped::{Dropped, covered};
 
 /// The value of a key. It may pin the block it was read from, so drop it promptly or copy it.
@@ -139,13 +141,13 @@ impl Engine {
             |key: &[u8]| edges.lower.kind == EdgeKind::Open || key >= edges.lower.key.as_slice();
         let ends =
             |key: &[u8]| edges.upper.kind == EdgeKind::Open || key <= edges.upper.key.as_slice();
-        let cursor =
-            MergeCursor::new(cursors::sources(&view, |first, last| begins(last) && ends(first)));
+        let scan = Scan::new(bounds(&edges).1, false);
+        let sources = cursors::sources(&view, &scan, |first, last| begins(last) && ends(first));
         let overlaps =
             |range: &&Dropped| ends(&range.start) && range.end.as_deref().is_none_or(begins);
         let dropped: Vec<_> = view.version.dropped.iter().filter(overlaps).cloned().collect();
         let skip = move |key: &[u8], sequence| covered(&dropped, key, sequence);
-        Range::new(Box::new(cursor), at, edges, Box::new(skip))
+        Range::new(Box::new(MergeCursor::new(sources)), at, edges, Box::new(skip), scan)
     }
 }
 

@@ -1,11 +1,14 @@
 //! The background jobs that reclaim space, and the disk space that compactions may use. The
 //! decisions are in [`crate::compaction::reclaim`].
 
+mod saved;
+
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use self::saved::SavedProfiles;
 use super::commit::Log;
 use super::engine::{Engine, lock};
 use crate::compaction::busy::Busy;
@@ -29,6 +32,7 @@ const SAMPLED_BLOCKS_LAST_LEVEL: u64 = 32;
 pub(crate) struct Reclaimer {
     pub(crate) policy: Mutex<Policy>,
     pub(crate) space: Mutex<Space>,
+    pub(crate) saved: SavedProfiles,
     /// The time of a database that reads no clock.
     pub(crate) manual_time: Mutex<Duration>,
     /// The second of the last tick.
@@ -188,6 +192,7 @@ impl Engine {
     pub(crate) fn survey(&self, level: usize, file: &Arc<File>) {
         let (version, number) = (self.views.load().version.clone(), file.meta.number);
         let known = lock(&self.reclaimer.policy).profiles.get(&number).cloned();
+        let known = known.filter(Profile::has_samples);
         let blocks = if level == LAST_LEVEL { SAMPLED_BLOCKS_LAST_LEVEL } else { SAMPLED_BLOCKS };
         let profile = known.map_or_else(|| Profile::read(file, self.filter.as_deref(), blocks), Ok);
         // The table may have moved or disappeared since the job was claimed.
@@ -203,7 +208,8 @@ impl Engine {
         if numbers(&self.views.load().version).contains(&number) {
             // An estimate is not worth failing the database for. Reads, compactions and checks
             // report an unreadable table.
-            policy.profiles.insert(number, probed.unwrap_or_default());
+            policy.profiles.insert(number, probed.unwrap_or_else(|_| Profile::unknown()));
+            self.reclaimer.saved.mark_outdated();
         }
         drop(policy);
         self.jobs.finish(|state| state.surveying = false);

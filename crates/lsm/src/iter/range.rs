@@ -2,12 +2,14 @@
 
 use core::fmt;
 use core::iter::FusedIterator;
+use std::sync::Arc;
 
 use super::bounds::Edges;
 use super::snapshot::SnapshotCursor;
 use crate::cursor::Cursor;
 use crate::error::Result;
 use crate::key::Sequence;
+use crate::table::Scan;
 
 type Skip = Box<dyn Fn(&[u8], Sequence) -> bool + Send>;
 
@@ -21,6 +23,7 @@ type Skip = Box<dyn Fn(&[u8], Sequence) -> bool + Send>;
 /// After an error, it yields no more entries.
 pub struct Range {
     cursor: SnapshotCursor<Box<dyn Cursor + Send>, Skip>,
+    scan: Arc<Scan>,
 }
 
 impl Range {
@@ -29,8 +32,15 @@ impl Range {
         snapshot: Sequence,
         range: Edges,
         skip: Skip,
+        scan: Arc<Scan>,
     ) -> Self {
-        Self { cursor: SnapshotCursor::new(cursor, snapshot, range, skip) }
+        Self { cursor: SnapshotCursor::new(cursor, snapshot, range, skip), scan }
+    }
+
+    /// Announces that only about `bytes` more of keys and values will be taken from the front, so
+    /// that little is read beyond them. It is only a hint, and does not end the range.
+    pub fn limit_readahead(&mut self, bytes: usize) {
+        self.scan.stop_after(bytes);
     }
 
     /// Returns the next key and value from the front.
@@ -38,7 +48,7 @@ impl Range {
     /// # Errors
     /// Fails if a file is unreadable or corrupt.
     pub fn next_entry(&mut self) -> Result<Option<(&[u8], &[u8])>> {
-        self.cursor.next()
+        Ok(self.cursor.next()?.inspect(|(key, value)| self.scan.advance(key.len() + value.len())))
     }
 
     /// Returns the next key and value from the back.

@@ -8,6 +8,7 @@ use super::*;
 use crate::cursor::Cursor;
 use crate::error::{Error, Result};
 use crate::key::{self, Kind, Sequence};
+use crate::table::Scan;
 
 /// splitmix64 (Steele, Lea, Flood 2014).
 struct Random(u64);
@@ -438,6 +439,7 @@ fn a_range_is_an_iterator_from_both_ends() {
             11,
             Edges::new(&([1]..=[8])),
             Box::new(|_, _| false),
+            Scan::new(None, false),
         )
     };
     let keys: Vec<u8> = range().map(|entry| entry.unwrap().0[0]).collect();
@@ -457,7 +459,13 @@ fn a_range_is_an_iterator_from_both_ends() {
 
 fn range_of_nothing() -> Range {
     let memtable = std::sync::Arc::new(crate::memtable::Memtable::new());
-    Range::new(Box::new(memtable.cursor()), 0, Edges::prefix(b""), Box::new(|_, _| false))
+    Range::new(
+        Box::new(memtable.cursor()),
+        0,
+        Edges::prefix(b""),
+        Box::new(|_, _| false),
+        Scan::new(None, false),
+    )
 }
 
 /// `cargo test --release -p kvorum-lsm -- --ignored --nocapture measure_iter_speed`

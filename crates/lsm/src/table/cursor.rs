@@ -1,8 +1,11 @@
 //! A bidirectional table cursor, with readahead for forward scans.
 
+mod scan;
+
 use core::ops::Range;
 use std::sync::Arc;
 
+pub(crate) use self::scan::Scan;
 use super::block::BlockCursor;
 use super::frame::Handle;
 use super::partition::Partition;
@@ -27,6 +30,16 @@ pub(crate) struct TableCursor {
     /// Whether blocks read from disk are added to the cache.
     caching: bool,
     ahead: Readahead,
+    share: Option<Share>,
+}
+
+/// A cursor's part in a scan.
+struct Share {
+    scan: Arc<Scan>,
+    /// The progress of the scan when the cursor joined it.
+    start: u64,
+    /// The stored size of the blocks entered since.
+    used: u64,
 }
 
 /// The readahead buffer and state.
@@ -45,7 +58,33 @@ impl TableCursor {
     pub(super) fn new(table: Table, caching: bool) -> Self {
         let (run, window) = if caching { (0, MIN_READAHEAD) } else { (SCAN, MAX_READAHEAD) };
         let ahead = Readahead { bytes: Vec::new(), offset: 0, expected: 0, run, window };
-        Self { table, partition: None, block: 0, entries: BlockCursor::default(), caching, ahead }
+        Self {
+            table,
+            partition: None,
+            block: 0,
+            entries: BlockCursor::default(),
+            caching,
+            ahead,
+            share: None,
+        }
+    }
+
+    fn verifies(&self) -> bool {
+        self.share.as_ref().is_some_and(|share| share.scan.verifies)
+    }
+
+    /// Checks the metadata after the last entry of a partition's first and last block. A paged pass
+    /// may enter a block often, but steps over each entry once. Either end suffices, in case the
+    /// pass leaves out the other.
+    fn verify_metadata(&self) -> Result<()> {
+        match &self.partition {
+            Some((number, partition))
+                if self.block == 0 || self.block + 1 == partition.blocks() =>
+            {
+                self.table.0.layout.verify_metadata(*number)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Enters a partition. Returns `false` if it does not exist.
@@ -69,17 +108,27 @@ impl TableCursor {
         let scan = self.ahead.follows(handle);
         let in_memory = if self.caching {
             opened.block_in_memory(partition, number)
+        } else if self.verifies() {
+            None
         } else {
             partition.slot(number).get()
         };
         let block = match in_memory {
             Some(block) => block,
             None if scan => {
-                let raw = self.ahead.read(&self.table, handle)?;
+                let trim = |window| {
+                    self.share
+                        .as_ref()
+                        .map_or(window, |share| share.trim(window, partition, number))
+                };
+                let raw = self.ahead.read(&self.table, handle, trim)?;
                 opened.new_block(partition, number, raw, self.caching)?
             }
             None => opened.read_block(partition, number, self.caching)?,
         };
+        if let Some(share) = &mut self.share {
+            share.used += handle.frame_bytes() as u64;
+        }
         self.block = number;
         self.entries.enter(block);
         Ok(())
@@ -146,6 +195,12 @@ impl TableCursor {
 }
 
 impl Table {
+    /// Like [`cursor`](Self::cursor), but reads ahead only as far as `scan` is likely to get.
+    pub(crate) fn scan_cursor(&self, scan: &Arc<Scan>) -> TableCursor {
+        let share = Share { scan: scan.clone(), start: scan.progress(), used: 0 };
+        TableCursor { caching: !scan.verifies, share: Some(share), ..self.cursor() }
+    }
+
     /// Calls `each` for the entries of about `blocks` evenly spaced blocks, bypassing the cache.
     pub(crate) fn sample(&self, blocks: u64, mut each: impl FnMut(&[u8], &[u8])) -> Result<()> {
         let step = usize::try_from(self.properties().blocks.div_ceil(blocks)).unwrap_or(1).max(1);
@@ -217,6 +272,9 @@ impl Cursor for TableCursor {
         assert!(self.entries.entry().is_some(), "`next` requires a positioned cursor");
         self.step(BlockCursor::next)?;
         if self.entries.entry().is_none() {
+            if self.verifies() {
+                self.verify_metadata()?;
+            }
             self.next_block()?;
         }
         Ok(())
@@ -237,6 +295,19 @@ impl Cursor for TableCursor {
     }
 }
 
+impl Share {
+    /// Shortens a readahead from block `first` to whole blocks that the scan is likely to need.
+    fn trim(&self, window: usize, partition: &Partition, first: usize) -> usize {
+        let limit = self.scan.readahead(self.used, self.start).min(window as u64);
+        let last =
+            self.scan.end.as_ref().map_or(usize::MAX, |end| partition.separators.find(end, 0));
+        let offset = partition.handle(first).offset;
+        let blocks = first..=last.min(partition.blocks() - 1);
+        let lengths = blocks.map(|block| partition.handle(block).end() - offset);
+        lengths.take_while(|len| *len <= limit).last().unwrap_or(0) as usize
+    }
+}
+
 impl Readahead {
     /// Records a block access, and returns whether the access pattern is sequential.
     fn follows(&mut self, handle: Handle) -> bool {
@@ -251,7 +322,12 @@ impl Readahead {
     }
 
     /// Returns a frame's contents from the readahead buffer, refilling it if necessary.
-    fn read(&mut self, table: &Table, handle: Handle) -> Result<Vec<u8>> {
+    fn read(
+        &mut self,
+        table: &Table,
+        handle: Handle,
+        trim: impl FnOnce(usize) -> usize,
+    ) -> Result<Vec<u8>> {
         let layout = &table.0.layout;
         let wanted = handle.offset..handle.end();
         if handle.frame_bytes() >= MAX_READAHEAD {
@@ -261,7 +337,7 @@ impl Readahead {
         }
         if !self.holds(&wanted) {
             let left = (layout.data_end - handle.offset).min(usize::MAX as u64) as usize;
-            let len = self.window.max(handle.frame_bytes()).min(left);
+            let len = trim(self.window).max(handle.frame_bytes()).min(left);
             self.bytes = layout.source.read(handle.offset, len)?;
             self.offset = handle.offset;
             self.window = (self.window * 2).min(MAX_READAHEAD);

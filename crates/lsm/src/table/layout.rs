@@ -97,11 +97,21 @@ pub(super) struct Layout {
 impl Layout {
     /// Reads and validates the footer, directory and properties.
     pub(super) fn read(source: Source) -> Result<Self> {
+        Self::read_with_tail(source, TAIL)
+    }
+
+    /// Validates the footer, directory, properties and one partition as they are in the file now.
+    pub(super) fn verify_metadata(&self, partition: usize) -> Result<()> {
+        Self::read_with_tail(self.source.duplicate(), FOOTER as u64)?;
+        self.read_partition(&self.directory.locations[partition]).map(|_| ())
+    }
+
+    fn read_with_tail(source: Source, tail_bytes: u64) -> Result<Self> {
         let len = source.file.len().map_err(|error| Error::io("measure", &source.path, error))?;
         let Some(footer_at) = len.checked_sub(FOOTER as u64) else {
             return Err(Error::corruption(&source.path, 0, "the file is too short for a table"));
         };
-        let tail_at = len.saturating_sub(TAIL);
+        let tail_at = len.saturating_sub(tail_bytes);
         let tail = source.read(tail_at, (len - tail_at) as usize)?;
         let footer = tail.last_chunk().expect("the tail is not shorter than the footer");
         let footer = source.check(footer_at, Footer::decode(footer, source.number, footer_at))?;

@@ -7,6 +7,7 @@ mod faults;
 mod features;
 mod lost_writes;
 mod model;
+mod pages;
 mod quarantine;
 mod refusals;
 mod space;

@@ -1,6 +1,8 @@
 //! Tests that space is reclaimed without further writes, at a cost that follows the garbage, and on
 //! a nearly full disk.
 
+mod profiles;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +22,10 @@ const MARKER: &[u8] = b"deleted";
 
 /// Replaces the values of the keys `ttl/...` with a marker at time 100.
 #[derive(Clone, Default)]
-struct Expiring(Arc<AtomicU64>);
+struct Expiring {
+    time: Arc<AtomicU64>,
+    hint_id: Option<&'static str>,
+}
 
 impl CompactionFilter for Expiring {
     fn decide(&self, key: &[u8], value: &[u8]) -> Decision {
@@ -36,8 +41,12 @@ impl CompactionFilter for Expiring {
         }
     }
 
+    fn hint_id(&self) -> Option<&str> {
+        self.hint_id
+    }
+
     fn now(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
+        self.time.load(Ordering::Relaxed)
     }
 }
 
@@ -63,6 +72,10 @@ impl Store {
     }
 
     fn on(disk: SimDisk) -> Self {
+        Self::with_hint_id(disk, Some("first"))
+    }
+
+    fn with_hint_id(disk: SimDisk, hint_id: Option<&'static str>) -> Self {
         let options = Options::default()
             .memtable_bytes(MEMTABLE as usize)
             .target_file_bytes(MEMTABLE)
@@ -70,7 +83,7 @@ impl Store {
             .l0_slow(5)
             .l0_stop(8)
             .durability(Durability::Never);
-        let clock = Expiring::default();
+        let clock = Expiring { hint_id, ..Expiring::default() };
         let db = Db::at("db").disk(disk.clone()).options(options).runner(Runner::Manual);
         let db = db.compaction_filter(clock.clone()).open().unwrap();
         Self { disk, db, clock, capacity: None }
@@ -197,7 +210,7 @@ fn expired_values_are_reclaimed_also_after_a_restart() {
         store.idle(20);
         store.assert_at_rest();
         assert!(store.db.metrics().table_bytes() > 1_800_000);
-        store.clock.0.store(100, Ordering::Relaxed);
+        store.clock.time.store(100, Ordering::Relaxed);
         store.idle(20);
         assert!(store.db.metrics().table_bytes() < 100_000);
         assert!(everything(&store.db).unwrap().values().all(|value| value == MARKER));

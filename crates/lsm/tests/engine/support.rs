@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use kvorum_lsm::disk::Disk;
-use kvorum_lsm::disk::sim::SimDisk;
+use kvorum_lsm::disk::sim::{Operation, SimDisk};
 use kvorum_lsm::{Db, Options, Range, Result, Runner};
 
 /// All keys with their values.
@@ -69,6 +69,20 @@ pub fn collect(range: Range) -> Result<Model> {
 
 pub fn everything(db: &Db) -> Result<Model> {
     collect(db.range::<[u8]>(..))
+}
+
+/// Runs `work`, and returns the size of each of its reads from a table.
+pub fn table_reads(disk: &SimDisk, work: impl FnOnce()) -> Vec<u64> {
+    disk.record_calls();
+    let before = disk.recorded_calls().len();
+    work();
+    let calls = disk.recorded_calls().into_iter().skip(before);
+    let reads = calls.filter(|call| call.operation == Operation::Read && is_table(&call.path));
+    reads.map(|call| call.len).collect()
+}
+
+pub fn is_table(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "table")
 }
 
 /// Copies a disk as processes see it now, including unsynced data. This is the state after a

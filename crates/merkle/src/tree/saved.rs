@@ -63,6 +63,8 @@ impl Tree {
         if !rest.is_empty() || ![0, buckets(level)].contains(&stored.len()) {
             return Err(DecodeError::Invalid("number of buckets"));
         }
-        Ok(Self { level, buckets: stored.iter().copied().map(u64::from_be_bytes).collect(), items })
+        let buckets: Vec<u64> = stored.iter().copied().map(u64::from_be_bytes).collect();
+        let root = buckets.iter().fold(0, |sum, bucket| sum ^ bucket);
+        Ok(Self { level, buckets, items, root })
     }
 }

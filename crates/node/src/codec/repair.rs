@@ -1,10 +1,13 @@
 //! Converts anti-entropy messages to and from protobuf.
 
 use kvorum_merkle::{Answer, FAN_OUT, Mine, Part, Question};
+use kvorum_ring::PartitionId;
 use kvorum_wire::internal::v1;
 
-use super::BadFrame;
-use crate::KeyspaceId;
+use super::{BadFrame, narrow};
+use crate::data::openings::StoreSeq;
+use crate::message::repair::{Details, Summary, Targets, TreeNeed};
+use crate::{Body, KeyspaceId, Op, RowVersion};
 
 /// Index bits per tree level.
 const BITS: u32 = FAN_OUT.ilog2();
@@ -49,7 +52,7 @@ pub(super) fn question_from_wire(
 }
 
 /// Packs the responses, and the checksums that some of them carry.
-pub(super) fn answers_to_wire(answers: &[Answer]) -> v1::CompareReply {
+pub(super) fn answers_to_wire(answers: &[Answer], details: Option<Details>) -> v1::CompareReply {
     let mut checks = Vec::new();
     let answer = |answer: &Answer| match answer {
         Answer::Same => 0,
@@ -62,7 +65,9 @@ pub(super) fn answers_to_wire(answers: &[Answer]) -> v1::CompareReply {
         Answer::Parts(parts) => 3 | u32::from(*parts) << 2,
     };
     let answers = answers.iter().map(answer).collect();
-    v1::CompareReply { answers, checks: checks.into() }
+    let reply = v1::CompareReply { answers, checks: checks.into(), ..Default::default() };
+    let Some(Details { opening, sums, is_settling }) = details else { return reply };
+    v1::CompareReply { opening: Some(opening), sums, is_settling, ..reply }
 }
 
 pub(super) fn answers_from_wire(reply: &v1::CompareReply) -> Result<Vec<Answer>, BadFrame> {
@@ -84,4 +89,64 @@ pub(super) fn answers_from_wire(reply: &v1::CompareReply) -> Result<Vec<Answer>,
         })
     };
     reply.answers.iter().map(answer).collect()
+}
+
+pub(super) fn seq_to_wire(StoreSeq { opening, sequence }: StoreSeq) -> v1::StoreSeq {
+    v1::StoreSeq { opening, sequence }
+}
+
+pub(super) fn seq_from_wire(v1::StoreSeq { opening, sequence }: v1::StoreSeq) -> StoreSeq {
+    StoreSeq { opening, sequence }
+}
+
+pub(super) fn cursors_to_wire(
+    cursors: Vec<(PartitionId, Option<StoreSeq>)>,
+    need: TreeNeed,
+) -> v1::Targets {
+    let partitions = cursors.into_iter().map(|(partition, cursor)| v1::PartitionCursor {
+        partition: partition.0.into(),
+        cursor: cursor.map(seq_to_wire),
+    });
+    v1::Targets { partitions: partitions.collect(), tree_need: need as u32 }
+}
+
+pub(super) fn cursors_from_wire(op: Op, request: v1::Targets) -> Result<Body, BadFrame> {
+    let cursors = request.partitions.into_iter().map(|wire| {
+        Ok((PartitionId(narrow(wire.partition, "partition")?), wire.cursor.map(seq_from_wire)))
+    });
+    let need = match request.tree_need {
+        0 => TreeNeed::No,
+        1 => TreeNeed::Soon,
+        _ => TreeNeed::Now,
+    };
+    Ok(Body::Targets { op, cursors: cursors.collect::<Result<_, BadFrame>>()?, need })
+}
+
+pub(super) fn targets_to_wire(Targets { target, schema, partitions }: Targets) -> v1::TargetsReply {
+    let partitions = partitions.into_iter().map(|summary| v1::PartitionSummary {
+        partition: summary.partition.0.into(),
+        row: summary.row.0,
+        is_complete: summary.is_complete,
+        awaits_trees: summary.awaits_trees,
+        sum: summary.sum,
+        since: summary.since,
+        changed: summary.changed.into_iter().map(|keyspace| keyspace.0).collect(),
+    });
+    v1::TargetsReply { partitions: partitions.collect(), target: target.map(seq_to_wire), schema }
+}
+
+pub(super) fn targets_from_wire(reply: v1::TargetsReply) -> Result<Targets, BadFrame> {
+    let partitions = reply.partitions.into_iter().map(|wire| {
+        Ok(Summary {
+            partition: PartitionId(narrow(wire.partition, "partition")?),
+            row: RowVersion(wire.row),
+            is_complete: wire.is_complete,
+            awaits_trees: wire.awaits_trees,
+            sum: wire.sum,
+            since: wire.since,
+            changed: wire.changed.into_iter().map(KeyspaceId).collect(),
+        })
+    });
+    let partitions = partitions.collect::<Result<_, BadFrame>>()?;
+    Ok(Targets { target: reply.target.map(seq_from_wire), schema: reply.schema, partitions })
 }

@@ -209,7 +209,6 @@ macro_rules! convert_message {
             HintsReply { op, hints }
             ScanReply { op, rows, more, digest }
             Compare { op, partition, questions }
-            CompareReply { op, answers }
             FetchReply { op, rows, up_to, digest, sum }
         ] $($others)*)
     };
@@ -253,8 +252,10 @@ impl Message {
                 Body::Scan { op, range, limit_bytes, is_streaming: fetches }
             }
             Self::Fetch { op, range, parts, held, limit_bytes } => {
-                Body::Fetch { op, range, parts, held: Box::new(held), limit_bytes }
+                let parts = parts.into();
+                Body::Fetch { op, range, parts, held: Box::new(held), since: None, limit_bytes }
             }
+            Self::CompareReply { op, answers } => Body::CompareReply { op, answers, details: None },
             Self::Forward { op, request } => {
                 Body::Forward { op, request: Box::new(request.into_typed()) }
             }
@@ -277,8 +278,9 @@ impl Message {
             Body::Scan { op, range, limit_bytes, is_streaming } => {
                 Self::Scan { op, range, limit_bytes, fetches: is_streaming }
             }
-            Body::Fetch { op, range, parts, held, limit_bytes } => {
-                Self::Fetch { op, range, parts, held: *held, limit_bytes }
+            Body::CompareReply { op, answers, .. } => Self::CompareReply { op, answers },
+            Body::Fetch { op, range, parts, held, limit_bytes, .. } => {
+                Self::Fetch { op, range, parts: parts.into(), held: *held, limit_bytes }
             }
             Body::Forward { op, request } => {
                 Self::Forward { op, request: Request::from_typed(*request) }
@@ -296,6 +298,9 @@ impl Message {
             | Body::Checkpoint { .. }) => Self::from_typed(peer::encode(typed)),
             Body::Batch { .. } | Body::BatchReply { .. } => {
                 unreachable!("only `Shard::flush` sends batches")
+            }
+            Body::Targets { .. } | Body::TargetsReply { .. } => {
+                unreachable!("`ShardOptions::openings` needs `Shard::step`")
             }
         )
     }

@@ -309,6 +309,11 @@ impl Adapter {
                 self.gc_report = Some(report);
                 return None;
             }
+            ShardEffect::ReadSequence { .. }
+            | ShardEffect::ScanSince { .. }
+            | ShardEffect::VerifyReport(_) => {
+                unreachable!("`ShardOptions::openings` needs `Shard::step`")
+            }
         ))
     }
 }

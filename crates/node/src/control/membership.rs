@@ -11,6 +11,7 @@ pub(super) mod meta;
 mod tls;
 pub(super) mod transfer;
 pub(super) mod upgrade;
+pub(super) mod verify;
 
 use core::time::Duration;
 use std::collections::BTreeMap;

@@ -11,7 +11,7 @@ use super::status::Inspector;
 use super::topology::Topology;
 use super::{
     ChangeError, ClusterStatus, Control, EventLog, Figures, Health, LayoutRequest, NodeChange,
-    Problem, Status,
+    Problem, Status, VerifyStatus,
 };
 use crate::{Agreement, Cluster, GcStatus, HintQueue, Layout, NodeId, RepairProgress};
 
@@ -76,6 +76,12 @@ impl Control {
     #[must_use]
     pub fn gc_status(&self) -> Option<GcStatus> {
         self.inspector().gc_status()
+    }
+
+    /// The state of background verification.
+    #[must_use]
+    pub fn verify_status(&self) -> VerifyStatus {
+        self.inspector().verify_status()
     }
 
     /// The control plane's metrics.
@@ -174,6 +180,7 @@ impl Control {
             identity: &self.identity,
             consensus: &self.consensus,
             horizon: &self.horizon,
+            verification: &self.verification,
             reports: &self.reports,
             publisher: &self.publisher,
         }

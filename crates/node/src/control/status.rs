@@ -8,6 +8,7 @@ pub(super) mod health;
 mod impact;
 mod stalls;
 mod upgrade;
+pub(super) mod verify;
 pub(super) mod voters;
 
 use core::time::Duration;
@@ -23,6 +24,7 @@ use super::horizon::Horizon;
 use super::identity::Identity;
 use super::membership::Member;
 use super::membership::clock::PeerClocks;
+use super::membership::verify::Verification;
 use super::publisher::Publisher;
 use super::reports::ShardReports;
 use super::topology::Topology;
@@ -123,6 +125,7 @@ pub(super) struct Inspector<'a> {
     pub(super) identity: &'a Identity,
     pub(super) consensus: &'a Consensus,
     pub(super) horizon: &'a Horizon,
+    pub(super) verification: &'a Verification,
     pub(super) reports: &'a ShardReports,
     pub(super) publisher: &'a Publisher,
 }
@@ -382,6 +385,7 @@ impl Inspector<'_> {
                 self.topo.own().name
             ));
         }
+        warnings.extend(self.divergences().into_iter().map(|problem| problem.message));
         warnings.extend(self.upgrade_warnings());
         match self.topo.layout() {
             None => {

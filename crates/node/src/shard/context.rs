@@ -22,9 +22,9 @@ use crate::message::batch::BATCH_PROTOCOL;
 use crate::message::strong::Reply;
 use crate::strong::StrongMutant;
 use crate::{
-    Body, ClientRef, ClientResponse, ClockFault, GcMutant, Limits, NodeId, Now, Op, PeerMessage,
-    PeerShard, Phases, Record, Replica, Report, RequestError, RequestPhase, RowVersion,
-    ShardEffect, ShardOptions, StoredKey, TraceEvent, View,
+    Body, CURSOR_PROTOCOL, ClientRef, ClientResponse, ClockFault, GcMutant, Limits, NodeId, Now,
+    Op, Openings, PeerMessage, PeerShard, Phases, Record, RepairMutant, Replica, Report,
+    RequestError, RequestPhase, RowVersion, ShardEffect, ShardOptions, StoredKey, TraceEvent, View,
 };
 use batches::Batches;
 use clock::Clock;
@@ -65,6 +65,7 @@ pub(crate) struct Context {
 pub(crate) struct Mutants {
     pub(crate) strong: Option<StrongMutant>,
     pub(crate) gc: Option<GcMutant>,
+    pub(crate) repair: Option<RepairMutant>,
 }
 
 /// What happens to the current operation once its handler returns.
@@ -201,6 +202,19 @@ impl Context {
         self.options.batches && self.view.protocol() >= BATCH_PROTOCOL
     }
 
+    /// The store's openings, if repair uses cursors.
+    pub(crate) fn openings(&self) -> Option<&Openings> {
+        let has_trees = self.limits().repair_every.is_some() && self.limits().tree_bytes > 0;
+        self.options
+            .openings
+            .as_ref()
+            .filter(|_| has_trees && self.view.protocol() >= CURSOR_PROTOCOL)
+    }
+
+    pub(crate) fn uses_cursors(&self) -> bool {
+        self.openings().is_some()
+    }
+
     pub(crate) fn phases(&mut self) -> &mut Phases {
         &mut self.phases
     }
@@ -229,6 +243,10 @@ impl Context {
 
     pub(crate) fn omits_gc(&self, rule: GcMutant) -> bool {
         self.mutants.gc == Some(rule)
+    }
+
+    pub(crate) fn omits_repair(&self, rule: RepairMutant) -> bool {
+        self.mutants.repair == Some(rule)
     }
 
     pub(crate) fn send_local(&mut self, local: Local) {
@@ -375,6 +393,17 @@ impl Context {
 
     pub(crate) fn holds(&self, partition: PartitionId) -> bool {
         self.view.holds(partition)
+    }
+
+    /// The partitions of this shard that this node replicates.
+    pub(crate) fn held(&self) -> impl Iterator<Item = PartitionId> + '_ {
+        let all = self.view.layout.iter().flat_map(|layout| layout.partitions().iter());
+        all.filter(|partition| self.owns(*partition) && self.holds(*partition))
+    }
+
+    /// Whether a node is a complete replica of a partition.
+    pub(crate) fn is_complete(&self, partition: PartitionId, node: NodeId) -> bool {
+        self.view.replicas(partition).any(|replica| replica.id == node && replica.is_complete())
     }
 
     /// The other replicas of a partition.

@@ -83,6 +83,11 @@ impl Shard {
                 self.overwrite_unread(op);
             }
             ShardInput::Scanned { op, result } => dispatch!(self, op, on_scanned(result)),
+            ShardInput::ScannedSince { op, result } => dispatch!(self, op, on_page(result)),
+            ShardInput::Sequence { op, sequence } => {
+                self.parts.store.changes_mut().set_sequence(sequence);
+                dispatch!(self, op, on_sequence());
+            }
             ShardInput::RangesDeleted { op, result } => {
                 dispatch!(self, op, on_ranges_deleted(result));
             }
@@ -260,7 +265,7 @@ impl Shard {
     /// operations whose replica set has changed restart.
     fn adopt(&mut self, view: &Arc<View>) {
         let before = self.parts.cx.set_view(Arc::clone(view));
-        self.parts.store.adopt_view(&self.parts.cx);
+        self.parts.store.adopt_view(&mut self.parts.cx);
         adopt_strong_view(&mut self.parts.leader(), &before);
         let has_new_ids = !before.catalog.storage_ids().eq(view.catalog.storage_ids());
         if has_new_ids {

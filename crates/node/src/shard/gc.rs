@@ -38,6 +38,8 @@ pub(crate) type Env<'a> = LayerEnv<'a, Purging>;
 pub(crate) struct Purging {
     /// The scan that continues in the next step.
     scan: Option<purge::Scan>,
+    /// The keys and the scan that the running step has taken from the indexes.
+    taken: (Vec<StoredKey>, Option<purge::Scan>),
 }
 
 impl Layer for Purging {
@@ -97,6 +99,11 @@ impl Collector {
             let interval = checkpoints::interval(times);
             run_strong_checkpoints(&mut leader.env(env.cx, env.store), interval);
             self.checkpoints.run(env, times);
+            if !self.is_purging {
+                for partition in env.cx.held().collect::<Vec<_>>() {
+                    env.store.note_if_clean(env.cx, partition, false);
+                }
+            }
             self.purge(env);
         }
         self.report(env, times);

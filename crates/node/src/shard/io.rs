@@ -1,20 +1,26 @@
 //! A shard's configuration, inputs and effects. This module contains only data types.
 
+mod mutant;
 mod progress;
+mod scan;
 
 use core::time::Duration;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
 use crate::strong::Evaluator;
 use crate::{
     ActorId, ClientRequest, ClientResponse, FailureKind, GcReport, KeyRange, KeyspaceId, Lane,
-    NodeId, Op, PeerMessage, PeerShard, Record, RowVersion, Rows, ShardIndex, StoredKey, View,
+    NodeId, Op, Openings, PeerMessage, PeerShard, Record, RowVersion, Rows, ShardIndex, StoredKey,
+    View,
 };
 
-pub use progress::{Agreement, HintQueue, PullProgress, RepairProgress};
+pub use mutant::RepairMutant;
+pub use progress::{Agreement, Divergence, HintQueue, PullProgress, RepairProgress, VerifyReport};
+pub use scan::{ScanPage, ScanSince};
 
 /// The internal keyspace that stores hints. The catalog never assigns this id.
 pub const HINTS_KEYSPACE: KeyspaceId = KeyspaceId(0);
@@ -72,7 +78,6 @@ pub struct Page {
 /// An event for a shard.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-#[expect(clippy::large_enum_variant, reason = "a box would cost each request an allocation")]
 pub enum ShardInput {
     /// The store is open. The shard recovers the hints of earlier processes and starts any pending
     /// resync. Send this exactly once.
@@ -119,6 +124,20 @@ pub enum ShardInput {
         op: Op,
         /// The page that was read.
         result: Result<Page, StoreError>,
+    },
+    /// A [`ShardEffect::ScanSince`] has completed.
+    ScannedSince {
+        /// The operation that requested the scan.
+        op: Op,
+        /// The page that was read.
+        result: Result<ScanPage, StoreError>,
+    },
+    /// The answer to [`ShardEffect::ReadSequence`].
+    Sequence {
+        /// The operation that asked.
+        op: Op,
+        /// The store's last sequence number that reads can see.
+        sequence: u64,
     },
     /// All appends up to this sequence number are durable and visible to the engine's reads.
     Durable(LogSeq),
@@ -236,6 +255,24 @@ pub enum ShardEffect {
     DeleteRanges(RangeDelete),
     /// Pass the state of garbage collection to the control plane.
     GcReport(GcReport),
+    /// Read the store's last sequence number.
+    #[non_exhaustive]
+    ReadSequence {
+        /// The operation id to return in [`ShardInput::Sequence`].
+        op: Op,
+    },
+    /// Read one page of the durable records that were stored after a sequence number.
+    #[non_exhaustive]
+    ScanSince {
+        /// The operation id to return in [`ShardInput::ScannedSince`].
+        op: Op,
+        /// What to read.
+        scan: Box<ScanSince>,
+        /// The deadline, after which [`StoreError::TooLate`] is an acceptable result.
+        until: Duration,
+    },
+    /// Pass the state of background verification to the control plane.
+    VerifyReport(Box<VerifyReport>),
 }
 
 // Larger values are moved by calls to `memcpy`.
@@ -432,6 +469,19 @@ pub struct ShardOptions {
     /// Whether messages to a peer are collected in batches, which the caller must then
     /// [flush](crate::Shard::flush). Off by default. A shard serves batches either way.
     pub batches: bool,
+    /// For a store with sequence numbers. It switches on repair with cursors and background
+    /// verification, and with them [`ShardEffect::ReadSequence`], [`ShardEffect::ScanSince`] and
+    /// [`ShardEffect::VerifyReport`].
+    pub openings: Option<Openings>,
+    /// This shard's state at a clean stop, from [`Openings::unseal`].
+    pub saved: Option<Bytes>,
+    /// The bytes per second that this shard reads to verify partitions, and to rebuild Merkle trees
+    /// after a crash: 4 MiB. With 0, nothing is verified, and trees are built at the repair rate.
+    pub verify_rate: u64,
+    /// The time between two verifications of a partition: 7 days.
+    pub verify_interval: Duration,
+    /// A stream saves its position after this many bytes: 64 MiB.
+    pub resume_bytes: u64,
 }
 
 impl ShardOptions {
@@ -444,6 +494,11 @@ impl ShardOptions {
             range_deletes: true,
             evaluator: None,
             batches: false,
+            openings: None,
+            saved: None,
+            verify_rate: 4 << 20,
+            verify_interval: Duration::from_secs(7 * 24 * 3600),
+            resume_bytes: 64 << 20,
         }
     }
 }

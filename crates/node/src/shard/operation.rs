@@ -11,7 +11,9 @@ use kvorum_vclock::Timestamp;
 use crate::shard::context::queue::{Queue, Ticket};
 use crate::shard::context::{Context, NoResponse};
 use crate::shard::store::Store;
-use crate::{Body, FailureKind, KeyspaceId, NodeId, Op, Page, Record, RequestError, StoreError};
+use crate::{
+    Body, FailureKind, KeyspaceId, NodeId, Op, Page, Record, RequestError, ScanPage, StoreError,
+};
 
 /// The state that the operations of one layer share.
 pub(crate) trait Layer: Debug + Default {
@@ -147,7 +149,15 @@ pub(crate) trait InFlight<L: Layer>:
     fn on_slow_read(&mut self, _env: &mut LayerEnv<'_, L>) {}
 
     /// Called with the result of a range scan.
-    fn on_scanned(&mut self, _env: &mut LayerEnv<'_, L>, _page: Result<Page, StoreError>) {}
+    fn on_scanned(&mut self, env: &mut LayerEnv<'_, L>, page: Result<Page, StoreError>) {
+        self.on_page(env, page.map(ScanPage::of));
+    }
+
+    /// Called with the result of a scan that may have a bound.
+    fn on_page(&mut self, _env: &mut LayerEnv<'_, L>, _page: Result<ScanPage, StoreError>) {}
+
+    /// Called once the store has noted its last sequence number.
+    fn on_sequence(&mut self, _env: &mut LayerEnv<'_, L>) {}
 
     /// Called with the base record that the operation has been waiting for.
     fn on_base_record(

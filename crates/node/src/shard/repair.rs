@@ -7,42 +7,58 @@
 //! | startup, or a peer comes back | compare all shared partitions (`scheduler`) |
 //! | stops being a replica | erase the partition's data (`cleanup`) |
 //! | a checkpoint, or a new leader | fetch all differences from one replica (`checkpoint_pulls`) |
-//! | otherwise | compare each partition in turn with a random replica (`scheduler`) |
+//! | a crash, or a partition's weekly turn | read it from the disk, and rebuild its trees (`verify`) |
+//! | otherwise | compare the partitions with each peer (`refresh`) |
 //!
-//! A *session* compares one partition with one peer and fetches the differences (`session`). Repair
-//! runs one step at a time, is rate-limited, and slows down under request load.
+//! A *pull* compares one partition with one peer, and fetches the differences since a cursor. Where
+//! there are no cursors, a *session* does that by reading the whole partition. Repair runs one step
+//! at a time, is rate-limited, and slows down under request load.
 
 mod checkpoint_pulls;
 mod cleanup;
 pub(crate) mod compare;
+mod cursors_load;
+mod divergence;
+mod exchange;
 mod fetch;
 mod meter;
+mod pull;
+mod refresh;
 mod scheduler;
 mod serve;
 mod session;
 mod source_marks;
 mod streaming;
 mod sweep;
+mod targets;
+mod verify;
 
 use core::convert::Infallible;
 use core::time::Duration;
 
 use kvorum_ring::PartitionId;
 
+use crate::message::repair::{Targets, TreeNeed};
 use crate::shard::context::Context;
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::{Layer, LayerEnv};
 use crate::shard::store::Source;
-use crate::{NodeId, RepairProgress};
+use crate::shard::store::saved::adopt_trees;
+use crate::{NodeId, RepairProgress, ScanPage};
 use checkpoint_pulls::CheckpointPulls;
 use cleanup::{Cleanup, Cleared};
 use compare::Compared;
+use cursors_load::CursorsLoad;
 use fetch::Fetched;
 use meter::Meter;
+use pull::Reason;
+use refresh::Refresh;
 use scheduler::Scheduler;
 use streaming::Streaming;
+use verify::Verification;
 
 pub(crate) use serve::ReplicaFetch;
+pub(crate) use targets::ReplicaTargets;
 
 /// Delay before retrying a failed step.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -103,6 +119,31 @@ pub(crate) enum Outcome {
     MarksTaken(bool),
     /// A checkpoint, or a leader that catches up, needs a pull.
     Pull(PartitionId, Source),
+    CursorsLoaded,
+    /// A source has named its target; `None` on failure.
+    Targets(Option<Targets>),
+    /// A source may no longer have all its writes up to the target.
+    TargetLost,
+    /// A page was read to verify it; `None` on failure.
+    Scrubbed(Option<ScanPage>),
+}
+
+impl Outcome {
+    /// The bytes that count against the rate limit; `None` if the step has failed.
+    fn bytes(&self) -> Option<u64> {
+        match self {
+            Self::MarksTaken(is_taken) => is_taken.then_some(0),
+            Self::Swept(bytes) => *bytes,
+            // As for one question. Otherwise rounds alone could use up a low rate.
+            Self::Targets(targets) => targets.as_ref().map(|_| 16),
+            Self::Compared(compared) => compared.as_ref().map(|compared| compared.bytes),
+            Self::Fetched(fetched) => fetched.as_ref().map(|fetched| fetched.bytes),
+            Self::Cleared(cleared) => cleared.as_ref().map(|cleared| cleared.bytes),
+            Self::Scrubbed(page) => page.as_ref().map(|page| page.examined_bytes),
+            Self::TargetLost => None,
+            Self::CursorsLoaded | Self::Wanted(..) | Self::Agreed(..) | Self::Pull(..) => Some(0),
+        }
+    }
 }
 
 /// The result of polling a task for its next step.
@@ -114,7 +155,7 @@ enum Turn {
     Wait(Duration),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Repair {
     streaming: Streaming,
     /// The progress of streaming.
@@ -122,6 +163,10 @@ pub(crate) struct Repair {
     cleanup: Cleanup,
     pulls: CheckpointPulls,
     scheduler: Scheduler,
+    refresh: Refresh,
+    verification: Verification,
+    /// Whether the view may have partitions whose cursors are not loaded.
+    needs_cursors: bool,
     /// Totals since startup.
     done: RepairProgress,
     current: Option<Step>,
@@ -145,41 +190,29 @@ struct Step {
 /// The tasks that share the repair schedule.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Task {
+    Cursors,
     Streaming,
     Cleanup,
     Checkpoints,
     Scheduler,
+    Refresh,
+    Verification,
 }
 
 impl Repair {
     /// Repair stays idle until it adopts its first view.
     pub(crate) fn new() -> Self {
-        let (scheduler, done) = (Scheduler::default(), RepairProgress::default());
-        let (next, paused) = (Duration::MAX, Duration::ZERO);
-        let (served, last_served) = (0, None);
-        let (streaming, cleanup) = (Streaming::default(), Cleanup::default());
-        let (current, last) = (None, None);
-        let meter = Meter::default();
-        Self {
-            streaming,
-            meter,
-            cleanup,
-            pulls: CheckpointPulls::default(),
-            scheduler,
-            done,
-            current,
-            last,
-            next,
-            paused,
-            served,
-            last_served,
-        }
+        Self { next: Duration::MAX, ..Self::default() }
     }
 
     /// Updates all tasks for a new view. Returns whether the step in progress is now obsolete.
     pub(crate) fn adopt(&mut self, env: &mut Env<'_>) -> bool {
-        let partitions = shared_partitions(env.cx).collect();
-        env.store.trees_mut().adopt(env.cx.view(), partitions);
+        adopt_trees(env.cx, env.store);
+        if env.cx.uses_cursors() {
+            self.needs_cursors = true;
+            self.refresh.adopt(env);
+            self.verification.adopt(env);
+        }
         self.scheduler.adopt(env);
         self.cleanup.adopt(env.cx);
         let is_useless = self.streaming.adopt(env.cx);
@@ -197,9 +230,21 @@ impl Repair {
     /// Starts a full repair of all partitions against all their replicas.
     pub(crate) fn everything(&mut self, env: &mut Env<'_>, run: u64) {
         self.done.run = run;
-        self.scheduler.want_everything(env);
+        if env.cx.uses_cursors() {
+            for partition in env.store.trees().partitions().to_vec() {
+                env.store.trees_mut().want(partition, TreeNeed::Now);
+                self.refresh.request(env, partition, Reason::Audit);
+            }
+        } else {
+            self.scheduler.want_everything(env);
+        }
         self.wake(env.cx);
         self.advance(env);
+    }
+
+    /// Whether this node is fetching what it lacks of a peer's partition.
+    pub(crate) fn is_pulling(&self, env: &Env<'_>, partition: PartitionId, node: NodeId) -> bool {
+        !env.store.space().is_low() && self.refresh.is_catching_up((partition, node))
     }
 
     /// Schedules the next step as early as the rate limit allows.
@@ -224,28 +269,40 @@ impl Repair {
         let now = env.cx.now().elapsed;
         if self.current.is_none() && self.next <= now {
             let has_failed = env.store.log().failure().is_some();
-            // Streaming has priority, and the others take turns. Cleanup and checkpoints run even
-            // on an almost full disk, because they free space.
-            let (streaming, cleanup) = (Task::Streaming, Task::Cleanup);
-            let (checkpoints, scheduler) = (Task::Checkpoints, Task::Scheduler);
-            let tasks: &[Task] = match self.last {
-                _ if has_failed => &[],
-                _ if env.store.space().is_low() => &[cleanup, checkpoints],
-                Some(Task::Cleanup) => &[streaming, checkpoints, scheduler, cleanup],
-                Some(Task::Checkpoints) => &[streaming, scheduler, cleanup, checkpoints],
-                _ => &[streaming, cleanup, checkpoints, scheduler],
-            };
+            let is_low = env.store.space().is_low();
+            let mut turns = [
+                Task::Cleanup,
+                Task::Checkpoints,
+                Task::Scheduler,
+                Task::Refresh,
+                Task::Verification,
+            ];
+            let last = turns.iter().position(|task| Some(*task) == self.last && !is_low);
+            turns.rotate_left(last.map_or(0, |at| at + 1));
             self.next = Duration::MAX;
-            if has_failed || env.store.space().is_low() {
+            if has_failed || is_low {
                 self.next = now.saturating_add(RETRY_DELAY);
                 self.scheduler.disagree();
+                if !env.store.trees().deferred().is_empty() {
+                    self.verification.adopt(env);
+                }
             }
-            for of in tasks.iter().copied() {
+            // Streaming has priority, and the others take turns.
+            for of in [Task::Cursors, Task::Streaming].into_iter().chain(turns) {
                 let next = match of {
-                    Task::Streaming => self.streaming.advance(env),
+                    _ if has_failed => break,
+                    Task::Cursors => self.load_cursors(env),
+                    // These two run even on an almost full disk, because they free space.
                     Task::Cleanup => self.cleanup.advance(env),
                     Task::Checkpoints => self.pulls.advance(env),
+                    _ if is_low => continue,
+                    Task::Streaming => self.streaming.advance(env),
                     Task::Scheduler => self.scheduler.advance(env),
+                    _ if !env.cx.uses_cursors() || env.cx.view().fitness().bar.is_some() => {
+                        continue;
+                    }
+                    Task::Refresh => self.refresh.advance(env, &mut self.scheduler),
+                    Task::Verification => self.verification.advance(env, &mut self.refresh),
                 };
                 match next {
                     Turn::Started => {
@@ -257,7 +314,20 @@ impl Repair {
             }
         }
         self.streaming.report(env, &self.meter);
-        self.scheduler.report(env, self.done);
+        self.scheduler.report(env, self.done, self.refresh.awaited());
+        if env.cx.uses_cursors() && self.current.is_none_or(|step| step.of != Task::Cursors) {
+            self.verification.report(env, &self.refresh);
+        }
+    }
+
+    fn load_cursors(&mut self, env: &mut Env<'_>) -> Turn {
+        if core::mem::take(&mut self.needs_cursors)
+            && let Some(load) = CursorsLoad::new(env)
+        {
+            env.spawn(load);
+            return Turn::Started;
+        }
+        Turn::Wait(Duration::MAX)
     }
 
     /// Handles the result of a step.
@@ -274,15 +344,16 @@ impl Repair {
                 self.pulls.add(*partition, pull.clone());
                 return self.wake(env.cx);
             }
-            Outcome::MarksTaken(is_taken) => is_taken.then_some(0),
-            Outcome::Swept(bytes) => *bytes,
-            Outcome::Compared(compared) => compared.as_ref().map(|compared| compared.bytes),
-            Outcome::Fetched(fetched) => fetched.as_ref().map(|fetched| fetched.bytes),
-            Outcome::Cleared(cleared) => cleared.as_ref().map(|cleared| cleared.bytes),
+            // Verification has its own rate limit.
+            _ if self.current.is_some_and(|step| step.of == Task::Verification) => Some(0),
+            outcome => outcome.bytes(),
         };
         self.done.bytes += bytes.unwrap_or(0);
         match &outcome {
             Outcome::Compared(Some(_)) => self.done.compared += 1,
+            Outcome::Targets(Some(targets)) => {
+                self.done.compared += targets.partitions.len() as u64;
+            }
             Outcome::Fetched(Some(fetched)) => self.done.rows += fetched.rows,
             _ => {}
         }
@@ -296,8 +367,10 @@ impl Repair {
             (_, Outcome::Cleared(cleared)) => {
                 cleared.into_iter().for_each(|cleared| self.cleanup.done(cleared));
             }
-            (Some(Task::Streaming), outcome) => self.streaming.done(outcome),
-            (Some(Task::Checkpoints), outcome) => self.pulls.done(env.cx.now().elapsed, outcome),
+            (Some(Task::Streaming), outcome) => self.streaming.done(env, outcome),
+            (Some(Task::Checkpoints), outcome) => self.pulls.done(env, outcome),
+            (Some(Task::Refresh), outcome) => self.refresh.done(env, &mut self.scheduler, outcome),
+            (Some(Task::Verification), outcome) => self.verification.done(env, outcome),
             (_, outcome) => self.scheduler.done(env.cx, outcome),
         }
         self.advance(env);
@@ -332,17 +405,8 @@ impl Repair {
             Some(Task::Streaming) => !self.streaming.is_urgent(env.cx),
             // Cleanup is urgent on a node that rejects writes for lack of space.
             Some(Task::Cleanup) => !env.store.space().is_low(),
-            Some(Task::Checkpoints | Task::Scheduler) | None => false,
+            _ => false,
         };
         pause.max(took.min(cap) * if moves { REBALANCE_BACKOFF_FACTOR } else { BACKOFF_FACTOR })
     }
-}
-
-/// This shard's partitions that are replicated both here and on another node.
-fn shared_partitions(cx: &Context) -> impl Iterator<Item = PartitionId> + '_ {
-    let layout = cx.view().layout.iter();
-    let partitions = layout.flat_map(|layout| layout.partitions().iter());
-    partitions.filter(|partition| {
-        cx.owns(*partition) && cx.holds(*partition) && cx.view().replicas(*partition).count() > 1
-    })
 }

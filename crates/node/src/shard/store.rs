@@ -6,7 +6,9 @@
 //! The write-ahead log is ordered, so one acknowledgement makes all earlier appends durable.
 //! Actions that depend on durability wait there as [`AfterDurable`].
 
+mod changes;
 mod checkpoints;
+pub(crate) mod cursors;
 pub(crate) mod disk_space;
 pub(crate) mod index;
 pub(crate) mod log;
@@ -15,6 +17,7 @@ pub(crate) mod overlay;
 pub(crate) mod range_delete;
 pub(crate) mod registers;
 pub(crate) mod rules;
+pub(crate) mod saved;
 pub(crate) mod trees;
 pub(crate) mod versions;
 pub(crate) mod write;
@@ -29,12 +32,15 @@ use crate::{
     DiskSpace, FailureKind, GcReport, KeyspaceId, LogSeq, NodeId, Op, Record, RequestError,
     ShardConfig, ShardEffect, StoreError, StoredKey,
 };
+use changes::Changes;
+use cursors::Cursors;
 use log::{AfterDurable, Log};
 use marks::Partitions;
 use overlay::{Base, Missed, Overlay, Waiter};
 use range_delete::RangeDeletes;
 use trees::Trees;
 use versions::Versions;
+use write::Before;
 
 /// A key's newest record, if any, and its log sequence number if it is not yet durable.
 pub(crate) type Newest = (Option<Record>, Option<LogSeq>);
@@ -45,6 +51,8 @@ pub(crate) struct Store {
     log: Log,
     versions: Versions,
     trees: Trees,
+    changes: Changes,
+    cursors: Cursors,
     partitions: Partitions,
     space: DiskSpace,
     range_deletes: RangeDeletes,
@@ -102,6 +110,8 @@ impl Store {
             overlay,
             log: Log::new(cx.me().node),
             trees: Trees::new(limits.repair_every.map_or(0, |_| limits.tree_bytes), shards),
+            changes: Changes::default(),
+            cursors: Cursors::default(),
             partitions: Partitions::default(),
             space: DiskSpace::default(),
             range_deletes: RangeDeletes::default(),
@@ -132,6 +142,40 @@ impl Store {
 
     pub(crate) fn trees_mut(&mut self) -> &mut Trees {
         &mut self.trees
+    }
+
+    /// A sequence number that all later appends exceed.
+    pub(crate) fn sequence(&self) -> u64 {
+        self.changes.sequence()
+    }
+
+    pub(crate) fn changes_mut(&mut self) -> &mut Changes {
+        &mut self.changes
+    }
+
+    pub(crate) fn cursors(&self) -> &Cursors {
+        &self.cursors
+    }
+
+    pub(crate) fn cursors_mut(&mut self) -> &mut Cursors {
+        &mut self.cursors
+    }
+
+    /// Appends a partition's cursors, after the records that they cover.
+    pub(crate) fn save_cursors(&mut self, cx: &mut Context, partition: PartitionId) {
+        if self.log.failure().is_none()
+            && self.space != DiskSpace::Critical
+            && (!self.is_full(cx) || !cx.holds(partition))
+            && let Some(record) = self.cursors.record(partition, self.log.appended())
+        {
+            self.append(
+                cx,
+                &cursors::key(partition),
+                Before::default(),
+                &record,
+                AfterDurable::Nothing,
+            );
+        }
     }
 
     pub(crate) fn partitions(&self) -> &Partitions {

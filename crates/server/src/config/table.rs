@@ -46,7 +46,7 @@ const BOOLEAN: &str = "true or false";
 const PEM_FILE: &str = "the path of a PEM file";
 const WORD: &str = "a word of at most 255 bytes, without spaces, commas or equals signs";
 
-pub(super) static SETTINGS: [Setting; 42] = [
+pub(super) static SETTINGS: [Setting; 44] = [
     Setting {
         key: "name",
         kind: Kind::Text,
@@ -371,6 +371,22 @@ pub(super) static SETTINGS: [Setting; 42] = [
         meaning: "Limit on bytes per second streamed to this node during rebalancing",
         allowed: "a size of at least 1KiB, such as 16MiB",
         fallback: Fallback::Open("the capacity that client requests leave free"),
+    },
+    Setting {
+        key: "verify-rate",
+        kind: Kind::TextOrNumber,
+        placeholder: "SIZE",
+        meaning: "Limit on bytes read per second for background verification",
+        allowed: "a size of at least 1KiB, such as 16MiB, or 0 for no verification",
+        fallback: Fallback::Value("4MiB"),
+    },
+    Setting {
+        key: "verify-interval",
+        kind: Kind::Text,
+        placeholder: "DURATION",
+        meaning: "Time after which a partition is due for background verification again",
+        allowed: "a duration from 1s to 365d, such as 30d",
+        fallback: Fallback::Value("7d"),
     },
     Setting {
         key: "shards",

@@ -21,7 +21,8 @@ use super::redis::{self, RedisSettings};
 use super::security::{self, SecuritySettings};
 use super::table::Setting;
 use super::{
-    Config, DEFAULT_GC_GRACE, DEFAULT_SLOW_REQUEST, PAIR_BYTES_RANGE, Plan, Tuning, is_name,
+    Config, DEFAULT_GC_GRACE, DEFAULT_SLOW_REQUEST, PAIR_BYTES_RANGE, Plan, Tuning, VerifySettings,
+    is_name,
 };
 
 /// The default ports.
@@ -36,6 +37,8 @@ const SEED: &str = "HOST:PORT, such as 10.0.0.1:7401";
 /// Below this range, a write that is still within its deadline could fall behind the horizon.
 const GC_GRACE_RANGE: RangeInclusive<Duration> =
     Duration::from_secs(10)..=Duration::from_secs(365 * 24 * 60 * 60);
+const VERIFY_INTERVAL_RANGE: RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_secs(365 * 24 * 60 * 60);
 
 /// All settings of a node: the result of [`Settings::validate`], or a [`Config`] with defaults.
 #[derive(Clone, Debug)]
@@ -59,6 +62,7 @@ pub struct Validated {
     pub log_filter: String,
     /// Whether to log JSON instead of text.
     pub log_json: bool,
+    pub(crate) verify: VerifySettings,
     /// All settings as TOML, without secrets, for diagnostics.
     pub(crate) redacted: String,
     /// Whether the client port's address comes from the route to the seeds.
@@ -71,6 +75,7 @@ impl From<Config> for Validated {
             config,
             tuning: Tuning::default(),
             gc_grace: DEFAULT_GC_GRACE,
+            verify: VerifySettings::default(),
             security: SecuritySettings::default(),
             redis: RedisSettings::default(),
             console: ConsoleSettings::default(),
@@ -102,6 +107,7 @@ impl Settings {
             console: console::parse(self)?,
             config,
             tuning: tuning(self)?,
+            verify: verify(self)?,
             security: security::parse(self)?,
             slow_request: parse(self, "slow-request", |text| match text {
                 "off" => Some(None),
@@ -173,6 +179,17 @@ fn tuning(settings: &Settings) -> Result<Tuning> {
     let transfer_rate = parse_given(settings, "transfer-rate", rate)?;
     let joins = parse(settings, "join", |text| one_of(&[("auto", true), ("manual", false)], text))?;
     Ok(Tuning { repair_rate, transfer_rate, joins, ..Tuning::default() })
+}
+
+fn verify(settings: &Settings) -> Result<VerifySettings> {
+    Ok(VerifySettings {
+        bytes_per_second: parse(settings, "verify-rate", |text| {
+            size(text).filter(|bytes| *bytes == 0 || *bytes >= 1 << 10)
+        })?,
+        interval: parse(settings, "verify-interval", |text| {
+            humantime::parse_duration(text).ok().filter(|span| VERIFY_INTERVAL_RANGE.contains(span))
+        })?,
+    })
 }
 
 /// Parses the effective value.

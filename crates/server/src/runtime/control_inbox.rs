@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kvorum_node::control::MergedReports;
-use kvorum_node::{ControlBody, ControlInput, ControlMessage, GcReport, Report};
+use kvorum_node::{ControlBody, ControlInput, ControlMessage, GcReport, Report, VerifyReport};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
@@ -25,6 +25,7 @@ pub(crate) enum Received {
     Input(ControlInput),
     Reports(Box<MergedReports>),
     GcReport(GcReport),
+    VerifyReport(Box<VerifyReport>),
 }
 
 /// The sending ends of a [`ControlInbox`].
@@ -74,7 +75,7 @@ pub(crate) struct ControlInbox {
     peers: mpsc::Receiver<ControlMessage>,
     local: mpsc::Receiver<ControlInput>,
     reports: Arc<ReportSlots>,
-    /// Reports that were collected and not yet received, at most two entries for each shard.
+    /// Reports that were collected and not yet received, at most three entries for each shard.
     collected: Vec<Received>,
     next_collection: Instant,
 }
@@ -90,6 +91,7 @@ pub(crate) struct ReportSlots {
 struct Slot {
     merged: Option<MergedReports>,
     gc: Option<GcReport>,
+    verify: Option<Box<VerifyReport>>,
 }
 
 impl ReportSlots {
@@ -102,9 +104,14 @@ impl ReportSlots {
         self.fill(shard, |slot| slot.gc = Some(report));
     }
 
+    /// Replaces the shard's previous verification report.
+    pub(crate) fn set_verify(&self, shard: usize, report: Box<VerifyReport>) {
+        self.fill(shard, |slot| slot.verify = Some(report));
+    }
+
     fn fill(&self, shard: usize, change: impl FnOnce(&mut Slot)) {
         let mut slot = self.slots[shard].lock().unwrap_or_else(PoisonError::into_inner);
-        if slot.merged.is_none() && slot.gc.is_none() {
+        if slot.merged.is_none() && slot.gc.is_none() && slot.verify.is_none() {
             self.filled.notify_one();
         }
         change(&mut slot);
@@ -119,6 +126,7 @@ impl ReportSlots {
             let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
             collected.extend(slot.merged.take().map(Box::new).map(Received::Reports));
             collected.extend(slot.gc.take().map(Received::GcReport));
+            collected.extend(slot.verify.take().map(Received::VerifyReport));
         }
         collected
     }
@@ -228,7 +236,7 @@ mod tests {
                 }
                 Received::Input(_) => is_saved = true,
                 Received::Reports(_) => is_reported = true,
-                Received::Operator(_) | Received::GcReport(_) => {}
+                Received::Operator(_) | Received::GcReport(_) | Received::VerifyReport(_) => {}
             }
             tokio::task::yield_now().await;
         }

@@ -99,6 +99,11 @@ impl ControlLoop {
                     Received::GcReport(report) => {
                         control.handle_gc_report(self.clock.now(), report, &mut effects);
                     }
+                    Received::VerifyReport(report) => {
+                        for found in control.handle_verify_report(*report) {
+                            log::divergence(&self.snapshot.borrow().view, &found);
+                        }
+                    }
                     Received::Operator(event) => self.answer(event, &mut control, &mut effects),
                 },
                 () = self.clock.sleep_until(control.next_timeout()) => {
@@ -107,7 +112,7 @@ impl ControlLoop {
                 }
                 _ = store_size.tick() => {
                     self.measure_store();
-                    self.publish_gc_status(&control);
+                    self.publish_background_work(&control);
                     self.publish_problems(&control);
                     let load = self.load.measure(&self.mailboxes);
                     control.handle(self.clock.now(), ControlInput::Load(load), &mut effects);
@@ -180,7 +185,7 @@ impl ControlLoop {
                 drop(reply.send(held.map(|()| self.hold.pending(control.upgrade_hold()))));
             }
             ControlEvent::Status(reply) => {
-                self.publish_gc_status(control);
+                self.publish_background_work(control);
                 drop(reply.send(control.status(self.clock.now().elapsed)));
             }
         }
@@ -341,11 +346,13 @@ impl ControlLoop {
         });
     }
 
-    /// Refreshes the snapshot's garbage collection status, without waking its watchers.
-    fn publish_gc_status(&self, control: &Control) {
-        let status = control.gc_status();
+    /// Refreshes the snapshot's garbage collection and verification, without waking its watchers.
+    fn publish_background_work(&self, control: &Control) {
+        let gc = control.gc_status();
+        let verification = Arc::new(control.verify_status());
         self.snapshot.send_if_modified(|snapshot| {
-            snapshot.gc = status;
+            snapshot.gc = gc;
+            snapshot.verification = verification;
             false
         });
     }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvorum_engine::SnapshotGet;
-use kvorum_node::{KeyRange, Op, ShardInput, StoreError, StoredKey};
+use kvorum_node::{KeyRange, Op, Page, ScanPage, ScanSince, ShardInput, StoreError, StoredKey};
 
 use crate::engine::Engine;
 use crate::host::clock::Clock;
@@ -29,6 +29,7 @@ pub(crate) enum Work {
     Get(StoredKey),
     SnapshotGet(SnapshotGet),
     Scan(KeyRange, u32),
+    ScanSince(Box<ScanSince>),
     DropRanges(Vec<KeyRange>),
 }
 
@@ -80,7 +81,9 @@ impl DiskPool {
             self.progress.reads.start(self.clock.elapsed());
         }
         let queue = match job.work {
-            Work::Get(_) | Work::SnapshotGet(_) | Work::Scan(..) => &self.reads,
+            Work::Get(_) | Work::SnapshotGet(_) | Work::Scan(..) | Work::ScanSince(_) => {
+                &self.reads
+            }
             Work::DropRanges(_) => &self.deletes,
         };
         queue.jobs().0.push_back(job);
@@ -103,8 +106,9 @@ impl Drop for DiskPool {
 fn weight(input: &ShardInput) -> usize {
     match input {
         ShardInput::Loaded { result: Ok(Some(record)), .. } => record.as_bytes().len(),
-        ShardInput::Scanned { result: Ok(page), .. } => {
-            page.rows.iter().map(|(key, record)| kvorum_node::row_weight(key, record)).sum()
+        ShardInput::Scanned { result: Ok(Page { rows, .. }), .. }
+        | ShardInput::ScannedSince { result: Ok(ScanPage { rows, .. }), .. } => {
+            rows.iter().map(|(key, record)| kvorum_node::row_weight(key, record)).sum()
         }
         _ => 0,
     }
@@ -132,10 +136,16 @@ fn serve(engine: &dyn Engine, clock: Clock, queue: &Queue, progress: &DiskProgre
             Work::Scan(..) if until <= clock.now().elapsed => {
                 ShardInput::Scanned { op, result: Err(StoreError::TooLate) }
             }
+            Work::ScanSince(_) if until <= clock.now().elapsed => {
+                ShardInput::ScannedSince { op, result: Err(StoreError::TooLate) }
+            }
             Work::Get(key) => ShardInput::Loaded { op, result: engine.get(&key) },
             Work::SnapshotGet(get) => ShardInput::Loaded { op, result: get() },
             Work::Scan(range, limit_bytes) => {
                 ShardInput::Scanned { op, result: engine.scan(&range, limit_bytes) }
+            }
+            Work::ScanSince(scan) => {
+                ShardInput::ScannedSince { op, result: engine.scan_since(&scan) }
             }
             Work::DropRanges(ranges) => {
                 let result = engine.drop_ranges(&ranges).inspect_err(|error| {

@@ -316,12 +316,23 @@ impl ShardLoop {
                 ShardEffect::Scan { op, range, limit_bytes, until, .. } => {
                     self.use_disk(op, Work::Scan(range, limit_bytes), until);
                 }
+                ShardEffect::ScanSince { op, scan, until, .. } => {
+                    self.use_disk(op, Work::ScanSince(scan), until);
+                }
+                ShardEffect::ReadSequence { op, .. } => {
+                    let sequence = self.shared.engine.sequence();
+                    let sequence = sequence.expect("only an engine with sequences has openings");
+                    self.inputs.push_back(ShardInput::Sequence { op, sequence });
+                }
                 ShardEffect::Report(report) => self.shared.reports.add(self.index.0.into(), report),
                 ShardEffect::DeleteRanges(delete) => {
                     self.use_disk(delete.op, Work::DropRanges(delete.ranges), Duration::MAX);
                 }
                 ShardEffect::GcReport(report) => {
                     self.shared.reports.set_gc(self.index.0.into(), report);
+                }
+                ShardEffect::VerifyReport(report) => {
+                    self.shared.reports.set_verify(self.index.0.into(), report);
                 }
                 _ => unreachable!("a shard has only the effects that its options enable"),
             }
@@ -354,6 +365,18 @@ impl ShardLoop {
             self.durable(seq);
             self.run();
         }
+    }
+
+    pub(crate) fn awaits_loads(&self) -> bool {
+        self.shard.awaits_loads()
+    }
+
+    /// Submits the last appends, and returns the shard's state for the next start, if the engine
+    /// has a sequence number to tie it to. No input may follow.
+    pub(crate) fn save(&mut self) -> Option<Vec<u8>> {
+        self.shared.engine.sequence()?;
+        self.submit();
+        Some(self.shard.save())
     }
 
     fn durable(&mut self, seq: LogSeq) {

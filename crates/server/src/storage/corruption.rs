@@ -58,6 +58,11 @@ impl CorruptTables {
         self.count.load(Ordering::Relaxed)
     }
 
+    /// Whether a corrupt table is still in the store.
+    pub(crate) fn is_any_in_store(&self) -> bool {
+        !self.found.borrow().is_empty()
+    }
+
     /// Completes when the run should end, so that corrupt tables can be set aside.
     pub(crate) async fn wait_to_set_aside(&self, data_dir: &DataDir) {
         let mut found = self.found.subscribe();

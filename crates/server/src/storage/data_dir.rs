@@ -10,6 +10,7 @@
 //! clock.ceiling   the clock high-water mark, which rises while the node runs; an older copy of
 //!                 the directory has a lower one
 //! duplicate-of    only on a node that was started with a live member's name: that member's id
+//! trees.cache     only after a clean stop: the Merkle trees, which can be rebuilt
 //! lsm/, sled/     the store, named after its engine
 //! ```
 //!
@@ -27,7 +28,9 @@ use std::sync::Mutex;
 
 use kvorum_node::control::{SavedState, UpgradeHold};
 use kvorum_node::strong::STRONG_PROTOCOL;
-use kvorum_node::{BACKUP_PROTOCOL, DirectoryId, GC_PROTOCOL, NodeId, SECURITY_PROTOCOL};
+use kvorum_node::{
+    BACKUP_PROTOCOL, CURSOR_PROTOCOL, DirectoryId, GC_PROTOCOL, NodeId, SECURITY_PROTOCOL,
+};
 use kvorum_vclock::Timestamp;
 use kvorum_wire::internal::v1;
 use prost::Message;
@@ -60,9 +63,12 @@ const VOLUME_ENTRIES: [&str; 9] = [
     "quota.group",
 ];
 
+/// Format 7 marks a directory whose cluster uses peer protocol 14. Earlier builds would record no
+/// openings of the store, so its peers' cursors could skip writes.
+const FORMAT: u32 = 7;
 /// Format 6 marks a directory whose cluster uses peer protocol 13. Earlier builds would ignore its
 /// version floors, and issue lower versions.
-const FORMAT: u32 = 6;
+const BACKUP_FORMAT: u32 = 6;
 /// Format 5 marks a directory whose cluster uses peer protocol 11. Earlier builds would take its
 /// strong records for corruption.
 const STRONG_FORMAT: u32 = 5;
@@ -371,7 +377,8 @@ impl DataDir {
         let accepted = state.votes.as_ref().and_then(|votes| votes.acceptor().accepted());
         let states = state.cluster.iter().chain(accepted.map(|(_, cluster)| cluster));
         match states.map(|cluster| cluster.protocol).max().unwrap_or(0) {
-            BACKUP_PROTOCOL.. => self.raise_format(FORMAT).map_err(io::Error::other)?,
+            CURSOR_PROTOCOL.. => self.raise_format(FORMAT).map_err(io::Error::other)?,
+            BACKUP_PROTOCOL => self.raise_format(BACKUP_FORMAT).map_err(io::Error::other)?,
             STRONG_PROTOCOL.. => self.raise_format(STRONG_FORMAT).map_err(io::Error::other)?,
             SECURITY_PROTOCOL => self.raise_format(SECURITY_FORMAT).map_err(io::Error::other)?,
             GC_PROTOCOL => self.raise_format(GC_FORMAT).map_err(io::Error::other)?,

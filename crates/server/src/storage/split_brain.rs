@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kvorum_node::control::SavedState;
-use kvorum_node::{ClusterId, KeyRange};
+use kvorum_node::{ClusterId, HINTS_KEYSPACE, KeyRange, StoredKey};
 use tokio::sync::watch;
 
 use crate::engine::Engine;
 use crate::storage::data_dir::Run;
+
+const PAGE_BYTES: u32 = 64 << 10;
 
 /// Discards the node's own cluster and restarts the node if its store is empty. Otherwise logs
 /// instructions for the operator. The node already rejects writes.
@@ -19,10 +21,8 @@ pub(crate) fn rejoin(
     saves: Run,
     restart: watch::Sender<bool>,
 ) {
-    let everything = KeyRange { start: Bytes::new(), after_start: false, end: None };
     tokio::task::spawn_blocking(move || {
-        let is_empty = engine.scan(&everything, 1).is_ok_and(|page| page.rows.is_empty());
-        if is_empty && saves.save_state(&SavedState::default()).is_ok() {
+        if is_empty(&*engine) && saves.save_state(&SavedState::default()).is_ok() {
             tracing::warn!(%cluster, "this node belongs to another cluster, and is rejoining it");
             restart.send_replace(true);
             return;
@@ -35,4 +35,48 @@ pub(crate) fn rejoin(
              directory, start it again with --seeds, and import the copy"
         );
     });
+}
+
+fn is_empty(engine: &dyn Engine) -> bool {
+    let mut rest = KeyRange { start: Bytes::new(), after_start: true, end: None };
+    while let Ok(page) = engine.scan(&rest, PAGE_BYTES)
+        && page.rows.iter().all(|(key, _)| is_bookkeeping(key))
+    {
+        let Some((last, _)) = page.rows.last() else { return true };
+        rest.start = last.as_bytes().clone();
+    }
+    false
+}
+
+/// A partition's cursors and the store's openings, which a node writes without any request.
+fn is_bookkeeping(key: &StoredKey) -> bool {
+    key.keyspace() == HINTS_KEYSPACE && matches!(key.key()[..], [5 | 6])
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_node::{DEFAULT_KEYSPACE, LogSeq, Openings, ShardIndex};
+    use kvorum_ring::PartitionId;
+
+    use super::*;
+    use crate::engine::{Batch, MemoryEngine};
+
+    #[test]
+    fn hints_and_values_are_data_even_behind_pages_of_cursors() {
+        let record = Openings::new(None, 1, 0).record();
+        for keyspace in [HINTS_KEYSPACE, DEFAULT_KEYSPACE] {
+            let engine = MemoryEngine::default();
+            let store = |key| {
+                let changes = vec![(key, Some(record.clone()))];
+                engine.submit(Batch { shard: ShardIndex(0), seq: LogSeq(1), changes });
+            };
+            store(Openings::key());
+            for partition in (0..4096).map(PartitionId) {
+                store(StoredKey::new(HINTS_KEYSPACE, partition, &[5]));
+            }
+            assert!(is_empty(&engine));
+            store(StoredKey::new(keyspace, PartitionId(4095), &[1, 2]));
+            assert!(!is_empty(&engine));
+        }
+    }
 }

@@ -15,7 +15,7 @@ use crate::api::Gate;
 use crate::api::admin::NodeHandle;
 use crate::api::{AuditLog, Listeners, Observer, RedisUsage};
 use crate::config::{
-    Config, ConsoleSettings, RedisSettings, SecuritySettings, Tuning, default_hints,
+    Config, ConsoleSettings, RedisSettings, SecuritySettings, Tuning, VerifySettings, default_hints,
 };
 use crate::engine::EngineKind;
 use crate::frontend::http::console::Console;
@@ -50,6 +50,7 @@ use crate::storage::data_dir::{DataDir, Run};
 use crate::storage::data_loss;
 use crate::storage::disk_space::{self, DiskSpace};
 use crate::storage::dropped_data::DroppedData;
+use crate::storage::saved_trees;
 use crate::storage::scrub::Verifier;
 use crate::storage::store_failure::{ReopenBackoff, StoreFailure};
 use crate::wiring::audit;
@@ -109,7 +110,7 @@ impl Running {
         ),
         (security, certificate): (&SecuritySettings, Option<ServerCertificate>),
         peer_security: PeerSecurity,
-        (gc_grace, slow_request): (Duration, Option<Duration>),
+        (gc_grace, verify, slow_request): (Duration, VerifySettings, Option<Duration>),
         ports: Ports,
         (data_dir, corrupt_tables): (Arc<DataDir>, Arc<CorruptTables>),
         redacted_settings: &str,
@@ -134,7 +135,7 @@ impl Running {
         let shard_stats: Shards = (0..config.shards).map(|_| Arc::default()).collect();
         let damaged = &process.identity.damaged;
         let budget = ports.redis.as_ref().map_or(config.memory, |_| store_budget(config.memory));
-        let store =
+        let mut store =
             Store::open(config, budget, &data_dir, clock, &mailboxes, corrupt_tables, damaged)?;
         if !damaged.is_empty() {
             data_dir.change_identity(|identity| identity.damaged.clear())?;
@@ -266,7 +267,8 @@ impl Running {
         };
         let announcer = Arc::clone(&services.node).keep_announcing_clients();
         let limits = limits(config, tuning, &store);
-        let threads = start_threads(config, &process, limits, &unpublished, shared, services)?;
+        let options = shard_options(config, &process, limits, verify, &mut store)?;
+        let threads = start_threads(options, &unpublished, shared, services)?;
 
         let mut tasks = vec![tokio::spawn(control_loop.run(control, first_effects))];
         tasks.push(tokio::spawn(announcer));
@@ -432,10 +434,14 @@ impl Running {
             mailbox.post([Mail::Drain]);
         }
         let threads: Vec<_> = self.threads.into_iter().map(|thread| thread.thread).collect();
-        let join = move || threads.into_iter().all(|thread| thread.join().is_ok());
-        if !tokio::task::spawn_blocking(join).await.unwrap_or(false) {
+        let join = move || -> Option<Vec<_>> {
+            threads.into_iter().map(|thread| thread.join().ok()).collect()
+        };
+        let joined = tokio::task::spawn_blocking(join).await.ok().flatten();
+        if joined.is_none() {
             tracing::error!("a shard thread panicked");
         }
+        let states: Option<Vec<Vec<u8>>> = joined.and_then(|states| states.into_iter().collect());
         self.tasks.iter().for_each(JoinHandle::abort);
         self.listener.stop().await;
         for task in self.tasks {
@@ -444,10 +450,11 @@ impl Running {
         if let Some(log) = self.audit_log {
             let _ = tokio::task::spawn_blocking(move || log.flush()).await;
         }
-        let Store { engine, disks, failure, .. } = self.store;
+        let Store { engine, disks, failure, corrupt_tables, openings, .. } = self.store;
         drop(disks);
+        let closing = Arc::clone(&engine);
         let closed =
-            tokio::task::spawn_blocking(move || engine.close()).await.map_err(|error| {
+            tokio::task::spawn_blocking(move || closing.close()).await.map_err(|error| {
                 ServerError::System { what: "a thread to close the store", why: error.to_string() }
             })?;
         // Closing may report a corrupt table again, which is not a new failure.
@@ -462,6 +469,16 @@ impl Running {
         closed?;
         noted?;
         self.data_dir.change_identity(|identity| identity.stopped_cleanly = true)?;
+        if ended == Ended::Stopped
+            && !has_failed
+            && !corrupt_tables.is_any_in_store()
+            && let Some(openings) = openings
+            && let Some(sequence) = engine.sequence()
+            && let Some(states) = states
+            && let Err(error) = saved_trees::write(&self.data_dir, openings.seal(sequence, &states))
+        {
+            tracing::warn!("cannot save the Merkle trees: {error}; the next start rebuilds them");
+        }
         tracing::info!("stopped");
         Ok(())
     }
@@ -495,25 +512,43 @@ fn limits(config: &Config, tuning: &Tuning, store: &Store) -> Limits {
     Limits { hints: hints(config), repair_rate, transfer_rate, undurable_bytes, ..limits }
 }
 
-/// Starts the shard threads, which take ownership of the shared state.
-fn start_threads(
+/// The options of each shard, which take the store's saved states.
+fn shard_options(
     config: &Config,
     process: &Process,
     limits: Limits,
-    first_view: &Arc<View>,
-    shared: Shared,
-    services: Services,
-) -> Result<Vec<ShardThread>, ServerError> {
+    verify: VerifySettings,
+    store: &mut Store,
+) -> Result<Vec<ShardOptions>, ServerError> {
     let version_bytes = crate::memory::Shares::of(config.memory).version_bytes() as usize;
-    let start = |index: ShardIndex| {
+    let mut saved = std::mem::take(&mut store.saved).into_iter();
+    let options = |index: ShardIndex| {
         let mut options = ShardOptions::new(process.shard_config(index, config.shards, limits)?);
         options.batches = true;
         options.version_cache_bytes = version_bytes / config.shards;
         options.evaluator = Some(crate::frontend::redis::evaluate);
+        options.openings.clone_from(&store.openings);
+        options.saved = saved.next();
+        options.verify_rate = verify.bytes_per_second.div_ceil(config.shards as u64);
+        options.verify_interval = verify.interval;
+        Ok(options)
+    };
+    (0..).map(ShardIndex).take(config.shards).map(options).collect()
+}
+
+/// Starts the shard threads, which take ownership of the shared state.
+fn start_threads(
+    options: Vec<ShardOptions>,
+    first_view: &Arc<View>,
+    shared: Shared,
+    services: Services,
+) -> Result<Vec<ShardThread>, ServerError> {
+    let start = |options: ShardOptions| {
+        let index = options.config.index;
         let shard = Shard::with_options(options, Arc::clone(first_view));
         ShardThread::start(index, shard, shared.clone(), services.clone())
     };
-    (0..).map(ShardIndex).take(config.shards).map(start).collect()
+    options.into_iter().map(start).collect()
 }
 
 /// One shard's share of the hint limits.

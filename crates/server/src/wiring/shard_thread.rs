@@ -20,6 +20,8 @@ use crate::runtime::shard_loop::{self, ShardLoop, Shared};
 
 /// How long a stopping node waits for in-flight requests, across all threads.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long it then waits for the reads that its Merkle trees need in order to be saved.
+const LOADS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The queue length for connections handed to a shard thread.
 const ACCEPT_QUEUE: usize = 64;
 
@@ -55,7 +57,8 @@ pub(crate) struct Services {
 
 /// A running shard thread, and its queues for new connections.
 pub(crate) struct ShardThread {
-    pub(crate) thread: JoinHandle<()>,
+    /// Returns the result of [`ShardLoop::save`].
+    pub(crate) thread: JoinHandle<Option<Vec<u8>>>,
     /// Runs tasks on the thread.
     pub(crate) handle: Handle,
     pub(crate) clients: mpsc::Sender<Accepted>,
@@ -82,15 +85,24 @@ impl ShardThread {
                 runtime.block_on(async {
                     shard_loop::install(index, shard, shared);
                     run_services(index, services, connections).await;
+                    let _ = tokio::time::timeout(LOADS_TIMEOUT, finish_loads()).await;
                     // Also store appends that no request is waiting for.
                     shard_loop::with(ShardLoop::submit);
                 });
                 // Drops the remaining connections, whose destructors still need the loop.
                 drop(runtime);
+                let saved = shard_loop::with(ShardLoop::save);
                 shard_loop::uninstall();
+                saved
             })
             .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
         Ok(Self { thread, handle, clients, peers, redis })
+    }
+}
+
+async fn finish_loads() {
+    while shard_loop::with(|shard_loop| shard_loop.awaits_loads()) {
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }
 

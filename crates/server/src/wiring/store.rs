@@ -3,10 +3,12 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
-use kvorum_node::{MAX_DRIFT, ShardIndex, ShardInput, StoreError};
+use bytes::Bytes;
+use kvorum_node::{MAX_DRIFT, Openings, ShardIndex, ShardInput, StoreError};
 
 use crate::config::Config;
 use crate::engine::{Completions, Damage, Engine, EngineKind, Expiry, FailureCause, Opening};
@@ -18,7 +20,9 @@ use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::DataDir;
 use crate::storage::disk_space::{self, Reading};
 use crate::storage::lost_writes;
+use crate::storage::saved_trees::{self, Unusable};
 use crate::storage::store_failure::StoreFailure;
+use crate::wiring::identity::random;
 use crate::wiring::server::ServerError;
 
 const DISK_THREADS: usize = 4;
@@ -33,6 +37,10 @@ pub(crate) struct Store {
     /// The size of the disk; `u64::MAX` if it is unknown or the engine uses none.
     pub(crate) disk_bytes: u64,
     pub(crate) verified_clock: Arc<VerifiedClock>,
+    /// `None` if the engine has no sequence numbers, or this opening could not be recorded.
+    pub(crate) openings: Option<Openings>,
+    /// The shards' states from the last clean stop, until the shards take them.
+    pub(crate) saved: Vec<Bytes>,
 }
 
 impl Store {
@@ -46,7 +54,6 @@ impl Store {
         damaged: &[String],
     ) -> Result<Self, ServerError> {
         let failure = Arc::new(StoreFailure::default());
-        let (mailboxes, store_failure) = (Arc::clone(mailboxes), Arc::clone(&failure));
         let grace_ms = 2 * u64::try_from(MAX_DRIFT.as_millis()).unwrap_or(u64::MAX);
         let disk = Reading::of(data_dir.path()).ok();
         let disk = disk.filter(|disk| disk.total > 0 && config.engine != EngineKind::Memory);
@@ -54,19 +61,32 @@ impl Store {
         let memory = disk_space::fit_to_disk(Shares::of(memory_budget), disk_bytes);
         let verified_clock = Arc::new(VerifiedClock::new(clock));
         let expiring = Arc::clone(&verified_clock);
+        let completions = Arc::new(PostCompletions {
+            mailboxes: Arc::clone(mailboxes),
+            store_failure: Arc::clone(&failure),
+            corrupt_tables: Arc::clone(&corrupt_tables),
+            data_dir: Arc::downgrade(data_dir),
+            has_lost_data: AtomicBool::new(!damaged.is_empty()),
+        });
+        let mut trees_file = saved_trees::take(data_dir, memory.process);
         let engine = config.engine.open(Opening {
             directory: data_dir.path(),
             durability: config.durability,
             memory,
             expiry: Expiry { unix_ms: Arc::new(move || expiring.unix_ms()), grace_ms },
-            completions: Arc::new(PostCompletions {
-                mailboxes,
-                store_failure,
-                corrupt_tables: Arc::clone(&corrupt_tables),
-                data_dir: Arc::downgrade(data_dir),
-            }),
+            completions: Arc::<PostCompletions>::clone(&completions),
             damaged,
         })?;
+        // The engine also reports the cause, which the running node handles like any other.
+        let openings = engine.record_opening(random()?).unwrap_or_else(|error| {
+            tracing::error!("cannot record the opening of the store: {error}");
+            None
+        });
+        if completions.has_lost_data.load(Ordering::Relaxed) {
+            trees_file = Err(Unusable::LostData);
+        }
+        let saved =
+            openings.as_ref().map(|openings| saved_states(openings, trees_file, config.shards));
         close_to_others(&data_dir.path().join(config.engine.to_string()));
         lost_writes::clear_consent(data_dir)?;
         let disks = DiskPool::start(&engine, clock, DISK_THREADS)
@@ -79,8 +99,25 @@ impl Store {
             memory,
             disk_bytes,
             verified_clock,
+            openings,
+            saved: saved.unwrap_or_default(),
         })
     }
+}
+
+/// The state of each shard, or of none. Logs which.
+fn saved_states(openings: &Openings, file: Result<Bytes, Unusable>, shards: usize) -> Vec<Bytes> {
+    let why = match file.map(|file| openings.unseal(file)) {
+        Ok(Some(states)) if states.len() == shards => {
+            tracing::info!("using the Merkle trees saved at the last stop");
+            return states;
+        }
+        Ok(Some(_)) => Unusable::Resharded,
+        Ok(None) => Unusable::Stale,
+        Err(why) => why,
+    };
+    tracing::info!("building the Merkle trees in the background: {why}");
+    Vec::new()
 }
 
 /// The engines' files follow the umask, and a store that was copied, or created by an older
@@ -103,6 +140,8 @@ struct PostCompletions {
     corrupt_tables: Arc<CorruptTables>,
     /// Weak, so that the engine does not keep the directory locked.
     data_dir: Weak<DataDir>,
+    /// Whether opening the store has set tables aside or dropped synced writes.
+    has_lost_data: AtomicBool,
 }
 
 impl Completions for PostCompletions {
@@ -126,6 +165,7 @@ impl Completions for PostCompletions {
     }
 
     fn accept_lost_writes(&self, damage: &Damage) -> bool {
+        self.has_lost_data.store(true, Ordering::Relaxed);
         self.data_dir.upgrade().is_some_and(|data_dir| lost_writes::accept(&data_dir, &damage.what))
     }
 }

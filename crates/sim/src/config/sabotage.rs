@@ -82,6 +82,8 @@ pub enum IoSabotage {
     ExceptionsAcknowledged,
     /// A read that is announced as a snapshot shows later appends.
     SnapshotsFaked,
+    /// A scan since a sequence number returns no records.
+    ChangesHidden,
 }
 
 impl Sabotage {

@@ -9,14 +9,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use kvorum_lsm::disk::sim::{Operation, SimDisk};
 use kvorum_lsm::{Batch, Db, Durability, Error, Metrics, Options, Runner, Ticket};
-use kvorum_node::{HINTS_KEYSPACE, KeyRange, Page, Record, StoreError, StoredKey, row_weight};
+use kvorum_node::{
+    HINTS_KEYSPACE, KeyRange, Openings, Page, Record, StoreError, StoredKey, row_weight,
+};
 use kvorum_ring::PartitionId;
 
 use super::expiry::ExpiryClock;
 use crate::config::SimConfig;
 use crate::config::sabotage::Sabotage;
 use crate::environment::event::HostIndex;
-use crate::gc::marks::marks_key;
 use crate::random::{Purpose, Random};
 
 /// The directory of the database.
@@ -24,6 +25,7 @@ const DATABASE: &str = "db";
 /// Per-mille share of WAL recoveries that a power loss interrupts.
 const INTERRUPTED_OPENS: u16 = 100;
 
+mod sequences;
 mod trouble;
 
 /// How a process ends.
@@ -53,6 +55,10 @@ pub(crate) struct Store {
     pub(crate) clock: ExpiryClock,
     /// Open while a process runs.
     db: Option<Db>,
+    /// `None` until a process that supports repair cursors has opened the store.
+    pub(crate) openings: Option<Openings>,
+    /// The file of the last clean stop. It outlives crashes and restores, and is stale then.
+    saved: Option<Bytes>,
     is_full: bool,
     /// Whether an I/O failure has been scheduled.
     fails_soon: bool,
@@ -79,6 +85,8 @@ impl Store {
             random,
             clock: ExpiryClock::default(),
             db: None,
+            openings: None,
+            saved: None,
             is_full: false,
             fails_soon: false,
             has_failed: false,
@@ -171,8 +179,7 @@ impl Store {
                 break;
             }
             let record = self.record(&key, &value)?;
-            let key =
-                StoredKey::parse(key.into()).map_err(|bad| self.corruption(bad.to_string()))?;
+            let key = self.key(key)?;
             bytes += row_weight(&key, &record);
             page.rows.push((key, record));
         }
@@ -189,7 +196,11 @@ impl Store {
             .map(|it| KeyRange::of_partition(HINTS_KEYSPACE, PartitionId(it), &[], None));
         // Read errors are reported elsewhere.
         let rows = ranges.flat_map(|range| self.scan(&range, u32::MAX).unwrap_or_default().rows);
-        rows.filter(|(key, _)| *key != marks_key(key.partition())).count()
+        rows.filter(|(key, _)| is_hint(key)).count()
+    }
+
+    fn key(&mut self, key: Vec<u8>) -> Result<StoredKey, StoreError> {
+        StoredKey::parse(key.into()).map_err(|bad| self.corruption(bad.to_string()))
     }
 
     fn record(&mut self, key: &[u8], value: &[u8]) -> Result<Record, StoreError> {
@@ -278,6 +289,11 @@ impl Store {
         self.work.torn_bytes += metrics.torn_bytes;
         self.work.expired_values += metrics.replaced;
     }
+}
+
+/// Besides hints, the internal keyspace holds marks (3), cursors (5) and openings (6).
+pub(crate) fn is_hint(key: &StoredKey) -> bool {
+    key.keyspace() == HINTS_KEYSPACE && !matches!(key.key()[..], [3 | 5 | 6])
 }
 
 fn bounds(range: &KeyRange) -> (Bound<&[u8]>, Bound<&[u8]>) {

@@ -7,7 +7,7 @@ use std::collections::BinaryHeap;
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
     ClientRef, ClientRequest, ClientResponse, ControlInput, ControlMessage, GcReport, KeyRange,
-    Lane, Op, PeerShard, RangeDelete, ShardInput, StoredKey,
+    Lane, Op, PeerShard, RangeDelete, ScanSince, ShardInput, StoredKey,
 };
 
 use crate::environment::packet::Packet;
@@ -75,6 +75,8 @@ pub(crate) enum Event {
     Released(Box<Event>),
     /// The replicas are compared below their floors.
     Audit,
+    /// The repair cursors are checked.
+    CheckCursors,
     /// An operator truncates the strong keyspace.
     Truncate,
     /// The node that was asked checks whether the truncation with this ticket is complete.
@@ -115,6 +117,8 @@ pub(crate) enum Local {
     Load { shard: usize, op: Op, key: StoredKey, until: Duration },
     /// A deferred range scan executes.
     Scan { shard: usize, op: Op, range: KeyRange, limit_bytes: u32, until: Duration },
+    /// A deferred scan since a sequence number executes.
+    ScanSince { shard: usize, op: Op, scan: Box<ScanSince>, until: Duration },
     /// A range delete executes.
     RangeDelete { shard: usize, delete: RangeDelete },
     /// A WAL group commit completes.
@@ -153,7 +157,7 @@ impl Event {
             | Self::GiveUp { .. }
             | Self::Think { .. } => None,
             Self::Operator | Self::Decided { .. } | Self::Begins(_) | Self::Ends(_) => None,
-            Self::GcBegins(_) | Self::GcEnds(_) | Self::Audit => None,
+            Self::GcBegins(_) | Self::GcEnds(_) | Self::Audit | Self::CheckCursors => None,
             Self::Truncate | Self::RaiseFloor | Self::GrayBegins(_) | Self::Upgrade { .. } => None,
             Self::Released(event) => event.host(),
         }

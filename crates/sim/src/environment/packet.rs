@@ -179,7 +179,7 @@ fn content_of(body: &Wire, record: Option<&Record>) -> Option<Content> {
         Wire::Checkpoint(step) => {
             Content::Checkpoint(checkpoint::Message::from_bytes(&step.message)?)
         }
-        Wire::Compare(_) | Wire::Fetch(_) => Content::Pull,
+        Wire::Targets(_) | Wire::Compare(_) | Wire::Fetch(_) => Content::Pull,
         Wire::Scan(scan) if scan.fetches => Content::Pull,
         Wire::Forward(_) | Wire::Command(_) => Content::Forward,
         Wire::ForwardReply(_) | Wire::Outcome(_) => Content::ForwardReply,

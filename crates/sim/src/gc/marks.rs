@@ -16,10 +16,12 @@ pub(crate) fn stored_marks(record: Option<Record>) -> Marks {
     record.as_ref().and_then(value).and_then(|it| Marks::from_bytes(&it)).unwrap_or_default()
 }
 
-/// The floor for strong records, which follows those marks and a flag.
+/// The floor for strong records, which follows those marks, flags, and a replica set version if
+/// the second flag is set.
 pub(crate) fn stored_ballot_floor(record: Option<Record>) -> Option<Ballot> {
     let value = value(&record?)?;
-    Some(kvorum_register::Marks::decode(&mut value.get(Marks::BYTES + 1..)?)?.floor)
+    let row_bytes = if value.get(Marks::BYTES)? & 2 == 0 { 0 } else { 8 };
+    Some(kvorum_register::Marks::decode(&mut value.get(Marks::BYTES + 1 + row_bytes..)?)?.floor)
 }
 
 fn value(record: &Record) -> Option<Bytes> {

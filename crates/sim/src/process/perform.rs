@@ -13,6 +13,7 @@ use kvorum_node::{
 };
 use kvorum_wire::internal::v1;
 
+use super::repair::scan_since;
 use super::{BATCH_PROTOCOL, Process, Trigger};
 use crate::config::sabotage::{IoSabotage, Sabotage};
 use crate::disk::{Disk, File};
@@ -137,6 +138,25 @@ impl Process {
                         ),
                     }
                 }
+                ShardEffect::ScanSince { op, scan, until, .. } => {
+                    let delay = self.disk_delay(env).unwrap_or(self.hop);
+                    // Writes may precede the read, or overtake its result.
+                    let local = if env.disk_random.permille(500) {
+                        Local::ScanSince { shard, op, scan, until }
+                    } else {
+                        let result = scan_since(*scan, disk, env);
+                        Local::Shard { shard, input: ShardInput::ScannedSince { op, result } }
+                    };
+                    env.local(self.host, delay, local);
+                }
+                ShardEffect::ReadSequence { op, .. } => {
+                    let input = ShardInput::Sequence { op, sequence: disk.store.sequence() };
+                    match self.disk_delay(env) {
+                        None => inputs.push_back(input),
+                        Some(delay) => env.local(self.host, delay, Local::Shard { shard, input }),
+                    }
+                }
+                ShardEffect::VerifyReport(report) => self.verify_reported(*report, env),
                 ShardEffect::Report(report) => self.report(report, env),
                 ShardEffect::DeleteRanges(delete) => self.range_delete = Some(delete),
                 ShardEffect::GcReport(report) => self.gc_report = Some(report),
@@ -284,9 +304,8 @@ impl Process {
 
 /// The response that a sabotage makes up instead of sending a request.
 fn forge_reply(sabotage: Sabotage, lane: Lane, packet: &Packet) -> Option<v1::frame::Message> {
-    use Content::{Checkpoint, Leadership, Pull, Write};
-    use v1::frame::Message::{Compare, CompareReply, WriteReply};
-    const SAME: u32 = 0;
+    use Content::{Checkpoint, Leadership, Write};
+    use v1::frame::Message::WriteReply;
     match (sabotage, &packet.first().content) {
         // This spares hints, which use another peer connection.
         (
@@ -298,16 +317,11 @@ fn forge_reply(sabotage: Sabotage, lane: Lane, packet: &Packet) -> Option<v1::fr
                 .map(|dot| v1::WriteReply { timestamp: dot.time.to_bits(), actor: dot.actor.0 });
             Some(WriteReply(reply.unwrap_or_default()))
         }
-        (Sabotage::ComparisonFaked, Pull) => {
-            let Compare(compare) = packet.decode().message? else { return None };
-            let answers = vec![SAME; compare.questions.len()];
-            Some(CompareReply(v1::CompareReply { answers, ..Default::default() }))
-        }
         _ => None,
     }
 }
 
-fn unreadable() -> StoreError {
+pub(super) fn unreadable() -> StoreError {
     StoreError::Io("the disk could not read".to_owned())
 }
 

@@ -31,6 +31,8 @@ const ALL: &[Node] = &[A, B, C, D];
 const CHECKPOINT: u64 = 8;
 const STREAMING: u64 = 15;
 const PURGE: u64 = 40;
+/// The seconds for which a pull with a cursor watches a record that its source lacks.
+const AUDIT: u64 = 10;
 
 /// A scripted run. Four nodes hold one partition, with three replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -252,5 +254,10 @@ fn lose_the_later_rival() -> Vec<Step> {
 
 /// A checkpoint commits B's write without a new ballot, and a client reads it. B misses the floor.
 fn settle_without_b(leader: Node) -> Vec<Step> {
-    vec![Drop(Floors, ALL, &[B]), Call(leader, Touch), Wait(2 * CHECKPOINT), Call(leader, Get)]
+    vec![
+        Drop(Floors, ALL, &[B]),
+        Call(leader, Touch),
+        Wait(AUDIT + 2 * CHECKPOINT),
+        Call(leader, Get),
+    ]
 }

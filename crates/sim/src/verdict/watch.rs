@@ -24,6 +24,7 @@ use crate::environment::clock::exact_unix_ms;
 use crate::environment::event::HostIndex;
 use crate::gc::watch::{Change, PurgeWatch, has_seen};
 use crate::simulation::Simulation;
+use crate::verdict::repair::RepairViolation;
 use crate::workload::operation_of;
 
 use removed_nodes::RemovedNodes;
@@ -51,6 +52,7 @@ pub(crate) struct Watch {
     slack: u64,
     pub(crate) removed_nodes: RemovedNodes,
     pub(crate) purges: PurgeWatch,
+    pub(crate) repair: Vec<RepairViolation>,
     pub(crate) meter: Meter<Place>,
     pub(crate) tenures: Tenures<ActorId, StoredKey, Timestamp>,
     /// The most entries in the context of any appended record.
@@ -80,7 +82,8 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    pub(crate) fn new(Simulation { config, strong, .. }: &Simulation) -> Self {
+    pub(crate) fn new(simulation: &Simulation) -> Self {
+        let Simulation { config, strong, .. } = simulation;
         // A causal record is written with all of its siblings.
         let pairs = if config.mode == Mode::Causal { MAX_SIBLINGS } else { 1 };
         // A record stores up to 32 write ids of 24 bytes each, plus their count.
@@ -88,11 +91,16 @@ impl Watch {
         let names = if config.retries.is_some() || has_calls { 2 + 32 * 24 } else { 0 };
         // Hints for the replicas that miss a write are the same size again.
         let slack = 3 * config.clients * (config.max_entry_bytes() * pairs + names);
+        // One round of repair saves the cursors of each partition once for each peer.
+        let replicas = usize::from(config.max_replicas());
+        let round = config.partitions as usize * replicas * (64 + 33 * replicas);
+        let cursors = if simulation.has_cursors() { round } else { 0 };
         let read = Levels::count(config.levels.read, &config.replicas(config.replication));
         Self {
             removed_nodes: RemovedNodes::new(read as usize),
             purges: PurgeWatch::new(config.clocks.max_offset()),
-            slack: slack as u64,
+            repair: Vec::new(),
+            slack: (slack + cursors) as u64,
             may_be_lost_before: Moment(0),
             meter: Meter::default(),
             tenures: Tenures::default(),

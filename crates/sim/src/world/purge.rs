@@ -89,7 +89,7 @@ impl World {
 
     /// The running hosts that are complete replicas, both in their own view and in the newest
     /// layout.
-    fn complete_replicas(&self, partition: PartitionId) -> Vec<HostIndex> {
+    pub(super) fn complete_replicas(&self, partition: PartitionId) -> Vec<HostIndex> {
         let newest = self.env.agreement.newest().and_then(|state| state.layout.as_ref());
         let since = newest.map(|layout| layout.row(partition).since);
         let is_complete = |Host { disk, process, .. }: &Host| {
@@ -157,7 +157,7 @@ impl World {
         garbage
     }
 
-    fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
+    pub(super) fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
         (0..self.config.partitions).map(|partition| PartitionId(partition as u16))
     }
 

@@ -4,6 +4,8 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
+use kvorum_node::CURSOR_PROTOCOL;
+
 use super::{Host, World};
 use crate::config::scenario::Scenario;
 use crate::disk::DataLoss;
@@ -35,7 +37,13 @@ impl World {
                     let is_exempt = world.config.syncs_late
                         && world.config.scenario != Some(Scenario::Blackout)
                         && !world.can_tolerate(host, DataLoss::Lost);
-                    world.take_down(host, if is_exempt { CrashKind::Killed } else { death });
+                    let death = if is_exempt { CrashKind::Killed } else { death };
+                    if death == CrashKind::Killed
+                        && let Host { disk, process: Some(process), .. } = &mut world.hosts[host]
+                    {
+                        process.maybe_stop_cleanly(disk, &mut world.env);
+                    }
+                    world.take_down(host, death);
                 });
             }
             Fault::Cut(cut) => {
@@ -232,7 +240,13 @@ impl World {
         if self.env.is_up(host) {
             return;
         }
-        if let Err(error) = self.hosts[host].disk.store.open() {
+        let Host { settings, disk, .. } = &mut self.hosts[host];
+        let opened = if settings.protocol >= CURSOR_PROTOCOL {
+            disk.store.open_as(self.env.repair_random.next())
+        } else {
+            disk.store.open()
+        };
+        if let Err(error) = opened {
             self.env.stats.failed_starts += 1;
             self.env.trace.record(self.env.now, format_args!("n{host} cannot start: {error}"));
             return;

@@ -4,6 +4,7 @@ mod agreement;
 mod causality;
 mod common;
 mod consistency;
+mod cursors;
 mod expiry;
 mod gc;
 mod gray;

@@ -1,9 +1,13 @@
 //! Anti-entropy makes replicas converge after any faults. Without it, they stay divergent.
 
 use kvorum_node::Mode;
-use kvorum_sim::{FaultRates, IoSabotage, Sabotage, Scenario, SimConfig, Stats, run};
+use kvorum_sim::{
+    Coverage, FaultRates, IoSabotage, Mix, Sabotage, Scenario, SimConfig, Simulation, Stats, run,
+};
 
-use crate::common::{assert_clean, assert_detected, assert_io_detected, inject, run_clean};
+use crate::common::{
+    assert_clean, assert_detected, assert_io_detected, clean_outcome, inject, run_clean,
+};
 
 fn config(seed: u64) -> SimConfig {
     SimConfig { ticks: 5000, ..SimConfig::from_seed(seed).with_scenario(Scenario::Repair) }
@@ -17,6 +21,49 @@ fn anti_entropy_alone_makes_replicas_converge() {
         total.add(&report.stats);
     }
     assert!(total.crashes > 10 && total.acknowledged > 2500, "{total}");
+}
+
+#[test]
+fn runs_use_cursors_saved_state_and_verification() {
+    let configs = (0..12).map(|seed| SimConfig {
+        faults: FaultRates::ORDINARY,
+        ticks: 10_000,
+        ..config(seed)
+    });
+    let reached: Vec<Coverage> =
+        configs.map(|config| clean_outcome(Simulation::standard(config)).coverage).collect();
+    assert!(reached.iter().all(|coverage| coverage.cursors_checked > 0));
+    assert!(reached.iter().any(|coverage| coverage.scans_since > 0));
+    assert!(reached.iter().any(|coverage| coverage.bytes_examined > 0));
+    assert!(reached.iter().any(|coverage| coverage.saved_states_loaded > 0));
+    assert!(reached.iter().any(|coverage| coverage.verifications > 0));
+}
+
+#[test]
+fn a_cursor_that_passes_a_missing_record_is_detected() {
+    assert_io_detected(IoSabotage::ChangesHidden, &["cursor"], |seed| SimConfig {
+        faults: FaultRates::ORDINARY,
+        keys: 200,
+        ..config(seed)
+    });
+}
+
+/// The Merkle trees include the dropped records, so floors pass them until a verification.
+#[test]
+fn verification_reports_records_that_were_dropped_below_the_floor() {
+    let mut outcomes = (0..20).map(|seed| {
+        let config = SimConfig {
+            faults: FaultRates::NONE,
+            keys: 400,
+            clients: 2,
+            mix: Mix { get: 0, scan: 0, ..Mix::ORDINARY },
+            ticks: 60_000,
+            sabotage: Some(Sabotage::ForgottenRecords),
+            ..config(seed).with_mode(Mode::Lww)
+        };
+        Simulation::standard(config).run(None)
+    });
+    assert!(outcomes.any(|outcome| outcome.violation_kinds().any(|kind| kind == "verification")));
 }
 
 #[test]

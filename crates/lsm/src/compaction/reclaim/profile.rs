@@ -1,9 +1,11 @@
 //! Estimates the garbage that a table holds or creates.
 //!
-//! A profile is collected while its table is written. It is not persisted: for a table from an
-//! earlier run, it is rebuilt from a sample of the blocks. It records when values expire, and a
+//! A profile is collected while its table is written. For a table from an earlier run, it is
+//! loaded, or else rebuilt from a sample of the blocks. It records when values expire, and a
 //! sample of the *markers*, which are tombstones and the filter's deletion markers. *Probing* looks
 //! up the sample in older tables, to find out which of them hold the deleted values.
+
+pub(crate) mod encoding;
 
 use std::collections::BTreeMap;
 
@@ -31,6 +33,8 @@ pub(crate) struct Profile {
     density: f64,
     /// Whether there are samples that have never been probed.
     is_unprobed: bool,
+    /// Whether the table could not be surveyed.
+    is_unknown: bool,
     /// The bytes that this table's markers shadow, by the number of the older table.
     pub(crate) shadowed: BTreeMap<u64, u64>,
     /// The size of the tombstones that shadow nothing.
@@ -47,6 +51,16 @@ struct Sample {
 }
 
 impl Profile {
+    /// Returns the profile of a table that could not be surveyed. It is never saved.
+    pub(crate) fn unknown() -> Self {
+        Self { is_unknown: true, ..Self::default() }
+    }
+
+    /// Returns whether there is anything to probe. A loaded profile has no samples.
+    pub(crate) fn has_samples(&self) -> bool {
+        !self.samples.is_empty()
+    }
+
     /// Returns the bytes that have expired by `now`, plus the tombstones that shadow nothing.
     pub(crate) fn own_garbage(&self, now: u64) -> u64 {
         let expired = self.expiries.iter().take_while(|(at, _)| *at <= now);

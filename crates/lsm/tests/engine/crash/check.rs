@@ -207,7 +207,9 @@ impl Checker<'_> {
 /// Checks that the directory holds only live tables, one manifest, no temporary files, and at most
 /// `max_logs` WAL segments.
 fn check_no_stray_files(image: &SimDisk, db: &Db, max_logs: usize) -> Result<(), String> {
-    let names = image.list(Path::new(DIR)).map_err(|error| error.to_string())?;
+    let mut names = image.list(Path::new(DIR)).map_err(|error| error.to_string())?;
+    // The next save replaces these.
+    names.retain(|name| !name.starts_with("PROFILES"));
     let tables: u64 = db.metrics().levels.iter().map(|level| level.tables).sum();
     let count = |is: fn(&str) -> bool| names.iter().filter(|name| is(name)).count();
     let there = count(|name| name.ends_with(".table")) as u64;

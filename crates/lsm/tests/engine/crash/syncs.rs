@@ -1,5 +1,6 @@
 //! Checks that every sync in the engine is necessary. Each is skipped in turn, wherever it occurs,
-//! and the crash test must detect data loss. The labels give the source locations.
+//! and the crash test must detect data loss. The labels give the source locations. The sync of
+//! `PROFILES` is exempt, because that file is disposable.
 
 use kvorum_lsm::disk::sim::Operation;
 

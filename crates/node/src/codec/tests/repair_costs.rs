@@ -168,6 +168,7 @@ impl Pair {
                 | ShardEffect::Report(_)
                 | ShardEffect::DeleteRanges(_)
                 | ShardEffect::GcReport(_) => {}
+                other => unreachable!("{other:?} needs openings"),
             }
         }
         if let Some(seq) = durable {

@@ -140,6 +140,7 @@ pub(super) fn ordinary(seed: u64) -> Vec<Body> {
         },
         Body::CompareReply {
             op,
+            details: None,
             answers: vec![
                 Answer::Same,
                 Answer::Parts(u16::MAX),
@@ -151,8 +152,9 @@ pub(super) fn ordinary(seed: u64) -> Vec<Body> {
         },
         Body::Fetch {
             op,
+            since: None,
             range: KeyRange::of_partition(KeyspaceId(1), PartitionId(9), b"", None),
-            parts: vec![Part::WHOLE, Part::new(3, 63).unwrap()],
+            parts: [Part::WHOLE, Part::new(3, 63).unwrap()].into(),
             held: Box::new(held.sorted()),
             limit_bytes: draws.number() as u32,
         },

@@ -44,6 +44,7 @@ pub(in crate::control) fn affects_view(key: &str) -> bool {
         && key != super::client_tls::KEY
         && !super::gc::KEYS.contains(&key)
         && key != super::tls::KEY
+        && key != super::verify::KEY
 }
 
 /// Whether the store size has changed enough to be announced.

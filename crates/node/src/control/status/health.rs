@@ -75,6 +75,8 @@ pub enum ProblemKind {
     ClocksDisagree,
     /// Partitions lack a majority of working replicas. It comes before its causes.
     NoQuorum,
+    /// Verification has found values that differ between replicas, and are too old to repair.
+    Diverged,
 }
 
 impl ProblemKind {
@@ -97,6 +99,7 @@ impl ProblemKind {
             Self::DiskStalled => "disk_stalled",
             Self::ClocksDisagree => "clocks_disagree",
             Self::NoQuorum => "no_quorum",
+            Self::Diverged => "diverged",
         }
     }
 }
@@ -138,6 +141,7 @@ impl Inspector<'_> {
         if problems.is_empty() {
             problems.extend(self.unfinished_bootstrap());
         }
+        problems.extend(self.divergences());
         Health {
             problems,
             nodes_up: self

@@ -236,3 +236,26 @@ fn lost_quorums_come_before_their_causes() {
     bench.kill(2);
     assert_eq!(first_problem(&mut bench), impact("reads or writes"));
 }
+
+#[test]
+fn a_divergence_is_new_once_and_a_problem_on_every_node_until_it_is_gone() {
+    use crate::{DEFAULT_KEYSPACE, StoredKey};
+
+    let mut bench = bootstrapped();
+    let first = StoredKey::new(DEFAULT_KEYSPACE, PartitionId(3), b"private");
+    let with = |peer| Divergence { peer: NodeId(peer), keys: 2, first: first.clone() };
+    let report = VerifyReport { divergences: vec![with(2), with(3)], ..VerifyReport::default() };
+    assert_eq!(bench.at(1).control.handle_verify_report(report.clone()), report.divergences);
+    assert!(bench.at(1).control.handle_verify_report(report).is_empty());
+    bench.run(seconds(3));
+    for n in 1..=3 {
+        let problem = bench.at(n).control.health().problems.pop().unwrap();
+        assert_eq!(problem.kind, ProblemKind::Diverged);
+        assert!(problem.message.starts_with("n1 has diverged from other replicas in 2 keys"));
+        assert!(!problem.message.contains("private"));
+    }
+    bench.at(1).control.handle_verify_report(VerifyReport::default());
+    bench.run(seconds(8));
+    let problems = bench.at(2).control.health().problems;
+    assert!(problems.iter().all(|problem| problem.kind != ProblemKind::Diverged));
+}

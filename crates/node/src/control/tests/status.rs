@@ -218,3 +218,28 @@ fn a_failed_store_is_reported_by_other_nodes() {
     let rejected = bench.at(1).control.plan(&lost).unwrap_err().message;
     assert!(rejected.contains("stop it"), "{rejected}");
 }
+
+#[test]
+fn verification_is_summed_over_shards_and_gossiped_at_a_limited_rate() {
+    let mut bench = bootstrapped();
+    let report = |shard: u16, due, since_ms| VerifyReport {
+        shard: ShardIndex(shard),
+        partitions: 4,
+        due,
+        oldest: Some((PartitionId(shard), since_ms)),
+        ..VerifyReport::default()
+    };
+    let seen_by = |bench: &mut Bench, n| bench.at(n).control.verify_status().members[&NodeId(1)];
+    bench.at(1).control.handle_verify_report(report(0, 1, 900));
+    bench.at(1).control.handle_verify_report(report(1, 2, 800));
+    bench.run(seconds(2));
+    bench.at(1).control.handle_verify_report(report(1, 0, 950));
+    bench.run(seconds(2));
+    let oldest = Some((PartitionId(1), 800));
+    let earlier = VerifyProgress { partitions: 8, due: 3, oldest, diverged_keys: 0 };
+    let later = VerifyProgress { due: 1, oldest: Some((PartitionId(0), 900)), ..earlier };
+    assert_eq!(seen_by(&mut bench, 1), later);
+    assert_eq!(seen_by(&mut bench, 2), earlier);
+    bench.run(seconds(6));
+    assert_eq!(seen_by(&mut bench, 2), later);
+}

@@ -133,10 +133,15 @@ impl Shard {
                 self.serve(ReplicaScan::new(requester, range, limit_bytes, is_streaming, until));
             }
             Body::Compare { partition, questions, .. } => {
-                answer_comparison(&mut self.parts.repair(), requester, partition, &questions);
+                let env = &mut self.parts.repair();
+                let is_pulling = self.repair.is_pulling(env, partition, from.node);
+                answer_comparison(env, requester, partition, &questions, is_pulling);
             }
-            Body::Fetch { range, parts, held, limit_bytes, .. } => {
-                let wanted = (parts, *held);
+            Body::Targets { cursors, need, .. } => {
+                self.serve(repair::ReplicaTargets::new(requester, cursors, need));
+            }
+            Body::Fetch { range, parts, held, since, limit_bytes, .. } => {
+                let wanted = (parts.into(), *held, *since.unwrap_or_default());
                 self.serve(repair::ReplicaFetch::new(requester, range, wanted, limit_bytes, until));
             }
             Body::Forward { mut request, .. } => {

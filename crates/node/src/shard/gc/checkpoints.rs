@@ -7,6 +7,7 @@ use kvorum_checkpoint::Round;
 use kvorum_ring::PartitionId;
 
 use super::Env;
+use crate::message::repair::TreeNeed;
 use crate::shard::store::marks::State;
 use crate::{GcTimes, NodeId, Replica};
 
@@ -82,6 +83,7 @@ impl Checkpoints {
             let (since, _) = *needed_since.get_or_insert((now, floor));
             let turn = if position == 0 { since } else { since + interval * (position + 1) };
             let is_due = now >= turn && started_at.is_none_or(|at| now >= at + interval);
+            env.store.trees_mut().want(partition, TreeNeed::Soon);
             if is_due && running < MAX_CONCURRENT && env.store.has_trees(env.cx, partition) {
                 *started_at = Some(now);
                 *sent_at = now;

@@ -22,7 +22,7 @@ use crate::shard::store::index::Due;
 use crate::shard::store::overlay::Merged;
 use crate::shard::store::rules::{Change, Rules};
 use crate::{
-    KeyRange, KeyspaceId, Op, Page, Record, RequestError, ShardEffect, StoreError, StoredKey,
+    KeyRange, KeyspaceId, Op, Record, RequestError, ScanPage, ScanSince, StoreError, StoredKey,
 };
 
 /// Maximum number of keys in one step. They share a sync of the log.
@@ -51,8 +51,9 @@ pub(crate) struct Purge {
 }
 
 /// The position of a scan through one keyspace of a partition.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Scan {
+    since: u64,
     keyspace: KeyspaceId,
     partition: PartitionId,
     after: Option<StoredKey>,
@@ -88,6 +89,7 @@ impl Purge {
         } else {
             return None;
         };
+        env.state.taken = (keys.clone(), scan.clone());
         Some(Self {
             op: Op::UNNAMED,
             keys,
@@ -100,11 +102,10 @@ impl Purge {
     }
 
     fn read(&self, cx: &mut Context) {
-        let Some(Scan { keyspace, partition, after }) = &self.scan else { return };
+        let Some(Scan { since, keyspace, partition, after }) = &self.scan else { return };
         let after = after.as_ref().map(StoredKey::key);
         let range = KeyRange::of_partition(*keyspace, *partition, &[], after.as_deref());
-        let until = Duration::MAX;
-        cx.emit(ShardEffect::Scan { op: self.op, range, limit_bytes: PAGE_BYTES, until });
+        cx.emit(ScanSince::new(range, *since, PAGE_BYTES).effect(self.op, Duration::MAX));
     }
 
     fn purge_keys(&mut self, env: &mut Env<'_>) {
@@ -154,8 +155,24 @@ impl Purge {
                 env.store.note_if_clean(env.cx, partition, self.result.scanned > 0);
             }
         }
+        env.state.taken = Default::default();
         env.raise(self.result);
         env.cx.end();
+    }
+}
+
+/// Returns the unfinished work to the indexes, so that they can be saved.
+pub(crate) fn abandon(env: &mut Env<'_>) {
+    let (keys, scan) = core::mem::take(&mut env.state.taken);
+    for key in keys {
+        if let Some((index, _)) = env.store.index_mut(key.partition()) {
+            index.put_back(&key);
+        }
+    }
+    for scan in scan.into_iter().chain(env.state.scan.take()) {
+        if let Some((index, _)) = env.store.index_mut(scan.partition) {
+            index.request_scan(scan.keyspace);
+        }
     }
 }
 
@@ -197,6 +214,8 @@ pub(crate) fn postpone_purge(
 /// Starts scanning the partition whose unlisted garbage has waited longest.
 fn next_scan(env: &mut Env<'_>, due: &[PartitionId]) -> Option<Scan> {
     let mut due = due.to_vec();
+    // Verification is about to read these anyway.
+    due.retain(|partition| !env.store.trees().deferred().contains(partition));
     due.sort_by_cached_key(|partition| {
         env.store.partitions().get(*partition).and_then(|state| state.index().earliest_ms())
     });
@@ -211,8 +230,9 @@ fn next_scan(env: &mut Env<'_>, due: &[PartitionId]) -> Option<Scan> {
         let due = due_in(env.cx, env.store, partition);
         let (index, _) = env.store.index_mut(partition)?;
         let keyspace = index.start_scan(due, candidates.into_iter())?;
+        let since = index.clean_up_to;
         env.store.set_scanning(partition, true);
-        Some(Scan { keyspace, partition, after: None })
+        Some(Scan { since, keyspace, partition, after: None })
     })
 }
 
@@ -228,15 +248,15 @@ impl InFlight<Purging> for Purge {
         }
     }
 
-    fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
-        let (Ok(Page { rows, more }), Some(scan)) = (page, &self.scan) else {
+    fn on_page(&mut self, env: &mut Env<'_>, page: Result<ScanPage, StoreError>) {
+        let (Ok(ScanPage { rows, resume_after, .. }), Some(scan)) = (page, &self.scan) else {
             self.result.has_failed = true;
             return self.end(env);
         };
-        let Scan { keyspace, partition, .. } = *scan;
+        let Scan { since, keyspace, partition, .. } = *scan;
         let is_wanted =
             env.cx.view().catalog.by_storage_id(keyspace).is_some() && env.cx.holds(partition);
-        let mut last = rows.last().filter(|_| more && is_wanted).map(|(key, _)| key.clone());
+        let mut last = resume_after.filter(|_| is_wanted);
         let due = due_in(env.cx, env.store, partition);
 
         for (key, record) in rows.into_iter().filter(|_| is_wanted) {
@@ -254,7 +274,7 @@ impl InFlight<Purging> for Purge {
                 break;
             }
         }
-        env.state.scan = last.map(|after| Scan { keyspace, partition, after: Some(after) });
+        env.state.scan = last.map(|after| Scan { since, keyspace, partition, after: Some(after) });
         self.purge_keys(env);
     }
 

@@ -2,7 +2,7 @@
 
 use kvorum_ring::PartitionId;
 
-use crate::NodeId;
+use crate::{NodeId, ShardIndex, StoredKey};
 
 /// A summary of the hints stored for one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,4 +63,38 @@ pub struct PullProgress {
     pub of: u32,
     /// The bytes read and fetched so far. It keeps rising while a rate limit delays the next step.
     pub bytes: u64,
+}
+
+/// A shard's background verification. Each report supersedes the shard's earlier ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VerifyReport {
+    /// The reporting shard.
+    pub shard: ShardIndex,
+    /// Number of partitions that it holds.
+    pub partitions: u32,
+    /// Number of those that await verification now, as all do after a crash.
+    pub due: u32,
+    /// Number of verifications finished since startup.
+    pub verified: u64,
+    /// Bytes read since startup.
+    pub bytes: u64,
+    /// The partition that has gone longest without verification, and since when, in milliseconds
+    /// since the Unix epoch.
+    pub oldest: Option<(PartitionId, u64)>,
+    /// The differences that repair must not resolve; at most 16.
+    pub divergences: Vec<Divergence>,
+}
+
+/// Values below a partition's floor that a peer has, and this node does not. They are not merged,
+/// because they may be deleted ones.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Divergence {
+    /// The replica that has them.
+    pub peer: NodeId,
+    /// Their number.
+    pub keys: u64,
+    /// The first of their keys.
+    pub first: StoredKey,
 }

@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 
 use kvorum_ring::PartitionId;
 
-use super::session::{Purpose, Session};
+use super::exchange::Exchange;
+use super::pull::Reason;
 use super::{Env, Outcome, RETRY_DELAY, Turn};
 use crate::shard::store::Source;
 
@@ -23,14 +24,19 @@ pub(super) struct CheckpointPulls {
 }
 
 /// Starts the session, once this node is ready for it.
-fn session_for(env: &Env<'_>, source: &Source, partition: PartitionId) -> Option<Session> {
-    let (from, schema, purpose) = match source {
-        Source::Checkpoint(pull) => (pull.from, pull.schema, Purpose::Checkpoint),
-        Source::Strong(..) if !env.store.has_trees(env.cx, partition) => return None,
-        Source::Strong(from, pull) => (*from, pull.schema, Purpose::Strong),
+fn session_for(env: &Env<'_>, source: &Source, partition: PartitionId) -> Option<Exchange> {
+    let (from, schema, reason) = match source {
+        Source::Checkpoint(pull) => (pull.from, pull.schema, Reason::Checkpoint),
+        Source::Strong(..) if !env.cx.uses_cursors() && !env.store.has_trees(env.cx, partition) => {
+            return None;
+        }
+        Source::Strong(from, pull) if pull.is_for_checkpoint() => {
+            (*from, pull.schema, Reason::StrongCheckpoint)
+        }
+        Source::Strong(from, pull) => (*from, pull.schema, Reason::CatchUp),
     };
     let is_ready = env.cx.view().catalog.version() >= schema;
-    is_ready.then(|| Session::new(env, from, partition, purpose))
+    is_ready.then(|| Exchange::new(env, from, partition, reason))
 }
 
 #[derive(Debug)]
@@ -38,7 +44,7 @@ struct Job {
     partition: PartitionId,
     pull: Source,
     /// `None` until this node has the catalog that the pull must cover.
-    session: Option<Session>,
+    session: Option<Exchange>,
     not_before: Duration,
     rechecks: u8,
 }
@@ -61,35 +67,39 @@ impl CheckpointPulls {
                 *not_before = now.saturating_add(RETRY_DELAY);
                 continue;
             };
-            if session.start(env) {
-                return Turn::Started;
+            match session.advance(env) {
+                Some(Turn::Started) => return Turn::Started,
+                Some(Turn::Wait(until)) => *not_before = until,
+                None => {
+                    env.store.on_pulled(env.cx, *partition, pull);
+                    self.queue.pop_front();
+                }
             }
-            env.store.on_pulled(env.cx, *partition, pull);
-            self.queue.pop_front();
         }
         Turn::Wait(self.queue.iter().map(|job| job.not_before).min().unwrap_or(Duration::MAX))
     }
 
     /// Handles the result of a step.
-    pub(super) fn done(&mut self, now: Duration, outcome: Outcome) {
+    pub(super) fn done(&mut self, env: &mut Env<'_>, outcome: Outcome) {
         let Some(Job { session: Some(session), not_before, rechecks, .. }) = self.queue.front_mut()
         else {
             return;
         };
-        match outcome {
-            Outcome::Compared(Some(compared)) => {
-                session.compared(compared);
-                if session.can_recheck() && *rechecks < MAX_RECHECKS {
-                    session.recheck();
-                    *rechecks += 1;
-                    *not_before = now.saturating_add(RECHECK_DELAY * u32::from(*rechecks));
-                } else {
-                    *rechecks = 0;
-                }
-            }
-            Outcome::Fetched(Some(fetched)) => session.fetched(fetched),
+        let now = env.cx.now().elapsed;
+        if outcome.bytes().is_none() {
             // Give the other tasks a turn before the retry.
-            _ => *not_before = now.saturating_add(RETRY_DELAY * 5),
+            *not_before = now.saturating_add(RETRY_DELAY * 5);
+        }
+        let is_compared = matches!(outcome, Outcome::Compared(Some(_)));
+        session.done(env, outcome);
+        if is_compared && let Exchange::Session(session) = session {
+            if session.can_recheck() && *rechecks < MAX_RECHECKS {
+                session.recheck();
+                *rechecks += 1;
+                *not_before = now.saturating_add(RECHECK_DELAY * u32::from(*rechecks));
+            } else {
+                *rechecks = 0;
+            }
         }
     }
 }

@@ -9,16 +9,19 @@ use core::time::Duration;
 use kvorum_merkle::{KeyHash, Listing, Part};
 use kvorum_ring::PartitionId;
 
+use super::divergence::FloorCheck;
 use super::session::Purpose;
 use super::{Env, Outcome, Pace};
+use crate::message::repair::Since;
 use crate::shard::context::{Context, NoResponse};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
 use crate::shard::store::overlay::Merged;
 use crate::shard::store::rules::Change;
 use crate::{
-    Body, Digest, GcMutant, KeyRange, KeyspaceId, NodeId, Op, Page, Record, RowVersion, Rows,
-    ShardEffect, StoreError, StoredKey, row_weight,
+    Body, Digest, Divergence, FailureKind, GcMutant, KeyRange, KeyspaceId, NodeId, Op, Record,
+    RepairMutant, RowVersion, Rows, ScanPage, ScanSince, ShardEffect, StoreError, StoredKey,
+    row_weight,
 };
 
 /// Timeout for one fetch.
@@ -53,6 +56,11 @@ pub(crate) struct Fetch {
     settled: Option<Vec<StoredKey>>,
     range: KeyRange,
     wanted: Selection,
+    /// The bound for the source, if this is part of a pull with cursors.
+    since: Option<Since>,
+    /// The local sequence number after which keys are listed.
+    listed_since: u64,
+    floor_check: Option<FloorCheck>,
     /// Whether the previous step found many keys missing.
     is_dense: bool,
     deadline: Duration,
@@ -71,7 +79,7 @@ enum Stage {
 }
 
 /// The result of a fetch.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Fetched {
     /// Bytes read locally plus bytes received.
     pub(super) bytes: u64,
@@ -81,6 +89,7 @@ pub(crate) struct Fetched {
     pub(super) next: Option<StoredKey>,
     /// Whether the local tree now matches the peer's.
     pub(super) is_same: bool,
+    pub(super) divergence: Option<Divergence>,
 }
 
 impl Fetch {
@@ -97,9 +106,8 @@ impl Fetch {
         let deadline = cx.now().elapsed.saturating_add(FETCH_TIMEOUT);
         let stage = Stage::Reading { held: Listing::new(0), read: 0 };
         let wanted = wanted.clone();
-        let is_complete =
-            cx.view().replicas(partition).any(|peer| peer.id == from && peer.is_complete());
-        let is_trusted = is_complete || cx.omits_gc(GcMutant::RepairFromRecovering);
+        let is_trusted =
+            cx.is_complete(partition, from) || cx.omits_gc(GcMutant::RepairFromRecovering);
         let change = match purpose {
             Purpose::Mirror => |record| Change::Mirror(Some(record)),
             Purpose::Routine if !is_trusted => Change::Leftover,
@@ -117,10 +125,24 @@ impl Fetch {
             settled,
             range,
             wanted,
+            since: None,
+            listed_since: 0,
+            floor_check: None,
             is_dense,
             deadline,
             stage,
         }
+    }
+
+    /// Makes the fetch part of a pull with cursors.
+    pub(super) fn bounded(mut self, env: &Env<'_>, since: Since, listed_since: u64) -> Self {
+        self.since = Some(since);
+        if since.sequence > 0 {
+            self.listed_since = listed_since;
+        } else {
+            self.floor_check = FloorCheck::new(env, self.partition, self.from);
+        }
+        self
     }
 
     fn ask(&mut self, env: &mut Env<'_>, up_to: Option<StoredKey>, read: u64, held: Listing) {
@@ -131,8 +153,9 @@ impl Fetch {
         let message = match &self.wanted {
             Selection::Everything => Body::Scan { op, range, limit_bytes, is_streaming: true },
             Selection::Parts(parts) => {
-                let parts = parts.clone();
-                Body::Fetch { op, range, parts, held: Box::new(held), limit_bytes }
+                let parts = parts[..].into();
+                let since = self.since.map(Box::new);
+                Body::Fetch { op, range, parts, held: Box::new(held), since, limit_bytes }
             }
         };
         env.cx.ask(self.from, self.row, self.deadline, message);
@@ -150,7 +173,7 @@ impl Fetch {
             (range.start, range.after_start) = (after.as_bytes().clone(), true);
         }
         let limit_bytes = if self.is_dense { READ_IF_DENSE } else { PAGE_BYTES };
-        cx.emit(ShardEffect::Scan { op, range, limit_bytes, until });
+        cx.emit(ScanSince::new(range, self.listed_since, limit_bytes).effect(op, until));
     }
 
     /// Whether the local tree for the range has this root hash.
@@ -181,9 +204,11 @@ impl Fetch {
         let Stage::Asking { up_to, read } = &mut self.stage else { return };
         let next = next.or_else(|| up_to.take());
         let came: u64 = rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();
+        let rules = env.store.rules(env.cx, self.partition);
+        let divergence = self.floor_check.take().and_then(|check| check.finish(&rules, &rows));
         let mut purged = self.settled.take().unwrap_or_else(|| {
-            let rules = env.store.rules(env.cx, self.partition);
-            rows.retain(|(_, record)| !rules.is_settled_record(record));
+            let merges_all = env.cx.omits_repair(RepairMutant::MergeBelowFloor);
+            rows.retain(|(_, record)| merges_all || !rules.is_settled_record(record));
             Vec::new()
         });
         purged.retain(|key| {
@@ -192,7 +217,7 @@ impl Fetch {
                 && !env.cx.omits_gc(GcMutant::NoMirror)
         });
         let (bytes, count) = (*read + came, rows.len() + purged.len());
-        let fetched = Fetched { bytes, rows: rows.len() as u64, next, is_same: false };
+        let fetched = Fetched { bytes, rows: rows.len() as u64, next, is_same: false, divergence };
         if count == 0 {
             let is_same = self.has_sum(env, sum);
             return self.end(env, Some(Fetched { is_same, ..fetched }));
@@ -216,7 +241,9 @@ impl InFlight<Pace> for Fetch {
                 self.ask(env, None, 0, Listing::new(0));
             }
             _ => {
-                let held = Listing::new(env.cx.draw());
+                let salt = env.cx.draw();
+                let held =
+                    if self.since.is_some() { Listing::wide(salt) } else { Listing::new(salt) };
                 self.stage = Stage::Reading { held, read: 0 };
                 self.read(env.cx, None);
             }
@@ -224,19 +251,21 @@ impl InFlight<Pace> for Fetch {
     }
 
     /// Adds a local page to the listing, and sends the request once the listing is large enough.
-    fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
-        let (Ok(Page { rows, more }), Stage::Reading { held, read }) = (page, &mut self.stage)
-        else {
+    fn on_page(&mut self, env: &mut Env<'_>, page: Result<ScanPage, StoreError>) {
+        let (Ok(page), Stage::Reading { held, read }) = (page, &mut self.stage) else {
             return self.end(env, None);
         };
         let rules = env.store.rules(env.cx, self.partition);
-        for (key, record) in &rows {
-            *read += row_weight(key, record) as u64;
+        *read += page.examined_bytes;
+        for (key, record) in &page.rows {
             let item = env.store.trees().item(key, record);
             if let (Selection::Parts(parts), Some(item)) = (&self.wanted, item)
                 && !is_in(parts, item.key())
             {
                 continue;
+            }
+            if let Some(check) = &mut self.floor_check {
+                check.add_own(key, record);
             }
             match &mut self.settled {
                 Some(settled) if rules.has_settled_version(record) => {
@@ -246,7 +275,7 @@ impl InFlight<Pace> for Fetch {
             }
         }
         let keys = held.len() + self.settled.as_ref().map_or(0, Vec::len);
-        let up_to = rows.last().map(|(key, _)| key.clone()).filter(|_| more);
+        let up_to = page.resume_after;
         // At a low rate, a large read would cause a long pause.
         let rate = env.cx.limits().repair_rate.unwrap_or(u64::MAX);
         let max_read = MAX_READ_BYTES.min(rate.saturating_mul(4));
@@ -291,7 +320,13 @@ impl InFlight<Pace> for Fetch {
     }
 
     /// Fails the step, which is retried later.
-    fn on_no_response(&mut self, env: &mut Env<'_>, _: NodeId, _: NoResponse) {
+    fn on_no_response(&mut self, env: &mut Env<'_>, _: NodeId, why: NoResponse) {
+        if self.since.is_some()
+            && matches!(why, NoResponse::Rejected(error) if error.kind == FailureKind::Invalid)
+        {
+            env.raise(Outcome::TargetLost);
+            return env.cx.end();
+        }
         self.end(env, None);
     }
 
@@ -302,10 +337,14 @@ impl InFlight<Pace> for Fetch {
         if result.is_err() {
             self.end(env, None);
         } else if *rows == 0 {
-            let (next, sum) = (fetched.next.take(), *sum);
-            let Fetched { bytes, rows, .. } = *fetched;
+            let fetched = core::mem::take(fetched);
+            let sum = *sum;
+            if self.since.is_some() {
+                // So that later listings can start after these records.
+                env.cx.emit(ShardEffect::ReadSequence { op: self.op });
+            }
             let is_same = self.has_sum(env, sum);
-            self.end(env, Some(Fetched { bytes, rows, next, is_same }));
+            self.end(env, Some(Fetched { is_same, ..fetched }));
         }
     }
 

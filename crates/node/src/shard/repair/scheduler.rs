@@ -3,6 +3,9 @@
 //!
 //! Replicas differ briefly while writes are in flight. Differences are therefore rechecked a few
 //! seconds later, and fetched only if they persist.
+//!
+//! With cursors, `refresh` replaces the sessions. The trees, the state of the peers and the reports
+//! remain here.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -148,6 +151,40 @@ impl Scheduler {
         self.first.insert((node, partition));
     }
 
+    /// Hands the scheduled pairs over to pulls with cursors.
+    pub(super) fn take_wanted(&mut self) -> impl Iterator<Item = (PartitionId, NodeId)> + use<> {
+        self.session = None;
+        self.later.clear();
+        self.first.clear();
+        let wanted = core::mem::take(&mut self.wanted).into_iter();
+        wanted.flat_map(|(node, partitions)| partitions.into_iter().map(move |id| (id, node)))
+    }
+
+    pub(super) fn is_resyncing(&self, pair: (PartitionId, NodeId)) -> bool {
+        self.resyncing.contains(&pair)
+    }
+
+    pub(super) fn can_ask(&self, now: Duration, node: NodeId) -> bool {
+        self.live.contains_key(&node) && self.avoided.get(&node).is_none_or(|(at, _)| *at <= now)
+    }
+
+    /// Backs off from a node after a failed step, or ends that.
+    pub(super) fn set_failed(&mut self, now: Duration, node: NodeId, has_failed: bool) {
+        let before = self.avoided.remove(&node);
+        if has_failed {
+            let pause = before.map_or(MIN_BACKOFF, |(_, pause)| MAX_BACKOFF.min(pause * 2));
+            self.avoided.insert(node, (now.saturating_add(pause), pause));
+        }
+    }
+
+    /// Records whether this node has all of a peer's writes.
+    pub(super) fn set_in_sync(&mut self, cx: &Context, pair: (PartitionId, NodeId), has_all: bool) {
+        if let Some(agreement) = self.agreements.get_mut(&pair) {
+            agreement.seen_ms = cx.now().unix_ms;
+            agreement.since_ms = has_all.then(|| agreement.since_ms.unwrap_or(agreement.seen_ms));
+        }
+    }
+
     /// The next wake-up. `step` is when the next step may start, unless one is in progress.
     pub(super) fn next_timeout(&self, step: Option<Duration>) -> Option<Duration> {
         let report_at = self.report_pending.then(|| self.reported.0.saturating_add(RETRY_DELAY));
@@ -164,6 +201,9 @@ impl Scheduler {
         if let Some(tree) = env.store.trees_mut().next_unread(now, None) {
             env.spawn(Sweep::new(tree));
             return Turn::Started;
+        }
+        if env.cx.uses_cursors() {
+            return Turn::Wait(Duration::MAX);
         }
         loop {
             // Either node may have stopped being a replica, in which case the session can never
@@ -251,12 +291,7 @@ impl Scheduler {
         let repeats = self.repeats.remove(&pair).unwrap_or(0);
         match session.standing() {
             Finding::Same => self.agree(env.cx, session.node, session.partition),
-            Finding::InSync => {
-                if let Some(agreement) = self.agreements.get_mut(&pair) {
-                    agreement.seen_ms = env.cx.now().unix_ms;
-                    agreement.since_ms.get_or_insert(agreement.seen_ms);
-                }
-            }
+            Finding::InSync => self.set_in_sync(env.cx, pair, true),
             Finding::Lacking if !env.cx.view().is_up(session.node) => {
                 self.want(session.node, session.partition);
             }
@@ -307,21 +342,17 @@ impl Scheduler {
             Outcome::Fetched(Some(fetched)) => {
                 if let Some((session, _)) = &mut self.session {
                     let pair = (session.partition, session.node);
-                    if fetched.rows > 0
-                        && let Some(agreement) = self.agreements.get_mut(&pair)
-                    {
-                        agreement.since_ms = None;
-                        agreement.seen_ms = cx.now().unix_ms;
-                    }
+                    let has_rows = fetched.rows > 0;
                     session.fetched(fetched);
+                    if has_rows {
+                        self.set_in_sync(cx, pair, false);
+                    }
                 }
             }
             // Back off from this node, and retry later.
             Outcome::Compared(None) | Outcome::Fetched(None) => {
                 if let Some((session, _)) = self.session.take() {
-                    let before = self.avoided.get(&session.node).map(|(_, pause)| *pause * 2);
-                    let pause = before.unwrap_or(MIN_BACKOFF).min(MAX_BACKOFF);
-                    self.avoided.insert(session.node, (now.saturating_add(pause), pause));
+                    self.set_failed(now, session.node, true);
                     self.want(session.node, session.partition);
                 }
             }
@@ -329,8 +360,13 @@ impl Scheduler {
         }
     }
 
-    /// Reports progress if it has changed. `done` has the totals.
-    pub(super) fn report(&mut self, env: &mut Env<'_>, done: RepairProgress) {
+    /// Reports progress if it has changed. `done` has the totals, and `pulls` are pending too.
+    pub(super) fn report(
+        &mut self,
+        env: &mut Env<'_>,
+        done: RepairProgress,
+        pulls: impl Iterator<Item = (PartitionId, NodeId)>,
+    ) {
         if env.cx.limits().repair_every.is_none() {
             return;
         }
@@ -352,7 +388,8 @@ impl Scheduler {
             |node: &NodeId| self.live.contains_key(node) && !is_given_up(node) && !is_blocked;
         let wanted = self.wanted.iter().filter(|(node, _)| is_waited_for(node));
         let wanted: usize = wanted.map(|(_, partitions)| partitions.len()).sum();
-        let under_way = self.later.len() + usize::from(self.session.is_some());
+        let pulls = pulls.filter(|pair| is_waited_for(&pair.1) && !self.is_resyncing(*pair));
+        let under_way = pulls.count() + self.later.len() + usize::from(self.session.is_some());
         let waiting = if is_blocked { 0 } else { wanted + under_way };
         let (trees, tree_bytes) = env.store.trees().count();
         let progress = RepairProgress { waiting: waiting as u64, trees, tree_bytes, ..done };

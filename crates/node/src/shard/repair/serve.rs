@@ -5,14 +5,16 @@ use core::time::Duration;
 use kvorum_merkle::{Held, Listing, Part};
 
 use super::fetch::is_in;
+use super::targets::cap;
+use crate::message::repair::Since;
 use crate::shard::context::{Context, Requester};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
 use crate::shard::replica::{Env, NO_REPLICA, Serving};
 use crate::shard::store::StoreEvent;
 use crate::{
-    Body, Digest, FailureKind, HINTS_KEYSPACE, KeyRange, Op, Page, Record, Rows, ShardEffect,
-    StoreError, StoredKey, row_weight,
+    Body, Digest, FailureKind, HINTS_KEYSPACE, KeyRange, Op, Record, RepairMutant, Rows, ScanPage,
+    ScanSince, StoreError, StoredKey, row_weight,
 };
 
 /// Maximum bytes read for one response.
@@ -27,6 +29,7 @@ pub(crate) struct ReplicaFetch {
     parts: Vec<Part>,
     /// The peer's keys and versions.
     held: Listing,
+    since: Since,
     limit_bytes: u64,
     until: Duration,
     /// After this time, respond with the entries found so far.
@@ -43,7 +46,7 @@ impl ReplicaFetch {
     pub(crate) fn new(
         requester: Requester,
         range: KeyRange,
-        (mut parts, held): (Vec<Part>, Listing),
+        (mut parts, held, since): (Vec<Part>, Listing, Since),
         limit_bytes: u32,
         until: Duration,
     ) -> Self {
@@ -54,6 +57,7 @@ impl ReplicaFetch {
             range,
             parts,
             held,
+            since,
             limit_bytes: limit_bytes.clamp(1, PAGE_BYTES).into(),
             until,
             half_time: Duration::MAX,
@@ -66,10 +70,10 @@ impl ReplicaFetch {
     }
 
     fn read(&self, cx: &mut Context) {
-        let (op, range, until) = (self.op, self.range.clone(), self.until);
         // If the peer is missing many keys, the first page fills the response.
         let limit_bytes = if self.read == 0 { self.limit_bytes as u32 } else { PAGE_BYTES };
-        cx.emit(ShardEffect::Scan { op, range, limit_bytes, until });
+        let since = if cx.uses_cursors() { self.since.sequence } else { 0 };
+        cx.emit(ScanSince::new(self.range.clone(), since, limit_bytes).effect(self.op, self.until));
     }
 
     /// Whether the peer is missing this version of the key.
@@ -98,7 +102,14 @@ impl InFlight<Serving> for ReplicaFetch {
             env.cx.reject_request(self.requester, FailureKind::Rejected, why);
             return env.cx.end();
         }
-        if env.store.all_is_durable(op) {
+        if self.since.target.is_some_and(|target| cap(env.cx, target) < target.sequence)
+            && !env.cx.omits_repair(RepairMutant::TargetNotChecked)
+        {
+            let why = "has lost writes since the pull began; start it again";
+            env.cx.reject_request(self.requester, FailureKind::Invalid, why);
+            return env.cx.end();
+        }
+        if env.cx.omits_repair(RepairMutant::FetchWithoutWait) || env.store.all_is_durable(op) {
             self.read(env.cx);
         }
     }
@@ -113,8 +124,8 @@ impl InFlight<Serving> for ReplicaFetch {
         }
     }
 
-    fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
-        let Page { rows, more } = match page {
+    fn on_page(&mut self, env: &mut Env<'_>, page: Result<ScanPage, StoreError>) {
+        let ScanPage { rows, resume_after: mut last, examined_bytes } = match page {
             Ok(page) => page,
             Err(StoreError::TooLate) => return env.cx.end(),
             Err(error) => {
@@ -122,12 +133,10 @@ impl InFlight<Serving> for ReplicaFetch {
                 return env.cx.end();
             }
         };
-        let mut last = rows.last().map(|(key, _)| key.clone()).filter(|_| more);
+        self.read += examined_bytes;
         for (key, record) in rows {
-            let bytes = row_weight(&key, &record) as u64;
-            self.read += bytes;
             if self.is_lacking(env, &key, &record) {
-                self.found_bytes += bytes;
+                self.found_bytes += row_weight(&key, &record) as u64;
                 self.found.push((key.clone(), record));
                 if self.found_bytes >= self.limit_bytes {
                     last = Some(key);
@@ -143,9 +152,12 @@ impl InFlight<Serving> for ReplicaFetch {
             (self.range.start, self.range.after_start) = (last.as_bytes().clone(), true);
             return self.read(env.cx);
         }
-        // The peer's listing covers the whole range, so unmatched keys are missing here.
+        // If the scan has skipped nothing, the unmatched keys of the listing are missing here.
         let is_behind = self.is_behind || last.is_none() && self.shared < self.held.len();
-        if let (Some((_, partition)), true) = (self.range.place(), is_behind) {
+        if is_behind
+            && self.since.sequence == 0
+            && let Some((_, partition)) = self.range.place()
+        {
             env.store.raise(env.cx, StoreEvent::Differs(self.requester.shard.node, partition));
         }
         let (rows, op) = (core::mem::take(&mut self.found), self.requester.op);

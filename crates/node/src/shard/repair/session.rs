@@ -41,7 +41,7 @@ pub(super) struct Session {
 /// Why a session runs. All but a routine one are *thorough*: they repeat until no difference can
 /// have been missed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(crate) enum Purpose {
     /// Anti-entropy, which fetches once.
     Routine,
     Checkpoint,

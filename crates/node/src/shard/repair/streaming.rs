@@ -8,17 +8,18 @@
 //! already have been queried.
 //!
 //! **Method.** This node takes over the checkpoint marks of the complete sources. The partition's
-//! Merkle trees are built, if enabled, and compared with each source's.
-//! The differences are fetched, or all data if the source has no trees. A failed step resumes later
-//! from the same position. After a restart, the unfinished partitions start over.
+//! Merkle trees are built, if enabled, and compared with each source's. The differences are
+//! fetched, or all data if the source has no trees. A failed step resumes later from the same
+//! position. After a restart, a pull resumes from its saved position, and a session starts over.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
 use kvorum_ring::PartitionId;
 
+use super::exchange::Exchange;
 use super::meter::Meter;
-use super::session::{Purpose, Session};
+use super::pull::Reason;
 use super::source_marks::SourceMarks;
 use super::sweep::Sweep;
 use super::{Env, Outcome, RETRY_DELAY, Turn};
@@ -51,7 +52,7 @@ struct PartitionSync {
     /// Whether the checkpoint marks of the sources have been taken over.
     has_marks: bool,
     /// The remaining sessions, one per source; `None` until the partition is first processed.
-    sessions: Option<VecDeque<Session>>,
+    sessions: Option<VecDeque<Exchange>>,
 }
 
 #[derive(Debug)]
@@ -112,7 +113,15 @@ impl Streaming {
     fn session(&mut self, env: &mut Env<'_>, mut sync: PartitionSync) -> Option<Turn> {
         let (partition, row) = (sync.partition, sync.row);
         let unread = env.store.trees_mut().next_unread(env.cx.now().elapsed, Some(partition));
-        if let Some(tree) = unread.filter(|_| env.store.trees().are_kept()) {
+        let resumable = env.store.cursors().resumable(partition);
+        // With the tree that the first source has outgrown, any difference would be everywhere.
+        let next = sync.sessions.as_ref().and_then(VecDeque::front);
+        let is_between = matches!(next, Some(Exchange::Pull(pull)) if pull.awaits_target());
+        let outgrown = env.store.trees().outdated().find(|name| is_between && name.1 == partition);
+        if let Some(tree) = unread.or(outgrown)
+            && env.store.trees().are_kept()
+            && resumable.is_none()
+        {
             env.spawn(Sweep::new(tree));
             self.queue.push_front(sync);
             return Some(Turn::Started);
@@ -131,14 +140,20 @@ impl Streaming {
             self.filled.push(Filled { partition, row, settles_at: env.store.log().appended() });
             return None;
         }
-        if let Some(up) = sessions.iter().position(|session| env.cx.view().is_up(session.node)) {
+        // All sources are needed anyway, and another one would start from the first key.
+        let begun = sessions
+            .front()
+            .filter(|first| matches!(first, Exchange::Pull(pull) if pull.is_catching_up()));
+        let pinned = resumable.or(begun.map(Exchange::node));
+        let is_usable = |node| env.cx.view().is_up(node) && pinned.is_none_or(|id| id == node);
+        if let Some(up) = sessions.iter().position(|session| is_usable(session.node())) {
             sessions.swap(0, up);
-            let has_started = sessions[0].start(env);
-            if !has_started {
+            let turn = sessions[0].advance(env);
+            if turn.is_none() {
                 sessions.pop_front(); // This source has nothing more to fetch.
             }
             self.queue.push_front(sync);
-            return has_started.then_some(Turn::Started);
+            return turn;
         }
         self.postpone(env.cx, sync)
     }
@@ -163,38 +178,23 @@ impl Streaming {
     }
 
     /// Handles the result of a step.
-    pub(super) fn done(&mut self, outcome: Outcome) {
-        let sessions = self.queue.front_mut().and_then(|sync| sync.sessions.as_mut());
-        let session = sessions.and_then(VecDeque::front_mut);
+    pub(super) fn done(&mut self, env: &mut Env<'_>, outcome: Outcome) {
+        let Some(sync) = self.queue.front_mut() else { return };
+        let has_failed = outcome.bytes().is_none();
         match outcome {
-            Outcome::Compared(Some(compared)) => {
-                self.postponed = 0;
-                if let Some(session) = session {
-                    session.compared(compared);
+            Outcome::MarksTaken(is_taken) => sync.has_marks = is_taken,
+            Outcome::Swept(_) => {}
+            outcome => {
+                if !has_failed {
+                    self.postponed = 0;
                 }
-            }
-            Outcome::Fetched(Some(fetched)) => {
-                self.postponed = 0;
-                if let Some(session) = session {
-                    session.fetched(fetched);
+                if let Some(session) = sync.sessions.as_mut().and_then(VecDeque::front_mut) {
+                    session.done(env, outcome);
                 }
-            }
-            Outcome::MarksTaken(true) => {
-                self.queue.front_mut().into_iter().for_each(|sync| sync.has_marks = true);
-            }
-            Outcome::Swept(Some(_))
-            | Outcome::Pull(..)
-            | Outcome::Cleared(_)
-            | Outcome::Wanted(..)
-            | Outcome::Agreed(..) => {}
-            // Other partitions may be able to make progress.
-            Outcome::Compared(None)
-            | Outcome::Fetched(None)
-            | Outcome::Swept(None)
-            | Outcome::MarksTaken(false) => {
-                self.queue.rotate_left(usize::from(!self.queue.is_empty()));
             }
         }
+        // Other partitions may be able to make progress.
+        self.queue.rotate_left(has_failed.into());
     }
 
     /// Reports progress periodically, because reports may be lost.
@@ -216,14 +216,14 @@ impl Streaming {
 }
 
 /// One session over all keyspaces for each other replica of the partition.
-fn sessions(env: &Env<'_>, partition: PartitionId) -> VecDeque<Session> {
+fn sessions(env: &Env<'_>, partition: PartitionId) -> VecDeque<Exchange> {
     let is_other = |replica: &Replica| replica.id != env.cx.me().node && !replica.removed;
     let others = env.cx.view().replicas(partition).filter(is_other);
     let rules = env.store.rules(env.cx, partition);
     let session = |source: Replica| {
         let mirrors = rules.is_incomplete && rules.has_floor() && source.is_complete();
-        let purpose = if mirrors { Purpose::Mirror } else { Purpose::Streaming };
-        Session::new(env, source.id, partition, purpose)
+        let reason = if mirrors { Reason::Mirror } else { Reason::Stream };
+        Exchange::new(env, source.id, partition, reason)
     };
     let limit = if env.cx.omits(StrongMutant::FillFromOne) { 1 } else { usize::MAX };
     others.take(limit).map(session).collect()

@@ -7,7 +7,7 @@ use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::trees::TreeName;
-use crate::{KeyRange, Op, Page, ShardEffect, StoreError, row_weight};
+use crate::{KeyRange, Op, ScanPage, ScanSince, StoreError};
 
 /// Delay before retrying a failed read.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -17,6 +17,7 @@ pub(crate) struct Sweep {
     op: Op,
     tree: TreeName,
     stage: Stage,
+    verifies: bool,
 }
 
 #[derive(Debug, PartialEq)]
@@ -28,7 +29,12 @@ enum Stage {
 
 impl Sweep {
     pub(super) fn new(tree: TreeName) -> Self {
-        Self { op: Op::UNNAMED, tree, stage: Stage::Searching }
+        Self { op: Op::UNNAMED, tree, stage: Stage::Searching, verifies: false }
+    }
+
+    /// A sweep that bypasses the caches, and passes garbage to the index.
+    pub(super) fn verifying(tree: TreeName) -> Self {
+        Self { verifies: true, ..Self::new(tree) }
     }
 
     /// Waits for earlier appends to become durable before reading, because the tree tracks only
@@ -48,7 +54,8 @@ impl Sweep {
             let after = env.store.trees_mut().read_after(self.tree).map(|key| key.key());
             (KeyRange::of_partition(keyspace, partition, &[], after.as_deref()), PAGE_BYTES)
         };
-        env.cx.emit(ShardEffect::Scan { op, range, limit_bytes, until: Duration::MAX });
+        let verify = self.verifies && self.stage == Stage::Reading;
+        env.cx.emit(ScanSince { range, since: 0, limit_bytes, verify }.effect(op, Duration::MAX));
     }
 
     /// Reads the next page of the partition.
@@ -84,7 +91,7 @@ impl InFlight<Pace> for Sweep {
         }
     }
 
-    fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
+    fn on_page(&mut self, env: &mut Env<'_>, page: Result<ScanPage, StoreError>) {
         let Ok(page) = page else {
             let retry_at = env.cx.now().elapsed.saturating_add(RETRY_DELAY);
             env.store.trees_mut().give_up(self.tree, retry_at);
@@ -99,7 +106,13 @@ impl InFlight<Pace> for Sweep {
         }
         let durable = env.store.log().durable();
         env.store.trees_mut().read(self.tree, &page, durable);
-        let bytes = page.rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();
-        self.end(env, Some(bytes));
+        for (key, record) in page.rows.iter().filter(|_| self.verifies) {
+            if let Some(garbage) = env.store.garbage_in(env.cx, Some(record))
+                && let Some((index, limit_bytes)) = env.store.index_mut(key.partition())
+            {
+                index.refill(key, garbage, limit_bytes);
+            }
+        }
+        self.end(env, Some(page.examined_bytes));
     }
 }

@@ -6,6 +6,7 @@ use kvorum_ring::PartitionId;
 use super::log::AfterDurable;
 use super::marks::State;
 use super::{Source, Store, StoreEvent};
+use crate::message::repair::TreeNeed;
 use crate::shard::context::Context;
 use crate::{Body, GcMutant, NodeId};
 
@@ -32,6 +33,7 @@ impl Store {
         partition: PartitionId,
         message: Message,
     ) {
+        self.trees.want(partition, TreeNeed::Soon);
         if cx.peers_in(partition).any(|peer| peer.id == from && peer.is_complete())
             && self.partitions.get(partition).is_some_and(State::is_complete)
             && self.has_trees(cx, partition)

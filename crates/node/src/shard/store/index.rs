@@ -4,6 +4,8 @@
 //! earliest purge time in each keyspace. A scan finds them at that time, and refills the list. A
 //! partition is therefore scanned at most once for each list of purged keys.
 
+mod saved;
+
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,6 +62,10 @@ pub(crate) struct Index {
     keyspaces: BTreeMap<KeyspaceId, Tally>,
     /// Whether the partition may hold garbage in any keyspace that the index does not know of.
     is_unknown: bool,
+    /// Whether verification is passing all garbage to it, in place of a scan.
+    is_refilling: bool,
+    /// No entry up to this sequence number has garbage, so scans skip those.
+    pub(crate) clean_up_to: u64,
 }
 
 #[derive(Debug, Default)]
@@ -123,6 +129,37 @@ impl Index {
         Self { is_unknown: true, ..Self::default() }
     }
 
+    pub(crate) fn is_unknown(&self) -> bool {
+        self.is_unknown || self.is_refilling
+    }
+
+    /// Lets verification replace the scan, if one is needed.
+    pub(crate) fn start_refill(&mut self) {
+        if self.is_unknown {
+            *self = Self { is_refilling: true, ..Self::default() };
+        }
+    }
+
+    pub(crate) fn end_refill(&mut self, is_complete: bool) {
+        if core::mem::take(&mut self.is_refilling) && !is_complete {
+            *self = Self::unknown();
+        }
+    }
+
+    /// Takes garbage that verification has read. So an error in the index only delays a purge.
+    pub(crate) fn refill(&mut self, key: &StoredKey, garbage: Garbage, limit_bytes: usize) {
+        if self.is_refilling {
+            self.count(key.keyspace(), garbage);
+        }
+        self.clean_up_to = 0;
+        self.list(key, garbage, limit_bytes);
+    }
+
+    /// Puts back a key whose purge has not finished.
+    pub(crate) fn put_back(&mut self, key: &StoredKey) {
+        self.purges.insert(key, 0, usize::MAX);
+    }
+
     pub(crate) fn add(&mut self, key: &StoredKey, garbage: Garbage, limit_bytes: usize) {
         self.count(key.keyspace(), garbage);
         self.list(key, garbage, limit_bytes);
@@ -167,7 +204,7 @@ impl Index {
 
     /// The lowest floor that makes garbage due; 0 if a scan has to find it.
     pub(crate) fn needed_floor_ms(&self) -> Option<u64> {
-        if self.is_unknown { Some(0) } else { self.purges.earliest_ms() }
+        if self.is_unknown() { Some(0) } else { self.purges.earliest_ms() }
     }
 
     /// The same, or the earliest expiry of a strong value.

@@ -3,6 +3,8 @@
 
 pub(crate) mod format;
 
+use std::collections::BTreeMap;
+
 use kvorum_checkpoint::{self as checkpoint, Marks};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
@@ -15,7 +17,7 @@ use super::write::Before;
 use super::{Store, StoreEvent};
 use crate::shard::context::Context;
 use crate::shard::context::clock::Minted;
-use crate::{HINTS_KEYSPACE, Mode, NodeId, Record, RowVersion, StoredKey, View};
+use crate::{HINTS_KEYSPACE, Mode, NodeId, Record, RepairMutant, RowVersion, StoredKey, View};
 use format::{StoredMarks, marks_key, marks_record, parse_marks};
 
 /// The indexes of a shard get one part in this many of the memory for Merkle trees, on top of it.
@@ -30,6 +32,8 @@ pub(crate) struct Partitions {
     is_loading: bool,
     /// The size limit of each partition's index.
     index_bytes: usize,
+    /// The indexes from a clean stop, until the marks are loaded.
+    pub(super) restored: BTreeMap<PartitionId, (RowVersion, Index)>,
 }
 
 #[derive(Debug)]
@@ -58,6 +62,12 @@ impl Partitions {
         self.states.get_mut(usize::from(partition.0))?.as_deref_mut()
     }
 
+    pub(super) fn index_to_save(&self, partition: PartitionId) -> Option<&Index> {
+        let loaded = self.get(partition).map(State::index);
+        let index = loaded.or_else(|| self.restored.get(&partition).map(|(_, index)| index));
+        index.filter(|index| !index.is_unknown())
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = (PartitionId, &State)> {
         let states = (0..=u16::MAX).map(PartitionId).zip(&self.states);
         states.filter_map(|(partition, state)| Some((partition, state.as_deref()?)))
@@ -77,6 +87,13 @@ impl State {
         self.is_complete
     }
 
+    /// Whether garbage below the floor may still be stored.
+    pub(crate) fn is_purging(&self) -> bool {
+        let is_due =
+            self.index.needed_floor_ms().is_some_and(|at| at <= self.replica.marks().floor);
+        self.is_complete && (is_due || self.is_scanning)
+    }
+
     fn may_have_garbage(&self) -> bool {
         self.is_scanning || self.index.earliest_ms().is_some()
     }
@@ -88,11 +105,14 @@ fn is_complete(view: &View, partition: PartitionId) -> bool {
 
 impl Store {
     /// Applies a new view. A replica set change ends the partition's checkpoints.
-    pub(crate) fn adopt_view(&mut self, cx: &Context) {
+    pub(crate) fn adopt_view(&mut self, cx: &mut Context) {
+        // A recovery of the cluster state could bring back their version, but not their data.
+        for partition in self.cursors.adopt(cx) {
+            self.save_cursors(cx, partition);
+        }
         let view = cx.view();
-        let partitions = view.layout.iter().flat_map(|layout| layout.partitions().iter());
-        let held = partitions.filter(|id| cx.owns(*id) && view.holds(*id)).count();
-        let index_bytes = cx.limits().tree_bytes / INDEX_DIVISOR / held.max(1);
+        self.partitions.restored.retain(|partition, (row, _)| view.row_version(*partition) == *row);
+        let index_bytes = cx.limits().tree_bytes / INDEX_DIVISOR / cx.held().count().max(1);
         self.partitions.index_bytes = index_bytes.max(MIN_INDEX_BYTES);
         for (partition, state) in (0..=u16::MAX).map(PartitionId).zip(&mut self.partitions.states) {
             let Some(state) = state else { continue };
@@ -130,20 +150,31 @@ impl Store {
             return;
         }
         let stored = record.and_then(parse_marks);
-        let StoredMarks { marks, strong, .. } = stored.unwrap_or_default();
+        let StoredMarks { marks, strong, resynced_at, .. } = stored.unwrap_or_default();
         let stored_flag = stored.map(|stored| stored.may_have_garbage);
         self.raise(cx, StoreEvent::MarksLoaded(partition));
-        let register = kvorum_register::Replica::new(group(cx.view(), partition), strong);
+        let mut register = kvorum_register::Replica::new(group(cx.view(), partition), strong);
+        let row = cx.view().row_version(partition);
+        // Without the floors, deleted values could enter a range that has been mirrored.
+        let is_resynced =
+            resynced_at == Some(row) && !cx.omits_repair(RepairMutant::ResumeWithoutFloor);
+        if is_resynced {
+            register.resync(strong, &mut Vec::new());
+        }
         let is_complete = is_complete(cx.view(), partition);
-        let is_clean = is_complete && stored_flag == Some(false);
+        let index = match self.partitions.restored.remove(&partition) {
+            Some((_, index)) if is_complete => index,
+            _ if is_complete && stored_flag == Some(false) => Index::default(),
+            _ => Index::unknown(),
+        };
         let state = State {
             replica: checkpoint::Replica::new(marks),
             register: register.mutated(cx.mutants().strong),
-            row: cx.view().row_version(partition),
+            row,
             is_complete,
-            is_resynced: false,
+            is_resynced,
             stored_flag,
-            index: if is_clean { Index::default() } else { Index::unknown() },
+            index,
             is_scanning: false,
         };
         let at = usize::from(partition.0);
@@ -154,14 +185,9 @@ impl Store {
 
     /// Loads the marks of all partitions that this shard replicates, one after the other.
     pub(crate) fn load_all_marks(&mut self, cx: &mut Context) {
-        let partitions = cx.view().layout.iter().flat_map(|layout| layout.partitions().iter());
-        let is_missing = |id: &PartitionId| {
-            cx.owns(*id)
-                && self.needs_marks(cx, *id)
-                && cx.holds(*id)
-                && !self.partitions.is_loading
-        };
-        let left: Vec<PartitionId> = partitions.filter(is_missing).collect();
+        let is_missing =
+            |id: &PartitionId| self.needs_marks(cx, *id) && !self.partitions.is_loading;
+        let left: Vec<PartitionId> = cx.held().filter(is_missing).collect();
         if !left.is_empty() {
             self.partitions.is_loading = true;
             self.raise(cx, StoreEvent::LoadMarks(left));
@@ -340,8 +366,14 @@ impl Store {
         has_data: bool,
     ) {
         let Some(state) = self.partitions.get_mut(partition) else { return };
-        if !state.may_have_garbage() && state.stored_flag.unwrap_or(has_data) {
+        let is_clean = !state.may_have_garbage();
+        if is_clean {
             state.index = Index::default();
+        }
+        if is_clean || cx.omits_repair(RepairMutant::GarbageBoundRaised) {
+            state.index.clean_up_to = self.changes.sequence();
+        }
+        if is_clean && state.stored_flag.unwrap_or(has_data) {
             self.save_marks(cx, partition, false);
         }
     }
@@ -357,7 +389,10 @@ impl Store {
             self.register(partition).map(kvorum_register::Replica::marks).unwrap_or_default();
         let Some(state) = self.partitions.get_mut(partition) else { return };
         state.stored_flag = Some(may_have_garbage);
-        let stored = StoredMarks { marks: state.replica.marks(), may_have_garbage, strong };
+        let resynced_at =
+            (state.is_resynced && !state.is_complete && cx.uses_cursors()).then_some(state.row);
+        let stored =
+            StoredMarks { marks: state.replica.marks(), may_have_garbage, resynced_at, strong };
         let record = marks_record(stored, self.log.appended());
         self.append(cx, &marks_key(partition), Before::default(), &record, AfterDurable::Nothing);
     }

@@ -1,23 +1,25 @@
 //! Merkle trees over this node's data, for comparison with other replicas (`kvorum-merkle`). There
 //! is one per keyspace and partition.
 //!
-//! A tree is updated on every append. Data from an earlier process is scanned once, page by page,
-//! while writes continue; until then the tree is unavailable. Trees are not persisted, so they work
-//! with every engine.
+//! A tree is updated on every append. Unless a clean stop has saved it, the data of an earlier
+//! process is scanned once, page by page, while writes continue. Until then there is no tree.
 //!
 //! Only the dots of a record's versions are hashed. Other differences between replicas that are in
 //! sync, such as expired values that one has already removed, are ignored.
 
+mod deferred;
 mod overwrites;
+mod saved;
 mod slots;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use kvorum_merkle::{Item, KeyHash, MAX_LEVEL, Secret, Tree};
+use kvorum_merkle::{Item, KeyHash, MAX_LEVEL, Part, Secret, Tree};
 use kvorum_ring::PartitionId;
 
-use crate::{KeyspaceId, LogSeq, Page, Record, StoredKey, View};
+use crate::{KeyspaceId, LogSeq, Record, ScanPage, StoredKey, View};
+use deferred::Deferred;
 use overwrites::Overwrites;
 use slots::{Slot, Slots};
 
@@ -49,6 +51,7 @@ pub(crate) struct Trees {
     unread_from: Option<TreeName>,
     /// Trees whose data could not be read, with the time of the next attempt.
     unreadable: BTreeMap<TreeName, Duration>,
+    deferred: Deferred,
     overwrites: Overwrites,
     /// Trees that have outgrown their buckets, or contain a replaced record that could not be read.
     outdated: BTreeSet<TreeName>,
@@ -87,6 +90,7 @@ impl Trees {
             searched: None,
             unread_from: None,
             unreadable: BTreeMap::new(),
+            deferred: Deferred::default(),
             overwrites: Overwrites::default(),
             outdated: BTreeSet::new(),
             bytes: 0,
@@ -154,13 +158,27 @@ impl Trees {
 
     /// The tree, if it is complete.
     pub(crate) fn tree(&self, (keyspace, partition): TreeName) -> Option<&Tree> {
-        let slots = self.slots.get(&keyspace)?;
-        let index = self.index(partition);
+        self.tree_in(self.slots.get(&keyspace)?, self.index(partition))
+    }
+
+    fn tree_in<'a>(&'a self, slots: &'a Slots, index: usize) -> Option<&'a Tree> {
         match slots.get(index) {
             Some(Slot::Complete(tree)) => Some(tree),
             Some(Slot::Unfinished(_)) => None,
             None => slots.is_empty(index).then_some(&self.empty),
         }
+    }
+
+    /// A partition's trees, by keyspace.
+    pub(crate) fn of(&self, partition: PartitionId) -> impl Iterator<Item = Option<&Tree>> {
+        let index = self.index(partition);
+        self.slots.values().map(move |slots| self.tree_in(slots, index))
+    }
+
+    /// The sum over all trees of a partition, if they are complete.
+    pub(crate) fn sum(&self, partition: PartitionId) -> Option<u64> {
+        self.secret.as_ref()?;
+        self.of(partition).try_fold(0, |sum, tree| Some(sum ^ tree?.sum(Part::WHOLE)?))
     }
 
     /// The tree item for a key at the version in `record`.
@@ -220,13 +238,12 @@ impl Trees {
         let Some(item) = item else { return };
         let was_empty = tree.heap_bytes() == 0;
         tree.insert(item);
-        let level = tree.level();
-        let keys = tree.len();
+        let needs_buckets = is_outgrown(tree) && tree.level() < finest;
         let bytes = tree.heap_bytes();
         if was_empty {
             self.bytes += bytes;
         }
-        if keys > (16 * BUCKET_KEYS) << (2 * level) && level < finest {
+        if needs_buckets {
             self.outdated.insert(name);
         }
         if self.bytes > self.limit_bytes {
@@ -246,7 +263,9 @@ impl Trees {
             entry.remove();
         }
         let is_unread = |slots: &Slots, name: TreeName| {
-            !slots.is_known(self.index(name.1)) && !self.unreadable.contains_key(&name)
+            !slots.is_known(self.index(name.1))
+                && !self.is_unreadable(name)
+                && !self.deferred.contains(name)
         };
         if let Some(partition) = of {
             let mut slots = self.slots.iter();
@@ -267,7 +286,16 @@ impl Trees {
             }
             self.unread_from = None;
         }
-        self.outdated.first().copied()
+        self.outdated().next()
+    }
+
+    /// The trees that should be built again.
+    pub(crate) fn outdated(&self) -> impl Iterator<Item = TreeName> {
+        self.outdated.iter().copied().filter(|name| !self.deferred.contains(*name))
+    }
+
+    pub(crate) fn is_unreadable(&self, name: TreeName) -> bool {
+        self.unreadable.contains_key(&name)
     }
 
     /// Starts a search for data in the keyspace if the tree's state is unknown, because many
@@ -319,11 +347,15 @@ impl Trees {
 
     /// Discards a tree whose data cannot be read, and retries at `again`.
     pub(crate) fn give_up(&mut self, name: TreeName, again: Duration) {
+        self.discard(name);
+        self.unreadable.insert(name, again);
+    }
+
+    pub(crate) fn discard(&mut self, name: TreeName) {
         self.overwrites.discard(|other| other == name);
         let index = self.index(name.1);
         if let Some(slots) = self.slots.get_mut(&name.0) {
             slots.forget(index);
-            self.unreadable.insert(name, again);
         }
     }
 
@@ -336,7 +368,7 @@ impl Trees {
     }
 
     /// Adds the next page to a tree. Appends up to `durable` were durable when it was read.
-    pub(crate) fn read(&mut self, name: TreeName, page: &Page, durable: LogSeq) {
+    pub(crate) fn read(&mut self, name: TreeName, page: &ScanPage, durable: LogSeq) {
         page.rows.iter().for_each(|(key, record)| self.overwrites.note(key, record));
         let rows: Vec<_> = page
             .rows
@@ -344,7 +376,7 @@ impl Trees {
             .filter_map(|(key, record)| Some((key, self.item(key, record)?)))
             .collect();
         let Some(Slot::Unfinished(reading)) = self.slot(name) else { return };
-        let last = page.rows.last().map(|(key, _)| key).filter(|_| page.more);
+        let last = page.resume_after.as_ref();
         for (key, item) in rows {
             if let Some(item) = reading.recent.remove(key).map_or(Some(item), |(_, newer)| newer) {
                 reading.tree.insert(item);
@@ -406,4 +438,8 @@ impl Trees {
 /// The level for a tree with this many keys.
 fn level_for(keys: u64) -> u8 {
     (0..MAX_LEVEL).find(|level| keys <= BUCKET_KEYS << (2 * level)).unwrap_or(MAX_LEVEL)
+}
+
+fn is_outgrown(tree: &Tree) -> bool {
+    tree.len() > (16 * BUCKET_KEYS) << (2 * tree.level())
 }

@@ -13,7 +13,8 @@ use super::{Newest, Store, StoreEvent};
 use crate::shard::context::Context;
 use crate::strong::StrongMutant;
 use crate::{
-    FailureKind, GcMutant, HINTS_KEYSPACE, Op, Record, ShardEffect, StoreError, StoredKey,
+    FailureKind, GcMutant, HINTS_KEYSPACE, Op, Record, RepairMutant, ShardEffect, StoreError,
+    StoredKey,
 };
 
 /// The reason why a write from a closed period is rejected.
@@ -48,6 +49,9 @@ impl Store {
         }
         let seq = self.log.append(key.as_bytes().len() + record.as_bytes().len(), then);
         self.trees.appended(key, before.tree, Some(record), seq);
+        if cx.options().openings.is_some() {
+            self.changes.appended(key, seq);
+        }
         self.versions.appended(key, Some(record));
         self.overlay.appended(key.clone(), Some(record.clone()), seq);
         cx.emit(ShardEffect::Append { seq, key: key.clone(), record: record.clone() });
@@ -171,6 +175,10 @@ impl Store {
         if is_accept && cx.omits(StrongMutant::LateCopies) {
             rules.strong_floor = Ballot::ZERO;
         }
+        let is_pull = matches!(change, Change::Pull(_));
+        if is_pull && cx.omits_repair(RepairMutant::MergeBelowFloor) {
+            rules = Rules::default();
+        }
         let is_purge = matches!(change, Change::Purge);
         let is_mirror = matches!(change, Change::Mirror(_));
         // A batch's response lists only the writes that have lost.
@@ -190,7 +198,7 @@ impl Store {
         }
         let then =
             then.when_durable(merged.as_ref().map(Record::dot).filter(|dot| Some(*dot) > written));
-        if merged == newest {
+        if merged == newest && !(is_pull && cx.omits_repair(RepairMutant::AppendUnchanged)) {
             return match durable_at {
                 // The proposal may have raised the promise.
                 _ if is_accept => self.when_all_is_durable(cx, then),

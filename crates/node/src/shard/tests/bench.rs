@@ -145,6 +145,7 @@ impl Bench {
                 ShardEffect::Report(report) => self.reports.push(report),
                 ShardEffect::GcReport(report) => self.gc_report = Some(report),
                 ShardEffect::DeleteRanges(delete) => self.range_delete = Some(delete),
+                other => unreachable!("{other:?} needs openings"),
             }
         }
     }

@@ -29,6 +29,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
     let figures = Figures::default();
     let (publisher, snapshot) = watch::channel(Snapshot {
         gc: None,
+        verification: Arc::default(),
         problems: Arc::default(),
         cluster: None,
         duplicate_of: None,

@@ -21,6 +21,8 @@ fn every_default_is_allowed_and_the_table_agrees_with_the_constants() {
     let hints = crate::config::default_hints();
     assert_eq!((config.hint_bytes, config.hint_age), (hints.bytes, hints.max_age));
     assert_eq!(Settings::default().validate().unwrap().gc_grace, crate::config::DEFAULT_GC_GRACE);
+    assert_eq!(Settings::default().validate().unwrap().verify, VerifySettings::default());
+    assert_eq!(with("verify-rate", "0").validate().unwrap().verify.bytes_per_second, 0);
     let allowed = |key: &str| setting(key).allowed;
     assert!(allowed("weight").ends_with(&format!(" {MAX_WEIGHT}")));
     assert!(allowed("memory").contains(&format!(" {}MiB,", MIN_MEMORY >> 20)));
@@ -54,6 +56,8 @@ fn invalid_values_are_rejected_with_the_allowed_values() {
         ("memory", &["0", "512", "67108863", "a lot"]),
         ("hint-bytes", &["", "much"]),
         ("gc-grace", &["", "10", "0s", "9s", "366d"]),
+        ("verify-rate", &["", "4", "1023", "off"]),
+        ("verify-interval", &["", "7", "0s", "366d"]),
         ("hint-age", &["", "3", "long"]),
         ("slow-request", &["", "100", "never"]),
         ("shards", &["0", "257"]),

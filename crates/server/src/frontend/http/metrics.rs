@@ -8,6 +8,7 @@ mod process;
 mod redis;
 mod requests;
 mod tls;
+mod verify;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -202,6 +203,7 @@ impl Sources {
         let snapshot = self.snapshot.borrow().clone();
         figures.extend(cluster::figures(&snapshot));
         figures.extend(cluster::backup_age(&snapshot.view, self.clock.now().unix_ms));
+        figures.extend(verify::figures(&snapshot, self.clock.now().unix_ms));
         figures.extend(process::figures());
         figures.extend(self.repair(&control));
         figures.extend(self.membership(&control));

@@ -1,8 +1,8 @@
 //! The log messages of the control plane.
 
 use kvorum_gossip::State;
-use kvorum_node::View;
 use kvorum_node::control::{DoubtEnd, Note};
+use kvorum_node::{Divergence, View};
 
 use crate::storage::data_loss;
 
@@ -16,6 +16,22 @@ pub(super) fn disk_stalls(previous: &View, view: &View) {
             tracing::info!(member, "member's disk works again");
         }
     }
+}
+
+/// Only the log names a key, because the status is open to users who may not read it.
+pub(super) fn divergence(view: &View, found: &Divergence) {
+    let Some(keyspace) = view.catalog.by_storage_id(found.first.keyspace()) else { return };
+    let key = found.first.key();
+    tracing::warn!(
+        keyspace = &*keyspace.name,
+        partition = found.first.partition().0,
+        peer = %view.name_of(found.peer),
+        keys = found.keys,
+        first_key = %key.escape_ascii(),
+        "replicas have diverged: the peer has old values that this node lacks, and repair does not \
+         copy them, because they may be deleted ones; write or delete those keys again, or restart \
+         the replica that is wrong with an empty --data-dir"
+    );
 }
 
 pub(super) fn log(note: &Note) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kvorum_node::control::{
     ChangeError, ChangeOutcome, ClusterStatus, Figures, Health, LayoutRequest, MemberEvent,
-    Problem, ProblemKind, Proposal, Status,
+    Problem, ProblemKind, Proposal, Status, VerifyStatus,
 };
 use kvorum_node::{
     Address, Agreement, Cluster, GcStatus, HintQueue, Layout, NodeId, RepairProgress, Secret, View,
@@ -91,6 +91,8 @@ pub(crate) struct Snapshot {
     pub(crate) figures: Figures,
     /// Refreshed every few seconds, and for each [`ControlEvent::Status`].
     pub(crate) gc: Option<GcStatus>,
+    /// Refreshed with `gc`.
+    pub(crate) verification: Arc<VerifyStatus>,
     /// The cluster state, once this node has one.
     pub(crate) cluster: Option<Arc<Cluster>>,
     /// See [`kvorum_node::Control::duplicate_of`].
@@ -123,6 +125,7 @@ impl Snapshot {
             figures,
             in_step,
             gc: None,
+            verification: Arc::default(),
             problems: Arc::default(),
             cluster: None,
             duplicate_of: None,

@@ -43,6 +43,14 @@ impl Overwrites {
         *bound = record.time().max(*bound);
     }
 
+    pub(super) fn highest(&self) -> Timestamp {
+        self.bounds.iter().copied().fold(Timestamp::MIN, Ord::max)
+    }
+
+    pub(super) fn set_all(&mut self, bound: Timestamp) {
+        self.bounds = vec![bound; BOUNDS];
+    }
+
     pub(super) fn discard(&mut self, is_discarded: impl Fn(TreeName) -> bool) {
         for name in self.reads.values_mut() {
             name.take_if(|name| is_discarded(*name));
@@ -58,6 +66,11 @@ impl Trees {
         let Overwrites { bounds, ids_until_ms, .. } = &self.overwrites;
         let ids_until_ms = ids_until_ms.get(&key.keyspace()).copied().unwrap_or(0);
         bounds.get(index(key)).copied().max(Some(Timestamp::from_parts(ids_until_ms, u16::MAX)))
+    }
+
+    /// The trees that still contain a replaced record.
+    pub(crate) fn awaiting_loads(&self) -> impl Iterator<Item = TreeName> {
+        self.overwrites.reads.values().flatten().copied()
     }
 
     /// Notes that the record which `op` reads has been replaced, as if it were absent.

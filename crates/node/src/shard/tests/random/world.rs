@@ -153,6 +153,7 @@ impl World {
                 }
                 ShardEffect::Report(_) | ShardEffect::GcReport(_) => {}
                 ShardEffect::DeleteRanges(_) => unreachable!("range deletes are off"),
+                other => unreachable!("{other:?} needs openings"),
             }
         }
     }

@@ -137,7 +137,7 @@ fn a_returning_partition_starts_without_a_tree() {
     assert!(trees.search(tree) && trees.found(tree, None), "it is empty");
     trees.adopt(&view, vec![]);
     assert!(trees.begin(tree));
-    trees.read(tree, &Page { rows: rows(9), more: false }, LogSeq(0));
+    trees.read(tree, &crate::ScanPage::of(Page { rows: rows(9), more: false }), LogSeq(0));
     trees.adopt(&view, vec![partition]);
     assert!(trees.tree(tree).is_none(), "the scanned data may have been erased");
 }
@@ -161,7 +161,7 @@ fn known_differences_are_compared_first() {
         for (node, message) in bench.sent() {
             if let Body::Compare { op, partition, .. } = message {
                 compared.push((node, partition.0));
-                bench.peer(node, Body::CompareReply { op, answers: Vec::new() });
+                bench.peer(node, Body::CompareReply { op, answers: Vec::new(), details: None });
             }
         }
         bench.wait(ms(1000));
@@ -380,7 +380,7 @@ fn an_empty_response_ends_a_comparison() {
         for (node, message) in bench.sent() {
             if let Body::Compare { op, .. } = message {
                 asked += 1;
-                bench.peer(node, Body::CompareReply { op, answers: Vec::new() });
+                bench.peer(node, Body::CompareReply { op, answers: Vec::new(), details: None });
             }
         }
     }

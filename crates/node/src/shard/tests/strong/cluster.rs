@@ -224,6 +224,7 @@ impl Cluster {
                 }
                 ShardEffect::Report(_) | ShardEffect::GcReport(_) => {}
                 ShardEffect::DeleteRanges(_) => unreachable!("range deletes are off"),
+                other => unreachable!("{other:?} needs openings"),
             }
         }
     }

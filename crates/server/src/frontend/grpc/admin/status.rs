@@ -1,6 +1,6 @@
 //! The status and membership events in protobuf.
 
-use kvorum_node::control::{MemberChange, MemberEvent};
+use kvorum_node::control::{MemberChange, MemberEvent, MemberStatus};
 use kvorum_node::{GcHoldup, GcStatus};
 use kvorum_ring::PartitionId;
 use kvorum_wire::internal::v1;
@@ -13,6 +13,18 @@ use crate::runtime::control_loop::Snapshot;
 
 pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse {
     let StatusReport { status, snapshot, unix_ms, redis } = report;
+    let progress_of = |member: &MemberStatus| {
+        let progress = snapshot.verification.members.get(&member.id)?;
+        Some(v1::VerifyProgress {
+            node: member.name.clone(),
+            partitions: progress.partitions,
+            due: progress.due,
+            oldest_partition: progress.oldest.map(|(partition, _)| partition.0.into()),
+            oldest_age_ms: progress.oldest.map(|(_, since_ms)| unix_ms.saturating_sub(since_ms)),
+            diverged_keys: progress.diverged_keys,
+        })
+    };
+    let verification = status.members.iter().filter_map(progress_of).collect();
     let members = status.members.into_iter().map(|member| v1::Member {
         name: member.name,
         id: member.id.to_string(),
@@ -61,6 +73,7 @@ pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse
         gc: gc.map(|gc| gc_to_wire(&gc, unix_ms)),
         redis: redis.as_deref().map(redis_to_wire),
         last_backup: view.catalog.last_backup().map(|it| with_age(it, unix_ms)),
+        verification,
     }
 }
 

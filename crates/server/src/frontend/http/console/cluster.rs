@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::control::{ClusterStatus, Health, MemberStatus};
+use kvorum_node::control::{ClusterStatus, Health, MemberStatus, VerifyProgress};
 use kvorum_node::{BackupRecord, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceMode, View};
 use kvorum_quorum::Level;
 use serde_json::{Value, json};
@@ -76,9 +76,12 @@ async fn overview(
     let node = admin.node_name();
     let document = render(move || {
         let StatusReport { status, snapshot, unix_ms, redis } = report;
-        let members = status.members.iter().map(|it| {
-            let id = it.id.to_string();
-            member(it, &cluster, stats.members.iter().find(|it| it.member.id == id), scheme)
+        let members = status.members.iter().map(|listed| {
+            let id = listed.id.to_string();
+            let stats = stats.members.iter().find(|stats| stats.member.id == id);
+            let progress = snapshot.verification.members.get(&listed.id);
+            let progress = progress.map(|progress| verification(progress, unix_ms));
+            member(listed, &cluster, stats, progress, scheme)
         });
         json!({
             "now_ms": unix_ms,
@@ -128,6 +131,16 @@ fn last_backup(backup: &BackupRecord, now_ms: u64) -> Value {
     })
 }
 
+fn verification(progress: &VerifyProgress, now_ms: u64) -> Value {
+    json!({
+        "partitions": progress.partitions,
+        "due": progress.due,
+        "oldest_partition": progress.oldest.map(|(partition, _)| partition.0),
+        "oldest_age_ms": progress.oldest.map(|(_, since_ms)| now_ms.saturating_sub(since_ms)),
+        "diverged_keys": progress.diverged_keys,
+    })
+}
+
 fn verdict(health: &Health) -> Value {
     let problems = health.problems.iter();
     let problems = problems
@@ -144,6 +157,7 @@ fn member(
     member: &MemberStatus,
     cluster: &ClusterStatus,
     stats: Option<&MemberStats>,
+    verification: Option<Value>,
     scheme: &str,
 ) -> Value {
     let state = member.state.to_string();
@@ -173,6 +187,7 @@ fn member(
         "bytes": has_reported.then_some(member.bytes),
         "heartbeat_age_ms": member.heartbeat_age.and_then(|it| u64::try_from(it.as_millis()).ok()),
         "recovering": member.in_doubt.then_some(recovery),
+        "verification": verification,
         "disk_low": member.disk_low,
         "store_failed": member.store_failed,
         "clock_wrong": member.clock_wrong,

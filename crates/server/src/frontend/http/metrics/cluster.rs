@@ -9,7 +9,7 @@ use crate::engine::{Figure, Unit};
 use crate::runtime::control_loop::Snapshot;
 
 /// These have a series even while there is no such problem.
-const PROBLEMS: [ProblemKind; 15] = [
+const PROBLEMS: [ProblemKind; 16] = [
     ProblemKind::NodeDown,
     ProblemKind::StoreFailed,
     ProblemKind::Recovering,
@@ -25,6 +25,7 @@ const PROBLEMS: [ProblemKind; 15] = [
     ProblemKind::DiskStalled,
     ProblemKind::ClocksDisagree,
     ProblemKind::NoQuorum,
+    ProblemKind::Diverged,
 ];
 
 pub(super) fn figures(Snapshot { view, ready, problems, .. }: &Snapshot) -> Vec<Figure> {

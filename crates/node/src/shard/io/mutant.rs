@@ -1,0 +1,56 @@
+//! Deliberate bugs in repair, for simulations.
+
+/// A rule of repair that a simulation switches off, to prove that it notices.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RepairMutant {
+    /// A source serves a fetch before its earlier appends are durable.
+    FetchWithoutWait,
+    /// A checkpoint or a leader is content with an earlier pull.
+    OldTargetConfirms,
+    /// A source forgets that its keyspaces were written before it started.
+    IdleAfterStart,
+    /// A cursor moves to a target that was taken after the pull.
+    TargetAtEnd,
+    /// A pull does not wait for the source's catalog.
+    OldCatalog,
+    /// A pull of the strong keyspaces moves the cursor.
+    LeaderMovesCursor,
+    /// Only two bits of a partition's sums are compared.
+    ShortHashes,
+    /// A pulled record is appended although it changes nothing.
+    AppendUnchanged,
+    /// A cursor moves when its pull begins.
+    CursorBeforeRecords,
+    /// A fetch that fails is not repeated.
+    SkipFailedPage,
+    /// A source need only be complete when the pull ends.
+    CompleteAtEnd,
+    /// A cursor holds beyond the end of its opening.
+    NoCap,
+    /// A cursor holds although the source does not know its opening.
+    TrustUnknownOpening,
+    /// A pull continues although its source has lost the target.
+    TargetNotChecked,
+    /// A cursor holds under a later replica set version.
+    CursorOutlivesVersion,
+    /// A stream resumes under a later replica set version.
+    PositionOutlivesVersion,
+    /// A stream starts from the cursor.
+    StreamSinceCursor,
+    /// A resumed stream moves its cursor to a new target.
+    ResumeWithNewTarget,
+    /// A replica that streams forgets its floor when it restarts.
+    ResumeWithoutFloor,
+    /// The cursor of a partition without writes does not move.
+    IdleCursorsStale,
+    /// Trees are neither rebuilt after a crash nor verified.
+    NeverRebuild,
+    /// A difference that persists is fetched only since the cursor.
+    VerifyFromCursor,
+    /// A pulled value below the floor is merged.
+    MergeBelowFloor,
+    /// Scans for garbage skip entries that have some.
+    GarbageBoundRaised,
+}

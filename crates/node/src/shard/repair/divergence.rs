@@ -1,0 +1,49 @@
+//! Finds values below the floor that a peer has and this replica does not. Complete replicas agree
+//! there, so one of them has lost a value or a delete unnoticed.
+
+use kvorum_ring::PartitionId;
+
+use super::Env;
+use crate::shard::store::rules::Rules;
+use crate::{Divergence, NodeId, Record, Rows, StoredKey};
+
+/// Accompanies one fetch from zero, whose source sends only the records that differ.
+#[derive(Debug)]
+pub(super) struct FloorCheck {
+    peer: NodeId,
+    rules: Rules,
+    /// The local keys that may differ, in order: they have changed since, or have garbage.
+    excused: Vec<StoredKey>,
+}
+
+impl FloorCheck {
+    pub(super) fn new(env: &Env<'_>, partition: PartitionId, peer: NodeId) -> Option<Self> {
+        let rules = env.store.rules(env.cx, partition);
+        let applies =
+            rules.has_floor() && !rules.is_incomplete && env.cx.is_complete(partition, peer);
+        applies.then(|| Self { peer, rules, excused: Vec::new() })
+    }
+
+    pub(super) fn add_own(&mut self, key: &StoredKey, record: &Record) {
+        if !self.is_settled_value(record) {
+            self.excused.push(key.detached());
+        }
+    }
+
+    pub(super) fn finish(self, now: &Rules, sent: &Rows) -> Option<Divergence> {
+        // A key may have been deleted and purged meanwhile.
+        if now.marks != self.rules.marks || now.strong_floor != self.rules.strong_floor {
+            return None;
+        }
+        let mut keys = sent.iter().filter(|(key, record)| {
+            self.is_settled_value(record) && self.excused.binary_search(key).is_err()
+        });
+        let first = keys.next()?.0.detached();
+        Some(Divergence { peer: self.peer, keys: 1 + keys.count() as u64, first })
+    }
+
+    fn is_settled_value(&self, record: &Record) -> bool {
+        self.rules.is_settled_record(record)
+            && record.versions().all(|version| version.is_live(self.rules.marks.floor))
+    }
+}

@@ -1,0 +1,60 @@
+//! The kinds of pulls, and how they differ.
+
+use crate::message::repair::TreeNeed;
+use crate::shard::repair::session::Purpose;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reason {
+    /// Anti-entropy.
+    Refresh,
+    /// An operator has asked for a repair, or a difference does not go away.
+    Audit,
+    /// The trees have been rebuilt from the disk. Whatever still differs is fetched from zero.
+    Verify,
+    Checkpoint,
+    StrongCheckpoint,
+    /// A new leader.
+    CatchUp,
+    Stream,
+    /// A stream that also makes the settled versions exactly those of the source.
+    Mirror,
+}
+
+impl Reason {
+    /// How the fetched records are merged.
+    pub(crate) fn purpose(self) -> Purpose {
+        match self {
+            Self::Refresh | Self::Audit | Self::Verify => Purpose::Routine,
+            Self::Checkpoint => Purpose::Checkpoint,
+            Self::StrongCheckpoint | Self::CatchUp => Purpose::Strong,
+            Self::Stream => Purpose::Streaming,
+            Self::Mirror => Purpose::Mirror,
+        }
+    }
+
+    pub(super) fn is_stream(self) -> bool {
+        matches!(self, Self::Stream | Self::Mirror)
+    }
+
+    /// Whether the pull waits for the trees of both sides. A purge cannot be undone, so a
+    /// checkpoint never rests on a cursor alone.
+    pub(super) fn tree_need(self, has_cursor: bool) -> TreeNeed {
+        match self {
+            Self::Stream | Self::Mirror => TreeNeed::No,
+            _ if !has_cursor => TreeNeed::Now,
+            Self::Refresh | Self::CatchUp => TreeNeed::No,
+            Self::Verify | Self::Checkpoint | Self::StrongCheckpoint => TreeNeed::Soon,
+            Self::Audit => TreeNeed::Now,
+        }
+    }
+
+    /// The delays after which a difference is compared again before it is fetched, because it may
+    /// be a write in flight. A small stream has read its `keys` sooner.
+    pub(super) fn rechecks_ms(self, keys: u64) -> &'static [u64] {
+        match self {
+            Self::Refresh => &[100, 900, 2000],
+            Self::Stream | Self::Mirror if keys < 1 << 14 => &[],
+            _ => &[100, 200, 300],
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The last write to each keyspace of each partition, so that pulls can skip the idle ones.
+
+use std::collections::BTreeMap;
+
+use kvorum_ring::PartitionId;
+
+use crate::{Catalog, HINTS_KEYSPACE, KeyspaceId, LogSeq, StoredKey};
+
+#[derive(Debug, Default)]
+pub(crate) struct Changes {
+    /// The store's sequence number when it was last read.
+    sequence: u64,
+    /// By partition. It covers only this process's writes.
+    written: Vec<BTreeMap<KeyspaceId, Written>>,
+}
+
+/// A shard does not learn which sequence numbers the store gives to its appends.
+#[derive(Clone, Copy, Debug)]
+enum Written {
+    Appended(LogSeq),
+    AtMost(u64),
+}
+
+impl Changes {
+    pub(super) fn sequence(&self) -> u64 {
+        self.sequence
+    }
+
+    pub(crate) fn set_sequence(&mut self, sequence: u64) {
+        self.sequence = self.sequence.max(sequence);
+    }
+
+    pub(super) fn appended(&mut self, key: &StoredKey, seq: LogSeq) {
+        if key.keyspace() != HINTS_KEYSPACE {
+            self.of(key.partition()).insert(key.keyspace(), Written::Appended(seq));
+        }
+    }
+
+    /// The keyspaces that may have been written after `since`. The appends up to `durable` were
+    /// durable before the sequence number was read.
+    pub(crate) fn since(
+        &mut self,
+        catalog: &Catalog,
+        partition: PartitionId,
+        since: u64,
+        durable: LogSeq,
+    ) -> Vec<KeyspaceId> {
+        let sequence = self.sequence;
+        let mut changed = Vec::new();
+        self.of(partition).retain(|keyspace, written| {
+            if matches!(*written, Written::Appended(seq) if seq <= durable) {
+                *written = Written::AtMost(sequence);
+            }
+            if !matches!(*written, Written::AtMost(last) if last <= since) {
+                changed.push(*keyspace);
+            }
+            !catalog.is_retired(*keyspace)
+        });
+        changed
+    }
+
+    fn of(&mut self, partition: PartitionId) -> &mut BTreeMap<KeyspaceId, Written> {
+        let at = usize::from(partition.0);
+        if self.written.len() <= at {
+            self.written.resize_with(at + 1, BTreeMap::new);
+        }
+        &mut self.written[at]
+    }
+}

@@ -1,0 +1,37 @@
+//! The metrics of this node's background verification.
+
+use crate::engine::{Figure, Unit};
+use crate::runtime::control_loop::Snapshot;
+
+pub(super) fn figures(Snapshot { view, verification, .. }: &Snapshot, now_ms: u64) -> Vec<Figure> {
+    let own = verification.members.get(&view.me).copied().unwrap_or_default();
+    vec![
+        Figure::gauge(
+            "kvorum_verify_partitions_due",
+            "Number of this node's partitions that await background verification",
+            own.due.into(),
+        ),
+        Figure::counter(
+            "kvorum_verify_partitions",
+            "Partitions that background verification has finished",
+            verification.verified,
+        ),
+        Figure::counter(
+            "kvorum_verify",
+            "Size of the entries that background verification has read",
+            verification.bytes,
+        )
+        .with_unit(Unit::Bytes),
+        Figure::gauge(
+            "kvorum_verify_oldest_age",
+            "The longest time for which one of this node's partitions has not been verified",
+            own.oldest.map_or(0, |(_, since_ms)| now_ms.saturating_sub(since_ms) / 1000),
+        )
+        .with_unit(Unit::Seconds),
+        Figure::gauge(
+            "kvorum_verify_diverged_keys",
+            "Number of keys for which other replicas have values that repair may not copy",
+            own.diverged_keys,
+        ),
+    ]
+}

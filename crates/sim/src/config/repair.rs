@@ -1,0 +1,48 @@
+//! The settings of repair with cursors, scaled to stores of some tens of kilobytes.
+
+use core::time::Duration;
+
+use crate::config::sabotage::IoSabotage;
+use crate::random::Random;
+use crate::simulation::Simulation;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RepairConfig {
+    pub(crate) verify_rate: u64,
+    pub(crate) verify_interval: Duration,
+    pub(crate) resume_bytes: u64,
+    /// The store ends the pages of `ScanSince` here, so that writes fall between them.
+    pub(crate) page_bytes: u32,
+    /// The share of killed processes that stop cleanly instead.
+    pub(crate) clean_stops_permille: u16,
+}
+
+impl RepairConfig {
+    /// Scripts and directed scenarios rely on their timing, and on what a crash loses.
+    const DIRECTED: Self = Self {
+        verify_rate: 4 << 20,
+        verify_interval: Duration::from_secs(7 * 24 * 3600),
+        resume_bytes: 1,
+        page_bytes: u32::MAX,
+        clean_stops_permille: 0,
+    };
+
+    pub(crate) fn draw(simulation: &Simulation, random: &mut Random) -> Self {
+        if simulation.strong.is_some_and(|strong| strong.script.is_some())
+            || simulation.gc.and_then(|gc| gc.scenario).is_some_and(|scenario| !scenario.is_mixed())
+        {
+            return Self::DIRECTED;
+        }
+        // Verification would stand in for anti-entropy, and correct the trees of that sabotage.
+        let verifies =
+            simulation.config.repairs && simulation.io_sabotage != Some(IoSabotage::SnapshotsFaked);
+        let interval = random.millis(5_000, 40_000);
+        Self {
+            verify_rate: [0, 4 << 10, 4 << 10, 8 << 10, 32 << 10, 4 << 20][random.index(6)],
+            verify_interval: if verifies { interval } else { Self::DIRECTED.verify_interval },
+            resume_bytes: [1, 8 << 10][random.index(2)],
+            page_bytes: [1 << 10, 8 << 10, u32::MAX][random.index(3)],
+            clean_stops_permille: 500,
+        }
+    }
+}
