@@ -28,8 +28,8 @@
 //! If any frame after the bad one claims that it was durable, an acknowledged write is corrupt and
 //! recovery fails. Otherwise the bad frame and all later ones are discarded. The segment header
 //! makes the same claim, but it only counts once the segment has a frame. A cleanly closed log ends
-//! with an empty frame, which exists only to carry this claim. If the claims are lost with the
-//! tail, only `db/watermark` reveals it.
+//! with an empty frame, which carries this claim and spares recovery the search for later frames.
+//! If the claims are lost with the tail, only `db/watermark` reveals it.
 //!
 //! **Rotation.** A new segment is in use as soon as its header and name are durable, even if the
 //! previous segment is not synced. The next sync covers the previous segment first, unless its

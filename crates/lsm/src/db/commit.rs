@@ -267,8 +267,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Returns the initial size and growth step of a WAL segment. Recovery reads each segment to
-    /// its end, so segments should not be much larger than necessary.
+    /// Returns the initial size and growth step of a WAL segment. After a crash, recovery reads
+    /// each to its end, so segments should not be much larger than necessary.
     pub(crate) fn segment_preallocation(options: &Options) -> u64 {
         (options.memtable_bytes as u64).min(MAX_PREALLOCATION)
     }

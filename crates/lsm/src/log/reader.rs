@@ -76,6 +76,7 @@ pub(crate) fn recover(
     let (mut at, mut next) = (HEADER as u64, header.first);
     let mut claimed = header.synced_upto;
     let mut synced_bytes = 0;
+    let mut is_sealed = false;
     while let Some(frame) = window.frame(at, number)? {
         if frame.first != next {
             return Err(window
@@ -101,12 +102,14 @@ pub(crate) fn recover(
                 )
             },
         )?;
-        if frame.count > 0 {
+        is_sealed = frame.count == 0;
+        if !is_sealed {
             each(frame.first, batch)?;
         }
         (at, next, claimed) = (at + frame_len(frame), frame.next(), frame.synced_upto);
     }
-    let remains = window.remains(at, next, number)?;
+    // Nothing is written after the empty frame of a clean close, so the rest need not be read.
+    let remains = if is_sealed { Remains::default() } else { window.remains(at, next, number)? };
     if remains.durable {
         return Err(
             window.corruption(at, "a frame is corrupt although a later frame marks it as durable")
@@ -201,6 +204,7 @@ fn frame_len(frame: FrameHeader) -> u64 {
 }
 
 /// The data after the last complete frame.
+#[derive(Default)]
 struct Remains {
     /// Whether a later frame claims that the next operation was durable.
     durable: bool,
@@ -296,7 +300,7 @@ impl<'a> Window<'a> {
     /// followed.
     fn remains(&mut self, from: u64, next: Sequence, number: u64) -> Result<Remains> {
         let len = self.len;
-        let mut remains = Remains { durable: false, upto: None };
+        let mut remains = Remains::default();
         self.search(from, number, |at, frame| {
             // The skipped operations must fit in the bytes in between. This rejects data that only
             // looks like a frame.

@@ -216,6 +216,24 @@ fn a_flushed_segment_is_never_synced() {
     assert!(disk.recorded_calls().iter().filter(again).count() >= 2, "segments are recycled");
 }
 
+#[test]
+fn a_cleanly_closed_segment_is_not_searched_for_a_torn_tail() {
+    let disk = SimDisk::new(1);
+    let large = || options().memtable_bytes(8 << 20);
+    let reopen = || Db::open_on(disk.clone(), DIR, large(), Runner::Manual).unwrap();
+    for number in 0..2 {
+        let db = reopen();
+        put(&db, number, 1, Durability::Never);
+        db.close().unwrap();
+    }
+    disk.record_calls();
+    assert_eq!(everything(&reopen()).unwrap(), puts(2));
+    let calls = disk.recorded_calls();
+    let reads = calls.iter().filter(|call| call.operation == Operation::Read && is_log(&call.path));
+    let bytes: u64 = reads.map(|call| call.len).sum();
+    assert!((1..2 << 20).contains(&bytes), "{bytes} bytes were read from two segments of 8 MiB");
+}
+
 fn is_log(path: &Path) -> bool {
     path.extension().is_some_and(|kind| kind == "log")
 }

@@ -43,14 +43,6 @@ fn read_bytes(cluster: &Cluster) -> u64 {
     cluster.nodes.iter().filter_map(|node| Some(node.process.as_ref()?.read_bytes())).sum()
 }
 
-/// The size of n3's newest log. A start reads all of it, including the preallocated space.
-fn log_bytes(cluster: &Cluster) -> u64 {
-    let files = fs::read_dir(cluster.node("n3").data().join("lsm")).unwrap();
-    let paths = files.map(|entry| entry.unwrap().path());
-    let newest = paths.filter(|path| path.extension() == Some("log".as_ref())).max();
-    newest.unwrap().metadata().unwrap().len()
-}
-
 #[track_caller]
 fn assert_little_read_since(cluster: &Cluster, before: u64) {
     let read = read_bytes(cluster).saturating_sub(before);
@@ -89,15 +81,13 @@ fn wait_until_due(cluster: &Cluster, due: f64) {
 fn a_clean_restart_and_an_outage_read_far_less_than_the_data() {
     let mut cluster = loaded_cluster();
     cluster.node_mut("n3").stop();
-    let first_log_bytes = log_bytes(&cluster);
-    let before = read_bytes(&cluster) + first_log_bytes;
+    let before = read_bytes(&cluster);
     cluster.node_mut("n3").restart();
     repair(&cluster);
     assert_little_read_since(&cluster, before);
 
     cluster.node_mut("n3").stop();
-    // The first log has not been flushed, so it is replayed again.
-    let before = read_bytes(&cluster) + first_log_bytes + log_bytes(&cluster);
+    let before = read_bytes(&cluster);
     write(&cluster, "missed");
     cluster.node_mut("n3").restart();
     wait_until_caught_up(&cluster);
