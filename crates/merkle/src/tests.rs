@@ -336,3 +336,42 @@ fn no_key_collapses_its_digest() {
         assert_ne!(digest(b"12345678abcdefgh"), digest(b"abcdefgh12345678"), "{name}");
     }
 }
+
+#[test]
+fn an_exact_comparison_finds_a_difference_although_all_fingerprints_collide() {
+    let mine = tree(4, &Set::from([(1, 1), (2, 1)]));
+    let theirs = tree(4, &Set::from([(1, 1), (2, 2)]));
+    let mut comparison = Comparison::new(Direction::Pull, [((), Part::WHOLE)]).exact();
+    let mut found = Vec::new();
+    while let Some(step) = comparison.next(|()| Some(&mine), 1, 0) {
+        if let Step::Ask(questions) = &step {
+            assert!(matches!(questions[0].mine, Mine::Sum(_)));
+            let mut answers = answer(questions, 0, |()| Some(&theirs));
+            if let Answer::Checks(checks) = &mut answers[0] {
+                *checks = mine.checks(questions[0].part, 2, 0).unwrap();
+            }
+            comparison.answered(&answers, |()| Some(&mine));
+        } else {
+            found.push(step);
+        }
+    }
+    let [Step::Pull((), part)] = found[..] else { panic!("{found:?}") };
+    assert!(part.level() == 4 && part.contains(item(2, 2).key()) && !comparison.is_same());
+}
+
+#[test]
+fn a_wide_listing_round_trips_and_tells_apart_what_a_narrow_one_confuses() {
+    let content = |number: u32| secret().item(item(1, 0).key(), &number.to_be_bytes());
+    let mut narrow = Listing::new(5);
+    narrow.add(content(0), 0);
+    let twin = (1..1 << 22).map(content).find(|other| narrow.look(*other, 0) == Held::Same);
+    let mut wide = Listing::wide(5);
+    wide.add(content(0), 0);
+    assert_eq!(wide.look(content(0), 0), Held::Same);
+    assert_eq!(wide.look(twin.unwrap(), 0), Held::Other);
+
+    let bytes = wide.to_bytes().1;
+    assert_eq!(bytes.len(), 24);
+    assert_eq!(Listing::from_wide_bytes(5, &bytes[..14]), None);
+    assert_eq!(Listing::from_wide_bytes(5, &bytes), Some(wide));
+}

@@ -235,9 +235,11 @@ mod acceptance {
         let written_at = Instant::now();
         for node in &cluster.nodes {
             assert!(node.metric("kvorum_lsm_flushes_total") > 0.0);
+            // Repair keeps one record for each partition, and one of the store's openings.
+            let repair_records = node.metric("kvorum_partitions") + 1.0;
             loop {
-                let left = ["kvorum_lsm_level_entries", "kvorum_expiring_entries"]
-                    .map(|metric| node.metric(metric));
+                let stored = node.metric("kvorum_lsm_level_entries") - repair_records;
+                let left = [stored, node.metric("kvorum_expiring_entries")];
                 let (name, elapsed) = (&node.name, written_at.elapsed());
                 if left.iter().all(|entries| *entries < WRITTEN as f64 / 100.0) {
                     let bytes = node.metric("kvorum_store_bytes");

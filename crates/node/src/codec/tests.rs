@@ -1,6 +1,7 @@
 //! Tests of both encodings of peer messages.
 
 mod batches;
+mod cursors;
 mod repair_costs;
 mod samples;
 
