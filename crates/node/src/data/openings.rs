@@ -103,10 +103,8 @@ impl Openings {
         let checksum = file.split_off(file.len().checked_sub(blake3::OUT_LEN)?);
         let is_intact = checksum[..] == blake3::derive_key(SAVED_FORMAT, &file);
         let closed = StoreSeq::decode(&mut file).filter(|_| is_intact)?;
-        let at = self.starts.iter().position(|start| start.opening == closed.opening)?;
-        // A start that has failed wrote only its opening.
-        let mut later = self.starts[..at].iter().rev().zip(closed.sequence..);
-        let is_current = later.all(|(start, expected)| start.sequence == expected);
+        let is_current = self.starts.get(1)?.opening == closed.opening
+            && self.start().sequence == closed.sequence;
         is_current.then(|| core::iter::from_fn(|| take_bytes(&mut file)).collect())
     }
 }
@@ -145,8 +143,7 @@ mod tests {
         let file = Bytes::from(first.seal(50, &[b"a".to_vec(), Vec::new()]));
         let second = reopen(&first, 2, 50);
         assert_eq!(second.unseal(file.clone()).unwrap(), ["a", ""]);
-        assert!(reopen(&second, 3, 51).unseal(file.clone()).is_some());
-        for other in [reopen(&first, 2, 49), reopen(&second, 3, 52), Openings::new(None, 2, 50)] {
+        for other in [reopen(&first, 2, 49), reopen(&second, 3, 50), Openings::new(None, 2, 50)] {
             assert!(other.unseal(file.clone()).is_none(), "{other:?}");
         }
         for at in 0..file.len() {
