@@ -262,14 +262,13 @@ groups:
             log again, or restart the replica that is wrong with an empty data directory.
           runbook_url: docs/alerts.md#kvorumreplicasdiverged
 
-      # Twice the default --verify-interval.
       - alert: KvorumVerificationOverdue
-        expr: kvorum_verify_oldest_age_seconds > 14 * 86400 and kvorum_verify_partitions_due > 0
+        expr: kvorum_verify_oldest_age_seconds > 2 * (kvorum_verify_interval_seconds > 0)
         for: 1h
         labels:
           severity: warning
         annotations:
-          summary: "A partition of {{ $labels.instance }} has not been verified for 14 days."
+          summary: "A partition of {{ $labels.instance }} has not been verified for two intervals."
           runbook_url: docs/alerts.md#kvorumverificationoverdue
 
       - alert: KvorumWriteStalls

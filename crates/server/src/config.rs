@@ -105,6 +105,13 @@ pub(crate) struct VerifySettings {
     pub(crate) interval: Duration,
 }
 
+impl VerifySettings {
+    /// The interval, unless verification is off.
+    pub(crate) fn active_interval(self) -> Option<Duration> {
+        (self.bytes_per_second > 0).then_some(self.interval)
+    }
+}
+
 impl Default for VerifySettings {
     /// A terabyte takes three days of each week.
     fn default() -> Self {

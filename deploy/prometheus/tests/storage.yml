@@ -174,18 +174,18 @@ tests:
               summary: "n4 holds back garbage collection in kvorum."
               runbook_url: docs/alerts.md#kvorumgcheldback
 
-  - name: a partition has diverged and stays unverified, while n2 has a longer interval
+  - name: a partition has diverged and stays unverified, while n2 has verification off
     interval: 1m
     input_series:
       - series: kvorum_verify_diverged_keys{job="kvorum", instance="n1"}
         values: 0 2x70
       - series: kvorum_verify_oldest_age_seconds{job="kvorum", instance="n1"}
-        values: 1209600+60x70
-      - series: kvorum_verify_partitions_due{job="kvorum", instance="n1"}
-        values: 1x70
+        values: 172800+60x70
+      - series: kvorum_verify_interval_seconds{job="kvorum", instance="n1"}
+        values: 86400x70
       - series: kvorum_verify_oldest_age_seconds{job="kvorum", instance="n2"}
         values: 1209600+60x70
-      - series: kvorum_verify_partitions_due{job="kvorum", instance="n2"}
+      - series: kvorum_verify_interval_seconds{job="kvorum", instance="n2"}
         values: 0x70
     alert_rule_test:
       - {eval_time: 0m, alertname: KvorumReplicasDiverged, exp_alerts: []}
@@ -204,5 +204,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: kvorum, instance: n1}
             exp_annotations:
-              summary: "A partition of n1 has not been verified for 14 days."
+              summary: "A partition of n1 has not been verified for two intervals."
               runbook_url: docs/alerts.md#kvorumverificationoverdue

@@ -321,6 +321,7 @@ impl Running {
             certificate: certificate.clone(),
             shards: shard_stats,
             usage: Arc::clone(&usage),
+            verify_interval: verify.active_interval(),
             gate,
         };
         let metrics = Metrics::new(sources.clone());
@@ -530,7 +531,7 @@ fn shard_options(
         options.openings.clone_from(&store.openings);
         options.saved = saved.next();
         options.verify_rate = verify.bytes_per_second.div_ceil(config.shards as u64);
-        options.verify_interval = verify.interval;
+        options.verify_interval = verify.active_interval().unwrap_or(Duration::MAX);
         Ok(options)
     };
     (0..).map(ShardIndex).take(config.shards).map(options).collect()

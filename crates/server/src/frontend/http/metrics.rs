@@ -72,6 +72,8 @@ pub(crate) struct Sources {
     pub(crate) shards: Shards,
     pub(crate) gate: Arc<Gate>,
     pub(crate) usage: Arc<Usage>,
+    /// `None` if background verification is off.
+    pub(crate) verify_interval: Option<Duration>,
 }
 
 impl Metrics {
@@ -203,7 +205,7 @@ impl Sources {
         let snapshot = self.snapshot.borrow().clone();
         figures.extend(cluster::figures(&snapshot));
         figures.extend(cluster::backup_age(&snapshot.view, self.clock.now().unix_ms));
-        figures.extend(verify::figures(&snapshot, self.clock.now().unix_ms));
+        figures.extend(verify::figures(&snapshot, self.verify_interval, self.clock.now().unix_ms));
         figures.extend(process::figures());
         figures.extend(self.repair(&control));
         figures.extend(self.membership(&control));

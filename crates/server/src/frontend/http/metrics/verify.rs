@@ -1,9 +1,15 @@
 //! The metrics of this node's background verification.
 
+use std::time::Duration;
+
 use crate::engine::{Figure, Unit};
 use crate::runtime::control_loop::Snapshot;
 
-pub(super) fn figures(Snapshot { view, verification, .. }: &Snapshot, now_ms: u64) -> Vec<Figure> {
+pub(super) fn figures(
+    Snapshot { view, verification, .. }: &Snapshot,
+    interval: Option<Duration>,
+    now_ms: u64,
+) -> Vec<Figure> {
     let own = verification.members.get(&view.me).copied().unwrap_or_default();
     vec![
         Figure::gauge(
@@ -26,6 +32,12 @@ pub(super) fn figures(Snapshot { view, verification, .. }: &Snapshot, now_ms: u6
             "kvorum_verify_oldest_age",
             "The longest time for which one of this node's partitions has not been verified",
             own.oldest.map_or(0, |(_, since_ms)| now_ms.saturating_sub(since_ms) / 1000),
+        )
+        .with_unit(Unit::Seconds),
+        Figure::gauge(
+            "kvorum_verify_interval",
+            "The time after which a partition is due for verification; 0 if verification is off",
+            interval.unwrap_or_default().as_secs(),
         )
         .with_unit(Unit::Seconds),
         Figure::gauge(
