@@ -96,6 +96,7 @@ table! {
         (Shard(MergeBelowFloor), "merged below the floor"),
     ],
     checkpoint_distrusts_cursors: [(Shard(OldTargetConfirms), RESURRECTION)],
+    settled_tombstone_is_lost: [],
     peer_has_no_openings: [],
     many_keyspaces_share_cursors: [],
 }

@@ -208,7 +208,9 @@ impl Fetch {
         let divergence = self.floor_check.take().and_then(|check| check.finish(&rules, &rows));
         let mut purged = self.settled.take().unwrap_or_else(|| {
             let merges_all = env.cx.omits_repair(RepairMutant::MergeBelowFloor);
-            rows.retain(|(_, record)| merges_all || !rules.is_settled_record(record));
+            rows.retain(|(_, record)| {
+                merges_all || !rules.is_settled_record(record) || rules.awaits_purge(record)
+            });
             Vec::new()
         });
         purged.retain(|key| {

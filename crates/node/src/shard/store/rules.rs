@@ -109,6 +109,7 @@ impl Rules {
             // Nothing may overtake a leader that has caught up with all complete replicas.
             Change::Write(_) => stored,
             Change::Leftover(_) if !self.is_incomplete => stored,
+            Change::Pull(record) if self.awaits_purge(&record) => merge(stored, Some(record)),
             Change::Accept(record) | Change::Pull(record) | Change::Leftover(record) => {
                 merge(stored, unsettled(Some(record)))
             }
@@ -120,6 +121,14 @@ impl Rules {
                     || record.purge_time_ms(self.grace) > Some(self.marks.floor)
             }),
         }
+    }
+
+    /// Whether this is a strong tombstone that is too young to purge. It is pulled even if it is
+    /// settled, or a replica that has lost it unnoticed would be left with the deleted value.
+    pub(crate) fn awaits_purge(&self, record: &Record) -> bool {
+        record.is_strong()
+            && record.has_tombstone()
+            && record.purge_time_ms(self.grace) > Some(self.marks.floor)
     }
 
     /// Whether there is a floor, below which an incomplete replica mirrors the others.

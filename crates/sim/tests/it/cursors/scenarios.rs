@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use kvorum_node::{ClientOperation, KeyspaceId, Mode, Openings, StoredKey};
+use kvorum_node::{ClientOperation, KeyspaceId, Mode, Openings, Record, StoredKey};
 use kvorum_ring::{PartitionId, Partitions, Token};
 
 use super::check::{CAUSAL, LWW, STRONG, VALUE_BYTES, marks};
@@ -328,6 +328,18 @@ pub(super) fn checkpoint_distrusts_cursors(cluster: &mut Cluster) {
     above_the_floors(cluster, |cluster| cluster.delete(A, &deleted));
     deleted.iter().for_each(|key| drop_record(cluster, C, key));
     cluster.nodes[C].configure = Some(|options| options.verify_rate = 0);
+    cluster.crash(C);
+}
+
+/// The floor of strong keys passes a tombstone long before it is purged.
+pub(super) fn settled_tombstone_is_lost(cluster: &mut Cluster) {
+    fill(cluster, 2);
+    let deleted = keys(STRONG, 0, 0..1);
+    cluster.delete(A, &deleted);
+    let ballot = cluster.nodes[A].disk.newest(&deleted[0]).and_then(Record::ballot);
+    let floor = |cluster: &Cluster| marks(&cluster.nodes[C].disk, PartitionId(0)).1.floor;
+    cluster.expect("the strong floor", 60, |cluster| Some(floor(cluster)) >= ballot);
+    drop_record(cluster, C, &deleted[0]);
     cluster.crash(C);
 }
 
