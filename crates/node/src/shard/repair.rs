@@ -287,8 +287,11 @@ impl Repair {
                     self.verification.adopt(env);
                 }
             }
-            // Streaming has priority, and the others take turns.
-            for of in [Task::Cursors, Task::Streaming].into_iter().chain(turns) {
+            // Streaming has priority, and the others take turns. But a tree that verification has
+            // begun collects writes in memory until its next page.
+            let begun = self.verification.is_reading() && self.last == Some(Task::Streaming);
+            let first = [Task::Cursors].into_iter().chain(begun.then_some(Task::Verification));
+            for of in first.chain([Task::Streaming]).chain(turns) {
                 let next = match of {
                     _ if has_failed => break,
                     Task::Cursors => self.load_cursors(env),
@@ -345,7 +348,11 @@ impl Repair {
                 return self.wake(env.cx);
             }
             // Verification has its own rate limit.
-            _ if self.current.is_some_and(|step| step.of == Task::Verification) => Some(0),
+            _ if self.current.is_some_and(|step| step.of == Task::Verification)
+                && !env.store.trees().is_urgent() =>
+            {
+                Some(0)
+            }
             outcome => outcome.bytes(),
         };
         self.done.bytes += bytes.unwrap_or(0);
@@ -354,7 +361,12 @@ impl Repair {
             Outcome::Targets(Some(targets)) => {
                 self.done.compared += targets.partitions.len() as u64;
             }
-            Outcome::Fetched(Some(fetched)) => self.done.rows += fetched.rows,
+            Outcome::Fetched(Some(fetched)) => {
+                self.done.rows += fetched.rows;
+                if self.refresh.is_verifying() {
+                    self.verification.charge(env.cx, fetched.bytes);
+                }
+            }
             _ => {}
         }
         let pause = self.pause(env, bytes);

@@ -1,5 +1,5 @@
 //! The pulls of checkpoints and of new leaders: thorough sessions with one peer each. Replicas
-//! differ briefly while writes are in flight, and a fetch reads the whole partition, so a
+//! differ briefly while writes are in flight, and a fetch may read a whole partition, so a
 //! difference is rechecked first.
 
 use core::time::Duration;

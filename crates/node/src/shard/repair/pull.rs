@@ -22,6 +22,7 @@ use super::{Env, Outcome, Turn};
 use crate::message::repair::{Since, Summary, Targets, TreeNeed};
 use crate::shard::context::Context;
 use crate::shard::store::cursors::Stream;
+use crate::strong::StrongMutant;
 use crate::{Divergence, KeyspaceId, NodeId, RepairMutant, RowVersion, StoredKey};
 use audit::Audit;
 
@@ -30,6 +31,8 @@ pub(super) use reason::Reason;
 /// The first and the longest delay while a pull waits for trees, a catalog or the peer's own pull.
 const MIN_DELAY: Duration = Duration::from_millis(100);
 const MAX_DELAY: Duration = Duration::from_secs(3);
+/// The lasting differences that are remembered for each partition and peer.
+const MAX_LASTING: usize = 2048;
 
 #[derive(Debug)]
 pub(super) struct Pull {
@@ -54,6 +57,10 @@ pub(super) struct Pull {
     /// The parts to compare next.
     parts: Vec<(KeyspaceId, Part)>,
     gaps: BTreeMap<KeyspaceId, Gap>,
+    /// Whether it has started again because a tree went missing.
+    has_restarted: bool,
+    /// The differences that the audit has had fetched from zero.
+    refetched: Vec<u64>,
     unsaved_bytes: u64,
     pub(super) found: Findings,
 }
@@ -116,6 +123,8 @@ impl Pull {
             retakes_target: env.cx.omits_repair(RepairMutant::TargetAtEnd),
             parts: Vec::new(),
             gaps: BTreeMap::new(),
+            has_restarted: false,
+            refetched: Vec::new(),
             unsaved_bytes: 0,
             found: Findings::default(),
         };
@@ -197,7 +206,7 @@ impl Pull {
                 Some(summary) => self.begin(env, &targets, summary),
                 None => self.back_off(env.cx),
             },
-            Outcome::Compared(Some(compared)) => self.compared(env.cx, compared),
+            Outcome::Compared(Some(compared)) => self.compared(env, compared),
             Outcome::Fetched(Some(fetched)) => self.fetched(env, fetched),
             Outcome::Fetched(None) if env.cx.omits_repair(RepairMutant::SkipFailedPage) => {
                 self.gaps.pop_first();
@@ -227,7 +236,8 @@ impl Pull {
         self.need = reason.tree_need(since > 0);
         env.store.trees_mut().want(partition, self.need);
         let catalog = &env.cx.view().catalog;
-        if (theirs.partition, theirs.row) != (partition, self.row)
+        if theirs.partition != partition
+            || theirs.row != self.row && !env.cx.omits(StrongMutant::AnyRow)
             || catalog.version() < targets.schema && !omits(RepairMutant::OldCatalog)
             || self.need != TreeNeed::No
                 && (theirs.awaits_trees || !env.store.has_trees(env.cx, partition))
@@ -246,6 +256,9 @@ impl Pull {
         let trees = env.store.trees();
         let bits = if omits(RepairMutant::ShortHashes) { 3 } else { u64::MAX };
         if trees.sum(partition).zip(theirs.sum).is_some_and(|(a, b)| (a ^ b) & bits == 0) {
+            if let Some(state) = env.store.cursors_mut().get_mut(partition) {
+                state.lasting.remove(&self.node);
+            }
             self.stage = Stage::Fetch;
             return self.end_fetch(env);
         }
@@ -258,11 +271,20 @@ impl Pull {
         }
     }
 
-    fn compared(&mut self, cx: &Context, compared: Compared) {
+    fn compared(&mut self, env: &mut Env<'_>, mut compared: Compared) {
+        let cx = &*env.cx;
         let now = cx.now().elapsed;
+        let needs_trees = self.need != TreeNeed::No && !matches!(self.stage, Stage::Confirm);
+        if needs_trees && !compared.unknown.is_empty() && !self.has_restarted {
+            self.has_restarted = true;
+            self.stage = Stage::Target;
+            return self.gaps.clear();
+        }
         self.found.lacked_trees |= !compared.unknown.is_empty();
-        if self.need != TreeNeed::No && !matches!(self.stage, Stage::Confirm) {
-            // The disk is too full to build these trees, or they have just been discarded.
+        let state = env.store.cursors_mut().get_mut(self.partition);
+        let lasting = state.map(|state| state.lasting.entry(self.node).or_default());
+        if needs_trees {
+            // The disk is too full to build these trees, or they keep being discarded.
             self.gaps.extend(compared.unknown.iter().map(|keyspace| (*keyspace, Gap::whole(0))));
         } else if matches!(self.stage, Stage::Compare(_)) {
             let whole: Vec<_> = compared.unknown.iter().map(|id| (*id, Part::WHOLE)).collect();
@@ -282,11 +304,18 @@ impl Pull {
                 self.parts = compared.differing;
             }
             Stage::Audit(audit) => {
+                if let Some(lasting) = lasting.filter(|_| self.reason.purpose() != Purpose::Routine)
+                {
+                    compared.differing.retain(|part| {
+                        !compared.deltas.get(part).is_some_and(|delta| lasting.contains(delta))
+                    });
+                }
                 self.parts = audit.observe(now, &compared);
                 if !self.parts.is_empty() {
                     return self.back_off(cx);
                 }
                 let mut parts = core::mem::take(&mut audit.stuck);
+                self.refetched = core::mem::take(&mut audit.stuck_deltas);
                 if self.reason == Reason::Verify {
                     parts.append(&mut audit.busy);
                 }
@@ -301,6 +330,11 @@ impl Pull {
                 self.found.differs |= !compared.differing.is_empty();
                 let deltas = compared.differing.iter().filter_map(|part| compared.deltas.get(part));
                 self.found.deltas.extend(deltas);
+                if let Some(lasting) = lasting {
+                    self.refetched.retain(|delta| self.found.deltas.contains(delta));
+                    lasting.splice(..0, self.refetched.drain(..));
+                    lasting.truncate(MAX_LASTING);
+                }
             }
         }
     }

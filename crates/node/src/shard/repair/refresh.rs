@@ -132,6 +132,11 @@ impl Refresh {
         pairs.all(|(_, pair)| pair.thorough.is_none() && pair.divergence.is_none())
     }
 
+    /// Whether the step in progress belongs to a verification.
+    pub(super) fn is_verifying(&self) -> bool {
+        matches!(&self.current, Some(Step::Pull(.., pull)) if pull.reason == Reason::Verify)
+    }
+
     pub(super) fn divergences(&self) -> impl Iterator<Item = &Divergence> {
         self.pairs.values().filter_map(|pair| pair.divergence.as_ref())
     }
@@ -287,7 +292,7 @@ impl Refresh {
         self.catching_up.remove(&(id, slot));
         let Some(pair) = self.pairs.get_mut(&id) else { return };
         let is_same = !found.differs && !found.lacked_trees;
-        if is_same || slot == Slot::Thorough || found.divergence.is_some() {
+        if is_same || found.divergence.is_some() {
             pair.divergence = found.divergence;
         }
         scheduler.set_in_sync(env.cx, id, pair.divergence.is_none());

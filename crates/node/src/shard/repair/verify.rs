@@ -45,7 +45,7 @@ pub(super) struct Verification {
 struct Pass {
     partition: PartitionId,
     is_shared: bool,
-    /// Whether it follows a crash, so that a tree that exists is known to be recent.
+    /// Whether it follows a crash, so that an empty tree is known to be recent.
     is_rebuild: bool,
     /// The remaining keyspaces. The last one is being read.
     left: Vec<KeyspaceId>,
@@ -144,7 +144,7 @@ impl Verification {
             return Turn::Wait(Duration::MAX);
         }
         self.end_if_released(env);
-        while self.not_before <= now {
+        while self.not_before <= now || env.store.trees().is_urgent() {
             self.pass = self.pass.take().or_else(|| self.next_pass(env));
             let Some(pass) = &mut self.pass else {
                 self.not_before = now.saturating_add(RETRY_DELAY);
@@ -185,14 +185,24 @@ impl Verification {
                 return Turn::Started;
             }
         }
-        Turn::Wait(self.not_before)
+        Turn::Wait(self.not_before.min(now.saturating_add(RETRY_DELAY)))
+    }
+
+    pub(super) fn is_reading(&self) -> bool {
+        self.pass.is_some()
+    }
+
+    /// Counts reads against the rate. Those that could not wait delay the later ones.
+    pub(super) fn charge(&mut self, cx: &Context, bytes: u64) {
+        let debt = self.not_before.saturating_sub(cx.now().elapsed);
+        self.not_before = paced(cx, bytes).saturating_add(debt);
     }
 
     /// Handles the result of a step.
     pub(super) fn done(&mut self, env: &mut Env<'_>, outcome: Outcome) {
         let Some(bytes) = outcome.bytes() else { return self.end_pass(env, false) };
         self.bytes += bytes;
-        self.not_before = paced(env.cx, bytes);
+        self.charge(env.cx, bytes);
         if let (Outcome::Scrubbed(Some(page)), Some(pass)) = (outcome, &mut self.pass) {
             pass.after = page.resume_after;
             if pass.after.is_none() {

@@ -33,6 +33,9 @@ pub(crate) struct RepairState {
     /// The cursors as they were last appended.
     pub(crate) stored: BTreeMap<NodeId, Cursor>,
     pub(crate) streams: BTreeMap<NodeId, Stream>,
+    /// Differences that a fetch from zero has not removed, so checkpoints need not repeat it. They
+    /// are kept only in memory.
+    pub(crate) lasting: BTreeMap<NodeId, Vec<u64>>,
 }
 
 /// This replica has merged all that a peer stored up to `merged`, except what is below the floor.
@@ -141,6 +144,7 @@ impl RepairState {
         if has_changed && !cx.omits_repair(RepairMutant::CursorOutlivesVersion) {
             self.cursors.clear();
             self.stored.clear();
+            self.lasting.clear();
         }
         if has_changed && !cx.omits_repair(RepairMutant::PositionOutlivesVersion) {
             self.streams.clear();
