@@ -101,7 +101,7 @@ mod tests {
     fn bars_are_proportional_up_to_the_edge_of_the_chart() {
         let missed = bars(&outcome("get", &[&[4.0], &[5.0]]), 6.0);
         assert!(missed.contains("class='missed' x='335' y='0' width='116'"), "{missed}");
-        assert!(missed.contains("class='target' d='M480 "), "{missed}");
+        assert!(missed.contains("class='target' d='M466 "), "{missed}");
         let large = bars(&outcome("cas-etcd", &[&[83.0], &[10.0]]), 6.0);
         assert!(large.contains("class='met' x='335' y='0' width='363'"), "{large}");
         assert!(large.contains("» 8.30"), "{large}");

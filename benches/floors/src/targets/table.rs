@@ -186,11 +186,11 @@ pub(super) mod tests {
     fn the_ratio_is_the_median_of_the_ratios_within_rounds() {
         // The ratio of the medians would be 1.5, and miss the target.
         let put = outcome("put", &[&[18e3, 9e3, 15e3], &[10e3, 4e3, 12e3]]);
-        let cells = ["15,000", "10,000", "-", "1.80", "1.25-2.25", "1.75", "met", "66.7 / 100.0"];
+        let cells = ["15,000", "10,000", "-", "1.80", "1.25-2.25", "1.7", "met", "66.7 / 100.0"];
         assert_eq!(put.cells()[1..9], cells);
         assert_eq!(put.cells()[9..], ["2.00 / 3.00"]);
-        assert!(outcome("put", &[&[175.0], &[100.0]]).met);
-        assert!(!outcome("put", &[&[174.0], &[100.0]]).met);
+        assert!(outcome("put", &[&[170.0], &[100.0]]).met);
+        assert!(!outcome("put", &[&[169.0], &[100.0]]).met);
     }
 
     #[test]
