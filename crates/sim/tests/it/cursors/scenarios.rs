@@ -402,7 +402,7 @@ pub(super) fn random_faults(cluster: &mut Cluster) {
                 }
             }
             11 => {
-                cluster.nodes[node].log_stalls_until = cluster.elapsed + Duration::from_secs(span)
+                cluster.nodes[node].log_stalls_until = cluster.elapsed + Duration::from_secs(span);
             }
             12..18 => cluster.wait(span),
             choice => {
