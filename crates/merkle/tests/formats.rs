@@ -75,7 +75,7 @@ fn invalid_messages_are_rejected() {
     let overflow = [&[1, 3][..], &[0xff; 9], &[2, 0, 0]].concat();
     for (bytes, error) in [
         (&[2, 3, 0, 0, 0][..], Version(2)),
-        (&[1, 4], Invalid("message kind")),
+        (&[1, 5], Invalid("message kind")),
         (&[1, 3, 0, 0, 0, 0], Invalid("message length")),
         (&[1, 3, 0, 13, 0], Invalid("hash range")),
         (&[1, 3, 0, 1, 4], Invalid("hash range")),

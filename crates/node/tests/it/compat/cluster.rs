@@ -218,7 +218,12 @@ impl Cluster {
     }
 
     fn log(&mut self, node: usize, event: &impl Debug) {
-        let line = format!("{:?} n{} {event:?}", self.now.elapsed, node + 1);
+        let mut line = format!("{:?} n{} {event:?}", self.now.elapsed, node + 1);
+        // Private fields may change, and with them the memory of trees.
+        line = line.replace(", is_wide: false", "");
+        if let Some((before, after)) = line.split_once("tree_bytes: ") {
+            line = [before, after.trim_start_matches(char::is_numeric)].concat();
+        }
         println!("{line}");
         self.hasher.update(line.as_bytes());
     }
