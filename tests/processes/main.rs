@@ -12,7 +12,6 @@ mod deploy;
 mod faults;
 mod harness;
 mod observability;
-mod placement;
 mod redis;
 mod replication;
 mod resources;

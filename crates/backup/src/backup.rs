@@ -1,7 +1,5 @@
 //! Reading one complete backup: its description, and the keys of its partitions.
 
-mod sort;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +7,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kvorum_client::{Consistency, Level, ValueType, Version};
-use kvorum_ring::Placement;
 
 use crate::format::index::digest;
 use crate::format::manifest::{Keyspace, Manifest, Totals};
@@ -61,8 +58,6 @@ pub struct KeyspaceInfo {
     pub id: u32,
     /// `lww`, `causal` or `strong`.
     pub mode: String,
-    /// Which keys share a partition, in the backup too.
-    pub placement: Placement,
     /// The replication factor per data centre.
     pub replication: String,
     /// The default read consistency level.
@@ -222,7 +217,6 @@ impl KeyspaceInfo {
             name: keyspace.name.clone(),
             id: keyspace.id,
             mode: keyspace.mode.clone(),
-            placement: keyspace.placement,
             replication: keyspace.replication.clone(),
             read: level(&keyspace.read),
             write: level(&keyspace.write),

@@ -8,7 +8,6 @@ mod export;
 mod format;
 mod id;
 mod pace;
-mod placement;
 mod progress;
 mod prune;
 mod repository;

@@ -68,8 +68,7 @@ convert! {
 
 impl From<crate::Cursor> for v1::Cursor {
     fn from(cursor: crate::Cursor) -> Self {
-        // A placement stays in the number, so that a node refuses the cursor and cannot misread it.
-        Self { partition: cursor.partition, after: cursor.after }
+        transcode(&internal::v1::Cursor::from(cursor))
     }
 }
 

@@ -11,8 +11,7 @@ impl Outcome {
         let gc = self.gc_violations.iter().map(AnyViolation::Gc);
         let general = self.report.violations.iter().map(AnyViolation::General);
         let repair = self.repair_violations.iter().map(AnyViolation::Repair);
-        let placement = self.placement_violations.iter().map(|what| AnyViolation::Placement(what));
-        strong.chain(gc).chain(general).chain(repair).chain(placement)
+        strong.chain(gc).chain(general).chain(repair)
     }
 
     pub(crate) fn new(
@@ -28,8 +27,6 @@ impl Outcome {
             strong_violations,
             simulation,
             repair_violations: Vec::new(),
-            placement_violations: Vec::new(),
-            placement_log: Vec::new(),
             gray_schedule: Vec::new(),
             gc_schedule: Vec::new(),
         }

@@ -17,7 +17,6 @@
 //! | results | [`Report`], [`Stats`], [`Coverage`] |
 //! | garbage collection | [`GcScenario`], [`GcSabotage`] |
 //! | strong keyspaces | [`Simulation::with_strong`], [`StrongScenario`], [`StrongViolation`] |
-//! | ranges and conversions | [`PlacementScenario`] |
 //! | minimising a failing run | [`shrink`] |
 //!
 #![doc = include_str!("../README.md")]
@@ -32,7 +31,6 @@ mod environment;
 mod faults;
 mod gc;
 mod gray;
-mod placement;
 mod process;
 mod random;
 mod report;
@@ -54,7 +52,6 @@ pub use environment::trace::TraceSink;
 pub use faults::{Fault, FaultRates, LosableDisks, Trouble};
 pub use gc::violation::{GcViolation, GcViolationKind};
 pub use gc::{GcConfig, GcSabotage, GcScenario};
-pub use placement::PlacementScenario;
 pub use report::{Report, Stats};
 pub use simulation::shrink::shrink;
 pub use simulation::{AnyViolation, Outcome, PEER_PROTOCOLS, Simulation};

@@ -1,7 +1,6 @@
 //! `kvctl keyspace`: keyspace operations and their output.
 
 mod args;
-mod convert;
 
 use std::time::Duration;
 
@@ -70,7 +69,6 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
                 .await;
             print_one(target, altered.map_err(|error| failure("alter", &alter.name, &error))?)
         }
-        KeyspaceCommand::Convert(args) => convert::run(target, args).await,
         KeyspaceCommand::Truncate(args) => truncate(target, &args.name, args.yes).await,
         KeyspaceCommand::Drop(drop) => {
             let question =
@@ -158,9 +156,8 @@ fn table(keyspaces: &[KeyspaceDescription]) -> String {
         ("TTL", Align::Left),
         ("CONSISTENCY", Align::Left),
         ("MAX PAIR", Align::Left),
-        ("PLACEMENT", Align::Left),
     ]);
-    for KeyspaceDescription { keyspace, max_pair_bytes, placement, .. } in keyspaces {
+    for KeyspaceDescription { keyspace, max_pair_bytes, .. } in keyspaces {
         table.row([
             Cell::from(&keyspace.name),
             Cell::from(keyspace.id),
@@ -173,7 +170,6 @@ fn table(keyspaces: &[KeyspaceDescription]) -> String {
             Cell::from(ttl_text(keyspace.ttl)),
             Cell::from(keyspace.consistency),
             Cell::from(size_text(*max_pair_bytes)),
-            Cell::from(placement),
         ]);
     }
     table.render(false)
@@ -184,7 +180,7 @@ fn lines(description: &KeyspaceDescription) -> String {
     format!(
         "name         {}\nid           {}\nmode         {}\nreplication  {}\nread         \
          {}\nwrite        {}\nmin r        {}\nmin w        {}\nttl          {}\nconsistency  {}\n\
-         max pair     {}\nplacement    {}\n",
+         max pair     {}\n",
         one_line(&keyspace.name),
         keyspace.id,
         one_line(&keyspace.mode),
@@ -196,7 +192,6 @@ fn lines(description: &KeyspaceDescription) -> String {
         ttl_text(keyspace.ttl),
         keyspace.consistency,
         size_text(description.max_pair_bytes),
-        description.placement,
     )
 }
 
@@ -238,8 +233,7 @@ mod tests {
         );
         assert_eq!(text, format!(r#"{{"keyspaces":[{carts}],"version":4}}"#));
         let described = serde_json::to_string(&limited(carts_keyspace, 2048)).unwrap();
-        let added = r#","max_pair_bytes":2048,"placement":"key","partition":null}"#;
-        assert_eq!(described, carts.replace('}', added));
+        assert_eq!(described, carts.replace('}', r#","max_pair_bytes":2048}"#));
     }
 
     #[test]
@@ -249,16 +243,16 @@ mod tests {
         let text = table(&[limited(plain, 10 << 10), limited(carts(), 1 << 20)]);
         let expected = concat!(
             "NAME     ID  MODE    REPLICATION  READ     WRITE    MIN R  MIN W  TTL     \
-             CONSISTENCY  MAX PAIR  PLACEMENT\n",
+             CONSISTENCY  MAX PAIR\n",
             "default   1  lww     3            default  default      1      2  none    \
-             sloppy       10KiB     key\n",
+             sloppy       10KiB\n",
             "carts     2  causal  3            default  all          1      2  1h 30m  \
-             strict       1MiB      key\n",
+             strict       1MiB\n",
         );
         assert_eq!(text, expected);
         assert!(
             lines(&limited(carts(), 2000))
-                .ends_with("1h 30m\nconsistency  strict\nmax pair     2000B\nplacement    key\n")
+                .ends_with("1h 30m\nconsistency  strict\nmax pair     2000B\n")
         );
     }
 }

@@ -311,9 +311,8 @@ impl Adapter {
             }
             ShardEffect::ReadSequence { .. }
             | ShardEffect::ScanSince { .. }
-            | ShardEffect::ConversionReport(_)
             | ShardEffect::VerifyReport(_) => {
-                unreachable!("`ShardOptions::openings` and placements need `Shard::step`")
+                unreachable!("`ShardOptions::openings` needs `Shard::step`")
             }
         ))
     }

@@ -55,9 +55,6 @@ impl Clients {
             Task::Delete(_) if self.mode == Mode::Lww || seen.is_some() => {
                 self.delete(session, host, key, seen, write, consistency, timeout, env)
             }
-            Task::Scan(_) if self.placement.is_some() => {
-                self.range(session, host, key, timeout, env)
-            }
             _ => self.get(session, host, key, read, consistency, timeout, env),
         };
     }

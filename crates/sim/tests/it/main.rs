@@ -11,7 +11,6 @@ mod gray;
 mod growth;
 mod handoff;
 mod mistakes;
-mod placement;
 mod recovery;
 mod repair;
 mod retries;

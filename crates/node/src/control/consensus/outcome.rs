@@ -46,10 +46,9 @@ impl From<CatalogError> for ChangeError {
         let kind = match error {
             CatalogError::Exists { .. } => ChangeErrorKind::Exists,
             CatalogError::Missing { .. } => ChangeErrorKind::Missing,
-            CatalogError::Placement { .. }
-            | CatalogError::Permanent
-            | CatalogError::TooMany
-            | CatalogError::IdsExhausted => ChangeErrorKind::Refused,
+            CatalogError::Permanent | CatalogError::TooMany | CatalogError::IdsExhausted => {
+                ChangeErrorKind::Refused
+            }
             _ => ChangeErrorKind::Invalid,
         };
         Self { kind, message: error.to_string() }

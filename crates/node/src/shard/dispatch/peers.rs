@@ -129,15 +129,8 @@ impl Shard {
             Body::ReadHints { key, .. } => {
                 self.serve(hints::HintLookup::new(&self.parts.cx, requester, &key, until));
             }
-            Body::Scan { range, limit_bytes, is_streaming, order, .. } => {
-                self.serve(ReplicaScan::new(
-                    requester,
-                    range,
-                    limit_bytes,
-                    is_streaming,
-                    order,
-                    until,
-                ));
+            Body::Scan { range, limit_bytes, is_streaming, .. } => {
+                self.serve(ReplicaScan::new(requester, range, limit_bytes, is_streaming, until));
             }
             Body::Compare { partition, questions, .. } => {
                 let env = &mut self.parts.repair();

@@ -2,7 +2,6 @@
 
 mod attempt;
 mod causal;
-mod conversion;
 mod data_centres;
 mod forward;
 mod get;

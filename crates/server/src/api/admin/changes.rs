@@ -43,11 +43,7 @@ impl Admin {
         change: KeyspaceChange,
         timeout: Duration,
     ) -> Result<Changed, AdminError> {
-        let unplaced = match &change {
-            KeyspaceChange::Place { create, .. } => &**create,
-            other => other,
-        };
-        let (name, keyspaces) = match unplaced {
+        let (name, keyspaces) = match &change {
             KeyspaceChange::Define { change, .. } => match change {
                 CatalogChange::Create { name, .. } => ("keyspace.create", vec![Arc::clone(name)]),
                 CatalogChange::Alter { name, .. } => ("keyspace.alter", vec![Arc::clone(name)]),
