@@ -242,7 +242,7 @@ impl Repair {
         self.advance(env);
     }
 
-    /// Whether this node is fetching what it lacks of a peer's partition.
+    /// Whether this node is fetching a partition's missing records from a peer.
     pub(crate) fn is_pulling(&self, env: &Env<'_>, partition: PartitionId, node: NodeId) -> bool {
         !env.store.space().is_low() && self.refresh.is_catching_up((partition, node))
     }

@@ -7,7 +7,7 @@
 pub enum RepairMutant {
     /// A source serves a fetch before its earlier appends are durable.
     FetchWithoutWait,
-    /// A checkpoint or a leader is content with an earlier pull.
+    /// A checkpoint or a leader reuses an earlier pull.
     OldTargetConfirms,
     /// A source forgets that its keyspaces were written before it started.
     IdleAfterStart,
