@@ -19,7 +19,7 @@ print("absent:", not kv.Get(kv_pb2.GetRequest(key=b"user:2")).versions)
 
 # Scan a prefix, page by page. Keys are ordered only within a partition.
 kv.Put(kv_pb2.PutRequest(key=b"user:3", value=b"Grace"))
-pages = kv.Scan(kv_pb2.ScanRequest(prefix=b"user:"))
+pages = kv.Scan(kv_pb2.ScanRequest(prefix=b"user:", any_placement=True))
 rows = {row.key.decode(): row.versions[0].value.decode() for page in pages for row in page.rows}
 print("scan:", sorted(rows.items()))
 
@@ -68,3 +68,11 @@ started = time.monotonic()
 print("deposit:", strong.Increment(deposit).value)
 deposit.attempt.retried_after_ms = int((time.monotonic() - started) * 1000)
 print("retried:", strong.Increment(deposit).value)
+
+# With placement `tag`, the keys that share a {tag} can be read in order: here, the newest two.
+orders = admin_pb2.Keyspace(name="orders", placement="tag")
+admin_pb2_grpc.AdminStub(channel).CreateKeyspace(admin_pb2.CreateKeyspaceRequest(keyspace=orders))
+for number, item in enumerate([b"ink", b"paper", b"gears"]):
+    kv.Put(kv_pb2.PutRequest(keyspace="orders", key=b"{ada}/%06d" % number, value=item))
+pages = kv.Range(kv_pb2.RangeRequest(keyspace="orders", prefix=b"{ada}/", reverse=True, limit=2))
+print("range:", [row.versions[0].value.decode() for page in pages for row in page.rows])

@@ -5,7 +5,7 @@ mod cluster;
 mod create;
 mod faults;
 pub(crate) mod harness;
-mod model;
+pub(crate) mod model;
 mod prune;
 mod released;
 mod replicas;

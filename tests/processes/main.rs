@@ -12,6 +12,7 @@ mod deploy;
 mod faults;
 mod harness;
 mod observability;
+mod placement;
 mod redis;
 mod replication;
 mod resources;

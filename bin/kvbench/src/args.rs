@@ -56,7 +56,7 @@ pub(crate) enum Command {
 
 Keys are user000000000000, user000000000001 and so on. Values are random bytes with a checksum,
 which `run` verifies. If an overloaded cluster rejects a write, it is retried with backoff until
---timeout has passed.")]
+--timeout has passed. With placement tag, 1000 records share a tag, as in {user000000001}234.")]
     Load(LoadArgs),
     /// Run a workload and measure throughput and latency
     #[command(after_help = "Examples:
@@ -69,8 +69,12 @@ which `run` verifies. If an overloaded cluster rejects a write, it is retried wi
   kvbench run --workload b --records 100000 --value-size 100 --clients 256 --duration 10s \\
               --find-rate 'p99<10ms'
   kvbench run -k bank --workload incr --records 1
+  kvbench run -k log --workload newest --records 1000000 --load
 
 The workloads cas (compare-and-set) and incr (increments) need a strong keyspace, or --target etcd.
+
+With placement single or tag, e reads ordered ranges, and newest reads the last 20 records of a
+group in reverse. With placement key, e scans from a random partition, and newest is refused.
 
 --assert and --find-rate take conditions on throughput, errors, outage (the longest time without a
 success), mean, p50, p95, p99, p99.9 and max, with < or >.

@@ -18,7 +18,8 @@ use kvorum_cli::{CredentialArgs, duration, endpoint};
 use kvorum_client::{Bytes, Retry};
 
 pub(crate) use options::{
-    CountArgs, DelArgs, ExportArgs, GetArgs, ImportArgs, PutArgs, QuorumArgs, ScanArgs, StatusArgs,
+    CountArgs, DelArgs, ExportArgs, GetArgs, ImportArgs, PutArgs, QuorumArgs, RangeArgs, ScanArgs,
+    StatusArgs,
 };
 pub(crate) use strong::{CasArgs, IncrArgs, LockArgs};
 
@@ -202,6 +203,20 @@ import does not read: use export to copy them.
 JSON output is one document with all entries (`rows`), and the replica counts of
 the page with the fewest responses (`replicas`).")]
     Scan(ScanArgs),
+    /// List keys and values in key order, in a keyspace with placement tag or single
+    #[command(after_help = "Examples:
+  kvctl range -k posts --prefix '{ada}/' --reverse --limit 20    the last 20
+  kvctl range -k posts --prefix '{ada}/' --reverse --limit 20 --after '{ada}/81'
+  kvctl range -k log --from 2026-03-01 --to 2026-04-01 -o json
+
+Lists the keys with from <= key < to in byte order, printed as by scan. Bounds
+are whole keys, and mean the same with --reverse. To get the next page, pass the
+last key to --after. A range is not a snapshot. An empty result is not an error.
+
+With placement single, any range works. With tag, the prefix, or the common
+beginning of both bounds, must contain a complete {tag}. Other ranges are
+rejected with exit code 4; see kvctl keyspace convert --help.")]
+    Range(RangeArgs),
     /// Count keys
     #[command(after_help = "Examples:
   kvctl count
@@ -274,7 +289,7 @@ them. Only `create` needs a cluster.")]
     },
     /// Restore a backup, or a part of it, into a cluster of any size
     Restore(RestoreArgs),
-    /// Create, list, alter, truncate and drop keyspaces
+    /// Create, list, alter, convert, truncate and drop keyspaces
     #[command(after_help = "Examples:
   kvctl keyspace create sessions --ttl 30m
   kvctl put -k sessions user:1 token
@@ -429,7 +444,8 @@ If no node responds, prints only the kvctl version and exits with 3.")]
     /// Show how partitions are balanced across nodes, or the replicas of a key
     #[command(after_help = "Examples:
   kvctl ring
-  kvctl ring user:1 -o json")]
+  kvctl ring user:1 -o json
+  kvctl ring -k posts '{ada}/1'                by the placement of this keyspace")]
     Ring {
         /// Key to locate; omit it to show the balance
         key: Option<OsString>,

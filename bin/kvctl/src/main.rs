@@ -20,6 +20,7 @@ use std::process::ExitCode;
 use kvorum_cli::{Failure, Program};
 
 use args::{Args, Command};
+use cluster::keyspace::KeyspaceCommand;
 use target::Target;
 
 const KVCTL: Program = Program("kvctl");
@@ -55,8 +56,12 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
     if let Command::Lock(lock) = args.command {
         return data::lock::run(args.global, lock).await;
     }
-    let target =
-        Target::new(args.global, args.command.retry(), args.command.retry_indeterminate()).await?;
+    let target = match &args.command {
+        Command::Keyspace { command: KeyspaceCommand::Convert(_) } => {
+            Target::with_failover(args.global).await?
+        }
+        command => Target::new(args.global, command.retry(), command.retry_indeterminate()).await?,
+    };
     let done = match args.command {
         Command::Put(put) => data::put::run(&target, put).await,
         Command::Get(get) => data::get::run(&target, get).await,
@@ -64,6 +69,7 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Cas(cas) => data::atomic::compare_and_set(&target, cas).await,
         Command::Incr(incr) => data::atomic::increment(&target, incr).await,
         Command::Scan(scan) => data::scan::run(&target, scan).await,
+        Command::Range(range) => data::scan::range(&target, range).await,
         Command::Count(count) => data::count::run(&target, count).await,
         Command::Import(import) => transfer::import::run(&target, import).await,
         Command::Export(export) => transfer::export::run(&target, export).await,

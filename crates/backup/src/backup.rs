@@ -1,5 +1,7 @@
 //! Reading one complete backup: its description, and the keys of its partitions.
 
+mod sort;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,6 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kvorum_client::{Consistency, Level, ValueType, Version};
+use kvorum_ring::Placement;
 
 use crate::format::index::digest;
 use crate::format::manifest::{Keyspace, Manifest, Totals};
@@ -58,6 +61,8 @@ pub struct KeyspaceInfo {
     pub id: u32,
     /// `lww`, `causal` or `strong`.
     pub mode: String,
+    /// Which keys share a partition, in the backup too.
+    pub placement: Placement,
     /// The replication factor per data centre.
     pub replication: String,
     /// The default read consistency level.
@@ -217,6 +222,7 @@ impl KeyspaceInfo {
             name: keyspace.name.clone(),
             id: keyspace.id,
             mode: keyspace.mode.clone(),
+            placement: keyspace.placement,
             replication: keyspace.replication.clone(),
             read: level(&keyspace.read),
             write: level(&keyspace.write),

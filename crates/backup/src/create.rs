@@ -103,7 +103,7 @@ impl Repository {
     ///
     /// # Errors
     /// If the cluster or the storage fails, the location holds another cluster's backups or has
-    /// another key, or a stop is requested. The next call reuses the partitions that were finished.
+    /// another key, or a stop is requested. The next call reuses the data that was stored.
     pub async fn create(
         &self,
         client: &Client,

@@ -77,7 +77,7 @@ pub enum Error {
     },
     /// A later version wrote the backup.
     #[error(
-        "{object} has backup format {format}, but this version reads format {}; upgrade kvctl",
+        "{object} has backup format {format}, but this version reads at most {}; upgrade kvctl",
         crate::FORMAT
     )]
     NewerFormat {

@@ -6,8 +6,9 @@ pub(crate) mod manifest;
 pub(crate) mod pack;
 pub(crate) mod seal;
 
-/// The version of the format that this crate writes.
-pub const FORMAT: u16 = 1;
+/// The newest format that this crate reads and writes. A backup has format 1 if all its keyspaces
+/// have placement `key`.
+pub const FORMAT: u16 = 2;
 
 /// zstd's default level.
 const COMPRESSION_LEVEL: i32 = 3;

@@ -8,6 +8,7 @@ mod export;
 mod format;
 mod id;
 mod pace;
+mod placement;
 mod progress;
 mod prune;
 mod repository;

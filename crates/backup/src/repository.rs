@@ -131,8 +131,13 @@ impl Repository {
         })
     }
 
-    pub(crate) fn encode(&self, name: &str, content: &impl Serialize) -> Result<Bytes, Error> {
-        Ok(document::encode(&self.seal, name, content).map_err(Error::Encoding)?.into())
+    pub(crate) fn encode(
+        &self,
+        name: &str,
+        format: u16,
+        content: &impl Serialize,
+    ) -> Result<Bytes, Error> {
+        Ok(document::encode(&self.seal, name, format, content).map_err(Error::Encoding)?.into())
     }
 
     pub(crate) async fn read_block(&self, block: Block) -> Result<Bytes, Error> {

@@ -5,6 +5,7 @@ mod error;
 mod location;
 mod memory;
 mod s3;
+mod temporary;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +23,7 @@ pub use self::location::Location;
 use self::location::Place;
 use self::memory::Memory;
 use self::s3::Bucket;
+use self::temporary::Temporary;
 
 /// Limit on one read, so that a corrupt object cannot exhaust memory. Manifests grow with the data,
 /// and buckets of version 0.1.1 may hold one of this size.
@@ -77,6 +79,7 @@ enum Backend {
     Directory(Directory),
     Bucket(Arc<Bucket>),
     Memory(Arc<Memory>),
+    Temporary(Temporary),
 }
 
 impl Storage {
@@ -107,6 +110,11 @@ impl Storage {
         Self(Backend::Memory(Arc::default()))
     }
 
+    /// Space for a sort. It supports only [`Self::put`] and [`Self::get_range`].
+    pub(crate) fn temporary() -> Result<Self, StorageError> {
+        Ok(Self(Backend::Temporary(Temporary::new()?)))
+    }
+
     /// Lets a command that only reads report a mistyped directory, which would look empty.
     ///
     /// # Errors
@@ -115,7 +123,7 @@ impl Storage {
     pub async fn require_existing(&self) -> Result<(), StorageError> {
         match &self.0 {
             Backend::Directory(directory) => directory.require_existing().await,
-            Backend::Bucket(_) | Backend::Memory(_) => Ok(()),
+            Backend::Bucket(_) | Backend::Memory(_) | Backend::Temporary(_) => Ok(()),
         }
     }
 
@@ -129,6 +137,7 @@ impl Storage {
         match &self.0 {
             Backend::Directory(directory) => directory.put(name, data).await,
             Backend::Bucket(bucket) => bucket.put(name, data).await,
+            Backend::Temporary(file) => file.put(name.into(), data).await,
             Backend::Memory(memory) => {
                 memory.put(name, data);
                 Ok(())
@@ -147,6 +156,7 @@ impl Storage {
         match &self.0 {
             Backend::Directory(directory) => directory.get_range(name, 0..u64::MAX).await,
             Backend::Bucket(bucket) => bucket.get(name).await,
+            Backend::Temporary(_) => unreachable!("a sort only writes packs and reads blocks"),
             Backend::Memory(memory) => memory.get(name),
         }
     }
@@ -162,6 +172,7 @@ impl Storage {
         match &self.0 {
             Backend::Directory(directory) => directory.get_range(name, range).await,
             Backend::Bucket(bucket) => bucket.get_range(name, range).await,
+            Backend::Temporary(file) => file.get_range(name.into(), range).await,
             Backend::Memory(memory) => Ok(copy_range(&memory.get(name)?, &range)),
         }
     }
@@ -176,6 +187,7 @@ impl Storage {
         match &self.0 {
             Backend::Directory(directory) => directory.exists(name).await,
             Backend::Bucket(bucket) => bucket.exists(name).await,
+            Backend::Temporary(_) => unreachable!("a sort only writes packs and reads blocks"),
             Backend::Memory(memory) => Ok(memory.get(name).is_ok()),
         }
     }
@@ -191,6 +203,7 @@ impl Storage {
         let mut objects = match &self.0 {
             Backend::Directory(directory) => directory.list(folder).await?,
             Backend::Bucket(bucket) => bucket.list(folder).await?,
+            Backend::Temporary(_) => unreachable!("a sort only writes packs and reads blocks"),
             Backend::Memory(memory) => memory.list(folder),
         };
         objects.sort_by(|a, b| a.name.cmp(&b.name));
@@ -207,6 +220,7 @@ impl Storage {
         match &self.0 {
             Backend::Directory(directory) => directory.delete(name).await,
             Backend::Bucket(bucket) => bucket.delete(name).await,
+            Backend::Temporary(_) => unreachable!("a sort only writes packs and reads blocks"),
             Backend::Memory(memory) => {
                 memory.delete(name);
                 Ok(())
@@ -223,7 +237,7 @@ impl Storage {
     pub async fn clear_temporary(&self, older_than: Duration) -> Result<u64, StorageError> {
         match &self.0 {
             Backend::Directory(directory) => directory.clear_temporary(older_than).await,
-            Backend::Bucket(_) | Backend::Memory(_) => Ok(0),
+            Backend::Bucket(_) | Backend::Memory(_) | Backend::Temporary(_) => Ok(0),
         }
     }
 }
@@ -234,6 +248,7 @@ impl fmt::Display for Storage {
             Backend::Directory(directory) => directory.root().display().fmt(f),
             Backend::Bucket(bucket) => bucket.path().fmt(f),
             Backend::Memory(_) => f.write_str("memory"),
+            Backend::Temporary(_) => f.write_str("a temporary file"),
         }
     }
 }

@@ -186,6 +186,10 @@ impl Export {
                     attempt += 1;
                     tokio::time::sleep(RETRY_DELAY).await;
                 }
+                // A conversion has invalidated the cursor, so resuming would fail too.
+                Err(error @ Error::Precondition { .. }) => {
+                    return Err(ExportError::Scan { source: Box::new(error), partial: None });
+                }
                 Err(error) => {
                     return Err(ExportError::Scan {
                         source: Box::new(error),

@@ -11,7 +11,7 @@ use tonic::{Response, Status};
 
 use crate::admin::calls;
 use crate::admin::change;
-use crate::compat::error_text::is_unknown_call;
+use crate::compat::error_text::recognise_older_node;
 use crate::convert::millis;
 use crate::transport::channel::Channel;
 use crate::{Client, Error};
@@ -196,16 +196,5 @@ impl LastBackup {
     pub(crate) fn from_wire(backup: v1::LastBackup) -> Self {
         let v1::LastBackup { id, started_ms, ended_ms, age_ms } = backup;
         Self { id, started_ms, ended_ms, age: Duration::from_millis(age_ms) }
-    }
-}
-
-/// Other calls report a node that lacks them as [`Error::Protocol`].
-fn recognise_older_node(error: Error) -> Error {
-    match error {
-        Error::Protocol { endpoint, message } if is_unknown_call(&message) => {
-            let message = "the node runs an older version; upgrade all nodes first".to_owned();
-            Error::Unsupported { endpoint, message }
-        }
-        error => error,
     }
 }

@@ -310,13 +310,14 @@ impl Client {
         Admin { client: self }
     }
 
-    /// Returns the placement of a key or, without a key, the balance of the layout.
+    /// Locates a key of the client's keyspace or, without a key, returns the balance of the layout.
     ///
     /// # Errors
     /// As [`Admin::status`].
     pub async fn ring(&self, key: Option<&[u8]>) -> Result<Ring, Error> {
         let core = &self.core;
-        calls::ring(&core.routes, core.config.timeout, key).await.map(Ring::from)
+        let keyspace = if key.is_some() { self.keyspace() } else { String::new() };
+        calls::ring(&core.routes, core.config.timeout, keyspace, key).await.map(Ring::from)
     }
 
     /// Reads a key, or writes `value`, and returns the timeline of the request. A traced write is a

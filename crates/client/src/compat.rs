@@ -68,7 +68,8 @@ convert! {
 
 impl From<crate::Cursor> for v1::Cursor {
     fn from(cursor: crate::Cursor) -> Self {
-        transcode(&internal::v1::Cursor::from(cursor))
+        // A placement stays in the number, so that a node refuses the cursor and cannot misread it.
+        Self { partition: cursor.partition, after: cursor.after }
     }
 }
 

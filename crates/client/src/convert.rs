@@ -64,18 +64,6 @@ impl From<v1::ScanResponse> for Page {
     }
 }
 
-impl From<v1::Cursor> for Cursor {
-    fn from(cursor: v1::Cursor) -> Cursor {
-        Cursor { partition: cursor.partition, after: cursor.after }
-    }
-}
-
-impl From<Cursor> for v1::Cursor {
-    fn from(cursor: Cursor) -> v1::Cursor {
-        v1::Cursor { partition: cursor.partition, after: cursor.after }
-    }
-}
-
 impl From<v1::Replicas> for Replicas {
     fn from(replicas: v1::Replicas) -> Replicas {
         let v1::Replicas { wanted, answered, agreed, sloppy } = replicas;

@@ -1,9 +1,10 @@
-//! Batches and scans, and the options and results of reads and writes.
+//! Batches, scans and ranges, and the options and results of reads and writes.
 
 pub(crate) mod batch;
 pub(crate) mod consistency;
 pub(crate) mod level;
 pub(crate) mod options;
+pub(crate) mod range;
 pub(crate) mod result;
 pub(crate) mod rows;
 pub(crate) mod scan;

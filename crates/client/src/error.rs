@@ -28,8 +28,8 @@ pub enum Error {
         message: String,
     },
 
-    /// The state of the key, or the mode of its keyspace, does not allow the request. Read the key
-    /// again, and pass its context. Nothing changed.
+    /// The state of the key, or the mode or placement of its keyspace, does not allow the request.
+    /// For a write, read the key again, and pass its context. Nothing changed.
     #[error("{endpoint} rejected the request: {message}")]
     Precondition {
         /// The node that reported the error.

@@ -26,6 +26,7 @@ pub use admin::compact::{CompactedNode, Compaction};
 pub use admin::gc::{GcStatus, GcWait, StatusWithGc, WhyWithGc};
 pub use admin::health::{Health, HealthReport, Problem};
 pub use admin::hints::{HintQueue, Hints};
+pub use admin::keyspace::conversion::{Conversion, ConversionStatus};
 pub use admin::keyspace::truncate::Truncation;
 pub use admin::keyspace::{
     Keyspace, KeyspaceAlteration, KeyspaceDescription, KeyspaceDescriptions, Keyspaces, NewKeyspace,
@@ -55,6 +56,7 @@ pub use config::{Config, Retry, Route};
 pub use credentials::{AuthToken, Credentials};
 pub use data::consistency::Consistency;
 pub use data::options::{DeleteOptions, GetOptions, PutOptions, ScanOptions};
+pub use data::range::{Range, RangeOptions, RangePage};
 pub use data::result::{Got, Replicas, Timestamp, Version, Written};
 pub use data::rows::Rows;
 pub use data::scan::{Cursor, Page, Row, Scan, UnknownCursor};
@@ -72,7 +74,7 @@ pub use strong::atomic::{Compared, Expected, Incremented, UpdateOptions};
 pub use strong::lock::{Lock, LockHolder, LockLost, LockOptions};
 pub use strong::update::{Change, Updated};
 
-pub use kvorum_ring::Token;
+pub use kvorum_ring::{PartitionId, Placement, Token};
 pub use kvorum_tls::{ClientTls, Error as TlsError, IdentityFiles};
 pub use kvorum_wire::RELEASE;
 

@@ -146,10 +146,13 @@ pub trait Engine: Send + Sync {
     /// Reads one page of the records that were written after a [sequence number](Engine::sequence).
     /// May block. The page is limited by the bytes examined, so any page may be empty.
     ///
+    /// Range reads use it on every engine, with `since` 0. The default implementation serves them
+    /// with [`scan`](Engine::scan), which takes a pass over the whole range for a reverse page.
+    ///
     /// # Errors
-    /// The read fails, or the data is corrupt. The default implementation always fails.
-    fn scan_since(&self, _scan: &ScanSince) -> Result<ScanPage, StoreError> {
-        Err(StoreError::Io("this storage engine has no sequence numbers".to_owned()))
+    /// The read fails, the data is corrupt, or the engine does not support `since` or `verify`.
+    fn scan_since(&self, scan: &ScanSince) -> Result<ScanPage, StoreError> {
+        page_from_scans(self, scan)
     }
 
     /// Adds this opening of the store, with a random `id`, to the stored list and returns that, or
@@ -217,6 +220,12 @@ pub trait Engine: Send + Sync {
     /// The approximate sizes of distinct keyspaces in bytes, in the same order, without a scan;
     /// `None` if the engine cannot tell. May block.
     fn keyspace_bytes(&self, _keyspaces: &[KeyspaceId]) -> Option<Vec<u64>> {
+        None
+    }
+
+    /// The approximate sizes of disjoint, ascending ranges in bytes, without a scan; `None` if the
+    /// engine cannot tell. May block. One call for many ranges is far cheaper than one for each.
+    fn approximate_bytes(&self, _ranges: &[KeyRange]) -> Option<Vec<u64>> {
         None
     }
 
@@ -358,6 +367,58 @@ fn fill_page(
         let (key, record) = row?;
         bytes += kvorum_node::row_weight(&key, &record);
         page.rows.push((key, record));
+    }
+    Ok(page)
+}
+
+/// Takes a page from either end of a range's entries, for an engine without sequence numbers.
+fn fill_scan_page(
+    mut rows: impl DoubleEndedIterator<Item = Result<(StoredKey, Record), StoreError>>,
+    scan: &ScanSince,
+) -> Result<ScanPage, StoreError> {
+    if scan.since > 0 || scan.verify {
+        return Err(StoreError::Io("this storage engine has no sequence numbers".to_owned()));
+    }
+    let mut page = ScanPage::default();
+    let mut live = 0;
+    while let Some(row) = if scan.reverse { rows.next_back() } else { rows.next() } {
+        if let Some((last, _)) = page.rows.last()
+            && (live >= scan.limit_rows || page.examined_bytes >= u64::from(scan.limit_bytes))
+        {
+            page.resume_after = Some(last.clone());
+            break;
+        }
+        let (key, record) = row?;
+        live += u32::from(record.is_live(scan.as_of_ms));
+        page.examined_bytes += kvorum_node::row_weight(&key, &record) as u64;
+        page.rows.push((key, record));
+    }
+    Ok(page)
+}
+
+/// Makes a page from the first page of a forward scan, or in reverse from its last one.
+fn page_from_scans<E: Engine + ?Sized>(
+    engine: &E,
+    scan: &ScanSince,
+) -> Result<ScanPage, StoreError> {
+    let limit_bytes = scan.limit_bytes.max(1);
+    let mut found = engine.scan(&scan.range, limit_bytes)?;
+    let is_partial = found.more;
+    while scan.reverse
+        && found.more
+        && let Some((last, _)) = found.rows.last()
+    {
+        let start = last.as_bytes().clone();
+        let rest = KeyRange { start, after_start: true, end: scan.range.end.clone() };
+        let next = engine.scan(&rest, limit_bytes)?;
+        if next.rows.is_empty() {
+            break;
+        }
+        found = next;
+    }
+    let mut page = fill_scan_page(found.rows.into_iter().map(Ok), scan)?;
+    if is_partial {
+        page.resume_after = page.rows.last().map(|(key, _)| key.clone());
     }
     Ok(page)
 }

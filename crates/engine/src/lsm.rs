@@ -311,13 +311,23 @@ impl Engine for LsmEngine {
     fn scan_since(&self, scan: &ScanSince) -> Result<ScanPage, StoreError> {
         let mut page = ScanPage::default();
         let Some(range) = bounds(&scan.range) else { return Ok(page) };
-        let options =
-            PageOptions::new(scan.limit_bytes as usize).since(scan.since).verify(scan.verify);
+        let options = PageOptions::new(scan.limit_bytes as usize)
+            .since(scan.since)
+            .verify(scan.verify)
+            .reverse(scan.reverse);
+        let mut rows = Vec::new();
+        let mut live = 0;
+        let visit = |key: &[u8], value: &[u8]| {
+            let row = parse_row((key.to_vec(), value.to_vec()));
+            live += u32::from(row.as_ref().is_ok_and(|(_, record)| record.is_live(scan.as_of_ms)));
+            rows.push(row);
+            live < scan.limit_rows
+        };
         let found = self
             .db
-            .scan_page::<[u8]>(range, options)
+            .visit_page::<[u8]>(range, options, visit)
             .map_err(|error| self.reports.error(&error))?;
-        page.rows = found.entries.into_iter().map(parse_row).collect::<Result<_, _>>()?;
+        page.rows = rows.into_iter().collect::<Result<_, _>>()?;
         page.resume_after = found.resume_after.map(parse_key).transpose()?;
         page.examined_bytes = found.examined_bytes;
         Ok(page)
@@ -411,6 +421,11 @@ impl Engine for LsmEngine {
         let sizes =
             self.db.approximate_sizes(&sorted.iter().map(range).collect::<Vec<_>>()).ok()?;
         keyspaces.iter().map(|id| Some(sizes[sorted.binary_search(id).ok()?])).collect()
+    }
+
+    fn approximate_bytes(&self, ranges: &[KeyRange]) -> Option<Vec<u64>> {
+        let ranges = ranges.iter().map(|range| Some((&range.start, range.end.as_ref()?)));
+        self.db.approximate_sizes(&ranges.collect::<Option<Vec<_>>>()?).ok()
     }
 
     fn figures(&self) -> Vec<Figure> {

@@ -6,9 +6,11 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use kvorum_node::{KeyRange, KeyspaceId, Page, Record, StoreError, StoredKey};
+use kvorum_node::{KeyRange, KeyspaceId, Page, Record, ScanPage, ScanSince, StoreError, StoredKey};
 
-use super::{Batch, Checked, Engine, Submitted, TryGet, bounds, fill_page, keyspace_range};
+use super::{
+    Batch, Checked, Engine, Submitted, TryGet, bounds, fill_page, fill_scan_page, keyspace_range,
+};
 
 /// Number of keys removed per lock acquisition.
 const DROP_BATCH_KEYS: usize = 256;
@@ -31,6 +33,12 @@ struct Content {
 }
 
 impl Content {
+    fn row(&self, key: &Bytes) -> Result<(StoredKey, Record), StoreError> {
+        let parsed =
+            StoredKey::parse(key.clone()).map_err(|bad| StoreError::Corruption(bad.to_string()))?;
+        Ok((parsed, self.records[key].clone()))
+    }
+
     fn remove(&mut self, key: &[u8]) {
         self.order.remove(key);
         if let Some(record) = self.records.remove(key) {
@@ -66,13 +74,13 @@ impl Engine for MemoryEngine {
     fn scan(&self, range: &KeyRange, limit_bytes: u32) -> Result<Page, StoreError> {
         let content = self.content();
         let Some(range) = bounds(range) else { return Ok(Page::default()) };
-        let rows = content.order.range::<[u8], _>(range).map(|key| {
-            let record = &content.records[key];
-            let key = StoredKey::parse(Bytes::clone(key))
-                .map_err(|bad| StoreError::Corruption(bad.to_string()))?;
-            Ok((key, record.clone()))
-        });
-        fill_page(rows, limit_bytes)
+        fill_page(content.order.range::<[u8], _>(range).map(|key| content.row(key)), limit_bytes)
+    }
+
+    fn scan_since(&self, scan: &ScanSince) -> Result<ScanPage, StoreError> {
+        let content = self.content();
+        let Some(range) = bounds(&scan.range) else { return Ok(ScanPage::default()) };
+        fill_scan_page(content.order.range::<[u8], _>(range).map(|key| content.row(key)), scan)
     }
 
     fn submit(&self, batch: Batch) -> Submitted {

@@ -17,11 +17,11 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvorum_node::{KeyRange, KeyspaceId, Page, Record, StoreError, StoredKey};
+use kvorum_node::{KeyRange, KeyspaceId, Page, Record, ScanPage, ScanSince, StoreError, StoredKey};
 
 use super::{
     Batch, Checked, Completions, Damage, Durability, Engine, FailureCause, Opening, Submitted,
-    TryGet, bounds, fill_page, keyspace_range,
+    TryGet, bounds, fill_page, fill_scan_page, keyspace_range,
 };
 
 /// Number of keys removed per batch.
@@ -179,14 +179,12 @@ impl Engine for SledEngine {
 
     fn scan(&self, range: &KeyRange, limit_bytes: u32) -> Result<Page, StoreError> {
         let Some(range) = bounds(range) else { return Ok(Page::default()) };
-        let rows = self.db.range::<&[u8], _>(range).map(|row| {
-            let (key, value) = row.map_err(|error| io_error(&error))?;
-            let record = record(&key, &value)?;
-            let key = StoredKey::parse(Bytes::copy_from_slice(&key))
-                .map_err(|bad| StoreError::Corruption(bad.to_string()))?;
-            Ok((key, record))
-        });
-        fill_page(rows, limit_bytes)
+        fill_page(self.db.range::<&[u8], _>(range).map(parse_row), limit_bytes)
+    }
+
+    fn scan_since(&self, scan: &ScanSince) -> Result<ScanPage, StoreError> {
+        let Some(range) = bounds(&scan.range) else { return Ok(ScanPage::default()) };
+        fill_scan_page(self.db.range::<&[u8], _>(range).map(parse_row), scan)
     }
 
     fn submit(&self, batch: Batch) -> Submitted {
@@ -270,6 +268,16 @@ impl fmt::Debug for SledEngine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SledEngine").finish_non_exhaustive()
     }
+}
+
+fn parse_row(
+    row: ::sled::Result<(::sled::IVec, ::sled::IVec)>,
+) -> Result<(StoredKey, Record), StoreError> {
+    let (key, value) = row.map_err(|error| io_error(&error))?;
+    let record = record(&key, &value)?;
+    let key = StoredKey::parse(Bytes::copy_from_slice(&key))
+        .map_err(|bad| StoreError::Corruption(bad.to_string()))?;
+    Ok((key, record))
 }
 
 fn record(key: &[u8], value: &[u8]) -> Result<Record, StoreError> {

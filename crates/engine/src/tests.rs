@@ -1,18 +1,19 @@
 //! Conformance tests that run on every engine.
 
 use std::collections::BTreeMap;
+use std::ops::RangeBounds;
 use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use kvorum_node::{
-    ActorId, KeyRange, KeyspaceId, LogSeq, Record, ShardIndex, StoreError, StoredKey,
+    ActorId, KeyRange, KeyspaceId, LogSeq, Record, ScanSince, ShardIndex, StoreError, StoredKey,
 };
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
 use super::{Batch, Completions, Durability, Engine, EngineKind, Expiry, Opening, Submitted};
-use crate::{MIN_MEMORY, Shares};
+use crate::{MIN_MEMORY, Shares, bounds, page_from_scans};
 
 /// Records the engine's callbacks, and lets a test wait for them.
 #[derive(Default)]
@@ -262,5 +263,90 @@ fn dropping_ranges_deletes_exactly_their_keys() {
         assert_eq!(engine.drop_ranges(&[range(1, Some(b"a")), range(3, None)]), Ok(true));
         engine.compact().unwrap();
         assert_eq!(keys.map(|key| engine.get(&key).unwrap().is_some()), [true, false, true, false]);
+    });
+}
+
+/// A linear congruential generator.
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, limit: u32) -> u32 {
+        self.0 = self.0.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
+        (self.0 >> 33) as u32 % limit
+    }
+
+    fn key(&mut self) -> StoredKey {
+        let bytes: Vec<u8> =
+            (0..=self.below(4)).map(|_| [0, 1, 255][self.below(3) as usize]).collect();
+        StoredKey::new(KeyspaceId(1), PartitionId(0), &bytes)
+    }
+}
+
+#[test]
+fn range_pages_match_a_sorted_map() {
+    on_every_engine(|engine, reports| {
+        let mut model: BTreeMap<StoredKey, Option<Record>> = BTreeMap::new();
+        for seed in 1..=200 {
+            let mut random = Random(seed);
+            let dot = Dot { time: Timestamp::from_bits(seed), actor: ActorId(1) };
+            let mut changes = Vec::new();
+            for _ in 0..20 {
+                let record = match random.below(4) {
+                    0 => None,
+                    1 => Some(Record::lww(dot, None, None)),
+                    _ => Some(Record::lww(dot, Some(b"v"), Some(u64::from(1 + random.below(9))))),
+                };
+                changes.push((random.key(), record));
+            }
+            model.extend(changes.clone());
+            let batch = Batch { shard: ShardIndex(0), seq: LogSeq(seed), changes };
+            if engine.submit(batch) == Submitted::Pending {
+                reports.wait(0, LogSeq(seed));
+            }
+            if seed.is_multiple_of(70) {
+                engine.compact().unwrap();
+            }
+
+            let range = KeyRange {
+                start: random.key().as_bytes().clone(),
+                after_start: random.below(2) == 0,
+                end: (random.below(3) > 0).then(|| random.key().as_bytes().clone()),
+            };
+            let mut expected: Vec<_> = model
+                .iter()
+                .filter_map(|(key, record)| Some((key.clone(), record.clone()?)))
+                .collect();
+            expected.retain(|(key, _)| {
+                bounds(&range)
+                    .is_some_and(|ends| RangeBounds::<[u8]>::contains(&ends, &key.as_bytes()[..]))
+            });
+            let mut scan = ScanSince::new(range, 0, random.below(1000));
+            scan.reverse = random.below(2) == 0;
+            scan.limit_rows = 1 + random.below(8);
+            scan.as_of_ms = 3;
+            let mut rows = Vec::new();
+            loop {
+                let page = match random.below(4) {
+                    0 => page_from_scans(engine, &scan).unwrap(),
+                    _ => engine.scan_since(&scan).unwrap(),
+                };
+                let live = page.rows.iter().filter(|(_, record)| record.is_live(3)).count() as u32;
+                assert!(live <= scan.limit_rows, "seed {seed}");
+                rows.extend(page.rows);
+                let Some(last) = page.resume_after else { break };
+                if scan.reverse {
+                    scan.range.end = Some(last.as_bytes().clone());
+                } else {
+                    let is_full = page.examined_bytes >= u64::from(scan.limit_bytes);
+                    assert!(is_full || live == scan.limit_rows, "seed {seed}");
+                    scan.range.start = last.as_bytes().clone();
+                    scan.range.after_start = true;
+                }
+            }
+            if scan.reverse {
+                rows.reverse();
+            }
+            assert_eq!(rows, expected, "seed {seed}");
+        }
     });
 }

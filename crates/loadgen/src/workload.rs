@@ -69,8 +69,8 @@ impl Operation {
     }
 }
 
-/// A mix of operations. Parse it from a name (`a` to `f`, `put`, `get`, `cas`, `incr`) or the path
-/// of a TOML file.
+/// A mix of operations. Parse it from a name (`a` to `f`, `put`, `get`, `cas`, `incr`, `newest`) or
+/// the path of a TOML file.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Workload {
     pub(crate) name: String,
@@ -80,6 +80,8 @@ pub struct Workload {
     pub(crate) distribution: Distribution,
     /// The maximum number of records per scan.
     pub(crate) longest_scan: u64,
+    /// If set, each scan instead reads this many records backwards from the end of a group.
+    pub(crate) newest: Option<u64>,
     /// The value size, unless the command line overrides it.
     value_size: Option<ValueSize>,
     /// The TTL of written values; `None` if they never expire.
@@ -99,6 +101,7 @@ impl Workload {
             "put" => &[(Update, 100)],
             "cas" => &[(Cas, 100)],
             "incr" => &[(Increment, 100)],
+            "newest" => &[(Scan, 100)],
             _ => return None,
         };
         let mut mix = [0; Operation::ALL.len()];
@@ -108,8 +111,15 @@ impl Workload {
             "cas" | "incr" => Distribution::Uniform,
             _ => Distribution::Zipfian,
         };
-        let (name, value_size, ttl) = (name.to_owned(), None, None);
-        Some(Workload { name, mix, distribution, longest_scan: 100, value_size, ttl })
+        Some(Workload {
+            name: name.to_owned(),
+            mix,
+            distribution,
+            longest_scan: 100,
+            newest: (name == "newest").then_some(20),
+            value_size: None,
+            ttl: None,
+        })
     }
 
     /// The value size that a workload file specifies.
@@ -158,7 +168,7 @@ impl Workload {
             return Ok(named);
         }
         if !text.contains(['.', '/']) {
-            let names = "a b c d e f put get cas incr";
+            let names = "a b c d e f put get cas incr newest";
             return Err(format!("expected one of {names}, or a file such as mine.toml"));
         }
         let content = kvorum_textfile::read_to_string(text.as_ref(), MAX_FILE_BYTES)
@@ -186,6 +196,7 @@ mod tests {
             ("put", Operation::Read, 0),
             ("cas", Operation::Cas, 100),
             ("incr", Operation::Increment, 100),
+            ("newest", Operation::Scan, 100),
         ] {
             let workload: Workload = name.parse().unwrap();
             let drawn = (0..10_000).filter(|_| workload.draw(&mut random) == operation).count();

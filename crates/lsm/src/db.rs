@@ -342,7 +342,26 @@ impl Db {
         range: impl RangeBounds<K>,
         options: PageOptions,
     ) -> Result<Page> {
-        self.engine().scan_page(&Edges::new(&range), options)
+        let mut entries = Vec::new();
+        let page = self.visit_page::<K>(range, options, |key, value| {
+            entries.push((key.to_vec(), value.to_vec()));
+            true
+        })?;
+        Ok(Page { entries, ..page })
+    }
+
+    /// Like [`scan_page`](Self::scan_page), but passes each key and value to `visit` instead of
+    /// collecting them. The page also ends once `visit` returns `false`.
+    ///
+    /// # Errors
+    /// Fails if a file is unreadable or corrupt.
+    pub fn visit_page<K: AsRef<[u8]> + ?Sized>(
+        &self,
+        range: impl RangeBounds<K>,
+        options: PageOptions,
+        visit: impl FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<Page> {
+        self.engine().visit_page(&Edges::new(&range), options, visit)
     }
 
     /// Returns a function that reads the value that a key has now, for example on another thread.

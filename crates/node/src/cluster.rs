@@ -16,7 +16,7 @@ use core::fmt;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kvorum_ring::{PartitionId, Partitions, Replication};
+use kvorum_ring::{PartitionId, Partitions, Placement, Replication};
 
 pub use voters::{Candidate, Voter};
 
@@ -211,20 +211,38 @@ impl Cluster {
         if catalog == *self.catalog {
             return Ok((self.clone(), keyspace));
         }
+        if let Placement::Single(partition) = catalog
+            .conversion_of(keyspace.id)
+            .map_or(catalog.placement(keyspace.id), |running| running.placement)
+            && !self
+                .layout
+                .as_ref()
+                .map_or(self.plan.partitions, |layout| layout.partitions())
+                .contains(partition)
+        {
+            return Err(CatalogError::Unfit { what: "a placement names no partition" });
+        }
         if let Some(layout) = &self.layout
-            && let KeyspaceChange::Define { change, .. } = change
-            && !matches!(change, CatalogChange::Drop { .. })
+            && matches!(change, KeyspaceChange::Define { .. } | KeyspaceChange::Place { .. })
+            && catalog.by_id(keyspace.id).is_some()
         {
             keyspace.settings.check(layout)?;
         }
-        let mut next = Self { catalog: Arc::new(catalog), ..self.clone() }.next();
-        if matches!(change, KeyspaceChange::RaiseVersionFloor { .. }) {
-            // This ends all terms, so a replica that has the floor accepts nothing from a leader
-            // that lacks it.
-            let now = RowVersion(next.version.number);
-            next.layout = next.layout.map(|layout| Arc::new(layout.renewed(now)));
+        let mut next = self.with_catalog(catalog);
+        if change.renews_replica_sets() {
+            next = next.with_new_replica_set_versions();
         }
         Ok((next.with_change_id(id), keyspace))
+    }
+
+    /// The next version, with another catalog.
+    pub(crate) fn with_catalog(&self, catalog: Catalog) -> Self {
+        Self { catalog: Arc::new(catalog), ..self.clone() }.next()
+    }
+
+    pub(crate) fn with_new_replica_set_versions(self) -> Self {
+        let now = RowVersion(self.version.number);
+        Self { layout: self.layout.map(|layout| Arc::new(layout.renewed(now))), ..self }
     }
 
     fn with_change_id(mut self, id: ChangeId) -> Self {

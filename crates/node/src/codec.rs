@@ -17,8 +17,8 @@ use kvorum_vclock::{Dot, Timestamp};
 use kvorum_wire::internal::v1;
 use v1::frame::Message as Wire;
 
-use crate::message::batch;
 use crate::message::repair::{Details, Since};
+use crate::message::{RangeOrder, batch};
 use crate::{
     ActorId, BadRecord, BadStoredKey, Body, ClientResponse, Digest, HINTS_KEYSPACE, KeptHint,
     KeyRange, NodeId, Op, Outline, PeerMessage, PeerShard, Record, RequestError, RowVersion, Rows,
@@ -150,8 +150,17 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
             range: KeyRange { start, after_start, end },
             limit_bytes,
             is_streaming,
+            order,
             ..
-        } => Wire::Scan(v1::Scan { start, after_start, end, limit_bytes, fetches: is_streaming }),
+        } => Wire::Scan(v1::Scan {
+            start,
+            after_start,
+            end,
+            limit_bytes,
+            fetches: is_streaming,
+            limit_rows: order.map(|order| order.limit_rows),
+            reverse: order.is_some_and(|order| order.reverse),
+        }),
         Body::ScanReply { rows, more, digest, .. } => Wire::ScanReply(v1::ScanReply {
             rows: rows_to_wire(rows),
             more,
@@ -257,7 +266,15 @@ fn decode(frame: v1::Frame) -> Result<Body, BadFrame> {
         Wire::Scan(scan) => {
             let range =
                 KeyRange { start: scan.start, after_start: scan.after_start, end: scan.end };
-            Body::Scan { op, range, limit_bytes: scan.limit_bytes, is_streaming: scan.fetches }
+            let order =
+                scan.limit_rows.map(|limit_rows| RangeOrder { reverse: scan.reverse, limit_rows });
+            Body::Scan {
+                op,
+                range,
+                limit_bytes: scan.limit_bytes,
+                is_streaming: scan.fetches,
+                order,
+            }
         }
         Wire::ScanReply(reply) => Body::ScanReply {
             op,

@@ -18,6 +18,7 @@
 mod agreed;
 mod consensus;
 mod context;
+mod conversion;
 mod horizon;
 mod identity;
 mod io;
@@ -38,7 +39,8 @@ use core::time::Duration;
 use kvorum_gossip::{Evidence, Input, Setup};
 
 use crate::{
-    Address, ControlBody, ControlMessage, Divergence, GcReport, NodeId, Now, Secret, VerifyReport,
+    Address, ControlBody, ControlMessage, ConversionReport, Divergence, GcReport, NodeId, Now,
+    Secret, VerifyReport,
 };
 use consensus::Consensus;
 use consensus::acceptor::Ask;
@@ -63,12 +65,14 @@ pub use consensus::layout_requests::{LayoutRequest, NodeChange};
 pub use consensus::outcome::{ChangeError, ChangeErrorKind, ChangeOutcome, Changed};
 pub use consensus::requester::Requester;
 pub use consensus::security_requests::SecurityRequest;
+pub use conversion::ConversionStatus;
 pub use identity::data_loss::DoubtEnd;
 pub use identity::incarnation::Remembered;
 pub use io::{ControlConfig, ControlEffect, ControlInput, Load, MemberMeta, SavedState};
 pub use membership::STATES;
 pub use membership::events::{EVENT_KINDS, EventLog, MemberChange, MemberEvent};
 pub use membership::upgrade::UpgradeHold;
+pub use membership::usage::{PartitionUsage, UsageUnit};
 pub use membership::verify::VerifyProgress;
 pub use note::Note;
 pub use reports::MergedReports;
@@ -256,6 +260,24 @@ impl Control {
     /// divergences that are new in it, for the caller to log.
     pub fn handle_verify_report(&mut self, report: VerifyReport) -> Vec<Divergence> {
         self.verification.record(report)
+    }
+
+    /// Takes a [`ShardEffect::ConversionReport`](crate::ShardEffect::ConversionReport).
+    pub fn handle_conversion_report(&mut self, report: ConversionReport) {
+        self.members.announce_conversion(&report.of, self.reports.converted(report));
+    }
+
+    /// Gossips this node's usage, from which every node's status names a partition that is far
+    /// larger or busier than the others. Call it every few seconds.
+    pub fn announce_usage(&mut self, unit: UsageUnit, usage: PartitionUsage) {
+        self.members.announce_usage(unit, usage);
+    }
+
+    /// The conversion in progress, as far as this node knows.
+    #[must_use]
+    pub fn conversion_status(&self) -> Option<ConversionStatus> {
+        let topo = Topology::new(&self.members, self.consensus.state(), &self.cx);
+        ConversionStatus::of(topo, topo.current()?)
     }
 
     /// Takes the time, as in [`Now::elapsed`], since which the log or the store's reads have waited

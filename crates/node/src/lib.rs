@@ -35,9 +35,9 @@ use std::sync::Arc;
 
 pub use cluster::backup::{BACKUP_PROTOCOL, BackupRecord, BadBackupRecord};
 pub use cluster::catalog::{
-    Alteration, Catalog, CatalogChange, CatalogError, DEFAULT_KEYSPACE, DEFAULT_KEYSPACE_NAME,
-    KEYSPACE_NAME_BYTES, Keyspace, KeyspaceChange, KeyspaceMode, MAX_KEYSPACES, Mode, Secret,
-    Settings,
+    Alteration, Catalog, CatalogChange, CatalogError, Conversion, ConversionPhase,
+    DEFAULT_KEYSPACE, DEFAULT_KEYSPACE_NAME, KEYSPACE_NAME_BYTES, Keyspace, KeyspaceChange,
+    KeyspaceMode, MAX_KEYSPACES, Mode, PLACEMENT_PROTOCOL, Secret, Settings,
 };
 pub use cluster::fitness::{Bar, ClockFault, Fitness, MAX_DRIFT};
 pub use cluster::layout::{
@@ -68,6 +68,7 @@ pub use id::{
     ActorId, ClusterId, DirectoryId, KeyspaceId, NodeId, PeerShard, Phase, RowVersion, ShardIndex,
 };
 pub use kvorum_hints::Config as HintsConfig;
+pub use kvorum_ring::Placement;
 pub(crate) use message::Body;
 pub use message::{
     ControlBody, ControlMessage, Digest, Lane, PeerMessage, Rows, VoteAnswer, VoteRequest,
@@ -78,13 +79,13 @@ pub use op::Op;
 pub use phases::{Phases, RequestPhase, Spread};
 pub use request::{
     Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, Consistency, Copied,
-    Explanation, FailureKind, Holding, KeptHint, Replicas, RequestError,
+    Explanation, FailureKind, Holding, KeptHint, RangeRead, Replicas, RequestError,
 };
 pub use shard::{
-    Agreement, ClientRef, DISK_LOW, DiskSpace, Divergence, HINTS_KEYSPACE, HintQueue, Limits,
-    LogSeq, Page, PullProgress, RangeDelete, RepairMutant, RepairProgress, Report, ScanPage,
-    ScanSince, Shard, ShardConfig, ShardEffect, ShardInput, ShardOptions, StoreError, TraceEvent,
-    TraceStep, VerifyReport,
+    Agreement, ClientRef, ConversionReport, DISK_LOW, DiskSpace, Divergence, HINTS_KEYSPACE,
+    HintQueue, Limits, LogSeq, Page, PlacementMutant, PullProgress, RangeDelete, RepairMutant,
+    RepairProgress, Report, ScanPage, ScanSince, Shard, ShardConfig, ShardEffect, ShardInput,
+    ShardOptions, StoreError, TraceEvent, TraceStep, VerifyReport,
 };
 
 /// A node's network address, as `host:port`.

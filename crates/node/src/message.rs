@@ -184,6 +184,8 @@ pub(crate) enum Body {
         /// Whether the requester is streaming the whole range, and wants a digest of each page. A
         /// recovering replica serves only scans of this kind.
         is_streaming: bool,
+        /// Set for a keyspace with a placement.
+        order: Option<RangeOrder>,
     },
     /// A page of the replica's durable records.
     ScanReply {
@@ -272,6 +274,14 @@ pub(crate) enum Body {
         acknowledged: u64,
         others: Bytes,
     },
+}
+
+/// How a replica reads its page of a range.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RangeOrder {
+    pub(crate) reverse: bool,
+    /// The page ends after this many live records.
+    pub(crate) limit_rows: u32,
 }
 
 /// A 128-bit digest of a record or a page of records.
@@ -515,7 +525,7 @@ impl Body {
                 packed.len()
             }
             Self::Forward { request, .. } => {
-                use crate::ClientOperation::{Command, Delete, Get, Put, Scan, Why};
+                use crate::ClientOperation::{Command, Delete, Get, Put, Range, Scan, Why};
                 match &request.operation {
                     Put { key, value, context, .. } => key.len() + value.len() + context.len(),
                     Delete { key, context, .. } => key.len() + context.len(),
@@ -523,6 +533,7 @@ impl Body {
                     Command(command) => {
                         command.key.len() + command.update().map_or(0, Update::bytes)
                     }
+                    Range(range) => range.prefix.len(),
                     Scan(scan) => scan.prefix.len() + scan.after.as_ref().map_or(0, Bytes::len),
                 }
             }

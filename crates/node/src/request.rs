@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use kvorum_quorum::Level;
-use kvorum_ring::PartitionId;
+use kvorum_ring::{PartitionId, Placement};
 use kvorum_vclock::Dot;
 
 #[expect(deprecated, reason = "released paths")]
@@ -35,12 +35,23 @@ impl ClientRequest {
         Self { keyspace, timeout, operation, anchor: None }
     }
 
-    /// The request's partition, or `None` if that needs a layout and there is none yet.
+    /// The request's partition; `None` without a layout, or for a range that crosses groups.
     #[must_use]
     pub fn partition(&self, view: &View) -> Option<PartitionId> {
+        let placement = || view.catalog.placement(self.keyspace);
         match &self.operation {
+            ClientOperation::Scan(_) if let Placement::Single(only) = placement() => Some(only),
             ClientOperation::Scan(scan) => Some(scan.partition),
-            operation => view.partition_of(operation.key()?),
+            ClientOperation::Range(range) => range.partition.map(|(_, id)| id).or_else(|| {
+                let RangeRead { prefix, start, end, .. } = &**range;
+                placement().partition_of_range(
+                    view.layout.as_ref()?.partitions(),
+                    prefix,
+                    start,
+                    end.as_deref(),
+                )
+            }),
+            operation => view.partition_in(self.keyspace, operation.key()?),
         }
     }
 }
@@ -144,10 +155,36 @@ pub enum ClientOperation {
         /// The key.
         key: Bytes,
     },
-    /// One page of the keys of one partition.
+    /// One page of the keys whose hash is in one partition. [`Placement::Tag`] rejects it.
     Scan(Scan),
     /// A command in a strong keyspace.
     Command(KeyCommand),
+    /// One page of the keys of one group, in either direction.
+    Range(Box<RangeRead>),
+}
+
+/// A page of the keys that start with `prefix`, and for which `start <= key < end`.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct RangeRead {
+    /// Under [`Placement::Tag`] it needs a complete tag, unless both bounds start with one.
+    pub prefix: Bytes,
+    /// The inclusive lower bound.
+    pub start: Bytes,
+    /// The exclusive upper bound.
+    pub end: Option<Bytes>,
+    /// Whether the highest key comes first.
+    pub reverse: bool,
+    /// Only keys behind this one, in the direction of the range.
+    pub after: Option<Bytes>,
+    /// The page ends after this many keys, or at 256 KiB.
+    pub limit_rows: Option<u32>,
+    /// Omit values from the response.
+    pub keys_only: bool,
+    /// The consistency level (R); `None` uses the keyspace's default.
+    pub level: Option<Level>,
+    /// For a scan: reads all groups of this partition, if the keyspace still has this placement.
+    pub partition: Option<(Placement, PartitionId)>,
 }
 
 /// A page of keys, in key order within one partition.
@@ -193,6 +230,7 @@ impl ClientOperation {
                 is_quorum(level) && *consistency != Some(Consistency::Sloppy)
             }
             Self::Scan(scan) => is_quorum(&scan.level),
+            Self::Range(range) => is_quorum(&range.level),
             Self::Why { .. } | Self::Command(_) => true,
         }
     }
@@ -202,7 +240,7 @@ impl ClientOperation {
         match self {
             Self::Put { attempt, .. } | Self::Delete { attempt, .. } => *attempt,
             Self::Command(command) => command.attempt,
-            Self::Get { .. } | Self::Scan(_) | Self::Why { .. } => None,
+            Self::Get { .. } | Self::Scan(_) | Self::Range(_) | Self::Why { .. } => None,
         }
     }
 
@@ -213,6 +251,7 @@ impl ClientOperation {
                 Some(level)
             }
             Self::Scan(scan) => Some(&mut scan.level),
+            Self::Range(range) => Some(&mut range.level),
             Self::Why { .. } | Self::Command(_) => None,
         }
     }
@@ -222,7 +261,7 @@ impl ClientOperation {
         match self {
             Self::Put { attempt, .. } | Self::Delete { attempt, .. } => attempt.as_mut(),
             Self::Command(command) => command.attempt.as_mut(),
-            Self::Get { .. } | Self::Scan(_) | Self::Why { .. } => None,
+            Self::Get { .. } | Self::Scan(_) | Self::Range(_) | Self::Why { .. } => None,
         }
     }
 
@@ -250,7 +289,7 @@ impl ClientOperation {
             | Self::Delete { key, .. }
             | Self::Command(KeyCommand { key, .. })
             | Self::Why { key } => Some(key),
-            Self::Scan(_) => None,
+            Self::Scan(_) | Self::Range(_) => None,
         }
     }
 }
@@ -287,7 +326,7 @@ pub enum ClientResponse {
     Page {
         /// The partition whose keys are read.
         partition: PartitionId,
-        /// The records that have a live version, in key order.
+        /// The records that have a live version, in key order or its requested reverse.
         rows: Vec<(Bytes, Record)>,
         /// The wall-clock time at which expiry is evaluated, in milliseconds since the Unix epoch.
         as_of_ms: u64,

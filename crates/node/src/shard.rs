@@ -5,6 +5,7 @@
 //! Its modules are layers, which `ARCHITECTURE.md` lists. Start at `dispatch`.
 
 mod context;
+mod conversion;
 mod coordinator;
 mod dispatch;
 mod gc;
@@ -31,10 +32,12 @@ use kvorum_ring::PartitionId;
 #[expect(deprecated, reason = "released paths")]
 pub use crate::compat::{Effect, Input, partition_of_message, partition_of_request};
 pub use context::trace::{TraceEvent, TraceStep};
+pub(crate) use io::Progress;
 pub use io::{
-    Agreement, ClientRef, DiskSpace, Divergence, HINTS_KEYSPACE, HintQueue, Limits, LogSeq, Page,
-    PullProgress, RangeDelete, RepairMutant, RepairProgress, Report, ScanPage, ScanSince,
-    ShardConfig, ShardEffect, ShardInput, ShardOptions, StoreError, VerifyReport,
+    Agreement, ClientRef, ConversionReport, DiskSpace, Divergence, HINTS_KEYSPACE, HintQueue,
+    Limits, LogSeq, Page, PlacementMutant, PullProgress, RangeDelete, RepairMutant, RepairProgress,
+    Report, ScanPage, ScanSince, ShardConfig, ShardEffect, ShardInput, ShardOptions, StoreError,
+    VerifyReport,
 };
 pub use store::disk_space::DISK_LOW;
 
@@ -48,6 +51,7 @@ pub struct Shard {
     hints: hints::HintStore,
     repair: repair::Repair,
     collector: gc::Collector,
+    converter: conversion::Converter,
     /// Peer requests parked until this node learns of their newer replica set version.
     parked: Vec<Parked>,
     pub(crate) adapter: crate::compat::Adapter,
@@ -65,6 +69,7 @@ impl Shard {
             hints: hints::HintStore::new(limits.hints, clock_floor),
             repair: repair::Repair::new(),
             collector: gc::Collector::default(),
+            converter: conversion::Converter::default(),
             parked: Vec::new(),
             adapter: Default::default(),
         }
@@ -130,7 +135,7 @@ impl Shard {
     pub fn next_timeout(&self) -> Option<Duration> {
         let all = self.parts.cx.next_wake().into_iter().chain(self.hints.next_timeout());
         let all = all.chain(self.repair.next_timeout()).chain(self.collector.next_timeout());
-        all.chain(self.next_parked_deadline()).min()
+        all.chain(self.next_parked_deadline()).chain(self.converter.next_timeout()).min()
     }
 
     /// Returns the stored keys whose versions are not cached. Calling this with the keys of several
@@ -176,6 +181,12 @@ impl Shard {
     #[doc(hidden)]
     pub fn mutate_repair(&mut self, mutant: RepairMutant) {
         self.parts.cx.mutants().repair = Some(mutant);
+    }
+
+    /// Switches off one rule of conversions or range reads. Only for simulations.
+    #[doc(hidden)]
+    pub fn mutate_placement(&mut self, mutant: PlacementMutant) {
+        self.parts.cx.mutants().placement = Some(mutant);
     }
 
     /// Switches off one rule of garbage collection. Only for simulations.

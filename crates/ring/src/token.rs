@@ -51,7 +51,7 @@ impl fmt::Display for Token {
     }
 }
 
-fn hash_tag(key: &[u8]) -> Option<&[u8]> {
+pub(crate) fn hash_tag(key: &[u8]) -> Option<&[u8]> {
     let open = key.iter().position(|&byte| byte == b'{')?;
     let after = &key[open + 1..];
     let length = after.iter().position(|&byte| byte == b'}')?;

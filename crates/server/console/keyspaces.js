@@ -4,11 +4,12 @@ import { h } from "./dom.js";
 import { bytes, duration, plural, rate } from "./format.js";
 import { byName, state, update } from "./model.js";
 import { kvctl } from "./shell.js";
-import { card, command, heading, missingNote, select, table } from "./widgets.js";
+import { badge, card, command, heading, missingNote, select, table } from "./widgets.js";
 
 const COLUMNS = [
   { title: "Keyspace", class: "name", cell: name },
   { title: "Mode", cell: (it) => h("span.tag", null, it.mode) },
+  { title: "Placement", cell: placement },
   { title: "Quorum", cell: (it) => it.consistency },
   { title: "Read / write level", cell: (it) => `${it.read} / ${it.write}` },
   { title: "Default TTL", cell: (it) => (it.ttl_ms == null ? "none" : duration(it.ttl_ms)) },
@@ -37,6 +38,11 @@ function view() {
 function name(keyspace) {
   const href = `#/key?${new URLSearchParams({ keyspace: keyspace.name })}`;
   return keyspace.readable ? h("a", { href }, keyspace.name) : keyspace.name;
+}
+
+function placement({ placement: current, conversion }) {
+  if (!conversion) return current;
+  return badge("warn", `converting to ${conversion.placement}: ${conversion.phase}`);
 }
 
 function commands(names, keyspace) {

@@ -10,6 +10,7 @@ pub(crate) mod dropped_data;
 pub(crate) mod lost_writes;
 pub(crate) mod saved_trees;
 pub(crate) mod scrub;
+pub(crate) mod sizes;
 pub(crate) mod split_brain;
 pub(crate) mod store_failure;
 pub(crate) mod write_budget;

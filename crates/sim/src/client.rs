@@ -3,6 +3,7 @@
 
 pub(crate) mod churn;
 mod outcome;
+mod range;
 mod retry;
 mod scan;
 
@@ -14,8 +15,8 @@ use bytes::Bytes;
 use kvorum_history::{Action, Expiry, History, Moment, OpId, Outcome};
 use kvorum_node::request::Scan;
 use kvorum_node::{
-    ClientOperation, ClientRef, ClientRequest, ClientResponse, Consistency, Copied, KeyspaceId,
-    Mode,
+    ClientOperation, ClientRef, ClientRequest, ClientResponse, Consistency, Copied, FailureKind,
+    KeyspaceId, Mode, Placement, RangeRead,
 };
 use kvorum_quorum::Level;
 use kvorum_ring::Partitions;
@@ -53,6 +54,8 @@ pub(crate) struct Clients {
     keys: Keys,
     partitions: Partitions,
     keyspace: KeyspaceId,
+    /// The keyspace's newest placement, in the scenarios of placements.
+    pub(crate) placement: Option<Placement>,
     mode: Mode,
     /// For each key, the last read at level `all` and the context that it returned.
     last_reads: BTreeMap<KeyIndex, (OpId, Bytes)>,
@@ -110,6 +113,10 @@ enum Query {
         /// Whether to fetch all pages, or only one.
         to_the_end: bool,
     },
+    Range {
+        read: Box<RangeRead>,
+        invoked: Moment,
+    },
 }
 
 /// A single-key operation.
@@ -136,6 +143,7 @@ impl Clients {
             keys: Keys::new(config),
             partitions,
             keyspace: config.keyspace(),
+            placement: None,
             mode: config.mode,
             last_reads: BTreeMap::new(),
             mix: config.mix,
@@ -239,6 +247,9 @@ impl Clients {
                     self.delete(session, host, key, seen, write, consistency, timeout, env);
                 }
             },
+            Task::Scan(key) if self.placement.is_some() => {
+                self.range(session, host, key, timeout, env);
+            }
             Task::Scan(key) => self.scan(session, host, key, timeout, env),
             Task::List { set } => self.list(session, host, set, timeout, env),
         }
@@ -483,7 +494,9 @@ impl Clients {
         match waiting.asked {
             Query::One(One { id, .. }) if self.reads(id) => self.end(id, Outcome::Failed, env),
             Query::One(One { id, .. }) => self.end(id, Outcome::Indeterminate, env),
-            Query::Scan { .. } => self.scan_ended(to.session as usize, false, env),
+            Query::Scan { .. } | Query::Range { .. } => {
+                self.scan_ended(to.session as usize, false, env);
+            }
         }
         self.schedule_next(to.session as usize, env);
     }
@@ -517,6 +530,14 @@ impl Clients {
                     false => (one.known(outcome_of_write(&response, wanted)), None),
                 };
                 self.expect_newer_than_seen(id, &outcome);
+                // A causal context from before a conversion must stay valid.
+                if self.placement.is_some()
+                    && !matches!(one.operation, ClientOperation::Put { copy: Some(_), .. })
+                    && let ClientResponse::Failed(failure) = &response
+                    && failure.kind == FailureKind::Invalid
+                {
+                    env.report_placement(format!("n{host} finds #{} invalid: {failure}", id.0));
+                }
                 if let (ClientResponse::Value { context, .. }, ClientOperation::Get { level, .. }) =
                     (&response, &one.operation)
                 {
@@ -545,6 +566,12 @@ impl Clients {
                 };
                 let promises_nothing = self.may_lose_fallback_writes && is_sloppy;
                 self.end(id, if promises_nothing { Outcome::Indeterminate } else { outcome }, env);
+            }
+            Query::Range { mut read, invoked } => {
+                read.after = self.on_range_page(session, host, &read, invoked, &response, env);
+                if read.after.is_some() {
+                    return self.send_range(session, host, read, timeout, env);
+                }
             }
             Query::Scan { scan, invoked, to_the_end } => {
                 if let Some(next) = self

@@ -11,7 +11,8 @@ impl Outcome {
         let gc = self.gc_violations.iter().map(AnyViolation::Gc);
         let general = self.report.violations.iter().map(AnyViolation::General);
         let repair = self.repair_violations.iter().map(AnyViolation::Repair);
-        strong.chain(gc).chain(general).chain(repair)
+        let placement = self.placement_violations.iter().map(|what| AnyViolation::Placement(what));
+        strong.chain(gc).chain(general).chain(repair).chain(placement)
     }
 
     pub(crate) fn new(
@@ -27,6 +28,8 @@ impl Outcome {
             strong_violations,
             simulation,
             repair_violations: Vec::new(),
+            placement_violations: Vec::new(),
+            placement_log: Vec::new(),
             gray_schedule: Vec::new(),
             gc_schedule: Vec::new(),
         }

@@ -103,6 +103,10 @@ pub struct Coverage {
     pub saved_states_loaded: u64,
     /// Completed verifications of a partition.
     pub verifications: u64,
+    /// Pages of a descending range that followed a cursor.
+    pub reverse_pages_resumed: u64,
+    /// Live records that a conversion put below the floor of their new replica.
+    pub copies_below_floor: u64,
 }
 
 /// The state that one process needs to recognise those situations.

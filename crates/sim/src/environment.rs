@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 
 use kvorum_node::{
     ActorId, Address, ClientRef, ClientResponse, ControlBody, ControlMessage, Lane, NodeId,
-    PeerShard,
+    PeerShard, PlacementMutant,
 };
 
 use crate::config::repair::RepairConfig;
@@ -50,6 +50,9 @@ pub(crate) struct Environment {
     pub(crate) io_sabotage: Option<IoSabotage>,
     pub(crate) gc: Option<GcConfig>,
     pub(crate) strong: Option<StrongConfig>,
+    pub(crate) placement_sabotage: Option<PlacementMutant>,
+    /// How much later each shard gets a view than the shard before it.
+    pub(crate) view_stagger: Duration,
     pub(crate) gray: GraySchedule,
     /// The size of each shard's cache of versions: 4 to 256 keys, so that it also misses.
     pub(crate) version_cache_bytes: usize,
@@ -122,6 +125,8 @@ impl Environment {
             io_sabotage: simulation.io_sabotage,
             gc,
             strong,
+            placement_sabotage: simulation.placement_sabotage,
+            view_stagger: Duration::from_millis(simulation.placement.map_or(0, |_| 2)),
             gray: GraySchedule::default(),
             version_cache_bytes: 256 << shape.below(7),
             faults_ended: false,
@@ -253,6 +258,11 @@ impl Environment {
         let fails = self.disk_random.permille(self.failed_loads);
         self.stats.failed_loads += u64::from(fails);
         fails
+    }
+
+    /// Records a violation of a range read or a conversion.
+    pub(crate) fn report_placement(&mut self, what: String) {
+        self.watch.placement.push(format!("at {:.6} s, {what}", self.now.as_secs_f64()));
     }
 
     pub(crate) fn after(&mut self, delay: Duration, event: Event) {

@@ -17,6 +17,7 @@
 //! | results | [`Report`], [`Stats`], [`Coverage`] |
 //! | garbage collection | [`GcScenario`], [`GcSabotage`] |
 //! | strong keyspaces | [`Simulation::with_strong`], [`StrongScenario`], [`StrongViolation`] |
+//! | ranges and conversions | [`PlacementScenario`] |
 //! | minimising a failing run | [`shrink`] |
 //!
 #![doc = include_str!("../README.md")]
@@ -31,6 +32,7 @@ mod environment;
 mod faults;
 mod gc;
 mod gray;
+mod placement;
 mod process;
 mod random;
 mod report;
@@ -52,6 +54,7 @@ pub use environment::trace::TraceSink;
 pub use faults::{Fault, FaultRates, LosableDisks, Trouble};
 pub use gc::violation::{GcViolation, GcViolationKind};
 pub use gc::{GcConfig, GcSabotage, GcScenario};
+pub use placement::PlacementScenario;
 pub use report::{Report, Stats};
 pub use simulation::shrink::shrink;
 pub use simulation::{AnyViolation, Outcome, PEER_PROTOCOLS, Simulation};

@@ -1,7 +1,7 @@
 //! The command line: replays one seed, or searches a range of seeds.
 #![forbid(unsafe_code)]
 
-use std::fmt::Arguments;
+use std::fmt::{Arguments, Debug};
 use std::io::{BufWriter, Write as _};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use clap::Parser;
 use kvorum_node::strong::StrongMutant;
-use kvorum_node::{Consistency, GC_PROTOCOL, Mode};
+use kvorum_node::{Consistency, GC_PROTOCOL, Mode, PlacementMutant};
 use kvorum_sim::{
-    Coverage, GcSabotage, GcScenario, IoSabotage, MOST_NODES, Outcome, PEER_PROTOCOLS, Sabotage,
-    Scenario, SimConfig, Simulation, Stats, StrongScenario, StrongScript, TraceSink,
+    Coverage, GcSabotage, GcScenario, IoSabotage, MOST_NODES, Outcome, PEER_PROTOCOLS,
+    PlacementScenario, Sabotage, Scenario, SimConfig, Simulation, Stats, StrongScenario,
+    StrongScript, TraceSink,
 };
 
 /// Simulates a Kvorum cluster under faults, and checks its guarantees.
@@ -31,6 +32,7 @@ use kvorum_sim::{
   kvorum-sim --seeds 0..500 --sabotage overwrite
   kvorum-sim --seeds 0..100 --gc-scenario mixed
   kvorum-sim --seeds 0..100 --strong-scenario any
+  kvorum-sim --seeds 0..100 --placement-scenario conversions
   kvorum-sim --seeds 0..100 --protocol 13 --upgrade
 
 Exit codes: 0 no violations, 1 a violation or a panic, 2 usage error."
@@ -153,10 +155,29 @@ struct Options {
     #[arg(
         long,
         value_name = "BUG",
-        value_parser = parse_mutant,
+        value_parser = |text: &str| parse_mutant(text, StrongMutant::ALL),
         conflicts_with_all = ["mode", "consistency"]
     )]
     strong_sabotage: Option<StrongMutant>,
+    /// Run a scenario of range reads or conversions
+    #[arg(
+        long,
+        value_name = "NAME",
+        value_enum,
+        conflicts_with_all = [
+            "scenario", "nodes", "replication", "consistency", "protocol", "no_gc", "gc_scenario",
+            "strong", "strong_scenario", "strong_script", "strong_sabotage",
+        ]
+    )]
+    placement_scenario: Option<PlacementScenario>,
+    /// Switch off a rule of range reads or conversions, such as thaw-early
+    #[arg(
+        long,
+        value_name = "BUG",
+        value_parser = |text: &str| parse_mutant(text, PLACEMENT_MUTANTS),
+        requires = "placement_scenario"
+    )]
+    placement_sabotage: Option<PlacementMutant>,
     /// The maximum number of runs spent on shrinking each failure
     #[arg(long, value_name = "RUNS", default_value_t = 200)]
     shrink_runs: u32,
@@ -167,6 +188,18 @@ struct Options {
     #[arg(long, requires = "seed")]
     digest: bool,
 }
+
+const PLACEMENT_MUTANTS: &[PlacementMutant] = &[
+    PlacementMutant::WritesWhileFrozen,
+    PlacementMutant::HintsNotDrained,
+    PlacementMutant::ReadOneReplica,
+    PlacementMutant::CopyToOneReplica,
+    PlacementMutant::LateCopies,
+    PlacementMutant::ThawEarly,
+    PlacementMutant::KeepPartition,
+    PlacementMutant::OldCursor,
+    PlacementMutant::RangeIgnoresReach,
+];
 
 /// Fault ids.
 #[derive(Clone, Debug)]
@@ -247,17 +280,20 @@ impl Options {
         if let Some(mutant) = self.strong_sabotage {
             simulation = simulation.with_strong_sabotage(mutant);
         }
+        if let Some(scenario) = self.placement_scenario {
+            simulation = simulation.with_placement_scenario(scenario);
+        }
+        simulation.placement_sabotage = self.placement_sabotage;
         simulation.config.ticks = self.ticks.unwrap_or(simulation.config.ticks);
         simulation
     }
 }
 
 /// Accepts `no-promise` as well as `NoPromise`.
-fn parse_mutant(text: &str) -> Result<StrongMutant, String> {
-    let is_named =
-        |it: &StrongMutant| format!("{it:?}").eq_ignore_ascii_case(&text.replace('-', ""));
-    let found = StrongMutant::ALL.iter().copied().find(is_named);
-    found.ok_or_else(|| format!("expected one of {:?}", StrongMutant::ALL))
+fn parse_mutant<M: Copy + Debug>(text: &str, all: &[M]) -> Result<M, String> {
+    let is_named = |mutant: &M| format!("{mutant:?}").eq_ignore_ascii_case(&text.replace('-', ""));
+    let found = all.iter().copied().find(is_named);
+    found.ok_or_else(|| format!("expected one of {all:?}"))
 }
 
 fn main() -> ExitCode {

@@ -246,6 +246,13 @@ impl Process {
         queues.iter().map(|queue| queue.count).sum()
     }
 
+    /// What a conversion may be waiting for, according to this node.
+    pub(crate) fn describe_conversion(&self) -> String {
+        let status = self.control.conversion_status();
+        let bar = self.view().fitness().bar;
+        format!("n{}: {status:?}, {} hints, bar {bar:?}", self.host, self.hints())
+    }
+
     /// For each shard, the number of operations in flight and of keys in its overlay.
     pub(crate) fn unfinished(&self) -> impl Iterator<Item = (usize, usize)> {
         self.shards.iter().map(|shard| (shard.operations(), shard.overlaid_keys()))
@@ -614,6 +621,9 @@ fn new_shard(
     }
     if let Some(mutant) = env.strong.and_then(|strong| strong.sabotage) {
         shard.mutate_strong(mutant);
+    }
+    if let Some(mutant) = env.placement_sabotage {
+        shard.mutate_placement(mutant);
     }
     shard
 }

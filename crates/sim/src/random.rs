@@ -51,6 +51,10 @@ pub(crate) enum Purpose {
     Batches,
     /// The settings of repair, the ids of openings, and which stops are clean.
     Repair,
+    /// The configuration of a run on a keyspace with a placement.
+    PlacementShape,
+    /// Its placements, conversions and their faults.
+    Placement,
 }
 
 impl Random {

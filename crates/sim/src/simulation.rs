@@ -9,7 +9,10 @@ use std::collections::BTreeMap;
 
 use clap::ValueEnum;
 use kvorum_node::strong::{ANCHOR_PROTOCOL, CALL_PROTOCOL, STRONG_PROTOCOL};
-use kvorum_node::{BACKUP_PROTOCOL, CURSOR_PROTOCOL, GC_PROTOCOL};
+use kvorum_node::{
+    BACKUP_PROTOCOL, CURSOR_PROTOCOL, DEFAULT_KEYSPACE, GC_PROTOCOL, KeyspaceId,
+    PLACEMENT_PROTOCOL, PlacementMutant,
+};
 
 use crate::config::SimConfig;
 use crate::config::sabotage::IoSabotage;
@@ -20,6 +23,7 @@ use crate::gc::faults::GcTrouble;
 use crate::gc::violation::GcViolation;
 use crate::gc::{GcConfig, GcSabotage, GcScenario};
 use crate::gray::GrayTrouble;
+use crate::placement::PlacementScenario;
 use crate::report::Report;
 use crate::strong::StrongConfig;
 use crate::strong::violation::StrongViolation;
@@ -67,6 +71,10 @@ pub struct Simulation {
     pub ignores_lost_log_tails: bool,
     /// A bug in batches, snapshot reads or scans.
     pub io_sabotage: Option<IoSabotage>,
+    /// A rule of conversions or range reads that the nodes ignore.
+    #[doc(hidden)]
+    pub placement_sabotage: Option<PlacementMutant>,
+    pub(crate) placement: Option<PlacementScenario>,
 }
 
 /// The result of a [`Simulation`].
@@ -85,6 +93,8 @@ pub struct Outcome {
     pub strong_violations: Vec<StrongViolation>,
     pub(crate) simulation: Simulation,
     pub(crate) repair_violations: Vec<RepairViolation>,
+    pub(crate) placement_violations: Vec<String>,
+    pub(crate) placement_log: Vec<String>,
     pub(crate) gray_schedule: Vec<GrayTrouble>,
     pub(crate) gc_schedule: Vec<GcTrouble>,
 }
@@ -101,6 +111,8 @@ pub enum AnyViolation<'a> {
     Strong(&'a StrongViolation),
     /// From those of repair cursors and verification.
     Repair(&'a RepairViolation),
+    /// From those of range reads and conversions, as a description.
+    Placement(&'a str),
 }
 
 impl AnyViolation<'_> {
@@ -112,6 +124,7 @@ impl AnyViolation<'_> {
             Self::Gc(violation) => violation.kind.name(),
             Self::Strong(violation) => violation.kind.name(),
             Self::Repair(violation) => violation.kind.name(),
+            Self::Placement(_) => "placement",
         }
     }
 }
@@ -123,6 +136,7 @@ impl fmt::Display for AnyViolation<'_> {
             Self::Gc(violation) => write!(f, "{violation}"),
             Self::Strong(violation) => write!(f, "{violation}"),
             Self::Repair(violation) => write!(f, "{violation}"),
+            Self::Placement(what) => write!(f, "placement: {what}"),
         }
     }
 }
@@ -148,6 +162,8 @@ impl Simulation {
             truncations: None,
             ignores_lost_log_tails: false,
             io_sabotage: None,
+            placement_sabotage: None,
+            placement: None,
         }
     }
 
@@ -171,6 +187,13 @@ impl Simulation {
         Self { gc: Some(gc), ..self }
     }
 
+    /// Switches garbage collection on, and adapts the configuration to a scenario of placements.
+    #[must_use]
+    pub fn with_placement_scenario(self, scenario: PlacementScenario) -> Self {
+        let config = scenario.configure(self.config);
+        Self { config, placement: Some(scenario), ..self }.with_gc()
+    }
+
     /// Executes and checks the run. Trace lines go to `sink`.
     ///
     /// # Panics
@@ -191,7 +214,10 @@ impl Simulation {
         let mut flags = self.common_flags();
         flags.extend(scenario.map(|scenario| format!(" --gc-scenario {}", name(scenario))));
         flags.extend(sabotage.map(|it| format!(" --gc-sabotage {}", name(it))));
-        if scenario.is_none() {
+        flags
+            .extend(self.placement.map(|placed| format!(" --placement-scenario {}", name(placed))));
+        flags.extend(self.placement_sabotage.map(|bug| format!(" --placement-sabotage {bug:?}")));
+        if scenario.is_none() && self.placement.is_none() {
             return self.config.replay_with(&flags);
         }
         flags.extend(self.config.sabotage.map(|it| format!(" --sabotage {}", name(it))));
@@ -210,6 +236,7 @@ impl Simulation {
             Some(strong) if strong.raises_floors() => BACKUP_PROTOCOL,
             Some(strong) if strong.habits(self.config.seed).has_calls => CALL_PROTOCOL,
             Some(_) => STRONG_PROTOCOL,
+            None if self.placement.is_some() => PLACEMENT_PROTOCOL,
             None if self.gc.is_some_and(|gc| gc.scenario.is_some() || !self.upgrades) => {
                 GC_PROTOCOL
             }
@@ -223,6 +250,20 @@ impl Simulation {
     pub(crate) fn has_cursors(&self) -> bool {
         let has_trees = self.config.repairs || self.gc.is_some();
         has_trees && (self.upgrades || self.first_protocol() >= CURSOR_PROTOCOL)
+    }
+
+    /// The keyspace that clients use, unless it is strong.
+    pub(crate) fn keyspace(&self) -> KeyspaceId {
+        self.placement.map_or(self.config.keyspace(), |_| KeyspaceId(DEFAULT_KEYSPACE.0 + 1))
+    }
+
+    pub(crate) fn converts_at_random(&self) -> bool {
+        self.placement == Some(PlacementScenario::Conversions)
+    }
+
+    /// Whether the run lasts for several grace periods, with the workload of `client::churn`.
+    pub(crate) fn has_churn(&self) -> bool {
+        self.gc.is_some_and(|gc| gc.scenario.is_some()) || self.converts_at_random()
     }
 
     pub(crate) fn has_mistakes(&self) -> bool {
@@ -313,13 +354,18 @@ impl Outcome {
         let mut strong = BTreeMap::new();
         for violation in self.violations() {
             match violation {
-                AnyViolation::General(_) | AnyViolation::Repair(_) => continue,
+                AnyViolation::General(_) | AnyViolation::Repair(_) | AnyViolation::Placement(_) => {
+                    continue;
+                }
                 AnyViolation::Gc(found) => gc.entry(found.kind).or_insert(violation),
                 AnyViolation::Strong(found) => strong.entry(found.kind).or_insert(violation),
             };
         }
         text.extend(gc.values().chain(strong.values()).map(|violation| format!("\n{violation}")));
         text.extend(self.repair_violations.iter().map(|violation| format!("\n{violation}")));
+        text.extend(self.placement_log.iter().map(|line| format!("\n{line}")));
+        let placement = self.placement_violations.iter().take(3);
+        text.extend(placement.map(|what| format!("\n{}", AnyViolation::Placement(what))));
         text
     }
 

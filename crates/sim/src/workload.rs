@@ -99,6 +99,8 @@ pub(crate) struct Keys {
 }
 
 const SETS: usize = 2;
+/// The number of groups in [`Keys::grouped`].
+pub(crate) const GROUPS: usize = 4;
 
 impl Keys {
     pub(crate) fn new(config: &SimConfig) -> Self {
@@ -107,6 +109,15 @@ impl Keys {
             (0..SET_SIZE).map(move |element| format!("{}{element}", set_prefix(set)).into())
         });
         Self { names: registers.chain(elements).collect(), registers: config.keys }
+    }
+
+    /// Registers that are dealt out to groups. All but the first group have a tag.
+    pub(crate) fn grouped(registers: usize) -> Self {
+        let name = |key: usize| match key % GROUPS {
+            0 => format!("key-{key:03}"),
+            group => format!("{}{key:03}", set_prefix(group)),
+        };
+        Self { names: (0..registers).map(|key| name(key).into()).collect(), registers }
     }
 
     pub(crate) fn names(&self) -> &[Arc<str>] {

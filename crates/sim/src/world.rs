@@ -8,6 +8,7 @@ mod growth;
 mod heal;
 mod mistakes;
 mod operator;
+mod placement;
 mod purge;
 mod script;
 mod settle;
@@ -49,6 +50,7 @@ use crate::strong::clients::StrongClients;
 use crate::verdict::watch::moment;
 use crate::verdict::{Violation, check_repetition, check_run};
 use gc::GcFaults;
+use placement::PlacementRun;
 use strong::StrongRun;
 
 /// The time for every node to become ready, after the last fault or from the start of a fault-free
@@ -68,9 +70,10 @@ pub struct World {
     strong: Option<StrongRun>,
     schedule: Vec<Trouble>,
     gc_faults: GcFaults,
+    placement: PlacementRun,
     /// The active rules of a script, oldest first.
     filters: Vec<script::Filter>,
-    /// The id in the stored keys of the clients' keyspace, which a truncation changes.
+    /// The storage id of the clients' keyspace, which truncations and conversions change.
     storage_id: KeyspaceId,
     /// Active faults that were skipped because the cluster could not tolerate them.
     skipped: BTreeSet<u32>,
@@ -151,7 +154,7 @@ impl World {
         };
         let hosts = (0..config.nodes).map(host).collect();
         let mut clients = Clients::new(&config, partitions);
-        let is_churn = gc.is_some_and(|gc| gc.scenario.is_some());
+        let is_churn = simulation.has_churn();
         if is_churn {
             clients.use_churn();
         }
@@ -159,11 +162,12 @@ impl World {
             StrongClients::new(&config, partitions, is_churn, strong.habits(config.seed))
         });
         Self {
+            storage_id: simulation.keyspace(),
             simulation,
             strong: strong_clients.map(|clients| StrongRun::new(clients, config.seed)),
             gc_faults: GcFaults::new(config.seed),
             filters: Vec::new(),
-            storage_id: config.keyspace(),
+            placement: PlacementRun::new(config.seed),
             config,
             env,
             hosts,
@@ -199,6 +203,8 @@ impl World {
         }
         if strong.is_some() {
             self.create_strong_keyspace();
+        } else if let Some(scenario) = self.simulation.placement {
+            self.create_placed_keyspace(scenario);
         } else {
             self.create_keyspace();
             self.truncate_keyspace();
@@ -206,9 +212,10 @@ impl World {
         if self.simulation.has_cursors() {
             self.check_cursors();
         }
-        match strong.and_then(|it| it.script) {
-            Some(script) => self.run_script(script),
-            None => self.run_fault_phase(),
+        match (strong.and_then(|strong| strong.script), self.simulation.placement) {
+            (Some(script), _) => self.run_script(script),
+            (None, Some(scenario)) => self.run_placement_scenario(scenario),
+            (None, None) => self.run_fault_phase(),
         }
         let calm = self.heal();
         self.collect_engine_reports();
@@ -234,6 +241,8 @@ impl World {
         Outcome {
             coverage: self.env.coverage,
             repair_violations: self.env.watch.repair,
+            placement_violations: self.env.watch.placement,
+            placement_log: self.placement.log,
             gray_schedule: self.env.gray.troubles,
             gc_schedule: self.gc_faults.schedule,
             ..Outcome::new(self.simulation, report, gc_violations, strong_violations)
@@ -247,7 +256,7 @@ impl World {
             return BTreeMap::new();
         };
         let hosts = |name: &Arc<str>| {
-            let partition = view.partition_of(name.as_bytes())?;
+            let partition = view.partition_in(self.simulation.keyspace(), name.as_bytes())?;
             Some(view.replicas(partition).map(|replica| self.env.host_of(replica.id)).collect())
         };
         self.clients
@@ -452,6 +461,9 @@ impl World {
             }
             Event::Operator if self.grows() => self.submit_layout_change(),
             Event::Operator => self.submit_keyspace_changes(),
+            Event::Decided { .. } if self.simulation.placement.is_some() => {
+                self.follow_conversion();
+            }
             Event::Decided { host } => self.crash_first_learner(host),
             Event::GrayBegins(trouble) => self.begin_gray_fault(trouble),
             Event::Upgrade { host } => self.upgrade(host),
@@ -466,7 +478,9 @@ impl World {
             Event::CheckCursors => self.check_cursors(),
             Event::Begins(trouble) if !self.env.faults_ended => self.begin(trouble),
             Event::Ends(trouble) if !self.env.faults_ended => self.end(trouble),
-            Event::Begins(_) | Event::Ends(_) => {}
+            Event::Convert if !self.env.faults_ended => self.submit_conversion(),
+            Event::AbortConversion => self.abort_conversion(),
+            Event::Begins(_) | Event::Ends(_) | Event::Convert => {}
         }
     }
 }

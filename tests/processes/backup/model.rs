@@ -5,7 +5,7 @@
 //! BACKUP_SEEDS=100..120 cargo test -p kvorum-tests backup::model -- --ignored --nocapture
 //! ```
 
-mod random;
+pub(crate) mod random;
 mod state;
 mod store;
 

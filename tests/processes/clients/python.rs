@@ -56,6 +56,7 @@ fn the_python_example_works_as_documented() {
         "withdrawals: True False",
         "deposit: 25",
         "retried: 25",
+        "range: ['gears', 'paper']",
     ];
     assert_eq!(printed.lines().collect::<Vec<_>>(), expected);
 }

@@ -202,7 +202,7 @@ fn a_new_keyspace_works_on_all_nodes_and_survives_a_full_crash() {
     let expected = concat!(
         r#"{"name":"sessions","id":2,"mode":"lww","replication":"3","read":null,"#,
         r#""write":"all","min_read":1,"min_write":1,"ttl_ms":1800000,"consistency":"sloppy","#,
-        r#""max_pair_bytes":10240}"#
+        r#""max_pair_bytes":10240,"placement":"key","partition":null}"#
     );
     assert_eq!(made, json(expected));
     cluster.run("n3", &["-k", "sessions", "put", "user:1", "token"]);

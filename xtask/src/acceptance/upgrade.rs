@@ -6,6 +6,7 @@
 //! cross between the versions. The latest release is upgraded under a hold, rolled back, and
 //! upgraded again.
 
+mod placement;
 mod redis;
 
 use std::collections::BTreeMap;
@@ -29,6 +30,8 @@ const IMPORTED_KEYS: usize = 500;
 const OPERATIONS_PER_STAGE: usize = 500;
 /// The peer protocol of the first release with strong keyspaces and a Redis port.
 const STRONG_RELEASE_PROTOCOL: u64 = 13;
+/// The first peer protocol with placements.
+const PLACEMENT_PROTOCOL: u64 = 14;
 
 /// The expected contents of each keyspace.
 type Entries = BTreeMap<String, String>;
@@ -89,6 +92,9 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
         cluster.wait_until_settled(new)?;
         wait_for_progress(&mut loads, increments.as_ref())?;
         check_data(&cluster, old, node, &expected)?;
+        if step == 0 && before < PLACEMENT_PROTOCOL {
+            placement::check_refused(&cluster, new)?;
+        }
         if is_held && step == 0 {
             // Through a node that is too old for it.
             cluster.kvctl(new, other, &["cluster", "upgrade", "hold"])?;
@@ -113,6 +119,9 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
     cluster.kvctl(new, 0, &["verify"])?;
     (0..NODES).try_for_each(|node| check_data(&cluster, new, node, &expected))?;
     println!("the cluster is healthy, and every node returns all {} keys", expected.len());
+    if before < PLACEMENT_PROTOCOL {
+        placement::check_old_client(&cluster, old, new, directory, &expected)?;
+    }
     (0..NODES).try_for_each(|node| cluster.stop_node(node))
 }
 

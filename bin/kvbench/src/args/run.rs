@@ -23,7 +23,7 @@ pub(crate) struct RunArgs {
     /// Read consistency level
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
-    /// Workload: YCSB's a to f, put, get, cas, incr, or a file such as mine.toml
+    /// Workload: YCSB's a to f, put, get, cas, incr, newest, or a file such as mine.toml
     #[arg(long, value_name = "NAME|FILE", default_value = "a")]
     pub(crate) workload: Workload,
     /// Key distribution [default: zipfian; latest for d; uniform for cas and incr; or as set in the

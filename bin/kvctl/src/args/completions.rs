@@ -50,8 +50,8 @@ fn known(command: clap::Command) -> clap::Command {
             _ => arg,
         })
         .mut_subcommands(|command| {
-            let names_one =
-                is_keyspace && matches!(command.get_name(), "show" | "alter" | "truncate" | "drop");
+            let names_one = is_keyspace
+                && matches!(command.get_name(), "show" | "alter" | "convert" | "truncate" | "drop");
             let command = known(command);
             if names_one {
                 command.mut_arg("name", |arg| arg.value_parser(PossibleValuesParser::new([NAMES])))

@@ -116,6 +116,24 @@ pub(crate) struct ScanArgs {
 }
 
 #[derive(Debug, clap::Args)]
+pub(crate) struct RangeArgs {
+    /// Lower bound, inclusive
+    #[arg(long, value_name = "KEY")]
+    pub(crate) from: Option<OsString>,
+    /// Upper bound, exclusive
+    #[arg(long, value_name = "KEY")]
+    pub(crate) to: Option<OsString>,
+    /// List the highest key first
+    #[arg(long)]
+    pub(crate) reverse: bool,
+    /// Continue after this key, in the direction of the range
+    #[arg(long, value_name = "KEY")]
+    pub(crate) after: Option<OsString>,
+    #[command(flatten)]
+    pub(crate) scan: ScanArgs,
+}
+
+#[derive(Debug, clap::Args)]
 pub(crate) struct CountArgs {
     /// Count only keys with this prefix (any bytes)
     #[arg(long, value_name = "PREFIX")]

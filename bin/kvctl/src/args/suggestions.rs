@@ -16,7 +16,7 @@ const COMMANDS: &[(&[&str], &str)] = &[
     (&["mget", "exists", "fetch", "read", "select"], "kvctl get KEY"),
     (&["ttl", "pttl"], "kvctl get KEY -o json"),
     (&["delete", "unlink", "rm"], "kvctl del KEY"),
-    (&["keys", "ls", "list", "range"], "kvctl scan --keys-only"),
+    (&["keys", "ls", "list"], "kvctl scan --keys-only"),
     (&["dbsize"], "kvctl count"),
     (&["flushdb", "flushall", "truncate"], "kvctl keyspace truncate NAME"),
     (&["ping", "endpoint", "alarm", "check"], "kvctl health"),

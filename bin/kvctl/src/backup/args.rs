@@ -231,6 +231,9 @@ unless -k is given. Missing keyspaces are created with their settings. Without
 of the same restore wrote. Pause scheduled backups first. After a failure or
 Ctrl-C, repeat the command with --backup ID, so that it uses the same backup.
 
+An existing keyspace keeps its placement. If the backup has another, its keys
+may be sorted on disk: TMPDIR needs room for twice their size.
+
 Exits with 1 if there is no such backup or keyspace, with 3 if the cluster or
 the bucket is unavailable, and with 4 if the restore is rejected.")]
 pub(crate) struct RestoreArgs {

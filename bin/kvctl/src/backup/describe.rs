@@ -10,10 +10,15 @@ use super::time::utc;
 use crate::output::{age, unix_ms};
 
 pub(super) fn as_json(info: &BackupInfo) -> Value {
-    let keyspaces = info
-        .keyspaces
-        .iter()
-        .map(|it| json!({ "name": it.name, "mode": it.mode, "keys": it.keys, "bytes": it.bytes }));
+    let keyspaces = info.keyspaces.iter().map(|keyspace| {
+        json!({
+            "name": keyspace.name,
+            "mode": keyspace.mode,
+            "placement": keyspace.placement.name(),
+            "keys": keyspace.keys,
+            "bytes": keyspace.bytes,
+        })
+    });
     json!({
         "id": info.id,
         "cluster": info.cluster,

@@ -1,6 +1,7 @@
 //! `kvctl keyspace`: keyspace operations and their output.
 
 mod args;
+mod convert;
 
 use std::time::Duration;
 
@@ -69,6 +70,7 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
                 .await;
             print_one(target, altered.map_err(|error| failure("alter", &alter.name, &error))?)
         }
+        KeyspaceCommand::Convert(args) => convert::run(target, args).await,
         KeyspaceCommand::Truncate(args) => truncate(target, &args.name, args.yes).await,
         KeyspaceCommand::Drop(drop) => {
             let question =
@@ -156,8 +158,9 @@ fn table(keyspaces: &[KeyspaceDescription]) -> String {
         ("TTL", Align::Left),
         ("CONSISTENCY", Align::Left),
         ("MAX PAIR", Align::Left),
+        ("PLACEMENT", Align::Left),
     ]);
-    for KeyspaceDescription { keyspace, max_pair_bytes, .. } in keyspaces {
+    for KeyspaceDescription { keyspace, max_pair_bytes, placement, .. } in keyspaces {
         table.row([
             Cell::from(&keyspace.name),
             Cell::from(keyspace.id),
@@ -170,6 +173,7 @@ fn table(keyspaces: &[KeyspaceDescription]) -> String {
             Cell::from(ttl_text(keyspace.ttl)),
             Cell::from(keyspace.consistency),
             Cell::from(size_text(*max_pair_bytes)),
+            Cell::from(placement),
         ]);
     }
     table.render(false)
@@ -180,7 +184,7 @@ fn lines(description: &KeyspaceDescription) -> String {
     format!(
         "name         {}\nid           {}\nmode         {}\nreplication  {}\nread         \
          {}\nwrite        {}\nmin r        {}\nmin w        {}\nttl          {}\nconsistency  {}\n\
-         max pair     {}\n",
+         max pair     {}\nplacement    {}\n",
         one_line(&keyspace.name),
         keyspace.id,
         one_line(&keyspace.mode),
@@ -192,6 +196,7 @@ fn lines(description: &KeyspaceDescription) -> String {
         ttl_text(keyspace.ttl),
         keyspace.consistency,
         size_text(description.max_pair_bytes),
+        description.placement,
     )
 }
 
@@ -233,7 +238,8 @@ mod tests {
         );
         assert_eq!(text, format!(r#"{{"keyspaces":[{carts}],"version":4}}"#));
         let described = serde_json::to_string(&limited(carts_keyspace, 2048)).unwrap();
-        assert_eq!(described, carts.replace('}', r#","max_pair_bytes":2048}"#));
+        let added = r#","max_pair_bytes":2048,"placement":"key","partition":null}"#;
+        assert_eq!(described, carts.replace('}', added));
     }
 
     #[test]
@@ -243,16 +249,16 @@ mod tests {
         let text = table(&[limited(plain, 10 << 10), limited(carts(), 1 << 20)]);
         let expected = concat!(
             "NAME     ID  MODE    REPLICATION  READ     WRITE    MIN R  MIN W  TTL     \
-             CONSISTENCY  MAX PAIR\n",
+             CONSISTENCY  MAX PAIR  PLACEMENT\n",
             "default   1  lww     3            default  default      1      2  none    \
-             sloppy       10KiB\n",
+             sloppy       10KiB     key\n",
             "carts     2  causal  3            default  all          1      2  1h 30m  \
-             strict       1MiB\n",
+             strict       1MiB      key\n",
         );
         assert_eq!(text, expected);
         assert!(
             lines(&limited(carts(), 2000))
-                .ends_with("1h 30m\nconsistency  strict\nmax pair     2000B\n")
+                .ends_with("1h 30m\nconsistency  strict\nmax pair     2000B\nplacement    key\n")
         );
     }
 }

@@ -1,16 +1,16 @@
-//! `kvctl scan`: streams keys and values page by page. Text output is the TSV of `export`, except
-//! for collections; JSON output is one document.
+//! `kvctl scan` and `kvctl range`: stream keys and values page by page. Text output is the TSV of
+//! `export`, except for collections; JSON output is one document.
 
 use kvorum_bulk::to_record;
 use kvorum_cli::Failure;
-use kvorum_client::{Replicas, Row, Scan, ScanOptions, TypedPage, TypedRow, json};
+use kvorum_client::{Error, RangeOptions, Replicas, Row, ScanOptions, TypedRow, json};
 use kvorum_dump::{Elements, OutputFormat, add_bom_if_ambiguous, write_tsv_key};
 
 use crate::KVCTL;
-use crate::args::{self, ScanArgs};
+use crate::args::{self, RangeArgs, ScanArgs};
 use crate::data::collection;
 use crate::output::terminal::{print_data, print_json_text};
-use crate::output::{number_of_keys, print, unix_ms};
+use crate::output::{advice, number_of_keys, print, unix_ms};
 use crate::target::Target;
 
 /// Output state of a scan.
@@ -28,19 +28,56 @@ struct ScanOutput {
 }
 
 pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> {
-    let mut printer = ScanOutput::new(target.wants_json(), args.keys_only);
     let prefix = args.prefix.map(args::bytes).unwrap_or_default();
     let mut options = ScanOptions::new().prefix(prefix).limit(args.limit).level(args.read);
     if args.keys_only {
         options = options.keys_only();
     }
     let mut scan = target.client.scan(options);
+    let printer = ScanOutput::new(target.wants_json(), args.keys_only);
+    print_pages(printer, "scan the keys", async || {
+        let page = scan.next_typed_page().await?;
+        Ok(page.map(|page| (page.rows, page.replicas)))
+    })
+    .await
+}
+
+pub(crate) async fn range(target: &Target, args: RangeArgs) -> Result<(), Failure> {
+    let mut options = RangeOptions::new()
+        .prefix(args.scan.prefix.map(args::bytes).unwrap_or_default())
+        .start(args.from.map(args::bytes).unwrap_or_default())
+        .after(args.after.map(args::bytes))
+        .limit(args.scan.limit)
+        .level(args.scan.read);
+    if let Some(to) = args.to {
+        options = options.end(args::bytes(to));
+    }
+    if args.reverse {
+        options = options.reverse();
+    }
+    if args.scan.keys_only {
+        options = options.keys_only();
+    }
+    let mut range = target.client.range(options);
+    let printer = ScanOutput::new(target.wants_json(), args.scan.keys_only);
+    print_pages(printer, "read the range", async || {
+        let page = range.next_page().await?;
+        Ok(page.map(|page| (page.rows, page.replicas)))
+    })
+    .await
+}
+
+async fn print_pages(
+    mut printer: ScanOutput,
+    action: &str,
+    mut next_page: impl AsyncFnMut() -> Result<Option<(Vec<TypedRow>, Replicas)>, Error>,
+) -> Result<(), Failure> {
     // Print nothing if the first page fails.
-    let mut page = next_page(&mut scan, &printer).await?;
+    let mut page = next_page().await.map_err(|error| failure(action, 0, &error))?;
     print(printer.header())?;
-    while let Some(current) = page {
+    while let Some((rows, replicas)) = page {
         let is_first = printer.rows == 0;
-        let mut rows = printer.page(&current)?;
+        let mut rows = printer.page(&rows, replicas)?;
         // As in `export`: keep a first key that resembles a byte-order mark or magic number from
         // being misread on import.
         if is_first && !printer.json && !printer.keys_only {
@@ -51,7 +88,7 @@ pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> 
         } else {
             print_data(&rows)
         }?;
-        page = next_page(&mut scan, &printer).await?;
+        page = next_page().await.map_err(|error| failure(action, printer.rows, &error))?;
     }
     print(printer.end())?;
     if printer.siblings_hidden > 0 {
@@ -70,15 +107,12 @@ pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> 
     Ok(())
 }
 
-async fn next_page(scan: &mut Scan, printer: &ScanOutput) -> Result<Option<TypedPage>, Failure> {
-    let page = scan.next_typed_page().await;
-    page.map_err(|error| {
-        let what = match printer.rows {
-            0 => "scan the keys".to_owned(),
-            rows => format!("continue the scan after {rows} keys"),
-        };
-        Failure::of(&what, &error).offering("-r")
-    })
+fn failure(action: &str, printed: u64, error: &Error) -> Failure {
+    let what = match printed {
+        0 => action.to_owned(),
+        rows => format!("continue the scan after {rows} keys"),
+    };
+    advice::without_context(&what, error).offering("-r")
 }
 
 impl ScanOutput {
@@ -91,9 +125,9 @@ impl ScanOutput {
         if self.json { br#"{"rows":["# } else { b"" }
     }
 
-    fn page(&mut self, page: &TypedPage) -> Result<Vec<u8>, Failure> {
+    fn page(&mut self, rows: &[TypedRow], replicas: Replicas) -> Result<Vec<u8>, Failure> {
         let mut out = Vec::new();
-        let rows = page.rows.iter().filter(|it| !it.row.versions.is_empty());
+        let rows = rows.iter().filter(|typed| !typed.row.versions.is_empty());
         for TypedRow { row, value_type, .. } in rows {
             let values = if self.keys_only { &[][..] } else { &row.versions };
             match (self.json, self.keys_only, collection::elements(&row.key, *value_type, values)?)
@@ -113,9 +147,9 @@ impl ScanOutput {
             self.rows += 1;
         }
         let counts = |replicas: &Replicas| (replicas.answered, replicas.agreed);
-        let weakest = self.replicas.filter(|earlier| counts(earlier) <= counts(&page.replicas));
-        let sloppy = page.replicas.sloppy || self.replicas.is_some_and(|earlier| earlier.sloppy);
-        self.replicas = Some(Replicas { sloppy, ..weakest.unwrap_or(page.replicas) });
+        let weakest = self.replicas.filter(|earlier| counts(earlier) <= counts(&replicas));
+        let sloppy = replicas.sloppy || self.replicas.is_some_and(|earlier| earlier.sloppy);
+        self.replicas = Some(Replicas { sloppy, ..weakest.unwrap_or(replicas) });
         Ok(out)
     }
 
@@ -145,7 +179,7 @@ impl ScanOutput {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_client::{Bytes, Page, Timestamp, Version};
+    use kvorum_client::{Bytes, Page, Timestamp, TypedPage, Version};
 
     use super::*;
 
@@ -169,7 +203,9 @@ mod tests {
 
     fn printer(mut printer: ScanOutput, pages: &[Page]) -> (Vec<u8>, ScanOutput) {
         let mut out = printer.header().to_vec();
-        pages.iter().for_each(|page| out.extend(printer.page(&page.clone().into()).unwrap()));
+        for page in pages.iter().cloned().map(TypedPage::from) {
+            out.extend(printer.page(&page.rows, page.replicas).unwrap());
+        }
         out.extend(printer.end());
         (out, printer)
     }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use kvorum_bulk::{Destination, Export, ExportError};
 use kvorum_cli::{Exit, Failure};
+use kvorum_client::Error;
 use kvorum_dump::OutputFormat;
 use serde::Serialize;
 
@@ -95,6 +96,13 @@ fn failure(target: &Target, name: &str, error: ExportError) -> Failure {
                  another format; omit --resume"
             );
             Failure::new(Exit::Usage, message)
+        }
+        ExportError::Scan { source, .. } if matches!(*source, Error::Precondition { .. }) => {
+            let message = format!(
+                "cannot export to {name}: the keyspace has been converted since the export began; \
+                 start it again, without --resume"
+            );
+            Failure::new(Exit::Refused, message)
         }
         ExportError::Scan { source, partial } => {
             let failure =

@@ -51,7 +51,9 @@ pub(super) async fn start(
         let base_packs = manifest.packs().into_keys().collect();
         let mut checkpoint = Checkpoint { manifest, base_packs, is_full };
         storage.put(&id.marker(), Bytes::new()).await?;
-        storage.put(&id.progress(), repository.encode(&id.progress(), &checkpoint)?).await?;
+        let encoded =
+            repository.encode(&id.progress(), checkpoint.manifest.format(), &checkpoint)?;
+        storage.put(&id.progress(), encoded).await?;
         // A prune that has missed the checkpoint has removed the base before; see `prune`.
         let base_object =
             base.resumed.map(BackupId::marker).or(base.parent.map(BackupId::manifest));
@@ -124,14 +126,17 @@ async fn find(
     Ok(base)
 }
 
-/// The cluster's keyspaces, with the partitions that they have in the base.
+/// The cluster's keyspaces, with the partitions that they have in the base, unless they were
+/// converted since.
 fn first_manifest(id: BackupId, cluster: &Described, base: Option<Manifest>) -> Manifest {
     let mut keyspaces = cluster.keyspaces.clone();
     let base = base.filter(|base| base.partitions == cluster.partitions);
     for earlier in base.into_iter().flat_map(|base| base.keyspaces) {
         if let Some(keyspace) = keyspaces.iter_mut().find(|it| it.id == earlier.id) {
             keyspace.highest_version = keyspace.highest_version.max(earlier.highest_version);
-            keyspace.partitions = earlier.partitions;
+            if keyspace.placement == earlier.placement {
+                keyspace.partitions = earlier.partitions;
+            }
         }
     }
     Manifest {

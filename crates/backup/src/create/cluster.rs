@@ -90,6 +90,7 @@ fn settings(description: KeyspaceDescription) -> Keyspace {
         name: keyspace.name,
         id: keyspace.id,
         mode: keyspace.mode,
+        placement: description.placement,
         replication: keyspace.replication,
         read: keyspace.read.map(|level| level.to_string()),
         write: keyspace.write.map(|level| level.to_string()),

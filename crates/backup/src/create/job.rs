@@ -15,11 +15,11 @@ use super::partition::{self, Context};
 use super::source::Source;
 use super::state::State;
 use super::{CreateOptions, Created, MAX_PARALLEL, Warning, repack};
-use crate::format::manifest::Partition;
+use crate::format::manifest::{Keyspace, Partition};
 use crate::pace::Pacer;
 use crate::retry::is_transient;
 use crate::run::packs::PackWriter;
-use crate::{BackupId, BackupInfo, Error, Progress, Repository, lock, unix_ms};
+use crate::{BackupId, BackupInfo, Error, Progress, Repository, lock, placement, unix_ms};
 
 /// A checkpoint uploads the open packs, however small. So the interval grows with the time that the
 /// backup has taken, within these limits.
@@ -32,7 +32,8 @@ struct Job<'a, S> {
     cluster: &'a Described,
     parallel: usize,
     context: Context<'a, S>,
-    state: Mutex<State>,
+    state: &'a Mutex<State>,
+    format: u16,
 }
 
 pub(super) async fn run<S: Source>(
@@ -49,18 +50,20 @@ pub(super) async fn run<S: Source>(
     };
     let id = checkpoint.manifest.id;
     let packs = PackWriter::new(repository, id);
+    let format = checkpoint.manifest.format();
+    let state = Mutex::new(State::new(checkpoint, redone));
     let context = Context {
         repository,
         source,
         packs: &packs,
+        state: &state,
         pacer: Pacer::new(options.rate),
         is_dense: false.into(),
         scanned_keys: 0.into(),
         scanned_bytes: 0.into(),
     };
     let parallel = options.parallel.clamp(1, MAX_PARALLEL);
-    let job =
-        Job { id, cluster, parallel, context, state: Mutex::new(State::new(checkpoint, redone)) };
+    let job = Job { id, cluster, parallel, context, state: &state, format };
     let work = async {
         job.with_checkpoints(job.scan()).await?;
         if packs.uploaded_bytes() > 0 {
@@ -83,7 +86,7 @@ pub(super) async fn run<S: Source>(
         return Err(error);
     }
     let info = job.commit().await?;
-    let State { changed_keys: changed, deleted_keys: deleted, redone, .. } = *lock(&job.state);
+    let State { changed_keys: changed, deleted_keys: deleted, redone, .. } = *lock(&state);
     warnings.extend(cluster.warnings.iter().cloned());
     warnings.extend((redone > 0).then_some(Warning::Redone(redone)));
     Ok(Created { info, parent, resumed, changed, deleted, warnings })
@@ -115,7 +118,7 @@ impl<S: Source> Job<'_, S> {
         };
         tokio::try_join!(work, checkpoints)?;
         self.context.packs.flush().await?;
-        let mut state = lock(&self.state);
+        let mut state = lock(self.state);
         state.save_stored(self.context.packs);
         assert!(state.unsaved.is_empty(), "all packs are stored once every upload has succeeded");
         Ok(())
@@ -126,8 +129,13 @@ impl<S: Source> Job<'_, S> {
         let Described { keyspaces, partitions, .. } = self.cluster;
         let count = keyspaces.len() as u64;
         let back_up = |at: u64| async move {
-            let (keyspace, number) = (keyspaces[(at % count) as usize].id, (at / count) as u32);
-            let Some(base) = lock(&self.state).saved(keyspace, number) else { return Ok(()) };
+            let Keyspace { id: keyspace, placement, .. } = keyspaces[(at % count) as usize];
+            let index = (at / count) as u32;
+            if index >= placement::count(placement, *partitions) {
+                return Ok(());
+            }
+            let number = placement::nth(placement, index);
+            let Some(base) = lock(self.state).saved(keyspace, number) else { return Ok(()) };
             self.partition(keyspace, number, base).await.map_err(|error| (keyspace, error))
         };
         let all = stream::iter(0..u64::from(*partitions) * count).map(back_up);
@@ -139,7 +147,7 @@ impl<S: Source> Job<'_, S> {
     async fn partition(&self, keyspace: u32, number: u32, base: Partition) -> Result<(), Error> {
         let mut result = partition::back_up(&self.context, keyspace, number, &base).await;
         if let Err(Error::Corrupt { .. }) = result {
-            lock(&self.state).redone += 1;
+            lock(self.state).redone += 1;
             let nothing = Partition::default();
             result = partition::back_up(&self.context, keyspace, number, &nothing).await;
         }
@@ -147,10 +155,10 @@ impl<S: Source> Job<'_, S> {
             && let Ok(Some(existing)) = self.context.source.changed_keyspaces().await
             && !existing.contains_key(&keyspace)
         {
-            lock(&self.state).dropped.insert(keyspace);
+            lock(self.state).dropped.insert(keyspace);
             return Ok(());
         }
-        lock(&self.state).finish(keyspace, number, result?);
+        lock(self.state).finish(keyspace, number, result?);
         Ok(())
     }
 
@@ -158,7 +166,7 @@ impl<S: Source> Job<'_, S> {
     /// have read a new one with the same name.
     async fn remove_dropped(&self) -> Result<Vec<Warning>, Error> {
         let existing = self.context.source.changed_keyspaces().await?;
-        let State { checkpoint, dropped, .. } = &mut *lock(&self.state);
+        let State { checkpoint, dropped, .. } = &mut *lock(self.state);
         let is_gone =
             |id| dropped.contains(&id) || existing.as_ref().is_some_and(|it| !it.contains_key(&id));
         let gone = checkpoint.manifest.keyspaces.extract_if(.., |keyspace| is_gone(keyspace.id));
@@ -176,31 +184,35 @@ impl<S: Source> Job<'_, S> {
             return Ok(());
         }
         let sizes = repository.packs_in("packs").await?;
-        let sparse = &repack::sparse_packs(&lock(&self.state).checkpoint.manifest, &sizes);
+        let sparse = &repack::sparse_packs(&lock(self.state).checkpoint.manifest, &sizes);
         let move_blocks = |(keyspace, number)| async move {
-            let Some(saved) = lock(&self.state).saved(keyspace, number) else { return Ok(()) };
+            let Some(saved) = lock(self.state).saved(keyspace, number) else { return Ok(()) };
             match repack::moved(repository, packs, saved, sparse).await {
-                Ok(moved) => lock(&self.state).unsaved.push((keyspace, number, moved)),
+                Ok(moved) => lock(self.state).unsaved.push((keyspace, number, moved)),
                 Err(Error::Corrupt { .. }) => {
-                    lock(&self.state).redone += 1;
+                    lock(self.state).redone += 1;
                     let nothing = Partition::default();
                     let redone =
                         partition::back_up(&self.context, keyspace, number, &nothing).await?;
-                    lock(&self.state).finish(keyspace, number, redone);
+                    lock(self.state).finish(keyspace, number, redone);
                 }
                 Err(error) => return Err(error),
             }
             Ok(())
         };
-        let users = lock(&self.state).users_of(sparse);
+        let users = lock(self.state).users_of(sparse);
         stream::iter(users).map(move_blocks).buffer_unordered(self.parallel).try_collect().await
     }
 
     async fn report(&self, mut progress: impl FnMut(Progress)) -> Result<(), Error> {
         let Context { scanned_keys, scanned_bytes, .. } = &self.context;
-        let total = u64::from(self.cluster.partitions) * self.cluster.keyspaces.len() as u64;
+        let Described { keyspaces, partitions, .. } = self.cluster;
+        let total: u64 = keyspaces
+            .iter()
+            .map(|keyspace| u64::from(placement::count(keyspace.placement, *partitions)))
+            .sum();
         loop {
-            let finished = lock(&self.state).finished;
+            let finished = lock(self.state).finished;
             let (keys, bytes) = (scanned_keys.load(Relaxed), scanned_bytes.load(Relaxed));
             progress(Progress::new(finished, total, keys, bytes));
             sleep(PROGRESS_INTERVAL).await;
@@ -211,11 +223,11 @@ impl<S: Source> Job<'_, S> {
     async fn checkpoint(&self) -> Result<(), Error> {
         let Context { repository, packs, .. } = self.context;
         self.check_marker().await?;
-        if !lock(&self.state).unsaved.is_empty() {
+        if !lock(self.state).unsaved.is_empty() {
             packs.flush().await?;
         }
         let name = self.id.progress();
-        let encoded = repository.encode(&name, lock(&self.state).save_stored(packs))?;
+        let encoded = repository.encode(&name, self.format, lock(self.state).save_stored(packs))?;
         Ok(repository.storage().put(&name, encoded).await?)
     }
 
@@ -240,10 +252,11 @@ impl<S: Source> Job<'_, S> {
         let Context { repository, packs, .. } = self.context;
         let name = self.id.manifest();
         let (encoded, needed, info) = {
-            let manifest = &mut lock(&self.state).checkpoint.manifest;
+            let manifest = &mut lock(self.state).checkpoint.manifest;
             manifest.ended_ms = unix_ms().max(manifest.started_ms);
             manifest.written_bytes = packs.uploaded_bytes();
-            (repository.encode(&name, manifest)?, manifest.packs(), BackupInfo::of(manifest))
+            let encoded = repository.encode(&name, manifest.format(), manifest)?;
+            (encoded, manifest.packs(), BackupInfo::of(manifest))
         };
         self.check_marker().await?;
         repository.check_packs(&needed).await?;

@@ -1,6 +1,7 @@
 //! Backs up one partition: walks a scan and the base's index side by side, and writes a run with
 //! the keys that are new, different or gone. No clock takes part in that decision.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use bytes::Bytes;
@@ -8,13 +9,14 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::compaction;
 use super::source::{Row, Source};
+use super::state::State;
 use crate::format::index::{IndexEntry, digest};
 use crate::format::manifest::{Partition, Run, Totals};
 use crate::pace::Pacer;
 use crate::run::merged::Merged;
-use crate::run::packs::PackWriter;
+use crate::run::packs::{Content, PackWriter};
 use crate::run::writer::RunWriter;
-use crate::{Error, Repository};
+use crate::{Error, Repository, lock};
 
 /// What a key costs the nodes to read, beyond its bytes.
 const KEY_OVERHEAD_BYTES: u64 = 64;
@@ -23,12 +25,15 @@ const MAX_PENDING: usize = 512;
 const CONCURRENT_GETS: usize = 16;
 /// Above one changed key in this many, scanning with values is cheaper than getting them.
 const DENSE_CHANGES: usize = 16;
+/// An unfinished partition is saved after this many blocks, because it may be a whole keyspace.
+const UNSAVED_BLOCKS: u64 = 64;
 
 /// What the partitions of one backup share.
 pub(super) struct Context<'a, S> {
     pub(super) repository: &'a Repository,
     pub(super) source: &'a S,
     pub(super) packs: &'a PackWriter,
+    pub(super) state: &'a Mutex<State>,
     pub(super) pacer: Pacer,
     /// Whether many keys of the latest page had changed.
     pub(super) is_dense: AtomicBool,
@@ -80,12 +85,23 @@ pub(super) async fn back_up<S: Source>(
     };
     walk.base.advance_to_live().await?;
     let mut after = None;
+    let mut older = None;
+    let mut saved_bytes = 0;
     loop {
         let before = walk.finished.partition.live;
         after = walk.page(number, after).await?;
         context.charge(before, walk.finished.partition.live).await;
         if after.is_none() {
             break;
+        }
+        let unsaved_bytes = walk.increment.bytes() - saved_bytes;
+        if unsaved_bytes >= UNSAVED_BLOCKS * Content::Values.block_bytes() as u64 {
+            saved_bytes += unsaved_bytes;
+            let runs = stacked(context, base, &mut older, walk.increment.snapshot().await?).await?;
+            // An estimate, which only decides when runs are merged.
+            let live =
+                std::cmp::max_by_key(base.live, walk.finished.partition.live, |live| live.bytes);
+            lock(context.state).offer(keyspace, number, Partition { live, runs });
         }
     }
     let mut finished = walk.finished;
@@ -95,7 +111,7 @@ pub(super) async fn back_up<S: Source>(
         None => base.runs.clone(),
         Some(_) if live_keys == 0 => Vec::new(),
         Some(increment) if live_keys == finished.changed => vec![increment],
-        Some(increment) => [compacted(context, base).await?, vec![increment]].concat(),
+        Some(increment) => stacked(context, base, &mut older, increment).await?,
     };
     Ok(finished)
 }
@@ -199,6 +215,19 @@ impl<S> Context<'_, S> {
         self.scanned_bytes.fetch_add(bytes, Relaxed);
         self.pacer.charge(bytes + keys * KEY_OVERHEAD_BYTES).await;
     }
+}
+
+/// Returns the base's runs and then `increment`. `older` caches the former, once compacted.
+async fn stacked<S>(
+    context: &Context<'_, S>,
+    base: &Partition,
+    older: &mut Option<Vec<Run>>,
+    increment: Run,
+) -> Result<Vec<Run>, Error> {
+    if older.is_none() {
+        *older = Some(compacted(context, base).await?);
+    }
+    Ok(older.iter().flatten().cloned().chain([increment]).collect())
 }
 
 /// Returns the base's runs, with some merged if there are too many or they are mostly dead.

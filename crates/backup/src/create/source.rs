@@ -9,11 +9,12 @@ use futures_util::{StreamExt, stream};
 use kvorum_client::{
     Client, Consistency, Cursor, GetOptions, Level, ScanOptions, TypedRow, ValueType, Version,
 };
+use kvorum_ring::Placement;
 
 use super::cluster::{self, Described};
-use crate::Error;
 use crate::format::manifest::Keyspace;
 use crate::retry::{is_transient, retrying};
+use crate::{Error, placement};
 
 /// Limits of the search for all partitions without a quorum.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -61,14 +62,16 @@ pub(super) struct Cluster {
     /// The version of the cluster state at the start.
     version: u64,
     /// By keyspace id. A strong keyspace has no level.
-    keyspaces: BTreeMap<u32, (Client, Option<Level>)>,
+    keyspaces: BTreeMap<u32, (Client, Option<Level>, Placement)>,
 }
 
 impl Cluster {
     pub(super) fn new(client: &Client, described: &Described, level: Option<Level>) -> Cluster {
-        let reader = |it: &Keyspace| {
-            let level = level.unwrap_or_else(|| default_level(&it.replication, it.min_read));
-            (it.id, (client.in_keyspace(&it.name), (it.mode != "strong").then_some(level)))
+        let reader = |keyspace: &Keyspace| {
+            let level =
+                level.unwrap_or_else(|| default_level(&keyspace.replication, keyspace.min_read));
+            let level = (keyspace.mode != "strong").then_some(level);
+            (keyspace.id, (client.in_keyspace(&keyspace.name), level, keyspace.placement))
         };
         let keyspaces = described.keyspaces.iter().map(reader).collect();
         Cluster { client: client.clone(), version: described.version, keyspaces }
@@ -83,8 +86,9 @@ impl Source for Cluster {
         after: Option<Bytes>,
         with_values: bool,
     ) -> Result<Page, Error> {
-        let (client, level) = &self.keyspaces[&keyspace];
-        let options = ScanOptions::new().level(*level).from(Cursor { partition, after });
+        let (client, level, placement) = &self.keyspaces[&keyspace];
+        let cursor = Cursor::new(*placement, partition, after);
+        let options = ScanOptions::new().level(*level).from(cursor.clone());
         let options = if with_values { options } else { options.keys_only() };
         let page = retrying(|| async { client.scan(options.clone()).next_typed_page().await });
         let page = page.await.map_err(|error| {
@@ -99,12 +103,15 @@ impl Source for Cluster {
         };
         Ok(Page {
             rows: page.rows.into_iter().map(row).filter(|it| !it.versions.is_empty()).collect(),
-            next: page.next.filter(|next| next.partition == partition).and_then(|next| next.after),
+            next: page
+                .next
+                .filter(|next| next.partition == cursor.partition)
+                .and_then(|next| next.after),
         })
     }
 
     async fn get(&self, keyspace: u32, key: Bytes) -> Result<Row, Error> {
-        let (client, level) = &self.keyspaces[&keyspace];
+        let (client, level, _) = &self.keyspaces[&keyspace];
         // A strict read would also need a write quorum, which may be all replicas.
         let options =
             GetOptions::new().level(*level).consistency(level.map(|_| Consistency::Sloppy));
@@ -131,19 +138,22 @@ impl Source for Cluster {
     }
 
     async fn diagnose(&self, keyspace: u32, partitions: u32, error: Error) -> Error {
-        let (client, level) = &self.keyspaces[&keyspace];
+        let (client, level, placement) = &self.keyspaces[&keyspace];
         let Error::Cluster { action, source } = error else { return error };
         if !is_transient(&source) {
             return Error::Cluster { action, source };
         }
-        let probe = |partition| async move {
+        let probe = |index| async move {
+            let partition = placement::nth(*placement, index);
             let options = ScanOptions::new().level(*level).keys_only().timeout(PROBE_TIMEOUT);
             // No key has this prefix, as a rule, so the replicas have nothing to read.
-            let options = options.prefix(&[0xff; 16][..]).from(Cursor { partition, after: None });
+            let options =
+                options.prefix(&[0xff; 16][..]).from(Cursor::new(*placement, partition, None));
             let page = client.scan(options).next_page().await;
             page.is_err_and(|error| is_transient(&error)).then_some(partition)
         };
-        let probes = stream::iter(0..partitions).map(probe).buffered(CONCURRENT_PROBES);
+        let count = placement::count(*placement, partitions);
+        let probes = stream::iter(0..count).map(probe).buffered(CONCURRENT_PROBES);
         let partitions: Vec<_> = probes.filter_map(std::future::ready).collect().await;
         if partitions.is_empty() {
             return Error::Cluster { action, source };

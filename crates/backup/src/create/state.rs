@@ -10,8 +10,7 @@ use crate::run::packs::PackWriter;
 pub(super) struct State {
     /// Refers only to packs that are stored.
     pub(super) checkpoint: Checkpoint,
-    /// Finished partitions that may need a pack which is not stored yet, with their keyspace id and
-    /// number.
+    /// Partitions that may need a pack which is not stored yet, with their keyspace id and number.
     pub(super) unsaved: Vec<(u32, u32, Partition)>,
     /// The keyspaces that were dropped meanwhile.
     pub(super) dropped: BTreeSet<u32>,
@@ -55,7 +54,15 @@ impl State {
         users
     }
 
+    /// Offers an unfinished partition to the next checkpoint, unless an earlier state is waiting.
+    pub(super) fn offer(&mut self, keyspace: u32, number: u32, partial: Partition) {
+        if self.unsaved.iter().all(|(id, other, _)| (*id, *other) != (keyspace, number)) {
+            self.unsaved.push((keyspace, number, partial));
+        }
+    }
+
     pub(super) fn finish(&mut self, keyspace: u32, number: u32, finished: Finished) {
+        self.unsaved.retain(|(id, other, _)| (*id, *other) != (keyspace, number));
         self.finished += 1;
         self.changed_keys += finished.changed;
         self.deleted_keys += finished.deleted;

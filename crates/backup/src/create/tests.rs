@@ -1,6 +1,7 @@
 //! Backups of a model of a cluster, in memory. Blocks and packs are tiny in these tests.
 
 mod model;
+mod placement;
 
 use std::time::Duration;
 

@@ -27,12 +27,17 @@ pub(crate) enum Unreadable {
     NotEncrypted,
 }
 
-pub(crate) fn encode(seal: &Seal, name: &str, content: &impl Serialize) -> io::Result<Vec<u8>> {
+pub(crate) fn encode(
+    seal: &Seal,
+    name: &str,
+    format: u16,
+    content: &impl Serialize,
+) -> io::Result<Vec<u8>> {
     let mut json = BufWriter::new(zstd::Encoder::new(Vec::new(), COMPRESSION_LEVEL)?);
     serde_json::to_writer(&mut json, content)?;
     let compressed = json.into_inner().map_err(io::IntoInnerError::into_error)?.finish()?;
     check_expansion(&compressed)?;
-    let stored = [header(FORMAT, seal.key_id()), seal.close(name, compressed)?].concat();
+    let stored = [header(format, seal.key_id()), seal.close(name, compressed)?].concat();
     if stored.len() > MAX_OBJECT_BYTES { Err(too_large()) } else { Ok(stored) }
 }
 
@@ -101,14 +106,14 @@ mod tests {
     #[test]
     fn key_mistakes_and_newer_formats_are_told_apart_from_corruption() {
         let read = |seal: &Seal, stored: &[u8]| decode::<u32>(seal, "name", stored);
-        let plain = encode(&Seal(None), "name", &7).unwrap();
-        let encrypted = encode(&keyed(1), "name", &7).unwrap();
+        let plain = encode(&Seal(None), "name", 1, &7).unwrap();
+        let encrypted = encode(&keyed(1), "name", FORMAT, &7).unwrap();
         assert_eq!(read(&Seal(None), &plain), Ok(7));
         assert_eq!(read(&keyed(1), &encrypted), Ok(7));
         assert_eq!(read(&keyed(1), &plain), Err(Unreadable::NotEncrypted));
         assert_eq!(read(&keyed(2), &encrypted), Err(Unreadable::WrongKey));
         assert_eq!(read(&Seal(None), &encrypted), Err(Unreadable::KeyNeeded));
-        assert_eq!(read(&keyed(1), &header(2, [0; 8])), Err(Unreadable::NewerFormat(2)));
+        assert_eq!(read(&keyed(1), &header(3, [0; 8])), Err(Unreadable::NewerFormat(3)));
         for at in 0..encrypted.len() {
             let mut flipped = encrypted.clone();
             flipped[at] ^= 4;

@@ -3,11 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use kvorum_ring::Placement;
 use serde::{Deserialize, Serialize};
 
 use super::index::IndexEntry;
 use super::pack::Block;
 use crate::id::{BackupId, PackId};
+use crate::placement;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Manifest {
@@ -40,6 +42,8 @@ pub(crate) struct Keyspace {
     /// Tells a keyspace from an earlier one with the same name.
     pub(crate) id: u32,
     pub(crate) mode: String,
+    #[serde(default, with = "placement", skip_serializing_if = "placement::is_key")]
+    pub(crate) placement: Placement,
     pub(crate) replication: String,
     pub(crate) read: Option<String>,
     pub(crate) write: Option<String>,
@@ -79,6 +83,15 @@ pub(crate) struct Totals {
 }
 
 impl Manifest {
+    /// The oldest format that can hold the backup. Readers of format 1 would ignore a placement.
+    pub(crate) fn format(&self) -> u16 {
+        if self.keyspaces.iter().all(|keyspace| keyspace.placement == Placement::Key) {
+            1
+        } else {
+            2
+        }
+    }
+
     /// The packs that the backup needs, with the size that each must at least have.
     pub(crate) fn packs(&self) -> BTreeMap<PackId, u64> {
         Keyspace::packs(self.keyspaces.iter())

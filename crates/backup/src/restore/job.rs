@@ -1,15 +1,16 @@
 //! The restore of one keyspace: its source, its target, and how to read that target.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kvorum_client::{Bytes, Client, Cursor, Level, ScanOptions, TypedRow};
-use kvorum_ring::Partitions;
+use kvorum_ring::{Partitions, Placement};
 
 use super::slices::Slices;
 use super::{RestoreError, RestoreMode};
 use crate::retry::retrying;
-use crate::{Backup, Entry};
+use crate::{Backup, Entry, placement};
 
 /// The number of partitions that are checked for keys at a time.
 const CONCURRENT_PROBES: usize = 32;
@@ -19,9 +20,12 @@ pub(super) struct Job {
     pub(super) backup: Backup,
     /// The keyspace in the backup.
     pub(super) source: String,
+    pub(super) source_placement: Placement,
+    /// The partitions that the keyspace uses: one, with placement `single`.
     pub(super) source_partitions: Partitions,
     /// A client of the target keyspace.
     pub(super) client: Client,
+    pub(super) target_placement: Placement,
     pub(super) target_partitions: Partitions,
     /// The mode of the target keyspace.
     pub(super) keyspace_mode: String,
@@ -45,8 +49,27 @@ impl Job {
         self.keyspace_mode == "strong"
     }
 
+    /// Whether both sides group their keys alike.
+    pub(super) fn is_joinable(&self) -> bool {
+        self.source_placement.name() == self.target_placement.name()
+    }
+
+    /// Sorts the backup for the target's placement, if that is another.
+    pub(super) async fn joinable(self: Arc<Self>) -> Result<Arc<Job>, RestoreError> {
+        if self.is_joinable() {
+            return Ok(self);
+        }
+        let source_placement = self.target_placement;
+        let source_partitions = self.target_partitions;
+        let sort =
+            self.backup.sorted(&self.source, &self.prefix, source_placement, source_partitions);
+        let backup = Box::pin(sort).await?;
+        Ok(Arc::new(Job { backup, source_placement, source_partitions, ..Job::clone(&self) }))
+    }
+
     /// Divides the work. Without `reads_target`, the target must be known to be empty.
     pub(super) fn slices(&self, reads_target: bool) -> Slices {
+        assert!(!reads_target || self.is_joinable(), "a join finds each key on both sides");
         let divide = if reads_target { Slices::joined } else { Slices::source_only };
         divide(self.source_partitions, self.target_partitions, self.backup.most_runs(&self.source))
     }
@@ -70,6 +93,12 @@ impl Job {
         ScanOptions::new().prefix(self.prefix.clone()).level(self.read)
     }
 
+    /// The start of one of the target's partitions. After a conversion, a cursor either yields the
+    /// same keys or fails, so no key is compared with the wrong part of the backup.
+    pub(super) fn cursor(&self, index: u32) -> Cursor {
+        Cursor::new(self.target_placement, placement::nth(self.target_placement, index), None)
+    }
+
     /// Reads a page of the target, and returns it with the next page of the same partition.
     pub(super) async fn page(
         &self,
@@ -80,8 +109,7 @@ impl Job {
         let options = options.from(cursor);
         let read = || async { self.client.scan(options.clone()).next_typed_page().await };
         let page = retrying(read).await.map_err(|error| {
-            let action = format!("scan partition {partition} of keyspace `{}`", self.target());
-            RestoreError::cluster(action, error)
+            RestoreError::cluster(format!("scan keyspace `{}`", self.target()), error)
         })?;
         let Some(mut page) = page else { return Ok((Vec::new(), None)) };
         page.rows.retain(|it| !it.row.versions.is_empty());
@@ -91,13 +119,13 @@ impl Job {
     /// Whether the target has no key in the restored range.
     pub(super) async fn is_target_empty(&self) -> Result<bool, RestoreError> {
         let probes = stream::iter(0..self.target_partitions.count())
-            .map(|partition| self.is_partition_empty(partition))
+            .map(|index| self.is_partition_empty(index))
             .buffer_unordered(CONCURRENT_PROBES);
         probes.try_all(std::future::ready).await
     }
 
-    async fn is_partition_empty(&self, partition: u32) -> Result<bool, RestoreError> {
-        let mut next = Some(Cursor { partition, after: None });
+    async fn is_partition_empty(&self, index: u32) -> Result<bool, RestoreError> {
+        let mut next = Some(self.cursor(index));
         while let Some(cursor) = next {
             let (rows, next_page) = self.page(cursor, self.scan().keys_only().limit(1)).await?;
             if !rows.is_empty() {

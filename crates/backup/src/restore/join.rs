@@ -8,7 +8,7 @@ use super::RestoreError;
 use super::decide::Held;
 use super::job::Job;
 use super::slices::Slice;
-use crate::{Entries, Entry};
+use crate::{Entries, Entry, placement};
 
 pub(super) struct Join<'a> {
     job: &'a Job,
@@ -41,15 +41,13 @@ struct Target {
 
 impl<'a> Join<'a> {
     pub(super) fn new(job: &'a Job, slice: Slice) -> Join<'a> {
-        let source = |partition| Source {
-            entries: job.backup.entries(&job.source, partition),
+        let source = |index| Source {
+            entries: job.backup.entries(&job.source, placement::nth(job.source_placement, index)),
             head: None,
             is_finished: false,
         };
-        let target = |partition| Target {
-            rows: vec::IntoIter::default(),
-            next_page: Some(Cursor { partition, after: None }),
-        };
+        let target =
+            |index| Target { rows: vec::IntoIter::default(), next_page: Some(job.cursor(index)) };
         let sources = slice.sources.clone().map(source).collect();
         let targets = slice.targets.clone().map(target).collect();
         Join { job, slice, sources, targets, current: 0 }
@@ -58,7 +56,7 @@ impl<'a> Join<'a> {
     /// The target's scan is past the key by then, so it never sees a write that this causes.
     pub(super) async fn next(&mut self) -> Result<Option<Pair>, RestoreError> {
         for source in &mut self.sources {
-            source.fill(&self.job.prefix, &self.slice).await?;
+            source.fill(self.job, &self.slice).await?;
         }
         for target in &mut self.targets {
             target.fill(self.job, &self.slice).await?;
@@ -86,11 +84,13 @@ impl Source {
         self.head.as_ref().map(|entry| &entry.key)
     }
 
-    async fn fill(&mut self, prefix: &[u8], slice: &Slice) -> Result<(), RestoreError> {
+    async fn fill(&mut self, job: &Job, slice: &Slice) -> Result<(), RestoreError> {
+        let prefix = &job.prefix[..];
         while self.head.is_none() && !self.is_finished {
             match self.entries.next().await? {
                 Some(entry) if entry.key.starts_with(prefix) => {
-                    self.head = Some(entry).filter(|entry| slice.contains(&entry.key));
+                    self.head = Some(entry)
+                        .filter(|entry| slice.contains(job.source_placement, &entry.key));
                 }
                 Some(entry) if entry.key[..] < *prefix => {}
                 Some(_) | None => self.is_finished = true,
@@ -110,7 +110,7 @@ impl Target {
             && let Some(cursor) = self.next_page.take()
         {
             let (mut rows, next_page) = job.page(cursor, job.scan()).await?;
-            rows.retain(|it| slice.contains(&it.row.key));
+            rows.retain(|typed| slice.contains(job.target_placement, &typed.row.key));
             self.rows = rows.into_iter();
             self.next_page = next_page;
         }

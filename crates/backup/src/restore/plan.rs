@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use kvorum_client::{Client, KeyspaceDescription, Outline};
-use kvorum_ring::Partitions;
+use kvorum_ring::{Partitions, Placement};
 
 use super::floor::Floor;
 use super::job::Job;
@@ -19,11 +19,12 @@ use super::{
     users,
 };
 use crate::retry::retrying;
-use crate::{Backup, KeyspaceInfo, Progress, unix_ms};
+use crate::{Backup, KeyspaceInfo, Progress, placement, unix_ms};
 
 impl Restore {
     /// Compares the backup with the cluster, and changes nothing. `progress` counts the backup's
-    /// keys. For an empty target this reads only the backup's index.
+    /// keys. For an empty target this reads only the backup's index. For a target with keys and
+    /// another placement, it sorts the backup in [`std::env::temp_dir`].
     ///
     /// # Errors
     /// If the restore is refused for any of its keyspaces, or the backup or the cluster cannot be
@@ -104,12 +105,14 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         let existing = self.existing.iter().find(|it| it.keyspace.name == *name);
         let current = existing.map(Settings::of_target);
         let mode = existing.map_or(&source.mode, |it| &it.keyspace.mode).clone();
-        let job = self.job(source, name, &mode, &current.unwrap_or_default())?;
+        let placement = existing.map_or(source.placement, |target| target.placement);
+        let job = self.job(source, name, &mode, placement, &current.unwrap_or_default())?;
         // The versions of the very keyspace that was backed up rise anyway.
         let is_source =
             self.is_source_cluster() && existing.is_some_and(|it| it.keyspace.id == source.id);
         let floor = (job.is_strong() && !is_source).then(|| Floor::of(self.backup.info()));
         let is_empty = current.is_none() || job.is_target_empty().await?;
+        let job = if is_empty { job } else { job.joinable().await? };
         let survey = self.survey(source, &job, is_empty).await?;
         if let Some(limit) = current.and_then(|it| it.max_pair_bytes)
             && survey.pair_bytes > limit
@@ -158,7 +161,11 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             action,
             counts: survey.counts,
         };
-        let job = self.job(source, name, &report.mode, &settings)?;
+        let job = Arc::new(Job {
+            read: at_least_quorum(settings.read, &self.outline.replicas),
+            write: at_least_quorum(settings.write, &self.outline.replicas),
+            ..Job::clone(&job)
+        });
         Ok((Step { job, current, settings, is_empty, floor }, report))
     }
 
@@ -171,16 +178,21 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         source: &KeyspaceInfo,
         target: &str,
         keyspace_mode: &str,
+        target_placement: Placement,
         settings: &Settings,
     ) -> Result<Arc<Job>, RestoreError> {
         let Outline { partitions, replicas, .. } = &self.outline;
+        let sources = placement::count(source.placement, self.backup.info().partitions);
+        let targets = placement::count(target_placement, *partitions);
         Ok(Arc::new(Job {
             backup: self.backup.clone(),
             source: source.name.clone(),
-            source_partitions: Partitions::new(self.backup.info().partitions)
+            source_placement: source.placement,
+            source_partitions: Partitions::new(sources)
                 .expect("the partitions of a manifest are checked when it is read"),
             client: self.client.in_keyspace(target),
-            target_partitions: Partitions::new(*partitions).map_err(|_| RestoreError::NoLayout)?,
+            target_placement,
+            target_partitions: Partitions::new(targets).map_err(|_| RestoreError::NoLayout)?,
             keyspace_mode: keyspace_mode.to_owned(),
             prefix: self.options.prefix.clone(),
             mode: self.options.mode,
@@ -246,6 +258,12 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
             self.warnings.push(format!(
                 "keyspace `{name}` keeps its mode {mode}; in the backup it is {}",
                 source.mode
+            ));
+        }
+        if job.target_placement.name() != source.placement.name() {
+            self.warnings.push(format!(
+                "keyspace `{name}` keeps its placement {}; in the backup it is {}",
+                job.target_placement, source.placement
             ));
         }
         if survey.crowded_keys > 0 {

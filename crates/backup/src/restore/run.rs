@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use kvorum_bulk::{InFlight, StopSignal, WriteWindow};
+use kvorum_ring::Placement;
 
-use super::slices::Slices;
+use super::job::Job;
 use super::walk::{Pass, Walk};
 use super::write::Writer;
 use super::{Restore, RestoreCounts, RestoreError, RestoreMode, Restored, Step, users};
@@ -70,15 +71,17 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
     async fn run(&mut self) -> Result<Restored, RestoreError> {
         let Restore { backup, client, options, steps, .. } = self.restore;
         let mut warnings = Vec::new();
+        let mut jobs = Vec::new();
         for step in steps {
-            step.define_keyspace().await?;
+            let target_placement = step.define_keyspace().await?;
+            jobs.push(Arc::new(Job { target_placement, ..Job::clone(&step.job) }));
             warnings.extend(step.raise_version_floor().await?);
         }
         let pacer = Pacer::new(options.rate);
         let window = Arc::default();
         let mut keyspaces = self.restore.keyspaces.clone();
-        for (step, report) in steps.iter().zip(&mut keyspaces) {
-            report.counts = self.restore_keys(step, &window, &pacer).await?;
+        for ((step, job), report) in steps.iter().zip(jobs).zip(&mut keyspaces) {
+            report.counts = self.restore_keys(step, job, &window, &pacer).await?;
             if options.mode != RestoreMode::Missing && report.counts.kept > 0 {
                 warnings.push(format!(
                     "keyspace `{}` differs from the backup, because other clients wrote to it \
@@ -99,12 +102,13 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
     async fn restore_keys(
         &mut self,
         step: &Step,
+        job: Arc<Job>,
         window: &Arc<WriteWindow>,
         pacer: &Pacer,
     ) -> Result<RestoreCounts, RestoreError> {
         let is_new = step.current.is_none();
         let writer = Arc::new(Writer::new(Arc::clone(&step.job), Arc::clone(window), is_new));
-        let mut walk = Walk::start(&step.job, step.slices().await?, Pass::Run);
+        let mut walk = step.walk(job).await?;
         while let Some(batch) = walk.next().await? {
             self.count(batch.counts);
             for change in batch.changes {
@@ -146,23 +150,27 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
 }
 
 impl Step {
-    /// Creates or alters the keyspace. Both are idempotent.
-    async fn define_keyspace(&self) -> Result<(), RestoreError> {
+    /// Creates or alters the keyspace. Both are idempotent. Returns its placement, because the
+    /// cluster chooses the partition of a new `single` keyspace.
+    async fn define_keyspace(&self) -> Result<Placement, RestoreError> {
         let (client, name) = (&self.job.client, self.job.target());
+        let planned = self.job.target_placement;
         let (verb, result) = match &self.current {
-            Some(current) if *current == self.settings => return Ok(()),
+            Some(current) if *current == self.settings => return Ok(planned),
             Some(current) => {
                 let alteration = self.settings.alteration(current);
                 ("alter", retrying(|| client.admin().alter_keyspace(name, &alteration)).await)
             }
             None => {
-                let new = self.settings.creation(name, &self.job.keyspace_mode);
+                let new =
+                    self.settings.creation(name, &self.job.keyspace_mode).placement(planned.name());
                 ("create", retrying(|| client.admin().create_keyspace(&new)).await)
             }
         };
-        result
-            .map(drop)
-            .map_err(|it| RestoreError::cluster(format!("{verb} keyspace `{name}`"), it))
+        let failed = |error| RestoreError::cluster(format!("{verb} keyspace `{name}`"), error);
+        let actual = result.map_err(failed)?.placement;
+        // The job's partitions suit only the planned kind, even after a conversion.
+        Ok(if actual.name() == planned.name() { actual } else { planned })
     }
 
     /// Makes new versions of a strong keyspace exceed all that the source issued, also after the
@@ -185,15 +193,15 @@ impl Step {
     }
 
     /// Scanning each partition right before it is written spares what other clients have written
-    /// meanwhile. With different partitions that can take several passes, which an empty target is
-    /// not worth, unless other clients are expected.
-    async fn slices(&self) -> Result<Slices, RestoreError> {
-        let job = &self.job;
+    /// meanwhile. With different partitions that can take several passes or a sort, which an empty
+    /// target is not worth, unless other clients are expected.
+    async fn walk(&self, job: Arc<Job>) -> Result<Walk, RestoreError> {
         let skips_target = self.is_empty
             && job.mode != RestoreMode::Missing
-            && job.source_partitions != job.target_partitions
+            && (job.source_partitions != job.target_partitions || !job.is_joinable())
             && job.is_target_empty().await?;
-        Ok(job.slices(!skips_target))
+        let job = if skips_target { job } else { job.joinable().await? };
+        Ok(Walk::start(&job, job.slices(!skips_target), Pass::Run))
     }
 }
 

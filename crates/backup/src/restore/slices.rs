@@ -4,10 +4,11 @@
 //! partitions. Both numbers are powers of two, so a partition of the coarser side covers whole
 //! partitions of the finer side. A slice joins it with several of those, merged by key. If it
 //! covers more than fit in memory, it is read once for each such group, and filtered.
+//! To be joined, both sides must have the same kind of placement.
 
 use std::ops::Range;
 
-use kvorum_ring::{Partitions, Token};
+use kvorum_ring::{Partitions, Placement};
 
 /// Limits on the open partitions of all concurrent slices. One of the backup holds 1.25 MiB for
 /// each of its runs, or 2.25 MiB with the largest values, and one of the target a page of 256 KiB.
@@ -76,10 +77,10 @@ impl Slices {
 
 impl Slice {
     /// Whether a key from one of the slice's partitions belongs to the slice.
-    pub(super) fn contains(&self, key: &[u8]) -> bool {
-        self.part
-            .as_ref()
-            .is_none_or(|(fine, range)| range.contains(&fine.of(Token::of(key)).0.into()))
+    pub(super) fn contains(&self, placement: Placement, key: &[u8]) -> bool {
+        self.part.as_ref().is_none_or(|(fine, range)| {
+            range.contains(&placement.partition_of(*fine, key).0.into())
+        })
     }
 }
 
@@ -107,12 +108,14 @@ mod tests {
                 assert!(open(slices.get(0).sources) * runs as u32 <= OPEN_RUNS);
                 assert!(open(slices.get(0).targets) <= OPEN_TARGETS);
             }
-            for key in (0..40).map(|number| format!("key-{number}").into_bytes()) {
-                let of = |side: Partitions| u32::from(side.of(Token::of(&key)).0);
+            for number in 0..40 {
+                let key = format!("key-{number}").into_bytes();
+                let placement = [Placement::Key, Placement::Tag][number % 2];
+                let of = |side: Partitions| u32::from(placement.partition_of(side, &key).0);
                 let sides = |slice: Slice| {
                     let sides =
                         (slice.sources.contains(&of(source)), slice.targets.contains(&of(target)));
-                    ((sides.0 || sides.1) && slice.contains(&key)).then_some(sides)
+                    ((sides.0 || sides.1) && slice.contains(placement, &key)).then_some(sides)
                 };
                 let found = |slices| all(slices).filter_map(sides).collect::<Vec<_>>();
                 assert_eq!(found(joined), [(true, true)]);

@@ -29,6 +29,17 @@ impl<'a> RunWriter<'a> {
         self.flush(Content::block_bytes).await
     }
 
+    /// The size of the keys and values so far.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.run.bytes
+    }
+
+    /// Returns the entries so far as a run of their own.
+    pub(crate) async fn snapshot(&mut self) -> Result<Run, Error> {
+        self.flush(|_| 1).await?;
+        Ok(self.run.clone())
+    }
+
     /// Returns the run; `None` if it is empty.
     pub(crate) async fn finish(mut self) -> Result<Option<Run>, Error> {
         self.flush(|_| 1).await?;

@@ -41,9 +41,10 @@ pub(crate) async fn status(routes: &Routes, timeout: Duration) -> Result<StatusR
 pub(crate) async fn ring(
     routes: &Routes,
     timeout: Duration,
+    keyspace: String,
     key: Option<&[u8]>,
 ) -> Result<RingResponse, Error> {
-    let request = RingRequest { key: key.map(|key| key.to_vec().into()) };
+    let request = RingRequest { key: key.map(|key| key.to_vec().into()), keyspace };
     let call = async |mut node: AdminClient<Channel>| node.ring(request.clone()).await;
     ask(routes, timeout, call).await
 }

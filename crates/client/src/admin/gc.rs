@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use kvorum_wire::internal::v1;
 
-use crate::{LastBackup, RedisStatus, Status, ValueType, VerifyProgress, Why, WhyBallot};
+use crate::{
+    ConversionStatus, LastBackup, RedisStatus, Status, ValueType, VerifyProgress, Why, WhyBallot,
+};
 
 /// A [`Status`] with the state of garbage collection, the Redis port, backups and verification.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +23,8 @@ pub struct StatusWithGc {
     pub last_backup: Option<LastBackup>,
     /// The members that report background verification, sorted by name.
     pub verification: Vec<VerifyProgress>,
+    /// `None` unless a keyspace is being converted.
+    pub conversion: Option<ConversionStatus>,
 }
 
 /// A [`Why`] with the reasons why the key's tombstone or expired value is still stored.
@@ -76,7 +80,8 @@ impl From<v1::StatusResponse> for StatusWithGc {
         let redis = response.redis.take().map(RedisStatus::from);
         let last_backup = response.last_backup.take().map(LastBackup::from_wire);
         let verification = response.verification.drain(..).map(VerifyProgress::from_wire).collect();
-        Self { status: response.into(), gc, redis, last_backup, verification }
+        let conversion = response.conversion.take().map(ConversionStatus::from_wire);
+        Self { status: response.into(), gc, redis, last_backup, verification, conversion }
     }
 }
 

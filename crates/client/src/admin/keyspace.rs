@@ -1,7 +1,9 @@
 //! Listing, creating, altering and dropping keyspaces. `change.rs` submits the changes.
 
+pub(crate) mod conversion;
 pub(crate) mod truncate;
 
+use core::convert::identity;
 use core::time::Duration;
 
 use kvorum_wire::internal::v1;
@@ -16,7 +18,7 @@ use crate::error::Error;
 use crate::transport::channel::Channel;
 use crate::transport::identity::is_wrong_cluster;
 use crate::transport::socket::TlsFailure;
-use crate::{Admin, Client, Consistency, Level};
+use crate::{Admin, Client, Consistency, Level, PartitionId, Placement};
 
 /// All keyspaces, as known to one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,6 +83,8 @@ pub struct KeyspaceDescription {
     pub max_pair_bytes: Option<u32>,
     /// New versions are higher than this; 0 unless [`Client::raise_version_floor`] has set it.
     pub version_floor: u64,
+    /// Which keys share a partition.
+    pub placement: Placement,
 }
 
 /// The settings of a keyspace to create. Unset ones get the cluster's defaults.
@@ -111,6 +115,13 @@ impl NewKeyspace {
     /// linearizable, and always uses strict majorities.
     pub fn mode(mut self, mode: impl Into<String>) -> NewKeyspace {
         self.keyspace.mode = mode.into();
+        self
+    }
+
+    /// Sets which keys share a partition: `key` (the default), `tag` or `single`. A
+    /// [range read](Client::range) needs `tag` or `single`, which a `strong` keyspace cannot have.
+    pub fn placement(mut self, placement: impl Into<String>) -> NewKeyspace {
+        self.keyspace.placement = placement.into();
         self
     }
 
@@ -257,15 +268,32 @@ impl Admin<'_> {
     /// [`Error::Rejected`] if a majority of the voters is unavailable. [`Error::outcome`] indicates
     /// whether the keyspace may still have been created.
     pub async fn create_keyspace(self, new: &NewKeyspace) -> Result<KeyspaceDescription, Error> {
-        let call = async |mut node: AdminClient<Channel>, timeout_ms| {
-            // An older node would ignore the limit and create the keyspace.
+        let is_placed = !matches!(new.keyspace.placement.as_str(), "" | "key");
+        let call = async |channel: Channel, timeout_ms| {
+            let mut node = AdminClient::new(channel.clone());
+            // An older node would ignore these settings and create the keyspace.
+            if is_placed {
+                conversion::require_placements(channel, &new.keyspace).await?;
+            }
             if new.keyspace.max_pair_bytes.is_some() {
                 require_protocol_9(&mut node, "a size limit").await?;
             }
             let keyspace = Some(new.keyspace.clone());
             node.create_keyspace(v1::CreateKeyspaceRequest { keyspace, timeout_ms }).await
         };
-        self.client.change(call).await.map(KeyspaceDescription::from)
+        let core = self.client.core();
+        let created = change::change(&core.routes, core.config.timeout, identity, call).await?;
+        if is_placed {
+            // Behind a proxy, the check may have reached another node.
+            if created.placement != new.keyspace.placement {
+                let message = "an older node created the keyspace with placement `key`; upgrade \
+                               all nodes, then convert it";
+                let endpoint = core.config.endpoints.join(",");
+                return Err(Error::Indeterminate { endpoint, message: message.into() });
+            }
+            core.routes.request_refresh();
+        }
+        Ok(created.into())
     }
 
     /// Alters a keyspace, and returns its new settings.
@@ -341,14 +369,21 @@ impl From<v1::Keyspace> for KeyspaceDescription {
     fn from(keyspace: v1::Keyspace) -> KeyspaceDescription {
         let max_pair_bytes = Some(keyspace.effective_max_pair_bytes).filter(|bytes| *bytes > 0);
         let version_floor = keyspace.version_floor;
-        KeyspaceDescription { keyspace: keyspace.into(), max_pair_bytes, version_floor }
+        let single = PartitionId(keyspace.partition as u16);
+        let placement = Placement::from_name(&keyspace.placement, single).unwrap_or_default();
+        KeyspaceDescription { keyspace: keyspace.into(), max_pair_bytes, version_floor, placement }
     }
 }
 
 impl From<Keyspace> for KeyspaceDescription {
-    /// A description whose size limit is unknown.
+    /// A description whose size limit is unknown, with placement `key`.
     fn from(keyspace: Keyspace) -> KeyspaceDescription {
-        KeyspaceDescription { keyspace, max_pair_bytes: None, version_floor: 0 }
+        KeyspaceDescription {
+            keyspace,
+            max_pair_bytes: None,
+            version_floor: 0,
+            placement: Placement::Key,
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use super::runtime::Runtime;
 use super::{Lock, Rows};
 use crate::{
     Bytes, Change, Compared, Config, DeleteOptions, Error, Expected, GetOptions, Got, Incremented,
-    LockOptions, PutOptions, ScanOptions, UpdateOptions, Updated, Written,
+    LockOptions, PutOptions, RangeOptions, Row, ScanOptions, UpdateOptions, Updated, Written,
 };
 
 /// A client whose calls block. Clones share its sessions, and any number of threads may call it at
@@ -106,6 +106,9 @@ impl Client {
 
         /// Like [`Client::delete`], with the given options.
         fn delete_with(key: impl Into<Bytes>, options: &DeleteOptions) -> Result<Written, Error>;
+
+        /// Reads a range of keys in order.
+        fn range_rows(options: RangeOptions) -> Result<Vec<Row>, Error>;
 
         /// Reads many keys.
         fn get_many(keys: impl IntoIterator<Item = impl Into<Bytes>>) -> Vec<Result<Got, Error>>;

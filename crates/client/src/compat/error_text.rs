@@ -1,7 +1,9 @@
 //! Facts that only an error's text holds, because older nodes send no cause, and the released
-//! variants of [`Error`](crate::Error) have no field for one.
+//! variants of [`Error`] have no field for one.
 
-/// The message of the [`Error::Protocol`](crate::Error::Protocol) for a call that a node lacks.
+use crate::Error;
+
+/// The message of the [`Error::Protocol`] for a call that a node lacks.
 pub(crate) const UNKNOWN_CALL: &str =
     "the call is not supported: the endpoint is not a Kvorum node, or runs an older version";
 
@@ -18,6 +20,17 @@ pub(crate) fn is_unknown_operation(message: &str) -> bool {
 /// Whether the node predates the condition of a compare-and-set.
 pub(crate) fn is_unknown_condition(message: &str) -> bool {
     message.contains("the compare-and-set has no condition")
+}
+
+/// Turns the error of a node that lacks a call or an operation into [`Error::Unsupported`].
+pub(crate) fn recognise_older_node(error: Error) -> Error {
+    let endpoint = match error {
+        Error::Protocol { endpoint, message } if is_unknown_call(&message) => endpoint,
+        Error::Invalid { endpoint, message } if is_unknown_operation(&message) => endpoint,
+        error => return error,
+    };
+    let message = "the node runs an older version; upgrade all nodes first".to_owned();
+    Error::Unsupported { endpoint, message }
 }
 
 /// Strips the outcome prefix from a node's message, since the error variant conveys it.

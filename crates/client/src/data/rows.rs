@@ -9,6 +9,7 @@ use std::vec;
 use futures_core::future::BoxFuture;
 use futures_core::{FusedStream, Stream};
 
+use crate::data::scan::UNPLACED;
 use crate::{Client, Cursor, Error, Page, Row, Scan, ScanOptions};
 
 /// The rows of a scan, created by [`Client::scan_rows`], in the order of a [`Scan`]. It holds one
@@ -50,7 +51,7 @@ impl Client {
     /// ```
     pub fn scan_rows(&self, options: ScanOptions) -> Rows {
         Rows {
-            cursor: options.from.clone().unwrap_or(Cursor { partition: 0, after: None }),
+            cursor: options.from.clone().unwrap_or(Cursor { partition: UNPLACED, after: None }),
             fetch: Some(fetch(self.scan(options))),
             rows: vec::IntoIter::default(),
             next_page: None,
@@ -91,6 +92,10 @@ impl Rows {
             match page? {
                 Some(page) => (self.rows, self.next_page) = (page.rows.into_iter(), page.next),
                 None => self.fetch = None,
+            }
+            if let (UNPLACED, Some(next)) = (self.cursor.partition, &self.next_page) {
+                // The next page continues this page's partition, or starts the following one.
+                self.cursor.partition = next.partition.saturating_sub(next.after.is_none().into());
             }
         }
     }

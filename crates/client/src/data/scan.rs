@@ -3,14 +3,25 @@
 
 use core::fmt;
 use core::str::FromStr;
+use core::time::Duration;
 
 use bytes::Bytes;
 use kvorum_wire::internal::v1;
 
+use crate::admin::calls;
 use crate::convert::timeout_ms;
 use crate::data::level;
 use crate::routing::route::Target;
-use crate::{Client, Error, Replicas, ScanOptions, TypedPage, Version};
+use crate::{Client, Error, Placement, Replicas, ScanOptions, TypedPage, Version};
+
+/// `Cursor` cannot gain a field, so the bits above a partition's number name the placement.
+const PARTITION_BITS: u32 = 16;
+const TAG: u32 = 1;
+/// Also the wire's number for `single` in partition 0.
+const SINGLE: u32 = 2;
+/// The partition of a cursor whose placement no node has named: at the start of a scan, or within
+/// its only page.
+pub(super) const UNPLACED: u32 = 3 << PARTITION_BITS;
 
 /// A scan in progress, created by [`Client::scan`]. Keys are returned partition by partition, in
 /// key order within each. A scan is not a snapshot: concurrent writes may or may not be seen.
@@ -44,6 +55,9 @@ pub struct Row {
 /// A position in a scan, which stays valid across processes. Its text form is `PARTITION` or
 /// `PARTITION.KEY`, with the key in hexadecimal.
 ///
+/// After a conversion of the keyspace, a scan from an earlier cursor either continues correctly or
+/// fails with [`Error::Precondition`].
+///
 /// ```
 /// use kvorum_client::Cursor;
 ///
@@ -54,7 +68,9 @@ pub struct Row {
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Cursor {
-    /// The partition to continue in.
+    /// The partition to continue in. The upper 16 bits identify the placement; see [`Cursor::new`].
+    /// Without them, it stands for the keys whose hash is in this partition, which is slow with
+    /// placement `single` and refused with `tag`.
     pub partition: u32,
     /// The last key returned from that partition; `None` to start at its first key.
     pub after: Option<Bytes>,
@@ -92,17 +108,25 @@ impl Scan {
             return Ok(None);
         }
         let options = &self.options;
-        let target = Target::Partition(options.from.as_ref().map_or(0, |cursor| cursor.partition));
         let timeout = self.client.timeout_of(options.timeout)?;
+        let cursor = match options.from.clone() {
+            None | Some(Cursor { partition: UNPLACED, after: None }) => None,
+            Some(Cursor { partition: UNPLACED, after }) => {
+                Some(Box::pin(self.in_only_partition(after, timeout)).await?)
+            }
+            Some(cursor) => Some(v1::Cursor::from(cursor)),
+        };
+        let target = Target::Partition(cursor.as_ref().map_or(0, |cursor| cursor.partition));
         let request = v1::ScanRequest {
             keyspace: self.client.keyspace(),
             prefix: options.prefix.clone(),
-            cursor: options.from.clone().map(v1::Cursor::from),
+            cursor,
             limit: options.limit.unwrap_or(0),
             keys_only: options.keys_only,
             level: options.level.map(level::to_wire),
             timeout_ms: timeout_ms(timeout),
             asked_ms: None,
+            any_placement: true,
         };
         let page = self.client.page(target, request, timeout).await?;
         if let Some(limit) = &mut self.options.limit {
@@ -115,10 +139,51 @@ impl Scan {
         Ok(Some(page))
     }
 
+    /// Resumes a scan that had one page. Any keyspace in one partition has that page's order.
+    async fn in_only_partition(
+        &self,
+        after: Option<Bytes>,
+        timeout: Duration,
+    ) -> Result<v1::Cursor, Error> {
+        let core = self.client.core();
+        let topology = calls::topology(&core.routes, timeout).await?;
+        let placement = topology.placements.get(self.client.keyspace_name()).copied().unwrap_or(0);
+        if placement < SINGLE && topology.partitions > 1 {
+            let message = "the keyspace has been converted; start the scan again".into();
+            return Err(Error::Precondition { endpoint: core.config.endpoints.join(","), message });
+        }
+        Ok(v1::Cursor { partition: placement.saturating_sub(SINGLE), after, placement })
+    }
+
     /// Returns the start of the next page; `None` before the first page and after the last.
     #[must_use]
     pub fn cursor(&self) -> Option<&Cursor> {
         self.options.from.as_ref().filter(|_| !self.complete)
+    }
+}
+
+impl Cursor {
+    /// A position among the keys that `placement` stores in `partition`.
+    #[must_use]
+    pub fn new(placement: Placement, partition: u32, after: Option<Bytes>) -> Cursor {
+        v1::Cursor { partition, after, placement: placement.to_number() }.into()
+    }
+}
+
+impl From<v1::Cursor> for Cursor {
+    fn from(v1::Cursor { partition, after, placement }: v1::Cursor) -> Cursor {
+        Cursor { partition: (placement.min(SINGLE) << PARTITION_BITS) | partition, after }
+    }
+}
+
+impl From<Cursor> for v1::Cursor {
+    fn from(Cursor { partition: packed, after }: Cursor) -> v1::Cursor {
+        let partition = packed % (1 << PARTITION_BITS);
+        match packed >> PARTITION_BITS {
+            TAG => v1::Cursor { partition, after, placement: TAG },
+            SINGLE => v1::Cursor { partition, after, placement: SINGLE + partition },
+            _ => v1::Cursor { partition: packed, after, placement: 0 },
+        }
     }
 }
 
@@ -167,6 +232,15 @@ mod tests {
                 let cursor = Cursor { partition, after: after.clone() };
                 assert_eq!(cursor.to_string().parse(), Ok(cursor));
             }
+        }
+    }
+
+    #[test]
+    fn a_cursor_keeps_its_placement() {
+        let last = crate::PartitionId(u16::MAX);
+        for placement in [Placement::Key, Placement::Tag, Placement::Single(last)] {
+            let sent = v1::Cursor::from(Cursor::new(placement, 65_535, None));
+            assert_eq!((sent.partition, sent.placement), (65_535, placement.to_number()));
         }
     }
 

@@ -5,8 +5,8 @@ use core::time::Duration;
 use crate::{
     Agreement, ClusterMember, ClusterState, CompactedNode, Compaction, HealthReport, HintQueue,
     Hints, InStep, Keyspace, KeyspaceDescription, KeyspaceDescriptions, Keyspaces, LayoutNode,
-    LayoutReport, Load, Member, MemberEvent, NodeRepair, Place, Problem, Repairs, ReplicaMove,
-    Ring, Share, Status, Unanswered, Verification, VerifiedNode,
+    LayoutReport, Load, Member, MemberEvent, NodeRepair, Place, Placement, Problem, Repairs,
+    ReplicaMove, Ring, Share, Status, Unanswered, Verification, VerifiedNode,
 };
 
 shape!(Status, |it| {
@@ -162,10 +162,15 @@ impl serde::Serialize for KeyspaceDescription {
             max_pair_bytes: Option<u32>,
             #[serde(skip_serializing_if = "Option::is_none")]
             version_floor: Option<String>,
+            placement: &'a str,
+            partition: Option<u16>,
         }
-        let Self { keyspace, max_pair_bytes, version_floor } = self;
+        let Self { keyspace, max_pair_bytes, version_floor, placement } = self;
+        let partition = if let Placement::Single(only) = placement { Some(only.0) } else { None };
+        let placement = placement.name();
         let version_floor = (*version_floor > 0).then(|| version_floor.to_string());
-        Shape { keyspace, max_pair_bytes: *max_pair_bytes, version_floor }.serialize(serializer)
+        Shape { keyspace, max_pair_bytes: *max_pair_bytes, version_floor, placement, partition }
+            .serialize(serializer)
     }
 }
 

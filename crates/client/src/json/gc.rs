@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use serde::{Serialize, Serializer};
 
 use crate::{
-    GcStatus, GcWait, LastBackup, RedisIncompatibility, RedisStatus, Status, StatusWithGc,
-    ValueType, VerifyProgress, WhyBallot, WhyWithGc,
+    ConversionStatus, GcStatus, GcWait, LastBackup, RedisIncompatibility, RedisStatus, Status,
+    StatusWithGc, ValueType, VerifyProgress, WhyBallot, WhyWithGc,
 };
 
 /// As [`why`](super::why), with the field `purge_waits_for`, and for a stored key of a `strong`
@@ -42,6 +42,7 @@ impl Serialize for StatusWithGc {
             redis: Option<&'a RedisStatus>,
             last_backup: Option<&'a LastBackup>,
             verification: &'a [VerifyProgress],
+            conversion: Option<&'a ConversionStatus>,
         }
         let (gc, redis) = (self.gc.as_ref(), self.redis.as_ref());
         Shape {
@@ -50,6 +51,7 @@ impl Serialize for StatusWithGc {
             redis,
             last_backup: self.last_backup.as_ref(),
             verification: &self.verification,
+            conversion: self.conversion.as_ref(),
         }
         .serialize(serializer)
     }
@@ -71,6 +73,16 @@ shape!(VerifyProgress, |progress| {
     oldest_partition: progress.oldest_partition,
     oldest_age_ms: progress.oldest_age.map(millis),
     diverged_keys: progress.diverged_keys,
+});
+
+shape!(ConversionStatus, |status| {
+    keyspace: status.keyspace,
+    placement: status.placement,
+    phase: status.phase,
+    keys: status.keys,
+    bytes: status.bytes,
+    waiting_for: status.waiting_for,
+    awaits_layout: status.awaits_layout,
 });
 
 shape!(RedisStatus, |it| {

@@ -62,7 +62,7 @@ pub(crate) async fn perform(
     let is_strong = matches!(target, Target::Leader(_)) || client.mode().is_strong();
     let mut delays = Delays::until(deadline);
     let mut failures = Failures::default();
-    let mut candidates = core.routes.candidates(target);
+    let mut candidates = core.routes.candidates_in(client.keyspace_name(), target);
     let (mut is_first_round, mut overloaded) = (true, false);
     let mut next = candidates.next();
     let mut left = timeout;
@@ -172,7 +172,7 @@ pub(crate) async fn perform(
             left = deadline.saturating_duration_since(Instant::now());
         }
         if is_around {
-            candidates = core.routes.candidates(target);
+            candidates = core.routes.candidates_in(client.keyspace_name(), target);
             next = candidates.next();
             (is_first_round, overloaded) = (false, false);
             opening = Opening::default();
@@ -194,7 +194,9 @@ enum Idempotency {
 impl Idempotency {
     fn of(operation: &Operation) -> Idempotency {
         let attempt = match operation {
-            Operation::Get(_) | Operation::Scan(_) => return Idempotency::Read,
+            Operation::Get(_) | Operation::Scan(_) | Operation::Range(_) => {
+                return Idempotency::Read;
+            }
             Operation::Put(put) => put.attempt,
             Operation::Delete(delete) => delete.attempt,
             Operation::CompareAndSet(update) => update.attempt,
@@ -230,6 +232,7 @@ fn request(
     let (attempt, node_timeout) = match &mut operation {
         Operation::Get(get) => (None, &mut get.timeout_ms),
         Operation::Scan(scan) => (None, &mut scan.timeout_ms),
+        Operation::Range(range) => (None, &mut range.timeout_ms),
         Operation::Put(put) => (put.attempt.as_mut(), &mut put.timeout_ms),
         Operation::Delete(delete) => (delete.attempt.as_mut(), &mut delete.timeout_ms),
         Operation::CompareAndSet(update) => (update.attempt.as_mut(), &mut update.timeout_ms),
@@ -396,6 +399,7 @@ fn response_matcher(request: &Operation) -> fn(&Answer) -> bool {
         Operation::Put(_) => |answer| matches!(answer, Answer::Put(_)),
         Operation::Delete(_) => |answer| matches!(answer, Answer::Delete(_)),
         Operation::Scan(_) => |answer| matches!(answer, Answer::Scan(_)),
+        Operation::Range(_) => |answer| matches!(answer, Answer::Range(_)),
         Operation::CompareAndSet(_) => |answer| matches!(answer, Answer::CompareAndSet(_)),
         Operation::Increment(_) => |answer| matches!(answer, Answer::Increment(_)),
     }

@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
+use kvorum_wire::internal::v1::RangeRequest;
 use tokio::sync::Notify;
 
 use crate::routing::node::Node;
@@ -23,7 +24,7 @@ pub(crate) struct Routes {
     table: RwLock<Option<Arc<Table>>>,
     turn: AtomicUsize,
     route: Route,
-    /// Notified whenever a session with any node ends.
+    /// Notified whenever a session with any node ends, or the topology may have changed.
     pub(crate) ended: Arc<Notify>,
     pub(crate) dialer: Dialer,
     /// Connections to each node.
@@ -36,7 +37,9 @@ pub(crate) enum Target<'a> {
     Key(&'a [u8]),
     /// A key that is written in a `strong` keyspace. Any node but its leader would forward it.
     Leader(&'a [u8]),
+    /// The partition of a scan's cursor.
     Partition(u32),
+    Range(&'a RangeRequest),
     Anything,
 }
 
@@ -79,13 +82,15 @@ impl Routes {
     }
 
     pub(crate) fn candidates(&self, target: Target<'_>) -> Candidates<'_> {
+        self.candidates_in("", target)
+    }
+
+    /// Like [`Routes::candidates`], with the placement of `keyspace`. If that is out of date, the
+    /// node forwards the request.
+    pub(crate) fn candidates_in(&self, keyspace: &str, target: Target<'_>) -> Candidates<'_> {
         let table = self.table();
-        let partition = table.as_ref().and_then(|table| match target {
-            _ if self.route != Route::Replicas => None,
-            Target::Key(key) | Target::Leader(key) => Some(table.partition_of(key)),
-            Target::Partition(partition) => Some(partition),
-            Target::Anything => None,
-        });
+        let routing = table.as_ref().filter(|_| self.route == Route::Replicas);
+        let partition = routing.and_then(|table| table.partition_of(keyspace, target));
         // Requests that are routed by partition do not advance the round-robin.
         let has_turn = partition.is_none() && self.route != Route::InOrder;
         let turn = if !has_turn { 0 } else { self.turn.fetch_add(1, Ordering::Relaxed) };
@@ -109,6 +114,11 @@ impl Routes {
 
     pub(crate) fn endpoints(&self) -> &[Arc<Node>] {
         &self.endpoints
+    }
+
+    /// Has the topology fetched again in the background.
+    pub(crate) fn request_refresh(&self) {
+        self.ended.notify_one();
     }
 
     pub(crate) fn install(&self, table: Table) {
@@ -225,6 +235,7 @@ mod tests {
             partitions: 1,
             nodes: ["a", "b", "c", "d", "e"].map(node).into(),
             rows: vec![TopologyRow { nodes: vec![1, 2, 3] }],
+            ..Default::default()
         };
         let find = |address: &str| routes.node(address).ok();
         routes.install(Table::new(topology, None, find).unwrap());

@@ -1,18 +1,22 @@
 //! The routing table: the replicas of each partition. `refresh.rs` fetches the topology, and
 //! `route.rs` uses the table.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kvorum_ring::{Partitions, Token};
+use kvorum_ring::{Partitions, Placement};
 use kvorum_wire::internal::v1::{TopologyResponse, TopologyRow};
 
 use crate::routing::node::Node;
+use crate::routing::route::Target;
 
 /// The nodes of a cluster, and the replica set of each partition.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) epoch: u64,
     partitions: Partitions,
+    /// The keyspaces whose placement is not `key`.
+    placements: BTreeMap<String, Placement>,
     pub(crate) nodes: Vec<Listed>,
     /// Each partition's replicas, as indexes into `nodes`, in the order to try them.
     rows: Vec<Box<[u32]>>,
@@ -74,11 +78,29 @@ impl Table {
         };
         let rows = topology.rows.iter().map(|it| row(it, true)).collect::<Option<_>>()?;
         let leaders = topology.rows.iter().map(|it| row(it, false)).collect::<Option<_>>()?;
-        Some(Table { epoch: topology.epoch, partitions, nodes, rows, leaders })
+        let placements = topology
+            .placements
+            .into_iter()
+            .filter_map(|(name, number)| Some((name, Placement::from_number(number)?)))
+            .collect();
+        Some(Table { epoch: topology.epoch, partitions, placements, nodes, rows, leaders })
     }
 
-    pub(crate) fn partition_of(&self, key: &[u8]) -> u32 {
-        u32::from(self.partitions.of(Token::of(key)).0)
+    pub(crate) fn partition_of(&self, keyspace: &str, target: Target<'_>) -> Option<u32> {
+        let placement = self.placements.get(keyspace).copied().unwrap_or_default();
+        let partition = match target {
+            Target::Key(key) | Target::Leader(key) => placement.partition_of(self.partitions, key),
+            Target::Range(range) => {
+                let end = range.end.as_deref();
+                placement.partition_of_range(self.partitions, &range.prefix, &range.start, end)?
+            }
+            Target::Partition(partition) => match placement {
+                Placement::Single(only) => only,
+                _ => return Some(partition),
+            },
+            Target::Anything => return None,
+        };
+        Some(partition.0.into())
     }
 
     /// Returns a partition's replicas in the order to try them; empty if it is out of range.
@@ -99,7 +121,8 @@ impl Table {
 
 #[cfg(test)]
 mod tests {
-    use kvorum_wire::internal::v1::TopologyNode;
+    use kvorum_ring::Token;
+    use kvorum_wire::internal::v1::{RangeRequest, TopologyNode};
     use tokio::sync::Notify;
 
     use super::*;
@@ -121,6 +144,7 @@ mod tests {
                 node("c:1", "dc2", false),
             ],
             rows: vec![TopologyRow { nodes: vec![2, 0, 1] }, TopologyRow { nodes: vec![1] }],
+            placements: [("tag".to_owned(), 1), ("single".to_owned(), 3)].into(),
         }
     }
 
@@ -156,12 +180,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_keys_partition_follows_its_token() {
+    async fn a_keys_partition_follows_the_placement() {
         let table = table(topology(), None).unwrap();
         let expected = |key: &[u8]| u32::from(Token::of(key).0 >= 1 << 63);
         for key in ["a", "b", "c", "d", "{a}e"] {
-            assert_eq!(table.partition_of(key.as_bytes()), expected(key.as_bytes()), "{key}");
+            let target = Target::Key(key.as_bytes());
+            assert_eq!(table.partition_of("key", target), Some(expected(key.as_bytes())), "{key}");
+            assert_eq!(table.partition_of("single", target), Some(1));
         }
+        let range = RangeRequest { prefix: "{foo}".into(), ..Default::default() };
+        assert_eq!(table.partition_of("tag", Target::Range(&range)), Some(1));
+        assert_eq!(table.partition_of("key", Target::Range(&range)), None);
+        assert_eq!(table.partition_of("single", Target::Partition(0)), Some(1));
     }
 
     #[tokio::test]

@@ -119,3 +119,14 @@ async fn a_node_without_the_backup_service_is_recognised_as_older() {
         assert!(error.is_unsupported() && error.outcome() == Outcome::NotApplied, "{error}");
     }
 }
+
+#[tokio::test]
+async fn an_older_node_gets_no_keyspace_with_a_placement() {
+    let fake = Fake::healthy().await;
+    let client = client([&fake.address]);
+    let created = client.admin().create_keyspace(&NewKeyspace::new("feed").placement("tag")).await;
+    assert!(matches!(created, Err(Error::Invalid { .. })), "{created:?}");
+    assert!(fake.log().changes.is_empty());
+    let converted = client.admin().convert_keyspace("feed", "tag").await;
+    assert!(matches!(converted, Err(Error::Unsupported { .. })), "{converted:?}");
+}

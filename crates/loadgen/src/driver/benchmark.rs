@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::time::Instant;
 use std::{fmt, io};
 
-use kvorum_client::{Client, DeleteOptions, GetOptions, PutOptions, ScanOptions, UpdateOptions};
+use kvorum_client::{
+    Client, DeleteOptions, GetOptions, Placement, PutOptions, RangeOptions, ScanOptions,
+    UpdateOptions,
+};
 use tokio::task::JoinSet;
 
 use super::caller::Caller;
@@ -43,6 +46,7 @@ pub struct Benchmark {
     /// One for each client; empty until `connect` has been called.
     stores: Vec<Store>,
     partitions: u32,
+    placement: Placement,
     chaos: Option<Chaos>,
     /// `None` before the first run, so that a signal still terminates the process during setup.
     signals: Option<Signals>,
@@ -63,6 +67,7 @@ impl Benchmark {
             hdr_log: None,
             stores: Vec::new(),
             partitions: 0,
+            placement: Placement::Key,
             chaos: None,
             signals: None,
         })
@@ -122,9 +127,11 @@ impl Benchmark {
             options.retries,
         )
         .await?;
+        self.placement = self.stores[0].placement(&options.target.keyspace).await;
         match self.stores[0].kvorum() {
             Some(client) => {
-                if options.workload.has(Operation::Scan) {
+                if options.workload.has(Operation::Scan) && self.placement == Placement::Key {
+                    check_unordered(options, &*self.observer)?;
                     self.partitions = count_partitions(client).await?;
                 }
                 if options.workload.is_atomic() {
@@ -154,7 +161,8 @@ impl Benchmark {
             |error: io::Error| Error::Other(format!("cannot prepare the run: {error}"));
         let options = RunOptions { rate, ..self.options.clone() };
         let history = self.history.as_ref().map(|file| file.events.clone());
-        let job = Arc::new(job(&options, self.partitions, history).map_err(setup_error)?);
+        let job =
+            Arc::new(job(&options, self.partitions, self.placement, history).map_err(setup_error)?);
         let callers = (0..).zip(&self.stores).map(|(number, store)| Caller {
             job: Arc::clone(&job),
             store: store.clone(),
@@ -211,7 +219,12 @@ async fn read_initial_state(
     Ok(callers)
 }
 
-fn job(options: &RunOptions, partitions: u32, history: Option<Events>) -> io::Result<Job> {
+fn job(
+    options: &RunOptions,
+    partitions: u32,
+    placement: Placement,
+    history: Option<Events>,
+) -> io::Result<Job> {
     let consistency = options.target.consistency;
     // A ramp spans the duration of the run.
     let length = options.duration.unwrap_or_default();
@@ -222,6 +235,7 @@ fn job(options: &RunOptions, partitions: u32, history: Option<Events>) -> io::Re
     let versioned = if options.workload.has(Operation::Cas) { options.dataset.records } else { 0 };
     Ok(Job {
         workload: options.workload.clone(),
+        placement,
         records: Records::new(
             options.workload.distribution,
             options.dataset.records,
@@ -234,6 +248,7 @@ fn job(options: &RunOptions, partitions: u32, history: Option<Events>) -> io::Re
             writing: PutOptions::new().level(write).consistency(consistency).ttl(ttl),
             deleting: DeleteOptions::new().level(write).consistency(consistency),
             scanning: ScanOptions::new().level(options.target.read_level),
+            ranging: RangeOptions::new().level(options.target.read_level),
             updating: UpdateOptions::new().ttl(ttl),
             partitions,
             ttl,
@@ -258,6 +273,7 @@ fn check_supported(options: &RunOptions, observer: &dyn Observer) -> Result<(), 
     }
     let unsupported = match options.target.backend {
         _ if options.chaos.is_some() => "--chaos",
+        _ if options.workload.newest.is_some() => "workload newest",
         _ if has_consistency_options => "consistency levels, --strict or --retry",
         Backend::Redis if options.workload.has(Operation::Scan) => "ordered scans",
         Backend::Redis if options.workload.has(Operation::Cas) => "compare-and-set",
@@ -270,6 +286,18 @@ fn check_supported(options: &RunOptions, observer: &dyn Observer) -> Result<(), 
     let message =
         format!("--target {} does not support {unsupported}", options.target.backend.name());
     Err(Error::Invalid(message))
+}
+
+/// Placement `key` has no ranges. Scans of partitions can replace them, except for `newest`.
+fn check_unordered(options: &RunOptions, observer: &dyn Observer) -> Result<(), Error> {
+    let remedy = "ranges need a keyspace with placement single or tag; create one with kvctl \
+                  keyspace create NAME --placement single, and select it with -k";
+    let name = &options.target.keyspace;
+    if options.workload.newest.is_some() {
+        return Err(Error::Invalid(format!("cannot run workload newest on {name}: {remedy}")));
+    }
+    observer.warn(&format!("note: each scan of {name} starts in a random partition: {remedy}"));
+    Ok(())
 }
 
 /// Fails early if every compare-and-set and increment would be rejected.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_client::{Error, Outcome};
+use kvorum_client::{Error, Outcome, Placement};
 
 use crate::driver::workers::Job;
 use crate::report::history_file::{End, Events};
@@ -47,6 +47,10 @@ impl Caller {
                 self.write(key, random).await
             }
             Operation::Delete => self.delete(keys.key(record)).await,
+            Operation::Scan if self.job.placement != Placement::Key => {
+                let key = keys.key(record);
+                self.range(keys.group(&key), key, random).await
+            }
             Operation::Scan => self.scan(keys.key(record), random).await,
             Operation::Cas => {
                 let record = self.job.versions.owned_by(self.number, record);
@@ -86,6 +90,30 @@ impl Caller {
         Ok(Finding::Intact)
     }
 
+    /// Reads the newest records of a group, or a random number of them starting at `key`.
+    async fn range(
+        &self,
+        group: Bytes,
+        key: Bytes,
+        random: &mut Random,
+    ) -> Result<Finding, Problem> {
+        let Job { workload, values, request_options, .. } = &*self.job;
+        let options = request_options.ranging.clone().prefix(group);
+        let options = match workload.newest {
+            Some(limit) => options.reverse().limit(limit),
+            None => options.start(key).limit(random.below(workload.longest_scan) + 1),
+        };
+        let client = self.store.kvorum().expect("only Kvorum has placements");
+        let rows = client.range_rows(options).await.map_err(Problem::Error)?;
+        for row in &rows {
+            let mut versions = row.versions.iter();
+            if versions.any(|version| values.check(&row.key, &version.value) == Finding::Corrupt) {
+                return Err(Problem::Corrupt(row.key.clone()));
+            }
+        }
+        Ok(if rows.is_empty() { Finding::Missing } else { Finding::Intact })
+    }
+
     async fn delete(&self, key: Bytes) -> Result<Finding, Problem> {
         self.record(|events| events.begin(self.number, "write", text(&key), "null"));
         let deleted = self.store.delete(key, &self.job.request_options).await;
@@ -123,7 +151,7 @@ impl Caller {
         records: u64,
         clients: usize,
     ) -> Result<(), Error> {
-        let mut keys = Keys::default();
+        let mut keys = Keys::new(self.job.placement);
         for record in (self.number as u64..records).step_by(clients) {
             let key = keys.key(record);
             let options = &self.job.request_options;
@@ -157,7 +185,7 @@ fn end(written: &Result<(), Error>) -> End {
 }
 
 fn text(key: &Bytes) -> &str {
-    str::from_utf8(key).expect("keys are letters and digits")
+    str::from_utf8(key).expect("keys are ASCII")
 }
 
 /// The result of a read, as JSON.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use kvorum_client::{Error as ClientError, PutOptions};
+use kvorum_client::{Error as ClientError, Placement, PutOptions};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
@@ -28,6 +28,7 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 /// State shared by all clients.
 struct Job {
     records: u64,
+    placement: Placement,
     /// The next unclaimed record.
     next: AtomicU64,
     done: AtomicU64,
@@ -88,8 +89,10 @@ async fn load_into(
     observer: &dyn Observer,
 ) -> Result<Loaded, Error> {
     let handles = open_stores(target, Connections::PerNode, clients.get(), true).await?;
+    let placement = handles[0].placement(&target.keyspace).await;
     let job = Arc::new(Job {
         records: dataset.records,
+        placement,
         next: AtomicU64::new(0),
         done: AtomicU64::new(0),
         values: Values::new(dataset.value_size, dataset.seed),
@@ -121,7 +124,7 @@ type LoadFailure = (String, ClientError);
 
 /// Claims and writes records until none are left.
 async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Result<(), LoadFailure> {
-    let mut keys = Keys::default();
+    let mut keys = Keys::new(job.placement);
     loop {
         let record = job.next.fetch_add(1, Ordering::Relaxed);
         if record >= job.records {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kvorum_client::Error;
+use kvorum_client::{Error, Placement};
 
 use crate::driver::caller::{Caller, Problem};
 use crate::driver::pacer::Pacer;
@@ -24,6 +24,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 pub(crate) struct Job {
     pub(crate) workload: Workload,
+    pub(crate) placement: Placement,
     pub(crate) records: Records,
     pub(crate) values: Values,
     /// Empty unless the workload has compare-and-sets.
@@ -39,7 +40,7 @@ pub(crate) struct Job {
 /// Runs one client until the run ends.
 pub(crate) async fn work(caller: Caller, mut random: Random) {
     let job = &caller.job;
-    let mut keys = Keys::default();
+    let mut keys = Keys::new(job.placement);
     let mut start = Instant::now();
     loop {
         if let Some(pacer) = &job.pacer {

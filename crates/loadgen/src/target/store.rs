@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_client::{
-    Client, Cursor, DeleteOptions, Error, Expected, GetOptions, PutOptions, ScanOptions,
-    UpdateOptions,
+    Client, Cursor, DeleteOptions, Error, Expected, GetOptions, Placement, PutOptions,
+    RangeOptions, ScanOptions, UpdateOptions,
 };
 
 #[cfg(feature = "etcd")]
@@ -32,6 +32,7 @@ pub(crate) struct RequestOptions {
     pub(crate) writing: PutOptions,
     pub(crate) deleting: DeleteOptions,
     pub(crate) scanning: ScanOptions,
+    pub(crate) ranging: RangeOptions,
     pub(crate) updating: UpdateOptions,
     /// The number of partitions. Each scan starts in a random one.
     pub(crate) partitions: u32,
@@ -57,6 +58,14 @@ impl Store {
             #[cfg(feature = "etcd")]
             Store::Etcd(_) => None,
         }
+    }
+
+    /// The placement of a keyspace; `key` if it is unknown, and for other systems.
+    pub(crate) async fn placement(&self, name: &str) -> Placement {
+        let Some(client) = self.kvorum() else { return Placement::Key };
+        let Ok(listed) = client.admin().keyspaces().await else { return Placement::Key };
+        let found = listed.keyspaces.iter().find(|described| described.keyspace.name == name);
+        found.map_or(Placement::Key, |described| described.placement)
     }
 
     /// The value of a key, if it has one.

@@ -53,6 +53,7 @@ pub(super) fn parse(name: &str, content: &str) -> Result<Workload, String> {
         mix,
         distribution: file.distribution,
         longest_scan: file.longest_scan.unwrap_or(100).max(1),
+        newest: None,
         value_size: value_size.map_err(|error: crate::Error| format!("value_size: {error}"))?,
         ttl: ttl.map_err(|error| format!("ttl: {error}"))?,
     })

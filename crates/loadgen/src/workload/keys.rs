@@ -1,7 +1,9 @@
 //! Generates keys: `user` followed by the record number in twelve digits, like YCSB with ordered
 //! inserts and zero padding. Counters start with `incr` instead, because records hold no numbers.
+//! With placement `tag`, all but the last three digits are the tag: `{user000000001}234`.
 
 use bytes::{Bytes, BytesMut};
+use kvorum_client::Placement;
 
 /// The number of records that twelve digits can address.
 pub(crate) const MAX_RECORDS: u64 = 1_000_000_000_000;
@@ -9,6 +11,9 @@ pub(crate) const MAX_RECORDS: u64 = 1_000_000_000_000;
 const PREFIX: &[u8; 4] = b"user";
 const COUNTER_PREFIX: &[u8; 4] = b"incr";
 const LENGTH: usize = 16;
+/// Makes groups of 1,000 records: enough that few scans reach the end of one.
+const TAG_LENGTH: usize = LENGTH - 3;
+const BRACES: usize = 2;
 /// Keys are split off buffers of this size, so that most need no allocation.
 const BUFFER_BYTES: usize = 64 * 1024;
 
@@ -16,9 +21,19 @@ const BUFFER_BYTES: usize = 64 * 1024;
 #[derive(Debug, Default)]
 pub(crate) struct Keys {
     buffer: BytesMut,
+    is_tagged: bool,
 }
 
 impl Keys {
+    pub(crate) fn new(placement: Placement) -> Keys {
+        Keys { buffer: BytesMut::new(), is_tagged: placement == Placement::Tag }
+    }
+
+    /// The prefix of all records in the group of `key`.
+    pub(crate) fn group(&self, key: &Bytes) -> Bytes {
+        key.slice(..if self.is_tagged { TAG_LENGTH + BRACES } else { PREFIX.len() })
+    }
+
     /// The key of a record.
     pub(crate) fn key(&mut self, record: u64) -> Bytes {
         self.split_off(format(record))
@@ -32,10 +47,16 @@ impl Keys {
     }
 
     fn split_off(&mut self, key: [u8; LENGTH]) -> Bytes {
-        if self.buffer.capacity() < LENGTH {
+        if self.buffer.capacity() < LENGTH + BRACES {
             self.buffer = BytesMut::with_capacity(BUFFER_BYTES);
         }
-        self.buffer.extend_from_slice(&key);
+        if self.is_tagged {
+            for part in [b"{".as_slice(), &key[..TAG_LENGTH], b"}".as_slice(), &key[TAG_LENGTH..]] {
+                self.buffer.extend_from_slice(part);
+            }
+        } else {
+            self.buffer.extend_from_slice(&key);
+        }
         self.buffer.split().freeze()
     }
 }
@@ -76,6 +97,14 @@ mod tests {
             assert_eq!(keys.key(record), std::format!("user{record:012}"));
             assert_eq!(keys.counter(record), std::format!("incr{record:012}"));
         }
+    }
+
+    #[test]
+    fn a_thousand_records_share_a_tag() {
+        let mut keys = Keys::new(Placement::Tag);
+        let key = keys.key(1234);
+        assert_eq!(key, "{user000000001}234");
+        assert_eq!(keys.group(&key), "{user000000001}");
     }
 
     #[test]

@@ -41,6 +41,12 @@ impl<C: Cursor> MergeCursor<C> {
         Self { sources, heap, direction: Direction::Forward, key: Vec::new() }
     }
 
+    /// Adds a source that is already positioned for the current direction.
+    pub(crate) fn push(&mut self, source: C) -> Result<()> {
+        self.sources.push(source);
+        self.reposition(self.direction, |_, _| Ok(()))
+    }
+
     /// Repositions all sources and rebuilds the heap, in O(sources) plus the cost of the moves.
     fn reposition(
         &mut self,

@@ -26,7 +26,11 @@ fn pass(db: &Db, mut range: Bounds, options: PageOptions) -> Result<Vec<(Vec<u8>
         entries.extend(page.entries);
         let Some(last) = page.resume_after else { return Ok(entries) };
         assert!(range.contains(&last), "a page must make progress");
-        range.0 = Excluded(last);
+        if options == options.reverse(true) {
+            range.1 = Excluded(last);
+        } else {
+            range.0 = Excluded(last);
+        }
     }
 }
 
@@ -106,6 +110,8 @@ fn scans_since_a_sequence_match_a_model() {
                         .filter(|(key, (written, _))| range.contains(*key) && *written > since)
                         .map(|(key, (_, value))| (key.clone(), value.clone()))
                         .collect();
+                    let reversed = pass(&db, range.clone(), options.reverse(true)).unwrap();
+                    assert!(reversed.iter().rev().eq(&expected), "seed {seed}, step {step}");
                     assert!(
                         pass(&db, range, options).unwrap() == expected,
                         "seed {seed}, step {step}"
@@ -249,4 +255,23 @@ fn verified_pages_check_every_index_of_a_table() {
     }
     db.flush().unwrap();
     assert_flips_are_found(&disk, &db, 1999);
+}
+
+#[test]
+fn a_page_over_deleted_keys_is_bounded_and_reads_only_the_tables_that_it_reaches() {
+    let disk = SimDisk::new(1);
+    let options = Options::default().durability(Durability::Never);
+    let db = Db::open_on(disk.clone(), DIR, options, Runner::Manual).unwrap();
+    db.put(key(500), "value").unwrap();
+    db.flush().unwrap();
+    (0..1000).for_each(|number| db.delete(key(number)).unwrap());
+    for (reverse, last) in [(false, 9), (true, 990)] {
+        let reads = table_reads(&disk, || {
+            // `verify` bypasses the cache, which would hide a read.
+            let options = PageOptions::new(160).reverse(reverse).verify(true);
+            let page = db.scan_page::<str>(.., options).unwrap();
+            assert_eq!((page.entries.len(), page.resume_after), (0, Some(key(last))));
+        });
+        assert_eq!(reads, []);
+    }
 }

@@ -2,6 +2,7 @@
 //! It is part of the agreed state (`cluster.rs`).
 
 mod change;
+mod placement;
 mod settings;
 mod storage_ids;
 mod strong;
@@ -19,6 +20,8 @@ use kvorum_quorum::Level;
 use crate::{BackupRecord, Consistency, KeyspaceId};
 
 pub use change::KeyspaceChange;
+use kvorum_ring::Placement;
+pub use placement::{Conversion, ConversionPhase, PLACEMENT_PROTOCOL};
 use storage_ids::StorageIds;
 pub use strong::KeyspaceMode;
 pub(crate) use version_floors::check_version_floor;
@@ -122,6 +125,7 @@ pub struct Catalog {
     /// Indices into `keyspaces`, sorted by name, because every request looks up a name.
     by_name: Vec<u16>,
     storage: StorageIds,
+    conversion: Option<Conversion>,
     security: Arc<Security>,
     last_backup: Option<BackupRecord>,
 }
@@ -132,6 +136,8 @@ struct Entry {
     pair_bytes: Option<u32>,
     is_strong: bool,
     version_floor: u64,
+    placement: Placement,
+    context_id: Option<KeyspaceId>,
 }
 
 /// A keyspace change requested by an operator.
@@ -289,6 +295,15 @@ pub enum CatalogError {
         /// The requested floor.
         version: u64,
     },
+    /// The keyspace's placement cannot be set or changed as requested.
+    #[error("cannot change the placement of keyspace `{name}`: {why}")]
+    #[non_exhaustive]
+    Placement {
+        /// The name.
+        name: String,
+        /// The reason, with its remedy.
+        why: String,
+    },
     /// Stored or received parts are inconsistent.
     #[error("invalid keyspace catalog: {what}")]
     Unfit {
@@ -314,6 +329,7 @@ impl Default for Catalog {
             has_strong: false,
             by_name: vec![0],
             storage: StorageIds::default(),
+            conversion: None,
             security: Arc::default(),
             last_backup: None,
         }
@@ -455,7 +471,8 @@ impl Catalog {
                 check_name(name)?;
                 check_ttl(settings.ttl_ms)?;
                 if let Some(existing) = self.by_name(name) {
-                    let is_same = (existing.mode, &existing.settings) == (*mode, settings);
+                    let is_same = (existing.mode, &existing.settings) == (*mode, settings)
+                        && self.placement(existing.id) == Placement::Key;
                     return if is_same && !self.is_strong(existing.id) {
                         Ok((self.clone(), existing.clone()))
                     } else {
@@ -505,6 +522,8 @@ impl Catalog {
                     return Err(CatalogError::Permanent);
                 }
                 let keyspace = next.keyspaces.remove(index);
+                next.end_copy(keyspace.id);
+                next.conversion.take_if(|conversion| conversion.keyspace == keyspace.id);
                 next.storage.retire(keyspace.id);
                 next.entries.remove(index);
                 next.has_strong = next.entries.iter().any(|entry| entry.is_strong);

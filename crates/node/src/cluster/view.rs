@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use kvorum_gossip::State;
 use kvorum_quorum::Level;
-use kvorum_ring::{PartitionId, Token};
+use kvorum_ring::{PartitionId, Placement};
 
 use crate::cluster::conditions::{Conditions, clocks_agree};
 use crate::cluster::layout::MemberIndex;
@@ -271,10 +271,43 @@ impl View {
         self.replicas(partition).any(|replica| replica.id == self.me && !replica.removed)
     }
 
-    /// The partition of a key, once there is a layout.
+    /// The partition of a key under [`Placement::Key`], once there is a layout.
     #[must_use]
     pub fn partition_of(&self, key: &[u8]) -> Option<PartitionId> {
-        Some(self.layout.as_ref()?.partitions().of(Token::of(key)))
+        Some(Placement::Key.partition_of(self.layout.as_ref()?.partitions(), key))
+    }
+
+    /// The partition of a keyspace's key, once there is a layout.
+    #[must_use]
+    pub fn partition_in(&self, keyspace: KeyspaceId, key: &[u8]) -> Option<PartitionId> {
+        Some(self.catalog.placement(keyspace).partition_of(self.layout.as_ref()?.partitions(), key))
+    }
+
+    /// The partition for a new [`Placement::Single`]: one whose first replica has the fewest such
+    /// keyspaces. The name breaks ties, so that concurrent choices differ too.
+    #[must_use]
+    pub fn least_used_partition(&self, name: &str) -> PartitionId {
+        let mut by_leader = BTreeMap::new();
+        let mut by_partition = BTreeMap::new();
+        for keyspace in self.catalog.keyspaces() {
+            if let Placement::Single(partition) = self.catalog.placement(keyspace.id) {
+                *by_leader.entry(self.row(partition).first()).or_insert(0) += 1;
+                *by_partition.entry(partition).or_insert(0) += 1;
+            }
+        }
+        let hashed = self.partition_of(name.as_bytes()).unwrap_or(PartitionId(0));
+        let cost = |id: &PartitionId| {
+            (
+                by_leader.get(&self.row(*id).first()),
+                by_partition.get(id),
+                id.0.wrapping_sub(hashed.0),
+            )
+        };
+        self.layout
+            .iter()
+            .flat_map(|layout| layout.partitions().iter())
+            .min_by_key(cost)
+            .unwrap_or(hashed)
     }
 
     /// The replicas of a partition in layout order. Empty if there is no layout or no such

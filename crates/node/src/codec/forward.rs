@@ -59,7 +59,7 @@ pub(super) fn request_to_wire(request: ClientRequest) -> frame::Message {
                 typed, keyspace, timeout_ms,
             )));
         }
-        ClientOperation::Scan(_) | ClientOperation::Why { .. } => {
+        ClientOperation::Scan(_) | ClientOperation::Range(_) | ClientOperation::Why { .. } => {
             unreachable!("any node can coordinate a scan or a `why`, so they are never forwarded")
         }
     };
@@ -74,7 +74,7 @@ pub(super) fn request_from_wire(forward: v1::Forward) -> Result<ClientRequest, B
         Wire::Get(get) => get_from_wire(get)?,
         Wire::Put(put) => put_from_wire(put)?,
         Wire::Delete(delete) => delete_from_wire(delete)?,
-        Wire::Scan(_) => return Err(BadFrame("it forwards a scan".to_owned())),
+        Wire::Scan(_) | Wire::Range(_) => return Err(BadFrame("it forwards a scan".to_owned())),
         Wire::CompareAndSet(_) | Wire::Increment(_) => {
             return Err(BadFrame("it forwards an update in a client's form".to_owned()));
         }

@@ -249,7 +249,7 @@ impl Message {
                 Body::Read { op, key, known, fallback_for: stand_in_for }
             }
             Self::Scan { op, range, limit_bytes, fetches } => {
-                Body::Scan { op, range, limit_bytes, is_streaming: fetches }
+                Body::Scan { op, range, limit_bytes, is_streaming: fetches, order: None }
             }
             Self::Fetch { op, range, parts, held, limit_bytes } => {
                 let parts = parts.into();
@@ -275,7 +275,7 @@ impl Message {
             Body::Read { op, key, known, fallback_for } => {
                 Self::Read { op, key, known, stand_in_for: fallback_for }
             }
-            Body::Scan { op, range, limit_bytes, is_streaming } => {
+            Body::Scan { op, range, limit_bytes, is_streaming, .. } => {
                 Self::Scan { op, range, limit_bytes, fetches: is_streaming }
             }
             Body::CompareReply { op, answers, .. } => Self::CompareReply { op, answers },

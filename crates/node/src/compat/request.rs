@@ -145,7 +145,7 @@ pub struct Failure {
 pub fn partition_of_request(request: &Request, view: &View) -> Option<PartitionId> {
     match &request.operation {
         Operation::Scan(scan) => Some(scan.partition),
-        operation => view.partition_of(operation.key()?),
+        operation => view.partition_in(request.keyspace, operation.key()?),
     }
 }
 
@@ -236,6 +236,7 @@ impl Operation {
     fn from_typed(operation: ClientOperation) -> Self {
         convert_operation!(operation, ClientOperation => Operation,
             ClientOperation::Command(typed) => Self::from_typed(command::encode(&typed)),
+            ClientOperation::Range(_) => unreachable!("a range read is never forwarded"),
         )
     }
 }

@@ -311,8 +311,9 @@ impl Adapter {
             }
             ShardEffect::ReadSequence { .. }
             | ShardEffect::ScanSince { .. }
+            | ShardEffect::ConversionReport(_)
             | ShardEffect::VerifyReport(_) => {
-                unreachable!("`ShardOptions::openings` needs `Shard::step`")
+                unreachable!("`ShardOptions::openings` and placements need `Shard::step`")
             }
         ))
     }

@@ -3,6 +3,7 @@
 
 pub(super) mod client_tls;
 pub(super) mod clock;
+mod conversion;
 pub(super) mod disk;
 pub(super) mod events;
 pub(super) mod gc;
@@ -11,6 +12,7 @@ pub(super) mod meta;
 mod tls;
 pub(super) mod transfer;
 pub(super) mod upgrade;
+pub(super) mod usage;
 pub(super) mod verify;
 
 use core::time::Duration;

@@ -12,9 +12,10 @@ use kvorum_ring::PartitionId;
 use super::context::{Context, REPEAT_INTERVAL, due};
 use super::membership::Membership;
 use super::{Figures, Note};
+use crate::shard::Progress;
 use crate::{
-    Agreement, HintQueue, NodeId, PullProgress, RepairProgress, Report, RowVersion, ShardIndex,
-    StoreError,
+    Agreement, ConversionReport, HintQueue, NodeId, PullProgress, RepairProgress, Report,
+    RowVersion, ShardIndex, StoreError,
 };
 
 /// Any number of [`Report`]s, merged for
@@ -95,6 +96,7 @@ pub(super) struct ShardReports {
     in_step: Arc<[(PartitionId, Option<u64>)]>,
     /// Replicas that missed a write for which no hint is kept, with the Unix time in milliseconds.
     dirty: BTreeMap<(NodeId, PartitionId), u64>,
+    conversions: BTreeMap<ShardIndex, ConversionReport>,
     last_drift_warning: Option<Duration>,
     hints_dropped: u64,
     clock_refusals: u64,
@@ -146,6 +148,18 @@ impl ShardReports {
             pulls: reports.pulls,
             newer_peers: reports.newer_peers,
             failed_peers: reports.failed_peers,
+        }
+    }
+
+    /// Records a report, and returns this node's progress in its conversion and phase.
+    pub(super) fn converted(&mut self, report: ConversionReport) -> Progress {
+        self.conversions.insert(report.shard, report);
+        let all = self.conversions.values().filter(|other| other.of.since == report.of.since);
+        let done = all.clone().filter(|other| other.of == report.of && other.progress.is_done);
+        Progress {
+            is_done: done.count() == self.shards,
+            keys: all.clone().map(|other| other.progress.keys).sum(),
+            bytes: all.map(|other| other.progress.bytes).sum(),
         }
     }
 

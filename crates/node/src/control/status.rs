@@ -6,6 +6,7 @@ pub(super) mod figures;
 mod gc;
 pub(super) mod health;
 mod impact;
+mod skew;
 mod stalls;
 mod upgrade;
 pub(super) mod verify;
@@ -28,7 +29,7 @@ use super::membership::verify::Verification;
 use super::publisher::Publisher;
 use super::reports::ShardReports;
 use super::topology::Topology;
-use super::{Load, MemberMeta};
+use super::{ConversionStatus, Load, MemberMeta, UsageUnit};
 use crate::{Address, Bar, ClusterId, DISK_LOW, Fitness, Layout, NodeId, Phase, StoreError, View};
 
 /// How long a member may take to adopt a new cluster state before it is reported as lagging.
@@ -387,6 +388,11 @@ impl Inspector<'_> {
         }
         warnings.extend(self.divergences().into_iter().map(|problem| problem.message));
         warnings.extend(self.upgrade_warnings());
+        warnings.extend(self.skew_warning(UsageUnit::Bytes));
+        warnings.extend(self.skew_warning(UsageUnit::Requests));
+        let conversion =
+            self.topo.current().and_then(|state| ConversionStatus::of(self.topo, state));
+        warnings.extend(conversion.map(|status| status.warning()));
         match self.topo.layout() {
             None => {
                 let why = self.not_ready_because();

@@ -6,7 +6,7 @@ use core::fmt;
 use bytes::{BufMut, Bytes, BytesMut};
 use kvorum_ring::PartitionId;
 
-use crate::KeyspaceId;
+use crate::{KeyspaceId, RangeRead};
 
 const PREFIX: usize = 4 + 2;
 
@@ -119,6 +119,24 @@ impl KeyRange {
         } else {
             range
         }
+    }
+
+    /// The keys of a partition that a range read has yet to cover.
+    pub(crate) fn of_read(keyspace: KeyspaceId, partition: PartitionId, read: &RangeRead) -> Self {
+        let stored = |key: &Bytes| StoredKey::new(keyspace, partition, key).0;
+        let after = read.after.as_deref().filter(|_| !read.reverse);
+        let mut range = Self::of_partition(keyspace, partition, &read.prefix, after);
+        if read.start > range.start[PREFIX..] {
+            range.start = stored(&read.start);
+            range.after_start = false;
+        }
+        let before = read.after.iter().filter(|_| read.reverse);
+        range.end = read.end.iter().chain(before).map(stored).chain(range.end).min();
+        if range.is_reversed() {
+            range.after_start = false;
+            range.end = Some(range.start.clone());
+        }
+        range
     }
 
     /// The keys of a keyspace in `partition` and all later partitions.

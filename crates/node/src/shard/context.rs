@@ -23,8 +23,9 @@ use crate::message::strong::Reply;
 use crate::strong::StrongMutant;
 use crate::{
     Body, CURSOR_PROTOCOL, ClientRef, ClientResponse, ClockFault, GcMutant, Limits, NodeId, Now,
-    Op, Openings, PeerMessage, PeerShard, Phases, Record, RepairMutant, Replica, Report,
-    RequestError, RequestPhase, RowVersion, ShardEffect, ShardOptions, StoredKey, TraceEvent, View,
+    Op, Openings, PeerMessage, PeerShard, Phases, PlacementMutant, Record, RepairMutant, Replica,
+    Report, RequestError, RequestPhase, RowVersion, ShardEffect, ShardIndex, ShardOptions,
+    StoredKey, TraceEvent, View,
 };
 use batches::Batches;
 use clock::Clock;
@@ -66,6 +67,7 @@ pub(crate) struct Mutants {
     pub(crate) strong: Option<StrongMutant>,
     pub(crate) gc: Option<GcMutant>,
     pub(crate) repair: Option<RepairMutant>,
+    pub(crate) placement: Option<PlacementMutant>,
 }
 
 /// What happens to the current operation once its handler returns.
@@ -249,6 +251,10 @@ impl Context {
         self.mutants.repair == Some(rule)
     }
 
+    pub(crate) fn omits_placement(&self, rule: PlacementMutant) -> bool {
+        self.mutants.placement == Some(rule)
+    }
+
     pub(crate) fn send_local(&mut self, local: Local) {
         self.local.push(&mut self.tickets, local);
     }
@@ -327,7 +333,7 @@ impl Context {
     /// picks the shard by key. `until` is the deadline. Writes have none, because a replica that
     /// misses a write needs it later anyway.
     pub(crate) fn ask(&mut self, node: NodeId, row: RowVersion, until: Duration, message: Body) {
-        let to = PeerShard { node, shard: self.me.shard };
+        let to = self.recipient(node, &message);
         self.route(to, row, until, message);
     }
 
@@ -339,7 +345,7 @@ impl Context {
         until: Duration,
         message: Body,
     ) {
-        let to = PeerShard { node, shard: self.me.shard };
+        let to = self.recipient(node, &message);
         if !(self.is_batching()
             && to != self.me
             && self.batches.add_request(to, (partition, row), until, &message))
@@ -348,10 +354,20 @@ impl Context {
         }
     }
 
+    /// A peer routes a request by its key. Within this node, the sender does.
+    fn recipient(&self, node: NodeId, request: &Body) -> PeerShard {
+        let local = (node == self.me.node).then(|| request.partition(&self.view)).flatten();
+        PeerShard { node, shard: local.map_or(self.me.shard, |partition| self.owner(partition)) }
+    }
+
+    fn owner(&self, partition: PartitionId) -> ShardIndex {
+        ShardIndex((usize::from(partition.0) % self.options.config.shards) as u16)
+    }
+
     fn route(&mut self, to: PeerShard, row: RowVersion, until: Duration, message: Body) {
         let lane = message.lane();
         let message = PeerMessage::new(message);
-        if to.node == self.me.node {
+        if to == self.me {
             self.send_local(Local::Message { until, message });
         } else {
             self.emit(ShardEffect::Send { to, lane, row, until, message });
@@ -422,7 +438,7 @@ impl Context {
 
     /// Whether a partition maps to this shard, whether or not this node replicates it.
     pub(crate) fn owns(&self, partition: PartitionId) -> bool {
-        usize::from(partition.0) % self.options.config.shards == usize::from(self.me.shard.0)
+        self.owner(partition) == self.me.shard
     }
 
     /// The wall-clock time, corrected for any known offset from the majority of nodes.

@@ -1,13 +1,15 @@
 //! Coordination of client requests: one module per operation, and the replica selection and quorum
 //! counting that they share.
 
+pub(crate) mod copier;
 mod fallbacks;
 mod forward;
 mod get;
+mod pages;
 mod preference;
 mod put;
 mod reading;
-mod scan;
+pub(crate) mod scan;
 mod settle;
 mod shortage;
 mod started_writes;
@@ -21,11 +23,12 @@ use bytes::Bytes;
 use kvorum_quorum::{self as quorum, Outcome, ReplicaSet};
 use kvorum_ring::PartitionId;
 
+use super::io::Progress;
 use crate::shard::context::{Context, Origin};
 use crate::shard::operation::{InFlight, Layer, LayerEnv};
 use crate::{
-    ActorId, ClientOperation, ClientRequest, FailureKind, Record, Replicas, Report, RequestError,
-    StoredKey, View,
+    ActorId, ClientOperation, ClientRequest, FailureKind, KeyspaceId, Page, Record, Replicas,
+    Report, RequestError, StoredKey, View,
 };
 use preference::Preference;
 use settle::SettlePage;
@@ -46,6 +49,8 @@ pub(crate) struct Coordinator {
     settling_bytes: usize,
     /// Reusable buffer for quorum decisions, to avoid an allocation.
     decisions: Vec<quorum::Effect>,
+    /// This shard's part in the current conversion.
+    pub(crate) converted: Progress,
 }
 
 impl Layer for Coordinator {
@@ -59,6 +64,10 @@ pub(crate) enum ChildResult {
     Read(Result<(Option<Record>, Replicas), RequestError>),
     /// For `Why`: the hints stored for the key's replicas.
     Hints(why::HintsOfKey),
+    /// For a copier: the merged records, including tombstones; `None` on failure.
+    Page(Option<Page>),
+    /// For a copier: a record needs no more writes.
+    Copied,
 }
 
 #[derive(Debug)]
@@ -67,6 +76,8 @@ pub(crate) enum CoordinatorEvent {
     Coordinate(Box<Coordinated>),
     /// A page must be fitted to the shard's room for operations, and started.
     Settle(Box<SettlePage>),
+    /// A request that has had no effect must be routed afresh.
+    Reroute(Origin, Box<ClientRequest>),
 }
 
 /// A request that is ready to be coordinated.
@@ -111,7 +122,7 @@ pub(crate) fn start_request(
     }
     let view = Arc::clone(env.cx.view());
     let preference = Preference::new(view, partition, spread, |node| env.cx.peers().slowness(node));
-    if runs_anywhere(&request.operation) || preference.contains_me() {
+    if runs_anywhere(&request.operation) || preference.contains_me() && env.cx.owns(partition) {
         coordinate(env, Coordinated { origin, preference, request, deadline })
     } else {
         Ok(Box::new(forward::Forward::new(origin, preference, request, deadline)))
@@ -120,7 +131,10 @@ pub(crate) fn start_request(
 
 /// Whether any node can coordinate an operation, in a keyspace of any mode.
 pub(crate) fn runs_anywhere(operation: &ClientOperation) -> bool {
-    matches!(operation, ClientOperation::Scan(_) | ClientOperation::Why { .. })
+    matches!(
+        operation,
+        ClientOperation::Scan(_) | ClientOperation::Range(_) | ClientOperation::Why { .. }
+    )
 }
 
 /// Coordinates a request on this node.
@@ -177,8 +191,8 @@ pub(crate) fn coordinate(env: &mut Env<'_>, coordinated: Coordinated) -> Started
             };
             put::Put::new(env.cx, origin, preference, wanted, deadline)?
         }
-        ClientOperation::Scan(scan) => {
-            Box::new(scan::Scan::new(env, origin, preference, keyspace, &scan, deadline)?)
+        scan @ (ClientOperation::Scan(_) | ClientOperation::Range(_)) => {
+            Box::new(scan::Scan::new(env, origin, preference, request.keyspace, scan, deadline)?)
         }
         ClientOperation::Why { key } => {
             Box::new(why::Why::new(env.cx, origin, preference, stored(&key), deadline))
@@ -187,10 +201,38 @@ pub(crate) fn coordinate(env: &mut Env<'_>, coordinated: Coordinated) -> Started
     })
 }
 
+/// Ends the current operation, and starts its client's request again.
+fn reroute(
+    env: &mut Env<'_>,
+    origin: Origin,
+    keyspace: KeyspaceId,
+    operation: ClientOperation,
+    deadline: Duration,
+) {
+    if !matches!(origin, Origin::Parent(_)) {
+        let timeout = deadline.saturating_sub(env.cx.now().elapsed);
+        let request = ClientRequest::new(keyspace, timeout, operation);
+        env.raise(CoordinatorEvent::Reroute(origin, Box::new(request)));
+    }
+    env.cx.end();
+}
+
 /// Draws a new actor for each partition that this node has stopped replicating since `before`.
 pub(crate) fn leave_partitions(env: &mut Env<'_>, before: &View) {
     for partition in before.layout.iter().flat_map(|layout| layout.partitions().iter()) {
         if before.holds(partition) && !env.cx.holds(partition) {
+            env.state.left.insert(partition, env.cx.clock().draw());
+        }
+    }
+}
+
+/// A conversion has moved keys that this process has written into other shards, and into
+/// partitions where it would not see its own versions if it became a replica.
+pub(crate) fn leave_converted_keys(env: &mut Env<'_>) {
+    env.state.started_writes.forget_until(env.cx.now().elapsed);
+    let view = Arc::clone(env.cx.view());
+    for partition in view.layout.iter().flat_map(|layout| layout.partitions().iter()) {
+        if env.cx.owns(partition) && !env.cx.is_complete(partition, view.me) {
             env.state.left.insert(partition, env.cx.clock().draw());
         }
     }

@@ -11,7 +11,9 @@ use std::sync::Arc;
 
 use crate::shard::context::queue::Ticket;
 use crate::shard::context::{Local, NoResponse, Origin};
-use crate::shard::coordinator::{Coordinator, CoordinatorEvent, coordinate, leave_partitions};
+use crate::shard::coordinator::{
+    Coordinator, CoordinatorEvent, coordinate, leave_converted_keys, leave_partitions,
+};
 use crate::shard::gc::Expired;
 use crate::shard::gc::marks_load::MarksLoad;
 use crate::shard::gc::purge::postpone_purge;
@@ -22,8 +24,8 @@ use crate::shard::operation::Task;
 use crate::shard::store::StoreEvent;
 use crate::shard::{leader, repair};
 use crate::{
-    Catalog, ClientResponse, Lane, Now, Op, PeerMessage, RowVersion, Shard, ShardEffect,
-    ShardInput, StoreError, View,
+    Catalog, ClientResponse, Lane, Now, Op, PeerMessage, PlacementMutant, RowVersion, Shard,
+    ShardEffect, ShardInput, StoreError, View,
 };
 use operations::{BaseLoad, Parts, Pending};
 
@@ -131,6 +133,9 @@ impl Shard {
             let Parts { cx, store, leader, gc, .. } = &mut self.parts;
             self.collector.advance(&mut gc.env(cx, store), leader, self.hints.may_owe());
         }
+        if self.converter.next_timeout().is_some_and(|at| at <= now) {
+            self.converter.advance(&mut self.parts.coordinator(), self.hints.may_owe());
+        }
         for op in self.parts.cx.take_woken() {
             dispatch!(self, op, on_timeout());
         }
@@ -234,6 +239,9 @@ impl Shard {
                     Err(failure) => self.parts.cx.respond(origin, ClientResponse::Failed(failure)),
                 }
             }
+            Task::Event(CoordinatorEvent::Reroute(origin, request)) => {
+                self.request(origin, *request);
+            }
             Task::Event(CoordinatorEvent::Settle(mut page)) => {
                 page.fit(self.parts.cx.limits().operations.saturating_sub(self.operations()));
                 self.spawn(Pending::Coordinator(page));
@@ -290,11 +298,22 @@ impl Shard {
 
     /// Restarts or fails the operations whose storage id has been retired since `before`.
     fn leave_retired_ids(&mut self, before: &Catalog) {
+        let converted = self.parts.cx.view().catalog.converted_since(before);
+        if !converted.is_empty() {
+            leave_converted_keys(&mut self.parts.coordinator());
+        }
         for op in self.ops.select(|_| true) {
             let id = self.ops.get(op).and_then(|pending| call!(pending, storage_id()));
             let Some(keyspace) = id.and_then(|id| before.by_storage_id(id)) else { continue };
             let successor = self.parts.cx.storage_id(keyspace.id);
-            if successor.as_ref().ok() != id.as_ref() {
+            if successor.as_ref().ok() == id.as_ref() {
+                continue;
+            }
+            if converted.contains(&keyspace.id)
+                && !self.parts.cx.omits_placement(PlacementMutant::KeepPartition)
+            {
+                dispatch!(self, op, on_converted(keyspace.id));
+            } else {
                 dispatch!(self, op, on_retired(successor));
             }
         }
@@ -305,6 +324,7 @@ impl Shard {
         let parts = &mut self.parts;
         self.hints.recover(&mut parts.hints());
         self.hints.adopt_view(&mut parts.hints());
+        self.converter.advance(&mut parts.coordinator(), self.hints.may_owe());
         self.collector.wake(&parts.cx);
         if parts.cx.view().catalog.has_strong() {
             parts.store.load_all_marks(&mut parts.cx);

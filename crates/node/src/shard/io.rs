@@ -18,8 +18,12 @@ use crate::{
     View,
 };
 
-pub use mutant::RepairMutant;
-pub use progress::{Agreement, Divergence, HintQueue, PullProgress, RepairProgress, VerifyReport};
+pub use mutant::{PlacementMutant, RepairMutant};
+pub(crate) use progress::Progress;
+pub use progress::{
+    Agreement, ConversionReport, Divergence, HintQueue, PullProgress, RepairProgress, VerifyReport,
+};
+pub(crate) use scan::oldest_tombstone;
 pub use scan::{ScanPage, ScanSince};
 
 /// The internal keyspace that stores hints. The catalog never assigns this id.
@@ -195,6 +199,7 @@ pub enum ShardEffect {
     #[non_exhaustive]
     Send {
         /// The recipient. For a request only the node matters, because it routes by key.
+        /// With placements, it can be this node, and then names another of its shards.
         to: PeerShard,
         /// The peer connection to use.
         lane: Lane,
@@ -261,7 +266,7 @@ pub enum ShardEffect {
         /// The operation id to return in [`ShardInput::Sequence`].
         op: Op,
     },
-    /// Read one page of the durable records that were stored after a sequence number.
+    /// Read one page of durable records: since a sequence number, or for a range read.
     #[non_exhaustive]
     ScanSince {
         /// The operation id to return in [`ShardInput::ScannedSince`].
@@ -273,6 +278,8 @@ pub enum ShardEffect {
     },
     /// Pass the state of background verification to the control plane.
     VerifyReport(Box<VerifyReport>),
+    /// Pass the progress of a conversion to the control plane.
+    ConversionReport(ConversionReport),
 }
 
 // Larger values are moved by calls to `memcpy`.

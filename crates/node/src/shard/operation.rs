@@ -128,6 +128,9 @@ pub(crate) trait InFlight<L: Layer>:
     ) {
     }
 
+    /// Called instead if the keyspace was converted, so that its keys are in other partitions.
+    fn on_converted(&mut self, _env: &mut LayerEnv<'_, L>, _keyspace: KeyspaceId) {}
+
     /// The size of the keys and records that count against the memory budget of requests.
     fn held_bytes(&self) -> usize {
         0

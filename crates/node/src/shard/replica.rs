@@ -7,9 +7,11 @@ use core::convert::Infallible;
 use core::time::Duration;
 
 use kvorum_hints::Kind;
-use kvorum_vclock::{Dot, Timestamp};
+use kvorum_vclock::Timestamp;
 
+use super::io::{ScanPage, ScanSince, oldest_tombstone};
 use crate::data::record::digest_of_dot;
+use crate::message::RangeOrder;
 use crate::shard::context::{Context, Requester};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::{InFlight, Layer, LayerEnv};
@@ -19,8 +21,8 @@ use crate::shard::store::overlay::{Merged, Missed};
 use crate::shard::store::versions::CachedVersion;
 use crate::shard::store::write::TOO_OLD;
 use crate::{
-    ActorId, Body, Digest, FailureKind, HINTS_KEYSPACE, KeyRange, LogSeq, Mode, NodeId, Op, Page,
-    Record, Replica, Report, ShardEffect, StoreError, StoredKey,
+    Body, Digest, FailureKind, HINTS_KEYSPACE, KeyRange, LogSeq, Mode, NodeId, Op, Page, Record,
+    Replica, Report, ShardEffect, StoreError, StoredKey,
 };
 use acceptor::Voter;
 
@@ -192,6 +194,10 @@ impl InFlight<Serving> for ReplicaRead {
 
     fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
         match found {
+            Ok(_) if env.cx.is_superseded(self.key.keyspace()) => {
+                env.cx
+                    .send(self.requester.shard, Body::ReplicaSetChanged { op: self.requester.op });
+            }
             Ok(record) => {
                 let before = (self.requester.row, self.settled_at);
                 env.store.cache_loaded(env.cx, before, &self.key, record.as_ref());
@@ -215,6 +221,7 @@ pub(crate) struct ReplicaScan {
     limit_bytes: u32,
     /// Whether the scan is for a full resync, in which case the response includes a digest.
     is_streaming: bool,
+    order: Option<RangeOrder>,
     /// The sender's deadline.
     until: Duration,
     /// Set if the records are votes in a client's scan of a strong keyspace.
@@ -227,16 +234,30 @@ impl ReplicaScan {
         range: KeyRange,
         limit_bytes: u32,
         is_streaming: bool,
+        order: Option<RangeOrder>,
         until: Duration,
     ) -> Self {
-        Self { op: Op::UNNAMED, requester, range, limit_bytes, is_streaming, until, voter: None }
+        Self {
+            op: Op::UNNAMED,
+            requester,
+            range,
+            limit_bytes,
+            is_streaming,
+            order,
+            until,
+            voter: None,
+        }
     }
 
     fn read(&self, cx: &mut Context) {
         let Self { op, until, .. } = *self;
         let range = self.range.clone();
         let limit_bytes = self.limit_bytes.clamp(1, PAGE_BYTES);
-        cx.emit(ShardEffect::Scan { op, range, limit_bytes, until });
+        cx.emit(
+            ScanSince::new(range, 0, limit_bytes)
+                .in_order(self.order, cx.unix_ms())
+                .effect(op, until),
+        );
     }
 }
 
@@ -271,21 +292,26 @@ impl InFlight<Serving> for ReplicaScan {
         }
     }
 
+    fn on_page(&mut self, env: &mut Env<'_>, page: Result<ScanPage, StoreError>) {
+        self.on_scanned(env, page.map(ScanPage::into_page));
+    }
+
     fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
+        let is_superseded = !self.is_streaming
+            && self.range.place().is_some_and(|(id, _)| env.cx.is_superseded(id));
         match page {
-            Ok(_) if self.voter.is_some_and(|voter| !voter.is_current(env.cx)) => {
+            Ok(_) if is_superseded || self.voter.is_some_and(|voter| !voter.is_current(env.cx)) => {
                 let Requester { shard, op, .. } = self.requester;
                 env.cx.send(shard, Body::ReplicaSetChanged { op });
             }
             Ok(mut page) => {
                 self.voter.iter().for_each(|voter| voter.mask(env.cx, env.store, &mut page));
                 let Page { mut rows, more } = page;
-                // A hidden entry stays in the page, which it may end, as the oldest tombstone.
-                let oldest =
-                    || Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(0) }, None, None);
                 for (key, record) in rows.iter_mut().filter(|_| !self.is_streaming) {
-                    *record =
-                        env.store.readable(env.cx, key, record.clone()).unwrap_or_else(oldest);
+                    *record = env
+                        .store
+                        .readable(env.cx, key, record.clone())
+                        .unwrap_or_else(oldest_tombstone);
                 }
                 let digest = self.is_streaming.then(|| Digest::of_rows(&rows));
                 let op = self.requester.op;

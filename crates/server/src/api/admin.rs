@@ -4,6 +4,7 @@ mod access;
 mod backup;
 mod changes;
 mod compact;
+mod conversion;
 mod databases;
 mod inspect;
 mod layout;
@@ -19,8 +20,10 @@ mod watch_status;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvorum_node::control::{ChangeError, ChangeErrorKind, ClusterStatus, Health, Status};
-use kvorum_node::{FailureKind, HintQueue, Keyspace, Layout, RequestError, View};
+use kvorum_node::control::{
+    ChangeError, ChangeErrorKind, ClusterStatus, ConversionStatus, Health, Status,
+};
+use kvorum_node::{FailureKind, HintQueue, Keyspace, Layout, Placement, RequestError, View};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use super::{Action, Gate, Principal, RedisUsage, Refusal, Right};
@@ -115,6 +118,7 @@ pub(crate) struct StatusReport {
     pub(crate) status: Status,
     pub(crate) snapshot: Snapshot,
     pub(crate) unix_ms: u64,
+    pub(crate) conversion: Option<ConversionStatus>,
     pub(crate) redis: Option<Arc<RedisUsage>>,
 }
 
@@ -148,6 +152,14 @@ impl Admin {
     pub(crate) fn keyspaces<'a>(&self, view: &'a View) -> impl Iterator<Item = &'a Keyspace> {
         let principal = self.principal.resolve_again();
         view.catalog.keyspaces().iter().filter(move |keyspace| principal.may_see(&keyspace.name))
+    }
+
+    /// A keyspace's placement; `key` if it does not exist, or the client has no right on it.
+    pub(crate) fn placement(&self, name: &str) -> Placement {
+        let view = self.view();
+        let found = view.catalog.by_name(name);
+        let visible = found.filter(|keyspace| self.principal.may_see(&keyspace.name));
+        visible.map_or(Placement::Key, |keyspace| view.catalog.placement(keyspace.id))
     }
 
     /// Waits a limited time for a layout newer than `epoch`. Does not delay a shutdown.
@@ -222,7 +234,12 @@ impl NodeHandle {
         status.warnings.extend(about_certificate.map(|it| format!("{}: {it}", self.name)));
         let snapshot = self.snapshot.borrow().clone();
         status.warnings.extend(self.gate.observer.warnings(snapshot.view.catalog.security()));
+        let mut conversion = None;
+        if snapshot.view.catalog.conversion().is_some() {
+            (_, conversion) = self.ask(ControlEvent::Conversion).await?;
+        }
         Ok(StatusReport {
+            conversion,
             status,
             snapshot,
             unix_ms: self.clock.now().unix_ms,

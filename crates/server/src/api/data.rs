@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use kvorum_node::strong::{ClientAnchor, Update};
 use kvorum_node::{
-    Attempt, ClientOperation, ClientRequest, FailureKind, Keyspace, KeyspaceId, Now, RequestError,
-    View,
+    Attempt, ClientOperation, ClientRequest, FailureKind, Keyspace, KeyspaceId, Now, Placement,
+    RangeRead, RequestError, View, request,
 };
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
@@ -38,6 +38,8 @@ pub(crate) struct ApiRequest {
     pub(crate) timeout: Duration,
     pub(crate) operation: ClientOperation,
     pub(crate) anchor: Option<ClientAnchor>,
+    /// For the first page of a scan: follow the keyspace's placement instead of the keys' hashes.
+    pub(crate) any_placement: bool,
     /// The keyspace that holds the data, if it is not the one whose rights apply.
     pub(super) stored_in: Option<&'static str>,
     /// The name and the right of the action, if the operation only stands in for it.
@@ -46,7 +48,15 @@ pub(crate) struct ApiRequest {
 
 impl ApiRequest {
     pub(crate) fn new(keyspace: String, timeout: Duration, operation: ClientOperation) -> Self {
-        Self { keyspace, timeout, operation, anchor: None, stored_in: None, acts_as: None }
+        Self {
+            keyspace,
+            timeout,
+            operation,
+            anchor: None,
+            any_placement: false,
+            stored_in: None,
+            acts_as: None,
+        }
     }
 
     /// A read-modify-write in a strong keyspace.
@@ -64,7 +74,7 @@ impl ApiRequest {
     pub(super) fn action(&self) -> Action<'_> {
         let (name, right) = match &self.operation {
             ClientOperation::Get { .. } => ("get", Right::Read),
-            ClientOperation::Scan(_) => ("scan", Right::Read),
+            ClientOperation::Scan(_) | ClientOperation::Range(_) => ("scan", Right::Read),
             ClientOperation::Why { .. } => ("why", Right::Read),
             ClientOperation::Put { .. } => ("put", Right::Write),
             ClientOperation::Delete { .. } => ("delete", Right::Write),
@@ -98,12 +108,37 @@ impl ApiRequest {
                 return invalid("the causal context is malformed; pass one that a get returned");
             }
         }
-        let mut request = ClientRequest::new(keyspace, self.timeout, self.operation);
+        let operation = match self.operation {
+            ClientOperation::Scan(mut page) if self.any_placement => {
+                let placement = view.catalog.placement(keyspace);
+                if let Placement::Single(only) = placement {
+                    page.partition = only;
+                }
+                scan_in(placement, page)
+            }
+            operation => operation,
+        };
+        let mut request = ClientRequest::new(keyspace, self.timeout, operation);
         if let Some(anchor) = self.anchor {
             anchor.attach(&mut request, view);
         }
         Ok(request)
     }
+}
+
+/// Reads a page of the keys that `placement` puts in a partition.
+pub(crate) fn scan_in(placement: Placement, page: request::Scan) -> ClientOperation {
+    if placement == Placement::Key {
+        return ClientOperation::Scan(page);
+    }
+    let mut range = RangeRead::default();
+    range.partition = Some((placement, page.partition));
+    range.prefix = page.prefix;
+    range.after = page.after;
+    range.limit_rows = page.limit_rows;
+    range.keys_only = page.keys_only;
+    range.level = page.level;
+    ClientOperation::Range(Box::new(range))
 }
 
 /// How a request appears in the request metrics.

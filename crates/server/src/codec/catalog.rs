@@ -2,10 +2,11 @@
 //! saved state and the `Admin` service share these messages.
 
 use kvorum_node::{
-    Alteration, Catalog, CatalogChange, CatalogError, Consistency, Keyspace, KeyspaceChange,
-    KeyspaceId, KeyspaceMode, Mode, Secret, Settings,
+    Alteration, Catalog, CatalogChange, CatalogError, Consistency, Conversion, ConversionPhase,
+    Keyspace, KeyspaceChange, KeyspaceId, KeyspaceMode, Mode, Secret, Settings,
 };
 use kvorum_quorum::Level;
+use kvorum_ring::{PartitionId, Placement};
 use kvorum_wire::internal::v1;
 
 use crate::codec::backup::{backup_from_wire, backup_to_wire};
@@ -39,6 +40,9 @@ pub(crate) enum BadCatalog {
          levels, their minimums and the sloppy quorum"
     )]
     StrongSettings,
+    /// An unknown placement.
+    #[error("`{0}` is not a placement; use `key`, `tag` or `single`")]
+    Placement(String),
     /// The secret has the wrong length.
     #[error("its secret has {0} bytes, not 32")]
     Secret(usize),
@@ -58,7 +62,24 @@ pub(crate) fn keyspace_to_wire(catalog: &Catalog, keyspace: &Keyspace) -> v1::Ke
     let Keyspace { id, name, mode, settings } = keyspace;
     let mode = if catalog.is_strong(*id) { KeyspaceMode::Strong } else { (*mode).into() };
     let (mode, version_floor) = (mode.to_string(), catalog.version_floor(*id));
-    v1::Keyspace { id: id.0, mode, version_floor, ..settings_to_wire(name, settings) }
+    let placement = catalog.placement(*id);
+    v1::Keyspace {
+        id: id.0,
+        mode,
+        version_floor,
+        // Empty for `key`, so that nodes without placements encode the same state.
+        placement: if placement == Placement::Key { String::new() } else { placement.to_string() },
+        partition: if let Placement::Single(only) = placement { only.0.into() } else { 0 },
+        ..settings_to_wire(name, settings)
+    }
+}
+
+pub(crate) fn placement_from_wire(
+    name: &str,
+    single: PartitionId,
+) -> Result<Placement, BadCatalog> {
+    Placement::from_name(name, single)
+        .ok_or_else(|| BadCatalog::Placement(name.chars().take(64).collect()))
 }
 
 fn keyspace_from_wire(keyspace: &v1::Keyspace) -> Result<Keyspace, BadCatalog> {
@@ -152,6 +173,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
     let to_wire = |keyspace: &Keyspace| v1::Keyspace {
         max_pair_bytes: catalog.pair_bytes(keyspace.id),
         storage_id: catalog.storage_id(keyspace.id).filter(|id| *id != keyspace.id).map(|id| id.0),
+        context_id: catalog.context_id(keyspace.id).map(|id| id.0),
         ..keyspace_to_wire(catalog, keyspace)
     };
     v1::Catalog {
@@ -163,6 +185,13 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         storage_counter: catalog.storage_counter(),
         security: security_to_wire(catalog.security()),
         last_backup: catalog.last_backup().map(backup_to_wire),
+        conversion: catalog.conversion().map(|conversion| v1::Conversion {
+            keyspace: conversion.keyspace.0,
+            placement: conversion.placement.to_number(),
+            storage_id: conversion.storage_id.0,
+            phase: conversion.phase.name().to_owned(),
+            since: conversion.since,
+        }),
     }
 }
 
@@ -187,7 +216,27 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     let last_backup = catalog.last_backup.as_ref().map(backup_from_wire).transpose()?;
     let decoded = decoded.with_last_backup(last_backup);
     let decoded = decoded.with_security(security_from_wire(catalog.security)?.into());
-    Ok(decoded.with_storage_ids(catalog.storage_counter, storage_ids)?.with_pair_bytes(limits)?)
+    let decoded = decoded.with_storage_ids(catalog.storage_counter, storage_ids)?;
+    let mut placements = Vec::new();
+    for (id, keyspace) in all() {
+        let single = u16::try_from(keyspace.partition)
+            .map_err(|_| CatalogError::Unfit { what: "a placement names no partition" })?;
+        let placement = placement_from_wire(&keyspace.placement, PartitionId(single))?;
+        placements.push((id, placement, keyspace.context_id.map(KeyspaceId)));
+    }
+    let conversion = catalog.conversion.as_ref().map(conversion_from_wire).transpose()?;
+    Ok(decoded.with_pair_bytes(limits)?.with_placements(placements, conversion)?)
+}
+
+fn conversion_from_wire(conversion: &v1::Conversion) -> Result<Conversion, CatalogError> {
+    let unknown = || CatalogError::Unfit { what: "a conversion has an unknown placement or phase" };
+    Ok(Conversion::new(
+        KeyspaceId(conversion.keyspace),
+        Placement::from_number(conversion.placement).ok_or_else(unknown)?,
+        KeyspaceId(conversion.storage_id),
+        ConversionPhase::from_name(&conversion.phase).ok_or_else(unknown)?,
+        conversion.since,
+    ))
 }
 
 #[cfg(test)]
@@ -228,6 +277,10 @@ mod tests {
         let backup = kvorum_node::BackupRecord::new("b-1", 5, 6).ok();
         let catalog = catalog.apply(&raise).unwrap().0.with_last_backup(backup);
         let catalog = catalog.with_pair_bytes([(KeyspaceId(1), 4096)]).unwrap();
+        let carts = (KeyspaceId(3), Placement::Single(PartitionId(5)), Some(KeyspaceId(3)));
+        let catalog = catalog.with_placements([carts], None).unwrap();
+        let convert = KeyspaceChange::Convert { name: "carts".into(), placement: Placement::Tag };
+        let (catalog, _) = catalog.apply(&convert).unwrap();
         catalog.changed(&CatalogChange::Drop { name: "plain".into() }).unwrap().0
     }
 
@@ -251,6 +304,9 @@ mod tests {
             |wire: &mut v1::Catalog| wire.keyspaces.reverse(),
             |wire: &mut v1::Catalog| wire.keyspaces.clear(),
             |wire: &mut v1::Catalog| wire.storage_counter = 0,
+            |wire: &mut v1::Catalog| wire.keyspaces[1].partition = 1 << 16,
+            |wire: &mut v1::Catalog| wire.conversion.as_mut().unwrap().phase.clear(),
+            |wire: &mut v1::Catalog| wire.conversion.as_mut().unwrap().storage_id = 1,
             |wire: &mut v1::Catalog| wire.keyspaces[1].storage_id = Some(1),
             |wire: &mut v1::Catalog| wire.keyspaces[0].storage_id = wire.keyspaces[1].storage_id,
             |wire: &mut v1::Catalog| wire.keyspaces[0].max_pair_bytes = Some(1023),

@@ -1,7 +1,7 @@
 //! Decides which keys are hot, from the members' summaries of sampled requests.
 
 use kvorum_node::View;
-use kvorum_ring::Token;
+use kvorum_ring::{Placement, Token};
 
 use super::{HotKey, HotKeysReport, KeyId, KeySummary, SAMPLE_ONE_IN, SUMMARY_KEYS};
 
@@ -41,7 +41,11 @@ fn select(access: &'static str, summaries: &[Scaled<'_>], view: &View) -> Vec<Ho
         if least - noise < total * HOT_SHARE {
             return None;
         }
-        let partition = layout.partitions().of(Token(entry.key.token));
+        let partition = match view.catalog.placement(entry.key.keyspace) {
+            // Unlike the label, the token covers all of a long key.
+            Placement::Key => layout.partitions().of(Token(entry.key.token)),
+            placement => placement.partition_of(layout.partitions(), &entry.label.start),
+        };
         let name = |index: u16| layout.members()[usize::from(index)].name.to_string();
         let per_second = f64::midpoint(least, most);
         Some(HotKey {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_node::{KeyspaceId, NodeId};
+use kvorum_ring::PartitionId;
 use kvorum_stats::{Distribution, Summary};
 
 use super::{KeyspaceStats, NodeDiagnostics, NodeGauges, RequestRate};
@@ -103,6 +104,9 @@ impl Sample {
         self.out_of_sync = self.out_of_sync.max(other.out_of_sync);
     }
 }
+
+/// Sampled requests by partition.
+pub(crate) type PartitionSummary = Summary<(KeyspaceId, PartitionId), ()>;
 
 /// Keys are told apart by their keyspace and token, and weighed in bytes.
 pub(crate) type KeySummary = Summary<KeyId, KeyLabel>;

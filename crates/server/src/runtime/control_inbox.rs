@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kvorum_node::control::MergedReports;
-use kvorum_node::{ControlBody, ControlInput, ControlMessage, GcReport, Report, VerifyReport};
+use kvorum_node::{
+    ControlBody, ControlInput, ControlMessage, ConversionReport, GcReport, Report, VerifyReport,
+};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
@@ -26,6 +28,7 @@ pub(crate) enum Received {
     Reports(Box<MergedReports>),
     GcReport(GcReport),
     VerifyReport(Box<VerifyReport>),
+    ConversionReport(ConversionReport),
 }
 
 /// The sending ends of a [`ControlInbox`].
@@ -75,7 +78,7 @@ pub(crate) struct ControlInbox {
     peers: mpsc::Receiver<ControlMessage>,
     local: mpsc::Receiver<ControlInput>,
     reports: Arc<ReportSlots>,
-    /// Reports that were collected and not yet received, at most three entries for each shard.
+    /// Reports that were collected and not yet received, at most four entries for each shard.
     collected: Vec<Received>,
     next_collection: Instant,
 }
@@ -92,6 +95,7 @@ struct Slot {
     merged: Option<MergedReports>,
     gc: Option<GcReport>,
     verify: Option<Box<VerifyReport>>,
+    conversion: Option<ConversionReport>,
 }
 
 impl ReportSlots {
@@ -109,9 +113,14 @@ impl ReportSlots {
         self.fill(shard, |slot| slot.verify = Some(report));
     }
 
+    /// Replaces the shard's previous conversion report.
+    pub(crate) fn set_conversion(&self, report: ConversionReport) {
+        self.fill(report.shard.0.into(), |slot| slot.conversion = Some(report));
+    }
+
     fn fill(&self, shard: usize, change: impl FnOnce(&mut Slot)) {
         let mut slot = self.slots[shard].lock().unwrap_or_else(PoisonError::into_inner);
-        if slot.merged.is_none() && slot.gc.is_none() && slot.verify.is_none() {
+        if matches!(*slot, Slot { merged: None, gc: None, verify: None, conversion: None }) {
             self.filled.notify_one();
         }
         change(&mut slot);
@@ -127,6 +136,7 @@ impl ReportSlots {
             collected.extend(slot.merged.take().map(Box::new).map(Received::Reports));
             collected.extend(slot.gc.take().map(Received::GcReport));
             collected.extend(slot.verify.take().map(Received::VerifyReport));
+            collected.extend(slot.conversion.take().map(Received::ConversionReport));
         }
         collected
     }
@@ -236,7 +246,7 @@ mod tests {
                 }
                 Received::Input(_) => is_saved = true,
                 Received::Reports(_) => is_reported = true,
-                Received::Operator(_) | Received::GcReport(_) | Received::VerifyReport(_) => {}
+                _ => {}
             }
             tokio::task::yield_now().await;
         }

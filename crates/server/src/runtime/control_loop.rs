@@ -104,6 +104,7 @@ impl ControlLoop {
                             log::divergence(&self.snapshot.borrow().view, &found);
                         }
                     }
+                    Received::ConversionReport(report) => control.handle_conversion_report(report),
                     Received::Operator(event) => self.answer(event, &mut control, &mut effects),
                 },
                 () = self.clock.sleep_until(control.next_timeout()) => {
@@ -140,6 +141,7 @@ impl ControlLoop {
                 let ticket = self.changes.start(reply);
                 control.propose(self.clock.now(), ticket, *proposal, timeout, effects);
             }
+            ControlEvent::Usage(unit, usage) => control.announce_usage(unit, usage),
             ControlEvent::InsecureClients(addresses) => control.offer_client_tls(&addresses),
             ControlEvent::SeedResolved { seed, addresses } => {
                 control.seed_resolved(self.clock.now(), seed, addresses, effects);
@@ -162,6 +164,9 @@ impl ControlLoop {
                     bytes_per_second: bytes_per_second.unwrap_or(0),
                     transfer_bytes_per_second: self.transfer.bytes_per_second.unwrap_or(0),
                 }));
+            }
+            ControlEvent::Conversion(reply) => {
+                drop(reply.send((control.cluster_state(), control.conversion_status())));
             }
             ControlEvent::Health(reply) => drop(reply.send(control.health())),
             ControlEvent::Stalls { layout, reply } => {
@@ -233,6 +238,7 @@ impl ControlLoop {
                     self.verified_clock.update(view.fitness());
                     let previous = Arc::clone(&self.snapshot.borrow().view);
                     log::disk_stalls(&previous, &view);
+                    log::conversion(&previous.catalog, &view.catalog);
                     // A step of the horizon concerns only the shards.
                     self.snapshot.send_if_modified(|snapshot| {
                         let previous = std::mem::replace(&mut snapshot.view, view);

@@ -1,16 +1,18 @@
 //! Keeps the estimated sizes of the keyspaces up to date. An estimate may read from disk, so
-//! scrapes and statistics use the latest one.
+//! scrapes and statistics use the latest one. It also announces the largest partitions.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kvorum_node::Catalog;
-use tokio::sync::watch;
+use kvorum_node::control::UsageUnit;
+use tokio::sync::{mpsc, watch};
 
 use crate::engine::Engine;
-use crate::runtime::control_loop::Snapshot;
+use crate::runtime::control_loop::{ControlEvent, Snapshot};
 use crate::runtime::usage::Usage;
+use crate::storage::sizes::partition_usage;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 
@@ -19,12 +21,24 @@ pub(crate) async fn measure(
     engine: Weak<dyn Engine>,
     mut snapshot: watch::Receiver<Snapshot>,
     usage: Arc<Usage>,
+    control: mpsc::Sender<ControlEvent>,
 ) {
+    let mut announced_at: Option<Instant> = None;
     while let Some(engine) = engine.upgrade() {
-        let catalog = Arc::clone(&snapshot.borrow().view.catalog);
-        let version = catalog.version();
-        let sizes = tokio::task::spawn_blocking(move || sizes(&*engine, &catalog)).await;
-        usage.set_keyspace_bytes(sizes.ok().flatten());
+        let view = Arc::clone(&snapshot.borrow().view);
+        let version = view.catalog.version();
+        let is_due = announced_at.is_none_or(|at| at.elapsed() >= INTERVAL);
+        let measured = tokio::task::spawn_blocking(move || {
+            let keyspaces = sizes(&*engine, &view.catalog);
+            let due = keyspaces.as_ref().filter(|_| is_due);
+            (due.and_then(|keyspaces| partition_usage(&*engine, &view, keyspaces)), keyspaces)
+        });
+        let (partitions, keyspaces) = measured.await.unwrap_or_default();
+        usage.set_keyspace_bytes(keyspaces);
+        if let Some(partitions) = partitions {
+            announced_at = Some(Instant::now());
+            drop(control.send(ControlEvent::Usage(UsageUnit::Bytes, partitions)).await);
+        }
         let changed = snapshot.wait_for(|it| it.view.catalog.version() != version);
         if let Ok(Err(_)) = tokio::time::timeout(INTERVAL, changed).await {
             return;

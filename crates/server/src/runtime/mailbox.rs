@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use kvorum_node::{ClientRef, ClientRequest, ClientResponse, LogSeq, ShardInput, TraceStep};
 use tokio::sync::{Notify, oneshot};
 
-use crate::report::HotKeysReport;
+use crate::report::{HotKeysReport, PartitionSummary};
 use crate::runtime::load::Probe;
 
 /// Disk threads block once this many bytes of read results are waiting in the mailbox.
@@ -33,6 +33,8 @@ pub(crate) enum Mail {
     Probe(Probe),
     /// A request for the keys that this thread has sampled.
     HotKeys(oneshot::Sender<HotKeysReport>),
+    /// Asks for the sampled requests by partition, and the time that they cover.
+    BusyPartitions(oneshot::Sender<(PartitionSummary, Duration)>),
     /// Finish in-flight requests and accept no new ones.
     Drain,
 }

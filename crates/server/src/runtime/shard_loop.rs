@@ -239,6 +239,9 @@ impl ShardLoop {
                 Mail::Probe(probe) => {
                     probe.answer(self.shard.served(), self.shard.phases());
                 }
+                Mail::BusyPartitions(reply) => {
+                    drop(reply.send(self.sessions.keys.partitions.recent(now.elapsed)));
+                }
                 Mail::HotKeys(reply) => drop(reply.send(self.sessions.keys.report(now.elapsed))),
                 Mail::Drain => {
                     self.draining = true;
@@ -279,6 +282,10 @@ impl ShardLoop {
         for effect in effects.drain(..) {
             match effect {
                 ShardEffect::Reply { to, response, .. } => self.reply(to, response),
+                ShardEffect::Send { to, row, until, message, .. } if to.node == self.shared.me => {
+                    let from = PeerShard { shard: self.index, ..to };
+                    self.route(to.shard, ShardInput::Peer { from, row, until, message });
+                }
                 ShardEffect::Send { to, lane, row, until, message, .. } => {
                     let (op, is_request) = (message.op(), message.is_request());
                     let protocol = self.shard.view().protocol();
@@ -334,6 +341,7 @@ impl ShardLoop {
                 ShardEffect::VerifyReport(report) => {
                     self.shared.reports.set_verify(self.index.0.into(), report);
                 }
+                ShardEffect::ConversionReport(report) => self.shared.reports.set_conversion(report),
                 _ => unreachable!("a shard has only the effects that its options enable"),
             }
         }
@@ -394,7 +402,7 @@ impl ShardLoop {
     fn flush(&mut self) {
         self.shard.flush(&mut self.effects);
         self.perform();
-        if !self.inputs.is_empty() {
+        if !self.inputs.is_empty() || !self.mail.is_empty() {
             self.run();
         }
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{Catalog, KeyRange};
+use kvorum_node::{Catalog, ConversionPhase, KeyRange};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -39,7 +39,9 @@ impl DroppedData {
 
     /// Starts deleting the data under the storage ids that the catalog has retired.
     pub(crate) fn on_catalog(&mut self, catalog: &Catalog) {
-        if catalog.version() == self.version {
+        // A shard may still serve reads from a conversion's old id, until all have switched.
+        let phase = catalog.conversion().map(|running| running.phase);
+        if catalog.version() == self.version || phase == Some(ConversionPhase::Switching) {
             return;
         }
         self.version = catalog.version();

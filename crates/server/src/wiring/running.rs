@@ -273,7 +273,12 @@ impl Running {
         let mut tasks = vec![tokio::spawn(control_loop.run(control, first_effects))];
         tasks.push(tokio::spawn(announcer));
         let engine = Arc::downgrade(&store.engine);
-        let sizes = keyspace_sizes::measure(engine, snapshots.clone(), Arc::clone(&usage));
+        let sizes = keyspace_sizes::measure(
+            engine,
+            snapshots.clone(),
+            Arc::clone(&usage),
+            requests.clone(),
+        );
         tasks.push(tokio::spawn(sizes));
         tasks.push(tokio::spawn(duplicate::record(snapshots.clone(), saves.clone(), duplicate_of)));
         tasks.push(tokio::spawn(audit::warn_if_exposed(Arc::clone(&gate), snapshots.clone())));

@@ -46,7 +46,11 @@ impl Clients {
         let is_blind = self.random.permille(if self.mode == Mode::Lww { 700 } else { 200 });
         let seen = self.churn.as_ref().and_then(|it| it.contexts.get(&key).cloned());
         let seen = seen.filter(|_| !is_blind);
-        match self.keys.draw(&self.mix, &mut self.random) {
+        let task = self.keys.draw(&self.mix, &mut self.random);
+        if matches!(task, Task::Scan(_)) && self.placement.is_some() {
+            return self.range(session, host, key, timeout, env);
+        }
+        match task {
             Task::Put { ttl, .. } => {
                 // Some values outlive a checkpoint, and some a backup.
                 let ttl = ttl.map(|ttl| if self.random.permille(300) { 15 * ttl } else { ttl });
@@ -55,6 +59,7 @@ impl Clients {
             Task::Delete(_) if self.mode == Mode::Lww || seen.is_some() => {
                 self.delete(session, host, key, seen, write, consistency, timeout, env)
             }
+
             _ => self.get(session, host, key, read, consistency, timeout, env),
         };
     }

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_history::{Action, Moment};
+use kvorum_history::{Action, Moment, OpId};
 use kvorum_node::request::Scan;
 use kvorum_node::{ClientOperation, ClientResponse, Record};
 use kvorum_quorum::Level;
@@ -149,18 +149,29 @@ impl Clients {
             assert!(covered || found.is_none(), "a page must contain only keys in its range");
             if covered {
                 let id = self.begin(session, host, key, Action::Get, None, invoked);
-                self.scanned.insert(id);
-                let (outcome, saw) = outcome_of(found, as_of_ms, self.mode);
-                if let Some(saw) = saw {
-                    self.history.saw(id, saw);
-                }
-                self.end(id, outcome, env);
+                self.end_page_read(id, found, as_of_ms, env);
             }
         }
         if next.is_none() {
             self.scan_ended(session, true, env);
         }
         next
+    }
+
+    /// Records what a page shows of one key.
+    pub(super) fn end_page_read(
+        &mut self,
+        id: OpId,
+        found: Option<&Record>,
+        as_of_ms: u64,
+        env: &mut Environment,
+    ) {
+        self.scanned.insert(id);
+        let (outcome, saw) = outcome_of(found, as_of_ms, self.mode);
+        if let Some(saw) = saw {
+            self.history.saw(id, saw);
+        }
+        self.end(id, outcome, env);
     }
 
     fn partition_of(&self, key: &str) -> PartitionId {

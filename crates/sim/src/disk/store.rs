@@ -291,9 +291,10 @@ impl Store {
     }
 }
 
-/// Besides hints, the internal keyspace holds marks (3), cursors (5) and openings (6).
+/// Besides hints, the internal keyspace holds marks (3), cursors (5), openings (6) and the position
+/// of a conversion (7).
 pub(crate) fn is_hint(key: &StoredKey) -> bool {
-    key.keyspace() == HINTS_KEYSPACE && !matches!(key.key()[..], [3 | 5 | 6])
+    key.keyspace() == HINTS_KEYSPACE && !matches!(key.key()[..], [3 | 5..=7])
 }
 
 fn bounds(range: &KeyRange) -> (Bound<&[u8]>, Bound<&[u8]>) {

@@ -77,6 +77,10 @@ pub(crate) enum Event {
     Audit,
     /// The repair cursors are checked.
     CheckCursors,
+    /// An operator asks for another placement.
+    Convert,
+    /// An operator aborts the conversion.
+    AbortConversion,
     /// An operator truncates the strong keyspace.
     Truncate,
     /// The node that was asked checks whether the truncation with this ticket is complete.
@@ -159,6 +163,7 @@ impl Event {
             Self::Operator | Self::Decided { .. } | Self::Begins(_) | Self::Ends(_) => None,
             Self::GcBegins(_) | Self::GcEnds(_) | Self::Audit | Self::CheckCursors => None,
             Self::Truncate | Self::RaiseFloor | Self::GrayBegins(_) | Self::Upgrade { .. } => None,
+            Self::Convert | Self::AbortConversion => None,
             Self::Released(event) => event.host(),
         }
     }

@@ -40,6 +40,14 @@ impl Process {
             self.observer.effect(shard, &effect, disk, &mut env.coverage);
             match effect {
                 ShardEffect::Reply { to, response, .. } => env.reply(to, response),
+                ShardEffect::Send { to, row, until, message, .. }
+                    if to.node == env.id(self.host) =>
+                {
+                    let from = PeerShard { shard: ShardIndex(shard as u16), ..to };
+                    let input = ShardInput::Peer { from, row, until, message };
+                    let shard = usize::from(to.shard.0);
+                    env.local(self.host, self.hop, Local::Shard { shard, input });
+                }
                 ShardEffect::Send { to, lane, row, until, message, .. } => {
                     let op = message.op();
                     let is_request = message.is_request();
@@ -157,6 +165,10 @@ impl Process {
                     }
                 }
                 ShardEffect::VerifyReport(report) => self.verify_reported(*report, env),
+                ShardEffect::ConversionReport(report) => {
+                    self.control.handle_conversion_report(report);
+                    self.set_timer(0, env);
+                }
                 ShardEffect::Report(report) => self.report(report, env),
                 ShardEffect::DeleteRanges(delete) => self.range_delete = Some(delete),
                 ShardEffect::GcReport(report) => self.gc_report = Some(report),
@@ -297,7 +309,8 @@ impl Process {
 
     fn notify_shards(&self, input: impl Fn() -> ShardInput, env: &mut Environment) {
         for shard in 0..self.shards.len() {
-            env.local(self.host, self.hop, Local::Shard { shard, input: input() });
+            let delay = self.hop + env.view_stagger * shard as u32;
+            env.local(self.host, delay, Local::Shard { shard, input: input() });
         }
     }
 }

@@ -53,6 +53,7 @@ pub(crate) struct Watch {
     pub(crate) removed_nodes: RemovedNodes,
     pub(crate) purges: PurgeWatch,
     pub(crate) repair: Vec<RepairViolation>,
+    pub(crate) placement: Vec<String>,
     pub(crate) meter: Meter<Place>,
     pub(crate) tenures: Tenures<ActorId, StoredKey, Timestamp>,
     /// The most entries in the context of any appended record.
@@ -100,6 +101,7 @@ impl Watch {
             removed_nodes: RemovedNodes::new(read as usize),
             purges: PurgeWatch::new(config.clocks.max_offset()),
             repair: Vec::new(),
+            placement: Vec::new(),
             slack: (slack + cursors) as u64,
             may_be_lost_before: Moment(0),
             meter: Meter::default(),

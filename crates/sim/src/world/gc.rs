@@ -81,11 +81,16 @@ impl World {
     }
 
     pub(super) fn end_gc_fault(&mut self, id: u32) {
-        let Some((fault, held)) = self.gc_faults.active.remove(&id) else { return };
-        self.env.trace.record(self.env.now, format_args!("{fault:?} ends"));
-        for event in held {
+        for event in self.remove_gc_fault(id) {
             self.release_event(event);
         }
+    }
+
+    /// Ends a fault, and returns the events that it has held back.
+    pub(super) fn remove_gc_fault(&mut self, id: u32) -> Vec<Event> {
+        let Some((fault, held)) = self.gc_faults.active.remove(&id) else { return Vec::new() };
+        self.env.trace.record(self.env.now, format_args!("{fault:?} ends"));
+        held
     }
 
     /// Applies the active faults to an event. Returns the event if it happens now.

@@ -72,7 +72,7 @@ impl World {
         if !self.env.faults_ended {
             let pause = self.env.disk_random.millis(100, 2500);
             // A partition has no checkpoints while it moves.
-            let pause = if self.gc_scenario().is_some() { 8 * pause } else { pause };
+            let pause = if self.simulation.has_churn() { 8 * pause } else { pause };
             self.env.after(pause, Event::Operator);
         }
     }
@@ -180,7 +180,10 @@ impl World {
         };
         let (view, keyspace) = (process.view().clone(), self.storage_id);
         for (index, name) in self.clients.keys().iter().enumerate() {
-            let Some(partition) = view.partition_of(name.as_bytes()) else { continue };
+            let Some(partition) = view.partition_in(self.simulation.keyspace(), name.as_bytes())
+            else {
+                continue;
+            };
             let key = StoredKey::new(keyspace, partition, name.as_bytes());
             let holders: Vec<HostIndex> =
                 view.replicas(partition).map(|replica| self.env.host_of(replica.id)).collect();

@@ -62,7 +62,7 @@ impl World {
         let ready = self.run_until(READY_TIMEOUT, |world| world.all_ready());
         self.expect_ready(ready);
         // The garbage collection scenarios and some strong clients use long request timeouts.
-        let idle_timeout = if self.gc_scenario().is_some() || self.strong.is_some() {
+        let idle_timeout = if self.simulation.has_churn() || self.strong.is_some() {
             8 * IDLE_TIMEOUT
         } else {
             IDLE_TIMEOUT
@@ -85,6 +85,9 @@ impl World {
             if self.violations.iter().any(|it| matches!(it, Violation::Thinned { .. })) {
                 return moment(self.env.now);
             }
+        }
+        if self.simulation.placement.is_some() && !self.await_conversion() {
+            return moment(self.env.now);
         }
         if self.strong.is_some() {
             self.heal_strong();
@@ -158,7 +161,7 @@ impl World {
                 }
             }
         }
-        if self.gc_scenario().is_some() {
+        if self.simulation.has_churn() {
             // These runs have hundreds of keys, so each is read through one node.
             reads.retain(|(host, key, _)| key % self.hosts.len() == *host);
         }
@@ -191,7 +194,13 @@ impl World {
             .flat_map(|partition| (0..hosts).map(move |host| (host, partition)))
             .collect();
         let scan = |world: &mut Self, (host, partition)| {
-            world.clients.scan_once(host, partition, Level::All, TIMEOUT, &mut world.env)
+            let Self { clients, env, .. } = world;
+            match clients.placement {
+                Some(placement) => {
+                    clients.scan_placed_once(host, (placement, partition), TIMEOUT, env)
+                }
+                None => clients.scan_once(host, partition, Level::All, TIMEOUT, env),
+            }
         };
         let missing =
             self.until_done(scans, scan, |world, session| world.clients.has_scanned(session));

@@ -190,8 +190,8 @@ impl World {
     }
 
     fn stored_key(&self, name: &str) -> Option<StoredKey> {
-        let partition =
-            self.hosts.first()?.process.as_ref()?.view().partition_of(name.as_bytes())?;
+        let view = self.hosts.first()?.process.as_ref()?.view();
+        let partition = view.partition_in(self.simulation.keyspace(), name.as_bytes())?;
         Some(StoredKey::new(self.storage_id, partition, name.as_bytes()))
     }
 
@@ -204,7 +204,10 @@ impl World {
         let mut copies = Vec::new();
         let mut wanted = Vec::new();
         for name in self.clients.keys() {
-            let Some(partition) = view.partition_of(name.as_bytes()) else { continue };
+            let Some(partition) = view.partition_in(self.simulation.keyspace(), name.as_bytes())
+            else {
+                continue;
+            };
             let key = StoredKey::new(keyspace, partition, name.as_bytes());
             let hosts = view.replicas(partition).map(|replica| self.env.host_of(replica.id));
             wanted.extend(hosts.map(|host| (Arc::clone(name), host, key.clone())));

@@ -11,6 +11,7 @@ mod gray;
 mod growth;
 mod handoff;
 mod mistakes;
+mod placement;
 mod recovery;
 mod repair;
 mod retries;

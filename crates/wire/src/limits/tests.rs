@@ -19,7 +19,7 @@ fn a_field_may_reach_its_limit_but_not_exceed_it() {
     let batch = |count| v1::BatchGetRequest { gets: vec![Default::default(); count] };
     assert_eq!(decode(&batch(1000)).unwrap(), batch(1000));
     assert_rejected(decode(&batch(1001)), "BatchGetRequest.gets");
-    let ring = |bytes| v1::RingRequest { key: Some(vec![0; bytes].into()) };
+    let ring = |bytes| v1::RingRequest { key: Some(vec![0; bytes].into()), ..Default::default() };
     assert_eq!(decode(&ring(4096)).unwrap(), ring(4096));
     assert_rejected(decode(&ring(4097)), "RingRequest.key");
 }

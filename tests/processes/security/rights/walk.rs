@@ -3,13 +3,13 @@
 
 use bytes::Bytes;
 use kvorum_auth::Token;
-use kvorum_wire::v1;
+use kvorum_wire::internal::v1;
 use prost::Message;
 use prost_types::FileDescriptorSet;
 use tonic::Code::{PermissionDenied, Unauthenticated, Unimplemented};
 use tonic::Status;
 use v1::compare_and_set_request::{Change, Condition};
-use v1::error::Denial;
+use v1::error::{Denial, Kind};
 use v1::request::Operation;
 
 use super::caller::{
@@ -94,7 +94,10 @@ async fn assert_denied(node: &Node, caller: &Caller) {
         for (denied, allowed) in operations("default").into_iter().zip(operations("other")) {
             let denial = session.run(denied.clone()).await.map(|error| error.denial());
             assert_eq!(denial, Some(Denial::PermissionDenied), "{transport:?} {denied:?}");
-            assert_eq!(session.run(allowed).await, None, "{transport:?}");
+            // A strong keyspace has no ranges.
+            let expected = matches!(allowed, Operation::Range(_)).then_some(Kind::Precondition);
+            let error = session.run(allowed).await;
+            assert_eq!(error.as_ref().map(v1::Error::kind), expected, "{transport:?} {error:?}");
         }
     }
     assert_eq!(metrics_status(node, Some(caller.token())), "403");
@@ -152,6 +155,11 @@ async fn call(caller: &Caller, method: &str) -> Result<Bytes, Status> {
         "Keyspaces/TruncateKeyspaces" => {
             v1::TruncateKeyspacesRequest { names: vec![name()], timeout_ms: 0 }.encode_to_vec()
         }
+        "Keyspaces/ConvertKeyspace" => {
+            let placement = "tag".into();
+            v1::ConvertKeyspaceRequest { name: name(), placement, ..Default::default() }
+                .encode_to_vec()
+        }
         "Cluster/ChangeNodes" => {
             let change = Some(v1::change_nodes_request::Change::Replication("2".into()));
             v1::ChangeNodesRequest { change, ..Default::default() }.encode_to_vec()
@@ -186,6 +194,11 @@ fn operations(name: &str) -> Vec<Operation> {
             ..Default::default()
         }),
         Operation::Scan(v1::ScanRequest { keyspace: keyspace(), timeout_ms, ..Default::default() }),
+        Operation::Range(v1::RangeRequest {
+            keyspace: keyspace(),
+            timeout_ms,
+            ..Default::default()
+        }),
         Operation::CompareAndSet(compare_and_set(name)),
         Operation::Increment(v1::IncrementRequest {
             keyspace: keyspace(),

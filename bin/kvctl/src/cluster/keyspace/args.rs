@@ -8,6 +8,8 @@ use kvorum_client::{KeyspaceAlteration, Level, NewKeyspace};
 
 use crate::args::QuorumArgs;
 
+const PLACEMENTS: [&str; 3] = ["key", "tag", "single"];
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyspaceCommand {
     /// Create a keyspace
@@ -15,6 +17,7 @@ pub(crate) enum KeyspaceCommand {
   kvctl keyspace create sessions --ttl 30m
   kvctl keyspace create carts --mode causal -w all
   kvctl keyspace create bank --mode strong
+  kvctl keyspace create posts --placement tag    for kvctl range
   kvctl keyspace create ledger --min-r 2 --min-w 2
   kvctl keyspace create pages --max-pair 1MiB
   kvctl keyspace create accounts --strict        never use fallback nodes
@@ -26,6 +29,11 @@ strong: every operation is linearizable, and cas, incr and lock work. It always
 needs a majority of the replicas, so it has no consistency levels to choose.
 Creating a keyspace that already exists succeeds if the settings are the same,
 and is rejected otherwise.
+
+Keys that share a partition can be read in order, with kvctl range. Placement
+key spreads all keys by their hash. tag keeps keys with the same {tag} together.
+single keeps all keys in one partition, so on one replica set. A strong keyspace
+needs key.
 
 --sloppy (the default) uses a sloppy quorum: if too few replicas are reachable,
 fallback nodes are used instead. Writes stay available during failures, but
@@ -52,7 +60,7 @@ Exits with 1 if the keyspace does not exist.")]
         /// Keyspace name
         name: String,
     },
-    /// Change the settings of a keyspace, except its mode
+    /// Change the settings of a keyspace, except its mode and placement
     #[command(after_help = "Examples:
   kvctl keyspace alter sessions --ttl 1h
   kvctl keyspace alter sessions --no-ttl
@@ -67,6 +75,22 @@ Exits with 1 if the keyspace does not exist.")]
 A new TTL or size limit applies only to values written afterwards. For --strict
 and --sloppy, see kvctl keyspace create --help.")]
     Alter(AlterArgs),
+    /// Change the placement of a keyspace, which rejects writes meanwhile
+    #[command(after_help = "Examples:
+  kvctl keyspace convert posts --placement tag
+  kvctl keyspace convert log --placement single --yes -o json
+  kvctl keyspace convert posts --abort           keep the old placement
+
+Says for about how long writes will be rejected, and asks for confirmation on a
+terminal, unless --yes is given. Reads go on. All nodes must be up, with disk
+space for a second copy of the keyspace. One keyspace is converted at a time.
+
+Shows the progress, and prints the keyspace once it accepts writes again. The
+nodes do the work, so Ctrl-C stops only the waiting: repeat the command to watch
+again. --abort works until the last phase, `switching`.
+
+Exits with 4 if the conversion is refused, or if someone aborts it.")]
+    Convert(ConvertArgs),
     /// Remove all keys of a keyspace, and keep its settings
     #[command(after_help = "Examples:
   kvctl keyspace truncate sessions
@@ -95,6 +119,9 @@ pub(crate) struct CreateArgs {
     /// How concurrent writes are resolved
     #[arg(long, value_enum, ignore_case = true, default_value_t = ModeArg::Lww)]
     pub(crate) mode: ModeArg,
+    /// Which keys share a partition
+    #[arg(long, value_parser = PLACEMENTS, default_value = "key")]
+    pub(crate) placement: String,
     /// Replication factor per data centre; must match the cluster's, which `kvctl layout replicate`
     /// sets
     #[arg(long, value_name = "N|DC=N,...")]
@@ -180,6 +207,21 @@ pub(crate) struct AlterSettings {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct ConvertArgs {
+    /// Keyspace name
+    pub(crate) name: String,
+    /// The new placement; see kvctl keyspace create --help
+    #[arg(long, value_parser = PLACEMENTS, required_unless_present = "abort")]
+    pub(crate) placement: Option<String>,
+    /// End the conversion in progress, and keep the old placement
+    #[arg(long, conflicts_with = "placement")]
+    pub(crate) abort: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub(crate) yes: bool,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct RemoveArgs {
     /// Keyspace name
     pub(crate) name: String,
@@ -236,7 +278,7 @@ impl CreateArgs {
         let new =
             NewKeyspace::new(self.name).mode(mode).read(self.read).write(self.write).ttl(self.ttl);
         let new = new.min_read(self.min_read.unwrap_or(0)).min_write(self.min_write.unwrap_or(0));
-        let new = new.consistency(self.quorum.consistency());
+        let new = new.consistency(self.quorum.consistency()).placement(self.placement);
         let new = new.max_pair_bytes(self.max_pair.and_then(|size| size.0));
         if let Some(replication) = self.replication { new.replication(replication) } else { new }
     }
@@ -308,6 +350,9 @@ mod tests {
             "create a --max-pair 1023",
             "alter a --max-pair 1025KiB",
             "alter a --max-pair big",
+            "create a --placement hash",
+            "convert a",
+            "convert a --placement tag --abort",
             "truncate",
             "drop",
             "show",

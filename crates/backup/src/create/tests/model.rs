@@ -1,11 +1,12 @@
 //! A cluster as a map, with random changes.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_client::{Timestamp, ValueType, Version};
+use kvorum_ring::{Partitions, Placement};
 
 use crate::create::cluster::Described;
 use crate::create::source::{Page, Row, Source};
@@ -26,6 +27,8 @@ pub(super) struct Random(pub(super) u64);
 pub(super) struct Model {
     /// The id and the keys of each of [`NAMES`].
     keyspaces: RefCell<[(u32, BTreeMap<Bytes, Row>); 2]>,
+    /// The placement of both keyspaces.
+    pub(super) placement: Cell<Placement>,
     /// The time that a page takes.
     latency: Duration,
 }
@@ -42,7 +45,7 @@ impl Random {
 impl Model {
     pub(super) fn new() -> Model {
         let keyspaces = RefCell::new([1, 2].map(|id| (id, BTreeMap::new())));
-        Model { keyspaces, latency: Duration::from_millis(300) }
+        Model { keyspaces, placement: Cell::default(), latency: Duration::from_millis(300) }
     }
 
     pub(super) fn without_latency(&self) -> Model {
@@ -81,6 +84,13 @@ impl Model {
         rows.values_mut().for_each(|row| row.versions[0].actor += 1);
     }
 
+    /// Makes the second keyspace large. Call it before the first backup.
+    pub(super) fn inflate_keyspace(&self) {
+        for row in self.keyspaces.borrow_mut()[1].1.values_mut() {
+            row.versions[0].value = row.key.repeat(200).into();
+        }
+    }
+
     /// Leaves the first keyspace with one small key in each partition.
     pub(super) fn shrink_keyspace(&self) {
         let (_, rows) = &mut self.keyspaces.borrow_mut()[0];
@@ -111,8 +121,12 @@ impl Model {
 
     pub(super) fn describe(&self) -> Described {
         let ids = self.keyspaces.borrow().each_ref().map(|(id, _)| *id);
-        let keyspace =
-            |(name, id): (&str, u32)| Keyspace { name: name.into(), id, ..Keyspace::default() };
+        let keyspace = |(name, id): (&str, u32)| Keyspace {
+            name: name.into(),
+            id,
+            placement: self.placement.get(),
+            ..Keyspace::default()
+        };
         Described {
             started_ms: unix_ms(),
             cluster: "model".into(),
@@ -134,9 +148,13 @@ impl Source for Model {
     ) -> Result<Page, Error> {
         tokio::time::sleep(self.latency).await;
         let (_, rows) = &self.keyspaces.borrow()[usize::from(keyspace > 1)];
+        let partitions = Partitions::new(PARTITIONS).unwrap();
         let is_wanted = |row: &&Row| {
-            u32::from(row.key[row.key.len() - 1]) % PARTITIONS == partition
-                && Some(&row.key) > after.as_ref()
+            let home = match self.placement.get() {
+                Placement::Key => u32::from(row.key[row.key.len() - 1]) % PARTITIONS,
+                other => u32::from(other.partition_of(partitions, &row.key).0),
+            };
+            home == partition && Some(&row.key) > after.as_ref()
         };
         let mut rows: Vec<_> = rows.values().filter(is_wanted).take(PAGE_ROWS).cloned().collect();
         if !with_values {

@@ -58,7 +58,10 @@ impl Outbox {
             self.bytes -= weight;
             // The node starts its clock at an unknown point of the handshake. The first writes
             // assume the latest, or a slow handshake would extend their deadlines.
-            let is_read = matches!(request.operation, Some(Operation::Get(_) | Operation::Scan(_)));
+            let is_read = matches!(
+                request.operation,
+                Some(Operation::Get(_) | Operation::Scan(_) | Operation::Range(_))
+            );
             let is_first = !self.has_sent || since < handshake.end;
             let opened = if is_first && !is_read { handshake.end } else { handshake.start };
             let has_time = request
@@ -92,6 +95,7 @@ fn stamp_start_time(
         Operation::Put(put) => (put.timeout_ms, &mut put.asked_ms),
         Operation::Delete(delete) => (delete.timeout_ms, &mut delete.asked_ms),
         Operation::Scan(scan) => (scan.timeout_ms, &mut scan.asked_ms),
+        Operation::Range(range) => (range.timeout_ms, &mut range.asked_ms),
         Operation::CompareAndSet(update) => (update.timeout_ms, &mut update.asked_ms),
         Operation::Increment(update) => (update.timeout_ms, &mut update.asked_ms),
     };
@@ -120,6 +124,10 @@ pub(super) fn weight(operation: &Operation) -> usize {
         Operation::Scan(scan) => {
             let after = scan.cursor.as_ref().and_then(|cursor| cursor.after.as_ref());
             scan.keyspace.len() + scan.prefix.len() + after.map_or(0, bytes::Bytes::len)
+        }
+        Operation::Range(range) => {
+            let optional: usize = range.end.iter().chain(&range.after).map(bytes::Bytes::len).sum();
+            range.keyspace.len() + range.prefix.len() + range.start.len() + optional
         }
         Operation::CompareAndSet(update) => {
             use kvorum_wire::internal::v1::compare_and_set_request::{Change, Condition};

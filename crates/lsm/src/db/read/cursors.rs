@@ -48,7 +48,7 @@ pub(crate) fn bulk(files: Level) -> Source {
 }
 
 /// Returns a cursor over non-overlapping tables, which are opened lazily.
-fn level(files: Level, scan: &Arc<Scan>) -> Source {
+pub(super) fn level(files: Level, scan: &Arc<Scan>) -> Source {
     Box::new(LevelCursor::new(Tables { files, scan: Some(scan.clone()) }))
 }
 
@@ -76,27 +76,31 @@ pub(crate) fn sources(
     sources
 }
 
-/// Returns cursors for the memtables and the tables in a range whose highest sequence number passes
-/// `selects`.
-pub(super) fn selected(
-    view: &View,
-    edges: &Edges,
-    scan: &Arc<Scan>,
-    selects: impl Fn(Sequence) -> bool,
-) -> Vec<Source> {
+/// Returns cursors for the memtables whose highest sequence number passes `selects`.
+pub(super) fn memtables(view: &View, selects: impl Fn(Sequence) -> bool) -> Vec<Source> {
     let memtables = view.sealed.iter().map(|sealed| &sealed.memtable).chain([&view.memtable]);
-    let mut sources: Vec<_> = memtables
+    memtables
         .filter(|memtable| memtable.largest_sequence().is_some_and(&selects))
         .map(|memtable| Box::new(memtable.cursor()) as Source)
-        .collect();
+        .collect()
+}
+
+/// Returns the tables in a range whose highest sequence number passes `selects`, as sorted runs
+/// that are not empty.
+pub(super) fn runs(view: &View, edges: &Edges, selects: impl Fn(Sequence) -> bool) -> Vec<Level> {
     let levels = &view.version.levels;
+    let mut runs = Vec::new();
     for run in levels[0].chunks(1).chain(levels[1..].iter().map(|files| &**files)) {
         let from = run.partition_point(|file| !edges.is_above_lower(file.meta.last()));
-        let files = run[from..]
+        let files: Vec<_> = run[from..]
             .iter()
             .take_while(|file| edges.is_below_upper(file.meta.first()))
-            .filter(|file| selects(file.meta.newest));
-        sources.push(level(files.cloned().collect(), scan));
+            .filter(|file| selects(file.meta.newest))
+            .cloned()
+            .collect();
+        if !files.is_empty() {
+            runs.push(files.into());
+        }
     }
-    sources
+    runs
 }

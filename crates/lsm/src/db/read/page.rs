@@ -1,9 +1,11 @@
-//! Paged scans of the entries written since a sequence number.
+//! Paged scans, in either direction, of the entries written since a sequence number.
 //!
 //! Sources with nothing newer are left out. That cannot expose an outdated version, because any
 //! version that shadows a selected one is newer still.
 
-use super::cursors;
+use core::cmp::Ordering;
+
+use super::cursors::{self, Source};
 use crate::cursor::Cursor;
 use crate::db::compact::bounds;
 use crate::db::engine::Engine;
@@ -11,6 +13,7 @@ use crate::error::Result;
 use crate::iter::{EdgeKind, Edges, MergeCursor};
 use crate::key::{self, Kind, LAST_SEQUENCE, Sequence};
 use crate::table::Scan;
+use crate::version::Level;
 use crate::version::dropped::covered;
 
 /// Seeking is cheaper than stepping over more versions of one key than this.
@@ -24,12 +27,13 @@ pub struct PageOptions {
     limit_bytes: usize,
     since: Sequence,
     verify: bool,
+    reverse: bool,
 }
 
 impl PageOptions {
     /// The page ends after the key with which [`Page::examined_bytes`] reaches `limit_bytes`.
     pub fn new(limit_bytes: usize) -> Self {
-        Self { limit_bytes, since: 0, verify: false }
+        Self { limit_bytes, since: 0, verify: false, reverse: false }
     }
 
     /// Selects only keys whose last write has a higher sequence number. The default, 0, selects
@@ -40,9 +44,23 @@ impl PageOptions {
 
     /// Reads data blocks from the files, without using or filling the block cache. A page that
     /// finishes the first or last block of an index also checks that index, its filter and the
-    /// table's other metadata. So pages over all keys, since 0, check every byte of every table.
+    /// table's other metadata. So forward pages over all keys, since 0, check every byte of every
+    /// table.
     pub fn verify(self, verify: bool) -> Self {
         Self { verify, ..self }
+    }
+
+    /// Starts at the highest key of the range.
+    pub fn reverse(self, reverse: bool) -> Self {
+        Self { reverse, ..self }
+    }
+
+    fn order(&self, key: &[u8], other: &[u8]) -> Ordering {
+        if self.reverse { other.cmp(key) } else { key.cmp(other) }
+    }
+
+    fn first_key<'a>(&self, run: &'a Level) -> &'a [u8] {
+        if self.reverse { run[run.len() - 1].meta.last() } else { run[0].meta.first() }
     }
 
     fn selects(&self, sequence: Sequence) -> bool {
@@ -55,7 +73,7 @@ impl PageOptions {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Page {
-    /// The selected keys in ascending order, with their values. Any page may have none.
+    /// The selected keys in the order of the scan, with their values. Any page may have none.
     pub entries: Vec<(Vec<u8>, Vec<u8>)>,
     /// The last key examined, after which the next page starts. `None` if the range is finished.
     pub resume_after: Option<Vec<u8>>,
@@ -65,46 +83,55 @@ pub struct Page {
 }
 
 impl Engine {
-    pub(crate) fn scan_page(&self, edges: &Edges, options: PageOptions) -> Result<Page> {
+    pub(crate) fn visit_page(
+        &self,
+        edges: &Edges,
+        options: PageOptions,
+        mut visit: impl FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<Page> {
         let view = self.views.load();
         let visible = self.snapshots.visible();
         let scan = Scan::new(bounds(edges).1, options.verify);
         scan.stop_after(options.limit_bytes);
-        let sources = cursors::selected(&view, edges, &scan, |newest| options.selects(newest));
-        let mut cursor = MergeCursor::new(sources);
-        seek(&mut cursor, &edges.lower.key, edges.lower.kind)?;
+        let selects = |sequence| options.selects(sequence);
+        let mut cursor = MergeCursor::new(cursors::memtables(&view, selects));
+        seek_start(&mut cursor, edges, options)?;
+        let mut versions = Versions { cursor, scan: &scan, visible, options, value: Vec::new() };
+        // A run is opened only once the page reaches it. The nearest one is last.
+        let mut runs = cursors::runs(&view, edges, selects);
+        runs.sort_by(|a, b| options.order(options.first_key(b), options.first_key(a)));
 
         let mut page = Page::default();
-        // Empty until the first entry, as no key is.
         let mut current = Vec::new();
-        let mut visible_versions = 0;
-        while let Some((internal, value)) = cursor.entry() {
-            let (user_key, trailer) = key::split(internal);
-            if user_key != current {
-                if !edges.is_below_upper(user_key) {
-                    break;
-                }
-                if scan.progress() >= options.limit_bytes.max(1) as u64 {
-                    page.resume_after = Some(current);
-                    break;
-                }
-                user_key.clone_into(&mut current);
-                visible_versions = 0;
+        let mut wants_more = true;
+        loop {
+            while let Some(run) = runs.pop_if(|run| versions.has_reached(options.first_key(run))) {
+                let mut source = cursors::level(run, &scan);
+                seek_start(&mut source, edges, options)?;
+                versions.cursor.push(source)?;
             }
-            scan.advance(internal.len() + value.len());
-            let sequence = trailer >> 8;
-            visible_versions += usize::from(sequence <= visible);
-            if visible_versions == 1
-                && trailer as u8 == Kind::Put as u8
-                && options.selects(sequence)
-                && !covered(&view.version.dropped, user_key, sequence)
-            {
-                page.entries.push((user_key.to_vec(), value.to_vec()));
+            let Some(user_key) = versions.key() else { break };
+            if !edges.is_above_lower(user_key) || !edges.is_below_upper(user_key) {
+                break;
             }
-            if visible_versions < MAX_STEPS || options.verify {
-                cursor.next()?;
+            if !wants_more || scan.progress() >= options.limit_bytes.max(1) as u64 {
+                page.resume_after = Some(current);
+                break;
+            }
+            user_key.clone_into(&mut current);
+            let newest = |trailer: u64, value: &[u8]| {
+                let sequence = trailer >> 8;
+                if trailer as u8 == Kind::Put as u8
+                    && options.selects(sequence)
+                    && !covered(&view.version.dropped, &current, sequence)
+                {
+                    wants_more = visit(&current, value);
+                }
+            };
+            if options.reverse {
+                versions.retreat(&current, newest)?;
             } else {
-                seek(&mut cursor, &current, EdgeKind::Excluded)?;
+                versions.advance(&current, newest)?;
             }
         }
         page.examined_bytes = scan.progress();
@@ -112,12 +139,98 @@ impl Engine {
     }
 }
 
-/// Moves to the first entry that satisfies a lower bound.
-fn seek(cursor: &mut impl Cursor, user_key: &[u8], kind: EdgeKind) -> Result<()> {
-    let mut target = user_key.to_vec();
-    if kind == EdgeKind::Excluded {
-        target.push(0);
+/// Passes over the versions of one key at a time.
+struct Versions<'a> {
+    cursor: MergeCursor<Source>,
+    scan: &'a Scan,
+    visible: Sequence,
+    options: PageOptions,
+    /// The newest visible value so far, on the way back.
+    value: Vec<u8>,
+}
+
+impl Versions<'_> {
+    fn key(&self) -> Option<&[u8]> {
+        self.cursor.entry().map(|(internal, _)| key::split(internal).0)
     }
-    target.extend(key::trailer(LAST_SEQUENCE, Kind::Put).to_le_bytes());
-    cursor.seek(&target)
+
+    fn has_reached(&self, user_key: &[u8]) -> bool {
+        self.key().is_none_or(|here| self.options.order(here, user_key).is_ge())
+    }
+
+    /// Moves past a key, and gives `newest` the trailer and value of its newest visible version.
+    fn advance(&mut self, user_key: &[u8], mut newest: impl FnMut(u64, &[u8])) -> Result<()> {
+        let mut visible_versions = 0;
+        while let Some((trailer, value)) = examine(&self.cursor, user_key, self.scan) {
+            visible_versions += usize::from(trailer >> 8 <= self.visible);
+            if visible_versions == 1 {
+                newest(trailer, value);
+            }
+            if visible_versions >= MAX_STEPS && !self.options.verify {
+                return self.cursor.seek(&after(user_key));
+            }
+            self.cursor.next()?;
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::advance`], but backwards, where the oldest version comes first.
+    fn retreat(&mut self, user_key: &[u8], newest: impl FnOnce(u64, &[u8])) -> Result<()> {
+        let mut found = None;
+        for _ in 0..MAX_STEPS {
+            let Some((trailer, value)) = examine(&self.cursor, user_key, self.scan) else {
+                if let Some(trailer) = found {
+                    newest(trailer, &self.value);
+                }
+                return Ok(());
+            };
+            if trailer >> 8 <= self.visible {
+                found = Some(trailer);
+                value.clone_into(&mut self.value);
+            }
+            self.cursor.prev()?;
+        }
+        self.cursor.seek(&target(user_key, self.visible))?;
+        if let Some((trailer, value)) = examine(&self.cursor, user_key, self.scan) {
+            newest(trailer, value);
+        }
+        self.cursor.seek_before(&target(user_key, LAST_SEQUENCE))
+    }
+}
+
+/// If the cursor is at a version of this key, counts it and returns its trailer and value.
+fn examine<'a>(cursor: &'a impl Cursor, user_key: &[u8], scan: &Scan) -> Option<(u64, &'a [u8])> {
+    let (internal, value) = cursor.entry()?;
+    let (here, trailer) = key::split(internal);
+    if here != user_key {
+        return None;
+    }
+    scan.advance(internal.len() + value.len());
+    Some((trailer, value))
+}
+
+/// Moves to the entry at which a page starts.
+fn seek_start(cursor: &mut impl Cursor, edges: &Edges, options: PageOptions) -> Result<()> {
+    let Edges { lower, upper } = edges;
+    if options.reverse {
+        match upper.kind {
+            EdgeKind::Open => cursor.last(),
+            EdgeKind::Included => cursor.seek_before(&after(&upper.key)),
+            EdgeKind::Excluded => cursor.seek_before(&target(&upper.key, LAST_SEQUENCE)),
+        }
+    } else if lower.kind == EdgeKind::Excluded {
+        cursor.seek(&after(&lower.key))
+    } else {
+        cursor.seek(&target(&lower.key, LAST_SEQUENCE))
+    }
+}
+
+/// The internal key at which a key's versions up to `sequence` start.
+fn target(user_key: &[u8], sequence: Sequence) -> Vec<u8> {
+    [user_key, &key::trailer(sequence, Kind::Put).to_le_bytes()].concat()
+}
+
+/// The first internal key after all versions of a key.
+fn after(user_key: &[u8]) -> Vec<u8> {
+    target(&[user_key, &[0]].concat(), LAST_SEQUENCE)
 }

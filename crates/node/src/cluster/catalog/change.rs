@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
-use super::{Catalog, CatalogChange, CatalogError, Keyspace};
+use kvorum_ring::Placement;
+
+use super::{Catalog, CatalogChange, CatalogError, Keyspace, PLACEMENT_PROTOCOL};
 use crate::strong::STRONG_PROTOCOL;
 use crate::{BACKUP_PROTOCOL, GC_PROTOCOL, KeyspaceId, PAIR_BYTES_RANGE};
 
@@ -41,6 +43,26 @@ pub enum KeyspaceChange {
         /// The new floor.
         version: u64,
     },
+    /// Creates a keyspace with a placement. A no-op if such a one exists, in whichever partition.
+    Place {
+        /// The change that would create it with [`Placement::Key`].
+        create: Box<Self>,
+        /// Its placement.
+        placement: Placement,
+    },
+    /// Starts a [`Conversion`](super::Conversion). A no-op if the keyspace has that kind of
+    /// placement, or is getting it.
+    Convert {
+        /// The keyspace's name.
+        name: Arc<str>,
+        /// Its new placement.
+        placement: Placement,
+    },
+    /// Ends a keyspace's conversion, if there is one, and keeps the old placement.
+    AbortConversion {
+        /// The keyspace's name.
+        name: Arc<str>,
+    },
 }
 
 impl From<CatalogChange> for KeyspaceChange {
@@ -59,7 +81,17 @@ impl KeyspaceChange {
             Self::CreateStrong { .. } => Some(("a strong keyspace", STRONG_PROTOCOL)),
             Self::Truncate { .. } => Some(("truncation", GC_PROTOCOL)),
             Self::RaiseVersionFloor { .. } => Some(("a version floor", BACKUP_PROTOCOL)),
+            Self::Place { create, placement: Placement::Key } => create.new_feature(),
+            Self::Place { .. } | Self::Convert { .. } | Self::AbortConversion { .. } => {
+                Some(("a placement", PLACEMENT_PROTOCOL))
+            }
         }
+    }
+
+    /// Whether its decision gives all replica sets a new version. That ends all terms, and a
+    /// replica that has the change accepts nothing from a node that lacks it.
+    pub(crate) fn renews_replica_sets(&self) -> bool {
+        matches!(self, Self::RaiseVersionFloor { .. } | Self::Convert { .. })
     }
 }
 
@@ -76,6 +108,9 @@ impl Catalog {
                 self.create_strong(name, *ttl_ms, *pair_bytes)
             }
             KeyspaceChange::Truncate { names } => self.truncate(names),
+            KeyspaceChange::Place { create, placement } => self.place(create, *placement),
+            KeyspaceChange::Convert { name, placement } => self.convert(name, *placement),
+            KeyspaceChange::AbortConversion { name } => self.abort_conversion(name),
             KeyspaceChange::RaiseVersionFloor { name, version } => {
                 self.raise_version_floor(name, *version)
             }
@@ -111,7 +146,10 @@ impl Catalog {
         let first = self.index_of(names.first().map_or("", |name| name))?;
         let mut next = self.at(self.version + 1);
         for name in names {
-            next.storage.renew(self.keyspaces[self.index_of(name)?].id);
+            let index = self.index_of(name)?;
+            next.end_copy(self.keyspaces[index].id);
+            next.storage.renew(self.keyspaces[index].id);
+            next.entries[index].context_id = None;
         }
         Ok((next, self.keyspaces[first].clone()))
     }

@@ -23,7 +23,7 @@ pub(super) struct StorageIds {
     /// The number of ring positions used or skipped so far. It does not wrap.
     counter: u64,
     by_keyspace: BTreeMap<KeyspaceId, KeyspaceId>,
-    /// The inverse of `by_keyspace`.
+    /// The inverse of `by_keyspace`, and the id that a conversion is filling.
     owners: BTreeMap<KeyspaceId, KeyspaceId>,
 }
 
@@ -36,17 +36,41 @@ impl StorageIds {
     /// Gives a keyspace a fresh storage id.
     pub(super) fn renew(&mut self, keyspace: KeyspaceId) {
         self.retire(keyspace);
+        let id = self.stage(keyspace);
+        self.switch(keyspace, id);
+    }
+
+    /// Gives a keyspace a second live id, which requests do not use.
+    pub(super) fn stage(&mut self, keyspace: KeyspaceId) -> KeyspaceId {
         while self.owners.contains_key(&id_at(self.counter)) {
             self.counter += 1;
         }
-        self.by_keyspace.insert(keyspace, id_at(self.counter));
-        self.owners.insert(id_at(self.counter), keyspace);
+        let id = id_at(self.counter);
+        self.owners.insert(id, keyspace);
         self.counter += 1;
+        id
+    }
+
+    /// Adds a received or stored id from [`Self::stage`], and returns whether it is valid.
+    pub(super) fn restore_staged(&mut self, keyspace: KeyspaceId, id: KeyspaceId) -> bool {
+        self.assigned().any(|range| range.contains(&id.0))
+            && self.owners.insert(id, keyspace).is_none()
+    }
+
+    /// Makes a staged id the keyspace's only one.
+    pub(super) fn switch(&mut self, keyspace: KeyspaceId, id: KeyspaceId) {
+        self.retire(keyspace);
+        self.by_keyspace.insert(keyspace, id);
     }
 
     /// Retires a keyspace's storage id, if it is from the ring.
     pub(super) fn retire(&mut self, keyspace: KeyspaceId) {
-        let Some(id) = self.by_keyspace.remove(&keyspace) else { return };
+        if let Some(id) = self.by_keyspace.remove(&keyspace) {
+            self.release(id);
+        }
+    }
+
+    pub(super) fn release(&mut self, id: KeyspaceId) {
         self.owners.remove(&id);
         // The counter has come around and is about to reach the id. Skip it, so that its data is
         // deleted long before it is used again.
@@ -114,7 +138,7 @@ impl Catalog {
         }
     }
 
-    /// The storage id of every keyspace, in ascending order.
+    /// The storage id of every keyspace, and that of a conversion, in ascending order.
     pub fn storage_ids(&self) -> impl Iterator<Item = KeyspaceId> + Clone + '_ {
         let ids = self.keyspaces.iter().map(|keyspace| keyspace.id);
         let original = ids.filter(|id| !self.storage.by_keyspace.contains_key(id));

@@ -124,8 +124,15 @@ pub(super) fn ordinary(seed: u64) -> Vec<Body> {
             range: range.clone(),
             limit_bytes: draws.number() as u32,
             is_streaming: false,
+            order: None,
         },
-        Body::Scan { op, range, limit_bytes: draws.number() as u32, is_streaming: true },
+        Body::Scan {
+            op,
+            range,
+            limit_bytes: draws.number() as u32,
+            is_streaming: true,
+            order: None,
+        },
         Body::ScanReply { op, rows: vec![(key.clone(), record.clone())], more: true, digest },
         Body::Compare {
             op,

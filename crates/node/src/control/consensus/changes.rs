@@ -15,7 +15,7 @@ use crate::cluster::catalog::check_version_floor;
 use crate::control::context::Context;
 use crate::control::topology::Topology;
 use crate::control::{
-    ChangeError, ChangeErrorKind, ChangeOutcome, Changed, ControlEffect, LayoutRequest,
+    ChangeError, ChangeErrorKind, ChangeOutcome, Changed, ControlEffect, LayoutRequest, conversion,
 };
 use crate::{BACKUP_PROTOCOL, BackupRecord, ChangeId, Cluster, Keyspace, KeyspaceChange};
 
@@ -57,7 +57,7 @@ impl ClusterChange {
     /// Whether the change may share a version with others. Replica sets change once per version.
     fn is_batchable(&self) -> bool {
         let Self::Keyspace(change) = self else { return false };
-        !matches!(change, KeyspaceChange::RaiseVersionFloor { .. })
+        !change.renews_replica_sets()
     }
 }
 
@@ -241,6 +241,11 @@ fn changed(
             let (mut next, keyspace) = current.apply(id, change)?;
             if let Some((feature, needed)) = change.new_feature() {
                 next.protocol = protocol_for(topo, current, feature, needed)?;
+            }
+            if let KeyspaceChange::Convert { name, .. } = change
+                && next.version > current.version
+            {
+                conversion::check_start(topo, current, name)?;
             }
             Ok((next, Some(keyspace)))
         }

@@ -10,7 +10,7 @@ use super::peer_tls;
 use crate::control::context::Context;
 use crate::control::membership::candidate;
 use crate::control::topology::Topology;
-use crate::control::{MemberMeta, Note};
+use crate::control::{MemberMeta, Note, conversion};
 use crate::{Candidate, ChangeId, Cluster, LayoutChange, NodeId, Voter};
 
 /// How long a voter may be down before it is replaced.
@@ -51,8 +51,9 @@ impl Maintenance {
         if has_forgotten {
             return true;
         }
-        // The first layout is urgent, because requests wait for it. Other changes are not.
-        let turn = before.count() + usize::from(current.layout.is_some());
+        // Requests wait for the first layout, and writes for a conversion.
+        let is_urgent = current.layout.is_none() || current.catalog.conversion().is_some();
+        let turn = before.count() + usize::from(!is_urgent);
         let stagger = PROPOSAL_STAGGER + 3 * topo.members.longest_round_trip();
         now >= since + stagger * u32::try_from(turn).unwrap_or(u32::MAX)
     }
@@ -66,6 +67,7 @@ impl Maintenance {
             Some(_) => {
                 topo.common_protocol(current) > current.protocol
                     || peer_tls::is_due(topo, current)
+                    || conversion::next_state(topo, current).is_some()
                     || departed(topo, current).is_some()
                     || current.with_present_voters(&electable(topo, current)).is_some()
             }
@@ -105,7 +107,9 @@ impl Maintenance {
             let id = ChangeId { node: topo.me, ticket: cx.random_u64() };
             current.rearranged(id, &LayoutChange::Remove { node, is_forced: true }).ok()
         });
-        forgotten.or_else(|| current.with_present_voters(&electable(topo, current)))
+        forgotten
+            .or_else(|| conversion::next_state(topo, current))
+            .or_else(|| current.with_present_voters(&electable(topo, current)))
     }
 }
 

@@ -46,9 +46,10 @@ impl From<CatalogError> for ChangeError {
         let kind = match error {
             CatalogError::Exists { .. } => ChangeErrorKind::Exists,
             CatalogError::Missing { .. } => ChangeErrorKind::Missing,
-            CatalogError::Permanent | CatalogError::TooMany | CatalogError::IdsExhausted => {
-                ChangeErrorKind::Refused
-            }
+            CatalogError::Placement { .. }
+            | CatalogError::Permanent
+            | CatalogError::TooMany
+            | CatalogError::IdsExhausted => ChangeErrorKind::Refused,
             _ => ChangeErrorKind::Invalid,
         };
         Self { kind, message: error.to_string() }

@@ -44,7 +44,9 @@ pub(in crate::control) fn affects_view(key: &str) -> bool {
         && key != super::client_tls::KEY
         && !super::gc::KEYS.contains(&key)
         && key != super::tls::KEY
+        && !matches!(key, super::usage::BYTES_KEY | super::usage::REQUESTS_KEY)
         && key != super::verify::KEY
+        && key != super::conversion::KEY
 }
 
 /// Whether the store size has changed enough to be announced.

@@ -243,3 +243,26 @@ fn verification_is_summed_over_shards_and_gossiped_at_a_limited_rate() {
     bench.run(seconds(6));
     assert_eq!(seen_by(&mut bench, 2), later);
 }
+
+#[test]
+fn a_skewed_partition_is_a_warning_on_other_nodes_and_no_problem() {
+    let mut bench = bootstrapped();
+    let mut warnings = |unit, amount: u64, total: u64| {
+        for n in [1, 2] {
+            let amounts = vec![(crate::DEFAULT_KEYSPACE, PartitionId(3), amount)];
+            bench.at(n).control.announce_usage(unit, PartitionUsage { total, amounts });
+        }
+        bench.run(seconds(3));
+        let now = bench.elapsed;
+        let control = &bench.at(3).control;
+        assert!(
+            control.health().problems.iter().all(|problem| !problem.message.contains("is far"))
+        );
+        control.status(now).warnings.join("\n")
+    };
+    assert!(!warnings(UsageUnit::Bytes, 1 << 20, 1 << 20).contains("is far"), "tiny");
+    assert!(!warnings(UsageUnit::Bytes, 8 << 20, 800 << 20).contains("is far"), "even");
+    let larger = "partition 3 of keyspace `default` is far larger than the others: 8.0 MiB";
+    assert!(warnings(UsageUnit::Bytes, 8 << 20, 9 << 20).contains(larger));
+    assert!(warnings(UsageUnit::Requests, 80, 81).contains("busier than the others: 160 requests"));
+}

@@ -9,10 +9,12 @@
 //!   write had stored under the old id is gone, so it still takes effect only once.
 
 use core::cmp::Ordering;
+use std::borrow::Cow;
 
 use super::Context;
 use crate::{
-    Body, Consistency, DEFAULT_PAIR_BYTES, FailureKind, KeyspaceId, RequestError, Settings,
+    Body, Consistency, ConversionPhase, DEFAULT_PAIR_BYTES, FailureKind, KeyspaceId, Placement,
+    PlacementMutant, RequestError, Settings, StoredKey,
 };
 
 /// Room for a record's metadata, so that two siblings of the maximum size fit.
@@ -60,6 +62,44 @@ impl Context {
     /// Checks that a storage id is live in this node's catalog.
     pub(crate) fn admit_keyspace(&self, id: KeyspaceId) -> Result<(), RequestError> {
         self.view.catalog.by_storage_id(id).map(drop).ok_or_else(|| self.no_keyspace(id))
+    }
+
+    /// Checks that no conversion has frozen the keyspace with this id or storage id.
+    pub(crate) fn admit_write(&self, id: KeyspaceId) -> Result<(), RequestError> {
+        let Some(running) = self.view.catalog.conversion_of(id) else { return Ok(()) };
+        if self.omits_placement(PlacementMutant::WritesWhileFrozen)
+            || self.omits_placement(PlacementMutant::ThawEarly)
+                && running.phase == ConversionPhase::Switching
+        {
+            return Ok(());
+        }
+        let name = self.view.keyspace(running.keyspace).map_or("NAME", |keyspace| &keyspace.name);
+        let message = format!(
+            "keyspace `{name}` rejects writes while it is converted to placement `{}`. Try again \
+             later; `kvctl status` shows the progress",
+            running.placement
+        );
+        Err(RequestError::new(FailureKind::Rejected, message))
+    }
+
+    /// The key that a causal context is signed for. Truncations change it, but conversions do not.
+    pub(crate) fn context_key<'a>(&self, key: &'a StoredKey) -> Cow<'a, StoredKey> {
+        let catalog = &self.view.catalog;
+        let Some(keyspace) = catalog.by_storage_id(key.keyspace()) else {
+            return Cow::Borrowed(key);
+        };
+        let id = catalog.context_id(keyspace.id);
+        if id.is_none() && catalog.placement(keyspace.id) == Placement::Key {
+            return Cow::Borrowed(key);
+        }
+        let name = key.key();
+        let partition = self.view.partition_of(&name).unwrap_or(key.partition());
+        Cow::Owned(StoredKey::new(id.unwrap_or(key.keyspace()), partition, &name))
+    }
+
+    /// Whether a storage id has a successor, so that a read may have found its data deleted.
+    pub(crate) fn is_superseded(&self, id: KeyspaceId) -> bool {
+        self.view.catalog.is_from_truncation(id) && self.view.catalog.is_retired(id)
     }
 
     fn no_keyspace(&self, id: KeyspaceId) -> RequestError {

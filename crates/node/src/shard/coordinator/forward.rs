@@ -7,7 +7,7 @@ use core::time::Duration;
 use kvorum_quorum::{Level, ReplicaSet};
 
 use super::preference::Preference;
-use super::{Coordinated, Coordinator, CoordinatorEvent, Env};
+use super::{Coordinated, Coordinator, CoordinatorEvent, Env, reroute};
 use crate::shard::context::errors::{READ_FIRST, shorten_timeout};
 use crate::shard::context::{Context, NoResponse, Origin};
 use crate::shard::operation::InFlight;
@@ -102,7 +102,10 @@ impl Forward {
     /// Handles the case that no replica is reachable: coordinates locally, unless the request is
     /// strict.
     fn stay(&mut self, env: &mut Env<'_>, why: String) {
-        if self.is_strict(env.cx) {
+        if self.is_misrouted(env.cx) {
+            return self.start_again(env);
+        }
+        if self.is_strict(env.cx) || !env.cx.owns(self.preference.partition()) {
             return self.fail(env.cx, FailureKind::Rejected, why);
         }
         // A view that is being adopted may mark further nodes as down.
@@ -114,6 +117,16 @@ impl Forward {
             deadline: self.deadline,
         })));
         env.cx.end();
+    }
+
+    /// Whether a conversion has moved the key to another partition.
+    fn is_misrouted(&self, cx: &Context) -> bool {
+        self.request.partition(cx.view()) != Some(self.preference.partition())
+    }
+
+    fn start_again(&self, env: &mut Env<'_>) {
+        let operation = self.request.operation.clone();
+        reroute(env, self.origin, self.request.keyspace, operation, self.deadline);
     }
 
     fn fail(&mut self, cx: &mut Context, kind: FailureKind, why: String) {
@@ -175,6 +188,9 @@ impl InFlight<Coordinator> for Forward {
             }
             if matches!(kind, Some(FailureKind::Rejected | FailureKind::Overloaded)) {
                 env.state.started_writes.undo(self.request.operation.attempt());
+                if self.is_misrouted(env.cx) {
+                    return self.start_again(env);
+                }
             }
             self.respond(env.cx, response);
         }

@@ -18,14 +18,14 @@ use kvorum_quorum::{self as quorum, Level, Outcome, QuorumSet, ReplicaSet, Requi
 use super::fallbacks::Fallbacks;
 use super::preference::{Preference, RequestedLevel};
 use super::reading::{Need, Reading};
-use super::{ChildResult, Coordinator, Env};
+use super::{ChildResult, Coordinator, Env, reroute};
 use crate::data::record::Pruned;
 use crate::data::{context, record};
 use crate::shard::context::{Context, NoResponse, Origin};
 use crate::shard::operation::InFlight;
 use crate::{
-    Body, ClientResponse, Consistency, FailureKind, KeyspaceId, NodeId, Op, Record, Replicas,
-    RequestError, RequestPhase, StoreError, StoredKey, TraceEvent,
+    Body, ClientOperation, ClientResponse, Consistency, FailureKind, KeyspaceId, NodeId, Op,
+    Record, Replicas, RequestError, RequestPhase, StoreError, StoredKey, TraceEvent,
 };
 
 /// Records up to this size are transferred instead of compared by digest. In a batch, `lww`
@@ -417,7 +417,7 @@ impl Get {
     fn seal_context(&self, cx: &Context, record: Option<&Record>) -> Bytes {
         let Some(secret) = cx.view().catalog.secret() else { return Bytes::new() };
         let seen = record.map(Record::context).unwrap_or_default();
-        context::seal(secret, &self.key, &seen)
+        context::seal(secret, &cx.context_key(&self.key), &seen)
     }
 }
 
@@ -461,6 +461,14 @@ impl InFlight<Coordinator> for Get {
 
     fn on_retired(&mut self, env: &mut Env<'_>, successor: Result<KeyspaceId, RequestError>) {
         self.start_again(env, successor.map(|id| self.key.under(id)));
+    }
+
+    fn on_converted(&mut self, env: &mut Env<'_>, keyspace: KeyspaceId) {
+        let consistency =
+            Some(if self.strict.is_some() { Consistency::Strict } else { Consistency::Sloppy });
+        let get =
+            ClientOperation::Get { key: self.key.key(), level: self.reading.level(), consistency };
+        reroute(env, self.origin, keyspace, get, self.reading.deadline);
     }
 
     fn held_bytes(&self) -> usize {

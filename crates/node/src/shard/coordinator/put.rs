@@ -251,6 +251,7 @@ impl Put {
     /// # Errors
     /// Too few replicas are up.
     fn refresh_quorum(&mut self, cx: &Context) -> Result<(), RequestError> {
+        cx.admit_write(self.intent.key.keyspace())?;
         if self.preference.refresh(cx) {
             self.requirement = self.preference.requirement(self.asked)?;
             let fallbacks = self.preference.fallback_count(self.consistency);
@@ -488,6 +489,16 @@ impl InFlight<Coordinator> for Put {
             Ok(()) => env.cx.restart(),
             Err(failure) => self.end(env.cx, ClientResponse::Failed(failure)),
         }
+    }
+
+    /// This node has not seen the freeze, and the write may be among the copies.
+    fn on_converted(&mut self, env: &mut Env<'_>, _: KeyspaceId) {
+        let message = format!("indeterminate: the keyspace was converted meanwhile. {READ_FIRST}");
+        let failure = RequestError::new(FailureKind::Indeterminate, message);
+        if self.origin.is_none() {
+            return self.on_retired(env, Err(failure));
+        }
+        self.end(env.cx, ClientResponse::Failed(failure));
     }
 
     /// A write that has responded counts towards `settling_bytes` instead.

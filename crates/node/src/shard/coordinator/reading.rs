@@ -90,6 +90,11 @@ impl Reading {
         asked.level.or(asked.keyspace_level) == Some(Level::All) || asked.min_replicas > 1
     }
 
+    /// The level that the client has asked for.
+    pub(crate) fn level(&self) -> Option<Level> {
+        if let Need::RequestedLevel(asked) = &self.need { asked.level } else { None }
+    }
+
     /// Whether the replica set has changed since the read started.
     pub(crate) fn is_outdated(&self, cx: &Context) -> bool {
         self.preference.version() != cx.view().row_version(self.preference.partition())

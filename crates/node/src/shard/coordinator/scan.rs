@@ -1,25 +1,24 @@
-//! Coordinates one page of a scan: reads the same range from R replicas and merges the pages key by
-//! key, as far as all of them reach. The coordinator need not be a replica.
+//! Coordinates one page of a scan or a range read: reads the same range from R replicas, and merges
+//! their pages. The coordinator need not be a replica.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use kvorum_quorum::{self as quorum, Outcome};
+use kvorum_ring::{PartitionId, Partitions, Placement};
 
+use super::pages::{self, PageLimits};
 use super::preference::{Preference, RequestedLevel};
 use super::reading::{Need, Reading};
 use super::settle::SettlePage;
-use super::{Coordinator, CoordinatorEvent, Env};
-use crate::data::record;
-use crate::data::record::Pruned;
+use super::{ChildResult, Coordinator, CoordinatorEvent, Env, reroute};
+use crate::message::RangeOrder;
 use crate::shard::context::{Context, NoResponse, Origin};
 use crate::shard::io::PAGE_BYTES;
 use crate::shard::operation::InFlight;
 use crate::shard::replica::acceptor::Voter;
 use crate::{
-    Body, ClientResponse, KeyRange, KeyspaceId, NodeId, Op, Page, Record, RequestError,
-    ShardEffect, StoreError, StoredKey, request, row_weight,
+    Body, ClientOperation, ClientRequest, ClientResponse, FailureKind, KeyRange, KeyspaceId,
+    NodeId, Op, Page, PlacementMutant, RequestError, ScanPage, ScanSince, StoreError, row_weight,
 };
 
 #[derive(Debug)]
@@ -30,9 +29,9 @@ pub(crate) struct Scan {
     /// Quorum decisions to execute when the operation starts.
     decided: Vec<quorum::Effect>,
     keyspace: KeyspaceId,
-    prefix: Bytes,
-    after: Option<Bytes>,
+    operation: ClientOperation,
     range: KeyRange,
+    order: Option<RangeOrder>,
     limits: PageLimits,
     /// Set in a strong keyspace, where the records are votes.
     voter: Option<Voter>,
@@ -41,12 +40,64 @@ pub(crate) struct Scan {
     is_repeated: bool,
 }
 
-/// The size and content of a client's page.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct PageLimits {
-    bytes: u32,
-    rows: usize,
-    keys_only: bool,
+/// Checks that a scan or a range read suits its keyspace's placement.
+pub(crate) fn admit(
+    cx: &Context,
+    partitions: Partitions,
+    request: &ClientRequest,
+) -> Result<(), RequestError> {
+    let placement = cx.view().catalog.placement(request.keyspace);
+    let name = cx.view().keyspace(request.keyspace).map_or("NAME", |keyspace| &keyspace.name);
+    let cursor = match &request.operation {
+        ClientOperation::Scan(scan) => Some((Placement::Key, scan.partition)),
+        ClientOperation::Range(read) => {
+            read.partition.filter(|_| !read.reverse || placement != Placement::Key)
+        }
+        _ => return Ok(()),
+    };
+    let is_by_hash = matches!(request.operation, ClientOperation::Scan(_));
+    let message = match cursor {
+        Some((_, partition)) if !partitions.contains(partition) => {
+            let count = partitions.count();
+            let message = format!("there is no partition {partition}: the cluster has {count}");
+            return Err(RequestError::new(FailureKind::Invalid, message));
+        }
+        Some((assumed, _))
+            if assumed == placement
+                || is_by_hash && placement != Placement::Tag
+                || cx.omits_placement(PlacementMutant::OldCursor) =>
+        {
+            return Ok(());
+        }
+        Some(_) => format!(
+            "keyspace `{name}` has placement `{placement}`, which this scan does not expect: start \
+             it again if the keyspace was converted, or else upgrade the client (in gRPC, set \
+             `any_placement`)"
+        ),
+        None if placement != Placement::Key && request.partition(cx.view()).is_some() => {
+            return Ok(());
+        }
+        None if placement == Placement::Tag => format!(
+            "the range would cross partitions of keyspace `{name}`, which has placement `tag`: \
+             give a prefix with a complete tag, such as `{{user1}}`, or use an unordered scan"
+        ),
+        None => format!(
+            "keyspace `{name}` has placement `key`, which spreads keys over partitions and has no \
+             ranges: use an unordered scan, or run `kvctl keyspace convert {name} --placement \
+             tag` (or `single`)"
+        ),
+    };
+    Err(RequestError::new(FailureKind::Precondition, message))
+}
+
+fn range_of(operation: &ClientOperation, id: KeyspaceId, partition: PartitionId) -> KeyRange {
+    match operation {
+        ClientOperation::Scan(scan) => {
+            KeyRange::of_partition(id, partition, &scan.prefix, scan.after.as_deref())
+        }
+        ClientOperation::Range(read) => KeyRange::of_read(id, partition, read),
+        _ => unreachable!("the other operations have a key"),
+    }
 }
 
 impl Scan {
@@ -57,34 +108,54 @@ impl Scan {
         origin: Origin,
         preference: Preference,
         keyspace: KeyspaceId,
-        scan: &request::Scan,
+        operation: ClientOperation,
         deadline: Duration,
     ) -> Result<Self, RequestError> {
+        let is_placed = env.cx.view().catalog.placement(keyspace) != Placement::Key;
+        let (level, limits, reverse) = match &operation {
+            ClientOperation::Scan(scan) => {
+                let layout = env.cx.view().layout.as_ref().filter(|_| is_placed);
+                let limits = PageLimits {
+                    bytes: scan.limit_bytes.clamp(1, PAGE_BYTES),
+                    rows: scan.limit_rows.unwrap_or(u32::MAX),
+                    keys_only: scan.keys_only,
+                    hashed: layout.map(|layout| (layout.partitions(), scan.partition)),
+                };
+                (scan.level, limits, false)
+            }
+            ClientOperation::Range(read) => {
+                let rows = read.limit_rows.unwrap_or(u32::MAX);
+                (
+                    read.level,
+                    PageLimits { bytes: PAGE_BYTES, rows, keys_only: read.keys_only, hashed: None },
+                    read.reverse,
+                )
+            }
+            _ => unreachable!("the other operations have a key"),
+        };
+        let limit_rows = if limits.hashed.is_some() { u32::MAX } else { limits.rows };
         let settings = env.cx.settings(keyspace);
-        let (keyspace_level, min_replicas) = (settings.read, settings.min_read);
+        let keyspace = env.cx.storage_id(keyspace)?;
+        let min_replicas = settings.min_read;
         let need = Need::RequestedLevel(RequestedLevel {
-            level: scan.level,
-            keyspace_level,
+            level,
+            keyspace_level: settings.read,
             min_replicas,
         });
         // A strong keyspace has no lower level to suggest.
         let lowest = (!env.cx.view().catalog.is_strong(keyspace)).then_some(min_replicas);
         let (reading, decided) = Reading::new(env, preference, (need, lowest), 0, deadline)?;
-        let after = scan.after.as_deref();
+        let range = range_of(&operation, keyspace, reading.preference.partition());
         Ok(Self {
             op: Op::UNNAMED,
             origin,
             reading,
             decided,
             keyspace,
-            prefix: scan.prefix.clone(),
-            after: scan.after.clone(),
-            range: KeyRange::of_partition(keyspace, scan.partition, &scan.prefix, after),
-            limits: PageLimits {
-                bytes: scan.limit_bytes.clamp(1, PAGE_BYTES),
-                rows: scan.limit_rows.map_or(usize::MAX, |rows| rows as usize),
-                keys_only: scan.keys_only,
-            },
+            operation,
+            range,
+            order: is_placed.then_some(RangeOrder { reverse, limit_rows }),
+            limits,
             voter: None,
             pages: Vec::new(),
             is_repeated: false,
@@ -99,13 +170,20 @@ impl Scan {
                 self.pages.clear();
                 env.cx.restart();
             }
-            Err(failure) => self.fail(env.cx, failure),
+            Err(failure) => self.fail(env, failure),
         }
     }
 
-    fn fail(&self, cx: &mut Context, failure: RequestError) {
-        cx.respond(self.origin, ClientResponse::Failed(failure));
-        cx.end();
+    fn fail(&self, env: &mut Env<'_>, failure: RequestError) {
+        match self.origin {
+            Origin::Parent(copier) => env.notify(copier, ChildResult::Page(None)),
+            origin => env.cx.respond(origin, ClientResponse::Failed(failure)),
+        }
+        env.cx.end();
+    }
+
+    fn is_reverse(&self) -> bool {
+        self.order.is_some_and(|order| order.reverse)
     }
 
     fn execute(&mut self, env: &mut Env<'_>, mut decisions: Vec<quorum::Effect>) {
@@ -132,12 +210,14 @@ impl Scan {
         let Reading { preference, deadline: until, .. } = &self.reading;
         if !preference.is_me(replica) {
             let (node, row) = preference.address(replica);
-            let message = Body::Scan { op, range, limit_bytes, is_streaming: false };
+            let message =
+                Body::Scan { op, range, limit_bytes, is_streaming: false, order: self.order };
             env.cx.ask(node, row, *until, message);
         } else if env.cx.view().is_silent(preference.partition()) {
             self.vote(env, quorum::Input::Error { replica });
         } else {
-            env.cx.emit(ShardEffect::Scan { op, range, limit_bytes, until: *until });
+            let scan = ScanSince::new(range, 0, limit_bytes).in_order(self.order, env.cx.unix_ms());
+            env.cx.emit(scan.effect(op, *until));
         }
     }
 
@@ -161,23 +241,22 @@ impl Scan {
 
     /// Whether a replica may be missing an entry because it has purged a newer tombstone.
     fn may_be_purged(&self, env: &Env<'_>) -> bool {
-        let is_missing = |page: &Page, key: &StoredKey, record: &Record| match page
-            .rows
-            .binary_search_by(|(it, _)| it.cmp(key))
-        {
-            Ok(at) => record.is_causal() && !page.rows[at].1.covers(record),
-            Err(at) => at < page.rows.len() || !page.more,
-        };
         let mut entries = self.pages.iter().flat_map(|page| &page.rows);
         self.pages.iter().any(|page| *page != self.pages[0])
             && entries.any(|(key, record)| {
-                self.pages.iter().any(|page| is_missing(page, key, record))
+                self.pages
+                    .iter()
+                    .any(|page| pages::is_missing(page, self.is_reverse(), key, record))
                     && env.store.has_old_value(env.cx, record)
             })
     }
 
     fn finish(&mut self, env: &mut Env<'_>, outcome: Outcome) {
-        if outcome == Outcome::Reached && self.voter.is_some() {
+        if outcome != Outcome::Reached {
+            let failure = self.reading.failure(env.cx, outcome);
+            return self.fail(env, failure);
+        }
+        if self.voter.is_some() {
             let (pages, reading) = (core::mem::take(&mut self.pages), &self.reading);
             let place = (self.keyspace, reading.preference.partition());
             let shape = (self.limits, reading.replicas(pages.len()));
@@ -185,26 +264,41 @@ impl Scan {
             env.raise(CoordinatorEvent::Settle(Box::new(page)));
             return env.cx.end();
         }
-        if outcome == Outcome::Reached && !self.is_repeated && self.may_be_purged(env) {
+        if !self.is_repeated && self.may_be_purged(env) {
             self.is_repeated = true;
             return self.start_again(env);
         }
+        let mut all = core::mem::take(&mut self.pages);
+        if env.cx.omits_placement(PlacementMutant::RangeIgnoresReach) {
+            all.iter_mut().skip(1).for_each(|page| page.more = false);
+        }
+        let replicas = self.reading.replicas(all.len());
+        let page =
+            pages::merge(all, self.is_reverse(), |key, pruned| env.cx.report_pruned(key, pruned));
+        if let Origin::Parent(copier) = self.origin {
+            env.notify(copier, ChildResult::Page(Some(page)));
+            return env.cx.end();
+        }
+        let as_of_ms = env.cx.unix_ms();
+        let examined = page.rows.len();
+        let (rows, next) = self.limits.apply(page, as_of_ms);
+        // A replica that has missed many deletes would allow only a few keys' progress a page.
+        if let Some(order) = &mut self.order
+            && rows.is_empty()
+            && next.is_some()
+            && examined >= order.limit_rows as usize
+        {
+            order.limit_rows = u32::MAX;
+            self.is_repeated = false;
+            return self.start_again(env);
+        }
+        let partition =
+            self.limits.hashed.map_or(self.reading.preference.partition(), |(_, id)| id);
+        env.cx.respond(
+            self.origin,
+            ClientResponse::Page { partition, rows, as_of_ms, next, replicas },
+        );
         env.cx.end();
-        let response = match outcome {
-            Outcome::Reached => {
-                let partition = self.reading.preference.partition();
-                let as_of_ms = env.cx.unix_ms();
-                let replicas = self.reading.replicas(self.pages.len());
-                let pages = core::mem::take(&mut self.pages);
-                let on_pruned = |key: &StoredKey, pruned| env.cx.report_pruned(key, pruned);
-                let (rows, next) = merge_pages(pages, as_of_ms, self.limits, on_pruned);
-                ClientResponse::Page { partition, rows, as_of_ms, next, replicas }
-            }
-            Outcome::Impossible | Outcome::TimedOut => {
-                ClientResponse::Failed(self.reading.failure(env.cx, outcome))
-            }
-        };
-        env.cx.respond(self.origin, response);
     }
 }
 
@@ -220,6 +314,10 @@ impl InFlight<Coordinator> for Scan {
 
     fn waits_for(&self, node: NodeId) -> bool {
         self.reading.waits_for(node)
+    }
+
+    fn on_page(&mut self, env: &mut Env<'_>, page: Result<ScanPage, StoreError>) {
+        self.on_scanned(env, page.map(ScanPage::into_page));
     }
 
     fn on_scanned(&mut self, env: &mut Env<'_>, page: Result<Page, StoreError>) {
@@ -262,14 +360,19 @@ impl InFlight<Coordinator> for Scan {
     fn on_retired(&mut self, env: &mut Env<'_>, successor: Result<KeyspaceId, RequestError>) {
         match successor {
             Ok(id) => {
-                let (partition, after) =
-                    (self.reading.preference.partition(), self.after.as_deref());
-                self.range = KeyRange::of_partition(id, partition, &self.prefix, after);
+                self.range = range_of(&self.operation, id, self.reading.preference.partition());
                 self.keyspace = id;
                 self.start_again(env);
             }
-            Err(failure) => self.fail(env.cx, failure),
+            Err(failure) => self.fail(env, failure),
         }
+    }
+
+    fn on_converted(&mut self, env: &mut Env<'_>, keyspace: KeyspaceId) {
+        if let Origin::Parent(copier) = self.origin {
+            env.notify(copier, ChildResult::Page(None));
+        }
+        reroute(env, self.origin, keyspace, self.operation.clone(), self.reading.deadline);
     }
 
     fn held_bytes(&self) -> usize {
@@ -278,115 +381,11 @@ impl InFlight<Coordinator> for Scan {
     }
 
     fn on_over_budget(&mut self, env: &mut Env<'_>, failure: RequestError) {
-        self.fail(env.cx, failure);
+        self.fail(env, failure);
     }
 
     fn on_timeout(&mut self, env: &mut Env<'_>) {
         let decisions = self.reading.on_timeout(env);
         self.execute(env, decisions);
-    }
-}
-
-/// Merges the replicas' pages, up to the byte and entry limits. Keys beyond the end of the shortest
-/// page lack that replica's response, so they are left for the next page.
-pub(crate) fn merge_pages(
-    pages: Vec<Page>,
-    unix_ms: u64,
-    PageLimits { bytes: limit_bytes, rows: limit_rows, keys_only }: PageLimits,
-    mut on_pruned: impl FnMut(&StoredKey, Pruned),
-) -> (Vec<(Bytes, Record)>, Option<Bytes>) {
-    let reach = pages
-        .iter()
-        .filter(|page| page.more)
-        .filter_map(|page| page.rows.last())
-        .map(|(key, _)| key)
-        .min();
-    let reach = reach.cloned();
-    let mut merged: BTreeMap<StoredKey, Record> = BTreeMap::new();
-    for (key, found) in pages.into_iter().flat_map(|page| page.rows) {
-        if reach.as_ref().is_none_or(|reach| key <= *reach) {
-            let (newest, pruned) = record::merge_telling(merged.remove(&key), Some(found));
-            on_pruned(&key, pruned);
-            merged.extend(newest.map(|newest| (key, newest)));
-        }
-    }
-    let live = merged.into_iter().filter(|(_, record)| record.is_live(unix_ms));
-    let mut live = live
-        .map(|(key, record)| (key, if keys_only { record.without_values() } else { record }))
-        .peekable();
-    let (mut rows, mut bytes) = (Vec::new(), 0);
-    while let Some((key, record)) = live.next() {
-        bytes += row_weight(&key, &record);
-        rows.push((key.key(), record));
-        if live.peek().is_some() && (bytes >= limit_bytes as usize || rows.len() >= limit_rows) {
-            return (rows, Some(key.key()));
-        }
-    }
-    (rows, reach.map(|key| key.key()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::ActorId;
-    use kvorum_ring::PartitionId;
-    use kvorum_vclock::{Dot, Timestamp};
-
-    fn row(key: &str, time: u64, value: Option<&str>) -> (StoredKey, Record) {
-        let dot = Dot { time: Timestamp::from_bits(time), actor: ActorId(1) };
-        (
-            StoredKey::new(KeyspaceId(1), PartitionId(0), key.as_bytes()),
-            Record::lww(dot, value.map(str::as_bytes), None),
-        )
-    }
-
-    fn merged(pages: Vec<Page>) -> (Vec<String>, Option<Bytes>) {
-        let (rows, next) = merge_pages(
-            pages,
-            0,
-            PageLimits { bytes: u32::MAX, rows: usize::MAX, keys_only: false },
-            |_, _| {},
-        );
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        (
-            rows.iter()
-                .map(|(key, record)| {
-                    format!(
-                        "{}={}",
-                        text(key),
-                        text(&record.versions().next().unwrap().value.unwrap())
-                    )
-                })
-                .collect(),
-            next,
-        )
-    }
-
-    #[test]
-    fn the_newest_version_of_each_key_wins_and_deleted_ones_are_left_out() {
-        let (rows, next) = merged(vec![
-            Page {
-                rows: vec![
-                    row("a", 1, Some("old")),
-                    row("b", 1, Some("b")),
-                    row("c", 1, Some("c")),
-                ],
-                more: false,
-            },
-            Page { rows: vec![row("a", 2, Some("new")), row("c", 2, None)], more: false },
-        ]);
-        assert_eq!(rows, ["a=new", "b=b"]);
-        assert_eq!(next, None);
-    }
-
-    #[test]
-    fn a_merged_page_ends_with_the_shortest_page() {
-        // The second replica has a newer `c`, but its page ends before it.
-        let (rows, next) = merged(vec![
-            Page { rows: vec![row("a", 1, Some("a")), row("c", 1, Some("old"))], more: false },
-            Page { rows: vec![row("a", 1, Some("a")), row("b", 2, None)], more: true },
-        ]);
-        assert_eq!(rows, ["a=a"]);
-        assert_eq!(next.as_deref(), Some(&b"b"[..]));
     }
 }

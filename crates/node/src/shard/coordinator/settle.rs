@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
-use super::scan::{PageLimits, merge_pages};
+use super::pages::PageLimits;
 use super::{Coordinator, Env};
 use crate::shard::context::{Context, Local, Origin};
 use crate::shard::operation::InFlight;
@@ -84,9 +84,8 @@ impl SettlePage {
     fn finish_if_settled(&mut self, cx: &mut Context) {
         if self.unsettled.is_empty() {
             // Only a committed write ends a value, so none counts as expired.
-            let pages = vec![core::mem::take(&mut self.page)];
             let as_of_ms = 0;
-            let (rows, next) = merge_pages(pages, as_of_ms, self.limits, |_, _| {});
+            let (rows, next) = self.limits.apply(core::mem::take(&mut self.page), as_of_ms);
             let Self { place: (_, partition), replicas, .. } = *self;
             cx.respond(
                 self.origin,

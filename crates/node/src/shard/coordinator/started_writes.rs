@@ -70,6 +70,11 @@ impl StartedWrites {
         }
     }
 
+    /// Stops vouching for earlier writes, which another shard may have started.
+    pub(crate) fn forget_until(&mut self, now: Duration) {
+        self.complete_since = now;
+    }
+
     /// Records the id. Returns false if it is already recorded.
     fn note(&mut self, id: u64, now: Duration) -> bool {
         if self.noted.contains_key(&id) {

@@ -129,8 +129,15 @@ impl Shard {
             Body::ReadHints { key, .. } => {
                 self.serve(hints::HintLookup::new(&self.parts.cx, requester, &key, until));
             }
-            Body::Scan { range, limit_bytes, is_streaming, .. } => {
-                self.serve(ReplicaScan::new(requester, range, limit_bytes, is_streaming, until));
+            Body::Scan { range, limit_bytes, is_streaming, order, .. } => {
+                self.serve(ReplicaScan::new(
+                    requester,
+                    range,
+                    limit_bytes,
+                    is_streaming,
+                    order,
+                    until,
+                ));
             }
             Body::Compare { partition, questions, .. } => {
                 let env = &mut self.parts.repair();

@@ -2,7 +2,7 @@
 
 use super::operations::{Parts, Pending};
 use crate::shard::context::{Context, Origin};
-use crate::shard::coordinator::{runs_anywhere, start_request};
+use crate::shard::coordinator::{runs_anywhere, scan, start_request};
 use crate::shard::leader::{admit_mode, start_strong};
 use crate::{
     Bar, ClientOperation, ClientRequest, ClientResponse, FailureKind, KeyspaceId, RequestError,
@@ -24,7 +24,7 @@ impl Shard {
         self.admit(&request)?;
         let cx = &self.parts.cx;
         let deadline = cx.now().elapsed.saturating_add(request.timeout.min(cx.limits().timeout));
-        let partition = request.partition(cx.view()).expect("admission requires a layout");
+        let partition = request.partition(cx.view()).expect("admission requires a partition");
         if cx.view().catalog.is_strong(request.keyspace) && !runs_anywhere(&request.operation) {
             return start_strong(&mut self.parts.leader(), origin, request, partition, deadline);
         }
@@ -68,14 +68,11 @@ impl Shard {
         admit_mode(cx, request)?;
         if let Some(key) = request.operation.key() {
             check_entry_size(cx, request.keyspace, key.len(), &request.operation)?;
+        } else {
+            scan::admit(cx, layout.partitions(), request)?;
         }
-        if let ClientOperation::Scan(scan) = &request.operation
-            && !layout.partitions().contains(scan.partition)
-        {
-            let count = layout.partitions().count();
-            let message =
-                format!("there is no partition {}: the cluster has {count}", scan.partition);
-            return reject(FailureKind::Invalid, message);
+        if request.operation.is_write() {
+            cx.admit_write(request.keyspace)?;
         }
         if request.timeout.is_zero() {
             let message = "the request's deadline passed before this node received it".to_owned();

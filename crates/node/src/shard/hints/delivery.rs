@@ -179,6 +179,11 @@ impl Delivery {
 
     /// Sends the hint to each recipient in turn, then erases it.
     fn send_to_next(&mut self, env: &mut Env<'_>, named: OrderRow, record: Record) {
+        // A conversion does not wait for a best-effort hint, which must not change what it copies.
+        let is_frozen = env.cx.view().catalog.conversion_of(named.key.keyspace()).is_some();
+        if is_frozen && named.kind == Kind::Spare {
+            self.others.clear();
+        }
         let Some(node) = self.others.pop() else { return self.erase(env, named, Some(record)) };
         let key = named.key.clone();
         let kind = named.kind;

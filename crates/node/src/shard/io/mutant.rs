@@ -54,3 +54,28 @@ pub enum RepairMutant {
     /// Scans for garbage skip entries that have some.
     GarbageBoundRaised,
 }
+
+/// A rule of conversions or range reads to switch off.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PlacementMutant {
+    /// Coordinators go on writing during a conversion.
+    WritesWhileFrozen,
+    /// The copy does not wait for counted hints.
+    HintsNotDrained,
+    /// The copy reads only its own replica.
+    ReadOneReplica,
+    /// Replicas accept copies below their floor after the switch.
+    LateCopies,
+    /// A copy goes to one replica, and leaves the others to repair.
+    CopyToOneReplica,
+    /// Writes resume before all members have switched.
+    ThawEarly,
+    /// A read in flight takes the new storage id, but stays in its partition.
+    KeepPartition,
+    /// The placement of a scan's cursor is not checked.
+    OldCursor,
+    /// Pages are merged beyond the end of the shortest.
+    RangeIgnoresReach,
+}

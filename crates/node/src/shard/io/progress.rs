@@ -2,7 +2,7 @@
 
 use kvorum_ring::PartitionId;
 
-use crate::{NodeId, ShardIndex, StoredKey};
+use crate::{Conversion, NodeId, ShardIndex, StoredKey};
 
 /// A summary of the hints stored for one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,4 +97,22 @@ pub struct Divergence {
     pub keys: u64,
     /// The first of their keys.
     pub first: StoredKey,
+}
+
+/// A shard's progress in a conversion. It supersedes that shard's earlier reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ConversionReport {
+    /// The reporting shard.
+    pub shard: ShardIndex,
+    pub(crate) of: Conversion,
+    pub(crate) progress: Progress,
+}
+
+/// Whether a phase of a conversion is finished, and what has been copied.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Progress {
+    pub(crate) is_done: bool,
+    pub(crate) keys: u64,
+    pub(crate) bytes: u64,
 }

@@ -1,8 +1,11 @@
-//! Scans that skip what was stored up to a sequence number.
+//! Scans that are bounded by what they examine: since a sequence number, or in either direction.
 
 use core::time::Duration;
 
-use crate::{KeyRange, Op, Page, Rows, ShardEffect, StoredKey, row_weight};
+use kvorum_vclock::{Dot, Timestamp};
+
+use crate::message::RangeOrder;
+use crate::{ActorId, KeyRange, Op, Page, Record, Rows, ShardEffect, StoredKey, row_weight};
 
 /// A request for one [`ScanPage`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,21 +19,47 @@ pub struct ScanSince {
     pub limit_bytes: u32,
     /// Whether to read from the files instead of the caches, and to check their metadata too.
     pub verify: bool,
+    /// Whether the page starts at the highest key.
+    pub reverse: bool,
+    /// The page also ends after this many records that are live at `as_of_ms`.
+    pub limit_rows: u32,
+    /// Milliseconds since the Unix epoch.
+    pub as_of_ms: u64,
 }
 
 impl ScanSince {
     /// A scan that may use the caches.
     #[must_use]
     pub fn new(range: KeyRange, since: u64, limit_bytes: u32) -> Self {
-        Self { range, since, limit_bytes, verify: false }
+        Self {
+            range,
+            since,
+            limit_bytes,
+            verify: false,
+            reverse: false,
+            limit_rows: u32::MAX,
+            as_of_ms: 0,
+        }
+    }
+
+    /// Reads a replica's page for a coordinator.
+    pub(crate) fn in_order(self, order: Option<RangeOrder>, as_of_ms: u64) -> Self {
+        let Some(RangeOrder { reverse, limit_rows }) = order else { return self };
+        Self { reverse, limit_rows: limit_rows.max(1), as_of_ms, ..self }
     }
 
     /// A plain scan where that suffices, because every store has it.
     pub(crate) fn effect(self, op: Op, until: Duration) -> ShardEffect {
         match self {
-            Self { range, since: 0, limit_bytes, verify: false } => {
-                ShardEffect::Scan { op, range, limit_bytes, until }
-            }
+            Self {
+                range,
+                since: 0,
+                limit_bytes,
+                verify: false,
+                reverse: false,
+                limit_rows: u32::MAX,
+                as_of_ms: 0,
+            } => ShardEffect::Scan { op, range, limit_bytes, until },
             scan => ShardEffect::ScanSince { op, scan: Box::new(scan), until },
         }
     }
@@ -40,7 +69,7 @@ impl ScanSince {
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct ScanPage {
-    /// The entries, in key order.
+    /// The entries, in the order of the scan.
     pub rows: Rows,
     /// The last key examined; `None` if the range is finished.
     pub resume_after: Option<StoredKey>,
@@ -48,7 +77,20 @@ pub struct ScanPage {
     pub examined_bytes: u64,
 }
 
+/// Stands for a key without a record to show, at which a page may end. Any record supersedes it.
+pub(crate) fn oldest_tombstone() -> Record {
+    Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(0) }, None, None)
+}
+
 impl ScanPage {
+    pub(crate) fn into_page(self) -> Page {
+        let Self { mut rows, resume_after, .. } = self;
+        let more = resume_after.is_some();
+        let end = resume_after.filter(|end| rows.last().is_none_or(|(last, _)| last != end));
+        rows.extend(end.map(|key| (key, oldest_tombstone())));
+        Page { rows, more }
+    }
+
     pub(crate) fn of(Page { rows, more }: Page) -> Self {
         let resume_after = rows.last().filter(|_| more).map(|(key, _)| key.clone());
         let examined_bytes = rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();

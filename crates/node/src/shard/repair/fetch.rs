@@ -139,7 +139,7 @@ impl Fetch {
         self.since = Some(since);
         if since.sequence > 0 {
             self.listed_since = listed_since;
-        } else {
+        } else if self.range.place().is_some_and(|(id, _)| !env.cx.view().catalog.is_staged(id)) {
             self.floor_check = FloorCheck::new(env, self.partition, self.from);
         }
         self
@@ -151,7 +151,9 @@ impl Fetch {
         let range = self.range.clone();
         let limit_bytes = env.state.page_bytes();
         let message = match &self.wanted {
-            Selection::Everything => Body::Scan { op, range, limit_bytes, is_streaming: true },
+            Selection::Everything => {
+                Body::Scan { op, range, limit_bytes, is_streaming: true, order: None }
+            }
             Selection::Parts(parts) => {
                 let parts = parts[..].into();
                 let since = self.since.map(Box::new);

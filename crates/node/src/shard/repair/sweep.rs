@@ -55,7 +55,9 @@ impl Sweep {
             (KeyRange::of_partition(keyspace, partition, &[], after.as_deref()), PAGE_BYTES)
         };
         let verify = self.verifies && self.stage == Stage::Reading;
-        env.cx.emit(ScanSince { range, since: 0, limit_bytes, verify }.effect(op, Duration::MAX));
+        env.cx.emit(
+            ScanSince { verify, ..ScanSince::new(range, 0, limit_bytes) }.effect(op, Duration::MAX),
+        );
     }
 
     /// Reads the next page of the partition.

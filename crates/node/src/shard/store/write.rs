@@ -13,8 +13,8 @@ use super::{Newest, Store, StoreEvent};
 use crate::shard::context::Context;
 use crate::strong::StrongMutant;
 use crate::{
-    FailureKind, GcMutant, HINTS_KEYSPACE, Op, Record, RepairMutant, ShardEffect, StoreError,
-    StoredKey,
+    FailureKind, GcMutant, HINTS_KEYSPACE, Op, PlacementMutant, Record, RepairMutant, ShardEffect,
+    StoreError, StoredKey,
 };
 
 /// The reason why a write from a closed period is rejected.
@@ -181,6 +181,14 @@ impl Store {
         }
         let is_purge = matches!(change, Change::Purge);
         let is_mirror = matches!(change, Change::Mirror(_));
+        // A conversion's copies keep their versions, however old.
+        let catalog = &cx.view().catalog;
+        let is_copy = catalog.is_staged(key.keyspace())
+            || cx.omits_placement(PlacementMutant::LateCopies)
+                && catalog.context_id(key.keyspace()).is_some();
+        if is_copy && !is_purge {
+            rules = Rules::default();
+        }
         // A batch's response lists only the writes that have lost.
         let is_batched =
             matches!(then, Merged::Reply(requester) if requester.op.in_batch().is_some());

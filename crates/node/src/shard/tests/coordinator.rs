@@ -2,6 +2,7 @@
 
 mod attempt;
 mod causal;
+mod conversion;
 mod data_centres;
 mod forward;
 mod get;

@@ -23,7 +23,7 @@ fn read() -> Body {
 
 fn scan() -> Body {
     let range = KeyRange::of_partition(DEFAULT_KEYSPACE, PARTITION, b"", None);
-    Body::Scan { op: their_op(1), range, limit_bytes: 1000, is_streaming: false }
+    Body::Scan { op: their_op(1), range, limit_bytes: 1000, is_streaming: false, order: None }
 }
 
 fn forward() -> Body {

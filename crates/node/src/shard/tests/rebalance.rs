@@ -470,6 +470,25 @@ fn cleanup_waits_until_all_replicas_are_up() {
 }
 
 #[test]
+fn a_new_replica_takes_a_new_actor_if_its_keys_may_have_been_converted_to_there() {
+    let actor = |converts: bool| {
+        let mut bench = Bench::node(1);
+        bench.update_view(|view| view.layout = Some(without_the_first()));
+        if converts {
+            let first = catalog().with_attempt(CARTS, crate::Placement::Tag);
+            let last = core::iter::successors(Some(first), crate::Catalog::with_next_phase).last();
+            bench.update_view(|view| view.catalog = last.unwrap().into());
+        }
+        bench.update_view(|view| view.layout = Some(layout(3, false)));
+        bench.ask_in(CARTS, put("k", "v", Level::One));
+        bench.sync();
+        written(&bench.reply()).0.actor
+    };
+    assert_eq!(actor(false), actor(false));
+    assert_ne!(actor(true), actor(false));
+}
+
+#[test]
 fn a_returning_replica_uses_one_new_actor_for_all_its_writes() {
     let mut bench = Bench::node(1);
     bench.handle(ShardInput::Started);

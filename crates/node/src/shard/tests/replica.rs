@@ -136,7 +136,7 @@ fn requests_for_partitions_not_replicated_here_are_rejected() {
         for message in [
             their_write(1, key.clone(), record(0, "v")),
             Body::Read { op: their_op(1), key, known: None, fallback_for: None },
-            Body::Scan { op: their_op(1), range, limit_bytes: 1, is_streaming: false },
+            Body::Scan { op: their_op(1), range, limit_bytes: 1, is_streaming: false, order: None },
         ] {
             bench.peer(2, message);
             assert_eq!(rejection(&mut bench), (their_op(1), FailureKind::Rejected));
@@ -155,7 +155,10 @@ fn a_scan_with_an_invalid_range_is_rejected() {
         ("short".into(), false, None),
     ] {
         let range = KeyRange { start, after_start, end };
-        bench.peer(2, Body::Scan { op: their_op(1), range, limit_bytes: 1, is_streaming: false });
+        bench.peer(
+            2,
+            Body::Scan { op: their_op(1), range, limit_bytes: 1, is_streaming: false, order: None },
+        );
         assert_eq!(rejection(&mut bench), (their_op(1), FailureKind::Rejected));
     }
     bench.assert_idle();
@@ -169,7 +172,13 @@ fn the_page_size_is_clamped() {
     for limit_bytes in [0, u32::MAX] {
         bench.peer(
             2,
-            Body::Scan { op: their_op(1), range: range.clone(), limit_bytes, is_streaming: false },
+            Body::Scan {
+                op: their_op(1),
+                range: range.clone(),
+                limit_bytes,
+                is_streaming: false,
+                order: None,
+            },
         );
         let Some(ShardEffect::Scan { limit_bytes, .. }) = bench.held.back() else {
             panic!("it scans")

@@ -43,7 +43,11 @@ impl Admin {
         change: KeyspaceChange,
         timeout: Duration,
     ) -> Result<Changed, AdminError> {
-        let (name, keyspaces) = match &change {
+        let unplaced = match &change {
+            KeyspaceChange::Place { create, .. } => &**create,
+            other => other,
+        };
+        let (name, keyspaces) = match unplaced {
             KeyspaceChange::Define { change, .. } => match change {
                 CatalogChange::Create { name, .. } => ("keyspace.create", vec![Arc::clone(name)]),
                 CatalogChange::Alter { name, .. } => ("keyspace.alter", vec![Arc::clone(name)]),

@@ -7,7 +7,7 @@ use kvorum_node::{
     Agreement, ClientOperation, ClientResponse, Explanation, FailureKind, KeyspaceMode, PurgeWait,
     RequestError, merge, purge_waits,
 };
-use kvorum_ring::Token;
+use kvorum_ring::PartitionId;
 
 use super::{Action, Admin, AdminError, Refusal, Right, StatusReport, layout_of};
 use crate::api::data::{self, ApiRequest, RequestKind};
@@ -25,8 +25,9 @@ impl Admin {
         timeout: Duration,
     ) -> Result<(Explanation, Vec<Agreement>, KeyspaceMode), AdminError> {
         let view = self.authorize(Action::new("why", Right::Read).on_keyspace(&keyspace))?.view();
-        let partition = layout_of(&view)?.partitions().of(Token::of(&key));
+        let partitions = layout_of(&view)?.partitions();
         let found = data::keyspace(&view, &keyspace)?;
+        let partition = view.catalog.placement(found.id).partition_of(partitions, &key);
         let mode = view.catalog.mode(found.id).unwrap_or(found.mode.into());
         let request = ApiRequest::new(keyspace, timeout, ClientOperation::Why { key });
         let mut principal = self.principal.clone();
@@ -56,11 +57,10 @@ impl Admin {
     /// What the purge of a key's tombstone or expired value waits for.
     pub(crate) async fn purge_waits(
         &self,
-        key: &[u8],
+        partition: PartitionId,
         explanation: &Explanation,
     ) -> Result<Vec<PurgeWait>, AdminError> {
         let StatusReport { snapshot, unix_ms, .. } = self.node.status().await?;
-        let partition = layout_of(&snapshot.view)?.partitions().of(Token::of(key));
         let records = explanation.replicas.iter().filter_map(|it| it.held.as_ref().ok()?.as_ref());
         let merged = records.cloned().fold(None, |merged, record| merge(merged, Some(record)));
         Ok(merged.zip(snapshot.gc).map_or_else(Vec::new, |(record, gc)| {

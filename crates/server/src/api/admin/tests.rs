@@ -206,6 +206,8 @@ async fn every_action_checks_its_right_before_it_reaches_the_node() {
         not_admin.recover(true).await.err(),
         not_admin.verify().await.err(),
         not_admin.compact().await.err(),
+        not_admin.plan_conversion("k", None, timeout).await.err(),
+        not_admin.convert_keyspace("k", None, timeout).await.err(),
         not_manage.change_keyspace(CatalogChange::Drop { name: "k".into() }, timeout).await.err(),
         not_manage.truncate_keyspaces(vec!["mine".into(), "k".into()], timeout).await.err(),
         not_read.explain("missing".into(), "k".into(), timeout).await.err(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{ClientOperation, ClientResponse, Record, RequestError, request};
+use kvorum_node::{ClientOperation, ClientResponse, Placement, Record, RequestError, request};
 
 use super::{Admin, AdminError, NodeHandle};
 use crate::api::data::{self, ApiRequest, RequestKind};
@@ -104,12 +104,17 @@ impl Reader {
         }
     }
 
+    /// Reads a page of the keys that `placement` puts in a partition.
     pub(crate) async fn scan(
         &self,
+        placement: Placement,
         page: request::Scan,
         timeout: Duration,
     ) -> Result<KeyPage, AdminError> {
-        match self.call(RequestKind::Scan, ClientOperation::Scan(page), timeout).await? {
+        if matches!(placement, Placement::Single(only) if only != page.partition) {
+            return Ok(KeyPage { keys: Vec::new(), next: None });
+        }
+        match self.call(RequestKind::Scan, data::scan_in(placement, page), timeout).await? {
             ClientResponse::Page { rows, next, .. } => {
                 let keys = rows.into_iter().map(|(key, record)| (key, record.tag())).collect();
                 Ok(KeyPage { keys, next })

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvorum_node::{CatalogChange, Layout};
-use kvorum_ring::Token;
+use kvorum_ring::Placement;
 use kvorum_wire::AFTER_EPOCH_HEADER;
 use kvorum_wire::internal::v1;
 use tokio_stream::StreamExt as _;
@@ -37,14 +37,13 @@ impl AdminService {
 }
 
 /// The token, partition, replicas and fallbacks of a key.
-fn place(layout: &Layout, key: &[u8]) -> v1::KeyPlace {
+fn place(layout: &Layout, placement: Placement, key: &[u8]) -> v1::KeyPlace {
     let names = |row: &[u16]| {
         row.iter().map(|index| layout.members()[usize::from(*index)].name.to_string()).collect()
     };
-    let token = Token::of(key);
-    let partition = layout.partitions().of(token);
+    let partition = placement.partition_of(layout.partitions(), key);
     v1::KeyPlace {
-        token: token.0,
+        token: placement.token_of(key).map_or(0, |token| token.0),
         partition: partition.0.into(),
         replicas: names(&layout.holders(partition)),
         fallbacks: names(layout.table().fallbacks(partition)),
@@ -94,9 +93,11 @@ impl v1::admin_server::Admin for AdminService {
         &self,
         request: Request<v1::RingRequest>,
     ) -> Result<Response<v1::RingResponse>, Status> {
-        let view = self.admin(&request).view();
+        let admin = self.admin(&request);
+        let view = admin.view();
         let layout = layout_of(&view)?;
-        let place = request.into_inner().key.map(|key| place(layout, &key));
+        let v1::RingRequest { key, keyspace } = request.into_inner();
+        let place = key.map(|key| place(layout, admin.placement(&keyspace), &key));
         let mut first: BTreeMap<u16, u32> = BTreeMap::new();
         for partition in layout.partitions().iter() {
             if let Some(index) = layout.holders(partition).first() {
@@ -188,11 +189,17 @@ impl v1::admin_server::Admin for AdminService {
         let rows = layout.partitions().iter().map(|partition| v1::TopologyRow {
             nodes: layout.holders(partition).into_iter().map(u32::from).collect(),
         });
+        let placements = admin.keyspaces(&view).filter_map(|keyspace| {
+            let placement = view.catalog.placement(keyspace.id);
+            (placement != Placement::Key)
+                .then(|| (keyspace.name.to_string(), placement.to_number()))
+        });
         Ok(Response::new(v1::TopologyResponse {
             epoch: layout.epoch(),
             partitions: layout.partitions().count(),
             nodes: nodes.collect(),
             rows: rows.collect(),
+            placements: placements.collect(),
         }))
     }
 }

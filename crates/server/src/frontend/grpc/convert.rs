@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_node::strong::ClientAnchor;
-use kvorum_node::{ClientOperation, ClientResponse, Record, RequestError, request};
-use kvorum_ring::PartitionId;
+use kvorum_node::{ClientOperation, ClientResponse, RangeRead, Record, RequestError, request};
+use kvorum_ring::{PartitionId, Placement};
 use kvorum_wire::internal::v1;
 
 use super::update;
@@ -18,8 +18,10 @@ use crate::codec::client::{
 };
 use crate::net::transit::Transit;
 
-/// The maximum length of a scan's prefix or cursor, well above the maximum key length.
+/// The maximum length of a prefix, bound or cursor, well above the maximum key length.
 const MAX_SCAN_BOUND: usize = 4 << 10;
+/// Reserved for each row of a range, so that a session can have hundreds of short ones in flight.
+const ROW_BYTES: usize = 1 << 10;
 
 /// A `timeout_ms` field, in which 0 means the default.
 pub(super) fn timeout(ms: u32) -> Duration {
@@ -33,6 +35,7 @@ pub(super) fn kind_of(operation: &v1::request::Operation) -> RequestKind {
         Wire::Put(_) => RequestKind::Put,
         Wire::Delete(_) => RequestKind::Delete,
         Wire::Scan(_) => RequestKind::Scan,
+        Wire::Range(_) => RequestKind::Range,
         Wire::CompareAndSet(_) => RequestKind::CompareAndSet,
         Wire::Increment(_) => RequestKind::Increment,
     }
@@ -46,6 +49,7 @@ pub(super) fn keyspace_of(operation: &v1::request::Operation) -> &str {
         Wire::Put(put) => &put.keyspace,
         Wire::Delete(delete) => &delete.keyspace,
         Wire::Scan(scan) => &scan.keyspace,
+        Wire::Range(range) => &range.keyspace,
         Wire::CompareAndSet(request) => &request.keyspace,
         Wire::Increment(request) => &request.keyspace,
     }
@@ -59,6 +63,8 @@ pub(super) fn reserved_bytes(operation: &v1::request::Operation, turn: &Turn<'_>
             update::bytes(request).max(turn.comparison_bytes(&request.keyspace))
         }
         v1::request::Operation::CompareAndSet(request) => update::bytes(request),
+        v1::request::Operation::Range(range) => limit_rows(range.limit)
+            .map_or(usize::MAX, |rows| ROW_BYTES.saturating_mul(rows as usize)),
         _ => 0,
     }
 }
@@ -86,6 +92,7 @@ pub(super) fn asked_ms(operation: &v1::request::Operation) -> Option<i64> {
         Wire::Put(put) => put.asked_ms,
         Wire::Delete(delete) => delete.asked_ms,
         Wire::Scan(scan) => scan.asked_ms,
+        Wire::Range(range) => range.asked_ms,
         Wire::CompareAndSet(request) => request.asked_ms,
         Wire::Increment(request) => request.asked_ms,
     }
@@ -96,7 +103,7 @@ pub(super) fn request_from_wire(
 ) -> Result<ApiRequest, RequestError> {
     use v1::request::Operation as Wire;
     let attempt = match &operation {
-        Wire::Get(_) | Wire::Scan(_) => None,
+        Wire::Get(_) | Wire::Scan(_) | Wire::Range(_) => None,
         Wire::Put(put) => put.attempt,
         Wire::Delete(delete) => delete.attempt,
         Wire::CompareAndSet(request) => request.attempt,
@@ -117,37 +124,74 @@ fn unanchored_from_wire(operation: v1::request::Operation) -> Result<ApiRequest,
         Wire::Delete(mut delete) => {
             (mem::take(&mut delete.keyspace), delete.timeout_ms, delete_from_wire(delete)?)
         }
-        Wire::Scan(scan) => {
-            let cursor = scan.cursor.unwrap_or_default();
-            let longest = scan.prefix.len().max(cursor.after.as_ref().map_or(0, Bytes::len));
-            if longest > MAX_SCAN_BOUND {
-                return Err(invalid(format!(
-                    "the prefix and the cursor of a scan may have at most {MAX_SCAN_BOUND} bytes \
-                     each, not {longest}"
-                )));
-            }
-            let partition = u16::try_from(cursor.partition).map_err(|_| {
-                invalid(format!("the cursor's partition {} does not exist", cursor.partition))
-            })?;
-            let page = request::Scan {
-                partition: PartitionId(partition),
-                prefix: scan.prefix,
-                after: cursor.after,
-                limit_bytes: u32::MAX,
-                limit_rows: (scan.limit > 0).then(|| u32::try_from(scan.limit).unwrap_or(u32::MAX)),
-                keys_only: scan.keys_only,
-                level: level_from_wire(scan.level)?,
-            };
-            (scan.keyspace, scan.timeout_ms, ClientOperation::Scan(page))
-        }
+        Wire::Scan(scan) => return scan_from_wire(scan),
+        Wire::Range(range) => return range_from_wire(range),
         Wire::CompareAndSet(request) => return update::comparison_from_wire(request),
         Wire::Increment(request) => return Ok(update::increment_from_wire(request)),
     };
     Ok(ApiRequest::new(keyspace, timeout(timeout_ms), operation))
 }
 
+fn scan_from_wire(scan: v1::ScanRequest) -> Result<ApiRequest, RequestError> {
+    let any_placement = scan.any_placement && scan.cursor.is_none();
+    let cursor = scan.cursor.unwrap_or_default();
+    let longest = scan.prefix.len().max(cursor.after.as_ref().map_or(0, Bytes::len));
+    if longest > MAX_SCAN_BOUND {
+        return Err(invalid(format!(
+            "the prefix and the cursor of a scan may have at most {MAX_SCAN_BOUND} bytes \
+             each, not {longest}"
+        )));
+    }
+    let partition = u16::try_from(cursor.partition).map_err(|_| {
+        invalid(format!("the cursor's partition {} does not exist", cursor.partition))
+    })?;
+    let placement = Placement::from_number(cursor.placement)
+        .filter(|placement| !matches!(placement, Placement::Single(only) if only.0 != partition))
+        .ok_or_else(|| {
+            invalid("the cursor is malformed; pass one that a scan returned".to_owned())
+        })?;
+    let page = request::Scan {
+        partition: PartitionId(partition),
+        prefix: scan.prefix,
+        after: cursor.after,
+        limit_bytes: u32::MAX,
+        limit_rows: limit_rows(scan.limit),
+        keys_only: scan.keys_only,
+        level: level_from_wire(scan.level)?,
+    };
+    let mut request =
+        ApiRequest::new(scan.keyspace, timeout(scan.timeout_ms), data::scan_in(placement, page));
+    request.any_placement = any_placement;
+    Ok(request)
+}
+
+fn range_from_wire(range: v1::RangeRequest) -> Result<ApiRequest, RequestError> {
+    let bounds = [&range.prefix, &range.start].into_iter().chain(&range.end).chain(&range.after);
+    if let Some(length) = bounds.map(Bytes::len).find(|length| *length > MAX_SCAN_BOUND) {
+        return Err(invalid(format!(
+            "the prefix and the bounds of a range may have at most {MAX_SCAN_BOUND} bytes each, \
+             not {length}"
+        )));
+    }
+    let mut read = RangeRead::default();
+    read.prefix = range.prefix;
+    read.start = range.start;
+    read.end = range.end;
+    read.reverse = range.reverse;
+    read.after = range.after;
+    read.limit_rows = limit_rows(range.limit);
+    read.keys_only = range.keys_only;
+    read.level = level_from_wire(range.level)?;
+    let operation = ClientOperation::Range(Box::new(read));
+    Ok(ApiRequest::new(range.keyspace, timeout(range.timeout_ms), operation))
+}
+
+fn limit_rows(limit: u64) -> Option<u32> {
+    (limit > 0).then(|| u32::try_from(limit).unwrap_or(u32::MAX))
+}
+
 pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
-    let Reply { id, kind, response, refusal, anchor_version, partitions, .. } = reply;
+    let Reply { id, kind, response, refusal, anchor_version, partitions, placement, .. } = reply;
     use v1::response::Result as Wire;
     let result = match response {
         ClientResponse::Failed(failure) => {
@@ -172,17 +216,20 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
             }
         }
         ClientResponse::Page { partition, rows, as_of_ms, next, replicas, .. } => {
-            Wire::Scan(v1::ScanResponse {
-                rows: rows
-                    .into_iter()
-                    .map(|(key, record)| v1::Row {
-                        key,
-                        versions: versions(&record, as_of_ms).collect(),
-                    })
-                    .collect(),
-                next: next_cursor(partition, next, partitions),
-                replicas: Some(replicas_to_wire(replicas)),
-            })
+            let rows = rows
+                .into_iter()
+                .map(|(key, record)| v1::Row {
+                    key,
+                    versions: versions(&record, as_of_ms).collect(),
+                })
+                .collect();
+            let replicas = Some(replicas_to_wire(replicas));
+            if kind == RequestKind::Range {
+                Wire::Range(v1::RangeResponse { rows, next, replicas })
+            } else {
+                let next = next_cursor(placement, partition, next, partitions);
+                Wire::Scan(v1::ScanResponse { rows, next, replicas })
+            }
         }
         _ => unreachable!("only updates have outcomes, and only the `Admin` service asks why"),
     };
@@ -202,17 +249,17 @@ pub(super) fn failure_to_wire(failure: RequestError, refusal: Option<RefusalKind
 }
 
 fn next_cursor(
+    placement: Placement,
     partition: PartitionId,
     after: Option<Bytes>,
     partitions: u32,
 ) -> Option<v1::Cursor> {
-    let partition = u32::from(partition.0);
-    match after {
-        Some(after) => Some(v1::Cursor { partition, after: Some(after) }),
-        None => Some(partition + 1)
-            .filter(|next| *next < partitions)
-            .map(|partition| v1::Cursor { partition, after: None }),
+    if after.is_none() && matches!(placement, Placement::Single(_)) {
+        return None;
     }
+    let partition = u32::from(partition.0) + u32::from(after.is_none());
+    let placement = placement.to_number();
+    (partition < partitions).then_some(v1::Cursor { partition, after, placement })
 }
 
 /// The versions that a reader sees, newest first.
@@ -225,4 +272,21 @@ fn versions(record: &Record, as_of_ms: u64) -> impl Iterator<Item = v1::Version>
         expires_at: version.expires_at_ms,
         value_type,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cursor_of_single_stays_in_its_partition() {
+        let only = PartitionId(3);
+        assert_eq!(next_cursor(Placement::Single(only), only, None, 8), None);
+        let cursor = next_cursor(Placement::Single(only), only, Some("k".into()), 8).unwrap();
+        let is_valid = |cursor| {
+            scan_from_wire(v1::ScanRequest { cursor: Some(cursor), ..Default::default() }).is_ok()
+        };
+        assert!(is_valid(cursor.clone()));
+        assert!(!is_valid(v1::Cursor { partition: 4, ..cursor }));
+    }
 }

@@ -18,7 +18,7 @@ use super::call::Call;
 use super::call_time::CallTime;
 use super::rules::principal;
 use super::session::SessionStream;
-use super::{status, unread};
+use super::{convert, status, unread};
 use crate::api::Principal;
 use crate::api::data::{self, Unread};
 use crate::net::accept::ConnectionInfo;
@@ -47,6 +47,79 @@ impl KvService {
                     again later";
         Arc::clone(&self.scans).try_acquire_owned().map_err(|_| Status::resource_exhausted(busy))
     }
+
+    /// Streams the pages of a scan or a range, behind the `first` one if that has been read.
+    fn stream_pages(
+        &self,
+        mut operation: Operation,
+        mut principal: Principal,
+        first: Option<Answer>,
+    ) -> Result<ResponseStream<Answer>, Status> {
+        let permit = self.acquire_scan_permit().inspect_err(|_| {
+            let scan = (usage::Operation::Scan, Some(convert::keyspace_of(&operation)));
+            data::count_unstarted([scan], Outcome::Overloaded);
+        })?;
+        let (pages, stream) = tokio::sync::mpsc::channel(1);
+        // Follows the pages in the stream, so that an aborted scan does not look complete.
+        let (aborted, end) = tokio::sync::mpsc::channel(1);
+        let mut has_begun = first.is_some();
+        tokio::spawn(async move {
+            let _permit = permit;
+            loop {
+                // The client's deadline applies to the whole stream, not to each page.
+                let time = CallTime::unlimited();
+                let page = match call(operation.clone(), time, &mut principal).await {
+                    Ok((page, _)) => page,
+                    Err(status) => {
+                        // A scan is at least one request per partition. Once it has begun, a rate
+                        // limit slows it down instead of ending it.
+                        let wait = status::retry_after(&status);
+                        let wait = wait.filter(|wait| has_begun && *wait <= SCAN_READ_TIMEOUT);
+                        if let Some(wait) = wait
+                            && tokio::time::timeout(wait, pages.closed()).await.is_err()
+                        {
+                            continue;
+                        }
+                        return drop(pages.send_timeout(Err(status), SCAN_READ_TIMEOUT).await);
+                    }
+                };
+                has_begun = true;
+                let has_more = advance(&mut operation, &page);
+                if pages.send_timeout(Ok(page), SCAN_READ_TIMEOUT).await.is_err() {
+                    // The send also fails if the client has disconnected.
+                    let _ = aborted.try_send(Err(Status::aborted(
+                        "the scan was aborted because the client stopped reading it",
+                    )));
+                    return;
+                }
+                if !has_more {
+                    return;
+                }
+            }
+        });
+        let rest = ReceiverStream::new(stream).chain(ReceiverStream::new(end));
+        Ok(Box::pin(tokio_stream::iter(first.map(Ok::<_, Status>)).chain(rest)))
+    }
+}
+
+/// Moves a scan or a range behind one of its pages, and returns whether another follows.
+fn advance(operation: &mut Operation, page: &Answer) -> bool {
+    let deduct = |limit: &mut u64, rows: usize| {
+        let is_unlimited = *limit == 0;
+        *limit = limit.saturating_sub(rows as u64);
+        is_unlimited || *limit > 0
+    };
+    match (operation, page) {
+        (Operation::Scan(scan), Answer::Scan(page)) => {
+            scan.cursor.clone_from(&page.next);
+            page.next.is_some() && deduct(&mut scan.limit, page.rows.len())
+        }
+        (Operation::Range(range), Answer::Range(page)) => {
+            range.after.clone_from(&page.next);
+            page.next.is_some() && deduct(&mut range.limit, page.rows.len())
+        }
+        _ => false,
+    }
 }
 
 /// Executes one operation as a session would, within the call's deadline. Errors become gRPC
@@ -71,6 +144,7 @@ pub(super) fn unexpected() -> Status {
 #[tonic::async_trait]
 impl v1::kv_server::Kv for KvService {
     type ScanStream = ResponseStream<v1::ScanResponse>;
+    type RangeStream = ResponseStream<v1::RangeResponse>;
     type SessionStream = ResponseStream<v1::SessionResponse>;
 
     async fn get(
@@ -130,66 +204,33 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::ScanRequest>,
     ) -> Result<Response<Self::ScanStream>, Status> {
-        let permit = self.acquire_scan_permit().inspect_err(|_| {
-            let scan = (usage::Operation::Scan, Some(&*request.get_ref().keyspace));
-            data::count_unstarted([scan], Outcome::Overloaded);
-        })?;
-        let (pages, stream) = tokio::sync::mpsc::channel(1);
-        // Follows the pages in the stream, so that an aborted scan does not look complete.
-        let (aborted, end) = tokio::sync::mpsc::channel(1);
+        let principal = principal(&request);
+        let pages = self.stream_pages(Operation::Scan(request.into_inner()), principal, None)?;
+        Ok(Response::new(Box::pin(pages.map(|page| match page? {
+            Answer::Scan(page) => Ok(page),
+            _ => Err(unexpected()),
+        }))))
+    }
+
+    async fn range(
+        &self,
+        request: Request<v1::RangeRequest>,
+    ) -> Result<Response<Self::RangeStream>, Status> {
+        let time = CallTime::of_read(&request);
         let mut principal = principal(&request);
-        let mut scan = request.into_inner();
-        tokio::spawn(async move {
-            let _permit = permit;
-            let mut has_begun = false;
-            loop {
-                // The client's deadline applies to the whole stream, not to each page.
-                let page = match call(
-                    Operation::Scan(scan.clone()),
-                    CallTime::unlimited(),
-                    &mut principal,
-                )
-                .await
-                {
-                    Ok((Answer::Scan(page), _)) => page,
-                    Ok(_) => {
-                        return drop(
-                            pages.send_timeout(Err(unexpected()), SCAN_READ_TIMEOUT).await,
-                        );
-                    }
-                    Err(status) => {
-                        // A scan is at least one request per partition. Once it has begun, a rate
-                        // limit slows it down instead of ending it.
-                        let wait = status::retry_after(&status);
-                        let wait = wait.filter(|wait| has_begun && *wait <= SCAN_READ_TIMEOUT);
-                        if let Some(wait) = wait
-                            && tokio::time::timeout(wait, pages.closed()).await.is_err()
-                        {
-                            continue;
-                        }
-                        return drop(pages.send_timeout(Err(status), SCAN_READ_TIMEOUT).await);
-                    }
-                };
-                has_begun = true;
-                let (found, next) = (page.rows.len() as u64, page.next.clone());
-                if pages.send_timeout(Ok(page), SCAN_READ_TIMEOUT).await.is_err() {
-                    // The send also fails if the client has disconnected.
-                    let _ = aborted.try_send(Err(Status::aborted(
-                        "the scan was aborted because the client stopped reading it",
-                    )));
-                    return;
-                }
-                let limit_reached = scan.limit > 0 && found >= scan.limit;
-                match next {
-                    Some(next) if !limit_reached => {
-                        scan.limit = scan.limit.saturating_sub(found);
-                        scan.cursor = Some(next);
-                    }
-                    _ => return,
-                }
-            }
-        });
-        Ok(Response::new(Box::pin(ReceiverStream::new(stream).chain(ReceiverStream::new(end)))))
+        let mut range = Operation::Range(request.into_inner());
+        let to_response = |page: Result<Answer, Status>| match page? {
+            Answer::Range(page) => Ok(page),
+            _ => Err(unexpected()),
+        };
+        // Most ranges have one page. Like a get, it needs no task or permit.
+        let (first, unread) = call(range.clone(), time, &mut principal).await?;
+        if !advance(&mut range, &first) {
+            let only: Self::RangeStream = Box::pin(tokio_stream::once(to_response(Ok(first))));
+            return Ok(unread::counted(only, unread));
+        }
+        let pages = self.stream_pages(range, principal, Some(first))?;
+        Ok(Response::new(Box::pin(pages.map(to_response))))
     }
 
     async fn session(

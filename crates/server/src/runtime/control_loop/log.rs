@@ -2,7 +2,7 @@
 
 use kvorum_gossip::State;
 use kvorum_node::control::{DoubtEnd, Note};
-use kvorum_node::{Divergence, View};
+use kvorum_node::{Catalog, Divergence, View};
 
 use crate::storage::data_loss;
 
@@ -15,6 +15,32 @@ pub(super) fn disk_stalls(previous: &View, view: &View) {
         } else if previous.is_disk_stalled(*id) && !view.is_disk_stalled(*id) {
             tracing::info!(member, "member's disk works again");
         }
+    }
+}
+
+/// Logs each phase of a conversion, and its end.
+pub(super) fn conversion(previous: &Catalog, catalog: &Catalog) {
+    if previous.conversion() == catalog.conversion() {
+        return;
+    }
+    if let Some(ended) = previous.conversion()
+        && catalog.conversion().is_none_or(|running| running.keyspace != ended.keyspace)
+        && let Some(keyspace) = previous.by_id(ended.keyspace)
+    {
+        let is_complete = catalog.by_id(keyspace.id).is_some()
+            && catalog.placement(keyspace.id) == ended.placement;
+        let outcome = if is_complete { "complete" } else { "aborted" };
+        tracing::info!(keyspace = &*keyspace.name, "conversion {outcome}");
+    }
+    if let Some(running) = catalog.conversion()
+        && let Some(keyspace) = catalog.by_id(running.keyspace)
+    {
+        tracing::info!(
+            keyspace = &*keyspace.name,
+            placement = running.placement.name(),
+            phase = running.phase.name(),
+            "converting a keyspace: its writes are rejected"
+        );
     }
 }
 

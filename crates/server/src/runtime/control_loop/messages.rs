@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::control::{
-    ChangeError, ChangeOutcome, ClusterStatus, Figures, Health, LayoutRequest, MemberEvent,
-    Problem, ProblemKind, Proposal, Status, VerifyStatus,
+    ChangeError, ChangeOutcome, ClusterStatus, ConversionStatus, Figures, Health, LayoutRequest,
+    MemberEvent, PartitionUsage, Problem, ProblemKind, Proposal, Status, UsageUnit, VerifyStatus,
 };
 use kvorum_node::{
     Address, Agreement, Cluster, GcStatus, HintQueue, Layout, NodeId, RepairProgress, Secret, View,
@@ -22,8 +22,12 @@ use crate::storage::scrub::Progress;
 pub(crate) enum ControlEvent {
     /// The current addresses of a seed's host name.
     SeedResolved { seed: Address, addresses: Vec<Address> },
+    /// This node's largest or busiest partitions.
+    Usage(UsageUnit, PartitionUsage),
     /// Reports the status.
     Status(oneshot::Sender<Status>),
+    /// Reports the cluster state, and the progress of the conversion in that state.
+    Conversion(oneshot::Sender<(Option<Arc<Cluster>>, Option<ConversionStatus>)>),
     /// Reports the cluster's problems.
     Health(oneshot::Sender<Health>),
     /// Reports the problems that block rebalancing in a current or planned layout.

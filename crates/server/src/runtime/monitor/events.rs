@@ -114,7 +114,9 @@ impl Events {
             if before != keyspace || old.pair_bytes(id) != new.pair_bytes(id) {
                 add(name, "altered");
             }
-            if old.storage_id(id) != new.storage_id(id) {
+            if old.placement(id) != new.placement(id) {
+                add(name, "converted");
+            } else if old.storage_id(id) != new.storage_id(id) {
                 add(name, "truncated");
             }
         }

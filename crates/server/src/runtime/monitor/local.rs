@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvorum_gossip::State;
-use kvorum_node::control::{MemberStatus, Status};
+use kvorum_node::control::{MemberStatus, PartitionUsage, Status, UsageUnit};
 use kvorum_node::{Agreement, View};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
@@ -19,8 +19,8 @@ use crate::host::clock::Clock;
 use crate::host::resident::resident_bytes;
 use crate::peer::credentials::PeerCredentials;
 use crate::report::{
-    ClusterEvent, Content, HotKeysReport, NodeDiagnostics, NodeGauges, NodeReport, SeenMember,
-    StatsReport, Topic,
+    ClusterEvent, Content, HotKeysReport, NodeDiagnostics, NodeGauges, NodeReport,
+    PartitionSummary, SAMPLE_ONE_IN, SUMMARY_KEYS, SeenMember, StatsReport, Topic,
 };
 use crate::runtime::control_loop::{ControlEvent, RepairChange, Snapshot};
 use crate::runtime::mailbox::{Mail, Mailbox};
@@ -30,6 +30,7 @@ use crate::storage::disk_space::DiskSpace;
 const VERSION: &str = kvorum_wire::RELEASE;
 /// Diagnostics include this much of the metrics text.
 const MAX_METRICS_BYTES: usize = 2 << 20;
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The parts of a running node that its statistics come from.
 pub(crate) struct Sources {
@@ -76,7 +77,12 @@ impl Local {
 
     /// Runs until it is dropped.
     pub(super) async fn run(&self) {
-        tokio::join!(self.keep_sampling(), self.follow_members(), self.follow_views());
+        tokio::join!(
+            self.keep_sampling(),
+            self.follow_members(),
+            self.follow_views(),
+            self.announce_load()
+        );
     }
 
     /// `None` if the node is stopping.
@@ -112,6 +118,33 @@ impl Local {
             seconds.tick().await;
             let reading = read(&self.sources);
             lock(&self.sampler).push(reading);
+        }
+    }
+
+    /// Tells the control thread which partitions this node's clients use most.
+    async fn announce_load(&self) -> Option<()> {
+        loop {
+            tokio::time::sleep(ANNOUNCE_INTERVAL).await;
+            let mut merged = PartitionSummary::new(SUMMARY_KEYS);
+            let mut window = ANNOUNCE_INTERVAL;
+            for mailbox in &*self.sources.mailboxes {
+                let (reply, response) = oneshot::channel();
+                mailbox.post([Mail::BusyPartitions(reply)]);
+                let (summary, covered) = response.await.ok()?;
+                merged.merge(&summary);
+                window = window.max(covered);
+            }
+            let rate = |samples: u64| samples * SAMPLE_ONE_IN / window.as_secs();
+            let mut usage = PartitionUsage::default();
+            usage.total = rate(merged.total());
+            for entry in merged.entries() {
+                usage.amounts.push((entry.key.0, entry.key.1, rate(entry.guaranteed())));
+            }
+            self.sources
+                .control
+                .send(ControlEvent::Usage(UsageUnit::Requests, usage))
+                .await
+                .ok()?;
         }
     }
 

@@ -55,7 +55,7 @@ impl From<RequestKind> for Operation {
             RequestKind::Get => Self::Get,
             RequestKind::Put => Self::Put,
             RequestKind::Delete => Self::Delete,
-            RequestKind::Scan => Self::Scan,
+            RequestKind::Scan | RequestKind::Range => Self::Scan,
             RequestKind::CompareAndSet => Self::Cas,
             RequestKind::Increment => Self::Increment,
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_node::{ClientOperation, ClientRequest, ClientResponse, KeyspaceId};
-use kvorum_ring::Token;
+use kvorum_ring::{PartitionId, Token};
 use kvorum_stats::Windows;
 
 use crate::report::{HotKeysReport, KeyId, KeyLabel, SAMPLE_ONE_IN, SUMMARY_KEYS};
@@ -18,6 +18,7 @@ pub(super) struct KeySampler {
     random: u64,
     reads: Windows<KeyId, KeyLabel>,
     writes: Windows<KeyId, KeyLabel>,
+    pub(super) partitions: Windows<(KeyspaceId, PartitionId), ()>,
 }
 
 /// A sampled request, which is counted once the size of its response is known.
@@ -32,7 +33,12 @@ pub(super) struct Sampled {
 impl KeySampler {
     pub(super) fn new(seed: u64) -> Self {
         let windows = || Windows::new(SUMMARY_KEYS, WINDOW);
-        Self { random: seed, reads: windows(), writes: windows() }
+        Self {
+            random: seed,
+            reads: windows(),
+            writes: windows(),
+            partitions: Windows::new(SUMMARY_KEYS, WINDOW),
+        }
     }
 
     /// Decides whether to sample a request that has been authorised.
@@ -41,6 +47,7 @@ impl KeySampler {
         &mut self,
         request: &ClientRequest,
         now: Duration,
+        partition: impl FnOnce() -> Option<PartitionId>,
     ) -> Option<Box<Sampled>> {
         // Knuth's constants for MMIX. Only the high bits are good.
         self.random =
@@ -51,6 +58,14 @@ impl KeySampler {
         let operation = &request.operation;
         if matches!(operation, ClientOperation::Why { .. }) {
             return None;
+        }
+        // A scan is in one partition at a time, but does not stay there.
+        let is_scan = match operation {
+            ClientOperation::Range(range) => range.partition.is_some(),
+            _ => operation.key().is_none(),
+        };
+        if !is_scan && let Some(partition) = partition() {
+            self.partitions.at(now).record((request.keyspace, partition), 0, || ());
         }
         Some(Box::new(Sampled {
             keyspace: request.keyspace,
@@ -89,7 +104,7 @@ mod tests {
             let key = Bytes::from(vec![(number % 16) as u8; 10]);
             let operation = ClientOperation::Get { key, level: None, consistency: None };
             let request = ClientRequest::new(KeyspaceId(0), WINDOW, operation);
-            if let Some(sampled) = sampler.sample(&request, Duration::ZERO) {
+            if let Some(sampled) = sampler.sample(&request, Duration::ZERO, || None) {
                 sampler.count(&sampled, &failed);
             }
         }

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
-    ClientRef, ClientRequest, ClientResponse, DEFAULT_PAIR_BYTES, FailureKind, Now, RequestError,
-    RequestPhase, ShardIndex, ShardInput, TraceStep, View,
+    ClientOperation, ClientRef, ClientRequest, ClientResponse, DEFAULT_PAIR_BYTES, FailureKind,
+    Now, Placement, RequestError, RequestPhase, ShardIndex, ShardInput, TraceStep, View,
 };
 use slab::Slab;
 use tokio::sync::oneshot;
@@ -60,6 +60,7 @@ pub(crate) enum RequestKind {
     Put,
     Delete,
     Scan,
+    Range,
     CompareAndSet,
     Increment,
 }
@@ -67,7 +68,7 @@ pub(crate) enum RequestKind {
 impl RequestKind {
     /// Whether the request may change data. Its outcome is then always delivered.
     pub(crate) fn is_write(self) -> bool {
-        !matches!(self, Self::Get | Self::Scan)
+        !matches!(self, Self::Get | Self::Scan | Self::Range)
     }
 }
 
@@ -95,6 +96,8 @@ pub(crate) struct Reply {
     pub(crate) anchor_version: Option<u64>,
     /// The number of partitions, used to detect the end of a scan.
     pub(crate) partitions: u32,
+    /// The placement that a scan's partition refers to.
+    pub(crate) placement: Placement,
     /// The approximate size, which counts against the thread's memory until it is marked as sent.
     pub(crate) weight: usize,
 }
@@ -151,11 +154,21 @@ struct Pending {
     /// `None` if the request is not a client's own, or its front end counts it.
     counted: Option<Started>,
     sampled: Option<Box<Sampled>>,
+    placement: Placement,
 }
 
 impl Pending {
     fn new(id: u64, kind: RequestKind, reserved_bytes: usize, counted: Option<Started>) -> Self {
-        Self { id, kind, reserved_bytes, refusal: None, observer: None, counted, sampled: None }
+        Self {
+            id,
+            kind,
+            reserved_bytes,
+            refusal: None,
+            observer: None,
+            counted,
+            sampled: None,
+            placement: Placement::Key,
+        }
     }
 }
 
@@ -269,7 +282,7 @@ impl Sessions {
         let Some(pending) = session.pending.try_remove(to.request as usize) else { return };
         session.reserved_bytes -= pending.reserved_bytes;
         self.counting.in_flight -= 1;
-        let Pending { id, kind, refusal, observer, counted, sampled, .. } = pending;
+        let Pending { id, kind, refusal, observer, counted, sampled, placement, .. } = pending;
         let anchor_version = ClientAnchor::renewal(&response).filter(|_| kind.is_write());
         if anchor_version.is_some() {
             let why = "the write's anchor is stale; send it again with a new one, or with none";
@@ -289,6 +302,7 @@ impl Sessions {
             refusal,
             anchor_version,
             partitions,
+            placement,
         };
         if let Destination::Stream(sink, _) = &mut session.destination {
             let has_data = matches!(
@@ -324,7 +338,9 @@ impl Sessions {
     fn hold_for_call(&mut self, caller: Option<SocketAddr>, reply: &mut Reply) -> Unread {
         match reply.response {
             ClientResponse::Outcome(_) => self.unread.count_call(caller, reply.weight),
-            ClientResponse::Value { .. } => {
+            // The number of streaming scans is limited instead.
+            ClientResponse::Page { .. } if reply.kind == RequestKind::Scan => Unread::default(),
+            ClientResponse::Value { .. } | ClientResponse::Page { .. } => {
                 self.unread.add_call(caller, reply.weight).unwrap_or_else(|| {
                     reply.reject_unread();
                     Unread::default()
@@ -345,6 +361,7 @@ impl Reply {
 impl ShardLoop {
     /// Admits a request that writes an entry of `bytes`, or replies with a rejection. Replies above
     /// the default entry size are not reserved: they are limited when they arrive (`unread.rs`).
+    /// For a range, `bytes` is the expected size of its rows.
     pub(crate) fn reserve(
         &mut self,
         session: SessionId,
@@ -354,9 +371,13 @@ impl ShardLoop {
         counted: Option<Started>,
         now: Duration,
     ) -> Option<Ticket> {
-        let page = if kind == RequestKind::Scan { SCAN_BYTES } else { 0 };
         let least = self.pair_bytes().min(DEFAULT_PAIR_BYTES as usize);
-        let pending = Pending::new(id, kind, page + bytes.max(least), counted);
+        let reserved = match kind {
+            RequestKind::Scan => SCAN_BYTES + bytes.max(least),
+            RequestKind::Range => bytes.min(SCAN_BYTES) + least,
+            _ => bytes.max(least),
+        };
+        let pending = Pending::new(id, kind, reserved, counted);
         let (from, fits) = self.sessions.register(session, pending)?;
         let rejection = if self.draining {
             RequestError::new(FailureKind::Rejected, STOPPING)
@@ -382,10 +403,17 @@ impl ShardLoop {
         view: &View,
         now: Now,
     ) {
-        if let Some(sampled) = self.sessions.keys.sample(&request, now.elapsed)
+        if let Some(sampled) =
+            self.sessions.keys.sample(&request, now.elapsed, || request.partition(view))
             && let Some(pending) = self.sessions.pending(&ticket)
         {
             pending.sampled = Some(sampled);
+        }
+        if let ClientOperation::Range(range) = &request.operation
+            && let Some((placement, _)) = range.partition
+            && let Some(pending) = self.sessions.pending(&ticket)
+        {
+            pending.placement = placement;
         }
         let Ticket { from, reserved_at } = ticket;
         self.shard.phases().add(RequestPhase::Begin, now.elapsed.saturating_sub(reserved_at));

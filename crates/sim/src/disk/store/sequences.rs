@@ -55,6 +55,9 @@ impl Store {
     }
 
     pub(crate) fn scan_since(&mut self, scan: &ScanSince) -> Result<ScanPage, StoreError> {
+        if scan.reverse || scan.limit_rows < u32::MAX {
+            return self.scan_in_order(scan);
+        }
         let options =
             PageOptions::new(scan.limit_bytes as usize).since(scan.since).verify(scan.verify);
         let found = self.db().scan_page::<[u8]>(bounds(&scan.range), options);
@@ -66,6 +69,25 @@ impl Store {
         }
         page.resume_after = found.resume_after.map(|key| self.key(key)).transpose()?;
         page.examined_bytes = found.examined_bytes;
+        Ok(page)
+    }
+
+    fn scan_in_order(&mut self, scan: &ScanSince) -> Result<ScanPage, StoreError> {
+        assert_eq!(scan.since, 0, "only a range read has a direction or a row limit");
+        let mut rows = self.db().range::<[u8]>(bounds(&scan.range));
+        let mut page = ScanPage::default();
+        let mut live = 0;
+        while let Some(row) = if scan.reverse { rows.next_back() } else { rows.next() } {
+            let (key, value) = row.map_err(|error| self.failure(&error))?;
+            page.examined_bytes += (key.len() + value.len()) as u64;
+            let record = self.record(&key, &value)?;
+            live += u32::from(record.is_live(scan.as_of_ms));
+            page.rows.push((self.key(key)?, record));
+            if live >= scan.limit_rows || page.examined_bytes >= u64::from(scan.limit_bytes) {
+                page.resume_after = page.rows.last().map(|(key, _)| key.clone());
+                break;
+            }
+        }
         Ok(page)
     }
 }

@@ -73,12 +73,13 @@ impl NewValue {
         let catalog = &cx.view().catalog;
         let invalid = |bad: BadContext| RequestError::new(FailureKind::Invalid, bad.to_string());
         let is_ours = |id| catalog.may_store(keyspace(cx, &self.key).id, KeyspaceId(id));
+        let signed = || cx.context_key(&self.key);
         match catalog.secret() {
             _ if self.context.is_empty() => Ok(None),
-            Some(secret) => match context::open(secret, &self.key, &self.context) {
+            Some(secret) => match context::open(secret, &signed(), &self.context) {
                 Err(BadContext::Keyspace { theirs, .. }) if is_ours(theirs) => {
                     let id = KeyspaceId(theirs);
-                    context::open(secret, &self.key.under(id), &self.context).map_err(invalid)?;
+                    context::open(secret, &signed().under(id), &self.context).map_err(invalid)?;
                     match cx.admit_keyspace(id) {
                         // The context is from after a truncation that this node does not know yet.
                         Err(failure) if failure.kind == FailureKind::Rejected => Err(failure),

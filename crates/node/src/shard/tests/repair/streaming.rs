@@ -292,6 +292,7 @@ fn a_recovering_node_serves_resync_scans() {
         range: range.clone(),
         limit_bytes: 1000,
         is_streaming,
+        order: None,
     };
     bench.peer(2, scan(true));
     let Page { rows, more } = Page { rows: vec![(key("a"), record(0, "v"))], more: false };

@@ -1,14 +1,15 @@
 //! Keyspace requests and responses in protobuf.
 
-use kvorum_node::{DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, View};
-use kvorum_ring::Replication;
+use kvorum_node::{Catalog, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, Layout};
+use kvorum_ring::{Placement, Replication};
 use kvorum_wire::internal::v1;
 use tonic::{Request, Response, Status};
 
+use super::status::conversion_to_wire;
 use super::{AdminService, timeout};
 use crate::api::admin::{Admin, AdminError};
 use crate::codec::catalog::{
-    BadCatalog, alteration_from_wire, creation_from_wire, keyspace_to_wire,
+    BadCatalog, alteration_from_wire, creation_from_wire, keyspace_to_wire, placement_from_wire,
 };
 
 #[tonic::async_trait]
@@ -23,11 +24,21 @@ impl v1::keyspaces_server::Keyspaces for AdminService {
         let unconfirmed = admin.truncate_keyspaces(names, timeout(timeout_ms)).await?;
         Ok(Response::new(v1::TruncateKeyspacesResponse { unconfirmed }))
     }
+
+    async fn convert_keyspace(
+        &self,
+        request: Request<v1::ConvertKeyspaceRequest>,
+    ) -> Result<Response<v1::ConvertKeyspaceResponse>, Status> {
+        Ok(Response::new(convert(&self.admin(&request), request.into_inner()).await?))
+    }
 }
 
 pub(super) fn list(admin: &Admin) -> v1::ListKeyspacesResponse {
     let view = &*admin.view();
-    let keyspaces = admin.keyspaces(view).map(|it| to_wire(view, it)).collect();
+    let keyspaces = admin
+        .keyspaces(view)
+        .map(|keyspace| to_wire(view.layout.as_deref(), &view.catalog, keyspace))
+        .collect();
     v1::ListKeyspacesResponse { keyspaces, version: view.catalog.version() }
 }
 
@@ -40,7 +51,40 @@ pub(super) async fn create(
         let replication = keyspace.replication.parse::<Replication>();
         admin.check_replication(&replication.map_err(|it| AdminError::invalid(it.to_string()))?)?;
     }
-    apply(admin, creation_from_wire(keyspace)?, request.timeout_ms).await
+    let placement = new_placement(admin, &keyspace.name, &keyspace.placement)?;
+    let mut change = creation_from_wire(keyspace)?;
+    if placement != Placement::Key {
+        change = KeyspaceChange::Place { create: Box::new(change), placement };
+    }
+    apply(admin, change, request.timeout_ms).await
+}
+
+async fn convert(
+    admin: &Admin,
+    request: v1::ConvertKeyspaceRequest,
+) -> Result<v1::ConvertKeyspaceResponse, AdminError> {
+    let v1::ConvertKeyspaceRequest { name, placement, abort, dry_run, timeout_ms } = request;
+    if !abort && placement.is_empty() {
+        return Err(AdminError::invalid("specify the new placement: `key`, `tag` or `single`"));
+    }
+    let goal = if abort { None } else { Some(new_placement(admin, &name, &placement)?) };
+    let report = if dry_run {
+        admin.plan_conversion(&name, goal, timeout(timeout_ms)).await?
+    } else {
+        admin.convert_keyspace(&name, goal, timeout(timeout_ms)).await?
+    };
+    let catalog = &report.cluster.catalog;
+    Ok(v1::ConvertKeyspaceResponse {
+        keyspace: Some(to_wire(report.cluster.layout.as_deref(), catalog, &report.keyspace)),
+        bytes: report.bytes,
+        duration_ms: report.duration_ms(),
+        conversion: report.status.map(conversion_to_wire),
+        version: catalog.version(),
+    })
+}
+
+fn new_placement(admin: &Admin, keyspace: &str, name: &str) -> Result<Placement, BadCatalog> {
+    placement_from_wire(name, admin.view().least_used_partition(keyspace))
 }
 
 pub(super) async fn alter(
@@ -61,20 +105,21 @@ pub(super) async fn apply(
     timeout_ms: u32,
 ) -> Result<v1::Keyspace, AdminError> {
     let keyspace = admin.change_keyspace(change, timeout(timeout_ms)).await?;
-    Ok(to_wire(&admin.view(), &keyspace))
+    let view = admin.view();
+    Ok(to_wire(view.layout.as_deref(), &view.catalog, &keyspace))
 }
 
-fn to_wire(view: &View, keyspace: &Keyspace) -> v1::Keyspace {
-    let replication =
-        view.layout.as_ref().map(|layout| layout.replication().to_string()).unwrap_or_default();
-    let max_pair_bytes = view.catalog.pair_bytes(keyspace.id);
-    let cluster = view.layout.as_ref().map_or(DEFAULT_PAIR_BYTES, |layout| layout.pair_bytes());
+fn to_wire(layout: Option<&Layout>, catalog: &Catalog, keyspace: &Keyspace) -> v1::Keyspace {
+    let replication = layout.map(|layout| layout.replication().to_string()).unwrap_or_default();
+    let max_pair_bytes = catalog.pair_bytes(keyspace.id);
+    let cluster = layout.map_or(DEFAULT_PAIR_BYTES, Layout::pair_bytes);
     let effective_max_pair_bytes = max_pair_bytes.unwrap_or(cluster);
     v1::Keyspace {
         replication,
         max_pair_bytes,
         effective_max_pair_bytes,
-        ..keyspace_to_wire(&view.catalog, keyspace)
+        placement: catalog.placement(keyspace.id).to_string(),
+        ..keyspace_to_wire(catalog, keyspace)
     }
 }
 

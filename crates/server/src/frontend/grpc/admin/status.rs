@@ -1,6 +1,6 @@
 //! The status and membership events in protobuf.
 
-use kvorum_node::control::{MemberChange, MemberEvent, MemberStatus};
+use kvorum_node::control::{ConversionStatus, MemberChange, MemberEvent, MemberStatus};
 use kvorum_node::{GcHoldup, GcStatus};
 use kvorum_ring::PartitionId;
 use kvorum_wire::internal::v1;
@@ -12,7 +12,7 @@ use crate::api::admin::{Admin, StatusReport, StatusUpdate};
 use crate::runtime::control_loop::Snapshot;
 
 pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse {
-    let StatusReport { status, snapshot, unix_ms, redis } = report;
+    let StatusReport { status, snapshot, unix_ms, redis, conversion } = report;
     let progress_of = |member: &MemberStatus| {
         let progress = snapshot.verification.members.get(&member.id)?;
         Some(v1::VerifyProgress {
@@ -74,6 +74,19 @@ pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse
         redis: redis.as_deref().map(redis_to_wire),
         last_backup: view.catalog.last_backup().map(|it| with_age(it, unix_ms)),
         verification,
+        conversion: conversion.map(conversion_to_wire),
+    }
+}
+
+pub(super) fn conversion_to_wire(status: ConversionStatus) -> v1::ConversionStatus {
+    v1::ConversionStatus {
+        keyspace: status.keyspace.to_string(),
+        placement: status.placement.to_string(),
+        phase: status.phase.name().to_owned(),
+        keys: status.keys,
+        bytes: status.bytes,
+        waiting_for: status.waiting_for,
+        awaits_layout: status.awaits_layout,
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kvorum_node::strong::Ballot;
 use kvorum_node::{ActorId, Explanation, Holding, KeptHint, NodeId, Outline, View};
-use kvorum_ring::{PartitionId, Token};
+use kvorum_ring::PartitionId;
 use kvorum_wire::internal::v1;
 
 use super::maintenance::agreements_to_wire;
@@ -16,17 +16,19 @@ pub(crate) async fn why(
     request: v1::WhyRequest,
 ) -> Result<v1::WhyResponse, AdminError> {
     let v1::WhyRequest { keyspace, key, timeout_ms } = request;
+    let placement = admin.placement(&keyspace);
     let (explanation, agreements, mode) =
         admin.explain(keyspace, key.clone(), timeout(timeout_ms)).await?;
     let view = &*admin.view();
-    let place = place(layout_of(view)?, &key);
-    let partition = layout_of(view)?.partitions().of(Token::of(&key));
-    let waits = admin.purge_waits(&key, &explanation).await?.into_iter().map(|wait| v1::GcWait {
-        reason: wait.reason.to_owned(),
-        node: wait.node.unwrap_or_default(),
-        until: wait.until_ms,
-        message: wait.message,
-    });
+    let place = place(layout_of(view)?, placement, &key);
+    let partition = placement.partition_of(layout_of(view)?.partitions(), &key);
+    let waits =
+        admin.purge_waits(partition, &explanation).await?.into_iter().map(|wait| v1::GcWait {
+            reason: wait.reason.to_owned(),
+            node: wait.node.unwrap_or_default(),
+            until: wait.until_ms,
+            message: wait.message,
+        });
     let Explanation { replicas, silent, unasked } = explanation;
     let names = Names {
         view,

@@ -75,7 +75,7 @@ async fn overview(
         tokio::try_join!(admin.status(), admin.health(), admin.cluster())?;
     let node = admin.node_name();
     let document = render(move || {
-        let StatusReport { status, snapshot, unix_ms, redis } = report;
+        let StatusReport { status, snapshot, unix_ms, redis, .. } = report;
         let members = status.members.iter().map(|listed| {
             let id = listed.id.to_string();
             let stats = stats.members.iter().find(|stats| stats.member.id == id);
@@ -216,9 +216,15 @@ fn keyspace(
     let settings = &keyspace.settings;
     let level = |level: Option<Level>| level.unwrap_or_else(|| view.default_level()).to_string();
     let cluster_limit = view.layout.as_ref().map_or(DEFAULT_PAIR_BYTES, |it| it.pair_bytes());
+    let conversion = view.catalog.conversion().filter(|running| running.keyspace == keyspace.id);
+    let conversion = conversion.map(
+        |running| json!({ "placement": running.placement.name(), "phase": running.phase.name() }),
+    );
     json!({
         "name": &*keyspace.name,
         "mode": mode(view, keyspace).to_string(),
+        "placement": view.catalog.placement(keyspace.id).name(),
+        "conversion": conversion,
         "read": level(settings.read),
         "write": level(settings.write),
         "min_read": settings.min_read.max(1),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use kvorum_node::request::Scan;
-use kvorum_ring::PartitionId;
+use kvorum_ring::{PartitionId, Placement};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -25,11 +25,13 @@ const MAX_CONCURRENT_PARTITIONS: usize = 16;
 /// Where a page starts: in a partition, after a key or at its beginning.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Cursor {
+    placement: Placement,
     partition: u16,
     after: Option<Bytes>,
 }
 
 struct Listing {
+    placement: Placement,
     keys: Vec<(Bytes, u8)>,
     /// `None` after the last partition.
     next: Option<Cursor>,
@@ -43,14 +45,20 @@ pub(super) async fn page(
 ) -> Result<Value, ApiError> {
     let reader = viewer.reader(&query.keyspace()?)?;
     let prefix = query.bytes("prefix")?.unwrap_or_default();
-    let start: Cursor = query.parse("cursor")?.unwrap_or_default();
+    let placement = viewer.admin().placement(reader.keyspace());
+    let first = Cursor { placement, ..Cursor::default() };
+    let start: Cursor = query.parse("cursor")?.unwrap_or_else(|| first.clone());
+    if start.placement != placement {
+        return Err(ApiError::invalid("the keyspace has been converted; start without a cursor"));
+    }
     let partitions = layout_of(&viewer.admin().view())?.partitions().count();
     let last_partition = u16::try_from(partitions - 1).unwrap_or(u16::MAX);
     if start.partition > last_partition {
         return Err(ApiError::invalid("the cursor is not from this cluster; omit it"));
     }
-    let (keyspace, is_first) = (reader.keyspace().to_owned(), start == Cursor::default());
-    let listing = Listing { keys: Vec::new(), next: Some(start), last_partition };
+    let keyspace = reader.keyspace().to_owned();
+    let is_first = start == first;
+    let listing = Listing { placement, keys: Vec::new(), next: Some(start), last_partition };
     let Listing { keys, next, .. } = shards.run(listing.fill(reader, prefix)).await?.0?;
     let keys = keys.iter();
     let keys =
@@ -67,7 +75,7 @@ impl Listing {
     /// Reads more and more partitions at a time. A failure after some progress only ends the page.
     async fn fill(mut self, reader: Reader, prefix: Bytes) -> Result<Self, AdminError> {
         let (start, end, mut width) = (self.next.clone(), Instant::now() + MAX_TIME, 1);
-        while let Some(Cursor { partition: first, mut after }) = self.next.clone() {
+        while let Some(Cursor { placement, partition: first, mut after }) = self.next.clone() {
             let wave = (first..=self.last_partition).take(width).map(|partition| {
                 let page = Scan {
                     partition: PartitionId(partition),
@@ -78,7 +86,7 @@ impl Listing {
                     keys_only: true,
                     level: None,
                 };
-                reader.scan(page, STORE_TIMEOUT)
+                reader.scan(placement, page, STORE_TIMEOUT)
             });
             let pages = join_all(wave.collect::<Vec<_>>()).await;
             for (page, partition) in pages.into_iter().zip(first..=u16::MAX) {
@@ -109,10 +117,11 @@ impl Listing {
         }
         self.keys.append(&mut keys);
         let is_whole = next.is_none();
+        let placement = self.placement;
         self.next = match next {
-            Some(_) => Some(Cursor { partition, after: next }),
+            Some(_) => Some(Cursor { placement, partition, after: next }),
             None if partition == self.last_partition => None,
-            None => Some(Cursor { partition: partition + 1, after: None }),
+            None => Some(Cursor { placement, partition: partition + 1, after: None }),
         };
         is_whole
     }
@@ -120,6 +129,9 @@ impl Listing {
 
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.placement != Placement::Key {
+            write!(f, "{}-", self.placement.to_number())?;
+        }
         write!(f, "{}", self.partition)?;
         self.after.as_ref().map_or(Ok(()), |key| write!(f, ".{}", encode::to_hex(key)))
     }
@@ -129,12 +141,14 @@ impl FromStr for Cursor {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
+        let (number, text) = text.split_once('-').unwrap_or(("0", text));
+        let placement = number.parse().ok().and_then(Placement::from_number).ok_or(())?;
         let (partition, after) = match text.split_once('.') {
             Some((partition, key)) => {
                 (partition, Some(encode::from_hex(key.as_bytes()).ok_or(())?))
             }
             None => (text, None),
         };
-        Ok(Self { partition: partition.parse().map_err(drop)?, after })
+        Ok(Self { placement, partition: partition.parse().map_err(drop)?, after })
     }
 }

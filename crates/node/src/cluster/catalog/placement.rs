@@ -1,0 +1,260 @@
+//! The placements of keyspaces, and the decisions of a conversion from one to another.
+//! `docs/internals/placement.md` has the rules.
+
+use kvorum_ring::Placement;
+
+use super::{Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceChange};
+use crate::{KeyspaceId, Layout, RowVersion};
+
+/// The first peer protocol with placements and range reads.
+pub const PLACEMENT_PROTOCOL: u32 = 14;
+
+const STRONG: &str = "a strong keyspace has placement `key`; use mode lww or causal";
+
+/// A change of a keyspace's placement in progress. The keyspace rejects writes meanwhile.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Conversion {
+    /// The keyspace.
+    pub keyspace: KeyspaceId,
+    /// Its new placement.
+    pub placement: Placement,
+    /// Its new storage id.
+    pub storage_id: KeyspaceId,
+    /// What the members are doing.
+    pub phase: ConversionPhase,
+    /// The number of the cluster state that began this attempt.
+    pub since: u64,
+}
+
+/// A step of a [`Conversion`]. The next one begins when all members have finished it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ConversionPhase {
+    /// They stop writing, and deliver their counted hints.
+    Draining,
+    /// They copy the records to their new partitions.
+    Copying,
+    /// They learn that reads use the new placement.
+    Switching,
+}
+
+impl ConversionPhase {
+    /// `draining`, `copying` or `switching`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Draining => "draining",
+            Self::Copying => "copying",
+            Self::Switching => "switching",
+        }
+    }
+
+    /// The inverse of [`Self::name`].
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Self> {
+        [Self::Draining, Self::Copying, Self::Switching]
+            .into_iter()
+            .find(|phase| phase.name() == name)
+    }
+}
+
+impl Conversion {
+    /// Builds a conversion from received or stored parts.
+    #[must_use]
+    pub fn new(
+        keyspace: KeyspaceId,
+        placement: Placement,
+        storage_id: KeyspaceId,
+        phase: ConversionPhase,
+        since: u64,
+    ) -> Self {
+        Self { keyspace, placement, storage_id, phase, since }
+    }
+
+    fn has_switched(&self) -> bool {
+        self.phase == ConversionPhase::Switching
+    }
+
+    /// Whether it has to start again, because a replica may be missing acknowledged copies.
+    pub(crate) fn is_outdated(&self, layout: &Layout) -> bool {
+        let has_changed = |partition| layout.row(partition).since != RowVersion(self.since);
+        !self.has_switched() && layout.partitions().iter().any(has_changed)
+    }
+}
+
+impl Catalog {
+    /// The placement of the keyspace with this id.
+    #[must_use]
+    pub fn placement(&self, keyspace: KeyspaceId) -> Placement {
+        self.index_of_id(keyspace).map_or(Placement::Key, |index| self.entries[index].placement)
+    }
+
+    /// The storage id that the causal contexts of a converted keyspace go on naming.
+    #[must_use]
+    pub fn context_id(&self, keyspace: KeyspaceId) -> Option<KeyspaceId> {
+        self.entry(keyspace)?.context_id
+    }
+
+    /// The conversion in progress. A cluster runs one at a time.
+    #[must_use]
+    pub fn conversion(&self) -> Option<&Conversion> {
+        self.conversion.as_ref()
+    }
+
+    /// Adds received or stored placements, each with its [context id](Self::context_id), to a
+    /// catalog from [`Self::with_storage_ids`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the parts are inconsistent.
+    pub fn with_placements(
+        mut self,
+        keyspaces: impl IntoIterator<Item = (KeyspaceId, Placement, Option<KeyspaceId>)>,
+        conversion: Option<Conversion>,
+    ) -> Result<Self, CatalogError> {
+        let invalid = || CatalogError::Unfit { what: "the placements are inconsistent" };
+        for (id, placement, context_id) in keyspaces {
+            let index = self.index_of_id(id).ok_or_else(invalid)?;
+            self.entries[index].placement = placement;
+            self.entries[index].context_id = context_id;
+        }
+        if let Some(conversion @ Conversion { keyspace, storage_id, .. }) = conversion {
+            self.by_id(keyspace).ok_or_else(invalid)?;
+            if !conversion.has_switched() && !self.storage.restore_staged(keyspace, storage_id) {
+                return Err(invalid());
+            }
+        }
+        Ok(Self { conversion, ..self })
+    }
+
+    /// The conversion of the keyspace with this id or storage id.
+    pub(crate) fn conversion_of(&self, id: KeyspaceId) -> Option<&Conversion> {
+        self.conversion().filter(|running| running.keyspace == self.storage.owner(id).unwrap_or(id))
+    }
+
+    /// Whether a conversion is filling this storage id.
+    pub(crate) fn is_staged(&self, id: KeyspaceId) -> bool {
+        self.conversion().is_some_and(|running| running.storage_id == id && !running.has_switched())
+    }
+
+    /// The keyspaces whose storage id has changed, and not only by truncations.
+    pub(crate) fn converted_since(&self, before: &Self) -> Vec<KeyspaceId> {
+        let ids = before.keyspaces.iter().map(|keyspace| keyspace.id);
+        ids.filter(|id| self.storage_id(*id).is_some_and(|now| Some(now) != before.storage_id(*id)))
+            .filter(|id| {
+                self.placement(*id) != before.placement(*id) || self.context_id(*id).is_some()
+            })
+            .collect()
+    }
+
+    pub(super) fn place(
+        &self,
+        create: &KeyspaceChange,
+        placement: Placement,
+    ) -> Result<(Self, Keyspace), CatalogError> {
+        let name = match create {
+            _ if placement == Placement::Key => return self.apply(create),
+            KeyspaceChange::Define { change: CatalogChange::Create { name, .. }, .. } => name,
+            KeyspaceChange::CreateStrong { name, .. } => return Err(refusal(name, STRONG)),
+            _ => return Err(CatalogError::Unfit { what: "only a new keyspace can be placed" }),
+        };
+        let Ok(index) = self.index_of(name) else {
+            let (next, keyspace) = self.apply(create)?;
+            return Ok((next.placed(self.keyspaces.len(), placement), keyspace));
+        };
+        if self.entries[index].placement.name() != placement.name() {
+            return Err(CatalogError::Exists { name: name.to_string() });
+        }
+        let (_, same) = self.clone().placed(index, Placement::Key).apply(create)?;
+        Ok((self.clone(), same))
+    }
+
+    fn placed(mut self, index: usize, placement: Placement) -> Self {
+        self.entries[index].placement = placement;
+        self
+    }
+
+    pub(super) fn convert(
+        &self,
+        name: &str,
+        placement: Placement,
+    ) -> Result<(Self, Keyspace), CatalogError> {
+        let keyspace = self.keyspaces[self.index_of(name)?].clone();
+        let goal = self.conversion_of(keyspace.id).map(|running| running.placement);
+        if goal.unwrap_or(self.placement(keyspace.id)).name() == placement.name() {
+            return Ok((self.clone(), keyspace));
+        }
+        if self.is_strong(keyspace.id) {
+            return Err(refusal(name, STRONG));
+        }
+        if let Some(other) = self.conversion().and_then(|running| self.by_id(running.keyspace)) {
+            let why = format!(
+                "`{0}` is being converted; wait for that, or run `kvctl keyspace convert {0} \
+                 --abort`",
+                other.name
+            );
+            return Err(refusal(name, &why));
+        }
+        Ok((self.with_attempt(keyspace.id, placement), keyspace))
+    }
+
+    /// The next version, in which a conversion starts with an empty storage id.
+    pub(crate) fn with_attempt(&self, keyspace: KeyspaceId, placement: Placement) -> Self {
+        let mut next = self.at(self.version + 1);
+        next.end_copy(keyspace);
+        let storage_id = next.storage.stage(keyspace);
+        let phase = ConversionPhase::Draining;
+        next.conversion =
+            Some(Conversion::new(keyspace, placement, storage_id, phase, next.version));
+        next
+    }
+
+    /// The next version, after all members have finished the conversion's phase.
+    pub(crate) fn with_next_phase(&self) -> Option<Self> {
+        let running = self.conversion?;
+        let mut next = self.at(self.version + 1);
+        let phase = match running.phase {
+            ConversionPhase::Draining => Some(ConversionPhase::Copying),
+            ConversionPhase::Copying => {
+                let entry = &mut next.entries[self.index_of_id(running.keyspace)?];
+                entry.placement = running.placement;
+                entry.context_id = entry.context_id.or(self.storage_id(running.keyspace));
+                next.storage.switch(running.keyspace, running.storage_id);
+                Some(ConversionPhase::Switching)
+            }
+            ConversionPhase::Switching => None,
+        };
+        next.conversion = phase.map(|phase| Conversion { phase, ..running });
+        Some(next)
+    }
+
+    pub(super) fn abort_conversion(&self, name: &str) -> Result<(Self, Keyspace), CatalogError> {
+        let keyspace = self.keyspaces[self.index_of(name)?].clone();
+        let Some(running) = self.conversion_of(keyspace.id) else {
+            return Ok((self.clone(), keyspace));
+        };
+        if running.has_switched() {
+            let why = "it has switched already, and takes writes once all members know that; start \
+                       or remove those that `kvctl status` names";
+            return Err(refusal(name, why));
+        }
+        let mut next = self.at(self.version + 1);
+        next.end_copy(keyspace.id);
+        Ok((next, keyspace))
+    }
+
+    /// Ends a keyspace's conversion and retires its copies, unless it has switched.
+    pub(super) fn end_copy(&mut self, keyspace: KeyspaceId) {
+        let ended = self
+            .conversion
+            .take_if(|running| running.keyspace == keyspace && !running.has_switched());
+        if let Some(ended) = ended {
+            self.storage.release(ended.storage_id);
+        }
+    }
+}
+
+fn refusal(name: &str, why: &str) -> CatalogError {
+    CatalogError::Placement { name: super::truncate_name(name), why: why.to_owned() }
+}

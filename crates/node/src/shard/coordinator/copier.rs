@@ -1,0 +1,311 @@
+//! Copies a keyspace that is being converted: from all replicas of the partitions in which this
+//! node comes first, to all replicas of each key's new partition.
+//!
+//! Its position is a record in keyspace 0 of the source partition. Losing it costs only time.
+//!
+//! ```text
+//! key      7
+//! value    the conversion's `since` (8) | 1 if finished | keys (8) | bytes (8) | last key
+//! ```
+
+use core::time::Duration;
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, Bytes};
+use kvorum_quorum::Level;
+use kvorum_ring::{PartitionId, Placement};
+use kvorum_vclock::{Dot, Timestamp};
+
+use super::preference::Preference;
+use super::scan::Scan;
+use super::{ChildResult, Coordinator, Env};
+use crate::shard::context::{Context, NoResponse, Origin};
+use crate::shard::io::Progress;
+use crate::shard::operation::InFlight;
+use crate::shard::store::log::AfterDurable;
+use crate::shard::store::write::Before;
+use crate::{
+    ActorId, Body, ClientOperation, Conversion, HINTS_KEYSPACE, NodeId, Op, Page, PlacementMutant,
+    RangeRead, Record, RowVersion, Rows, ShardEffect, StoreError, StoredKey,
+};
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// The records in flight in the whole cluster, because they may all go to one shard.
+const WINDOW: usize = 768;
+/// The position is saved after this many bytes.
+const SAVE_BYTES: u64 = 1 << 20;
+
+#[derive(Debug)]
+pub(crate) struct Copier {
+    op: Op,
+    conversion: Conversion,
+    /// The last one is being copied.
+    partitions: Vec<PartitionId>,
+    /// Its position once the current page is copied.
+    position: Position,
+    /// What is left to send of that page.
+    rows: Rows,
+    in_flight: usize,
+    unsaved_bytes: u64,
+    retry_at: Option<Duration>,
+}
+
+#[derive(Debug, Default)]
+struct Position {
+    progress: Progress,
+    after: Bytes,
+}
+
+impl Position {
+    fn key(partition: PartitionId) -> StoredKey {
+        StoredKey::new(HINTS_KEYSPACE, partition, &[7])
+    }
+
+    fn parse(record: &Record, conversion: &Conversion) -> Option<Self> {
+        let mut input = record.versions().next()?.value?;
+        input.try_get_u64().ok().filter(|since| *since == conversion.since)?;
+        let progress = Progress {
+            is_done: input.try_get_u8().ok()? == 1,
+            keys: input.try_get_u64().ok()?,
+            bytes: input.try_get_u64().ok()?,
+        };
+        Some(Self { progress, after: input })
+    }
+
+    fn save(&self, env: &mut Env<'_>, partition: PartitionId, conversion: &Conversion) {
+        let mut out = Vec::new();
+        out.put_u64(conversion.since);
+        out.put_u8(self.progress.is_done.into());
+        out.put_u64(self.progress.keys);
+        out.put_u64(self.progress.bytes);
+        out.put_slice(&self.after);
+        let time = Timestamp::from_bits(env.store.log().appended().0);
+        let record = Record::lww(Dot { time, actor: ActorId(0) }, Some(&out), None);
+        let key = Self::key(partition);
+        env.store.append(env.cx, &key, Before::default(), &record, AfterDurable::Nothing);
+    }
+}
+
+fn is_current(cx: &Context, conversion: &Conversion) -> bool {
+    cx.view().catalog.conversion() == Some(conversion)
+}
+
+fn is_outdated(cx: &Context, conversion: &Conversion) -> bool {
+    cx.view().layout.as_ref().is_none_or(|layout| conversion.is_outdated(layout))
+}
+
+impl Copier {
+    pub(crate) fn new(cx: &Context, conversion: Conversion) -> Self {
+        let is_first = |partition: &PartitionId| cx.place_of(*partition, cx.me().node) == Some(0);
+        Self {
+            op: Op::UNNAMED,
+            conversion,
+            partitions: cx.held().filter(is_first).collect(),
+            position: Position::default(),
+            rows: Rows::new(),
+            in_flight: 0,
+            unsaved_bytes: 0,
+            retry_at: None,
+        }
+    }
+
+    fn load_position(&self, env: &mut Env<'_>) {
+        let Some(partition) = self.partitions.last() else {
+            env.state.converted.is_done = true;
+            return env.cx.end();
+        };
+        let key = Position::key(*partition);
+        env.cx.emit(ShardEffect::Load { op: self.op, key, until: Duration::MAX });
+    }
+
+    /// Goes on after all records up to the position have been copied.
+    fn read(&mut self, env: &mut Env<'_>) {
+        let Some(partition) = self.partitions.last().copied() else { return };
+        if !is_current(env.cx, &self.conversion)
+            || is_outdated(env.cx, &self.conversion)
+            || env.store.log().failure().is_some()
+        {
+            return env.cx.end();
+        }
+        let is_done = self.position.progress.is_done;
+        if self.unsaved_bytes >= SAVE_BYTES || is_done && self.unsaved_bytes > 0 {
+            self.unsaved_bytes = 0;
+            self.position.save(env, partition, &self.conversion);
+        }
+        if is_done {
+            self.partitions.pop();
+            return self.load_position(env);
+        }
+        let reads_one = env.cx.omits_placement(PlacementMutant::ReadOneReplica);
+        let read = ClientOperation::Range(Box::new(RangeRead {
+            after: Some(self.position.after.clone()),
+            level: Some(if reads_one { Level::One } else { Level::All }),
+            ..RangeRead::default()
+        }));
+        let slowness = |node| env.cx.peers().slowness(node);
+        let preference = Preference::new(Arc::clone(env.cx.view()), partition, 0, slowness);
+        let deadline = env.cx.now().elapsed.saturating_add(TIMEOUT);
+        match Scan::new(
+            env,
+            Origin::Parent(self.op),
+            preference,
+            self.conversion.keyspace,
+            read,
+            deadline,
+        ) {
+            Ok(scan) => env.spawn(scan),
+            Err(_) => self.retry(env.cx),
+        }
+    }
+
+    fn retry(&mut self, cx: &mut Context) {
+        cx.wake_at(*self.retry_at.insert(cx.now().elapsed.saturating_add(RETRY_DELAY)), self.op);
+    }
+
+    fn take(&mut self, env: &mut Env<'_>, Page { mut rows, more }: Page) {
+        self.position.progress.is_done = !more;
+        self.position.after = rows.last().map(|(key, _)| key.key()).unwrap_or_default();
+        // The last one may only mark the end of the page.
+        rows.retain(|(_, record)| record.time() > Timestamp::MIN || record.is_causal());
+        let sizes = rows.iter().map(|(key, record)| key.as_bytes().len() + record.as_bytes().len());
+        let bytes = sizes.sum::<usize>() as u64;
+        self.unsaved_bytes += bytes;
+        for progress in [&mut self.position.progress, &mut env.state.converted] {
+            progress.keys += rows.len() as u64;
+            progress.bytes += bytes;
+        }
+        self.rows = rows;
+    }
+
+    fn send(&mut self, env: &mut Env<'_>) {
+        let view = Arc::clone(env.cx.view());
+        let Some(layout) = &view.layout else { return };
+        let Self { op: parent, conversion, .. } = *self;
+        let copiers = match view.catalog.placement(conversion.keyspace) {
+            Placement::Single(_) => 1,
+            _ => layout.members().len() * env.cx.options().config.shards,
+        };
+        let copies =
+            if env.cx.omits_placement(PlacementMutant::CopyToOneReplica) { 1 } else { usize::MAX };
+        while self.in_flight <= WINDOW / copiers
+            && let Some((key, record)) = self.rows.pop()
+        {
+            let name = key.key();
+            let partition = conversion.placement.partition_of(layout.partitions(), &name);
+            self.in_flight += 1;
+            env.spawn(RecordCopy {
+                op: Op::UNNAMED,
+                parent,
+                conversion,
+                key: StoredKey::new(conversion.storage_id, partition, &name),
+                record,
+                waiting: view.replicas(partition).map(|replica| replica.id).take(copies).collect(),
+                resend_at: Duration::ZERO,
+            });
+        }
+        if self.in_flight == 0 {
+            self.read(env);
+        }
+    }
+}
+
+impl InFlight<Coordinator> for Copier {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
+        self.op = op;
+        self.load_position(env);
+    }
+
+    fn is_background(&self) -> bool {
+        true
+    }
+
+    fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
+        let saved = found.ok().flatten().filter(|_| is_current(env.cx, &self.conversion));
+        self.position =
+            saved.and_then(|record| Position::parse(&record, &self.conversion)).unwrap_or_default();
+        env.state.converted.keys += self.position.progress.keys;
+        env.state.converted.bytes += self.position.progress.bytes;
+        self.read(env);
+    }
+
+    fn on_child_result(&mut self, env: &mut Env<'_>, result: ChildResult) {
+        match result {
+            _ if !is_current(env.cx, &self.conversion) => return env.cx.end(),
+            ChildResult::Page(Some(page)) => self.take(env, page),
+            ChildResult::Copied => self.in_flight -= 1,
+            _ => return self.retry(env.cx),
+        }
+        self.send(env);
+    }
+
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
+        if self.retry_at.take_if(|at| *at <= env.cx.now().elapsed).is_some() {
+            self.read(env);
+        } else if let Some(at) = self.retry_at {
+            env.cx.wake_at(at, self.op);
+        }
+    }
+}
+
+/// Writes one record until all replicas have it. Repair would not spread it below their floor.
+#[derive(Debug)]
+struct RecordCopy {
+    op: Op,
+    parent: Op,
+    conversion: Conversion,
+    key: StoredKey,
+    record: Record,
+    waiting: Vec<NodeId>,
+    resend_at: Duration,
+}
+
+impl RecordCopy {
+    fn end(&self, env: &mut Env<'_>) {
+        env.notify(self.parent, ChildResult::Copied);
+        env.cx.end();
+    }
+}
+
+impl InFlight<Coordinator> for RecordCopy {
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
+        self.op = op;
+        self.on_timeout(env);
+    }
+
+    fn is_background(&self) -> bool {
+        true
+    }
+
+    fn waits_for(&self, node: NodeId) -> bool {
+        self.waiting.contains(&node)
+    }
+
+    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, response: Body) {
+        self.waiting.retain(|node| *node != from || !matches!(response, Body::WriteReply { .. }));
+        if self.waiting.is_empty() {
+            self.end(env);
+        }
+    }
+
+    fn on_no_response(&mut self, _: &mut Env<'_>, _: NodeId, _: NoResponse) {
+        self.resend_at = Duration::ZERO;
+    }
+
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
+        let now = env.cx.now().elapsed;
+        let partition = self.key.partition();
+        let row = RowVersion(self.conversion.since);
+        if !is_current(env.cx, &self.conversion) || env.cx.view().row_version(partition) != row {
+            return self.end(env);
+        }
+        if self.resend_at <= now && self.waiting.iter().all(|node| env.cx.view().is_up(*node)) {
+            self.resend_at = now.saturating_add(TIMEOUT);
+            for node in &self.waiting {
+                let write = Body::repeated_write(self.op, self.key.clone(), self.record.clone());
+                env.cx.ask_batched((*node, row), partition, Duration::MAX, write);
+            }
+        }
+        env.cx.wake_at(now.saturating_add(RETRY_DELAY), self.op);
+    }
+}

@@ -1,0 +1,104 @@
+//! Ranges show the acknowledged writes, conversions keep them, and each rule is needed.
+
+use kvorum_node::{Mode, PlacementMutant};
+use kvorum_sim::{Coverage, PlacementScenario, SimConfig, Simulation};
+
+use crate::common::clean_outcome;
+
+/// The most seeds that a search tries.
+const SEEDS: u64 = 40;
+
+fn simulation(seed: u64, mode: Mode, scenario: PlacementScenario) -> Simulation {
+    let config = SimConfig::from_seed(seed).with_mode(mode);
+    Simulation::standard(config).with_placement_scenario(scenario)
+}
+
+/// Asserts that runs are clean, until this many in each mode have reached a situation.
+fn assert_reaches(scenario: PlacementScenario, runs: usize, count: fn(Coverage) -> u64) {
+    for (mode, first) in [(Mode::Lww, 0), (Mode::Causal, SEEDS)] {
+        let seeds = first..first + SEEDS;
+        let outcomes = seeds.map(|seed| clean_outcome(simulation(seed, mode, scenario)));
+        let reached = outcomes.filter(|outcome| count(outcome.coverage) > 0).take(runs).count();
+        assert_eq!(reached, runs, "too few {mode} runs reach the situation");
+    }
+}
+
+/// Asserts that a checker detects a mutant, in a run that is clean without it.
+fn assert_detected(mutant: PlacementMutant, scenario: PlacementScenario, by: &str) {
+    let mut seen = Vec::new();
+    for seed in 0..SEEDS {
+        let intact = simulation(seed, Mode::Lww, scenario);
+        let mut sabotaged = intact.clone();
+        sabotaged.placement_sabotage = Some(mutant);
+        seen.extend(sabotaged.run(None).violation_kinds());
+        if seen.contains(&by) {
+            clean_outcome(intact);
+            return;
+        }
+    }
+    seen.dedup();
+    panic!("`{by}` does not detect {mutant:?} in {scenario:?}; other violations: {seen:?}");
+}
+
+#[test]
+fn ranges_show_acknowledged_writes_while_replicas_lag_and_move() {
+    assert_reaches(PlacementScenario::Ranges, 4, |coverage| coverage.reverse_pages_resumed);
+}
+
+#[test]
+fn conversions_keep_old_and_new_data_under_faults() {
+    assert_reaches(PlacementScenario::Conversions, 2, |coverage| coverage.copies_below_floor);
+}
+
+#[test]
+fn a_conversion_must_reject_writes() {
+    assert_detected(PlacementMutant::WritesWhileFrozen, PlacementScenario::LateSwitch, "placement");
+}
+
+#[test]
+fn the_copy_must_wait_for_counted_hints() {
+    assert_detected(
+        PlacementMutant::HintsNotDrained,
+        PlacementScenario::MissedWrites,
+        "durability",
+    );
+}
+
+#[test]
+fn the_copy_must_read_all_replicas() {
+    assert_detected(PlacementMutant::ReadOneReplica, PlacementScenario::MissedWrites, "placement");
+}
+
+#[test]
+fn the_copy_must_reach_all_replicas() {
+    assert_detected(
+        PlacementMutant::CopyToOneReplica,
+        PlacementScenario::MissedWrites,
+        "placement",
+    );
+}
+
+#[test]
+fn a_copy_below_the_floor_must_be_refused_after_the_switch() {
+    assert_detected(PlacementMutant::LateCopies, PlacementScenario::LateCopies, "resurrection");
+}
+
+#[test]
+fn writes_must_wait_until_all_members_have_switched() {
+    assert_detected(PlacementMutant::ThawEarly, PlacementScenario::LateSwitch, "quorum");
+}
+
+#[test]
+fn a_read_in_flight_must_be_routed_afresh() {
+    assert_detected(PlacementMutant::KeepPartition, PlacementScenario::LateSwitch, "quorum");
+}
+
+#[test]
+fn a_cursor_must_match_the_placement() {
+    assert_detected(PlacementMutant::OldCursor, PlacementScenario::Ranges, "quorum");
+}
+
+#[test]
+fn a_merged_page_must_end_with_the_shortest() {
+    assert_detected(PlacementMutant::RangeIgnoresReach, PlacementScenario::Ranges, "quorum");
+}

@@ -1,0 +1,135 @@
+//! `kvctl keyspace convert`, also while processes die.
+
+use kvorum_client::{GetOptions, Level};
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::{
+    MIXED, assert_intact, assert_refused, create, entries, import, json, placement_of, run,
+};
+use crate::harness::{Cluster, Process, binary, block_on, client, wait_for};
+
+const CONVERT: &str = "keyspace convert orders --placement tag --yes";
+
+#[test]
+fn conversions_keep_versions_expiry_siblings_and_contexts() {
+    let cluster = MIXED.get();
+    run(&cluster, "keyspace create carts --mode causal -w all");
+    import(&cluster, "carts", &entries());
+    let carts = |command: &str| run(&cluster, &format!("-k carts {command}"));
+    carts("put {u1}/1 sibling --ttl 1h");
+    carts("del {u2}/2");
+    let versions = |node: &str| {
+        block_on(async {
+            let client = client(&cluster, &[node]).in_keyspace("carts");
+            let keys = (0..10).map(|n| format!("{{u{n}}}/{n}"));
+            let options = GetOptions::new().level(Level::One);
+            let results = client.get_many_with(keys, &options).await;
+            results.into_iter().map(|got| got.unwrap().versions).collect::<Vec<_>>()
+        })
+    };
+    let before = versions("n1");
+    assert_eq!([before[1].len(), before[2].len()], [2, 0]);
+    let steps = [("tag", "{u0}/1"), ("single", "{u0}/2"), ("key", "{u0}/3")];
+    let contexts = steps.map(|(_, key)| carts(&format!("get {key} --show-context")));
+    for ((placement, key), context) in steps.into_iter().zip(contexts) {
+        run(&cluster, &format!("keyspace convert carts --placement {placement} --yes"));
+        assert_eq!(placement_of(&cluster, "carts"), placement);
+        carts(&format!("put {key} merged --context={}", context.trim()));
+        assert_eq!(carts(&format!("get {key}")), "merged\n");
+        assert_eq!(carts("count"), "99\n");
+        for node in ["n1", "n2", "n3"] {
+            assert_eq!(versions(node), before, "{placement} on {node}");
+        }
+    }
+}
+
+/// One node is paused at all times, so each phase lasts until the test ends it.
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_conversion_survives_the_death_of_kvctl_and_of_a_node_in_each_phase() {
+    let mut cluster = held_in_draining();
+    crash_n2(&mut cluster, "draining");
+
+    advance_to_copying(&mut cluster);
+    crash_n2(&mut cluster, "copying");
+
+    wait_for_phase(&cluster, "copying", |awaited| awaited.iter().all(|name| name != "n4"));
+    cluster.node_mut("n4").process().signal(Signal::STOP);
+    cluster.node_mut("n3").process().signal(Signal::CONT);
+    wait_for_phase(&cluster, "switching", |awaited| awaited == ["n4"]);
+    crash_n2(&mut cluster, "switching");
+    assert_refused(&cluster, "keyspace convert orders --abort", "switched already");
+
+    let mut repeated = start_kvctl(&cluster);
+    cluster.node_mut("n4").kill();
+    cluster.node_mut("n4").restart();
+    assert!(repeated.wait().success());
+    assert_thawed(&cluster, "tag");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn an_abort_keeps_the_old_placement_and_needs_only_the_voters() {
+    let mut cluster = held_in_draining();
+    advance_to_copying(&mut cluster);
+    cluster.node_mut("n3").kill();
+    assert_refused(&cluster, "keyspace convert default --placement tag --yes", "orders --abort");
+    run(&cluster, "keyspace convert orders --abort");
+    assert_thawed(&cluster, "key");
+    let down = ("n3".to_owned(), "down".to_owned());
+    wait_for("n3 is down", || cluster.states("n1")?.contains(&down).then_some(()));
+    assert_refused(&cluster, CONVERT, "n3 is down");
+}
+
+/// Starts a conversion that waits for the paused n4, and kills its `kvctl`. That node is too light
+/// to get a replica, so the others can copy without it.
+fn held_in_draining() -> Cluster {
+    let heavy: &[&str] = &["--weight", "1000", "--shards", "2"];
+    let flags = [heavy, heavy, heavy, &["--weight", "1"]];
+    let mut cluster = Cluster::of(&flags, &["--partitions", "8"], None);
+    create(&cluster, "orders", "key");
+    cluster.node_mut("n4").process().signal(Signal::STOP);
+    let mut kvctl = start_kvctl(&cluster);
+    wait_for_phase(&cluster, "draining", |awaited| awaited == ["n4"]);
+    kvctl.kill();
+    cluster
+}
+
+/// Leaves n3 paused.
+fn advance_to_copying(cluster: &mut Cluster) {
+    cluster.node_mut("n3").process().signal(Signal::STOP);
+    cluster.node_mut("n4").process().signal(Signal::CONT);
+    wait_for_phase(cluster, "copying", |_| true);
+}
+
+fn start_kvctl(cluster: &Cluster) -> Process {
+    let mut kvctl = binary("kvctl");
+    kvctl.args(["-e", &cluster.node("n1").client]).args(CONVERT.split(' '));
+    Process::start("kvctl", kvctl)
+}
+
+/// `condition` gets the names of the members that have not finished the phase.
+fn wait_for_phase(cluster: &Cluster, phase: &str, condition: impl Fn(&[Value]) -> bool) {
+    wait_for(&format!("the conversion is held in {phase}"), || {
+        let status = json(cluster, "status")["conversion"].take();
+        (status["phase"] == phase && condition(status["waiting_for"].as_array()?)).then_some(())
+    });
+}
+
+/// Checks that the keyspace is read-only, then kills n2 and starts it again.
+fn crash_n2(cluster: &mut Cluster, phase: &str) {
+    assert_refused(cluster, "-k orders put {u1}/1 lost --timeout 1s", "rejects writes");
+    assert_intact(cluster, "orders");
+    run(cluster, "put other keyspace --strict --retry --timeout 60s");
+    cluster.node_mut("n2").kill();
+    cluster.node_mut("n2").restart();
+    assert_eq!(json(cluster, "status")["conversion"]["phase"], phase);
+}
+
+fn assert_thawed(cluster: &Cluster, placement: &str) {
+    assert_eq!(placement_of(cluster, "orders"), placement);
+    assert_intact(cluster, "orders");
+    run(cluster, "-k orders put {u1}/1 new");
+    assert_eq!(run(cluster, "-k orders get {u1}/1"), "new\n");
+}
