@@ -129,6 +129,7 @@ fn serve(engine: &dyn Engine, clock: Clock, queue: &Queue, progress: &DiskProgre
             }
         };
         let Job { op, work, until, to } = job;
+        to.transit.wait();
         let input = match work {
             Work::Get(_) | Work::SnapshotGet(_) if until <= clock.now().elapsed => {
                 ShardInput::Loaded { op, result: Err(StoreError::TooLate) }
@@ -158,8 +159,8 @@ fn serve(engine: &dyn Engine, clock: Clock, queue: &Queue, progress: &DiskProgre
             ShardInput::Loaded { .. } => progress.reads.finish(clock.elapsed()),
             _ => progress.reads.advance(clock.elapsed()),
         }
-        let bytes = weight(&input);
-        to.post_heavy(Mail::Input(input), bytes);
+        let charge = to.transit.charge(weight(&input));
+        to.post([Mail::Input(input), charge]);
     }
 }
 
@@ -182,7 +183,9 @@ mod tests {
                 let to = Arc::new(Mailbox::default());
                 pool.submit(Job { op: Op::from_bits(7), work, until, to: Arc::clone(&to) });
                 let mail = runtime.block_on(to.take());
-                let [Mail::Input(input)] = &mail[..] else { panic!("expected exactly one result") };
+                let [Mail::Input(input), Mail::Charge(_)] = &mail[..] else {
+                    panic!("expected exactly one result")
+                };
                 match input {
                     ShardInput::Loaded { result, .. } => {
                         assert_eq!(result.is_ok(), is_read, "{result:?}");

@@ -1,8 +1,8 @@
 //! A shard thread's inbox, used by the log thread, the disk pool, the control thread and other
 //! shard threads. Mail is posted and read in batches. Only the shard thread runs shard code.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use kvorum_node::{ClientRef, ClientRequest, ClientResponse, LogSeq, ShardInput, TraceStep};
@@ -11,9 +11,9 @@ use tokio::sync::{Notify, oneshot};
 use crate::report::{HotKeysReport, PartitionSummary};
 use crate::runtime::load::Probe;
 
-/// Disk threads block once this many bytes of read results are waiting in the mailbox.
-const HEAVY_BYTES: usize = 8 << 20;
-/// The maximum time that they block, since a stopped shard no longer takes mail.
+/// A shard's reads wait while this many bytes of their results are between threads.
+const TRANSIT_BYTES: usize = 4 << 20;
+/// The maximum time that they wait, since a stopped shard no longer takes mail.
 const BACKPRESSURE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A message to a shard thread.
@@ -35,6 +35,8 @@ pub(crate) enum Mail {
     HotKeys(oneshot::Sender<HotKeysReport>),
     /// Asks for the sampled requests by partition, and the time that they cover.
     BusyPartitions(oneshot::Sender<(PartitionSummary, Duration)>),
+    /// Follows the mail that it counts.
+    Charge(Charge),
     /// Finish in-flight requests and accept no new ones.
     Drain,
 }
@@ -48,48 +50,66 @@ pub(crate) struct Traced {
 
 #[derive(Debug, Default)]
 pub(crate) struct Mailbox {
-    state: Mutex<State>,
+    mail: Mutex<Vec<Mail>>,
     /// Whether the mail includes a view. Written under the lock.
     has_view: AtomicBool,
     arrived: Notify,
-    taken: Condvar,
+    pub(crate) transit: Arc<Transit>,
 }
 
+/// What a shard has read and a mailbox holds: results from the disk, and large replies for the
+/// clients of other threads. Their sizes are unknown when the requests are admitted.
 #[derive(Debug, Default)]
-struct State {
-    mail: Vec<Mail>,
-    /// The total size of the mail queued by [`Mailbox::post_heavy`].
-    heavy_bytes: usize,
+pub(crate) struct Transit {
+    bytes: AtomicUsize,
+    waiting: Mutex<()>,
+    released: Condvar,
+}
+
+/// Bytes that are in transit until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Charge(Arc<Transit>, usize);
+
+impl Transit {
+    pub(crate) fn is_full(&self) -> bool {
+        self.bytes.load(Ordering::Relaxed) >= TRANSIT_BYTES
+    }
+
+    /// Blocks while it is full.
+    pub(crate) fn wait(&self) {
+        let waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        drop(self.released.wait_timeout_while(waiting, BACKPRESSURE_TIMEOUT, |()| self.is_full()));
+    }
+
+    pub(crate) fn charge(self: &Arc<Self>, bytes: usize) -> Mail {
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        Mail::Charge(Charge(Arc::clone(self), bytes))
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        if self.0.bytes.fetch_sub(self.1, Ordering::Relaxed) >= TRANSIT_BYTES {
+            let _waiting = self.0.waiting.lock();
+            self.0.released.notify_all();
+        }
+    }
 }
 
 impl Mailbox {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn queue(&self) -> MutexGuard<'_, Vec<Mail>> {
+        self.mail.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn post(&self, mail: impl IntoIterator<Item = Mail>) {
-        self.post_into(self.state(), mail);
-    }
-
-    /// Posts a large message from a thread that may block. Applies backpressure if the shard falls
-    /// behind.
-    pub(crate) fn post_heavy(&self, mail: Mail, bytes: usize) {
-        let is_full = |state: &mut State| state.heavy_bytes > HEAVY_BYTES;
-        let waited = self.taken.wait_timeout_while(self.state(), BACKPRESSURE_TIMEOUT, is_full);
-        let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        state.heavy_bytes += bytes;
-        self.post_into(state, [mail]);
-    }
-
-    fn post_into(&self, mut state: MutexGuard<'_, State>, mail: impl IntoIterator<Item = Mail>) {
-        let before = state.mail.len();
-        state.mail.extend(mail);
-        if state.mail[before..].iter().any(|mail| matches!(mail, Mail::Input(ShardInput::View(_))))
-        {
+        let mut queue = self.queue();
+        let before = queue.len();
+        queue.extend(mail);
+        if queue[before..].iter().any(|mail| matches!(mail, Mail::Input(ShardInput::View(_)))) {
             self.has_view.store(true, Ordering::Release);
         }
-        if before == 0 && !state.mail.is_empty() {
-            drop(state);
+        if before == 0 && !queue.is_empty() {
+            drop(queue);
             self.arrived.notify_one();
         }
     }
@@ -111,35 +131,15 @@ impl Mailbox {
     }
 
     fn try_take(&self) -> Vec<Mail> {
-        let mut state = self.state();
+        let mut queue = self.queue();
         self.has_view.store(false, Ordering::Relaxed);
-        if std::mem::take(&mut state.heavy_bytes) > HEAVY_BYTES {
-            self.taken.notify_all();
-        }
-        std::mem::take(&mut state.mail)
+        std::mem::take(&mut queue)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
-
-    #[tokio::test]
-    async fn only_heavy_mail_blocks_on_a_full_mailbox() {
-        let mailbox = Arc::new(Mailbox::default());
-        mailbox.post_heavy(Mail::Drain, HEAVY_BYTES + 1);
-        let other = Arc::clone(&mailbox);
-        let start = Instant::now();
-        let poster = std::thread::spawn(move || other.post_heavy(Mail::Drain, 1));
-        mailbox.post([Mail::Drain]);
-        match mailbox.take().await.len() {
-            2 => assert_eq!(mailbox.take().await.len(), 1),
-            taken => assert!(taken == 3 && start.elapsed() >= BACKPRESSURE_TIMEOUT, "{taken}"),
-        }
-        poster.join().unwrap();
-    }
 
     #[test]
     fn a_view_is_taken_early_with_the_mail_around_it() {
@@ -154,12 +154,15 @@ mod tests {
     }
 
     #[test]
-    fn heavy_mail_does_not_block_forever() {
-        let mailbox = Mailbox::default();
-        mailbox.post_heavy(Mail::Drain, HEAVY_BYTES + 1);
+    fn reads_wait_until_another_thread_has_handled_their_replies_but_not_forever() {
+        let [own, other] = <[Mailbox; 2]>::default();
+        other.post([own.transit.charge(TRANSIT_BYTES)]);
+        let mail = other.try_take();
         let start = Instant::now();
-        mailbox.post_heavy(Mail::Drain, 1);
+        own.transit.wait();
         assert!(start.elapsed() >= BACKPRESSURE_TIMEOUT);
-        assert_eq!(mailbox.state().mail.len(), 2);
+        assert!(own.transit.is_full() && !other.transit.is_full());
+        drop(mail);
+        assert!(!own.transit.is_full());
     }
 }

@@ -196,6 +196,10 @@ impl ShardLoop {
         self.shard.view()
     }
 
+    fn mailbox(&self) -> &Arc<Mailbox> {
+        &self.shared.mailboxes[usize::from(self.index.0)]
+    }
+
     fn owner(&self, partition: Option<PartitionId>) -> ShardIndex {
         let shards = self.shared.mailboxes.len();
         partition
@@ -213,7 +217,7 @@ impl ShardLoop {
     /// Call before starting requests that do not come through the mailbox. Once a view is posted,
     /// this node may confirm its truncations, so no later request may use an older one.
     pub(crate) fn adopt_posted_view(&mut self) {
-        if let Some(mail) = self.shared.mailboxes[usize::from(self.index.0)].take_if_view() {
+        if let Some(mail) = self.mailbox().take_if_view() {
             self.read(mail);
         }
     }
@@ -243,6 +247,7 @@ impl ShardLoop {
                     drop(reply.send(self.sessions.keys.partitions.recent(now.elapsed)));
                 }
                 Mail::HotKeys(reply) => drop(reply.send(self.sessions.keys.report(now.elapsed))),
+                Mail::Charge(charge) => drop(charge),
                 Mail::Drain => {
                     self.draining = true;
                     self.sessions.wake();
@@ -297,7 +302,13 @@ impl ShardLoop {
                 ShardEffect::Append { seq, key, record, .. } => self.append(seq, key, Some(record)),
                 ShardEffect::Erase { seq, key, .. } => self.append(seq, key, None),
                 ShardEffect::Load { op, key, until, .. } => {
-                    match self.shared.engine.try_get(&key) {
+                    // Only a disk thread may wait for room.
+                    let has_room = !self.mailbox().transit.is_full();
+                    match if has_room {
+                        self.shared.engine.try_get(&key)
+                    } else {
+                        TryGet::WouldBlock
+                    } {
                         TryGet::Hit(record) => {
                             self.inputs
                                 .push_back(ShardInput::Loaded { op, result: Ok(Some(record)) });
@@ -356,7 +367,7 @@ impl ShardLoop {
     }
 
     fn use_disk(&self, op: kvorum_node::Op, work: Work, until: Duration) {
-        let to = Arc::clone(&self.shared.mailboxes[usize::from(self.index.0)]);
+        let to = Arc::clone(self.mailbox());
         self.shared.disks.submit(Job { op, work, until, to });
     }
 

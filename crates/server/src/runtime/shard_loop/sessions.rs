@@ -494,7 +494,13 @@ impl ShardLoop {
     pub(super) fn reply(&mut self, to: ClientRef, response: ClientResponse) {
         let thread = ShardIndex((to.session >> 48) as u16);
         if thread != self.index {
-            return self.mail.entry(thread).or_default().push(Mail::Reply(to, response));
+            // A small reply is covered by its request's reservation.
+            let bytes =
+                Some(weight(&response)).filter(|bytes| *bytes > DEFAULT_PAIR_BYTES as usize);
+            let charge = bytes.map(|bytes| self.mailbox().transit.charge(bytes));
+            let mail = self.mail.entry(thread).or_default();
+            mail.push(Mail::Reply(to, response));
+            return mail.extend(charge);
         }
         let steps = self.shard.followed(to).unwrap_or_default();
         let layout = self.shard.view().layout.as_ref();
