@@ -11,7 +11,14 @@ pub(crate) struct Changes {
     /// The store's sequence number when it was last read.
     sequence: u64,
     /// By partition. It covers only this process's writes.
-    written: Vec<BTreeMap<KeyspaceId, Written>>,
+    written: Vec<Writes>,
+}
+
+#[derive(Debug, Default)]
+struct Writes {
+    /// The last append, which overrides the map. Most appends touch only this.
+    last: Option<(KeyspaceId, LogSeq)>,
+    by_keyspace: BTreeMap<KeyspaceId, Written>,
 }
 
 /// A shard does not learn which sequence numbers the store gives to its appends.
@@ -31,8 +38,14 @@ impl Changes {
     }
 
     pub(super) fn appended(&mut self, key: &StoredKey, seq: LogSeq) {
-        if key.keyspace() != HINTS_KEYSPACE {
-            self.of(key.partition()).insert(key.keyspace(), Written::Appended(seq));
+        if key.keyspace() == HINTS_KEYSPACE {
+            return;
+        }
+        let writes = self.of(key.partition());
+        if let Some((keyspace, seq)) = writes.last.replace((key.keyspace(), seq))
+            && keyspace != key.keyspace()
+        {
+            writes.by_keyspace.insert(keyspace, Written::Appended(seq));
         }
     }
 
@@ -47,7 +60,9 @@ impl Changes {
     ) -> Vec<KeyspaceId> {
         let sequence = self.sequence;
         let mut changed = Vec::new();
-        self.of(partition).retain(|keyspace, written| {
+        let Writes { last, by_keyspace } = self.of(partition);
+        by_keyspace.extend(last.take().map(|(keyspace, seq)| (keyspace, Written::Appended(seq))));
+        by_keyspace.retain(|keyspace, written| {
             if matches!(*written, Written::Appended(seq) if seq <= durable) {
                 *written = Written::AtMost(sequence);
             }
@@ -59,10 +74,10 @@ impl Changes {
         changed
     }
 
-    fn of(&mut self, partition: PartitionId) -> &mut BTreeMap<KeyspaceId, Written> {
+    fn of(&mut self, partition: PartitionId) -> &mut Writes {
         let at = usize::from(partition.0);
         if self.written.len() <= at {
-            self.written.resize_with(at + 1, BTreeMap::new);
+            self.written.resize_with(at + 1, Writes::default);
         }
         &mut self.written[at]
     }
