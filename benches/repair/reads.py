@@ -211,11 +211,13 @@ def leader(bench):
 
 
 def expiring(bench):
-    with bench.measure("expiring"):
-        bench.run("kvctl", "keyspace", "alter", KEYSPACE, "--ttl", "2s")
-        load = "--workload put --value-size 20 --rate 1500 --duration 45s".split()
-        bench.request("kvbench", "run", "--records", CHANGED_KEYS, *load)
-        bench.run("kvctl", "keyspace", "alter", KEYSPACE, "--no-ttl")
+    # The first round also compacts the tables that the load has left in level 0.
+    for job in ["expiring", "expiring again"]:
+        with bench.measure(job):
+            bench.run("kvctl", "keyspace", "alter", KEYSPACE, "--ttl", "2s")
+            load = "--workload put --value-size 20 --rate 1500 --duration 45s".split()
+            bench.request("kvbench", "run", "--records", CHANGED_KEYS, *load)
+            bench.run("kvctl", "keyspace", "alter", KEYSPACE, "--no-ttl")
 
 
 def wipe(node):
