@@ -7,8 +7,10 @@ mod ranges;
 mod released;
 mod restore;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
 
+use crate::backup::harness::noise;
 use crate::harness::{Cluster, SharedCluster, assert_success, kvctl};
 
 const PLACEMENTS: [&str; 3] = ["key", "tag", "single"];
@@ -49,6 +51,13 @@ fn assert_refused(cluster: &Cluster, command: &str, words: &str) -> String {
 /// Sorted lines for the keys `{u0}/0` to `{u9}/9`.
 fn entries() -> String {
     (0..100).map(|n| format!("{{u{}}}/{}\tv{n}\n", n / 10, n % 10)).collect()
+}
+
+/// Lines of 8 kB that share a tag.
+fn large_entries(count: u64) -> String {
+    (0..count)
+        .map(|n| format!("{{star}}/{n}\t{}\n", BASE64_STANDARD.encode(noise(n, 6000))))
+        .collect()
 }
 
 fn import(cluster: &Cluster, keyspace: &str, lines: &str) {

@@ -39,8 +39,8 @@ use core::time::Duration;
 use kvorum_gossip::{Evidence, Input, Setup};
 
 use crate::{
-    Address, ControlBody, ControlMessage, ConversionReport, Divergence, GcReport, NodeId, Now,
-    Secret, VerifyReport,
+    Address, ControlBody, ControlMessage, ConversionReport, Divergence, GcReport, KeyspaceChange,
+    NodeId, Now, Secret, VerifyReport,
 };
 use consensus::Consensus;
 use consensus::acceptor::Ask;
@@ -271,6 +271,17 @@ impl Control {
     /// larger or busier than the others. Call it every few seconds.
     pub fn announce_usage(&mut self, unit: UsageUnit, usage: PartitionUsage) {
         self.members.announce_usage(unit, usage);
+    }
+
+    /// A dry run of a change, against the state that this node knows.
+    ///
+    /// # Errors
+    /// The catalog rejects it, or a member is too old or not ready for it.
+    pub fn check_change(&self, change: &KeyspaceChange) -> Result<(), ChangeError> {
+        let topo = Topology::new(&self.members, self.consensus.state(), &self.cx);
+        let Some(current) = topo.current() else { return Ok(()) };
+        let (next, _) = current.catalog.apply(change)?;
+        consensus::changes::check_members(topo, current, change, &next).map(drop)
     }
 
     /// The conversion in progress, as far as this node knows.

@@ -1,11 +1,10 @@
 //! `kvctl` and `kvbench` on placed keyspaces.
 
-use base64::prelude::{BASE64_STANDARD, Engine as _};
+use kvorum_client::ScanOptions;
 use serde_json::Value;
 
-use super::{MIXED, assert_intact, assert_refused, create, import, json, run};
-use crate::backup::harness::noise;
-use crate::harness::{Cluster, assert_success, binary, finish, wait_for};
+use super::{MIXED, assert_intact, assert_refused, create, import, json, large_entries, run};
+use crate::harness::{Cluster, assert_success, binary, block_on, client, finish, wait_for};
 
 #[test]
 fn range_and_the_bulk_commands_follow_the_placement() {
@@ -68,9 +67,37 @@ fn workload_e_runs_on_placed_keyspaces() {
 fn status_names_a_partition_that_is_far_larger() {
     let cluster = Cluster::start(1, &["--partitions", "16", "--replication", "1"]);
     create(&cluster, "feeds", "tag");
-    let line = |n: u64| format!("{{star}}/{n}\t{}\n", BASE64_STANDARD.encode(noise(n, 6000)));
-    import(&cluster, "feeds", &(0..600).map(line).collect::<String>());
+    import(&cluster, "feeds", &large_entries(600));
     let partition = &json(&cluster, "-k feeds ring {star}/0")["partition"];
     let warning = format!("partition {partition} of keyspace `feeds` is far larger");
     wait_for(&warning, || run(&cluster, "status -o json").contains(&warning).then_some(()));
+}
+
+#[test]
+fn a_scan_resumes_from_the_cursor_of_any_row() {
+    let cluster = MIXED.get();
+    for placement in super::PLACEMENTS {
+        let keyspace = format!("cursor-{placement}");
+        create(&cluster, &keyspace, placement);
+        block_on(async {
+            let client = client(&cluster, &["n1"]).in_keyspace(keyspace);
+            for skipped in [0, 1, 55] {
+                let mut rows = client.scan_rows(ScanOptions::new());
+                let mut lines = Vec::new();
+                loop {
+                    if lines.len() == skipped {
+                        rows = client.scan_rows(ScanOptions::new().from(rows.cursor().clone()));
+                    }
+                    let Some(row) = rows.next_row().await.unwrap() else { break };
+                    lines.push([&row.key[..], b"\t", &row.versions[0].value, b"\n"].concat());
+                }
+                lines.sort();
+                assert_eq!(
+                    lines.concat(),
+                    super::entries().as_bytes(),
+                    "{placement} after {skipped}"
+                );
+            }
+        });
+    }
 }

@@ -5,9 +5,12 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::{
-    MIXED, assert_intact, assert_refused, create, entries, import, json, placement_of, run,
+    MIXED, assert_intact, assert_refused, create, entries, import, json, large_entries,
+    placement_of, run,
 };
-use crate::harness::{Cluster, Process, binary, block_on, client, wait_for};
+use crate::harness::{
+    Cluster, Process, SmallDisk, binary, block_on, client, skip_without_privilege, wait_for,
+};
 
 const CONVERT: &str = "keyspace convert orders --placement tag --yes";
 
@@ -75,11 +78,34 @@ fn an_abort_keeps_the_old_placement_and_needs_only_the_voters() {
     advance_to_copying(&mut cluster);
     cluster.node_mut("n3").kill();
     assert_refused(&cluster, "keyspace convert default --placement tag --yes", "orders --abort");
+    let advice = "n3 is down; start or remove it, or run `kvctl keyspace convert orders --abort`";
+    wait_for(advice, || run(&cluster, "status -o json").contains(advice).then_some(()));
     run(&cluster, "keyspace convert orders --abort");
     assert_thawed(&cluster, "key");
-    let down = ("n3".to_owned(), "down".to_owned());
-    wait_for("n3 is down", || cluster.states("n1")?.contains(&down).then_some(()));
-    assert_refused(&cluster, CONVERT, "n3 is down");
+    let message = assert_refused(&cluster, CONVERT, "n3 is down");
+    assert!(!message.contains("will be rejected"), "{message}");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_conversion_is_refused_if_its_copy_would_not_fit() {
+    let temp = tempfile::tempdir().unwrap();
+    let Some(disk) = SmallDisk::mount(temp.path(), 200 << 10) else {
+        return skip_without_privilege("mount a file system");
+    };
+    let cluster = Cluster::single_in(temp.path(), &["--memory", "64MiB"]);
+    import(&cluster, "default", &large_entries(2000));
+    run(&cluster, "compact");
+    // The reserve is a quarter of the disk.
+    disk.fill(55 << 10);
+    let plan = || {
+        block_on(async {
+            client(&cluster, &["n1"]).admin().plan_conversion("default", "tag").await
+        })
+    };
+    wait_for("the node has measured the keyspace and the disk", || plan().err());
+    assert_refused(&cluster, "keyspace convert default --placement tag --yes", "n1 needs about");
+    run(&cluster, "put still writable");
 }
 
 /// Starts a conversion that waits for the paused n4, and kills its `kvctl`. That node is too light

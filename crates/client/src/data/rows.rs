@@ -9,7 +9,6 @@ use std::vec;
 use futures_core::future::BoxFuture;
 use futures_core::{FusedStream, Stream};
 
-use crate::data::scan::UNPLACED;
 use crate::{Client, Cursor, Error, Page, Row, Scan, ScanOptions};
 
 /// The rows of a scan, created by [`Client::scan_rows`], in the order of a [`Scan`]. It holds one
@@ -28,11 +27,11 @@ pub struct Rows {
     has_failed: bool,
 }
 
-type Fetch = BoxFuture<'static, (Scan, Result<Option<Page>, Error>)>;
+type Fetch = BoxFuture<'static, (Scan, Result<Option<(Cursor, Page)>, Error>)>;
 
 fn fetch(mut scan: Scan) -> Fetch {
     Box::pin(async move {
-        let page = scan.next_page().await;
+        let page = scan.next_with_start().await;
         (scan, page)
     })
 }
@@ -51,7 +50,7 @@ impl Client {
     /// ```
     pub fn scan_rows(&self, options: ScanOptions) -> Rows {
         Rows {
-            cursor: options.from.clone().unwrap_or(Cursor { partition: UNPLACED, after: None }),
+            cursor: options.from.clone().unwrap_or(Cursor::FIRST),
             fetch: Some(fetch(self.scan(options))),
             rows: vec::IntoIter::default(),
             next_page: None,
@@ -90,12 +89,12 @@ impl Rows {
             let (scan, page) = ready!(request.as_mut().poll(context));
             self.fetch = Some(fetch(scan));
             match page? {
-                Some(page) => (self.rows, self.next_page) = (page.rows.into_iter(), page.next),
+                Some((start, page)) => {
+                    self.cursor = start;
+                    self.rows = page.rows.into_iter();
+                    self.next_page = page.next;
+                }
                 None => self.fetch = None,
-            }
-            if let (UNPLACED, Some(next)) = (self.cursor.partition, &self.next_page) {
-                // The next page continues this page's partition, or starts the following one.
-                self.cursor.partition = next.partition.saturating_sub(next.after.is_none().into());
             }
         }
     }

@@ -3,12 +3,10 @@
 
 use core::fmt;
 use core::str::FromStr;
-use core::time::Duration;
 
 use bytes::Bytes;
 use kvorum_wire::internal::v1;
 
-use crate::admin::calls;
 use crate::convert::timeout_ms;
 use crate::data::level;
 use crate::routing::route::Target;
@@ -19,9 +17,6 @@ const PARTITION_BITS: u32 = 16;
 const TAG: u32 = 1;
 /// Also the wire's number for `single` in partition 0.
 const SINGLE: u32 = 2;
-/// The partition of a cursor whose placement no node has named: at the start of a scan, or within
-/// its only page.
-pub(super) const UNPLACED: u32 = 3 << PARTITION_BITS;
 
 /// A scan in progress, created by [`Client::scan`]. Keys are returned partition by partition, in
 /// key order within each. A scan is not a snapshot: concurrent writes may or may not be seen.
@@ -109,13 +104,7 @@ impl Scan {
         }
         let options = &self.options;
         let timeout = self.client.timeout_of(options.timeout)?;
-        let cursor = match options.from.clone() {
-            None | Some(Cursor { partition: UNPLACED, after: None }) => None,
-            Some(Cursor { partition: UNPLACED, after }) => {
-                Some(Box::pin(self.in_only_partition(after, timeout)).await?)
-            }
-            Some(cursor) => Some(v1::Cursor::from(cursor)),
-        };
+        let cursor = options.from.clone().map(v1::Cursor::from);
         let target = Target::Partition(cursor.as_ref().map_or(0, |cursor| cursor.partition));
         let request = v1::ScanRequest {
             keyspace: self.client.keyspace(),
@@ -139,20 +128,22 @@ impl Scan {
         Ok(Some(page))
     }
 
-    /// Resumes a scan that had one page. Any keyspace in one partition has that page's order.
-    async fn in_only_partition(
-        &self,
-        after: Option<Bytes>,
-        timeout: Duration,
-    ) -> Result<v1::Cursor, Error> {
-        let core = self.client.core();
-        let topology = calls::topology(&core.routes, timeout).await?;
-        let placement = topology.placements.get(self.client.keyspace_name()).copied().unwrap_or(0);
-        if placement < SINGLE && topology.partitions > 1 {
-            let message = "the keyspace has been converted; start the scan again".into();
-            return Err(Error::Precondition { endpoint: core.config.endpoints.join(","), message });
+    /// Fetches the next page, with the position at which it starts.
+    pub(super) async fn next_with_start(&mut self) -> Result<Option<(Cursor, Page)>, Error> {
+        let mut start = self.options.from.clone();
+        let mut result = self.advance().await;
+        // `Rows` has this cursor until a node names the placement, but `tag` refuses it.
+        if start == Some(Cursor::FIRST) && matches!(result, Err(Error::Precondition { .. })) {
+            start = None;
+            self.options.from = None;
+            result = self.advance().await;
         }
-        Ok(v1::Cursor { partition: placement.saturating_sub(SINGLE), after, placement })
+        Ok(result?.map(|page| {
+            let placement = page.placement;
+            let first =
+                v1::Cursor { partition: placement.saturating_sub(SINGLE), after: None, placement };
+            (start.unwrap_or(first.into()), page.into())
+        }))
     }
 
     /// Returns the start of the next page; `None` before the first page and after the last.
@@ -163,6 +154,8 @@ impl Scan {
 }
 
 impl Cursor {
+    pub(super) const FIRST: Cursor = Cursor { partition: 0, after: None };
+
     /// A position among the keys that `placement` stores in `partition`.
     #[must_use]
     pub fn new(placement: Placement, partition: u32, after: Option<Bytes>) -> Cursor {

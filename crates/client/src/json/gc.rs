@@ -82,7 +82,7 @@ shape!(ConversionStatus, |status| {
     keys: status.keys,
     bytes: status.bytes,
     waiting_for: status.waiting_for,
-    awaits_layout: status.awaits_layout,
+    obstacle: status.obstacle,
 });
 
 shape!(RedisStatus, |it| {

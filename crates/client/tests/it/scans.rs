@@ -77,21 +77,3 @@ async fn a_limit_holds_over_all_pages() {
         .collect();
     assert_eq!(limits, [2, 1]);
 }
-
-#[tokio::test]
-async fn a_cursor_within_the_only_page_resumes_only_in_one_partition() {
-    let rows = vec![v1::Row { key: "a".into(), versions: Vec::new() }];
-    let only = v1::ScanResponse { rows, next: None, replicas: None };
-    let fake = Fake::start(move |_| Reply::Answer(Answer::Scan(only.clone()))).await;
-    let client = client(&fake);
-    let mut rows = client.scan_rows(ScanOptions::new());
-    rows.next_row().await.unwrap();
-    let mut rest = client.scan(ScanOptions::new().from(rows.cursor().clone()));
-    fake.topology(v1::TopologyResponse { partitions: 2, ..Default::default() });
-    assert!(matches!(rest.next_page().await, Err(Error::Precondition { .. })));
-    fake.topology(v1::TopologyResponse { partitions: 1, ..Default::default() });
-    rest.next_page().await.unwrap();
-    let log = fake.log();
-    let Some(Operation::Scan(sent)) = log.operations().last() else { panic!("{log:?}") };
-    assert_eq!(sent.cursor, Some(v1::Cursor { partition: 0, after: Some("a".into()) }));
-}

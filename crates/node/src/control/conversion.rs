@@ -7,6 +7,8 @@ use kvorum_ring::Placement;
 use super::topology::Topology;
 use crate::{CatalogError, Cluster, ConversionPhase, Layout, LayoutMember};
 
+const UNSTABLE: &str = "replicas are moving or recovering; wait for `kvctl health`";
+
 /// The progress of a [`Conversion`](crate::Conversion).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -23,8 +25,8 @@ pub struct ConversionStatus {
     pub bytes: u64,
     /// The names of the members that have not finished the phase.
     pub waiting_for: Vec<String>,
-    /// Whether it has to start again, once no replica is moving or recovering.
-    pub awaits_layout: bool,
+    /// What keeps it from going on, with the remedy.
+    pub obstacle: Option<String>,
 }
 
 impl ConversionStatus {
@@ -38,7 +40,7 @@ impl ConversionStatus {
             keys: 0,
             bytes: 0,
             waiting_for: Vec::new(),
-            awaits_layout: running.is_outdated(layout),
+            obstacle: obstacle(topo, layout),
         };
         for member in participants(layout) {
             let progress = topo.members.conversion_progress(member.id, running).unwrap_or_default();
@@ -62,16 +64,20 @@ impl ConversionStatus {
 
     pub(super) fn warning(&self) -> String {
         let Self { keyspace, placement, keys, .. } = self;
-        let awaited = match &self.waiting_for[..] {
-            _ if self.awaits_layout => "moves and recoveries to end".to_owned(),
-            [] => "the voters".to_owned(),
-            names => names.join(", "),
+        let state = match (&self.obstacle, &self.waiting_for[..]) {
+            (Some(obstacle), _) => format!("but {obstacle}"),
+            (None, []) => "waiting for the voters".to_owned(),
+            (None, names) => format!("waiting for {}", names.join(", ")),
         };
-        format!(
+        let mut text = format!(
             "keyspace `{keyspace}` rejects writes while it is converted to placement \
-             `{placement}`: {}, {keys} keys copied, waiting for {awaited}",
+             `{placement}`: {}, {keys} keys copied, {state}",
             self.phase.name()
-        )
+        );
+        if self.obstacle.is_some() && self.phase != ConversionPhase::Switching {
+            text += &format!(", or run `kvctl keyspace convert {keyspace} --abort`");
+        }
+        text
     }
 }
 
@@ -79,7 +85,7 @@ impl ConversionStatus {
 pub(super) fn next_state(topo: Topology<'_>, current: &Cluster) -> Option<Cluster> {
     let running = current.catalog.conversion()?;
     let status = ConversionStatus::of(topo, current)?;
-    if status.awaits_layout {
+    if running.is_outdated(current.layout.as_ref()?) {
         current.layout.as_deref().filter(|layout| is_stable(layout))?;
         let catalog = current.catalog.with_attempt(running.keyspace, running.placement);
         Some(current.with_catalog(catalog).with_new_replica_set_versions())
@@ -96,19 +102,23 @@ pub(super) fn check_start(
     current: &Cluster,
     name: &str,
 ) -> Result<(), CatalogError> {
-    let refuse = |why| Err(CatalogError::Placement { name: name.to_owned(), why });
-    let Some(layout) = current.layout.as_deref().filter(|layout| is_stable(layout)) else {
-        return refuse("replicas are moving or recovering; wait for `kvctl health`".to_owned());
+    let why = match &current.layout {
+        Some(layout) => obstacle(topo, layout),
+        None => Some(UNSTABLE.to_owned()),
     };
+    why.map_or(Ok(()), |why| Err(CatalogError::Placement { name: name.to_owned(), why }))
+}
+
+fn obstacle(topo: Topology<'_>, layout: &Layout) -> Option<String> {
     for LayoutMember { id, name, .. } in participants(layout) {
         if !topo.members.is_live(*id) {
-            return refuse(format!("{name} is down; start or remove it"));
+            return Some(format!("{name} is down; start or remove it"));
         }
         if topo.members.meta_of(id).is_some_and(|meta| meta.disk_low || meta.store_failed) {
-            return refuse(format!("{name} cannot store data; see `kvctl status`"));
+            return Some(format!("{name} cannot store data; check its disk"));
         }
     }
-    Ok(())
+    (!is_stable(layout)).then(|| UNSTABLE.to_owned())
 }
 
 fn participants(layout: &Layout) -> impl Iterator<Item = &LayoutMember> {

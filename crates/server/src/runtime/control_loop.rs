@@ -165,6 +165,7 @@ impl ControlLoop {
                     transfer_bytes_per_second: self.transfer.bytes_per_second.unwrap_or(0),
                 }));
             }
+            ControlEvent::Check(change, reply) => drop(reply.send(control.check_change(&change))),
             ControlEvent::Conversion(reply) => {
                 drop(reply.send((control.cluster_state(), control.conversion_status())));
             }

@@ -71,14 +71,13 @@ async fn watch(target: &Target, conversion: &Conversion) -> Result<KeyspaceDescr
 }
 
 fn progress(status: &ConversionStatus) -> String {
-    if status.awaits_layout {
-        return "waiting to start again once no replica is moving or recovering".to_owned();
-    }
     let mut text = status.phase.clone();
     if status.keys > 0 {
         text += &format!(": {} ({}) copied", number_of_keys(status.keys), size(status.bytes));
     }
-    if !status.waiting_for.is_empty() {
+    if let Some(obstacle) = &status.obstacle {
+        text += &format!(", but {obstacle}");
+    } else if !status.waiting_for.is_empty() {
         text += &format!("; waiting for {}", status.waiting_for.join(", "));
     }
     one_line(&text)

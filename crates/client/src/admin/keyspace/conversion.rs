@@ -50,8 +50,8 @@ pub struct ConversionStatus {
     pub bytes: u64,
     /// The names of the members that have not finished this phase.
     pub waiting_for: Vec<String>,
-    /// Whether it has to start again once no replica is moving or recovering.
-    pub awaits_layout: bool,
+    /// What keeps it from going on, with the remedy.
+    pub obstacle: Option<String>,
 }
 
 impl Admin<'_> {
@@ -184,7 +184,7 @@ impl ConversionStatus {
             keys: status.keys,
             bytes: status.bytes,
             waiting_for: status.waiting_for,
-            awaits_layout: status.awaits_layout,
+            obstacle: status.obstacle,
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::control::topology::Topology;
 use crate::control::{
     ChangeError, ChangeErrorKind, ChangeOutcome, Changed, ControlEffect, LayoutRequest, conversion,
 };
-use crate::{BACKUP_PROTOCOL, BackupRecord, ChangeId, Cluster, Keyspace, KeyspaceChange};
+use crate::{BACKUP_PROTOCOL, BackupRecord, Catalog, ChangeId, Cluster, Keyspace, KeyspaceChange};
 
 /// Maximum number of pending changes on this node.
 const MAX_PENDING: usize = 64;
@@ -225,6 +225,23 @@ impl Changes {
     }
 }
 
+/// Checks that the members are ready for a change that yields `next`, and returns the protocol.
+pub(in crate::control) fn check_members(
+    topo: Topology<'_>,
+    current: &Cluster,
+    change: &KeyspaceChange,
+    next: &Catalog,
+) -> Result<u32, ChangeError> {
+    let Some((feature, needed)) = change.new_feature() else { return Ok(current.protocol) };
+    let protocol = protocol_for(topo, current, feature, needed)?;
+    if let KeyspaceChange::Convert { name, .. } = change
+        && *next != *current.catalog
+    {
+        conversion::check_start(topo, current, name)?;
+    }
+    Ok(protocol)
+}
+
 /// Applies one change. Returns the current state if it is a no-op.
 fn changed(
     topo: Topology<'_>,
@@ -239,14 +256,7 @@ fn changed(
                 check_version_floor(*version, now_ms)?;
             }
             let (mut next, keyspace) = current.apply(id, change)?;
-            if let Some((feature, needed)) = change.new_feature() {
-                next.protocol = protocol_for(topo, current, feature, needed)?;
-            }
-            if let KeyspaceChange::Convert { name, .. } = change
-                && next.version > current.version
-            {
-                conversion::check_start(topo, current, name)?;
-            }
+            next.protocol = check_members(topo, current, change, &next.catalog)?;
             Ok((next, Some(keyspace)))
         }
         ClusterChange::Backup(backup) => {

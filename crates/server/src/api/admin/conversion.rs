@@ -77,6 +77,7 @@ impl Admin {
         let deadline = Instant::now() + timeout / 2;
         let node = self.authorize(action(name, goal))?;
         let change = change(name, goal);
+        node.ask(|reply| ControlEvent::Check(change.clone(), reply)).await??;
         let bytes = node.check_copy(&change).await?;
         let (cluster, status) = node.conversion_of(name).await?;
         let (_, keyspace) = cluster.catalog.apply(&change).map_err(ChangeError::from)?;

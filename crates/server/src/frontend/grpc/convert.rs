@@ -228,7 +228,12 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
                 Wire::Range(v1::RangeResponse { rows, next, replicas })
             } else {
                 let next = next_cursor(placement, partition, next, partitions);
-                Wire::Scan(v1::ScanResponse { rows, next, replicas })
+                Wire::Scan(v1::ScanResponse {
+                    rows,
+                    next,
+                    replicas,
+                    placement: placement.to_number(),
+                })
             }
         }
         _ => unreachable!("only updates have outcomes, and only the `Admin` service asks why"),

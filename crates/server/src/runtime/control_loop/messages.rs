@@ -9,7 +9,8 @@ use kvorum_node::control::{
     MemberEvent, PartitionUsage, Problem, ProblemKind, Proposal, Status, UsageUnit, VerifyStatus,
 };
 use kvorum_node::{
-    Address, Agreement, Cluster, GcStatus, HintQueue, Layout, NodeId, RepairProgress, Secret, View,
+    Address, Agreement, Cluster, GcStatus, HintQueue, KeyspaceChange, Layout, NodeId,
+    RepairProgress, Secret, View,
 };
 use kvorum_ring::PartitionId;
 use tokio::sync::{oneshot, watch};
@@ -24,6 +25,8 @@ pub(crate) enum ControlEvent {
     SeedResolved { seed: Address, addresses: Vec<Address> },
     /// This node's largest or busiest partitions.
     Usage(UsageUnit, PartitionUsage),
+    /// Checks a change without proposing it.
+    Check(KeyspaceChange, oneshot::Sender<Result<(), ChangeError>>),
     /// Reports the status.
     Status(oneshot::Sender<Status>),
     /// Reports the cluster state, and the progress of the conversion in that state.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
-use crate::{Attempt, Catalog, ClientOperation, FailureKind, KeyspaceChange, Placement};
+use crate::{Attempt, Body, Catalog, ClientOperation, FailureKind, KeyspaceChange, Placement};
 
 /// The catalogs of the three phases, and the one after them.
 fn phases(catalog: &Catalog) -> Vec<Catalog> {
@@ -49,4 +49,23 @@ fn a_retry_from_before_is_not_started_because_another_shard_may_have() {
     }
     bench.ask_in(CARTS, retry);
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Indeterminate);
+}
+
+#[test]
+fn a_replica_discards_reads_of_the_old_data_that_finish_late() {
+    let key = key("k").under(CARTS);
+    let range = crate::KeyRange::of_partition(CARTS, PARTITION, b"", None);
+    let op = their_op(1);
+    for read in [
+        Body::Read { op, key, known: None, fallback_for: None },
+        Body::Scan { op, range, limit_bytes: 1000, is_streaming: false, order: None },
+    ] {
+        let mut bench = Bench::node(1);
+        bench.hold_reads = true;
+        bench.peer(2, read);
+        convert(&mut bench);
+        bench.hold_reads = false;
+        bench.release();
+        assert!(bench.sent().contains(&(2, Body::ReplicaSetChanged { op })));
+    }
 }

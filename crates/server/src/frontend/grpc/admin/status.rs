@@ -86,7 +86,7 @@ pub(super) fn conversion_to_wire(status: ConversionStatus) -> v1::ConversionStat
         keys: status.keys,
         bytes: status.bytes,
         waiting_for: status.waiting_for,
-        awaits_layout: status.awaits_layout,
+        obstacle: status.obstacle,
     }
 }
 
