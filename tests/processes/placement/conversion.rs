@@ -1,5 +1,7 @@
 //! `kvctl keyspace convert`, also while processes die.
 
+use std::path::PathBuf;
+
 use kvorum_client::{GetOptions, Level};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -47,7 +49,7 @@ fn conversions_keep_versions_expiry_siblings_and_contexts() {
     }
 }
 
-/// One node is paused at all times, so each phase lasts until the test ends it.
+/// One node is held up at all times, so each phase lasts until the test ends it.
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_conversion_survives_the_death_of_kvctl_and_of_a_node_in_each_phase() {
@@ -94,38 +96,45 @@ fn a_conversion_is_refused_if_its_copy_would_not_fit() {
         return skip_without_privilege("mount a file system");
     };
     let cluster = Cluster::single_in(temp.path(), &["--memory", "64MiB"]);
-    import(&cluster, "default", &large_entries(2000));
+    import(&cluster, "default", &large_entries(4000));
     run(&cluster, "compact");
-    // The reserve is a quarter of the disk.
-    disk.fill(55 << 10);
+    // That leaves 25 MiB above the reserve.
+    disk.fill(75 << 10);
     let plan = || {
         block_on(async {
             client(&cluster, &["n1"]).admin().plan_conversion("default", "tag").await
         })
     };
-    wait_for("the node has measured the keyspace and the disk", || plan().err());
+    wait_for("the node has measured the keyspace and the disk", || {
+        plan().err().filter(|error| error.to_string().contains("needs about"))
+    });
     assert_refused(&cluster, "keyspace convert default --placement tag --yes", "n1 needs about");
     run(&cluster, "put still writable");
 }
 
-/// Starts a conversion that waits for the paused n4, and kills its `kvctl`. That node is too light
+/// Starts a conversion that waits for n4, and kills its `kvctl`. That node is too light
 /// to get a replica, so the others can copy without it.
 fn held_in_draining() -> Cluster {
     let heavy: &[&str] = &["--weight", "1000", "--shards", "2"];
     let flags = [heavy, heavy, heavy, &["--weight", "1"]];
-    let mut cluster = Cluster::of(&flags, &["--partitions", "8"], None);
+    let cluster = Cluster::of(&flags, &["--partitions", "8"], None);
     create(&cluster, "orders", "key");
-    cluster.node_mut("n4").process().signal(Signal::STOP);
+    wait_for("n4 cannot save its state", || std::fs::create_dir(next_state(&cluster)).ok());
     let mut kvctl = start_kvctl(&cluster);
     wait_for_phase(&cluster, "draining", |awaited| awaited == ["n4"]);
     kvctl.kill();
     cluster
 }
 
+/// The file that n4 must write before it acts on a decision.
+fn next_state(cluster: &Cluster) -> PathBuf {
+    cluster.node("n4").data().join("cluster.state.new")
+}
+
 /// Leaves n3 paused.
 fn advance_to_copying(cluster: &mut Cluster) {
     cluster.node_mut("n3").process().signal(Signal::STOP);
-    cluster.node_mut("n4").process().signal(Signal::CONT);
+    std::fs::remove_dir(next_state(cluster)).unwrap();
     wait_for_phase(cluster, "copying", |_| true);
 }
 
