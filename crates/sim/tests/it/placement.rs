@@ -102,3 +102,10 @@ fn a_cursor_must_match_the_placement() {
 fn a_merged_page_must_end_with_the_shortest() {
     assert_detected(PlacementMutant::RangeIgnoresReach, PlacementScenario::Ranges, "quorum");
 }
+
+#[test]
+fn a_sibling_that_only_the_peer_has_purged_is_no_divergence() {
+    for seed in [7_800_008, 7_800_080] {
+        clean_outcome(simulation(seed, Mode::Causal, PlacementScenario::Conversions));
+    }
+}

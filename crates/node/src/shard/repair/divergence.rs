@@ -25,7 +25,10 @@ impl FloorCheck {
     }
 
     pub(super) fn add_own(&mut self, key: &StoredKey, record: &Record) {
-        if !self.is_settled_value(record) {
+        // A peer with a higher floor may have purged an expired sibling.
+        let may_shrink =
+            record.is_causal() && record.versions().any(|version| version.expires_at_ms.is_some());
+        if may_shrink || !self.is_settled_value(record) {
             self.excused.push(key.detached());
         }
     }

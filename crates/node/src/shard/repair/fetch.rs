@@ -27,9 +27,9 @@ use crate::{
 /// Timeout for one fetch.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum bytes read locally for one listing. `MAX_LISTED_KEYS` is the maximum number of keys in
-/// it.
-const MAX_READ_BYTES: u64 = 16 << 20;
+/// Maximum bytes read for one listing or response.
+pub(super) const MAX_READ_BYTES: u64 = 16 << 20;
+/// Maximum number of keys in a listing.
 const MAX_LISTED_KEYS: usize = 8 << 10;
 /// Bytes read locally when many keys are missing, in which case the response will be full anyway.
 const READ_IF_DENSE: u32 = 64 << 10;
@@ -208,6 +208,9 @@ impl Fetch {
         let came: u64 = rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();
         let rules = env.store.rules(env.cx, self.partition);
         let divergence = self.floor_check.take().and_then(|check| check.finish(&rules, &rows));
+        // Each replica deletes the data of a retired id in its own time.
+        let divergence =
+            divergence.filter(|found| !env.cx.view().catalog.is_retired(found.first.keyspace()));
         let mut purged = self.settled.take().unwrap_or_else(|| {
             let merges_all = env.cx.omits_repair(RepairMutant::MergeBelowFloor);
             rows.retain(|(_, record)| {

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use kvorum_merkle::{Held, Listing, Part};
 
-use super::fetch::is_in;
+use super::fetch::{MAX_READ_BYTES, is_in};
 use super::targets::cap;
 use crate::message::repair::Since;
 use crate::shard::context::{Context, Requester};
@@ -16,9 +16,6 @@ use crate::{
     Body, Digest, FailureKind, HINTS_KEYSPACE, KeyRange, Op, Record, RepairMutant, Rows, ScanPage,
     ScanSince, StoreError, StoredKey, row_weight,
 };
-
-/// Maximum bytes read for one response.
-const MAX_READ_BYTES: u64 = 16 << 20;
 
 /// Scans a range for entries that the peer is missing.
 #[derive(Debug)]
