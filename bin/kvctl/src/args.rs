@@ -211,7 +211,8 @@ the page with the fewest responses (`replicas`).")]
 
 Lists the keys with from <= key < to in byte order, printed as by scan. Bounds
 are whole keys, and mean the same with --reverse. To get the next page, pass the
-last key to --after. A range is not a snapshot. An empty result is not an error.
+last key to --after, unescaped. A range is not a snapshot. An empty result is not an
+error.
 
 With placement single, any range works. With tag, the prefix, or the common
 beginning of both bounds, must contain a complete {tag}. Other ranges are

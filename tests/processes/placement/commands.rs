@@ -15,6 +15,7 @@ fn range_and_the_bulk_commands_follow_the_placement() {
         let kvctl = |command: &str| run(&cluster, &format!("-k {placement} {command}"));
         assert_eq!(kvctl("range --prefix {u3} --reverse --limit 2"), "{u3}/9\tv39\n{u3}/8\tv38\n");
         assert_eq!(kvctl("range --from {u3}/4 --to {u3}/6"), "{u3}/4\tv34\n{u3}/5\tv35\n");
+        assert_eq!(kvctl("range --prefix {u3} --reverse --limit 1 --after="), "{u3}/9\tv39\n");
         assert_eq!(kvctl("count --prefix {u3}"), "10\n");
         kvctl("del --prefix {u3} --yes");
         assert_eq!(kvctl("range --prefix {u3}"), "");

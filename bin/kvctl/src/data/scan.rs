@@ -43,6 +43,11 @@ pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> 
 }
 
 pub(crate) async fn range(target: &Target, args: RangeArgs) -> Result<(), Failure> {
+    if args.to.is_some() && args.to <= args.from.clone().max(args.scan.prefix.clone()) {
+        KVCTL.complain(
+            "note: the range is empty; --to is a whole key and the upper bound, also in reverse",
+        );
+    }
     let mut options = RangeOptions::new()
         .prefix(args.scan.prefix.map(args::bytes).unwrap_or_default())
         .start(args.from.map(args::bytes).unwrap_or_default())

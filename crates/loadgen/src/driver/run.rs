@@ -39,7 +39,9 @@ impl Run {
     /// [`Error::Failed`] if most operations failed, no read found a record, or a condition does
     /// not hold.
     pub fn check(&self, conditions: &[Condition]) -> Result<(), Error> {
-        let is_read = |kind| matches!(kind, Operation::Read | Operation::Modify);
+        let is_read = |kind| {
+            matches!(kind, Operation::Read | Operation::Modify) || self.report.workload == "newest"
+        };
         let kinds = self.measurement.total.kinds().filter(|(kind, _)| is_read(*kind));
         let reads = kinds.map(|(_, latencies)| latencies.count()).sum();
         let Report { ops, errors, misses, .. } = self.report;

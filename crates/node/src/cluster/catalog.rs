@@ -296,7 +296,7 @@ pub enum CatalogError {
         version: u64,
     },
     /// The keyspace's placement cannot be set or changed as requested.
-    #[error("cannot change the placement of keyspace `{name}`: {why}")]
+    #[error("{why}")]
     #[non_exhaustive]
     Placement {
         /// The name.

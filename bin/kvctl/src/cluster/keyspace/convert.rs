@@ -18,6 +18,10 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) async fn run(target: &Target, args: ConvertArgs) -> Result<(), Failure> {
     let name = quoted(args.name.as_bytes());
     if args.abort {
+        let running = target.client.admin().status().await.map(|status| status.conversion);
+        if running.is_ok_and(|running| running.is_none_or(|status| status.keyspace != args.name)) {
+            KVCTL.complain(&format!("note: {name} is not being converted"));
+        }
         let aborted = target.client.admin().abort_conversion(&args.name).await;
         let action = format!("abort the conversion of {name}");
         return print_one(target, aborted.map_err(|error| Failure::of(&action, &error))?.keyspace);
@@ -37,6 +41,9 @@ pub(super) async fn run(target: &Target, args: ConvertArgs) -> Result<(), Failur
             age(conversion.duration.as_millis() as u64),
             size(conversion.bytes)
         ));
+        if conversion.keyspace.placement.name() == "single" || placement == "key" {
+            KVCTL.complain("note: ranges that would cross partitions will be refused afterwards");
+        }
         let question = format!("convert keyspace {name} to placement {placement}?");
         if !args.yes && ask::is_possible() && !ask::confirmed(question).await? {
             return Err(Failure::new(Exit::Refused, "nothing was converted"));

@@ -122,10 +122,7 @@ impl Admin<'_> {
                 Err(_) => {}
             }
         };
-        let message = format!(
-            "the conversion of `{}` was aborted, or the keyspace was truncated",
-            wanted.keyspace
-        );
+        let message = format!("the conversion of `{}` was aborted", wanted.keyspace);
         Err(Error::Precondition { endpoint, message })
     }
 

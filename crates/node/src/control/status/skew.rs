@@ -38,7 +38,7 @@ impl Inspector<'_> {
             let amount = sum / copies;
             let typical =
                 (total - sum).max(0.0) / copies / f64::from(layout.partitions().count() - 1);
-            if amount < least.max(FACTOR * typical) {
+            if amount < least.max(FACTOR * typical) || catalog.conversion_of(keyspace).is_some() {
                 return None;
             }
             let name = &catalog.by_id(keyspace)?.name;
@@ -48,7 +48,9 @@ impl Inspector<'_> {
                 Placement::Single(_) if 2.0 * sum < total || layout.members().len() == 1 => {
                     return None;
                 }
-                Placement::Single(_) => format!("spread it with {convert}"),
+                Placement::Single(_) => {
+                    format!("if each of its ranges can stay within a {{tag}}, run {convert}")
+                }
                 Placement::Tag => "spread its keys over more tags".to_owned(),
                 _ => "spread it over more keys or more tags; see `kvctl hotkeys`".to_owned(),
             };

@@ -81,6 +81,9 @@ pub(crate) fn admit(
             "the range would cross partitions of keyspace `{name}`, which has placement `tag`: \
              give a prefix with a complete tag, such as `{{user1}}`, or use an unordered scan"
         ),
+        None if cx.view().catalog.is_strong(request.keyspace) => {
+            format!("keyspace `{name}` is strong, and so has no ranges: use an unordered scan")
+        }
         None => format!(
             "keyspace `{name}` has placement `key`, which spreads keys over partitions and has no \
              ranges: use an unordered scan, or run `kvctl keyspace convert {name} --placement \

@@ -178,7 +178,8 @@ fn range_from_wire(range: v1::RangeRequest) -> Result<ApiRequest, RequestError> 
     read.start = range.start;
     read.end = range.end;
     read.reverse = range.reverse;
-    read.after = range.after;
+    // No key is empty, so this is the first cursor of a loop.
+    read.after = range.after.filter(|key| !key.is_empty());
     read.limit_rows = limit_rows(range.limit);
     read.keys_only = range.keys_only;
     read.level = level_from_wire(range.level)?;

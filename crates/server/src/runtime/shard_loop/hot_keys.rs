@@ -80,7 +80,9 @@ impl KeySampler {
         let response_bytes = response.record().map_or(0, |record| record.as_bytes().len());
         let Sampled { keyspace, ref key, is_write, bytes, at } = *sampled;
         let windows = if is_write { &mut self.writes } else { &mut self.reads };
-        let id = KeyId { token: Token::of(key).0, keyspace };
+        // The top 16 bits give the partition, and the others tell the keys of a tag apart.
+        let low = u64::MAX >> 16;
+        let id = KeyId { token: Token::of(key).0 & !low | Token::of_whole(key).0 & low, keyspace };
         windows.at(at).record(id, (bytes + response_bytes) as u64, || KeyLabel::of(key));
     }
 
@@ -101,7 +103,7 @@ mod tests {
         let mut sampler = KeySampler::new(0);
         let failed = ClientResponse::Failed(RequestError::new(FailureKind::TimedOut, "too slow"));
         for number in 0..64_000 {
-            let key = Bytes::from(vec![(number % 16) as u8; 10]);
+            let key = Bytes::from(format!("{{tag}}{:05}", number % 16));
             let operation = ClientOperation::Get { key, level: None, consistency: None };
             let request = ClientRequest::new(KeyspaceId(0), WINDOW, operation);
             if let Some(sampled) = sampler.sample(&request, Duration::ZERO, || None) {
