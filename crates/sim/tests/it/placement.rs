@@ -109,3 +109,8 @@ fn a_sibling_that_only_the_peer_has_purged_is_no_divergence() {
         clean_outcome(simulation(seed, Mode::Causal, PlacementScenario::Conversions));
     }
 }
+
+#[test]
+fn a_repeated_copy_does_not_bring_back_a_purged_sibling() {
+    clean_outcome(simulation(7_800_144, Mode::Causal, PlacementScenario::Conversions));
+}

@@ -94,11 +94,13 @@ impl Rules {
                     stored.and_then(|stored| stored.without(|version| self.is_settled(version)));
                 merge_telling(kept, theirs)
             }
-            Change::Purge => {
-                let floor = if self.is_incomplete { 0 } else { self.marks.floor };
-                (stored.and_then(|stored| stored.purged(floor, self.grace)), Pruned::new())
-            }
+            Change::Purge => (stored.and_then(|stored| self.purged(stored)), Pruned::new()),
         })
+    }
+
+    /// A record that is not strong, without its garbage below the floor.
+    pub(super) fn purged(&self, record: &Record) -> Option<Record> {
+        record.purged(if self.is_incomplete { 0 } else { self.marks.floor }, self.grace)
     }
 
     fn apply_strong(&self, stored: Option<&Record>, change: Change) -> Option<Record> {

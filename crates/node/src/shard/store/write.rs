@@ -186,17 +186,19 @@ impl Store {
         let is_copy = catalog.is_staged(key.keyspace())
             || cx.omits_placement(PlacementMutant::LateCopies)
                 && catalog.context_id(key.keyspace()).is_some();
-        if is_copy && !is_purge {
-            rules = Rules::default();
-        }
+        let waived = (is_copy && !is_purge).then(|| core::mem::take(&mut rules));
         // A batch's response lists only the writes that have lost.
         let is_batched =
             matches!(then, Merged::Reply(requester) if requester.op.in_batch().is_some());
         let written = change.record().filter(|_| is_batched).map(Record::dot);
-        let (merged, pruned) = match rules.apply(newest.as_ref(), change) {
+        let (mut merged, pruned) = match rules.apply(newest.as_ref(), change) {
             Ok(applied) => applied,
             Err(rejection) => return self.reject_closed(cx, key, rejection, then),
         };
+        if let Some(rules) = waived {
+            // A repeated copy must not bring back a purged sibling.
+            merged = merged.and_then(|record| rules.purged(&record));
+        }
         cx.report_pruned(key, pruned);
         if is_purge
             && let (Merged::Notify(purge), Some(kept)) = (then, &merged)
