@@ -15,6 +15,7 @@ use kvorum_node::{
 };
 
 use crate::config::SimConfig;
+use crate::config::placement::PlacementScenario;
 use crate::config::sabotage::IoSabotage;
 use crate::config::scenario::Scenario;
 use crate::coverage::Coverage;
@@ -23,7 +24,6 @@ use crate::gc::faults::GcTrouble;
 use crate::gc::violation::GcViolation;
 use crate::gc::{GcConfig, GcSabotage, GcScenario};
 use crate::gray::GrayTrouble;
-use crate::placement::PlacementScenario;
 use crate::report::Report;
 use crate::strong::StrongConfig;
 use crate::strong::violation::StrongViolation;

@@ -12,9 +12,9 @@ use kvorum_ring::PartitionId;
 use super::outcome::check_replicas;
 use super::{Clients, Query};
 use crate::config::Levels;
+use crate::config::placement::draw_placement;
 use crate::environment::Environment;
 use crate::environment::event::HostIndex;
-use crate::placement::draw_placement;
 use crate::verdict::watch::moment;
 use crate::workload::{GROUPS, KeyIndex, Keys};
 

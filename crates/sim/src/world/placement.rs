@@ -10,12 +10,12 @@ use kvorum_node::{
 
 use super::heal::QUIET;
 use super::{Host, READY_TIMEOUT, World};
+use crate::config::placement::{PlacementScenario, draw_placement};
 use crate::environment::clock::exact_unix_ms;
 use crate::environment::event::{Event, HostIndex};
 use crate::environment::network::{HostSet, Weather};
 use crate::faults::{Fault, Trouble, draw_cut};
 use crate::gc::faults::{Flow, GcFault, GcTrouble, Traffic};
-use crate::placement::{PlacementScenario, draw_placement};
 use crate::process::Process;
 use crate::random::{Purpose, Random};
 
