@@ -74,7 +74,7 @@ pub use strong::atomic::{Compared, Expected, Incremented, UpdateOptions};
 pub use strong::lock::{Lock, LockHolder, LockLost, LockOptions};
 pub use strong::update::{Change, Updated};
 
-pub use kvorum_ring::{PartitionId, Placement, Token};
+pub use kvorum_ring::{Placement, Token};
 pub use kvorum_tls::{ClientTls, Error as TlsError, IdentityFiles};
 pub use kvorum_wire::RELEASE;
 

@@ -6,6 +6,7 @@ pub(crate) mod truncate;
 use core::convert::identity;
 use core::time::Duration;
 
+use kvorum_ring::PartitionId;
 use kvorum_wire::internal::v1;
 use kvorum_wire::internal::v1::admin_client::AdminClient;
 use tonic::metadata::MetadataValue;
@@ -18,7 +19,7 @@ use crate::error::Error;
 use crate::transport::channel::Channel;
 use crate::transport::identity::is_wrong_cluster;
 use crate::transport::socket::TlsFailure;
-use crate::{Admin, Client, Consistency, Level, PartitionId, Placement};
+use crate::{Admin, Client, Consistency, Level, Placement};
 
 /// All keyspaces, as known to one node.
 #[derive(Debug, Clone, PartialEq, Eq)]

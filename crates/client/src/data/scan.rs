@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn a_cursor_keeps_its_placement() {
-        let last = crate::PartitionId(u16::MAX);
+        let last = kvorum_ring::PartitionId(u16::MAX);
         for placement in [Placement::Key, Placement::Tag, Placement::Single(last)] {
             let sent = v1::Cursor::from(Cursor::new(placement, 65_535, None));
             assert_eq!((sent.partition, sent.placement), (65_535, placement.to_number()));
