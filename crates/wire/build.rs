@@ -44,6 +44,7 @@ fn generate_types(
 ) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     let mut builder = tonic_prost_build::configure();
+    builder = builder.boxed(".kvorum.v1.StrongKey.request.journal");
     for case in boxed_frames {
         builder = builder.boxed(format!(".kvorum.v1.Frame.message.{case}"));
     }

@@ -65,6 +65,9 @@ spec:
                 readOnlyRootFilesystem: true
                 capabilities:
                   drop: [ALL]
+              volumeMounts:
+                - name: tmp
+                  mountPath: /tmp
           containers:
             - name: prune
               image: "kvorum:0.2.0"
@@ -94,4 +97,11 @@ spec:
                 readOnlyRootFilesystem: true
                 capabilities:
                   drop: [ALL]
+              volumeMounts:
+                - name: tmp
+                  mountPath: /tmp
+          volumes:
+            # For the writes to a journal during its scan.
+            - name: tmp
+              emptyDir: {}
 

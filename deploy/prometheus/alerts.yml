@@ -280,6 +280,15 @@ groups:
           summary: "Writes on {{ $labels.instance }} stall, because its disk cannot keep up."
           runbook_url: docs/alerts.md#kvorumwritestalls
 
+      - alert: KvorumJournalNotFlushing
+        expr: kvorum_journal_flush_age_seconds > 60
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A journal on {{ $labels.instance }} cannot flush, so its writes will stop."
+          runbook_url: docs/alerts.md#kvorumjournalnotflushing
+
       - alert: KvorumGcHeldBack
         expr: max by (cluster, namespace, job, node) (kvorum_gc_held_back) == 1
         for: 1h

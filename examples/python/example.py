@@ -76,3 +76,24 @@ for number, item in enumerate([b"ink", b"paper", b"gears"]):
     kv.Put(kv_pb2.PutRequest(keyspace="orders", key=b"{ada}/%06d" % number, value=item))
 pages = kv.Range(kv_pb2.RangeRequest(keyspace="orders", prefix=b"{ada}/", reverse=True, limit=2))
 print("range:", [row.versions[0].value.decode() for page in pages for row in page.rows])
+
+# A strong keyspace with placement `single` or `tag` has transactions and watches.
+ledger = admin_pb2.Keyspace(name="ledger", mode="strong", placement="single")
+admin_pb2_grpc.AdminStub(channel).CreateKeyspace(admin_pb2.CreateKeyspaceRequest(keyspace=ledger))
+for account in [b"ada", b"bob"]:
+    kv.Put(kv_pb2.PutRequest(keyspace="ledger", key=account, value=b"100"))
+
+# The first response has no events, and means that the watch sees all later changes.
+watch = strong.Watch(kv_pb2.WatchRequest(keyspace="ledger"))
+next(watch)
+
+transfer = kv_pb2.TransactRequest(keyspace="ledger")
+transfer.conditions.add(key=b"ada", at_least=80)
+transfer.then.add(key=b"ada", increment=-80)
+transfer.then.add(key=b"bob", increment=80)
+print("transfers:", strong.Transact(transfer).succeeded, strong.Transact(transfer).succeeded)
+
+# Heartbeats have no events either. After a failure, watch again with the last response's `cursor`.
+events = next(response.events for response in watch if response.events)
+print("watch:", [(event.key.decode(), int(event.value.value)) for event in events])
+watch.cancel()

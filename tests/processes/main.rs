@@ -11,6 +11,7 @@ mod console;
 mod deploy;
 mod faults;
 mod harness;
+mod journal;
 mod observability;
 mod placement;
 mod redis;

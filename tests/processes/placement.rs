@@ -3,7 +3,7 @@
 mod acceptance;
 mod commands;
 mod conversion;
-mod ranges;
+pub(crate) mod ranges;
 mod released;
 mod restore;
 
@@ -27,21 +27,21 @@ static MIXED: SharedCluster = SharedCluster::new(|| {
 });
 
 /// Runs a `kvctl` command that must succeed.
-fn run(cluster: &Cluster, command: &str) -> String {
+pub(crate) fn run(cluster: &Cluster, command: &str) -> String {
     cluster.run("n1", &command.split(' ').collect::<Vec<_>>())
 }
 
-fn json(cluster: &Cluster, command: &str) -> Value {
+pub(crate) fn json(cluster: &Cluster, command: &str) -> Value {
     serde_json::from_str(&run(cluster, &format!("{command} -o json"))).unwrap()
 }
 
-fn placement_of(cluster: &Cluster, keyspace: &str) -> Value {
+pub(crate) fn placement_of(cluster: &Cluster, keyspace: &str) -> Value {
     json(cluster, &format!("keyspace show {keyspace}"))["placement"].take()
 }
 
 /// Returns the error message, which must contain `words`.
 #[track_caller]
-fn assert_refused(cluster: &Cluster, command: &str, words: &str) -> String {
+pub(crate) fn assert_refused(cluster: &Cluster, command: &str, words: &str) -> String {
     let output = cluster.kvctl("n1", &command.split(' ').collect::<Vec<_>>());
     let message = String::from_utf8(output.stderr).unwrap();
     assert!(!output.status.success() && message.contains(words), "{command}: {message}");
@@ -49,7 +49,7 @@ fn assert_refused(cluster: &Cluster, command: &str, words: &str) -> String {
 }
 
 /// Sorted lines for the keys `{u0}/0` to `{u9}/9`.
-fn entries() -> String {
+pub(crate) fn entries() -> String {
     (0..100).map(|n| format!("{{u{}}}/{}\tv{n}\n", n / 10, n % 10)).collect()
 }
 
@@ -73,7 +73,7 @@ fn create(cluster: &Cluster, keyspace: &str, placement: &str) {
 
 /// Asserts that a keyspace has exactly the [`entries`], each in the partition where a get looks.
 #[track_caller]
-fn assert_intact(cluster: &Cluster, keyspace: &str) {
+pub(crate) fn assert_intact(cluster: &Cluster, keyspace: &str) {
     let export = run(cluster, &format!("-k {keyspace} export --timeout 60s"));
     let mut lines: Vec<&str> = export.split_inclusive('\n').collect();
     lines.sort_unstable();

@@ -7,7 +7,7 @@ mod differential;
 mod failover;
 mod flushes;
 mod haproxy;
-mod harness;
+pub(crate) mod harness;
 mod import;
 mod keys;
 mod memory;

@@ -1,6 +1,6 @@
 //! Strong keyspaces: compare-and-set, counters and locks.
 
-mod commands;
+pub(crate) mod commands;
 mod faults;
 mod lock;
 mod protocol;

@@ -98,7 +98,7 @@ enum Task {
 
 /// The publishable crates without workspace dependencies, which build from their package before any
 /// other crate is published.
-const STANDALONE: [&str; 16] = [
+const STANDALONE: [&str; 17] = [
     "kvorum-ring",
     "kvorum-vclock",
     "kvorum-quorum",
@@ -111,6 +111,7 @@ const STANDALONE: [&str; 16] = [
     "kvorum-paxos",
     "kvorum-checkpoint",
     "kvorum-register",
+    "kvorum-journal",
     "kvorum-redis",
     "kvorum-auth",
     "kvorum-tls",

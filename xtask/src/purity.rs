@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-const PURE: [&str; 15] = [
+const PURE: [&str; 16] = [
     "ring",
     "vclock",
     "quorum",
@@ -16,6 +16,7 @@ const PURE: [&str; 15] = [
     "paxos",
     "checkpoint",
     "register",
+    "journal",
     "redis",
     "auth",
     "history",

@@ -49,6 +49,9 @@ fn run_stage(args: &TargetsArgs, tools: &Tools, rows: &[Row], samples: &mut Samp
             let what = format!("round {round} of {}: {step}", args.rounds);
             let mut sample = stage.measure(*step).with_context(|| what.clone())?;
             eprintln!("{what}: {:.0} ops/s, {:.1} us/op", sample.throughput, sample.cpu_us);
+            if let Some(p99) = sample.delivery_p99_us {
+                eprintln!("{what}: p99 of deliveries {:.2} ms", p99 / 1e3);
+            }
             if rows.iter().any(|row| row.has_latency() && row.jobs().contains(&step.job)) {
                 let rate = (sample.throughput / 2.0).ceil() as u32;
                 sample.p99_us = Some(stage.p99_us(*step, rate).context(what)?);

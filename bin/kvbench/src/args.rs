@@ -70,8 +70,11 @@ which `run` verifies. If an overloaded cluster rejects a write, it is retried wi
               --find-rate 'p99<10ms'
   kvbench run -k bank --workload incr --records 1
   kvbench run -k log --workload newest --records 1000000 --load
+  kvbench run -k shop --workload watch --watchers 100 --rate 1000
 
 The workloads cas (compare-and-set) and incr (increments) need a strong keyspace, or --target etcd.
+So do txn (a condition and two puts) and watch (a put, until every watcher has received it), whose
+keyspace must also have placement single or tag.
 
 With placement single or tag, e reads ordered ranges, and newest reads the last 20 records of a
 group in reverse. With placement key, e scans from a random partition, and newest is refused.
@@ -124,6 +127,7 @@ is still in progress can be plotted too.")]
   kvbench verify --mode set --duration 10m --record history.jsonl
   kvbench verify -r one        finds stale reads: a single replica may miss the latest write
   kvbench verify -k bank --mode cas
+  kvbench verify -k shop --mode transfer --clients 64
 
 Kill, pause or partition nodes during the run. Each read must reflect all writes that were
 acknowledged or read before it started, and all acknowledged writes must be present at the end.
@@ -131,8 +135,9 @@ Requests use strict consistency, except with --sloppy and for reads with `-r one
 kvbench-verify/ and expire an hour after the run.
 
 In a strong keyspace, several clients write each key, and its whole history must be linearizable.
+The modes transfer, append and feed need a strong keyspace with placement single or tag.
 
-Exit codes: 0 clean; 1 lost write, stale read, impossible read or not linearizable; 3 the cluster
+Exit codes: 0 clean; 1 lost write, stale read, impossible read or another anomaly; 3 the cluster
 was unavailable, or the verification could not be completed.")]
     Verify(VerifyArgs),
     /// Check a recorded history for linearizability

@@ -21,7 +21,7 @@ pub(crate) use options::{
     CountArgs, DelArgs, ExportArgs, GetArgs, ImportArgs, PutArgs, QuorumArgs, RangeArgs, ScanArgs,
     StatusArgs,
 };
-pub(crate) use strong::{CasArgs, IncrArgs, LockArgs};
+pub(crate) use strong::{CasArgs, IncrArgs, LockArgs, TxnArgs, WatchArgs, parse_version};
 
 use crate::backup::args::{BackupCommand, RestoreArgs};
 use crate::cert::CertCommand;
@@ -187,6 +187,10 @@ returned are deleted. For --strict, --sloppy and --retry, see kvctl put --help."
     Incr(IncrArgs),
     /// Run a command while holding a lock, in a strong keyspace
     Lock(LockArgs),
+    /// Run a transaction, in a strong keyspace with placement tag or single
+    Txn(TxnArgs),
+    /// Print changes as they commit, in a strong keyspace with placement tag or single
+    Watch(WatchArgs),
     /// List keys and values
     #[command(after_help = "Examples:
   kvctl scan
@@ -201,7 +205,8 @@ empty result is not an error. Redis collections are shown as in get, which
 import does not read: use export to copy them.
 
 JSON output is one document with all entries (`rows`), and the replica counts of
-the page with the fewest responses (`replicas`).")]
+the page with the fewest responses (`replicas`). In a strong keyspace with
+placement tag or single, it also has a `cursor` for kvctl watch --from.")]
     Scan(ScanArgs),
     /// List keys and values in key order, in a keyspace with placement tag or single
     #[command(after_help = "Examples:

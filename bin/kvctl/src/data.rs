@@ -10,3 +10,6 @@ pub(crate) mod put;
 pub(crate) mod scan;
 pub(crate) mod several;
 pub(crate) mod token;
+pub(crate) mod txn;
+mod value;
+pub(crate) mod watch;

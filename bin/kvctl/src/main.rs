@@ -57,7 +57,7 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         return data::lock::run(args.global, lock).await;
     }
     let target = match &args.command {
-        Command::Keyspace { command: KeyspaceCommand::Convert(_) } => {
+        Command::Keyspace { command: KeyspaceCommand::Convert(_) } | Command::Watch(_) => {
             Target::with_failover(args.global).await?
         }
         command => Target::new(args.global, command.retry(), command.retry_indeterminate()).await?,
@@ -68,6 +68,8 @@ async fn command(args: Args) -> Result<ExitCode, Failure> {
         Command::Del(del) => data::del::run(&target, del).await,
         Command::Cas(cas) => data::atomic::compare_and_set(&target, cas).await,
         Command::Incr(incr) => data::atomic::increment(&target, incr).await,
+        Command::Txn(txn) => data::txn::run(&target, txn).await,
+        Command::Watch(watch) => data::watch::run(&target, watch).await,
         Command::Scan(scan) => data::scan::run(&target, scan).await,
         Command::Range(range) => data::scan::range(&target, range).await,
         Command::Count(count) => data::count::run(&target, count).await,

@@ -3,17 +3,19 @@
 //! | module | job |
 //! |---|---|
 //! | `cluster` | the requests that describe the cluster, and record the backup in it |
-//! | `source` | scans and gets |
+//! | `source` | scans, gets and watches |
 //! | `base` | the earlier state to compare with |
 //! | `job` | all partitions, checkpoints, and the commit |
 //! | `state` | what is finished, and what is stored |
 //! | `partition` | the difference of one partition |
+//! | `feed` | the changes of a journal during its scan |
 //! | `compaction` | which runs to merge |
 //! | `repack` | emptying packs that are mostly unused |
 
 mod base;
 mod cluster;
 mod compaction;
+mod feed;
 mod job;
 mod partition;
 mod repack;
@@ -99,7 +101,8 @@ impl Default for CreateOptions {
 
 impl Repository {
     /// Backs up all keyspaces and users, storing only what differs from the previous backup. Every
-    /// key is stored as it was at some moment during the call; it is no snapshot across keys.
+    /// key is stored as it was at some moment during the call. Only in a strong keyspace with
+    /// placement `tag` or `single` is that the same moment for all keys of a group.
     ///
     /// # Errors
     /// If the cluster or the storage fails, the location holds another cluster's backups or has

@@ -34,6 +34,19 @@ pub enum Error {
         /// The last failure of the first one.
         source: Box<kvorum_client::Error>,
     },
+    /// In every attempt, a journal dropped changes before the backup had read them.
+    #[error(
+        "cannot keep up with the changes of partition {partition} of keyspace `{keyspace}`; run \
+         the backup again closer to the cluster or under fewer writes, and check `kvctl status` \
+         for full disks"
+    )]
+    #[non_exhaustive]
+    FellBehind {
+        /// The keyspace.
+        keyspace: String,
+        /// The partition.
+        partition: u32,
+    },
     /// The node has not joined a cluster yet.
     #[error("the node is not part of a cluster yet; wait until `kvctl health` passes")]
     NoCluster,

@@ -3,4 +3,5 @@
 pub(crate) mod merged;
 pub(crate) mod packs;
 mod reader;
+pub(crate) mod spill;
 pub(crate) mod writer;

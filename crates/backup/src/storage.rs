@@ -105,7 +105,7 @@ impl Storage {
         }))
     }
 
-    /// An empty storage in memory, for tests.
+    /// An empty storage in memory.
     pub fn in_memory() -> Self {
         Self(Backend::Memory(Arc::default()))
     }

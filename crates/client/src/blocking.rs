@@ -13,7 +13,7 @@
 //! ```
 //!
 //! A client has one background thread, which keeps its connections and the topology up to date
-//! between calls. The thread ends when the last clone, scan and lock of the client is dropped.
+//! between calls. The thread ends when the last clone, scan, watch and lock is dropped.
 //!
 //! # Panics
 //! Every call that waits for the cluster panics in an async task of tokio, whose thread it would
@@ -24,7 +24,9 @@ mod client;
 mod lock;
 mod rows;
 mod runtime;
+mod watch;
 
 pub use client::Client;
 pub use lock::Lock;
 pub use rows::Rows;
+pub use watch::Watch;

@@ -160,14 +160,19 @@ impl From<v1::RingResponse> for Ring {
     }
 }
 
+impl From<v1::Version> for Version {
+    fn from(version: v1::Version) -> Version {
+        Version {
+            value: version.value,
+            actor: version.actor,
+            timestamp: Timestamp(version.timestamp),
+            expires_at_ms: version.expires_at,
+        }
+    }
+}
+
 fn newest_first(versions: Vec<v1::Version>) -> Vec<Version> {
-    let version = |version: v1::Version| Version {
-        value: version.value,
-        actor: version.actor,
-        timestamp: Timestamp(version.timestamp),
-        expires_at_ms: version.expires_at,
-    };
-    let mut versions: Vec<Version> = versions.into_iter().map(version).collect();
+    let mut versions: Vec<Version> = versions.into_iter().map(Version::from).collect();
     versions.sort_by_key(|version| Reverse((version.timestamp, version.actor)));
     versions
 }

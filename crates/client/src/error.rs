@@ -109,8 +109,8 @@ pub enum Error {
         message: String,
     },
 
-    /// [`Client::update`](crate::Client::update) gave up, because other writers kept changing the
-    /// key. Nothing changed.
+    /// [`Client::update`](crate::Client::update) or [`transaction`](crate::Client::transaction)
+    /// gave up, because other writers kept changing a key. Nothing changed.
     #[error(
         "other writers changed the key first, {conflicts} times in a row; nothing changed. Try \
          again, or use an increment or a lock"

@@ -72,7 +72,11 @@ pub use monitor::stats::{
 pub use monitor::{ClusterEvent, Respondent};
 pub use strong::atomic::{Compared, Expected, Incremented, UpdateOptions};
 pub use strong::lock::{Lock, LockHolder, LockLost, LockOptions};
+pub use strong::transaction::optimistic::OptimisticTransaction;
+pub use strong::transaction::{Step, Transacted, Transaction};
 pub use strong::update::{Change, Updated};
+pub use strong::watch::cursor::WatchCursor;
+pub use strong::watch::{Watch, WatchError, WatchEvent, WatchEventKind, WatchOptions};
 
 pub use kvorum_ring::{Placement, Token};
 pub use kvorum_tls::{ClientTls, Error as TlsError, IdentityFiles};

@@ -22,6 +22,7 @@ mod run_state;
 mod schedule;
 pub(crate) mod signals;
 mod timer;
+mod watchers;
 mod workers;
 
 pub use benchmark::Benchmark;

@@ -45,4 +45,11 @@ impl Error {
     pub(crate) fn client(action: &str, source: &kvorum_client::Error) -> Error {
         Error::Client { action: action.to_owned(), source: source.clone() }
     }
+
+    pub(crate) fn watch(error: kvorum_client::WatchError) -> Error {
+        match error {
+            kvorum_client::WatchError::Failed(source) => Error::client("watch", &source),
+            other => Error::Unavailable(format!("cannot watch: {other}")),
+        }
+    }
 }

@@ -6,6 +6,7 @@ mod etcd;
 #[cfg(feature = "redis")]
 mod redis;
 pub(crate) mod store;
+pub(crate) mod watcher;
 
 use std::time::Duration;
 

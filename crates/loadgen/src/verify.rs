@@ -1,9 +1,11 @@
 //! Consistency checks. [`verify`] tests a running cluster for lost writes and stale reads, or a
-//! strong keyspace for linearizability. [`check_history`] tests a recorded history.
+//! strong keyspace for linearizability, and its transactions and feeds. [`check_history`] tests a
+//! recorded history.
 
 mod cell;
 mod client;
 mod final_reads;
+mod groups;
 mod history;
 mod ledger;
 mod online;

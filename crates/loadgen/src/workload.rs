@@ -40,11 +40,15 @@ pub(crate) enum Operation {
     Cas,
     /// Adds 1 to a counter. Counters have their own keys.
     Increment,
+    /// Updates two records of one group, if the first exists.
+    Transact,
+    /// An update that completes once every watcher has received it.
+    Watch,
 }
 
 impl Operation {
     /// All operations, indexed by discriminant.
-    pub(crate) const ALL: [Operation; 8] = [
+    pub(crate) const ALL: [Operation; 10] = [
         Operation::Read,
         Operation::Update,
         Operation::Insert,
@@ -53,6 +57,8 @@ impl Operation {
         Operation::Delete,
         Operation::Cas,
         Operation::Increment,
+        Operation::Transact,
+        Operation::Watch,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -65,12 +71,14 @@ impl Operation {
             Operation::Delete => "delete",
             Operation::Cas => "cas",
             Operation::Increment => "incr",
+            Operation::Transact => "txn",
+            Operation::Watch => "watch",
         }
     }
 }
 
-/// A mix of operations. Parse it from a name (`a` to `f`, `put`, `get`, `cas`, `incr`, `newest`) or
-/// the path of a TOML file.
+/// A mix of operations. Parse it from a name (`a` to `f`, `put`, `get`, `cas`, `incr`, `newest`,
+/// `txn`, `watch`) or the path of a TOML file.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Workload {
     pub(crate) name: String,
@@ -90,7 +98,7 @@ pub struct Workload {
 
 impl Workload {
     fn named(name: &str) -> Option<Workload> {
-        use Operation::{Cas, Increment, Insert, Modify, Read, Scan, Update};
+        use Operation::{Cas, Increment, Insert, Modify, Read, Scan, Transact, Update, Watch};
         let shares: &[(Operation, u8)] = match name {
             "a" => &[(Read, 50), (Update, 50)],
             "b" => &[(Read, 95), (Update, 5)],
@@ -102,13 +110,15 @@ impl Workload {
             "cas" => &[(Cas, 100)],
             "incr" => &[(Increment, 100)],
             "newest" => &[(Scan, 100)],
+            "txn" => &[(Transact, 100)],
+            "watch" => &[(Watch, 100)],
             _ => return None,
         };
         let mut mix = [0; Operation::ALL.len()];
         shares.iter().for_each(|(operation, percent)| mix[*operation as usize] = *percent);
         let distribution = match name {
             "d" => Distribution::Latest,
-            "cas" | "incr" => Distribution::Uniform,
+            "cas" | "incr" | "txn" | "watch" => Distribution::Uniform,
             _ => Distribution::Zipfian,
         };
         Some(Workload {
@@ -142,6 +152,11 @@ impl Workload {
         self.has(Operation::Cas) || self.has(Operation::Increment)
     }
 
+    /// Whether the mix needs a strong keyspace with placement `single` or `tag`.
+    pub(crate) fn needs_journals(&self) -> bool {
+        self.has(Operation::Transact) || self.has(Operation::Watch)
+    }
+
     pub(crate) fn draw(&self, random: &mut Random) -> Operation {
         let mut left = random.below(100);
         for (operation, percent) in Operation::ALL.into_iter().zip(self.mix) {
@@ -168,7 +183,7 @@ impl Workload {
             return Ok(named);
         }
         if !text.contains(['.', '/']) {
-            let names = "a b c d e f put get cas incr newest";
+            let names = "a b c d e f put get cas incr newest txn watch";
             return Err(format!("expected one of {names}, or a file such as mine.toml"));
         }
         let content = kvorum_textfile::read_to_string(text.as_ref(), MAX_FILE_BYTES)
@@ -197,6 +212,8 @@ mod tests {
             ("cas", Operation::Cas, 100),
             ("incr", Operation::Increment, 100),
             ("newest", Operation::Scan, 100),
+            ("txn", Operation::Transact, 100),
+            ("watch", Operation::Watch, 100),
         ] {
             let workload: Workload = name.parse().unwrap();
             let drawn = (0..10_000).filter(|_| workload.draw(&mut random) == operation).count();

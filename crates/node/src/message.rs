@@ -12,7 +12,7 @@ use kvorum_vclock::{Dot, Timestamp};
 
 use crate::data::openings::StoreSeq;
 use crate::message::repair::{Details, Since, Targets, TreeNeed};
-use crate::strong::{Outcome, Update};
+use crate::strong::Outcome;
 use crate::{
     ActorId, ClientRequest, ClientResponse, KeptHint, KeyRange, KeyspaceId, NodeId, Op, Outline,
     PeerShard, Record, RequestError, ShardIndex, StoredKey, View,
@@ -493,6 +493,7 @@ impl Body {
     pub(crate) fn weight(&self) -> usize {
         const FRAME: usize = 48;
         let content = match self {
+            Self::StrongKey { request: KeyRequest::Journal(request), .. } => request.weight(),
             Self::Write { key, record, .. }
             | Self::Relayed { key, record, .. }
             | Self::StrongKey { key, request: KeyRequest::Accept(record), .. } => {
@@ -530,9 +531,7 @@ impl Body {
                     Put { key, value, context, .. } => key.len() + value.len() + context.len(),
                     Delete { key, context, .. } => key.len() + context.len(),
                     Get { key, .. } | Why { key } => key.len(),
-                    Command(command) => {
-                        command.key.len() + command.update().map_or(0, Update::bytes)
-                    }
+                    Command(command) => command.key.len() + command.command.bytes(),
                     Range(range) => range.prefix.len(),
                     Scan(scan) => scan.prefix.len() + scan.after.as_ref().map_or(0, Bytes::len),
                 }

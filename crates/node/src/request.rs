@@ -42,6 +42,9 @@ impl ClientRequest {
         match &self.operation {
             ClientOperation::Scan(_) if let Placement::Single(only) = placement() => Some(only),
             ClientOperation::Scan(scan) => Some(scan.partition),
+            ClientOperation::Command(KeyCommand {
+                command: Command::Partition(command), ..
+            }) => command.partition.try_into().ok().map(PartitionId),
             ClientOperation::Range(range) => range.partition.map(|(_, id)| id).or_else(|| {
                 let RangeRead { prefix, start, end, .. } = &**range;
                 placement().partition_of_range(
@@ -217,7 +220,13 @@ impl ClientOperation {
     /// Whether the operation may change its key.
     #[must_use]
     pub fn is_write(&self) -> bool {
-        matches!(self, Self::Put { .. } | Self::Delete { .. } | Self::Command(_))
+        match self {
+            Self::Command(KeyCommand {
+                command: Command::Inspect(_) | Command::Partition(_),
+                ..
+            }) => false,
+            _ => matches!(self, Self::Put { .. } | Self::Delete { .. } | Self::Command(_)),
+        }
     }
 
     /// Whether it asks for no other quorum than that of strong keyspaces.
@@ -284,6 +293,7 @@ impl ClientOperation {
     #[must_use]
     pub fn key(&self) -> Option<&Bytes> {
         match self {
+            Self::Command(KeyCommand { command: Command::Partition(_), .. }) => None,
             Self::Get { key, .. }
             | Self::Put { key, .. }
             | Self::Delete { key, .. }
@@ -334,6 +344,8 @@ pub enum ClientResponse {
         next: Option<Bytes>,
         /// The quorum that served the page.
         replicas: Replicas,
+        /// In a keyspace with journals: the instant that the page shows.
+        position: Option<Box<crate::strong::FeedPosition>>,
     },
     /// The result of [`ClientOperation::Why`].
     Why(Explanation),

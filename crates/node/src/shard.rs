@@ -135,6 +135,7 @@ impl Shard {
     pub fn next_timeout(&self) -> Option<Duration> {
         let all = self.parts.cx.next_wake().into_iter().chain(self.hints.next_timeout());
         let all = all.chain(self.repair.next_timeout()).chain(self.collector.next_timeout());
+        let all = all.chain(self.parts.leader.state().next_timeout());
         all.chain(self.next_parked_deadline()).chain(self.converter.next_timeout()).min()
     }
 
@@ -181,6 +182,18 @@ impl Shard {
     #[doc(hidden)]
     pub fn mutate_repair(&mut self, mutant: RepairMutant) {
         self.parts.cx.mutants().repair = Some(mutant);
+    }
+
+    /// The journals that this shard leads.
+    #[must_use]
+    pub fn journals(&self) -> crate::strong::JournalStats {
+        self.parts.leader.state().journal_stats()
+    }
+
+    /// Replaces the settings of all journals. Only for simulations.
+    #[doc(hidden)]
+    pub fn configure_journals(&mut self, config: kvorum_journal::Config) {
+        self.parts.cx.mutants().journal = Some(config);
     }
 
     /// Switches off one rule of conversions or range reads. Only for simulations.

@@ -8,9 +8,11 @@
 pub(crate) mod anchor;
 mod call;
 pub(crate) mod command;
+pub(crate) mod journal;
 mod quorums;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod transaction;
 pub(crate) mod update;
 
 #[expect(deprecated, reason = "a released path")]
@@ -20,9 +22,13 @@ pub use anchor::ANCHOR_PROTOCOL;
 pub use anchor::ClientAnchor;
 pub use call::{CALL_PROTOCOL, CallInput, Evaluation, Evaluator, MAX_CALL_BYTES, MAX_OUTPUT_BYTES};
 pub use command::{KeyCommand, Outcome, Updated};
+pub use journal::{FeedPosition, JournalStats};
 pub use kvorum_register::Ballot;
 #[doc(hidden)]
 pub use kvorum_register::Mutant as StrongMutant;
+pub use transaction::{
+    MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, Step, Test, Transacted, Transaction,
+};
 pub use update::{Condition, Entry, Expiry, Update};
 
 /// The first peer protocol with strong keyspaces.

@@ -16,6 +16,7 @@ mod principal;
 mod redis_usage;
 mod refusal;
 mod server_access;
+pub(crate) mod watch;
 
 pub(crate) use action::{Action, Right};
 pub(crate) use audit::{AuditLog, DropCause};

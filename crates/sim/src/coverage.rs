@@ -64,6 +64,16 @@ pub struct Coverage {
     pub truncations: u64,
     /// Raises of a strong keyspace's version floor that were reported as complete.
     pub version_floors: u64,
+    /// Transactions over several keys that were acknowledged.
+    pub transfers: u64,
+    /// Those that a watcher has checked.
+    pub transfers_watched: u64,
+    /// Watches whose cursor had expired.
+    pub expired_feeds: u64,
+    /// Snapshots that were assembled from pages and the feed.
+    pub backups: u64,
+    /// Switches of a strong keyspace to another placement.
+    pub strong_conversions: u64,
     /// Retries that clients sent with an anchor.
     pub anchored_retries: u64,
     /// Messages that were held back, or crossed a wide-area link.

@@ -50,6 +50,7 @@ pub(crate) struct Environment {
     pub(crate) io_sabotage: Option<IoSabotage>,
     pub(crate) gc: Option<GcConfig>,
     pub(crate) strong: Option<StrongConfig>,
+    pub(crate) journal: Option<kvorum_journal::Config>,
     pub(crate) placement_sabotage: Option<PlacementMutant>,
     /// How much later each shard gets a view than the shard before it.
     pub(crate) view_stagger: Duration,
@@ -125,8 +126,9 @@ impl Environment {
             io_sabotage: simulation.io_sabotage,
             gc,
             strong,
+            journal: simulation.journal_config(),
             placement_sabotage: simulation.placement_sabotage,
-            view_stagger: Duration::from_millis(simulation.placement.map_or(0, |_| 2)),
+            view_stagger: Duration::from_millis(if simulation.may_convert() { 2 } else { 0 }),
             gray: GraySchedule::default(),
             version_cache_bytes: 256 << shape.below(7),
             faults_ended: false,

@@ -17,6 +17,7 @@
 //! | results | [`Report`], [`Stats`], [`Coverage`] |
 //! | garbage collection | [`GcScenario`], [`GcSabotage`] |
 //! | strong keyspaces | [`Simulation::with_strong`], [`StrongScenario`], [`StrongViolation`] |
+//! | transactions, feeds and backups | [`Simulation::with_journal`] |
 //! | ranges and conversions | [`PlacementScenario`] |
 //! | minimising a failing run | [`shrink`] |
 //!

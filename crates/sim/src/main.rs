@@ -95,7 +95,8 @@ struct Options {
         long,
         conflicts_with_all = [
             "gc", "gc_scenario", "gc_sabotage",
-            "strong", "strong_scenario", "strong_script", "strong_sabotage",
+            "strong", "strong_scenario", "strong_script", "strong_sabotage", "journal",
+            "journal_sabotage",
         ]
     )]
     no_gc: bool,
@@ -159,6 +160,17 @@ struct Options {
         conflicts_with_all = ["mode", "consistency"]
     )]
     strong_sabotage: Option<StrongMutant>,
+    /// Give the strong keyspace journals, and check transactions and feeds (implies --strong)
+    #[arg(long, conflicts_with_all = ["mode", "consistency"])]
+    journal: bool,
+    /// Switch off a rule of journals, such as no-replay (implies --journal)
+    #[arg(
+        long,
+        value_name = "BUG",
+        value_parser = |text: &str| parse_mutant(text, kvorum_journal::Mutant::ALL),
+        conflicts_with_all = ["mode", "consistency"]
+    )]
+    journal_sabotage: Option<kvorum_journal::Mutant>,
     /// Run a scenario of range reads or conversions
     #[arg(
         long,
@@ -166,7 +178,8 @@ struct Options {
         value_enum,
         conflicts_with_all = [
             "scenario", "nodes", "replication", "consistency", "protocol", "no_gc", "gc_scenario",
-            "strong", "strong_scenario", "strong_script", "strong_sabotage",
+            "strong", "strong_scenario", "strong_script", "strong_sabotage", "journal",
+            "journal_sabotage",
         ]
     )]
     placement_scenario: Option<PlacementScenario>,
@@ -174,8 +187,7 @@ struct Options {
     #[arg(
         long,
         value_name = "BUG",
-        value_parser = |text: &str| parse_mutant(text, PLACEMENT_MUTANTS),
-        requires = "placement_scenario"
+        value_parser = |text: &str| parse_mutant(text, PLACEMENT_MUTANTS)
     )]
     placement_sabotage: Option<PlacementMutant>,
     /// The maximum number of runs spent on shrinking each failure
@@ -199,6 +211,8 @@ const PLACEMENT_MUTANTS: &[PlacementMutant] = &[
     PlacementMutant::KeepPartition,
     PlacementMutant::OldCursor,
     PlacementMutant::RangeIgnoresReach,
+    PlacementMutant::ProposalsNotSettled,
+    PlacementMutant::NoHandover,
 ];
 
 /// Fault ids.
@@ -280,6 +294,11 @@ impl Options {
         if let Some(mutant) = self.strong_sabotage {
             simulation = simulation.with_strong_sabotage(mutant);
         }
+        if let Some(mutant) = self.journal_sabotage {
+            simulation = simulation.with_journal_sabotage(mutant);
+        } else if self.journal {
+            simulation = simulation.with_journal();
+        }
         if let Some(scenario) = self.placement_scenario {
             simulation = simulation.with_placement_scenario(scenario);
         }
@@ -298,7 +317,8 @@ fn parse_mutant<M: Copy + Debug>(text: &str, all: &[M]) -> Result<M, String> {
 
 fn main() -> ExitCode {
     let options = Options::parse();
-    if (options.strong || options.strong_sabotage.is_some())
+    let has_journals = options.journal || options.journal_sabotage.is_some();
+    if (options.strong || options.strong_sabotage.is_some() || has_journals)
         && options.scenario == Some(Scenario::Blackout)
     {
         eprintln!(

@@ -622,6 +622,9 @@ fn new_shard(
     if let Some(mutant) = env.strong.and_then(|strong| strong.sabotage) {
         shard.mutate_strong(mutant);
     }
+    if let Some(config) = env.journal {
+        shard.configure_journals(config);
+    }
     if let Some(mutant) = env.placement_sabotage {
         shard.mutate_placement(mutant);
     }

@@ -55,6 +55,10 @@ pub(crate) enum Purpose {
     PlacementShape,
     /// Its placements, conversions and their faults.
     Placement,
+    /// The settings of journals.
+    JournalShape,
+    /// Transfers, watches and backups.
+    Bank,
 }
 
 impl Random {

@@ -233,6 +233,7 @@ impl Simulation {
     /// The newest peer protocol that nodes support at the start.
     pub(crate) fn first_protocol(&self) -> u32 {
         let needed = match self.strong {
+            Some(strong) if strong.has_journals => PLACEMENT_PROTOCOL,
             Some(strong) if strong.raises_floors() => BACKUP_PROTOCOL,
             Some(strong) if strong.habits(self.config.seed).has_calls => CALL_PROTOCOL,
             Some(_) => STRONG_PROTOCOL,
@@ -255,6 +256,11 @@ impl Simulation {
     /// The keyspace that clients use, unless it is strong.
     pub(crate) fn keyspace(&self) -> KeyspaceId {
         self.placement.map_or(self.config.keyspace(), |_| KeyspaceId(DEFAULT_KEYSPACE.0 + 1))
+    }
+
+    /// Whether the run follows conversions, and waits for the last one.
+    pub(crate) fn may_convert(&self) -> bool {
+        self.placement.is_some() || self.strong.is_some_and(StrongConfig::converts)
     }
 
     pub(crate) fn converts_at_random(&self) -> bool {
@@ -315,6 +321,9 @@ impl Simulation {
             flags.push(format!("--nodes {nodes} --replication {replication}"));
         }
         flags.extend(gc.sabotage.map(|it| format!("--gc-sabotage {}", name(it))));
+        flags.extend(strong.has_journals.then(|| "--journal".to_owned()));
+        flags.extend(strong.journal_sabotage.map(|bug| format!("--journal-sabotage {bug:?}")));
+        flags.extend(self.placement_sabotage.map(|bug| format!("--placement-sabotage {bug:?}")));
         flags.extend(strong.sabotage.map(|it| format!("--strong-sabotage {it:?}")));
         flags.extend(self.config.sabotage.map(|it| format!("--sabotage {}", name(it))));
         if let Some(only) = &self.config.only_faults {

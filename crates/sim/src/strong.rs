@@ -3,9 +3,11 @@
 //! `strong::clients` issues the requests and records them in `strong::history`, which checks them.
 //! `world::strong` has the operator and the healing phase.
 
+pub(crate) mod bank;
 pub(crate) mod calls;
 pub(crate) mod clients;
 pub(crate) mod history;
+mod journal;
 pub(crate) mod script;
 pub(crate) mod violation;
 mod workload;
@@ -42,6 +44,8 @@ pub struct StrongConfig {
     pub sabotage: Option<StrongMutant>,
     /// Whether [`StrongScenario::Any`] chose the run's scenarios.
     pub(crate) is_drawn: bool,
+    pub(crate) has_journals: bool,
+    pub(crate) journal_sabotage: Option<kvorum_journal::Mutant>,
 }
 
 /// A situation that matters to strong keyspaces. They also run with every [`GcScenario`], and every
@@ -76,6 +80,8 @@ pub enum StrongScenario {
     WideArea,
     /// Clocks are wrong by hours while another node is down, and many values have a TTL.
     WrongClocks,
+    /// Operators convert the keyspace between all placements. `any` does not choose this.
+    Conversions,
 }
 
 /// How the clients of a run behave.
@@ -107,6 +113,16 @@ impl StrongConfig {
     pub(crate) fn raises_floors(self) -> bool {
         self.scenario == Some(StrongScenario::VersionFloors)
             || self.script == Some(StrongScript::StaleVersionFloor)
+            || self.converts()
+    }
+
+    /// Whether an operator changes the keyspace's placement.
+    pub(crate) fn converts(self) -> bool {
+        self.scenario == Some(StrongScenario::Conversions)
+            || matches!(
+                self.script,
+                Some(StrongScript::UnsettledProposal | StrongScript::VersionAhead)
+            )
     }
 }
 
@@ -145,7 +161,7 @@ impl Simulation {
         self.config = scenario.configure(self.config);
         let mut simulation = self.with_strong();
         simulation.strong.get_or_insert_default().scenario = Some(scenario);
-        simulation
+        if scenario == StrongScenario::Conversions { simulation.with_journal() } else { simulation }
     }
 
     fn with_drawn_scenario(self) -> Self {
@@ -233,6 +249,16 @@ impl StrongScenario {
                 ticks: 28_000,
                 ..at_least_three(drawn)
             },
+            Self::Conversions => {
+                let faults = FaultRates { mean_gap: Duration::from_secs(3), ..drawn.faults };
+                SimConfig {
+                    faults,
+                    limits: Limits::default(),
+                    clients: 3,
+                    ticks: 40_000,
+                    ..at_least_three(drawn)
+                }
+            }
             Self::Calls => Self::with_calls(drawn.seed).configure(drawn),
             Self::VersionFloors if drawn.seed.is_multiple_of(2) => Self::Elections.configure(drawn),
             Self::Truncations | Self::VersionFloors | Self::Any => drawn,

@@ -6,6 +6,7 @@ mod gc;
 mod gray;
 mod growth;
 mod heal;
+mod journal;
 mod mistakes;
 mod operator;
 mod placement;
@@ -46,6 +47,7 @@ use crate::random::{Purpose, Random};
 use crate::report::Report;
 use crate::simulation::{Outcome, PEER_PROTOCOLS, Simulation};
 use crate::strong::StrongScenario;
+use crate::strong::bank::Bank;
 use crate::strong::clients::StrongClients;
 use crate::verdict::watch::moment;
 use crate::verdict::{Violation, check_repetition, check_run};
@@ -159,7 +161,8 @@ impl World {
             clients.use_churn();
         }
         let strong_clients = strong.map(|strong| {
-            StrongClients::new(&config, partitions, is_churn, strong.habits(config.seed))
+            let bank = strong.has_journals.then(|| Bank::new(config.seed, strong.converts()));
+            StrongClients::new(&config, partitions, is_churn, strong.habits(config.seed), bank)
         });
         Self {
             storage_id: simulation.keyspace(),
@@ -461,7 +464,7 @@ impl World {
             }
             Event::Operator if self.grows() => self.submit_layout_change(),
             Event::Operator => self.submit_keyspace_changes(),
-            Event::Decided { .. } if self.simulation.placement.is_some() => {
+            Event::Decided { .. } if self.simulation.may_convert() => {
                 self.follow_conversion();
             }
             Event::Decided { host } => self.crash_first_learner(host),

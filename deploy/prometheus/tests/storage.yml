@@ -174,6 +174,23 @@ tests:
               summary: "n4 holds back garbage collection in kvorum."
               runbook_url: docs/alerts.md#kvorumgcheldback
 
+  - name: a journal's flush is stuck on n1, and slow once on n2
+    interval: 1m
+    input_series:
+      - series: kvorum_journal_flush_age_seconds{job="kvorum", instance="n1"}
+        values: 0+60x4
+      - series: kvorum_journal_flush_age_seconds{job="kvorum", instance="n2"}
+        values: 0 30 90 0 0
+    alert_rule_test:
+      - {eval_time: 3m, alertname: KvorumJournalNotFlushing, exp_alerts: []}
+      - eval_time: 4m
+        alertname: KvorumJournalNotFlushing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kvorum, instance: n1}
+            exp_annotations:
+              summary: "A journal on n1 cannot flush, so its writes will stop."
+              runbook_url: docs/alerts.md#kvorumjournalnotflushing
+
   - name: a partition has diverged and stays unverified, while n2 has verification off
     interval: 1m
     input_series:

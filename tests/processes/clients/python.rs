@@ -57,6 +57,8 @@ fn the_python_example_works_as_documented() {
         "deposit: 25",
         "retried: 25",
         "range: ['gears', 'paper']",
+        "transfers: True False",
+        "watch: [('ada', 20), ('bob', 180)]",
     ];
     assert_eq!(printed.lines().collect::<Vec<_>>(), expected);
 }

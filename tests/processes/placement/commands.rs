@@ -38,8 +38,7 @@ fn refusals_name_their_remedies() {
         ("-k feeds range --from {u1}/0", "a complete tag"),
         ("-k feeds range --from {u1}/0 --to {u2}/0", "a complete tag"),
         ("keyspace create feeds --placement single", "exists"),
-        ("keyspace create locks --mode strong --placement tag", "lww or causal"),
-        ("keyspace convert bank --placement single --yes", "lww or causal"),
+        ("-k bank range", "kvctl keyspace convert bank"),
     ] {
         let message = assert_refused(&cluster, command, remedy);
         assert!(!message.contains("--show-context"), "unrelated advice: {message}");

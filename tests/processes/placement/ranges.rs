@@ -7,32 +7,36 @@ use kvorum_client::{Client, DeleteOptions, Level, PutOptions, RangeOptions};
 
 use super::{MIXED, run};
 use crate::backup::model::random::Random;
-use crate::harness::{WAIT_TIMEOUT, block_on, client};
+use crate::harness::{Cluster, WAIT_TIMEOUT, block_on, client};
 
 const ALPHABET: [u8; 4] = [0, 1, b'k', 0xff];
 
 #[test]
 fn ranges_of_a_tag_with_siblings_agree_with_a_sorted_map() {
-    check(1, "tag", "causal");
+    check(&MIXED.get(), 1, "tag", "causal");
 }
 
 #[test]
 fn ranges_of_a_whole_keyspace_agree_with_a_sorted_map() {
-    check(2, "single", "lww");
+    check(&MIXED.get(), 2, "single", "lww");
 }
 
-fn check(seed: u64, placement: &str, mode: &str) {
+pub(crate) fn check(cluster: &Cluster, seed: u64, placement: &str, mode: &str) {
     let seed = std::env::var("PROPTEST_RNG_SEED").map_or(seed, |seed| seed.parse().unwrap());
     println!("seed {seed}");
-    let cluster = MIXED.get();
     let keyspace = format!("model-{placement}");
-    run(&cluster, &format!("keyspace create {keyspace} --placement {placement} --mode {mode}"));
+    run(cluster, &format!("keyspace create {keyspace} --placement {placement} --mode {mode}"));
     block_on(async {
         let mut model = Model {
-            client: client(&cluster, &["n1", "n2", "n3"]).in_keyspace(keyspace),
+            client: client(cluster, &["n1", "n2", "n3"]).in_keyspace(keyspace),
             random: Random::new(seed),
             group: if placement == "tag" { "{t}" } else { "" },
             has_siblings: mode == "causal",
+            levels: if mode == "strong" {
+                &[Level::Quorum]
+            } else {
+                &[Level::All, Level::Quorum, Level::One]
+            },
             values: BTreeMap::new(),
         };
         // These share the group's partition, on either side of it.
@@ -40,7 +44,7 @@ fn check(seed: u64, placement: &str, mode: &str) {
         model.put(b"~{t}".to_vec()).await;
         for _ in 0..3 {
             // The `lsm` engine then has to merge tables with its memtable.
-            run(&cluster, "compact n1");
+            run(cluster, "compact n1");
             for _ in 0..80 {
                 model.write().await;
             }
@@ -57,6 +61,8 @@ struct Model {
     /// The prefix of all ranges.
     group: &'static str,
     has_siblings: bool,
+    /// The levels of reads. Writes use the first.
+    levels: &'static [Level],
     /// The sorted live values of each key.
     values: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
 }
@@ -75,7 +81,7 @@ impl Model {
         // The large values fill more than one page.
         let value = self.random.number().to_be_bytes().repeat(self.random.pick(&[1, 1200, 1200]));
         let ttl = self.random.one_in(4).then_some(Duration::from_secs(3600));
-        let options = PutOptions::new().level(Level::All).ttl(ttl);
+        let options = PutOptions::new().level(self.levels[0]).ttl(ttl);
         self.client.put_with(key.clone(), value.clone(), &options).await.unwrap();
         let values = self.values.entry(key).or_default();
         if !self.has_siblings {
@@ -90,11 +96,11 @@ impl Model {
         match self.random.below(7) {
             0 => {
                 self.values.remove(&key);
-                let options = DeleteOptions::new().level(Level::All);
+                let options = DeleteOptions::new().level(self.levels[0]);
                 self.client.delete_with(key, &options).await.unwrap();
             }
             1 => {
-                let options = PutOptions::new().level(Level::All).ttl(Duration::from_millis(1));
+                let options = PutOptions::new().level(self.levels[0]).ttl(Duration::from_millis(1));
                 self.client.put_with(key.clone(), "expired", &options).await.unwrap();
                 if !self.has_siblings {
                     self.values.remove(&key);
@@ -113,7 +119,7 @@ impl Model {
         let prefix = self.key_of_length(&[0, 0, 0, 1, 2]);
         let [start, end, after] = [(); 3].map(|()| self.random.one_in(3).then(|| self.key()));
         let limit = self.random.pick(&[None, None, Some(1_u64), Some(5), Some(50)]);
-        let level = self.random.pick(&[Level::One, Level::Quorum, Level::All]);
+        let level = self.random.pick(self.levels);
         let is_reverse = self.random.one_in(2);
 
         let mut expected: Vec<_> = self.values.clone().into_iter().collect();

@@ -13,29 +13,42 @@ use crate::harness::{
 #[test]
 fn the_commands_work_on_a_strong_keyspace() {
     let mut cluster = Cluster::start(3, &[]);
-    let bank = Bank(cluster.node("n1").client.clone());
+    let bank = Bank::new(&cluster, "bank");
     assert!(bank.run("keyspace create bank --mode strong").contains("mode         strong\n"));
     assert!(bank.run("keyspace list").contains(" strong "));
     assert_eq!(bank.json("keyspace show bank")["mode"], "strong");
 
+    check_commands(&cluster, "bank");
+    lock_signals_and_loss(&bank);
+    withdrawals(&mut cluster);
+}
+
+/// Checks an empty strong keyspace of any placement.
+pub(crate) fn check_commands(cluster: &Cluster, keyspace: &'static str) {
+    let bank = Bank::new(cluster, keyspace);
     compare_and_set(&bank);
     increment(&bank);
     why_and_trace(&bank);
     lock(&bank);
-    lock_signals_and_loss(&bank);
-    bulk_commands(&bank, &cluster);
-    withdrawals(&mut cluster);
+    bulk_commands(&bank, cluster);
 }
 
-/// Runs `kvctl` on the keyspace `bank`, through one endpoint.
-struct Bank(String);
+/// Runs `kvctl` on one keyspace, through one endpoint.
+struct Bank {
+    endpoint: String,
+    keyspace: &'static str,
+}
 
 impl Bank {
+    fn new(cluster: &Cluster, keyspace: &'static str) -> Self {
+        Self { endpoint: cluster.node("n1").client.clone(), keyspace }
+    }
+
     /// Splits a line at spaces. What follows ` -- ` is a shell script.
-    fn arguments(line: &str) -> Vec<&str> {
+    fn arguments<'a>(&self, line: &'a str) -> Vec<&'a str> {
         let (words, script) = line.split_once(" -- ").map_or((line, None), |it| (it.0, Some(it.1)));
         let script = script.into_iter().flat_map(|script| ["--", "sh", "-c", script]);
-        ["-k", "bank", "--timeout", "30s"]
+        ["-k", self.keyspace, "--timeout", "30s"]
             .into_iter()
             .chain(words.split(' '))
             .chain(script)
@@ -44,7 +57,7 @@ impl Bank {
 
     /// Asserts the exit code, and returns standard output and standard error.
     fn exits(&self, code: i32, line: &str) -> (String, String) {
-        let output = kvctl(&self.0, &Self::arguments(line), b"");
+        let output = kvctl(&self.endpoint, &self.arguments(line), b"");
         let [out, err] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
         assert_eq!(output.status.code(), Some(code), "{line}: {out}{err}");
         (out, err)
@@ -64,7 +77,7 @@ impl Bank {
 
     fn start(&self, line: &str) -> Process {
         let mut command = binary("kvctl");
-        command.args(["-e", &self.0]).args(Self::arguments(line)).stderr(Stdio::null());
+        command.args(["-e", &self.endpoint]).args(self.arguments(line)).stderr(Stdio::null());
         Process::start("kvctl lock", command)
     }
 }
@@ -86,13 +99,13 @@ fn compare_and_set(bank: &Bank) {
     let again = bank.version("cas ada --if-version 0 --set 1 --ttl 50ms");
     assert!(created < put && put < deleted && deleted < again);
     wait_for("the value expires", || {
-        kvctl(&bank.0, &Bank::arguments("cas ada --absent --set 100"), b"")
+        kvctl(&bank.endpoint, &bank.arguments("cas ada --absent --set 100"), b"")
             .status
             .success()
             .then_some(())
     });
 
-    let refused = kvctl(&bank.0, &["cas", "k", "--absent", "--set", "v"], b"");
+    let refused = kvctl(&bank.endpoint, &["cas", "k", "--absent", "--set", "v"], b"");
     let message = String::from_utf8_lossy(&refused.stderr);
     assert_eq!(refused.status.code(), Some(4), "{message}");
     assert!(message.contains("strong") && !message.contains("context"), "{message}");
@@ -112,9 +125,15 @@ fn increment(bank: &Bank) {
 fn why_and_trace(bank: &Bank) {
     assert!(bank.run("trace name Grace").contains("received the request"));
     assert!(bank.run("trace name").contains("received the request"));
-    let (version, why) = (bank.version("get name"), bank.run("why name"));
-    assert!(why.starts_with("mode strong") && why.contains(&version.to_string()), "{why}");
-    assert!(why.contains(": a majority\n"), "{why}");
+    let version = bank.version("get name").to_string();
+    // The rows of a journal follow with its next flush.
+    let why = wait_for("a majority has the version", || {
+        let output = kvctl(&bank.endpoint, &bank.arguments("why name"), b"");
+        let why = String::from_utf8(output.stdout).unwrap();
+        (output.status.success() && why.contains(&version) && why.contains(": a majority\n"))
+            .then_some(why)
+    });
+    assert!(why.starts_with("mode strong"), "{why}");
     assert!(bank.json("why name")["ballots"].as_object().unwrap().len() >= 2);
 }
 
@@ -125,7 +144,8 @@ fn lock(bank: &Bank) {
     assert!(first < second);
     let report = bank.json("lock job --ttl 1h -- true");
     assert!(report["acquired"] == true && report["lost"] == false, "{report}");
-    let missing = kvctl(&bank.0, &["-k", "bank", "lock", "job", "--", "/no/such/program"], b"");
+    let missing =
+        kvctl(&bank.endpoint, &["-k", bank.keyspace, "lock", "job", "--", "/no/such/program"], b"");
     assert_eq!(missing.status.code(), Some(127));
     bank.exits(1, "get job");
 }
@@ -153,7 +173,8 @@ fn lock_signals_and_loss(bank: &Bank) {
 }
 
 fn bulk_commands(bank: &Bank, cluster: &Cluster) {
-    let [input, dump] = ["in.tsv", "dump.jsonl"].map(|name| cluster.path(name));
+    let [input, dump] =
+        ["in.tsv", "dump.jsonl"].map(|name| cluster.path(&format!("{}-{name}", bank.keyspace)));
     std::fs::write(&input, (0..50).map(|n| format!("item:{n}\t{n}\n")).collect::<String>())
         .unwrap();
     bank.run(&format!("import {}", input.display()));
@@ -163,7 +184,7 @@ fn bulk_commands(bank: &Bank, cluster: &Cluster) {
     let expiry = || bank.json("get visits")["values"][0]["expires_at"].clone();
     let exported_expiry = expiry();
     bank.run(&format!("export {}", dump.display()));
-    bank.run("keyspace truncate bank --yes");
+    bank.run(&format!("keyspace truncate {} --yes", bank.keyspace));
     assert_eq!(bank.run("count"), "0\n");
     bank.run(&format!("import {}", dump.display()));
     assert_eq!((bank.run("count"), expiry()), (count, exported_expiry));

@@ -47,7 +47,7 @@ pub(crate) struct TargetsArgs {
         default_value = "200ms"
     )]
     pub(super) warm_up: Duration,
-    /// Number of records; the group `strong` uses at most 20000
+    /// Number of records; the groups `strong` and `journal` use at most 20000
     #[arg(long, value_name = "N", default_value = "100000")]
     pub(super) records: NonZeroU64,
     /// Number of records that outgrow the memory budget, for the group `memory`

@@ -19,6 +19,8 @@ pub(super) enum Store {
     RedisPort,
     /// Kvorum with a strong keyspace beside the default one.
     Strong,
+    /// Kvorum with two strong keyspaces, whose placements are `key` and `single`.
+    Journal,
     Valkey,
     ValkeyForLargeValues,
     Etcd,
@@ -34,6 +36,11 @@ pub(super) enum Operation {
     CompareAndSet,
     /// Increments of a single key.
     HotIncrement,
+    /// Strong puts with placement `single`.
+    SinglePut,
+    Transact,
+    /// Puts that 100 watchers receive.
+    Watch,
 }
 
 /// How requests are kept in flight.
@@ -65,7 +72,8 @@ pub(super) struct Row {
     pub(super) label: &'static str,
     pub(super) subject: Job,
     pub(super) reference: Job,
-    /// The minimum ratio of the subject's throughput to the reference's.
+    /// The minimum ratio of the subject's throughput to the reference's. For watches, it is that of
+    /// the reference's p99 to the subject's.
     pub(super) target: f64,
 }
 
@@ -142,6 +150,12 @@ pub(super) fn all() -> Vec<Row> {
             Shared, [(Strong, CompareAndSet), (Etcd, CompareAndSet)]),
         row("strong", "hot-incr", "increments of one key / quorum put", 1.0,
             Shared, [(Strong, HotIncrement), (Strong, Put)]),
+        row("journal", "txn-etcd", "two-key transaction / etcd's", 6.0,
+            Shared, [(Journal, Transact), (Etcd, Transact)]),
+        row("journal", "single-put", "strong put, placement single / key", 1.0,
+            Shared, [(Journal, SinglePut), (Journal, StrongPut)]),
+        row("journal", "watch-etcd", "p99 to 100 watchers, etcd's / Kvorum's", 1.0,
+            Shared, [(Journal, Watch), (Etcd, Watch)]),
     ]
 }
 
@@ -180,9 +194,9 @@ pub(super) mod tests {
     #[test]
     fn rows_are_selected_by_name_or_group() {
         let names = |rows: Vec<Row>| rows.iter().map(|row| row.name).collect::<Vec<_>>();
-        assert_eq!(selected("", "").unwrap().len(), 17);
+        assert_eq!(selected("", "").unwrap().len(), 20);
         assert_eq!(names(selected("memory put", "memory-get").unwrap()), ["put", "memory-put"]);
-        assert_eq!(selected("", "valkey redis cas-etcd").unwrap().len(), 6);
+        assert_eq!(selected("", "valkey redis journal cas-etcd").unwrap().len(), 6);
         assert!(selected("", "puts").unwrap_err().to_string().contains("no row or group puts"));
         assert!(selected("put", "valkey").is_err());
     }

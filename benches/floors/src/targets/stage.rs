@@ -27,6 +27,7 @@ use crate::redis::{Redis, ask};
 /// Every run of compare-and-sets first reads all records, which takes etcd seconds.
 const MAX_STRONG_RECORDS: u64 = 20_000;
 const STRONG_KEYSPACE: &str = "strong";
+const SINGLE_KEYSPACE: &str = "single";
 
 /// The running servers of one store.
 #[derive(Debug)]
@@ -158,10 +159,18 @@ impl Setup<'_> {
             return Ok(Servers::RedisPort(cluster, port));
         }
         kvbench.load(&cluster.endpoints, VALUE_SIZE)?;
-        if store == Store::Strong {
-            let create = ["keyspace", "create", STRONG_KEYSPACE, "--mode", "strong"];
-            output(Command::new(kvctl).args(create).args(["-e", &cluster.endpoints]))?;
-            kvbench.with(&format!("-k {STRONG_KEYSPACE}")).load(&cluster.endpoints, VALUE_SIZE)?;
+        let add_strong = |name: &str, options: &[&str]| {
+            let create = ["keyspace", "create", name, "--mode", "strong", "-e", &cluster.endpoints];
+            output(Command::new(kvctl).args(create).args(options))?;
+            self.kvbench(store, build)?
+                .with(&format!("-k {name}"))
+                .load(&cluster.endpoints, VALUE_SIZE)
+        };
+        if matches!(store, Store::Strong | Store::Journal) {
+            add_strong(STRONG_KEYSPACE, &[])?;
+        }
+        if store == Store::Journal {
+            add_strong(SINGLE_KEYSPACE, &["--placement", "single"])?;
         }
         Ok(Servers::Kvorum(cluster))
     }
@@ -176,17 +185,25 @@ impl Setup<'_> {
             Servers::Kvorum(cluster) => cluster.endpoints.clone(),
             Servers::Etcd(etcd) => etcd.leader()?.to_string(),
         };
-        let (workload, is_strong) = match job.operation {
-            Operation::Put => ("put", false),
-            Operation::Get => ("get", false),
-            Operation::StrongPut => ("put", true),
-            Operation::StrongGet => ("get", true),
-            Operation::CompareAndSet => ("cas", true),
-            Operation::Increment | Operation::HotIncrement => ("incr", true),
+        let workload = match job.operation {
+            Operation::Put | Operation::StrongPut | Operation::SinglePut => "put",
+            Operation::Get | Operation::StrongGet => "get",
+            Operation::CompareAndSet => "cas",
+            Operation::Increment | Operation::HotIncrement => "incr",
+            Operation::Transact => "txn",
+            Operation::Watch => "watch",
+        };
+        let keyspace = match job.operation {
+            Operation::Put | Operation::Get => "default",
+            Operation::SinglePut | Operation::Transact | Operation::Watch => SINGLE_KEYSPACE,
+            _ => STRONG_KEYSPACE,
         };
         let mut kvbench = self.kvbench(job.store, build)?.with(&format!("--seed {seed}"));
-        if is_strong && job.store.is_kvorum() {
-            kvbench = kvbench.with(&format!("-k {STRONG_KEYSPACE}"));
+        if job.store.is_kvorum() {
+            kvbench = kvbench.with(&format!("-k {keyspace}"));
+        }
+        if job.operation == Operation::Watch {
+            kvbench = kvbench.with("--watchers 100");
         }
         if job.operation == Operation::HotIncrement {
             kvbench.records = 1;
@@ -203,13 +220,16 @@ impl Setup<'_> {
             throughput: report.throughput,
             cpu_us: report.server_cpu_us_per_op,
             p99_us: None,
+            delivery_p99_us: report.latency_us.get("delivery").map(|latency| latency.p99),
         })
     }
 
     fn kvbench(&self, store: Store, build: Build) -> Result<Kvbench> {
         let records = match store {
             Store::BeyondMemory => self.args.large_records.get(),
-            Store::Strong | Store::Etcd => self.args.records.get().min(MAX_STRONG_RECORDS),
+            Store::Strong | Store::Journal | Store::Etcd => {
+                self.args.records.get().min(MAX_STRONG_RECORDS)
+            }
             _ => self.args.records.get(),
         };
         let kvbench = Kvbench::new(self.tools.programs(build)?.kvbench.clone(), records);

@@ -18,6 +18,15 @@ pub(super) struct Sample {
     pub(super) cpu_us: f64,
     /// The latency at half of that throughput.
     pub(super) p99_us: Option<f64>,
+    /// The latency from a put to each watcher, if there are any.
+    pub(super) delivery_p99_us: Option<f64>,
+}
+
+impl Sample {
+    /// The figure that ratios compare; higher is better.
+    fn score(&self) -> f64 {
+        self.delivery_p99_us.map_or(self.throughput, f64::recip)
+    }
 }
 
 /// The measurements of each step, by round.
@@ -141,7 +150,7 @@ impl Outcome {
 
 impl Figures {
     fn new(subject: &[Sample], reference: &[Sample]) -> Figures {
-        let ratios = subject.iter().zip(reference).map(|(it, to)| it.throughput / to.throughput);
+        let ratios = subject.iter().zip(reference).map(|(own, other)| own.score() / other.score());
         let throughput = |samples: &[Sample]| median(samples.iter().map(|it| it.throughput));
         let cpu = |samples: &[Sample]| rounded(median(samples.iter().map(|it| it.cpu_us)), 1);
         let p99 = |samples: &[Sample]| {
@@ -177,6 +186,7 @@ pub(super) mod tests {
             throughput,
             cpu_us: 1e6 / throughput,
             p99_us: Some(3e7 / throughput),
+            delivery_p99_us: None,
         };
         let samples = throughputs.iter().map(|rounds| rounds.iter().map(sample).collect());
         Outcome::new(&row, &steps.into_iter().flatten().zip(samples).collect()).unwrap()

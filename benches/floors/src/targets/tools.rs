@@ -47,8 +47,8 @@ impl Tools {
         ensure!(
             !needs(|store| store == Store::Etcd) || is_installed(&tools.etcd),
             "cannot run {}: install etcd (`apt install etcd-server`, or `micromamba create -p DIR \
-             -c conda-forge etcd`) and pass `--etcd PATH`, or leave out its row with `--skip \
-             cas-etcd`",
+             -c conda-forge etcd`) and pass `--etcd PATH`, or leave out its rows with `--skip \
+             cas-etcd,txn-etcd,watch-etcd`",
             tools.etcd.display()
         );
         if let Some(row) = rows.iter().find(|it| !tools.supports(Build::Current, it.subject.store))
@@ -64,6 +64,7 @@ impl Tools {
         self.programs(build).is_ok_and(|Programs { kvnode, kvbench, .. }| match store {
             Store::RedisPort => help_mentions(Command::new(kvnode).arg("run"), "--redis-listen"),
             Store::Strong => help_mentions(Command::new(kvbench).arg("run"), "compare-and-set"),
+            Store::Journal => help_mentions(Command::new(kvbench).arg("run"), "--watchers"),
             _ => true,
         })
     }

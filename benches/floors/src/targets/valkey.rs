@@ -60,7 +60,12 @@ impl Benchmark<'_> {
         let csv = String::from_utf8_lossy(&said.stdout);
         let rate = requests_per_second(&csv)
             .with_context(|| format!("valkey-benchmark reported no throughput: {csv}"))?;
-        Ok(Sample { throughput: rate * useful, cpu_us: cpu? * 1e6 / (rate * useful), p99_us: None })
+        Ok(Sample {
+            throughput: rate * useful,
+            cpu_us: cpu? * 1e6 / (rate * useful),
+            p99_us: None,
+            delivery_p99_us: None,
+        })
     }
 
     fn command(&self, value_size: u16, words: &str) -> Command {
@@ -82,7 +87,7 @@ fn requests(job: Job) -> (String, f64) {
     let command = match job.operation {
         Operation::Get | Operation::StrongGet => GET,
         Operation::Increment | Operation::HotIncrement => INCR,
-        Operation::Put | Operation::StrongPut | Operation::CompareAndSet => SET,
+        _ => SET,
     };
     if job.store.is_valkey() && command != GET {
         // One WAIT ends each pipeline, and valkey-benchmark counts it as a request.

@@ -23,16 +23,20 @@ pub(crate) struct RunArgs {
     /// Read consistency level
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
-    /// Workload: YCSB's a to f, put, get, cas, incr, newest, or a file such as mine.toml
+    /// Workload: YCSB's a to f, put, get, cas, incr, newest, txn, watch, or a file such as
+    /// mine.toml
     #[arg(long, value_name = "NAME|FILE", default_value = "a")]
     pub(crate) workload: Workload,
-    /// Key distribution [default: zipfian; latest for d; uniform for cas and incr; or as set in the
-    /// workload file]
+    /// Key distribution [default: zipfian; latest for d; uniform for cas, incr, txn and watch; or
+    /// as set in the workload file]
     #[arg(long, value_enum)]
     pub(crate) distribution: Option<Distribution>,
     /// Number of concurrent clients, each with at most one operation in flight
     #[arg(long, value_name = "C", default_value = "64")]
     pub(crate) clients: NonZeroUsize,
+    /// Number of watchers in workload watch, each with its own connection
+    #[arg(long, value_name = "N", default_value = "1")]
+    pub(crate) watchers: NonZeroUsize,
     /// How long to measure [default: 10s, unless --ops is given]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
     pub(crate) duration: Option<Duration>,

@@ -65,6 +65,12 @@ pub(crate) enum Mode {
     Counter,
     /// Clients compare-and-set, write and delete shared keys; needs a strong keyspace
     Cas,
+    /// Clients transfer money between accounts, and audit the total
+    Transfer,
+    /// Transactions read lists and append to them, and must be strictly serializable
+    Append,
+    /// Watchers must receive every transaction once, whole and in order
+    Feed,
 }
 
 impl From<Mode> for verify::Mode {
@@ -74,6 +80,9 @@ impl From<Mode> for verify::Mode {
             Mode::Set => Self::Set,
             Mode::Counter => Self::Counter,
             Mode::Cas => Self::Cas,
+            Mode::Transfer => Self::Transfer,
+            Mode::Append => Self::Append,
+            Mode::Feed => Self::Feed,
         }
     }
 }

@@ -60,6 +60,7 @@ fn options(args: &RunArgs, credentials: Credentials) -> RunOptions {
         RunOptions::new(args.target.to_target(credentials), args.target.to_dataset(), workload);
     options.target.read_level = args.read;
     options.clients = args.clients;
+    options.watchers = args.watchers;
     options.connections = match args.connections {
         _ if args.own_connections => Connections::PerClient,
         Some(number) => Connections::Shared(number.get()),

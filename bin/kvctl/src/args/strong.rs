@@ -1,11 +1,12 @@
 //! Arguments and help of the commands for strong keyspaces.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ArgGroup;
 use kvorum_cli::duration;
-use kvorum_client::UpdateOptions;
+use kvorum_client::{UpdateOptions, WatchCursor};
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -106,6 +107,68 @@ pub(crate) struct LockArgs {
     pub(crate) command: Vec<OsString>,
 }
 
+#[derive(Debug, clap::Args)]
+#[command(after_help = r#"Examples:
+  kvctl keyspace create shop --mode strong --placement single
+  kvctl -k shop txn order.json
+
+where order.json has up to three lists:
+  {"if":   [{"key": "stock", "at_least": 1}, {"key": "order", "absent": true}],
+   "then": [{"incr": {"key": "stock", "by": -1}},
+            {"put": {"key": "order", "value": "Ada", "ttl": "1h"}},
+            {"delete": {"key": "cart"}}],
+   "else": [{"get": {"key": "stock"}}]}
+
+If all conditions hold, `then` runs. Otherwise `else` runs, and the exit code
+is 1. A condition has one of `value`, `version`, `absent` (true or false) and
+`at_least`, which takes an absent key for 0 and fails on a non-integer. Data
+that is not UTF-8 needs "key_encoding":"base64" or "encoding":"base64". With
+placement tag, all keys need the same {tag}. The limit is 1,000 conditions and
+operations, in 2 MiB.
+
+Prints key<TAB>value for each incr, and each get that finds its key. JSON output
+has `succeeded`, `version` (0 without a write), one of `results` for each
+operation that ran, and a `cursor` from which a watch sees this transaction.
+
+An indeterminate request is retried until --timeout, and takes effect at most
+once. If its outcome is still unknown then, the exit code is 3."#)]
+pub(crate) struct TxnArgs {
+    /// File with the transaction as JSON; - is standard input
+    #[arg(default_value = "-")]
+    pub(crate) file: PathBuf,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  kvctl keyspace create shop --mode strong --placement single
+  kvctl -k shop watch stock --limit 1              wait for one change
+  kvctl -k shop range --prefix cart/ -o json > carts.json
+  kvctl -k shop watch --prefix cart/ --from $(jq -r .cursor carts.json) -o json
+
+Prints a line for each change: put, delete or expire, then the key and the new
+value as in scan. JSON lines also have the `version`, and a `cursor` to resume
+after them. With placement tag, only changes with the same {tag} are in order.
+
+If its node fails, the watch resumes on another, without gaps or repeats.
+Without a quorum it keeps trying, and says so about every 30 seconds.
+Changes are kept for up to five minutes. Exits with 4 if the cursor has expired,
+as it also does with a truncation or conversion.
+
+To watch the cluster's nodes, use kvctl status --watch.")]
+pub(crate) struct WatchArgs {
+    /// Key to watch [default: all keys]
+    pub(crate) key: Option<OsString>,
+    /// Watch the keys with this prefix
+    #[arg(long, conflicts_with = "key")]
+    pub(crate) prefix: Option<OsString>,
+    /// Start at a `cursor` from the JSON output of watch, range, scan or txn [default: now]
+    #[arg(long, value_name = "CURSOR")]
+    pub(crate) from: Option<WatchCursor>,
+    /// Exit after this many changes
+    #[arg(long, value_name = "N")]
+    pub(crate) limit: Option<u64>,
+}
+
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct ExpiryArgs {
     /// Time to live, such as 500ms, 30s, 5m or 2h
@@ -124,7 +187,7 @@ impl ExpiryArgs {
 }
 
 /// Parses a version: a decimal number, or the same as a timestamp, `millis.counter`.
-fn parse_version(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_version(text: &str) -> Result<u64, String> {
     let version = match text.split_once('.') {
         None => text.parse().ok(),
         Some((millis, counter)) => {

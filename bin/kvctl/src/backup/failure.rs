@@ -11,7 +11,10 @@ pub(super) fn of(error: Error) -> Failure {
         Error::Cluster { action, source } => return advice::without_context(action, source),
         Error::NoBackup { .. } => Exit::Nothing,
         Error::KeyFile { .. } => Exit::Usage,
-        Error::NoQuorum { .. } | Error::NoCluster | Error::Busy { .. } => Exit::Unavailable,
+        Error::NoQuorum { .. }
+        | Error::NoCluster
+        | Error::Busy { .. }
+        | Error::FellBehind { .. } => Exit::Unavailable,
         Error::NotAllKeyspaces { .. }
         | Error::KeyNeeded { .. }
         | Error::WrongKey { .. }

@@ -3,7 +3,7 @@
 
 use kvorum_bulk::to_record;
 use kvorum_cli::Failure;
-use kvorum_client::{Error, RangeOptions, Replicas, Row, ScanOptions, TypedRow, json};
+use kvorum_client::{Error, RangeOptions, Replicas, Row, ScanOptions, TypedRow, WatchCursor, json};
 use kvorum_dump::{Elements, OutputFormat, add_bom_if_ambiguous, write_tsv_key};
 
 use crate::KVCTL;
@@ -25,7 +25,11 @@ struct ScanOutput {
     collections: u64,
     /// Replica counts of the page with the fewest responses.
     replicas: Option<Replicas>,
+    /// The snapshot of each partition's first page.
+    cursor: Option<WatchCursor>,
 }
+
+type PageParts = (Vec<TypedRow>, Replicas, Option<WatchCursor>);
 
 pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> {
     let prefix = args.prefix.map(args::bytes).unwrap_or_default();
@@ -37,7 +41,7 @@ pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> 
     let printer = ScanOutput::new(target.wants_json(), args.keys_only);
     print_pages(printer, "scan the keys", async || {
         let page = scan.next_typed_page().await?;
-        Ok(page.map(|page| (page.rows, page.replicas)))
+        Ok(page.map(|page| (page.rows, page.replicas, page.snapshot)))
     })
     .await
 }
@@ -67,7 +71,7 @@ pub(crate) async fn range(target: &Target, args: RangeArgs) -> Result<(), Failur
     let printer = ScanOutput::new(target.wants_json(), args.scan.keys_only);
     print_pages(printer, "read the range", async || {
         let page = range.next_page().await?;
-        Ok(page.map(|page| (page.rows, page.replicas)))
+        Ok(page.map(|page| (page.rows, page.replicas, page.snapshot)))
     })
     .await
 }
@@ -75,12 +79,15 @@ pub(crate) async fn range(target: &Target, args: RangeArgs) -> Result<(), Failur
 async fn print_pages(
     mut printer: ScanOutput,
     action: &str,
-    mut next_page: impl AsyncFnMut() -> Result<Option<(Vec<TypedRow>, Replicas)>, Error>,
+    mut next_page: impl AsyncFnMut() -> Result<Option<PageParts>, Error>,
 ) -> Result<(), Failure> {
     // Print nothing if the first page fails.
     let mut page = next_page().await.map_err(|error| failure(action, 0, &error))?;
     print(printer.header())?;
-    while let Some((rows, replicas)) = page {
+    while let Some((rows, replicas, snapshot)) = page {
+        if let Some(snapshot) = snapshot {
+            printer.cursor.get_or_insert_with(|| snapshot.clone()).merge(&snapshot);
+        }
         let is_first = printer.rows == 0;
         let mut rows = printer.page(&rows, replicas)?;
         // As in `export`: keep a first key that resembles a byte-order mark or magic number from
@@ -122,7 +129,15 @@ fn failure(action: &str, printed: u64, error: &Error) -> Failure {
 
 impl ScanOutput {
     fn new(json: bool, keys_only: bool) -> ScanOutput {
-        ScanOutput { json, keys_only, rows: 0, siblings_hidden: 0, collections: 0, replicas: None }
+        ScanOutput {
+            json,
+            keys_only,
+            rows: 0,
+            siblings_hidden: 0,
+            collections: 0,
+            replicas: None,
+            cursor: None,
+        }
     }
 
     /// Returns the output that precedes the first page.
@@ -178,7 +193,9 @@ impl ScanOutput {
         let replicas = serde_json::to_string(&self.replicas);
         let replicas = replicas.expect("numbers always serialise");
         let newline = if self.rows > 0 { "\n" } else { "" };
-        format!("{newline}],\"replicas\":{replicas}}}\n").into_bytes()
+        let cursor = self.cursor.as_ref().map(|cursor| format!(",\"cursor\":\"{cursor}\""));
+        let cursor = cursor.unwrap_or_default();
+        format!("{newline}],\"replicas\":{replicas}{cursor}}}\n").into_bytes()
     }
 }
 

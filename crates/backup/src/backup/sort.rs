@@ -9,24 +9,12 @@ use bytes::{Buf, Bytes};
 use kvorum_ring::{Partitions, Placement};
 
 use super::Backup;
-use crate::format::index::IndexEntry;
-use crate::format::manifest::{Keyspace, Manifest, Partition, Run, Totals};
+use crate::format::manifest::{Keyspace, Manifest, Partition, Totals};
 use crate::run::merged::Merged;
 use crate::run::packs::{Content, PackWriter};
+use crate::run::spill::{FAN_IN, Spill, VALUE_OVERHEAD_BYTES};
 use crate::run::writer::RunWriter;
-use crate::{Error, Repository, Storage};
-
-/// The number of runs that are merged at a time, and of blocks that are sorted in memory.
-const FAN_IN: usize = 16;
-/// The memory that a value needs beyond its bytes and those of its key.
-const VALUE_OVERHEAD_BYTES: usize = 256;
-
-/// The output of one pass. Its file is freed with the last clone of `repository`.
-struct Spill {
-    repository: Repository,
-    packs: PackWriter,
-    runs: Vec<Run>,
-}
+use crate::{Error, Storage};
 
 impl Backup {
     /// A temporary backup with only the keys of `keyspace` that start with `prefix`, in the
@@ -38,7 +26,7 @@ impl Backup {
         placement: Placement,
         partitions: Partitions,
     ) -> Result<Backup, Error> {
-        let mut input = Spill::new(self)?;
+        let mut input = Spill::new(Storage::temporary()?, &self.repository, self.info.id);
         let mut rows = Vec::new();
         let mut bytes = 0;
         for number in 0..self.info.partitions {
@@ -63,11 +51,9 @@ impl Backup {
             }
         }
         input.add_sorted(rows).await?;
-        while input.runs.len() > FAN_IN {
-            input = input.merge_into(Spill::new(self)?).await?;
-        }
-        let output = Spill::new(self)?;
-        let sorted = input.split_into(&output.packs).await?;
+        let merged = input.into_merged().await?;
+        let output = Spill::new(Storage::temporary()?, &self.repository, self.info.id);
+        let sorted = split(merged, &output.packs).await?;
         let keyspace = Keyspace {
             name: keyspace.into(),
             placement,
@@ -85,62 +71,26 @@ impl Backup {
     }
 }
 
-impl Spill {
-    fn new(backup: &Backup) -> Result<Spill, Error> {
-        let repository = Repository::new(Storage::temporary()?, backup.repository.seal().0.clone());
-        let packs = PackWriter::new(&repository, backup.info.id);
-        Ok(Spill { repository, packs, runs: Vec::new() })
-    }
-
-    /// Adds a run of these entries, each with its concatenated values.
-    async fn add_sorted(&mut self, mut rows: Vec<(IndexEntry, Bytes)>) -> Result<(), Error> {
-        rows.sort_unstable_by(|(a, _), (b, _)| a.key.cmp(&b.key));
-        let mut writer = RunWriter::new(&self.packs);
-        for (entry, values) in rows {
-            writer.push(&entry, &[values]).await?;
-        }
-        self.runs.extend(writer.finish().await?);
-        Ok(())
-    }
-
-    async fn merge_into(self, mut output: Spill) -> Result<Spill, Error> {
-        self.packs.flush().await?;
-        for runs in self.runs.chunks(FAN_IN) {
-            let mut merged = Merged::new(&self.repository, runs);
-            let mut writer = RunWriter::new(&output.packs);
+/// Writes one run for each partition.
+async fn split(mut merged: Merged, packs: &PackWriter) -> Result<BTreeMap<u32, Partition>, Error> {
+    let mut partitions = BTreeMap::new();
+    merged.advance().await?;
+    while let Some(first) = merged.entry() {
+        let number = first.key.clone().get_u16();
+        let mut writer = RunWriter::new(packs);
+        let mut live = Totals::default();
+        while let Some(mut entry) = merged.entry().cloned() {
+            // This also removes the number from the key.
+            if entry.key.get_u16() != number {
+                break;
+            }
+            live.count(&entry);
+            writer.push(&entry, &merged.values().await?).await?;
             merged.advance().await?;
-            while let Some(entry) = merged.entry().cloned() {
-                writer.push(&entry, &merged.values().await?).await?;
-                merged.advance().await?;
-            }
-            output.runs.extend(writer.finish().await?);
         }
-        Ok(output)
+        let runs = writer.finish().await?.into_iter().collect();
+        partitions.insert(u32::from(number), Partition { live, runs });
     }
-
-    /// Merges all runs into one for each partition.
-    async fn split_into(self, packs: &PackWriter) -> Result<BTreeMap<u32, Partition>, Error> {
-        self.packs.flush().await?;
-        let mut partitions = BTreeMap::new();
-        let mut merged = Merged::new(&self.repository, &self.runs);
-        merged.advance().await?;
-        while let Some(first) = merged.entry() {
-            let number = first.key.clone().get_u16();
-            let mut writer = RunWriter::new(packs);
-            let mut live = Totals::default();
-            while let Some(mut entry) = merged.entry().cloned() {
-                // This also removes the number from the key.
-                if entry.key.get_u16() != number {
-                    break;
-                }
-                live.count(&entry);
-                writer.push(&entry, &merged.values().await?).await?;
-                merged.advance().await?;
-            }
-            let runs = writer.finish().await?.into_iter().collect();
-            partitions.insert(u32::from(number), Partition { live, runs });
-        }
-        packs.flush().await?;
-        Ok(partitions)
-    }
+    packs.flush().await?;
+    Ok(partitions)
 }

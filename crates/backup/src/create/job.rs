@@ -58,6 +58,7 @@ pub(super) async fn run<S: Source>(
         packs: &packs,
         state: &state,
         pacer: Pacer::new(options.rate),
+        merging: Default::default(),
         is_dense: false.into(),
         scanned_keys: 0.into(),
         scanned_bytes: 0.into(),

@@ -5,9 +5,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use bytes::Bytes;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
+use tokio::sync::watch;
 
 use super::compaction;
+use super::feed::{Feed, Span};
 use super::source::{Row, Source};
 use super::state::State;
 use crate::format::index::{IndexEntry, digest};
@@ -27,6 +29,8 @@ const CONCURRENT_GETS: usize = 16;
 const DENSE_CHANGES: usize = 16;
 /// An unfinished partition is saved after this many blocks, because it may be a whole keyspace.
 const UNSAVED_BLOCKS: u64 = 64;
+/// How often a partition starts again because its cursor has expired.
+const MAX_RESTARTS: u32 = 3;
 
 /// What the partitions of one backup share.
 pub(super) struct Context<'a, S> {
@@ -35,6 +39,8 @@ pub(super) struct Context<'a, S> {
     pub(super) packs: &'a PackWriter,
     pub(super) state: &'a Mutex<State>,
     pub(super) pacer: Pacer,
+    /// Held while spilled changes are merged, which takes too much memory to do in parallel.
+    pub(super) merging: tokio::sync::Mutex<()>,
     /// Whether many keys of the latest page had changed.
     pub(super) is_dense: AtomicBool,
     pub(super) scanned_keys: AtomicU64,
@@ -58,13 +64,14 @@ enum Pending {
     Unread(Bytes),
 }
 
-struct Walk<'a, S> {
+struct Walk<'a, S: Source> {
     context: &'a Context<'a, S>,
     keyspace: u32,
     base: Merged,
     pending: Vec<Pending>,
     increment: RunWriter<'a>,
     finished: Finished,
+    span: watch::Sender<Option<Span<S::Position>>>,
 }
 
 /// # Errors
@@ -75,6 +82,27 @@ pub(super) async fn back_up<S: Source>(
     number: u32,
     base: &Partition,
 ) -> Result<Finished, Error> {
+    let mut restarts = 0;
+    loop {
+        let (sender, receiver) = watch::channel(None);
+        let feed = Feed::follow(context, keyspace, number, receiver, restarts > 0);
+        let scanned = Box::pin(scan(context, keyspace, number, base, sender));
+        // A failed feed must not cancel the scan, which may be uploading a shared pack.
+        match tokio::try_join!(scanned, Box::pin(feed).map(Ok::<_, Error>))? {
+            (_, Err(Error::FellBehind { .. })) if restarts < MAX_RESTARTS => restarts += 1,
+            (scanned, feed) => return Box::pin(feed?.apply(context, base, scanned)).await,
+        }
+    }
+}
+
+/// Reports its snapshots to `span`. If the receiver has failed, it gives up and returns nothing.
+async fn scan<S: Source>(
+    context: &Context<'_, S>,
+    keyspace: u32,
+    number: u32,
+    base: &Partition,
+    span: watch::Sender<Option<Span<S::Position>>>,
+) -> Result<Finished, Error> {
     let mut walk = Walk {
         context,
         keyspace,
@@ -82,6 +110,7 @@ pub(super) async fn back_up<S: Source>(
         pending: Vec::new(),
         increment: RunWriter::new(context.packs),
         finished: Finished::default(),
+        span,
     };
     walk.base.advance_to_live().await?;
     let mut after = None;
@@ -91,6 +120,9 @@ pub(super) async fn back_up<S: Source>(
         let before = walk.finished.partition.live;
         after = walk.page(number, after).await?;
         context.charge(before, walk.finished.partition.live).await;
+        if walk.span.is_closed() {
+            return Ok(Finished::default());
+        }
         if after.is_none() {
             break;
         }
@@ -104,6 +136,7 @@ pub(super) async fn back_up<S: Source>(
             lock(context.state).offer(keyspace, number, Partition { live, runs });
         }
     }
+    drop(walk.span);
     let mut finished = walk.finished;
     let increment = walk.increment.finish().await?;
     let live_keys = finished.partition.live.keys;
@@ -123,6 +156,10 @@ impl<S: Source> Walk<'_, S> {
         let with_values = self.base.entry().is_none() || is_dense.load(Relaxed);
         let page = source.page(self.keyspace, partition, after, with_values).await?;
         let (rows, changed_before) = (page.rows.len(), self.finished.changed);
+        let last_key = page.rows.last().map(|row| row.key.clone());
+        let is_journal_end = page.snapshot.is_some() && page.next.is_none();
+        let mut has_gets = false;
+        self.extend_span(page.snapshot);
         for row in page.rows {
             self.delete_before(Some(&row.key)).await?;
             self.finished.note_versions(&row);
@@ -131,7 +168,10 @@ impl<S: Source> Walk<'_, S> {
             match known.filter(|entry| entry.digest == digest(&row.versions)) {
                 Some(unchanged) => self.finished.partition.live.count(unchanged),
                 None if with_values => self.add(Pending::Read(row)).await?,
-                None => self.add(Pending::Unread(row.key)).await?,
+                None => {
+                    has_gets = true;
+                    self.add(Pending::Unread(row.key)).await?;
+                }
             }
             if is_known {
                 self.base.advance_to_live().await?;
@@ -141,11 +181,24 @@ impl<S: Source> Walk<'_, S> {
             self.delete_before(None).await?;
         }
         self.write_pending().await?;
+        if is_journal_end && has_gets {
+            // The gets may have seen transactions after the last page.
+            let later = source.page(self.keyspace, partition, last_key, false).await?;
+            self.extend_span(later.snapshot);
+        }
         if rows > 0 {
             let changed = (self.finished.changed - changed_before) as usize;
             is_dense.store(changed * DENSE_CHANGES > rows, Relaxed);
         }
         Ok(page.next)
+    }
+
+    fn extend_span(&self, snapshot: Option<S::Position>) {
+        let Some(last) = snapshot else { return };
+        self.span.send_modify(|span| match span {
+            Some(span) => span.last = last,
+            None => *span = Some(Span { first: last.clone(), last }),
+        });
     }
 
     /// Records the base's keys before `end`, or all that remain, as deleted.
@@ -218,7 +271,7 @@ impl<S> Context<'_, S> {
 }
 
 /// Returns the base's runs and then `increment`. `older` caches the former, once compacted.
-async fn stacked<S>(
+pub(super) async fn stacked<S>(
     context: &Context<'_, S>,
     base: &Partition,
     older: &mut Option<Vec<Run>>,

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use kvorum_client::{
     Client, Consistency, Cursor, GetOptions, Level, ScanOptions, TypedRow, ValueType, Version,
+    Watch, WatchCursor, WatchError, WatchEvent, WatchOptions,
 };
 use kvorum_ring::Placement;
 
@@ -22,6 +23,12 @@ const CONCURRENT_PROBES: usize = 32;
 
 /// The data to back up. Tests replace the cluster with a model.
 pub(super) trait Source {
+    /// A place in the changes of a partition with a journal.
+    type Position: Clone;
+    type Watch;
+
+    fn has_reached(position: &Self::Position, target: &Self::Position) -> bool;
+
     /// Reads the keys that follow `after`.
     async fn page(
         &self,
@@ -29,10 +36,19 @@ pub(super) trait Source {
         partition: u32,
         after: Option<Bytes>,
         with_values: bool,
-    ) -> Result<Page, Error>;
+    ) -> Result<Page<Self::Position>, Error>;
 
     /// Reads one key with its values. It has no versions if it does not exist.
     async fn get(&self, keyspace: u32, key: Bytes) -> Result<Row, Error>;
+
+    /// Waits for the changes after `from`. `watch` stays open for the call that continues them.
+    async fn changes(
+        &self,
+        keyspace: u32,
+        partition: u32,
+        from: &Self::Position,
+        watch: &mut Option<Self::Watch>,
+    ) -> Result<Changes<Self::Position>, Error>;
 
     /// The names of the keyspaces by id, if the cluster state is newer than at the start.
     async fn changed_keyspaces(&self) -> Result<Option<BTreeMap<u32, String>>, Error>;
@@ -42,11 +58,22 @@ pub(super) trait Source {
 }
 
 #[derive(Debug)]
-pub(super) struct Page {
+pub(super) struct Page<P> {
     /// In ascending order of their keys.
     pub(super) rows: Vec<Row>,
     /// Where the next page of the partition starts; `None` at its end.
     pub(super) next: Option<Bytes>,
+    /// The instant of the page, if the partition has a journal.
+    pub(super) snapshot: Option<P>,
+}
+
+/// Whole transactions, oldest first; possibly none.
+#[derive(Debug)]
+pub(super) struct Changes<P> {
+    pub(super) rows: Vec<Row>,
+    /// Deletions have versions too, which their rows do not show.
+    pub(super) highest_version: u64,
+    pub(super) next: P,
 }
 
 #[derive(Debug, Clone)]
@@ -79,13 +106,20 @@ impl Cluster {
 }
 
 impl Source for Cluster {
+    type Position = WatchCursor;
+    type Watch = Watch;
+
+    fn has_reached(position: &WatchCursor, target: &WatchCursor) -> bool {
+        position.has_reached(target)
+    }
+
     async fn page(
         &self,
         keyspace: u32,
         partition: u32,
         after: Option<Bytes>,
         with_values: bool,
-    ) -> Result<Page, Error> {
+    ) -> Result<Page<Self::Position>, Error> {
         let (client, level, placement) = &self.keyspaces[&keyspace];
         let cursor = Cursor::new(*placement, partition, after);
         let options = ScanOptions::new().level(*level).from(cursor.clone());
@@ -107,6 +141,8 @@ impl Source for Cluster {
                 .next
                 .filter(|next| next.partition == cursor.partition)
                 .and_then(|next| next.after),
+            // After a conversion from `key`, the journal also has the keys of other partitions.
+            snapshot: page.snapshot.filter(|_| *placement != Placement::Key),
         })
     }
 
@@ -128,6 +164,33 @@ impl Source for Cluster {
             Error::cluster(format!("read a key of keyspace `{}`", client.keyspace_name()), error)
         })?;
         Ok(Row { key, value_type: read.value_type, versions: read.got.versions })
+    }
+
+    async fn changes(
+        &self,
+        keyspace: u32,
+        partition: u32,
+        from: &WatchCursor,
+        watch: &mut Option<Watch>,
+    ) -> Result<Changes<WatchCursor>, Error> {
+        let (client, ..) = &self.keyspaces[&keyspace];
+        let name = client.keyspace_name();
+        let batch = retrying(|| next_batch(client, from, watch.take())).await.map_err(|error| {
+            Error::cluster(format!("watch partition {partition} of keyspace `{name}`"), error)
+        })?;
+        let Some((open, events)) = batch else {
+            return Err(Error::FellBehind { keyspace: name.into(), partition });
+        };
+        let row = |WatchEvent { key, value_type, value, .. }| Row {
+            key,
+            value_type,
+            versions: value.into_iter().collect(),
+        };
+        Ok(Changes {
+            highest_version: events.iter().map(|event| event.version).max().unwrap_or(0),
+            rows: events.into_iter().map(row).collect(),
+            next: watch.insert(open).cursor().clone(),
+        })
     }
 
     async fn changed_keyspaces(&self) -> Result<Option<BTreeMap<u32, String>>, Error> {
@@ -159,6 +222,26 @@ impl Source for Cluster {
             return Error::Cluster { action, source };
         }
         Error::NoQuorum { keyspace: client.keyspace_name().to_owned(), partitions, source }
+    }
+}
+
+/// Continues a watch that is at `from`, or opens one. `None` if that cursor has expired.
+async fn next_batch(
+    client: &Client,
+    from: &WatchCursor,
+    open: Option<Watch>,
+) -> Result<Option<(Watch, Vec<WatchEvent>)>, kvorum_client::Error> {
+    let batch = async {
+        let mut watch = match open {
+            Some(watch) => watch,
+            None => client.watch(WatchOptions::new().from(from.clone()).partial()).await?,
+        };
+        let events = watch.next_batch().await?;
+        Ok::<_, WatchError>((watch, events))
+    };
+    match batch.await {
+        Err(WatchError::Failed(error)) => Err(error),
+        batch => Ok(batch.ok()),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Backups of a model of a cluster, in memory. Blocks and packs are tiny in these tests.
 
+mod journal;
 mod model;
 mod placement;
 

@@ -22,7 +22,7 @@ pub(crate) enum Content {
 #[derive(Debug)]
 pub(crate) struct PackWriter {
     repository: Repository,
-    backup: BackupId,
+    pub(crate) backup: BackupId,
     state: Mutex<State>,
     uploads: Semaphore,
 }
@@ -89,6 +89,13 @@ impl PackWriter {
             let pack = lock(&self.state).open[content as usize].take();
             self.upload(pack).await?;
         }
+        Ok(())
+    }
+
+    /// Makes all blocks so far readable: also waits for the uploads that others have begun.
+    pub(crate) async fn sync(&self) -> Result<(), Error> {
+        self.flush().await?;
+        let _permits = self.uploads.acquire_many(MAX_UPLOADS as u32).await;
         Ok(())
     }
 

@@ -61,8 +61,8 @@ impl Temporary {
 
 fn explain(error: io::Error) -> StorageError {
     let message = format!(
-        "cannot sort the backup for another placement in {}: {error}; set TMPDIR to a directory \
-         with room for twice the keyspace",
+        "cannot sort keys in {}: {error}; set TMPDIR to a directory with room for twice the \
+         keyspace to restore, or twice the writes during a backup",
         std::env::temp_dir().display()
     );
     StorageError::new(StorageErrorKind::Other, message)

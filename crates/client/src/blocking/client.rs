@@ -1,10 +1,11 @@
 //! The blocking client. Each call waits for the asynchronous call of the same name.
 
 use super::runtime::Runtime;
-use super::{Lock, Rows};
+use super::{Lock, Rows, Watch};
 use crate::{
     Bytes, Change, Compared, Config, DeleteOptions, Error, Expected, GetOptions, Got, Incremented,
-    LockOptions, PutOptions, RangeOptions, Row, ScanOptions, UpdateOptions, Updated, Written,
+    LockOptions, OptimisticTransaction, PutOptions, RangeOptions, Row, ScanOptions, Transacted,
+    Transaction, UpdateOptions, Updated, WatchError, WatchOptions, Written,
 };
 
 /// A client whose calls block. Clones share its sessions, and any number of threads may call it at
@@ -71,6 +72,26 @@ impl Client {
     ) -> Result<Option<Lock>, Error> {
         let lock = self.runtime.block_on(self.inner.lock(name, options))?;
         Ok(lock.map(|inner| Lock { inner, runtime: self.runtime.clone() }))
+    }
+
+    /// Starts a watch.
+    ///
+    /// # Errors
+    /// As [`crate::Client::watch`].
+    pub fn watch(&self, options: WatchOptions) -> Result<Watch, WatchError> {
+        let inner = self.runtime.block_on(self.inner.watch(options))?;
+        Ok(Watch { inner, runtime: self.runtime.clone() })
+    }
+
+    /// Runs an async closure as one transaction. It must not call a blocking client.
+    ///
+    /// # Errors
+    /// As [`crate::Client::transaction`].
+    pub fn transaction<T, E: From<Error>>(
+        &self,
+        body: impl AsyncFnMut(&mut OptimisticTransaction) -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.runtime.block_on(self.inner.transaction(body))
     }
 
     /// Waits for any other call of the asynchronous client, such as an operator's.
@@ -165,6 +186,9 @@ impl Client {
             expected: Expected,
             options: &UpdateOptions
         ) -> Result<Compared, Error>;
+
+        /// Runs a transaction.
+        fn transact(transaction: &Transaction) -> Result<Transacted, Error>;
 
         /// Adds to a counter.
         fn increment(key: impl Into<Bytes>, amount: i64) -> Result<Incremented, Error>;

@@ -12,7 +12,7 @@ use crate::compat::error_text::recognise_older_node;
 use crate::data::level;
 use crate::retry::perform::perform;
 use crate::routing::route::Target;
-use crate::{Client, Error, Level, Replicas, Row, TypedPage, TypedRow};
+use crate::{Client, Error, Level, Replicas, Row, TypedPage, TypedRow, WatchCursor};
 
 /// Options of a range read. With placement `tag`, the prefix or the common beginning of both bounds
 /// must contain a complete `{tag}`.
@@ -42,6 +42,9 @@ pub struct RangePage {
     pub next: Option<Bytes>,
     /// The replica counts of the page.
     pub replicas: Replicas,
+    /// In a `strong` keyspace: the instant that the page shows. To keep a copy of the range, watch
+    /// it from that of the first page.
+    pub snapshot: Option<WatchCursor>,
 }
 
 impl RangeOptions {
@@ -157,11 +160,12 @@ impl Range {
         let Answer::Range(page) = answer.map_err(recognise_older_node)? else {
             unreachable!("{RESPONSE_MATCHES}")
         };
-        let v1::RangeResponse { rows, next, replicas } = page;
+        let v1::RangeResponse { rows, next, replicas, snapshot } = page;
+        let snapshot = snapshot.map(WatchCursor::from_wire);
         options.limit = options.limit.map(|limit| limit.saturating_sub(rows.len() as u64));
         options.request.after.clone_from(&next);
         self.is_complete = next.is_none();
         let typed = TypedPage::from(v1::ScanResponse { rows, replicas, ..Default::default() });
-        Ok(Some(RangePage { rows: typed.rows, next, replicas: typed.replicas }))
+        Ok(Some(RangePage { rows: typed.rows, next, replicas: typed.replicas, snapshot }))
     }
 }

@@ -15,7 +15,7 @@ use crate::data::options::Ttl;
 use crate::data::result::STRONG_ACTOR;
 use crate::{
     Client, Compared, Cursor, Error, GetOptions, Got, Page, PutOptions, Replicas, Row, Timestamp,
-    UpdateOptions, Written,
+    UpdateOptions, WatchCursor, Written,
 };
 
 /// The type of a value. It is a number, so that a program can copy values of types that are newer
@@ -43,6 +43,9 @@ pub struct TypedPage {
     pub next: Option<Cursor>,
     /// The replica counts of the page.
     pub replicas: Replicas,
+    /// In a `strong` keyspace with placement `tag` or `single`: the instant that the page shows.
+    /// See [`WatchCursor::merge`].
+    pub snapshot: Option<WatchCursor>,
 }
 
 /// One entry of a [`TypedPage`].
@@ -90,7 +93,7 @@ impl ValueType {
         ValueType(u8::try_from(number).unwrap_or(u8::MAX))
     }
 
-    fn of(versions: &[v1::Version]) -> ValueType {
+    pub(crate) fn of(versions: &[v1::Version]) -> ValueType {
         versions.first().map_or(ValueType::STRING, |it| ValueType::from_wire(it.value_type))
     }
 }
@@ -205,9 +208,10 @@ impl Client {
 }
 
 impl From<v1::ScanResponse> for TypedPage {
-    fn from(scan: v1::ScanResponse) -> TypedPage {
+    fn from(mut scan: v1::ScanResponse) -> TypedPage {
+        let snapshot = scan.snapshot.take().map(WatchCursor::from_wire);
         let types: Vec<_> = scan.rows.iter().map(|row| ValueType::of(&row.versions)).collect();
-        let mut page = TypedPage::from(Page::from(scan));
+        let mut page = TypedPage { snapshot, ..TypedPage::from(Page::from(scan)) };
         page.rows.iter_mut().zip(types).for_each(|(row, value_type)| row.value_type = value_type);
         page
     }
@@ -217,6 +221,6 @@ impl From<v1::ScanResponse> for TypedPage {
 impl From<Page> for TypedPage {
     fn from(Page { rows, next, replicas }: Page) -> TypedPage {
         let typed = |row| TypedRow { row, value_type: ValueType::STRING };
-        TypedPage { rows: rows.into_iter().map(typed).collect(), next, replicas }
+        TypedPage { rows: rows.into_iter().map(typed).collect(), next, replicas, snapshot: None }
     }
 }

@@ -15,7 +15,7 @@ const MAX_LEAD: u64 = 20_000 << 16;
 
 #[derive(Debug)]
 pub(super) struct Anchoring<'a> {
-    /// The highest version that this client's writes have got.
+    /// The highest version that this client's writes have got, or were offered as an anchor.
     newest: &'a AtomicU64,
     /// The version that the session offered.
     offered: u64,
@@ -63,6 +63,7 @@ impl<'a> Anchoring<'a> {
     }
 
     pub(super) fn on_stale(&mut self, version: u64) {
+        self.follow(version);
         self.choice = if self.choice == Choice::Offered {
             Choice::Renewed(version)
         } else {
@@ -75,8 +76,14 @@ impl<'a> Anchoring<'a> {
             Answer::Put(put) => put.timestamp,
             Answer::CompareAndSet(updated) => updated.version,
             Answer::Increment(updated) => updated.version,
+            Answer::Delete(delete) => delete.timestamp,
+            Answer::Transact(transacted) => transacted.version,
             _ => return,
         };
+        self.follow(version);
+    }
+
+    fn follow(&self, version: u64) {
         if self.is_slightly_ahead(version) {
             self.newest.fetch_max(version, Ordering::Relaxed);
         }
@@ -107,5 +114,7 @@ mod tests {
         assert_eq!(anchoring.choose(at(200)), Some(at(3)));
         anchoring.on_stale(4);
         assert_eq!(anchoring.choose(at(200)), None);
+        anchoring.on_stale(900);
+        assert_eq!(Anchoring::new(&newest).choose(at(200)), Some(at(900)));
     }
 }

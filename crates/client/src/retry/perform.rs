@@ -62,7 +62,7 @@ pub(crate) async fn perform(
     let is_strong = matches!(target, Target::Leader(_)) || client.mode().is_strong();
     let mut delays = Delays::until(deadline);
     let mut failures = Failures::default();
-    let mut candidates = core.routes.candidates_in(client.keyspace_name(), target);
+    let mut candidates = core.routes.candidates_in(client.keyspace_name(), target, is_strong);
     let (mut is_first_round, mut overloaded) = (true, false);
     let mut next = candidates.next();
     let mut left = timeout;
@@ -172,7 +172,7 @@ pub(crate) async fn perform(
             left = deadline.saturating_duration_since(Instant::now());
         }
         if is_around {
-            candidates = core.routes.candidates_in(client.keyspace_name(), target);
+            candidates = core.routes.candidates_in(client.keyspace_name(), target, is_strong);
             next = candidates.next();
             (is_first_round, overloaded) = (false, false);
             opening = Opening::default();
@@ -201,6 +201,8 @@ impl Idempotency {
             Operation::Delete(delete) => delete.attempt,
             Operation::CompareAndSet(update) => update.attempt,
             Operation::Increment(update) => update.attempt,
+            Operation::Transact(read) if read.attempt.is_none() => return Idempotency::Read,
+            Operation::Transact(update) => update.attempt,
         };
         if attempt.is_some() { Idempotency::WriteWithId } else { Idempotency::Write }
     }
@@ -237,6 +239,7 @@ fn request(
         Operation::Delete(delete) => (delete.attempt.as_mut(), &mut delete.timeout_ms),
         Operation::CompareAndSet(update) => (update.attempt.as_mut(), &mut update.timeout_ms),
         Operation::Increment(update) => (update.attempt.as_mut(), &mut update.timeout_ms),
+        Operation::Transact(update) => (update.attempt.as_mut(), &mut update.timeout_ms),
     };
     *node_timeout = timeout_ms(timeout);
     if let Some(attempt) = attempt {
@@ -402,6 +405,7 @@ fn response_matcher(request: &Operation) -> fn(&Answer) -> bool {
         Operation::Range(_) => |answer| matches!(answer, Answer::Range(_)),
         Operation::CompareAndSet(_) => |answer| matches!(answer, Answer::CompareAndSet(_)),
         Operation::Increment(_) => |answer| matches!(answer, Answer::Increment(_)),
+        Operation::Transact(_) => |answer| matches!(answer, Answer::Transact(_)),
     }
 }
 

@@ -25,7 +25,9 @@ impl KnownMode {
     /// Notes what a response reveals. The mode changes if the keyspace is dropped and recreated.
     pub(crate) fn learn(&self, answer: &Answer) {
         let is_strong = match answer {
-            Answer::CompareAndSet(_) | Answer::Increment(_) => true,
+            Answer::CompareAndSet(_) | Answer::Increment(_) | Answer::Transact(_) => true,
+            Answer::Range(page) => page.snapshot.is_some(),
+            Answer::Scan(page) if page.snapshot.is_some() => true,
             Answer::Put(put) => put.actor == STRONG_ACTOR,
             Answer::Get(get) if !get.versions.is_empty() => get.versions[0].actor == STRONG_ACTOR,
             _ => return,

@@ -82,20 +82,30 @@ impl Routes {
     }
 
     pub(crate) fn candidates(&self, target: Target<'_>) -> Candidates<'_> {
-        self.candidates_in("", target)
+        self.candidates_in("", target, false)
     }
 
     /// Like [`Routes::candidates`], with the placement of `keyspace`. If that is out of date, the
     /// node forwards the request.
-    pub(crate) fn candidates_in(&self, keyspace: &str, target: Target<'_>) -> Candidates<'_> {
+    pub(crate) fn candidates_in(
+        &self,
+        keyspace: &str,
+        target: Target<'_>,
+        is_strong: bool,
+    ) -> Candidates<'_> {
         let table = self.table();
         let routing = table.as_ref().filter(|_| self.route == Route::Replicas);
         let partition = routing.and_then(|table| table.partition_of(keyspace, target));
         // Requests that are routed by partition do not advance the round-robin.
         let has_turn = partition.is_none() && self.route != Route::InOrder;
         let turn = if !has_turn { 0 } else { self.turn.fetch_add(1, Ordering::Relaxed) };
-        let order =
-            if matches!(target, Target::Leader(_)) { Order::Leader } else { Order::Nearest };
+        // A journal's leader also serves all its reads.
+        let has_journals = is_strong && routing.is_some_and(|table| table.has_groups(keyspace));
+        let order = if has_journals || matches!(target, Target::Leader(_)) {
+            Order::Leader
+        } else {
+            Order::Nearest
+        };
         Candidates { routes: self, table, partition, order, turn, first: None, rest: None }
     }
 

@@ -86,6 +86,11 @@ impl Table {
         Some(Table { epoch: topology.epoch, partitions, placements, nodes, rows, leaders })
     }
 
+    /// Whether the keyspace has placement `tag` or `single`.
+    pub(crate) fn has_groups(&self, keyspace: &str) -> bool {
+        self.placements.contains_key(keyspace)
+    }
+
     pub(crate) fn partition_of(&self, keyspace: &str, target: Target<'_>) -> Option<u32> {
         let placement = self.placements.get(keyspace).copied().unwrap_or_default();
         let partition = match target {

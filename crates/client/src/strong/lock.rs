@@ -6,6 +6,8 @@
 //! which it recognises such an attempt and takes the lock over from it. The rest of the value,
 //! ` since MILLISECONDS by NAME`, only informs waiters.
 
+mod waiter;
+
 use core::ops::RangeInclusive;
 use core::time::Duration;
 use std::time::UNIX_EPOCH;
@@ -17,6 +19,7 @@ use crate::client::random_id;
 use crate::retry::backoff::Backoff;
 use crate::retry::failures::Failures;
 use crate::{Client, Error, Expected, UpdateOptions};
+use waiter::Waiter;
 
 const DEFAULT_TTL: Duration = Duration::from_secs(10);
 const TTLS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(86_400);
@@ -104,7 +107,8 @@ impl LockOptions {
 
 impl Client {
     /// Acquires the lock whose key is `name`. Returns `None` if another client still holds it after
-    /// [`LockOptions::wait`]. Waiters poll, and are served in no particular order.
+    /// [`LockOptions::wait`]. Waiters are served in no particular order. They watch the key with
+    /// placement `tag` or `single`, and poll otherwise.
     ///
     /// ```no_run
     /// # async fn write_report(_token: u64) {}
@@ -160,6 +164,7 @@ impl Client {
         // The failures since the last response, and when the first of them ended.
         let mut outage: Option<(Failures, Instant)> = None;
         let mut attempt = 0_u64;
+        let mut waiter = Waiter::default();
         loop {
             attempt += 1;
             let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
@@ -181,7 +186,7 @@ impl Client {
                 }
                 Ok(compared) => {
                     outage = None;
-                    let current = compared.current.unwrap_or_default();
+                    let current = compared.current.clone().unwrap_or_default();
                     if current.starts_with(prefix.as_bytes()) {
                         expected = Expected::Version(compared.version);
                         continue;
@@ -190,6 +195,11 @@ impl Client {
                     if is_over {
                         return Ok(None);
                     }
+                    // Another attempt after the timeout notices an outage.
+                    let latest = Instant::now() + self.timeout();
+                    let changed = waiter.wait(self, &name, &compared, backoff.pause());
+                    let _ = timeout_at(deadline.unwrap_or(latest).min(latest), changed).await;
+                    continue;
                 }
                 Err(error) => {
                     let is_open = matches!(error, Error::Indeterminate { .. });
@@ -293,12 +303,13 @@ impl Lock {
 }
 
 /// Whether a request that was not applied may succeed later.
-fn may_pass(error: &Error) -> bool {
+pub(super) fn may_pass(error: &Error) -> bool {
     matches!(
         error,
         Error::Rejected { .. }
             | Error::Overloaded { .. }
             | Error::RateLimited { .. }
+            | Error::TimedOut { .. }
             | Error::Connect { .. }
     )
 }

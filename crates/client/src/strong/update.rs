@@ -12,8 +12,8 @@ use crate::{Client, Error, Expected, GetOptions, UpdateOptions};
 
 const DEFAULT_MAX_CONFLICTS: u32 = 100;
 /// Backoff bounds after a conflict. The first is about one round trip.
-const INITIAL_BACKOFF: Duration = Duration::from_millis(2);
-const MAX_BACKOFF: Duration = Duration::from_millis(200);
+pub(super) const INITIAL_BACKOFF: Duration = Duration::from_millis(2);
+pub(super) const MAX_BACKOFF: Duration = Duration::from_millis(200);
 
 /// What the function of [`Client::update`] does to the key.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -19,6 +19,7 @@ use super::pacer::Pacer;
 use super::run_state::RunState;
 use super::schedule::Schedule;
 use super::signals::Signals;
+use super::watchers::{self, Watchers};
 use super::workers::{Job, work};
 use super::{Rate, Run, RunOptions};
 use crate::report::file::ReportFile;
@@ -27,7 +28,7 @@ use crate::report::history_file::{Events, HistoryFile};
 use crate::report::schema::{Repeat, State};
 use crate::report::writer::ReportWriter;
 use crate::target::Backend;
-use crate::target::connections::{keyspace_mode, open_stores};
+use crate::target::connections::{keyspace_mode, open_stores, require_journals};
 use crate::target::store::{RequestOptions, Store};
 use crate::workload::Operation;
 use crate::workload::random::Random;
@@ -134,7 +135,11 @@ impl Benchmark {
                     check_unordered(options, &*self.observer)?;
                     self.partitions = count_partitions(client).await?;
                 }
-                if options.workload.is_atomic() {
+                if options.workload.needs_journals() {
+                    let purpose = format!("workload {}", options.workload.name);
+                    require_journals(client, &options.target.keyspace, &purpose).await?;
+                }
+                if options.workload.is_atomic() || options.workload.needs_journals() {
                     require_strong(client, options).await?;
                 }
                 if let Some(plan) = &options.chaos {
@@ -161,8 +166,14 @@ impl Benchmark {
             |error: io::Error| Error::Other(format!("cannot prepare the run: {error}"));
         let options = RunOptions { rate, ..self.options.clone() };
         let history = self.history.as_ref().map(|file| file.events.clone());
-        let job =
-            Arc::new(job(&options, self.partitions, self.placement, history).map_err(setup_error)?);
+        let mut watching = JoinSet::new();
+        let watchers = if options.workload.has(Operation::Watch) {
+            Some(watchers::start(&options, self.placement, &self.observer, &mut watching).await?)
+        } else {
+            None
+        };
+        let job = job(&options, self.partitions, self.placement, history, watchers);
+        let job = Arc::new(job.map_err(setup_error)?);
         let callers = (0..).zip(&self.stores).map(|(number, store)| Caller {
             job: Arc::clone(&job),
             store: store.clone(),
@@ -224,6 +235,7 @@ fn job(
     partitions: u32,
     placement: Placement,
     history: Option<Events>,
+    watchers: Option<Arc<Watchers>>,
 ) -> io::Result<Job> {
     let consistency = options.target.consistency;
     // A ramp spans the duration of the run.
@@ -256,6 +268,7 @@ fn job(
         run_state: RunState::new(options.ops.map(NonZeroU64::get)),
         pacer: schedule.map(Pacer::new).transpose()?,
         history,
+        watchers,
     })
 }
 
@@ -280,6 +293,7 @@ fn check_supported(options: &RunOptions, observer: &dyn Observer) -> Result<(), 
         Backend::Redis if options.workload.is_atomic() && options.workload.ttl.is_some() => {
             "increments with a TTL"
         }
+        Backend::Redis if options.workload.needs_journals() => "workloads txn and watch",
         Backend::Etcd if options.workload.ttl.is_some() => "TTLs without leases",
         _ => return Ok(()),
     };

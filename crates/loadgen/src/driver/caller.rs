@@ -2,6 +2,7 @@
 //! the history, if enabled.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use kvorum_client::{Error, Outcome, Placement};
@@ -26,15 +27,19 @@ pub(crate) enum Problem {
     Error(Error),
     /// The value of this key failed its checksum.
     Corrupt(Bytes),
+    /// An acknowledged put did not reach every watcher in time.
+    Undelivered,
     /// The run ended before the operation completed.
     Abandoned,
 }
 
 impl Caller {
+    /// `start` is the operation's scheduled start, if it is measured.
     pub(crate) async fn perform(
         &self,
         operation: Operation,
         record: u64,
+        start: Option<Instant>,
         keys: &mut Keys,
         random: &mut Random,
     ) -> Result<Finding, Problem> {
@@ -55,6 +60,22 @@ impl Caller {
             Operation::Cas => {
                 let record = self.job.versions.owned_by(self.number, record);
                 self.compare_and_set(record, keys.key(record), random).await
+            }
+            Operation::Transact => {
+                // Groups have an even size, so these neighbours share one.
+                let pairs = [record, record ^ 1].map(|record| {
+                    let key = keys.key(record);
+                    let value = self.job.values.draw(&key, random);
+                    (key, value)
+                });
+                let exists = self.store.put_both(pairs).await.map_err(Problem::Error)?;
+                Ok(if exists { Finding::Intact } else { Finding::Missing })
+            }
+            Operation::Watch => {
+                let watchers = self.job.watchers.as_ref().expect("the workload has watchers");
+                let key = keys.key(record);
+                let value = self.job.values.draw(&key, random);
+                Box::pin(watchers.put(self, key, value, start)).await
             }
             Operation::Increment => {
                 let added = self.store.increment(keys.counter(record), &self.job.request_options);

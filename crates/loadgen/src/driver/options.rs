@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::{ChaosPlan, Rate};
 use crate::Error;
 use crate::target::{Connections, Target};
+use crate::workload::values::TRAILER;
 use crate::workload::versions::MAX_VERSIONED_RECORDS;
 use crate::workload::{Dataset, Operation, Workload};
 
@@ -22,6 +23,8 @@ pub struct RunOptions {
     pub workload: Workload,
     /// Number of clients, each with one outstanding operation.
     pub clients: NonZeroUsize,
+    /// Number of watchers in the workload `watch`, each with its own connection.
+    pub watchers: NonZeroUsize,
     /// How the clients share connections.
     pub connections: Connections,
     /// How long to measure. Exactly one of `duration` and `ops` must be set.
@@ -54,6 +57,7 @@ impl RunOptions {
             dataset,
             workload,
             clients: NonZeroUsize::new(64).expect("64 is not zero"),
+            watchers: NonZeroUsize::MIN,
             connections: Connections::PerNode,
             duration: Some(Duration::from_secs(10)),
             ops: None,
@@ -78,6 +82,7 @@ impl RunOptions {
             )));
         }
         let has_length = self.duration.is_some_and(|duration| !duration.is_zero());
+        let is_watched = self.workload.has(Operation::Watch);
         let message = if self.duration.is_some() == self.ops.is_some() {
             "specify either --duration or --ops"
         } else if !has_length && self.rate.is_some_and(Rate::is_ramp) {
@@ -90,6 +95,12 @@ impl RunOptions {
         } else if self.history.is_some() && self.workload.is_atomic() {
             "--record does not support cas and incr; use kvbench verify --mode cas or --mode \
              counter"
+        } else if self.history.is_some() && self.workload.needs_journals() {
+            "--record does not support txn and watch; use kvbench verify --mode append or feed"
+        } else if is_watched && self.dataset.value_size.shortest < TRAILER {
+            "workload watch needs a --value-size of at least 16, to tell the puts apart"
+        } else if !is_watched && self.watchers.get() > 1 {
+            "--watchers requires --workload watch"
         } else {
             return Ok(());
         };
@@ -129,6 +140,7 @@ mod tests {
             (validate(|it| it.duration = None), "--ops"),
             (validate(|it| it.ops = NonZeroU64::new(1)), "--ops"),
             (validate(|it| it.connections = Connections::Shared(0)), "--connections"),
+            (validate(|options| options.watchers = options.clients), "--watchers"),
             (validate(ramp), "--rate"),
             (validate(recorded), "--record does not support"),
             (validate(huge), "with cas, --records"),

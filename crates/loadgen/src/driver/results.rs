@@ -13,6 +13,7 @@ use crate::stats::outage::Period;
 use crate::stats::recorder::Recorder;
 use crate::stats::{per_second, rounded, share};
 use crate::target::Backend;
+use crate::workload::Operation;
 
 impl Config {
     fn new(options: &RunOptions) -> Config {
@@ -23,6 +24,7 @@ impl Config {
             distribution: options.workload.distribution,
             value_sizes: options.dataset.value_size.to_string(),
             connections: options.connections,
+            watchers: options.workload.has(Operation::Watch).then_some(options.watchers.get()),
             read_level: options.target.read_level.map(|level| level.to_string()),
             write_level: target.write_level.map(|level| level.to_string()),
             rate: options.rate.map(Rate::mean),
@@ -103,6 +105,7 @@ impl Report {
             latency_us: recorder
                 .kinds()
                 .map(|(kind, latencies)| (kind.name(), latencies.percentiles()))
+                .chain(percentiles(&recorder.deliveries).map(|times| ("delivery", times)))
                 .collect(),
             overall_latency_us: recorder.all().percentiles(),
             client_cpu_us_per_op: rounded(

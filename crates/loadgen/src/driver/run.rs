@@ -40,7 +40,8 @@ impl Run {
     /// not hold.
     pub fn check(&self, conditions: &[Condition]) -> Result<(), Error> {
         let is_read = |kind| {
-            matches!(kind, Operation::Read | Operation::Modify) || self.report.workload == "newest"
+            matches!(kind, Operation::Read | Operation::Modify | Operation::Transact)
+                || self.report.workload == "newest"
         };
         let kinds = self.measurement.total.kinds().filter(|(kind, _)| is_read(*kind));
         let reads = kinds.map(|(_, latencies)| latencies.count()).sum();

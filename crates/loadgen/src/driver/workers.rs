@@ -1,5 +1,6 @@
 //! The loop of one client: choose an operation, execute it, record the result.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvorum_client::{Error, Placement};
@@ -7,6 +8,7 @@ use kvorum_client::{Error, Placement};
 use crate::driver::caller::{Caller, Problem};
 use crate::driver::pacer::Pacer;
 use crate::driver::run_state::RunState;
+use crate::driver::watchers::Watchers;
 use crate::report::history_file::Events;
 use crate::target::store::RequestOptions;
 use crate::workload::keys::Keys;
@@ -35,6 +37,8 @@ pub(crate) struct Job {
     pub(crate) pacer: Option<Pacer>,
     /// Receives all invocations and results, if a history is being recorded.
     pub(crate) history: Option<Events>,
+    /// `None` unless the workload is `watch`.
+    pub(crate) watchers: Option<Arc<Watchers>>,
 }
 
 /// Runs one client until the run ends.
@@ -55,7 +59,8 @@ pub(crate) async fn work(caller: Caller, mut random: Random) {
         let record = job.records.choose(operation, &mut random);
         let run_state = turn.counts.then_some(&job.run_state);
         let in_flight = InFlight { run_state, operation, start, started: Instant::now() };
-        let outcome = caller.perform(operation, record, &mut keys, &mut random).await;
+        let measured = turn.counts.then_some(start);
+        let outcome = caller.perform(operation, record, measured, &mut keys, &mut random).await;
         let end = Instant::now();
         let failed = outcome.is_err();
         if !failed {
@@ -117,6 +122,7 @@ fn describe(operation: Operation, problem: &Problem) -> String {
         Problem::Corrupt(key) => {
             format!("the value of {} is corrupt; see kvctl why {0}", String::from_utf8_lossy(key))
         }
+        Problem::Undelivered => "a watcher did not receive a put within --timeout".into(),
         Problem::Abandoned => {
             format!("{} failed: no response by the end of the run", operation.name())
         }

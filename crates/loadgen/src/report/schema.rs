@@ -155,6 +155,8 @@ pub(crate) struct Config {
     pub(crate) value_sizes: String,
     /// `per-node`, `own`, or a number.
     pub(crate) connections: Connections,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) watchers: Option<usize>,
     pub(crate) read_level: Option<String>,
     pub(crate) write_level: Option<String>,
     /// The target rate; for a ramp, its mean.

@@ -61,6 +61,9 @@ fn table(report: &Report, recorder: &Recorder) -> String {
     if kinds.len() > 1 {
         rows.push(succeeded("all", &recorder.all()));
     }
+    if recorder.deliveries.count() > 0 {
+        rows.push(succeeded("delivery", &recorder.deliveries));
+    }
     if let Some(times) = report.error_us {
         rows.push(row("failed", report.errors, percent(report.error_share), times));
     }

@@ -17,6 +17,8 @@ pub(crate) struct Recorder {
     pub(crate) failures: Latencies,
     /// The time from an operation's actual start to its rejection due to overload.
     pub(crate) refusals: Latencies,
+    /// The time from a put's scheduled start to its delivery, for each watcher.
+    pub(crate) deliveries: Latencies,
     /// The load generator's scheduling lag.
     pub(crate) lateness: Latencies,
     /// Reads that found nothing.
@@ -46,6 +48,7 @@ impl Recorder {
             kinds: std::array::from_fn(|_| Latencies::new()),
             failures: Latencies::new(),
             refusals: Latencies::new(),
+            deliveries: Latencies::new(),
             lateness: Latencies::new(),
             misses: 0,
             conflicts: 0,
@@ -131,6 +134,7 @@ impl Recorder {
         self.kinds.iter_mut().zip(&mut interval.kinds).for_each(|(all, part)| all.absorb(part));
         self.failures.absorb(&mut interval.failures);
         self.refusals.absorb(&mut interval.refusals);
+        self.deliveries.absorb(&mut interval.deliveries);
         self.lateness.absorb(&mut interval.lateness);
         self.misses += std::mem::take(&mut interval.misses);
         self.conflicts += std::mem::take(&mut interval.conflicts);

@@ -1,6 +1,6 @@
 //! Opens the connections to the target, and assigns them to clients.
 
-use kvorum_client::{Client, Config, Route};
+use kvorum_client::{Client, Config, Placement, Route};
 use serde::{Serialize, Serializer};
 use tokio::task::JoinSet;
 
@@ -102,6 +102,26 @@ pub(crate) async fn keyspace_mode(client: &Client, name: &str) -> Result<Option<
         Some(keyspace) => Ok(Some(keyspace.mode)),
         None => Err(Error::Invalid(format!("unknown keyspace {name}; see kvctl keyspace list"))),
     }
+}
+
+/// Fails if the keyspace is known to have no transactions and watches, which `purpose` needs.
+pub(crate) async fn require_journals(
+    client: &Client,
+    name: &str,
+    purpose: &str,
+) -> Result<(), Error> {
+    let Ok(listed) = client.admin().keyspaces().await else { return Ok(()) };
+    let found = listed.keyspaces.iter().find(|described| described.keyspace.name == name);
+    if found
+        .is_none_or(|found| found.keyspace.mode == "strong" && found.placement != Placement::Key)
+    {
+        return Ok(());
+    }
+    Err(Error::Invalid(format!(
+        "{purpose} needs a strong keyspace with placement single or tag, which {name} is not; \
+         create one with kvctl keyspace create NAME --mode strong --placement single, and select \
+         it with -k"
+    )))
 }
 
 /// The maximum number of connections being opened concurrently.

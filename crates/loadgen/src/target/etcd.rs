@@ -1,4 +1,4 @@
-//! A minimal etcd client: four methods of the gRPC service `etcdserverpb.KV`, with only the
+//! A minimal etcd client: the gRPC services `etcdserverpb.KV` and `Watch`, with only the
 //! message fields that are needed. Reads are linearizable, as is etcd's default.
 
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use prost::Message;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Status};
+use tonic::{Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use super::store::{Swap, no_response};
@@ -67,15 +67,16 @@ struct DeleteRangeRequest {
 struct TxnRequest {
     #[prost(message, optional, tag = "1")]
     compare: Option<Compare>,
-    #[prost(message, optional, tag = "2")]
-    success: Option<RequestOp>,
+    #[prost(message, repeated, tag = "2")]
+    success: Vec<RequestOp>,
     #[prost(message, optional, tag = "3")]
     failure: Option<RequestOp>,
 }
 
-/// A test for equality, which is the default of the omitted field `result`.
 #[derive(Clone, PartialEq, Message)]
 struct Compare {
+    #[prost(int32, tag = "1")]
+    result: i32,
     #[prost(int32, tag = "2")]
     target: i32,
     #[prost(bytes = "bytes", tag = "3")]
@@ -85,6 +86,9 @@ struct Compare {
     mod_revision: Option<u64>,
 }
 
+/// Values of `Compare::result`.
+const EQUAL: i32 = 0;
+const GREATER: i32 = 1;
 /// The `Compare::target` that selects `mod_revision`.
 const TARGET_MOD: i32 = 2;
 
@@ -122,6 +126,38 @@ struct ResponseOp {
 /// A response whose fields are all ignored.
 #[derive(Clone, PartialEq, Message)]
 struct Done {}
+
+#[derive(Clone, PartialEq, Message)]
+struct WatchRequest {
+    /// A `WatchCreateRequest`, whose first two fields are those of a range.
+    #[prost(message, optional, tag = "1")]
+    create: Option<RangeRequest>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct WatchResponse {
+    #[prost(bool, tag = "4")]
+    canceled: bool,
+    #[prost(message, repeated, tag = "11")]
+    events: Vec<Event>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Event {
+    #[prost(message, optional, tag = "2")]
+    kv: Option<KeyValue>,
+}
+
+/// A watch, which does not resume after a failure.
+pub(crate) struct Watch(Streaming<WatchResponse>);
+
+impl Watch {
+    pub(super) async fn next_values(&mut self) -> Result<Vec<Bytes>, String> {
+        let response = self.0.message().await.map_err(|status| status.to_string())?;
+        let response = response.filter(|response| !response.canceled).ok_or("etcd canceled it")?;
+        Ok(response.events.into_iter().filter_map(|event| Some(event.kv?.value)).collect())
+    }
+}
 
 impl Etcd {
     pub(crate) async fn connect(
@@ -181,6 +217,33 @@ impl Etcd {
         self.call("/etcdserverpb.KV/Put", put, true).await.map(|Done {}| ())
     }
 
+    pub(super) async fn put_both(&self, pairs: [(Bytes, Bytes); 2]) -> Result<bool, Error> {
+        let key = pairs[0].0.clone();
+        let exists = Compare { result: GREATER, target: TARGET_MOD, key, mod_revision: Some(0) };
+        let put = |(key, value)| RequestOp { range: None, put: Some(PutRequest { key, value }) };
+        let request =
+            TxnRequest { compare: Some(exists), success: pairs.map(put).into(), failure: None };
+        let done: TxnResponse = self.call("/etcdserverpb.KV/Txn", request, true).await?;
+        Ok(done.succeeded)
+    }
+
+    /// Returns once the watch is established. etcd keeps it open after the last request.
+    pub(super) async fn watch(
+        &self,
+        from: &'static str,
+        to: &'static str,
+    ) -> Result<Watch, String> {
+        let range = RangeRequest { key: from.into(), range_end: to.into(), limit: 0 };
+        let request = Request::new(WatchRequest { create: Some(range) });
+        let mut service = Grpc::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
+        service.ready().await.map_err(|error| error.to_string())?;
+        let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
+        let response = service.server_streaming(request, path, ProstCodec::default()).await;
+        let mut watch = Watch(response.map_err(|status| status.to_string())?.into_inner());
+        watch.next_values().await?;
+        Ok(watch)
+    }
+
     pub(super) async fn delete(&self, key: Bytes) -> Result<(), Error> {
         let delete = DeleteRangeRequest { key };
         self.call("/etcdserverpb.KV/DeleteRange", delete, true).await.map(|Done {}| ())
@@ -206,11 +269,16 @@ impl Etcd {
         version: u64,
         value: Bytes,
     ) -> Result<(Swap, Option<KeyValue>), Error> {
-        let compare = Compare { target: TARGET_MOD, key: key.clone(), mod_revision: Some(version) };
+        let compare = Compare {
+            result: EQUAL,
+            target: TARGET_MOD,
+            key: key.clone(),
+            mod_revision: Some(version),
+        };
         let put = PutRequest { key: key.clone(), value };
         let request = TxnRequest {
             compare: Some(compare),
-            success: Some(RequestOp { range: None, put: Some(put) }),
+            success: vec![RequestOp { range: None, put: Some(put) }],
             failure: Some(RequestOp { range: Some(only(key)), put: None }),
         };
         let done: TxnResponse = self.call("/etcdserverpb.KV/Txn", request, true).await?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_client::{
     Client, Cursor, DeleteOptions, Error, Expected, GetOptions, Placement, PutOptions,
-    RangeOptions, ScanOptions, UpdateOptions,
+    RangeOptions, ScanOptions, Step, Transaction, UpdateOptions,
 };
 
 #[cfg(feature = "etcd")]
@@ -154,6 +154,21 @@ impl Store {
             Store::Redis(_) => Err(no_versions()),
             #[cfg(feature = "etcd")]
             Store::Etcd(etcd) => Box::pin(etcd.compare_and_set(key, version, value)).await,
+        }
+    }
+
+    /// Writes both pairs in one transaction if the first key exists, and returns whether it does.
+    pub(crate) async fn put_both(&self, pairs: [(Bytes, Bytes); 2]) -> Result<bool, Error> {
+        match self {
+            Store::Kvorum(client) => {
+                let condition = Transaction::new().if_present(pairs[0].0.clone());
+                let [first, second] = pairs.map(|(key, value)| Step::put(key, value));
+                Ok(client.transact(&condition.then(first).then(second)).await?.succeeded)
+            }
+            #[cfg(feature = "redis")]
+            Store::Redis(_) => Err(Error::Config("Redis does not support workload txn".into())),
+            #[cfg(feature = "etcd")]
+            Store::Etcd(etcd) => Box::pin(etcd.put_both(pairs)).await,
         }
     }
 

@@ -49,9 +49,9 @@ pub(crate) struct Counts {
     pub(crate) lost_writes: u64,
     /// Reads of a value that was never written.
     pub(crate) invented: u64,
-    /// Compare-and-sets whose condition did not hold.
+    /// Compare-and-sets and transactions whose condition did not hold.
     pub(crate) conflicts: u64,
-    /// Checks of a shared key that found no linearization.
+    /// Checks of a shared key that found no linearization, and failed checks of a group.
     pub(crate) not_linearizable: u64,
     /// Checks of a shared key that exceeded the checker's limits.
     pub(crate) undecided: u64,

@@ -7,6 +7,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use super::groups::Job;
+use super::groups::append::Lists;
+use super::groups::feed::Feeds;
+use super::groups::transfer::Banks;
 use super::ledger::Counts;
 use super::single_writer::SingleWriter;
 use super::strong::Contention;
@@ -17,7 +21,7 @@ use crate::driver::members::Members;
 use crate::driver::signals::Signals;
 use crate::report::history_file::HistoryFile;
 use crate::target::Connections;
-use crate::target::connections::{keyspace_mode, open};
+use crate::target::connections::{keyspace_mode, open, require_journals};
 use crate::{Error, Observer};
 
 /// The keys expire this long after the run.
@@ -46,6 +50,10 @@ pub async fn verify(options: VerifyOptions, observer: Arc<dyn Observer>) -> Resu
     let history = options.history.as_deref().map(HistoryFile::create).transpose()?;
     let clients =
         open(&options.target, Connections::PerClient, options.clients.get(), true).await?;
+    if options.mode.has_transactions() {
+        let purpose = format!("--mode {}", options.mode.name());
+        require_journals(&clients[0], &options.target.keyspace, &purpose).await?;
+    }
     let mode = keyspace_mode(&clients[0], &options.target.keyspace).await?;
     let is_contended = is_contended(&options, mode.as_deref())?;
     let chaos = match &options.chaos {
@@ -59,7 +67,17 @@ pub async fn verify(options: VerifyOptions, observer: Arc<dyn Observer>) -> Resu
     let prefix = format!("kvbench-verify/{:x}{:x}/", now.as_nanos(), std::process::id());
     let keys = (prefix, options.duration + KEY_RETENTION);
     let (events, progress) = (history.as_ref().map(|file| file.events.clone()), observer.clone());
-    if is_contended {
+    if options.mode.has_transactions() {
+        let job = Job::new(clients, keys, progress);
+        match options.mode {
+            Mode::Transfer => run(Banks::open(job).await?, &options, chaos, None, observer).await,
+            Mode::Append => run(Lists::new(job), &options, chaos, None, observer).await,
+            _ => {
+                let mut watching = JoinSet::new();
+                run(Feeds::open(job, &mut watching).await?, &options, chaos, None, observer).await
+            }
+        }
+    } else if is_contended {
         let test = Contention::new(&options, clients, keys, events, progress);
         run(test, &options, chaos, history, observer).await
     } else {

@@ -52,12 +52,16 @@ impl VerifyOptions {
             let name = self.target.backend.name();
             return Err(Error::Invalid(format!("cannot verify {name}: only Kvorum is supported")));
         }
+        if self.history.is_some() && self.mode.has_transactions() {
+            let mode = self.mode.name();
+            return Err(Error::Invalid(format!("--record does not support --mode {mode}")));
+        }
         self.target.validate()
     }
 }
 
 /// The write pattern of a verification. In a strong keyspace, several clients write each key,
-/// except in a set.
+/// except in a set. `Transfer`, `Append` and `Feed` need one with placement `single` or `tag`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -71,6 +75,12 @@ pub enum Mode {
     Counter,
     /// Clients compare-and-set, write and delete shared keys. Needs a strong keyspace.
     Cas,
+    /// Clients transfer money between accounts, and audit the total.
+    Transfer,
+    /// Transactions read lists and append to them, and must be strictly serializable.
+    Append,
+    /// Watchers must receive every transaction once, whole and in order.
+    Feed,
 }
 
 impl Mode {
@@ -80,6 +90,23 @@ impl Mode {
             Mode::Set => "set",
             Mode::Counter => "counter",
             Mode::Cas => "cas",
+            Mode::Transfer => "transfer",
+            Mode::Append => "append",
+            Mode::Feed => "feed",
+        }
+    }
+
+    pub(super) fn has_transactions(self) -> bool {
+        matches!(self, Mode::Transfer | Mode::Append | Mode::Feed)
+    }
+
+    /// What the mode checks in a strong keyspace, and the description of a clean result.
+    pub(super) fn guarantee(self) -> [&'static str; 2] {
+        match self {
+            Mode::Transfer => ["the bank's invariants", "right totals and no negative balance"],
+            Mode::Append => ["strict serializability", "strictly serializable"],
+            Mode::Feed => ["the feed's guarantees", "ordered, gapless, and equal to the store"],
+            _ => ["linearizability", "linearizable"],
         }
     }
 }

@@ -82,9 +82,10 @@ impl Verdict {
             counted(self.clients as u64, "client", "clients"),
             self.seconds,
         ));
+        let [guarantee, clean] = self.mode.guarantee();
         if self.is_strong && self.counts.violations() > 0 {
             let violations = counted(self.counts.violations(), "violation", "violations");
-            text += &format!("not clean: {violations} of linearizability\n");
+            text += &format!("not clean: {violations} of {guarantee}\n");
         } else if self.counts.violations() > 0 {
             text += &wrapped(&format!(
                 "not clean: {}, {}, {}",
@@ -93,7 +94,7 @@ impl Verdict {
                 counted(invented, "impossible read", "impossible reads"),
             ));
         } else if self.clean && self.is_strong {
-            text += "clean: linearizable\n";
+            text += &format!("clean: {clean}\n");
         } else if self.clean {
             text += "clean: no lost writes and no stale reads\n";
         }

@@ -38,12 +38,12 @@ pub(super) fn parse(name: &str, content: &str) -> Result<Workload, String> {
         let line = error.span().map_or(1, |span| content[..span.start].matches('\n').count() + 1);
         format!("line {line}: {}", error.message())
     })?;
-    // In the order of `Operation`'s discriminants.
+    // In the order of `Operation`'s discriminants. Transactions and watches cannot be mixed.
     let File { read, update, insert, scan, modify, delete, cas, incr, .. } = file;
-    let mix = [read, update, insert, scan, modify, delete, cas, incr];
+    let mix = [read, update, insert, scan, modify, delete, cas, incr, 0, 0];
     let sum: u32 = mix.iter().map(|share| u32::from(*share)).sum();
     if sum != 100 {
-        let names = Operation::ALL.map(Operation::name).join(", ");
+        let names = Operation::ALL.map(Operation::name)[..Operation::Transact as usize].join(", ");
         return Err(format!("the shares of {names} add up to {sum} percent, not to 100"));
     }
     let value_size = file.value_size.map(|size| size.parse()).transpose();
@@ -81,7 +81,7 @@ mod tests {
         ";
         let workload = parse("sessions", content).unwrap();
         assert_eq!((&workload.name[..], workload.distribution), ("sessions", Distribution::Latest));
-        assert_eq!(workload.mix, [80, 10, 4, 0, 0, 1, 3, 2]);
+        assert_eq!(workload.mix, [80, 10, 4, 0, 0, 1, 3, 2, 0, 0]);
         assert_eq!(workload.value_size.unwrap().to_string(), "200 to 2048 B");
         assert_eq!(workload.ttl, Some(Duration::from_secs(1800)));
     }

@@ -15,7 +15,7 @@ const SPREAD: u64 = 1024 * 1024;
 /// The last bytes of every value that has a checksum.
 const MARK: &[u8; 4] = b"kvb1";
 const NUMBER: usize = 8;
-const TRAILER: usize = NUMBER + 4 + MARK.len();
+pub(crate) const TRAILER: usize = NUMBER + 4 + MARK.len();
 
 /// A value generator.
 #[derive(Debug, Clone)]

@@ -138,6 +138,7 @@ struct Entry {
     version_floor: u64,
     placement: Placement,
     context_id: Option<KeyspaceId>,
+    expired_ms: u64,
 }
 
 /// A keyspace change requested by an operator.

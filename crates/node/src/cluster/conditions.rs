@@ -17,6 +17,8 @@ pub(crate) struct Conditions {
     pub(crate) clocks_at_zero_ms: Option<BTreeMap<NodeId, i64>>,
     /// The members whose disks are stalled, which may include this node.
     pub(crate) stalled_disks: BTreeSet<NodeId>,
+    /// Those whose disks are almost full.
+    pub(crate) full_disks: BTreeSet<NodeId>,
 }
 
 impl Conditions {

@@ -228,7 +228,7 @@ impl View {
     /// The time for a key's expiry: this node's if no peer disputes it, or else one that a majority
     /// of the key's replicas agree with.
     #[must_use]
-    pub fn agreed_time_ms(&self, key: &[u8], now: Now) -> Option<u64> {
+    pub fn agreed_time_ms(&self, keyspace: &str, key: &[u8], now: Now) -> Option<u64> {
         let clock = |replica: Replica| {
             if replica.id == self.me {
                 Some(now.unix_ms)
@@ -240,7 +240,9 @@ impl View {
         if all.all(|clock_ms| clocks_agree(clock_ms, now.unix_ms)) {
             return Some(now.unix_ms);
         }
-        let replicas = self.replicas(self.partition_of(key)?);
+        let placed =
+            self.catalog.by_name(keyspace).and_then(|found| self.partition_in(found.id, key));
+        let replicas = self.replicas(placed.or_else(|| self.partition_of(key))?);
         let clocks = replicas.clone().filter_map(clock);
         core::iter::once(now.unix_ms).chain(clocks.clone()).find(|time_ms| {
             let agreeing = clocks.clone().filter(|clock_ms| clocks_agree(*clock_ms, *time_ms));

@@ -2,14 +2,16 @@
 //! checks the sizes of keys, values and calls, as it does for clients.
 
 use core::time::Duration;
+use std::sync::Arc;
 
 use kvorum_vclock::Timestamp;
 use kvorum_wire::internal::v1;
+use prost::Message;
 use v1::command::Action;
 use v1::update::Change;
 
 use super::client::{attempt_from_wire, attempt_to_wire, replicas_from_wire, replicas_to_wire};
-use super::strong::{ballot_from_wire, encoded};
+use super::strong::{ballot_from_wire, encoded, nested};
 use super::{BadFrame, narrow, required};
 use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
@@ -21,6 +23,8 @@ pub(super) fn to_wire(command: KeyCommand, keyspace: u32, timeout_ms: u32) -> v1
     let KeyCommand { key, command, attempt, hops } = command;
     let action = match command {
         Command::Read => Action::Read(v1::Nothing {}),
+        Command::Inspect(transaction) => Action::Inspect(transaction.encode_to_vec().into()),
+        Command::Partition(command) => Action::Partition(command.encode_to_vec().into()),
         Command::ReadAtLeader => Action::ReadAtLeader(v1::Nothing {}),
         Command::Update(update) => Action::Update(update_to_wire(update, None)),
         Command::Anchored(update, anchor) => Action::Update(update_to_wire(update, Some(anchor))),
@@ -36,6 +40,8 @@ pub(super) fn to_wire(command: KeyCommand, keyspace: u32, timeout_ms: u32) -> v1
 pub(super) fn from_wire(wire: v1::Command) -> Result<ClientRequest, BadFrame> {
     let command = match required(wire.action, "action")? {
         Action::Read(_) => Command::Read,
+        Action::Inspect(transaction) => Command::Inspect(Arc::new(nested(transaction)?)),
+        Action::Partition(command) => Command::Partition(nested(command)?),
         Action::ReadAtLeader(_) => Command::ReadAtLeader,
         Action::Update(update) => update_from_wire(update)?,
         Action::Resolve(resolve) => Command::Resolve {
@@ -115,6 +121,9 @@ fn update_to_wire(update: Update, anchor: Option<Anchor>) -> v1::Update {
             let value = v1::TaggedValue { value, tag: tag.into() };
             wire(Change::SetTyped(value), Some(condition), Some(expiry))
         }
+        Update::Transaction(transaction) => {
+            wire(Change::Transaction(transaction.encode_to_vec().into()), None, None)
+        }
         Update::Delete { condition } => wire(Change::Delete(v1::Nothing {}), Some(condition), None),
         Update::Increment { amount, expiry } => wire(Change::Increment(amount), None, Some(expiry)),
         Update::Call { call, needs_space } => {
@@ -136,6 +145,7 @@ fn update_from_wire(wire: v1::Update) -> Result<Command, BadFrame> {
         Change::SetTyped(v1::TaggedValue { value, tag }) => {
             Update::SetTyped { condition: condition()?, value, tag: narrow(tag, "type")?, expiry }
         }
+        Change::Transaction(transaction) => Update::Transaction(Arc::new(nested(transaction)?)),
         Change::Delete(_) => Update::Delete { condition: condition()? },
         Change::Increment(amount) => Update::Increment { amount, expiry },
         Change::Call(v1::Call { call, needs_space }) => Update::Call { call, needs_space },

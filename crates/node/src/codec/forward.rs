@@ -75,7 +75,7 @@ pub(super) fn request_from_wire(forward: v1::Forward) -> Result<ClientRequest, B
         Wire::Put(put) => put_from_wire(put)?,
         Wire::Delete(delete) => delete_from_wire(delete)?,
         Wire::Scan(_) | Wire::Range(_) => return Err(BadFrame("it forwards a scan".to_owned())),
-        Wire::CompareAndSet(_) | Wire::Increment(_) => {
+        Wire::CompareAndSet(_) | Wire::Increment(_) | Wire::Transact(_) => {
             return Err(BadFrame("it forwards an update in a client's form".to_owned()));
         }
     };

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use kvorum_register::{self as register, Ballot, Term};
 use kvorum_wire::internal::v1;
+use prost::Message;
 
 use super::{BadFrame, required};
 use crate::Record;
-use crate::message::strong::{KeyRequest, Leadership, Reply, Vote};
+use crate::message::strong::{Access, JournalRequest, KeyRequest, Leadership, Reply, Vote};
 
 pub(super) fn leadership_to_wire(request: Leadership) -> v1::leadership::Request {
     use v1::leadership::Request as Wire;
@@ -41,6 +42,26 @@ pub(super) fn key_request_to_wire(request: KeyRequest) -> v1::strong_key::Reques
         KeyRequest::Prepare(term) => Wire::Prepare(encoded(|out| term.encode(out))),
         KeyRequest::Confirm(term) => Wire::Confirm(encoded(|out| term.encode(out))),
         KeyRequest::Vote => Wire::Vote(v1::Nothing {}),
+        KeyRequest::Journal(request) => {
+            let empty = v1::JournalAccess {
+                term: encoded(|out| request.term.encode(out)),
+                ..Default::default()
+            };
+            Wire::Journal(
+                match request.access {
+                    Access::Get(get) => v1::JournalAccess { get, ..empty },
+                    Access::Scan(range) => {
+                        v1::JournalAccess { scan: Some(range.encode_to_vec().into()), ..empty }
+                    }
+                    Access::Accept { rows, uses_reserve } => v1::JournalAccess {
+                        accept: super::rows_to_wire(rows),
+                        uses_reserve,
+                        ..empty
+                    },
+                }
+                .into(),
+            )
+        }
         KeyRequest::Accept(record) => Wire::Accept(record.as_bytes().clone()),
     }
 }
@@ -53,6 +74,20 @@ pub(super) fn key_request_from_wire(
         Wire::Prepare(term) => KeyRequest::Prepare(term_from_wire(&term)?),
         Wire::Confirm(term) => KeyRequest::Confirm(term_from_wire(&term)?),
         Wire::Vote(_) => KeyRequest::Vote,
+        Wire::Journal(wire) => {
+            let access = match wire.scan {
+                Some(range) => Access::Scan(nested(range)?),
+                None if wire.accept.is_empty() => Access::Get(wire.get),
+                None => Access::Accept {
+                    rows: super::rows_from_wire(wire.accept)?,
+                    uses_reserve: wire.uses_reserve,
+                },
+            };
+            KeyRequest::Journal(Box::new(JournalRequest {
+                term: term_from_wire(&wire.term)?,
+                access,
+            }))
+        }
         Wire::Accept(record) => KeyRequest::Accept(strong_record(record)?),
     })
 }
@@ -99,4 +134,8 @@ fn term_from_wire(mut bytes: &[u8]) -> Result<Term, BadFrame> {
 fn strong_record(bytes: Bytes) -> Result<Record, BadFrame> {
     let record = Record::parse(bytes)?;
     required(record.is_strong().then_some(record), "strong record")
+}
+
+pub(super) fn nested<T: Message + Default>(bytes: Bytes) -> Result<T, BadFrame> {
+    T::decode(bytes).map_err(|error| BadFrame(error.to_string()))
 }

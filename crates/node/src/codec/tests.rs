@@ -37,6 +37,9 @@ fn every_message_round_trips_in_both_encodings() {
     let catalog = Catalog::found(Secret([7; 32])).apply(&create).unwrap().0;
     let locks = catalog.by_name("locks").unwrap().id;
     for seed in 0..64 {
+        for body in samples::journal(seed, locks) {
+            assert_eq!(received(&body, 14), body, "seed {seed}");
+        }
         for body in samples::ordinary(seed).into_iter().chain(samples::typed(seed, locks)) {
             assert_eq!(received(&body, 14), body, "seed {seed}");
             let released = kvorum_wire::v1::Frame::decode(sent(&body, 13)).unwrap();

@@ -43,7 +43,7 @@ pub(crate) fn encode(body: Body) -> Body {
                 KeyRequest::Vote => wrap(6, |_| {}),
                 KeyRequest::Accept(record) => record,
                 // It is never sent to older peers, which would reject this.
-                KeyRequest::Confirm(_) => wrap(u8::MAX, |_| {}),
+                KeyRequest::Confirm(_) | KeyRequest::Journal(_) => wrap(u8::MAX, |_| {}),
             };
             Body::repeated_write(op, key, record)
         }

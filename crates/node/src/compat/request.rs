@@ -195,7 +195,6 @@ macro_rules! convert_response {
         convert!($value, $from => $to, [
             Value { record, context, as_of_ms, replicas }
             Written { dot, expires_at_ms, replicas }
-            Page { partition, rows, as_of_ms, next, replicas }
             Why(explanation)
         ] $($others)*)
     };
@@ -245,12 +244,18 @@ impl Response {
     /// An outcome stays encoded.
     pub(super) fn into_typed(self) -> ClientResponse {
         convert_response!(self, Response => ClientResponse,
+            Self::Page { partition, rows, as_of_ms, next, replicas } => {
+                ClientResponse::Page { partition, rows, as_of_ms, next, replicas, position: None }
+            }
             Self::Failed(failure) => ClientResponse::Failed(failure.into_typed()),
         )
     }
 
     pub(super) fn from_typed(response: ClientResponse) -> Self {
         convert_response!(response, ClientResponse => Response,
+            ClientResponse::Page { partition, rows, as_of_ms, next, replicas, .. } => {
+                Self::Page { partition, rows, as_of_ms, next, replicas }
+            }
             ClientResponse::Outcome(outcome) => Self::from_typed(command::encode_outcome(outcome)),
             ClientResponse::Failed(error) => Self::Failed(Failure::from_typed(error)),
         )

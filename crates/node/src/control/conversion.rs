@@ -90,7 +90,13 @@ pub(super) fn next_state(topo: Topology<'_>, current: &Cluster) -> Option<Cluste
         let catalog = current.catalog.with_attempt(running.keyspace, running.placement);
         Some(current.with_catalog(catalog).with_new_replica_set_versions())
     } else if status.waiting_for.is_empty() {
-        Some(current.with_catalog(current.catalog.with_next_phase()?))
+        let mut catalog = current.catalog.with_next_phase()?;
+        for member in participants(current.layout.as_ref()?) {
+            let progress = topo.members.conversion_progress(member.id, running)?;
+            catalog =
+                catalog.with_handover(running.keyspace, progress.version, progress.expired_ms);
+        }
+        Some(current.with_catalog(catalog))
     } else {
         None
     }

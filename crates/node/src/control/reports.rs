@@ -159,6 +159,8 @@ impl ShardReports {
         Progress {
             is_done: done.count() == self.shards,
             keys: all.clone().map(|other| other.progress.keys).sum(),
+            version: all.clone().map(|other| other.progress.version).fold(0, u64::max),
+            expired_ms: all.clone().map(|other| other.progress.expired_ms).fold(0, u64::max),
             bytes: all.map(|other| other.progress.bytes).sum(),
         }
     }

@@ -1,8 +1,9 @@
 //! What the replicas of a strong keyspace send each other.
 
+use bytes::Bytes;
 use kvorum_register::{self as register, Ballot, Term};
 
-use crate::Record;
+use crate::{Record, Rows, row_weight};
 
 /// A request about a whole partition.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,6 +32,41 @@ pub(crate) enum KeyRequest {
     /// Asks whether no later term is promised. Only the key's storage id and partition count. The
     /// response is a `ReadSame`, or a [`Reply::Refused`].
     Confirm(Term),
+    /// A request of a journal's leader. Only the key's storage id and partition count.
+    Journal(Box<JournalRequest>),
+}
+
+/// Each of these promises its term first, or gets a [`Reply::Refused`].
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct JournalRequest {
+    pub(crate) term: Term,
+    pub(crate) access: Access,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Access {
+    /// The response is a `ScanReply`.
+    Get(Vec<Bytes>),
+    /// The same.
+    Scan(kvorum_journal::Range),
+    /// Proposals, with one acknowledgement for all.
+    Accept {
+        rows: Rows,
+        /// Whether they count as deletes on a full disk, because the leader admits nothing else.
+        uses_reserve: bool,
+    },
+}
+
+impl JournalRequest {
+    pub(crate) fn weight(&self) -> usize {
+        match &self.access {
+            Access::Get(keys) => keys.iter().map(Bytes::len).sum(),
+            Access::Scan(range) => range.start.len(),
+            Access::Accept { rows, .. } => {
+                rows.iter().map(|(key, record)| row_weight(key, record)).sum()
+            }
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]

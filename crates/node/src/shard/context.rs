@@ -68,6 +68,7 @@ pub(crate) struct Mutants {
     pub(crate) gc: Option<GcMutant>,
     pub(crate) repair: Option<RepairMutant>,
     pub(crate) placement: Option<PlacementMutant>,
+    pub(crate) journal: Option<kvorum_journal::Config>,
 }
 
 /// What happens to the current operation once its handler returns.
@@ -249,6 +250,10 @@ impl Context {
 
     pub(crate) fn omits_repair(&self, rule: RepairMutant) -> bool {
         self.mutants.repair == Some(rule)
+    }
+
+    pub(crate) fn journal_override(&self) -> Option<kvorum_journal::Config> {
+        self.mutants.journal
     }
 
     pub(crate) fn omits_placement(&self, rule: PlacementMutant) -> bool {

@@ -5,6 +5,9 @@ use core::time::Duration;
 use super::coordinator::Env;
 use super::coordinator::copier::Copier;
 use super::io::Progress;
+use crate::shard::leader;
+use crate::shard::leader::partitions::has_settled;
+use crate::shard::replica::clocks::is_clock_confirmed;
 use crate::{Conversion, ConversionPhase, ConversionReport, LogSeq, PlacementMutant, ShardEffect};
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
@@ -22,26 +25,30 @@ impl Converter {
         self.running.map(|_| self.next)
     }
 
-    /// Follows the view, and reports. `owes_hints` is whether the shard may hold a counted hint.
-    pub(crate) fn advance(&mut self, env: &mut Env<'_>, owes_hints: bool) {
+    /// Follows the view, and reports.
+    pub(crate) fn advance(&mut self, env: &mut Env<'_>, is_drained: bool) {
         let before =
             core::mem::replace(&mut self.running, env.cx.view().catalog.conversion().copied());
         let Some(running) = self.running else { return };
-        if before != self.running && running.phase != ConversionPhase::Switching {
+        if before != self.running
+            && matches!(running.phase, ConversionPhase::Draining | ConversionPhase::Copying)
+        {
             self.appended = env.store.log().appended();
             env.state.converted = Progress::default();
             if running.phase == ConversionPhase::Copying {
                 env.spawn(Copier::new(env.cx, running));
             }
         }
-        env.state.converted.is_done |= match running.phase {
-            ConversionPhase::Draining => {
-                env.store.log().durable() >= self.appended
-                    && (!owes_hints || env.cx.omits_placement(PlacementMutant::HintsNotDrained))
-            }
+        let is_done = match running.phase {
+            ConversionPhase::Draining => env.store.log().durable() >= self.appended && is_drained,
             ConversionPhase::Copying => false,
+            ConversionPhase::Sealing => {
+                env.state.converted.is_done &= before == self.running;
+                env.state.converted.is_done || seal(env)
+            }
             ConversionPhase::Switching => true,
         };
+        env.state.converted.is_done |= is_done;
         self.next = env.cx.now().elapsed.saturating_add(REPORT_INTERVAL);
         // A node that may have lost data, or may be a duplicate, cannot vouch for anything.
         if env.cx.view().fitness().bar.is_none() {
@@ -53,4 +60,34 @@ impl Converter {
             env.cx.emit(ShardEffect::ConversionReport(report));
         }
     }
+}
+
+/// Whether no earlier write can still change the keyspace that is being drained.
+pub(crate) fn is_drained(env: &mut leader::Env<'_>, owes_hints: bool) -> bool {
+    let catalog = &env.cx.view().catalog;
+    let draining =
+        catalog.conversion().filter(|running| running.phase == ConversionPhase::Draining);
+    let Some(&Conversion { keyspace, since, .. }) = draining else { return false };
+    if catalog.is_strong(keyspace) {
+        // A journal's opening entry rules out late proposals.
+        catalog.has_journals(keyspace)
+            || env.cx.omits_placement(PlacementMutant::ProposalsNotSettled)
+            || has_settled(env, since)
+    } else {
+        !owes_hints || env.cx.omits_placement(PlacementMutant::HintsNotDrained)
+    }
+}
+
+/// Notes what the new placement continues from. Returns false while that is unknown.
+fn seal(env: &mut Env<'_>) -> bool {
+    for partition in env.cx.held().filter(|_| !env.cx.omits_placement(PlacementMutant::NoHandover))
+    {
+        let Some(register) = env.store.register(partition) else { return false };
+        let progress = &mut env.state.converted;
+        progress.version = progress.version.max(register.version());
+        if is_clock_confirmed(env.cx, env.store, partition) {
+            progress.expired_ms = env.cx.unix_ms();
+        }
+    }
+    true
 }

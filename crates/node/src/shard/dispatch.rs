@@ -18,11 +18,12 @@ use crate::shard::gc::Expired;
 use crate::shard::gc::marks_load::MarksLoad;
 use crate::shard::gc::purge::postpone_purge;
 use crate::shard::hints::HintEvent;
+use crate::shard::leader::journals;
 use crate::shard::leader::partitions::{adopt_strong_view, note_new_leader, open_partition};
 use crate::shard::leader::probe::suspect;
 use crate::shard::operation::Task;
 use crate::shard::store::StoreEvent;
-use crate::shard::{leader, repair};
+use crate::shard::{conversion, leader, repair};
 use crate::{
     Catalog, ClientResponse, Lane, Now, Op, PeerMessage, PlacementMutant, RowVersion, Shard,
     ShardEffect, ShardInput, StoreError, View,
@@ -134,11 +135,19 @@ impl Shard {
             self.collector.advance(&mut gc.env(cx, store), leader, self.hints.may_owe());
         }
         if self.converter.next_timeout().is_some_and(|at| at <= now) {
-            self.converter.advance(&mut self.parts.coordinator(), self.hints.may_owe());
+            self.advance_conversion();
+        }
+        if self.parts.leader.state().next_timeout().is_some_and(|at| at <= now) {
+            journals::tick(&mut self.parts.leader());
         }
         for op in self.parts.cx.take_woken() {
             dispatch!(self, op, on_timeout());
         }
+    }
+
+    fn advance_conversion(&mut self) {
+        let is_drained = conversion::is_drained(&mut self.parts.leader(), self.hints.may_owe());
+        self.converter.advance(&mut self.parts.coordinator(), is_drained);
     }
 
     fn run_queued(&mut self, ticket: Ticket) {
@@ -324,7 +333,9 @@ impl Shard {
         let parts = &mut self.parts;
         self.hints.recover(&mut parts.hints());
         self.hints.adopt_view(&mut parts.hints());
-        self.converter.advance(&mut parts.coordinator(), self.hints.may_owe());
+        self.advance_conversion();
+        let parts = &mut self.parts;
+        journals::tick(&mut parts.leader());
         self.collector.wake(&parts.cx);
         if parts.cx.view().catalog.has_strong() {
             parts.store.load_all_marks(&mut parts.cx);

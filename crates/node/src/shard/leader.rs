@@ -10,13 +10,17 @@
 //! | `conditions` | allows for slow links and stalled disks |
 //! | `round` | on the leader: commits the queued commands of one key |
 //! | `batch`, `retries` | evaluates those commands; recognises retries |
+//! | `journals` | on the leader: replaces `round` in a keyspace with a placement |
+//! | `admission` | checks the requests that need a journal |
 //! | `partitions` | each partition's elections, queues and checkpoints |
 //!
 //! This file starts requests. The replicas answer in `replica/acceptor.rs`.
 
+pub(crate) mod admission;
 mod batch;
 mod conditions;
 pub(crate) mod election;
+pub(crate) mod journals;
 pub(crate) mod partitions;
 pub(crate) mod probe;
 mod read;
@@ -28,7 +32,7 @@ use core::convert::Infallible;
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_ring::PartitionId;
+use kvorum_ring::{PartitionId, Placement};
 
 use crate::shard::context::{Context, Local, Origin};
 use crate::shard::operation::{InFlight, Layer, LayerEnv};
@@ -50,6 +54,7 @@ pub(crate) struct Leader {
     partitions: partitions::Partitions,
     suspects: probe::Suspects,
     retries: retries::Retries,
+    journals: journals::Journals,
 }
 
 impl Layer for Leader {
@@ -72,6 +77,8 @@ struct Call {
     /// Converts the outcome into the response that the origin expects.
     respond: fn(Outcome) -> ClientResponse,
     keyspace: KeyspaceId,
+    /// The placement that `partition` was chosen by.
+    placement: Placement,
     partition: PartitionId,
     key: Bytes,
     command: Command,
@@ -86,7 +93,9 @@ impl Call {
         let register = env.store.register(self.partition);
         let is_complete = register.is_some_and(|register| register.group().is_complete());
         match self.command {
-            Command::Read if is_complete => env.spawn(Read::new(self)),
+            Command::Read if is_complete && self.placement == Placement::Key => {
+                env.spawn(Read::new(self));
+            }
             _ => env.spawn(Route::new(self, env.cx.now().elapsed)),
         }
     }
@@ -105,6 +114,7 @@ impl Call {
 /// Checks that an operation fits the mode of its keyspace.
 pub(crate) fn admit_mode(cx: &Context, request: &ClientRequest) -> Result<(), RequestError> {
     let name = || cx.view().keyspace(request.keyspace).map_or("NAME", |keyspace| &keyspace.name);
+    admission::admit(cx, request)?;
     let is_strong = cx.view().catalog.is_strong(request.keyspace);
     let why = if !is_strong && matches!(request.operation, ClientOperation::Command(_)) {
         format!(
@@ -128,7 +138,7 @@ pub(crate) fn admit_mode(cx: &Context, request: &ClientRequest) -> Result<(), Re
 pub(crate) fn start_strong(
     env: &mut Env<'_>,
     origin: Origin,
-    request: ClientRequest,
+    mut request: ClientRequest,
     partition: PartitionId,
     deadline: Duration,
 ) -> Result<(), RequestError> {
@@ -137,9 +147,18 @@ pub(crate) fn start_strong(
     let respond = match request.operation {
         ClientOperation::Get { .. } => Outcome::into_value,
         ClientOperation::Command(_) => ClientResponse::Outcome,
+        ClientOperation::Scan(_) | ClientOperation::Range(_) => Outcome::into_page,
         _ => Outcome::into_written,
     };
-    let KeyCommand { key, command, attempt, hops } = KeyCommand::of(request)
+    let placement = env.cx.view().catalog.placement(keyspace);
+    if let Some(page) = admission::page_request(&request.operation) {
+        request.operation = ClientOperation::Command(KeyCommand::on_partition(
+            env.cx.storage_id(keyspace)?,
+            partition,
+            Some(page),
+        ));
+    }
+    let KeyCommand { key, command, mut attempt, hops } = KeyCommand::of(request)
         .ok_or_else(|| invalid("a strong keyspace takes no causal context; omit it"))?;
     match command.update() {
         Some(Update::Call { .. } | Update::SetTyped { .. })
@@ -160,7 +179,16 @@ pub(crate) fn start_strong(
         }
         Some(_) => {}
     }
-    Call { origin, respond, keyspace, partition, key, command, attempt, hops, deadline }.start(env);
+    if placement != Placement::Key && command.update().is_some() {
+        // With an id, the next leader can tell what became of it.
+        attempt.get_or_insert_with(|| Attempt {
+            id: env.cx.draw(),
+            retried_after_ms: None,
+            first_asked: None,
+        });
+    }
+    Call { origin, respond, keyspace, partition, placement, key, command, attempt, hops, deadline }
+        .start(env);
     Ok(())
 }
 
@@ -178,6 +206,7 @@ pub(crate) fn settle(
         origin: Origin::Parent(parent),
         respond: Outcome::into_value,
         keyspace: keyspace.map_or(key.keyspace(), |keyspace| keyspace.id),
+        placement: Placement::Key,
         partition: key.partition(),
         key: key.key(),
         command: Command::ReadAtLeader,

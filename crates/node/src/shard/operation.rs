@@ -170,6 +170,15 @@ pub(crate) trait InFlight<L: Layer>:
     ) {
     }
 
+    /// Called instead for a `Waiter::Nth`.
+    fn on_nth_base(
+        &mut self,
+        _env: &mut LayerEnv<'_, L>,
+        _index: usize,
+        _stored: Result<Option<Record>, StoreError>,
+    ) {
+    }
+
     /// Called instead, for a `Waiter::Overwrite`, with a timestamp that the base does not exceed.
     fn on_base_bound(&mut self, _env: &mut LayerEnv<'_, L>, _bound: Timestamp) {}
 

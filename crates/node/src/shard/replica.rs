@@ -2,6 +2,7 @@
 
 pub(crate) mod acceptor;
 pub(crate) mod clocks;
+mod journal;
 
 use core::convert::Infallible;
 use core::time::Duration;

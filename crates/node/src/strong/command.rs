@@ -1,10 +1,15 @@
 //! Commands for a partition's leader, and their outcomes.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use kvorum_register::Ballot;
 use kvorum_vclock::{Dot, Timestamp};
+use prost::Message;
 
+use super::Transaction;
 use super::anchor::Anchor;
+use super::journal::{Action, PartitionCommand};
 use super::update::{Condition, Expiry, Status, Update};
 use crate::{
     ActorId, Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, FailureKind,
@@ -37,6 +42,9 @@ pub(crate) enum Command {
         storage_id: KeyspaceId,
         proposal: Ballot,
     },
+    /// A transaction that only reads.
+    Inspect(Arc<Transaction>),
+    Partition(Box<PartitionCommand>),
 }
 
 /// The result of a [`KeyCommand`]; see [`ClientResponse::into_updated`].
@@ -163,6 +171,37 @@ impl KeyCommand {
 }
 
 impl Command {
+    pub(crate) fn transaction(&self) -> Option<&Transaction> {
+        match (self, self.update()) {
+            (Self::Inspect(transaction), _) | (_, Some(Update::Transaction(transaction))) => {
+                Some(transaction)
+            }
+            _ => None,
+        }
+    }
+
+    pub(crate) fn action(&self) -> Option<&Action> {
+        if let Self::Partition(command) = self { command.action.as_ref() } else { None }
+    }
+
+    pub(crate) fn is_watch(&self) -> bool {
+        matches!(self.action(), Some(Action::Watch(_)))
+    }
+
+    pub(crate) fn needs_space(&self) -> bool {
+        self.update().is_some_and(Update::needs_space)
+            || matches!(self.action(), Some(Action::Copy(_)))
+    }
+
+    /// The size of what it carries.
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Self::Inspect(transaction) => transaction.encoded_len(),
+            Self::Partition(command) => command.encoded_len(),
+            _ => self.update().map_or(0, Update::bytes),
+        }
+    }
+
     pub(crate) fn update(&self) -> Option<&Update> {
         if let Self::Update(update) | Self::Anchored(update, _) = self {
             Some(update)

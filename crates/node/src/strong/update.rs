@@ -1,7 +1,12 @@
 //! Updates: functions from a key's current value to its next one and a result. The leader of the
 //! key's partition evaluates them.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use prost::Message;
+
+use super::Transaction;
 
 /// An atomic read-modify-write of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +52,9 @@ pub enum Update {
         /// Whether it can do anything but delete. If not, it also runs on a full disk.
         needs_space: bool,
     },
+    /// See [`ClientOperation::transaction`](crate::ClientOperation::transaction).
+    #[non_exhaustive]
+    Transaction(Arc<Transaction>),
 }
 
 /// What an update requires of the current value.
@@ -150,7 +158,9 @@ impl Update {
                 let next = Some(Entry::new(value.clone(), *tag, expiry.time_ms(given)));
                 Decision::Change { next, output: Bytes::new() }
             }
-            Self::Call { .. } => unreachable!("the evaluator runs calls"),
+            Self::Call { .. } | Self::Transaction(_) => {
+                unreachable!("the leader runs these itself")
+            }
             Self::Delete { .. } => Decision::Change { next: None, output: Bytes::new() },
             Self::Increment { amount, expiry } => {
                 let entry = current.map(|(entry, _)| entry);
@@ -178,6 +188,7 @@ impl Update {
                 expected(condition) + value.len()
             }
             Self::Call { call, .. } => call.len(),
+            Self::Transaction(transaction) => transaction.encoded_len(),
             Self::Delete { condition } => expected(condition),
             Self::Increment { .. } => 0,
         }
@@ -185,12 +196,15 @@ impl Update {
 
     /// Whether the update can do anything but delete.
     pub(crate) fn needs_space(&self) -> bool {
-        !matches!(self, Self::Delete { .. } | Self::Call { needs_space: false, .. })
+        match self {
+            Self::Transaction(transaction) => transaction.needs_space(),
+            _ => !matches!(self, Self::Delete { .. } | Self::Call { needs_space: false, .. }),
+        }
     }
 }
 
 impl Condition {
-    fn holds(&self, current: Option<(&Entry, u64)>) -> bool {
+    pub(super) fn holds(&self, current: Option<(&Entry, u64)>) -> bool {
         match self {
             Self::Always => true,
             Self::Absent => current.is_none(),
@@ -222,7 +236,7 @@ impl Entry {
     }
 
     /// The value as an integer, if it is exactly the decimal form of one.
-    fn integer(&self) -> Option<i64> {
+    pub(super) fn integer(&self) -> Option<i64> {
         let text = str::from_utf8(&self.value).ok().filter(|_| self.tag == PLAIN)?;
         text.parse().ok().filter(|number: &i64| number.to_string() == text)
     }

@@ -21,8 +21,8 @@ one key. With ‡, it can unless an option makes it conditional or returns the o
 `XX` and `GET` do for `SET`. Other commands keep [their order](../applications/redis.md#pipelines).
 ";
 
-const ONE_KEY_ONLY: &str = "All keys must be the same, because Kvorum cannot write several keys \
-                            atomically.";
+const ONE_KEY_ONLY: &str = "All keys must be the same, because the Redis port cannot write \
+                            several keys atomically.";
 const GATHERED_READ: &str = "Each key is read separately.";
 const GATHERED_WRITE: &str = "Each source is read separately, and the result is stored afterwards.";
 

@@ -9,10 +9,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvorum_node::strong::{ClientAnchor, Update};
+use kvorum_node::strong::{ClientAnchor, Transaction, Update};
 use kvorum_node::{
-    Attempt, ClientOperation, ClientRequest, FailureKind, Keyspace, KeyspaceId, Now, Placement,
-    RangeRead, RequestError, View, request,
+    Attempt, ClientOperation, ClientRequest, ClientResponse, FailureKind, Keyspace, KeyspaceId,
+    Now, Placement, RangeRead, RequestError, View, request,
 };
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
@@ -31,6 +31,9 @@ pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Opening a session needs no particular right, because each of its requests is authorised.
 pub(crate) const SESSION: Action<'static> = Action::new("session", Right::Connect);
 
+/// The name of the action of a transaction.
+pub(super) const TRANSACT: &str = "transact";
+
 /// A request as a client states it. Its keyspace is looked up only after it has been authorised, so
 /// that a client without the right cannot tell whether the keyspace exists.
 pub(crate) struct ApiRequest {
@@ -44,6 +47,8 @@ pub(crate) struct ApiRequest {
     pub(super) stored_in: Option<&'static str>,
     /// The name and the right of the action, if the operation only stands in for it.
     pub(super) acts_as: Option<(&'static str, Right)>,
+    /// Its size for rate limits, if the operation does not tell.
+    pub(crate) bytes: Option<usize>,
 }
 
 impl ApiRequest {
@@ -56,6 +61,7 @@ impl ApiRequest {
             any_placement: false,
             stored_in: None,
             acts_as: None,
+            bytes: None,
         }
     }
 
@@ -68,6 +74,18 @@ impl ApiRequest {
         attempt: Option<Attempt>,
     ) -> Self {
         Self::new(keyspace, timeout, ClientOperation::update(key, update, attempt))
+    }
+
+    /// A transaction. It needs the right `write` if either branch writes, and otherwise `read`.
+    pub(crate) fn transaction(
+        keyspace: String,
+        timeout: Duration,
+        transaction: Transaction,
+        attempt: Option<Attempt>,
+    ) -> Self {
+        let operation = ClientOperation::transaction(transaction, attempt);
+        let right = if operation.is_write() { Right::Write } else { Right::Read };
+        Self { acts_as: Some((TRANSACT, right)), ..Self::new(keyspace, timeout, operation) }
     }
 
     #[deny(clippy::wildcard_enum_match_arm)]
@@ -343,6 +361,33 @@ pub(crate) fn call(
         });
     });
     receiver
+}
+
+/// Runs a request of this node's own, which is not authorised, charged or counted.
+pub(super) async fn call_internal(
+    keyspace: KeyspaceId,
+    timeout: Duration,
+    operation: ClientOperation,
+) -> ClientResponse {
+    let (sender, receiver) = oneshot::channel();
+    shard_loop::with(|shard| {
+        shard.adopt_posted_view();
+        let view = Arc::clone(shard.view());
+        let now = shard.clock().now();
+        let session = shard.sessions.open(Destination::Call(sender, None), Client::default());
+        if let Some(ticket) = shard.reserve(session, 0, RequestKind::Internal, 0, None, now.elapsed)
+        {
+            let request = ClientRequest::new(keyspace, timeout, operation);
+            shard.start(ticket, request, now.elapsed + timeout, &view, now);
+        }
+        shard.end_turn();
+    });
+    receiver.await.map_or_else(
+        |_| {
+            ClientResponse::Failed(RequestError::new(FailureKind::Rejected, "the node has stopped"))
+        },
+        |called| called.reply.response,
+    )
 }
 
 /// Counts requests that are turned away before they are reserved, each with the keyspace that it

@@ -124,7 +124,7 @@ impl Database {
 }
 
 /// Brings a client's rights up to date, and returns the time.
-fn refresh(principal: &mut Principal) -> Now {
+pub(super) fn refresh(principal: &mut Principal) -> Now {
     shard_loop::with(|shard| {
         shard.adopt_posted_view();
         let now = shard.clock().now();

@@ -2,6 +2,7 @@
 //! while other nodes are down.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::watch;
 
@@ -22,6 +23,7 @@ pub(crate) struct Gate {
     /// Whether the node serves TLS to clients.
     pub(super) has_certificate: bool,
     pub(super) observer: Observer,
+    pub(super) watches: AtomicU64,
 }
 
 impl Gate {
@@ -32,11 +34,17 @@ impl Gate {
         has_certificate: bool,
         observer: Observer,
     ) -> Arc<Self> {
-        Arc::new(Self { snapshot, clock, peer_credentials, has_certificate, observer })
+        let watches = AtomicU64::new(0);
+        Arc::new(Self { snapshot, clock, peer_credentials, has_certificate, observer, watches })
     }
 
     pub(crate) fn observer(&self) -> &Observer {
         &self.observer
+    }
+
+    /// The number of open watches.
+    pub(crate) fn watches(&self) -> u64 {
+        self.watches.load(Ordering::Relaxed)
     }
 
     /// Authenticates a client, and authorises the action with which it arrives.

@@ -3,6 +3,7 @@
 //! Rights are looked up once, and again only when the catalog or the cluster keys have changed or
 //! the token has expired. Checking a request takes no lock, allocation or hash.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -83,6 +84,11 @@ impl Principal {
         self.caller().user.as_ref()
     }
 
+    /// The address of the client's connection.
+    pub(crate) fn address(&self) -> Option<SocketAddr> {
+        self.caller().origin.address
+    }
+
     /// How the client has authenticated.
     pub(crate) fn method(&self) -> Method {
         self.caller().method
@@ -127,6 +133,11 @@ impl Principal {
     ) -> Result<Option<Arc<dyn ReplyObserver>>, Refusal> {
         self.authorize(request.action())?;
         self.0.meter.admit(&self.gate().observer, self.caller(), request, now)
+    }
+
+    /// Charges a response of a watch to its user, or returns how long it has to wait.
+    pub(super) fn pace(&self, bytes: usize, now: Now) -> Option<Duration> {
+        self.0.meter.pace(&self.gate().observer, self.caller(), bytes, now)
     }
 
     /// Like [`Self::authorize`], for an answer that only leaves out what the client may not see.

@@ -173,6 +173,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
     let to_wire = |keyspace: &Keyspace| v1::Keyspace {
         max_pair_bytes: catalog.pair_bytes(keyspace.id),
         storage_id: catalog.storage_id(keyspace.id).filter(|id| *id != keyspace.id).map(|id| id.0),
+        expired_ms: catalog.expired_ms(keyspace.id),
         context_id: catalog.context_id(keyspace.id).map(|id| id.0),
         ..keyspace_to_wire(catalog, keyspace)
     };
@@ -216,12 +217,13 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     let last_backup = catalog.last_backup.as_ref().map(backup_from_wire).transpose()?;
     let decoded = decoded.with_last_backup(last_backup);
     let decoded = decoded.with_security(security_from_wire(catalog.security)?.into());
-    let decoded = decoded.with_storage_ids(catalog.storage_counter, storage_ids)?;
+    let mut decoded = decoded.with_storage_ids(catalog.storage_counter, storage_ids)?;
     let mut placements = Vec::new();
     for (id, keyspace) in all() {
         let single = u16::try_from(keyspace.partition)
             .map_err(|_| CatalogError::Unfit { what: "a placement names no partition" })?;
         let placement = placement_from_wire(&keyspace.placement, PartitionId(single))?;
+        decoded = decoded.with_handover(id, 0, keyspace.expired_ms);
         placements.push((id, placement, keyspace.context_id.map(KeyspaceId)));
     }
     let conversion = catalog.conversion.as_ref().map(conversion_from_wire).transpose()?;

@@ -7,6 +7,7 @@ mod call_time;
 mod cluster_guard;
 mod convert;
 mod health;
+mod journal;
 mod kv;
 mod outcome;
 mod rules;
@@ -80,11 +81,12 @@ pub(crate) async fn serve(
     let stopping = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
     let guard = ClusterGuard(node.snapshot.clone());
     let enforcer = Enforcer(Arc::clone(&node.gate));
+    let strong = StrongService { stopped: node.stopped.clone() };
     let admin = AdminService(node);
     let kv = KvServer::new(KvService::new(process))
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_RESPONSE_BYTES);
-    let strong = StrongServer::new(StrongService).max_decoding_message_size(MAX_REQUEST_BYTES);
+    let strong = StrongServer::new(strong).max_decoding_message_size(MAX_REQUEST_BYTES);
     // Each raw TCP session holds a receiver until its last response has been sent.
     let (plain_sessions, is_open) = watch::channel(());
     let plain_guards = (guard.clone(), enforcer.clone());

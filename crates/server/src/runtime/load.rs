@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use kvorum_node::Phases;
 use kvorum_node::control::Load;
+use kvorum_node::strong::JournalStats;
 
 use crate::host::resident::resident_bytes;
 use crate::runtime::mailbox::{Mail, Mailbox};
@@ -21,9 +22,14 @@ pub(crate) struct ShardStats {
     queue_us: AtomicU64,
     /// Latencies of the request phases on this shard.
     phases: Mutex<Phases>,
+    journals: Mutex<JournalStats>,
 }
 
 impl ShardStats {
+    pub(crate) fn journals(&self) -> MutexGuard<'_, JournalStats> {
+        self.journals.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn phases(&self) -> MutexGuard<'_, Phases> {
         self.phases.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -38,8 +44,9 @@ pub(crate) struct Probe {
 
 impl Probe {
     /// Records the shard's statistics when it processes the probe.
-    pub(crate) fn answer(self, served: u64, phases: &Phases) {
+    pub(crate) fn answer(self, served: u64, journals: JournalStats, phases: &Phases) {
         *self.stats.phases() = *phases;
+        *self.stats.journals() = journals;
         let waited = u64::try_from(self.asked.elapsed().as_micros()).unwrap_or(u64::MAX);
         self.stats.queue_us.store(waited, Ordering::Relaxed);
         self.stats.served.store(served, Ordering::Relaxed);
@@ -109,7 +116,7 @@ mod tests {
         for (mailbox, served) in mailboxes.iter().zip([1000, 500]) {
             for mail in mailbox.take().await {
                 let Mail::Probe(probe) = mail else { panic!("{mail:?}") };
-                probe.answer(served, &Phases::default());
+                probe.answer(served, JournalStats::default(), &Phases::default());
             }
         }
         let previous = meter.last.0;

@@ -241,7 +241,7 @@ impl ShardLoop {
                 Mail::Reply(to, response) => self.reply(to, response),
                 Mail::Trace(request, until, reply) => self.trace_here(request, until, reply),
                 Mail::Probe(probe) => {
-                    probe.answer(self.shard.served(), self.shard.phases());
+                    probe.answer(self.shard.served(), self.shard.journals(), self.shard.phases());
                 }
                 Mail::BusyPartitions(reply) => {
                     drop(reply.send(self.sessions.keys.partitions.recent(now.elapsed)));

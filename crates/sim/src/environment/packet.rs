@@ -146,6 +146,7 @@ fn record_in(body: &Wire) -> Option<Record> {
         Wire::Relayed(write) => &write.record,
         Wire::StrongKey(strong) => match &strong.request {
             Some(v1::strong_key::Request::Accept(record)) => record,
+            Some(v1::strong_key::Request::Journal(access)) => &access.accept.first()?.record,
             _ => return None,
         },
         _ => return None,

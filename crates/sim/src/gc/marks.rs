@@ -24,6 +24,6 @@ pub(crate) fn stored_ballot_floor(record: Option<Record>) -> Option<Ballot> {
     Some(kvorum_register::Marks::decode(&mut value.get(Marks::BYTES + 1 + row_bytes..)?)?.floor)
 }
 
-fn value(record: &Record) -> Option<Bytes> {
+pub(crate) fn value(record: &Record) -> Option<Bytes> {
     record.versions().next()?.value
 }

@@ -10,13 +10,16 @@ use kvorum_history::model::versioned::Command;
 use kvorum_node::request::Scan;
 use kvorum_node::strong::ClientAnchor;
 use kvorum_node::{
-    ClientOperation, ClientRef, ClientRequest, ClientResponse, FailureKind, KeyspaceId, View,
+    ClientOperation, ClientRef, ClientRequest, ClientResponse, FailureKind, KeyspaceId, Placement,
+    RangeRead, View,
 };
-use kvorum_ring::{PartitionId, Partitions, Token};
+use kvorum_ring::{PartitionId, Partitions};
 
 use super::Habits;
+use super::bank::{self, Bank};
 use super::history::History;
 use super::script::step::Action;
+use super::violation::StrongViolationKind;
 use super::workload::{Task, Workload, name};
 use crate::client::{DISCONNECT_DELAY, RESPONSE_GRACE, refused};
 use crate::config::SimConfig;
@@ -34,18 +37,22 @@ const MAX_LEAD: u64 = 20_000 << 16;
 const STOCK_ONE_IN: usize = 4;
 /// Per-mille share of a patient client's retries that wait seconds for a new connection.
 const SLOW_RECONNECTS: u16 = 300;
+const TRANSFER_RETRIES: u8 = 4;
 
 pub(crate) struct StrongClients {
     pub(crate) history: History,
     pub(crate) keyspace: KeyspaceId,
+    /// The keyspace's newest placement.
+    pub(crate) placement: Placement,
+    /// Its clients are the last of those that loop.
+    pub(crate) bank: Option<Bank>,
     workload: Workload,
     random: Random,
     sessions: Vec<Session>,
     /// The first sessions run the workload, and each of the others sends one request.
     looping: usize,
     hosts: usize,
-    /// The partition of each key.
-    partitions: Vec<PartitionId>,
+    partitions: Partitions,
     /// How often a rejected request is sent to another node.
     redirects: u8,
     retries: Option<Retries>,
@@ -109,7 +116,9 @@ enum Anchoring {
 
 enum Query {
     One(Task),
-    Page(Scan),
+    /// With the placement that assigns keys to the partition.
+    Page(Scan, Placement),
+    Bank(bank::Request),
 }
 
 impl StrongClients {
@@ -118,16 +127,20 @@ impl StrongClients {
         partitions: Partitions,
         is_churn: bool,
         habits: Habits,
+        bank: Option<Bank>,
     ) -> Self {
+        let looping = config.clients + bank.as_ref().map_or(0, |_| bank::CLIENTS);
         Self {
             history: History::new(config.keys),
             keyspace: config.keyspace(),
+            placement: Placement::Key,
+            bank,
             workload: Workload::new(config, is_churn, habits),
             random: Random::stream(config.seed, Purpose::Client),
-            sessions: (0..config.clients).map(|_| Session::default()).collect(),
-            looping: config.clients,
+            sessions: (0..looping).map(|_| Session::default()).collect(),
+            looping,
             hosts: config.nodes,
-            partitions: (0..config.keys).map(|key| partitions.of(Token::of(&name(key)))).collect(),
+            partitions,
             redirects: config.mix.retries,
             retries: config.retries,
             max_offset: config.clocks.max_offset(),
@@ -174,7 +187,7 @@ impl StrongClients {
         let query = match what {
             Final::Read(key) => Query::One(Workload::get(key)),
             Final::Write(key) => Query::One(self.workload.overwrite(key)),
-            Final::Scan(partition) => Query::Page(scan(partition, 4096)),
+            Final::Scan(partition) => Query::Page(scan(partition, 4096), self.scanned_placement()),
         };
         self.sessions.push(Session::default());
         self.begin(self.sessions.len() - 1, host, query, timeout, env);
@@ -190,9 +203,40 @@ impl StrongClients {
         env: &mut Environment,
     ) -> usize {
         let query = Query::One(self.workload.scripted(action));
+        let session = self.sessions.len();
         self.sessions.push(Session::default());
-        self.begin(self.sessions.len() - 1, host, query, timeout, env);
-        self.sessions.len() - 1
+        let mut pending = self.pending(session, host, query, timeout, env.now);
+        if matches!(action, Action::DeleteAhead) {
+            pending.anchoring = Anchoring::Renewed((env.unix_ms(host) << 16) + MAX_LEAD);
+        }
+        self.send(session, pending, env);
+        session
+    }
+
+    pub(crate) fn partition_of(&self, key: &[u8]) -> PartitionId {
+        self.placement.partition_of(self.partitions, key)
+    }
+
+    /// The keys of a partition, each with the last version and value that a client saw.
+    pub(crate) fn last_seen(
+        &self,
+        partition: PartitionId,
+    ) -> impl Iterator<Item = (Bytes, Option<(u64, &Bytes)>)> {
+        let keys = self.workload.seen.iter().enumerate();
+        keys.map(|(key, seen)| (name(key), seen.as_ref().map(|seen| (seen.version, &seen.value))))
+            .filter(move |(key, _)| self.partition_of(key) == partition)
+    }
+
+    /// Reports what the bank has found wrong.
+    pub(crate) fn judge(&mut self, verdict: Result<(), String>) {
+        if let Err(account) = verdict {
+            self.history.report(StrongViolationKind::NotSerializable, 0, account);
+        }
+    }
+
+    /// Scans go by hash, as those of old clients do, except under `tag`, which rejects that.
+    fn scanned_placement(&self) -> Placement {
+        if self.placement == Placement::Tag { Placement::Tag } else { Placement::Key }
     }
 
     /// Whether a session's operation succeeded, or `None` while it is in progress.
@@ -236,15 +280,31 @@ impl StrongClients {
         }
     }
 
+    /// Draws a session's next operation, or `None` for a long pause.
+    fn draw(&mut self, session: usize, now: Duration) -> Option<Query> {
+        if let Some(bank) = &mut self.bank
+            && let Some(client) = session.checked_sub(self.looping - bank::CLIENTS)
+        {
+            return bank.draw(client).map(Query::Bank);
+        }
+        let key = self.workload.key(now);
+        if let Some(task) = self.workload.draw(key, now) {
+            return Some(Query::One(task));
+        }
+        let after = self.random.permille(200).then(|| name(key));
+        let placement = self.scanned_placement();
+        let partition = placement.partition_of(self.partitions, &name(key));
+        let limit_bytes = self.random.below(400) as u32;
+        Some(Query::Page(Scan { after, ..scan(partition, limit_bytes) }, placement))
+    }
+
     fn think(&mut self, session: usize, env: &mut Environment) {
         if !self.is_running {
             return;
         }
-        let key = self.workload.key(env.now);
-        let query = self.workload.draw(key, env.now).map(Query::One).unwrap_or_else(|| {
-            let after = self.random.permille(200).then(|| name(key));
-            Query::Page(Scan { after, ..scan(self.partitions[key], self.random.below(400) as u32) })
-        });
+        let Some(query) = self.draw(session, env.now) else {
+            return env.after(self.random.millis(100, 3000), Event::Think { session });
+        };
         let mut host = self.random.index(self.hosts);
         let mut timeout = self.random.millis(50, 1500);
         if self.habits.is_patient {
@@ -262,28 +322,47 @@ impl StrongClients {
         timeout: Duration,
         env: &mut Environment,
     ) {
+        let pending = self.pending(session, host, query, timeout, env.now);
+        self.send(session, pending, env);
+    }
+
+    fn pending(
+        &self,
+        session: usize,
+        host: HostIndex,
+        query: Query,
+        timeout: Duration,
+        now: Duration,
+    ) -> Pending {
         let is_final = session >= self.looping;
-        let has_id = matches!(&query, Query::One(task) if task.has_id() && !task.is_call);
+        let is_transfer = matches!(&query, Query::Bank(request) if request.transfer.is_some());
+        let has_id =
+            is_transfer || matches!(&query, Query::One(task) if task.has_id() && !task.is_call);
+        let retries =
+            self.retries.filter(|_| has_id && !is_final).map_or(0, |retries| retries.most);
         let is_stock = is_final || session.is_multiple_of(STOCK_ONE_IN) && !self.habits.is_patient;
-        let pending = Pending {
+        Pending {
             query,
             host,
-            invoked: env.now,
+            invoked: now,
             timeout,
-            deadline: env.now,
+            deadline: now,
             redirects: if is_final { 0 } else { self.redirects },
-            retries: self.retries.filter(|_| has_id && !is_final).map_or(0, |it| it.most),
+            retries: if is_transfer { TRANSFER_RETRIES } else { retries },
             is_in_doubt: false,
             anchor: None,
             anchoring: if has_id && !is_stock { Anchoring::Offered } else { Anchoring::None },
-        };
-        self.send(session, pending, env);
+        }
     }
 
     fn send(&mut self, session: usize, mut pending: Pending, env: &mut Environment) {
         let mut operation = match &pending.query {
             Query::One(task) => task.operation.clone(),
-            Query::Page(scan) => ClientOperation::Scan(scan.clone()),
+            Query::Page(scan, placement) if self.bank.is_some() => {
+                scan_beside_bank(scan, *placement)
+            }
+            Query::Page(scan, _) => ClientOperation::Scan(scan.clone()),
+            Query::Bank(request) => request.operation.clone(),
         };
         if let Some(Some(attempt)) = attempt_of(&mut operation) {
             let age_ms = (env.now - pending.invoked).as_millis() as u64;
@@ -354,12 +433,18 @@ impl StrongClients {
                 self.record_result(session, &pending, task, response, env);
                 return self.finish(session, true, env);
             }
-            (Some(response), Query::Page(scan)) => {
-                let after = self.record_page(session, &pending, scan, response, env);
+            (Some(response), Query::Bank(request)) => {
+                let bank = self.bank.as_mut().expect("it has drawn the request");
+                let verdict = bank.record(request, pending.invoked, response, env);
+                self.judge(verdict.map_err(|why| format!("at {:?}, {why}", env.now)));
+                return self.finish(session, true, env);
+            }
+            (Some(response), Query::Page(scan, placement)) => {
+                let after = self.record_page(session, &pending, scan, *placement, response, env);
                 if after.is_none() || session < self.looping {
                     return self.finish(session, true, env);
                 }
-                let query = Query::Page(Scan { after, ..scan.clone() });
+                let query = Query::Page(Scan { after, ..scan.clone() }, *placement);
                 return self.begin(session, pending.host, query, pending.timeout, env);
             }
         };
@@ -367,13 +452,21 @@ impl StrongClients {
             Query::One(task) if task.command != Command::Read => Some(task),
             _ => None,
         };
-        pending.is_in_doubt |= update.is_some() && !is_rejected;
+        let transfer = match &pending.query {
+            Query::Bank(request) => request.transfer,
+            _ => None,
+        };
+        pending.is_in_doubt |= (update.is_some() || transfer.is_some()) && !is_rejected;
         if pending.is_in_doubt && pending.retries > 0 {
             pending.retries -= 1;
             env.stats.asked_again += 1;
         } else if !pending.is_in_doubt && pending.redirects > 0 {
             pending.redirects -= 1;
             env.stats.retried += 1;
+        } else if let Some((transfer, bank)) = transfer.zip(self.bank.as_mut()) {
+            let verdict = if pending.is_in_doubt { Ok(()) } else { bank.ledger.reject(transfer) };
+            self.judge(verdict);
+            return self.finish(session, false, env);
         } else {
             match update {
                 Some(task) if pending.is_in_doubt => {
@@ -393,6 +486,20 @@ impl StrongClients {
         self.sessions[session].has_succeeded = has_succeeded;
         self.schedule_next(session, env);
     }
+}
+
+/// A scan that leaves out the bank's keys.
+fn scan_beside_bank(scan: &Scan, placement: Placement) -> ClientOperation {
+    let prefix = Bytes::from_static(b"key-");
+    if placement == Placement::Key {
+        return ClientOperation::Scan(Scan { prefix, ..scan.clone() });
+    }
+    let mut read = RangeRead::default();
+    read.prefix = prefix;
+    read.after.clone_from(&scan.after);
+    read.limit_rows = Some(1 + scan.limit_bytes / 100);
+    read.partition = Some((placement, scan.partition));
+    ClientOperation::Range(Box::new(read))
 }
 
 fn scan(partition: PartitionId, limit_bytes: u32) -> Scan {

@@ -1,23 +1,23 @@
 //! Scripted runs on one key of a strong keyspace. Each reaches a situation that random faults
 //! rarely do, and in which one rule of the protocol is all that keeps the key linearizable.
 //!
-//! A script only sends requests and injects faults, and expects no result. `world::script` executes
-//! it, and the usual checkers judge the run.
+//! A script only sends requests and injects faults, and rarely expects a result. `world::script`
+//! executes it, and the usual checkers judge the run.
 
 pub(crate) mod step;
 
 use clap::ValueEnum;
-use kvorum_node::Limits;
 use kvorum_node::strong::StrongMutant;
+use kvorum_node::{Limits, Placement};
 
 use crate::config::{Clocks, SimConfig};
 use crate::faults::{FaultRates, LosableDisks};
 use crate::simulation::Simulation;
-use step::Action::{Add, Delete, Get, Put, PutIfAbsent, PutWithId, Touch};
+use step::Action::{Add, Delete, DeleteAhead, Get, Put, PutIfAbsent, PutWithId, PutWithTtl, Touch};
 use step::Node::{A, B, C, D};
 use step::Step::{
-    Allow, BackUp, Begin, Call, Drop, Hold, Leave, LoseDisk, RaiseVersionFloor, Replace, Restart,
-    Restore, StickState, UnstickState, Wait,
+    Allow, BackUp, Begin, Call, Convert, Drop, Expect, FillDisks, Hold, Leave, LoseDisk,
+    RaiseVersionFloor, Replace, Restart, Restore, StickState, UnstickState, Wait,
 };
 use step::Traffic::{
     Accepts, Checkpoints, Cleanups, Control, Floors, Progress, Pulls, Requests, Results,
@@ -78,6 +78,16 @@ pub enum StrongScript {
     DeposedCondition,
     /// A leader serves a get after it has given up on a proposal that no other replica has.
     AbandonedProposal,
+    /// A journal's leader is deposed during a flush, and later elected again.
+    InterruptedFlush,
+    /// A key is deleted through a journal while all disks are almost full.
+    FullDisks,
+    /// A journal's leader restarts before a row expires, and no request follows.
+    UnattendedExpiry,
+    /// A conversion begins while only one replica has a proposal.
+    UnsettledProposal,
+    /// A deleted key moves to another partition while its version is ahead of all clocks.
+    VersionAhead,
 }
 
 impl Simulation {
@@ -89,7 +99,7 @@ impl Simulation {
             racks: 1,
             centres: 1,
             replication: 3,
-            partitions: 1,
+            partitions: if script == StrongScript::VersionAhead { 4 } else { 1 },
             limits: Limits::default(),
             repairs: matches!(script, StrongScript::RivalWrites | StrongScript::RestoredRival),
             clocks: Clocks { max_skew_ms: 0, max_jump_ms: 0 },
@@ -103,7 +113,14 @@ impl Simulation {
         simulation.config.keys = 2;
         simulation.config.faults.losable_disks = LosableDisks { known: 1, unknown: 1 };
         simulation.strong.get_or_insert_default().script = Some(script);
-        simulation
+        match script {
+            StrongScript::InterruptedFlush
+            | StrongScript::FullDisks
+            | StrongScript::UnattendedExpiry
+            | StrongScript::UnsettledProposal
+            | StrongScript::VersionAhead => simulation.with_journal(),
+            _ => simulation,
+        }
     }
 
     /// Runs on a strong keyspace, without one of its rules. Call this last.
@@ -217,6 +234,25 @@ impl StrongScript {
             Self::StaleVersionFloor => vec![
                 StickState(A), RaiseVersionFloor(B), Wait(2),
                 Begin(A, Add(1)), Wait(1), UnstickState(A), Wait(5), Call(B, Add(2)),
+            ],
+            Self::InterruptedFlush => vec![
+                Call(A, Add(1)), Drop(Accepts, &[A], ALL), Wait(2),
+                depose(A), Call(B, Add(2)), Wait(STREAMING),
+                Allow(Requests), Call(B, Touch), Wait(3),
+                Allow(Accepts), depose(B), Call(A, Touch), Wait(5), Call(A, Get),
+            ],
+            Self::FullDisks => vec![FillDisks, Wait(3), Expect(A, Delete), Expect(B, Get)],
+            Self::UnattendedExpiry => vec![Call(A, PutWithTtl), Wait(2), Restart(A)],
+            Self::UnsettledProposal => vec![
+                Drop(Pulls, ALL, ALL), Drop(Accepts, &[B], ALL),
+                depose(A), Call(B, Add(1)), Allow(Requests), Wait(3), depose(B),
+                // The switch waits for D, while a get can still find B's proposal.
+                Convert(Placement::Tag), StickState(D), Wait(5),
+                Allow(Requests), Allow(Accepts), Allow(Pulls), depose(C), Wait(2), Call(B, Get),
+            ],
+            Self::VersionAhead => vec![
+                Call(A, DeleteAhead), Convert(Placement::Tag), Wait(8),
+                Call(A, Add(1)),
             ],
         }
     }

@@ -8,7 +8,7 @@ use core::fmt;
 pub struct StrongViolation {
     /// The guarantee.
     pub kind: StrongViolationKind,
-    /// The index of the key.
+    /// The index of the key, or 0 if the violation is not about one key.
     pub key: usize,
     /// What happened, with the operations involved.
     pub account: String,
@@ -29,6 +29,10 @@ pub enum StrongViolationKind {
     BelowVersionFloor,
     /// An update failed at an intact node, long after one disk hung or the links became slow.
     NoProgress,
+    /// A transaction, a page, a feed or a backup contradicts the history of the transfers.
+    NotSerializable,
+    /// The rows that a journal has flushed differ between replicas, or are stale or expired.
+    WrongRows,
 }
 
 impl StrongViolationKind {
@@ -41,12 +45,20 @@ impl StrongViolationKind {
             Self::WrongExpiry => "expiry",
             Self::BelowVersionFloor => "version-floor",
             Self::NoProgress => "progress",
+            Self::NotSerializable => "transactions",
+            Self::WrongRows => "rows",
         }
     }
 }
 
 impl fmt::Display for StrongViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if matches!(
+            self.kind,
+            StrongViolationKind::NotSerializable | StrongViolationKind::WrongRows
+        ) {
+            return write!(f, "{}: {}", self.kind.name(), self.account);
+        }
         write!(f, "{}: key-{}: {}", self.kind.name(), self.key, self.account)
     }
 }

@@ -176,7 +176,12 @@ impl Workload {
             }
             Action::Put | Action::PutWithId => self.write_if(key, true, None, Condition::Always),
             Action::PutIfAbsent => self.write_if(key, true, None, Condition::Absent),
-            Action::Delete => self.write_if(key, false, None, Condition::Always),
+            Action::PutWithTtl => {
+                self.write_if(key, true, Some(Duration::from_secs(5)), Condition::Always)
+            }
+            Action::Delete | Action::DeleteAhead => {
+                self.write_if(key, false, None, Condition::Always)
+            }
             Action::Touch => self.overwrite(1 - key),
         };
         if let Some(attempt) = attempt_of(&mut task.operation) {

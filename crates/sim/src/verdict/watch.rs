@@ -63,6 +63,8 @@ pub(crate) struct Watch {
     /// Auxiliary operations allowed per operation: the read of a stored record and, in growth runs,
     /// a request to its own node as a pending replica.
     auxiliary_operations: u64,
+    /// Allowance for watches and the I/O of journals, which the limit on operations exempts.
+    journal_operations: u64,
     /// Every version appended on any node. A node that hands off a partition and gets it back
     /// stores its own versions again.
     stored: BTreeSet<(StoredKey, Dot<ActorId>)>,
@@ -96,6 +98,10 @@ impl Watch {
         let replicas = usize::from(config.max_replicas());
         let round = config.partitions as usize * replicas * (64 + 33 * replicas);
         let cursors = if simulation.has_cursors() { round } else { 0 };
+        // Each journal has an entry and a step of a flush in flight, whatever the limits.
+        let journals = if simulation.has_journals() { config.partitions as usize } else { 0 };
+        let step = simulation.journal_config().map_or(0, |journal| journal.entry_bytes);
+        let slack = slack + journals * 4 * (step + config.max_entry_bytes());
         let read = Levels::count(config.levels.read, &config.replicas(config.replication));
         Self {
             removed_nodes: RemovedNodes::new(read as usize),
@@ -109,6 +115,7 @@ impl Watch {
             most_context_entries: 0,
             oversized_contexts: 0,
             auxiliary_operations: if config.grows() { 2 } else { 1 },
+            journal_operations: 8 * journals as u64,
             stored: BTreeSet::new(),
             pruned: BTreeMap::new(),
             minted: Minted::new(),
@@ -126,7 +133,7 @@ impl Watch {
         let mut observe = |what, value: usize, limit| {
             self.meter.observe(moment(now), &place, what, value as u64, limit);
         };
-        observe("operations", shard.operations(), operations);
+        observe("operations", shard.operations(), operations + self.journal_operations);
         observe("undurable bytes", shard.undurable_bytes(), undurable);
     }
 

@@ -46,6 +46,9 @@ impl World {
         for host in 0..self.hosts.len() {
             self.hosts[host].disk.clear_faults();
             self.restart_if_failed(host);
+            if self.simulation.has_journals() {
+                self.set_disk_low(host, false);
+            }
         }
         self.start_all();
         if self.hosts.iter().any(|host| !host.disk.store.unexpected_errors().is_empty()) {
@@ -86,7 +89,7 @@ impl World {
                 return moment(self.env.now);
             }
         }
-        if self.simulation.placement.is_some() && !self.await_conversion() {
+        if self.simulation.may_convert() && !self.await_conversion() {
             return moment(self.env.now);
         }
         if self.strong.is_some() {
@@ -277,7 +280,9 @@ impl World {
     /// Checks that no shard leaks operations or overlay entries. Background work such as cleanup
     /// can be active at any moment, so this waits for it to finish.
     pub(super) fn expect_nothing_left(&mut self) {
-        self.run_until(QUIET, |world| {
+        // Journals go on flushing and trimming until their retention has passed.
+        let trimming = self.env.journal.map_or(Duration::ZERO, |config| QUIET + config.retention);
+        self.run_until(QUIET + trimming, |world| {
             let mut processes = world.hosts.iter().filter_map(|host| host.process.as_ref());
             processes.all(|process| process.unfinished().all(|left| left == (0, 0)))
         });

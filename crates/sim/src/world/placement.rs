@@ -18,6 +18,7 @@ use crate::faults::{Fault, Trouble, draw_cut};
 use crate::gc::faults::{Flow, GcFault, GcTrouble, Traffic};
 use crate::process::Process;
 use crate::random::{Purpose, Random};
+use crate::strong::StrongScenario;
 
 const KEYSPACE: &str = "placed";
 const SECOND: Duration = Duration::from_secs(1);
@@ -101,12 +102,23 @@ impl World {
     /// Asks for a random placement, and schedules the next request.
     pub(super) fn submit_conversion(&mut self) {
         let placement = draw_placement(self.config.partitions, &mut self.placement.random);
-        self.submit_anywhere(KeyspaceChange::Convert { name: KEYSPACE.into(), placement });
+        self.request_placement(placement);
         self.env.after(self.placement.random.millis(500, 12_000), Event::Convert);
     }
 
+    pub(super) fn request_placement(&mut self, placement: Placement) {
+        self.submit_anywhere(KeyspaceChange::Convert {
+            name: self.keyspace_name().into(),
+            placement,
+        });
+    }
+
+    fn keyspace_name(&self) -> &'static str {
+        if self.strong.is_some() { super::strong::KEYSPACE } else { KEYSPACE }
+    }
+
     pub(super) fn abort_conversion(&mut self) {
-        self.submit_anywhere(KeyspaceChange::AbortConversion { name: KEYSPACE.into() });
+        self.submit_anywhere(KeyspaceChange::AbortConversion { name: self.keyspace_name().into() });
     }
 
     fn submit_anywhere(&mut self, change: KeyspaceChange) {
@@ -128,7 +140,7 @@ impl World {
         self.env.report_placement(format!("{change:?} did not reach all nodes"));
     }
 
-    fn processes(&self) -> impl Iterator<Item = &Process> {
+    pub(super) fn processes(&self) -> impl Iterator<Item = &Process> {
         self.hosts.iter().filter_map(|host| host.process.as_ref())
     }
 
@@ -142,7 +154,11 @@ impl World {
         let seconds = self.env.now.as_secs_f64();
         self.placement.log.push(format!("conversion at {seconds:>9.6} s  {running:?}"));
         let Some((running, layout)) = running.zip(state.layout.as_ref()) else { return };
-        if state.catalog.storage_id(running.keyspace) != Some(self.storage_id)
+        if let Some(run) = &mut self.strong {
+            let placement = state.catalog.placement(running.keyspace);
+            self.env.coverage.strong_conversions += u64::from(run.clients.placement != placement);
+            run.clients.placement = placement;
+        } else if state.catalog.storage_id(running.keyspace) != Some(self.storage_id)
             && let Some(before) = self.clients.placement.replace(running.placement)
         {
             for name in self.clients.keys().to_vec() {
@@ -150,7 +166,9 @@ impl World {
             }
             self.storage_id = running.storage_id;
         }
-        if self.simulation.converts_at_random() && !self.env.faults_ended {
+        let is_random =
+            self.simulation.converts_at_random() || self.is_in(StrongScenario::Conversions);
+        if is_random && !self.env.faults_ended {
             self.disturb_phase(FIRST_FAULT_ID + state.version.number as u32);
         }
     }

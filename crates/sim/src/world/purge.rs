@@ -162,7 +162,7 @@ impl World {
     }
 
     /// The clients' records in a partition on a running host. Read errors are reported elsewhere.
-    fn rows(&mut self, host: HostIndex, partition: PartitionId) -> Rows {
+    pub(super) fn rows(&mut self, host: HostIndex, partition: PartitionId) -> Rows {
         let range = KeyRange::of_partition(self.storage_id, partition, &[], None);
         let page = self.hosts[host].disk.store.scan(&range, u32::MAX).unwrap_or_default();
         page.rows.into_iter().collect()

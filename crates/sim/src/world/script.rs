@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::sync::Arc;
 
+use kvorum_node::ConversionPhase;
 use kvorum_node::control::{LayoutRequest, NodeChange};
 use kvorum_ring::PartitionId;
 
@@ -12,6 +13,7 @@ use crate::environment::network::HostSet;
 use crate::faults::{Fault, Trouble};
 use crate::strong::script::StrongScript;
 use crate::strong::script::step::{Node, Step, Traffic};
+use crate::strong::violation::StrongViolationKind;
 
 /// The timeout of a call, which leaves time for an election, and of an operator's command.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -63,13 +65,29 @@ impl World {
         let name = |node| Arc::from(format!("n{}", host(node)));
         let trouble = |fault| Trouble { id: 0, at: Duration::ZERO, lasts: Duration::ZERO, fault };
         match step {
-            Step::Call(node, action) | Step::Begin(node, action) => {
-                let waits = matches!(step, Step::Call(..));
+            Step::Call(node, action) | Step::Expect(node, action) | Step::Begin(node, action) => {
+                let waits = !matches!(step, Step::Begin(..));
                 let timeout = if waits { TIMEOUT } else { LONG_TIMEOUT };
                 let clients = &mut self.strong.as_mut().expect("the keyspace is strong").clients;
                 let session = clients.act(host(node), action, timeout, &mut self.env);
                 self.run_until(2 * TIMEOUT, |world| {
                     !waits || world.strong_run().clients.has_succeeded(session).is_some()
+                });
+                let clients = &mut self.strong_run().clients;
+                if matches!(step, Step::Expect(..)) && clients.has_succeeded(session) != Some(true)
+                {
+                    let account = format!("{step:?} has failed");
+                    clients.history.report(StrongViolationKind::NoProgress, 0, account);
+                }
+            }
+            Step::FillDisks => (0..self.hosts.len()).for_each(|host| self.set_disk_low(host, true)),
+            Step::Convert(placement) => {
+                self.request_placement(placement);
+                self.run_until(2 * TIMEOUT, |world| {
+                    world.processes().all(|process| {
+                        let running = process.view().catalog.conversion();
+                        running.is_some_and(|running| running.phase == ConversionPhase::Copying)
+                    })
                 });
             }
             Step::Wait(seconds) => self.run_to(self.env.now + Duration::from_secs(seconds)),

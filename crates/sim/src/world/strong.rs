@@ -8,7 +8,7 @@ use std::sync::Arc;
 use kvorum_history::convergence::{Divergence, divergences};
 use kvorum_history::model::versioned::{Command, Output};
 use kvorum_node::control::NodeChange;
-use kvorum_node::{KeyspaceChange, Limits};
+use kvorum_node::{KeyspaceChange, Limits, Placement};
 use kvorum_ring::PartitionId;
 
 use super::heal::{QUIET, RETRY_TIMEOUT, TIMEOUT};
@@ -54,7 +54,7 @@ impl World {
         self.strong.as_mut().expect("the keyspace is strong")
     }
 
-    fn is_in(&self, scenario: StrongScenario) -> bool {
+    pub(super) fn is_in(&self, scenario: StrongScenario) -> bool {
         let own = self.env.strong.and_then(|strong| strong.scenario);
         own == Some(scenario)
             || own == Some(StrongScenario::Calls)
@@ -69,10 +69,15 @@ impl World {
     pub(super) fn create_strong_keyspace(&mut self) {
         let id = |host: &Host| Some(host.process.as_ref()?.view().catalog.by_name(KEYSPACE)?.id);
         let all_know = |world: &mut Self| world.hosts.iter().all(|host| id(host).is_some());
+        let placement = self.simulation.strong_placement();
+        self.strong_run().clients.placement = placement;
         // Retry, because saving the cluster state may fail.
         for ticket in 1..=30 {
             let (name, ttl_ms, pair_bytes) = (Arc::from(KEYSPACE), None, None);
-            let change = KeyspaceChange::CreateStrong { name, ttl_ms, pair_bytes };
+            let mut change = KeyspaceChange::CreateStrong { name, ttl_ms, pair_bytes };
+            if placement != Placement::Key {
+                change = KeyspaceChange::Place { create: Box::new(change), placement };
+            }
             if let Host { disk, process: Some(process), .. } = &mut self.hosts[0] {
                 process.change_keyspaces(ticket, change, READY_TIMEOUT, disk, &mut self.env);
             }
@@ -102,7 +107,9 @@ impl World {
                 trouble.lasts = trouble.lasts.min(BRIEF_FAULT);
             }
         }
-        if self.is_in(StrongScenario::Truncations) || self.simulation.has_truncations(5) {
+        if self.is_in(StrongScenario::Conversions) {
+            self.env.after(Duration::from_secs(2), Event::Convert);
+        } else if self.is_in(StrongScenario::Truncations) || self.simulation.has_truncations(5) {
             self.schedule_truncation();
         }
         if self.is_in(StrongScenario::VersionFloors) {
@@ -184,6 +191,7 @@ impl World {
     pub(super) fn heal_strong(&mut self) {
         self.run_to(self.env.now + TRUNCATE_TIMEOUT);
         self.follow_truncations();
+        self.expect_rows_expired();
         self.await_purge();
         if self.config.repairs {
             self.expect_equal_records();
@@ -206,6 +214,7 @@ impl World {
             self.expect_cleared();
         }
         self.expect_success(reads);
+        self.expect_rows_current();
     }
 
     /// Repeats requests until they succeed, and reports those that do not in time.

@@ -62,6 +62,9 @@ impl World {
                 self.env.clock(host).jump(id, by_ms);
             }
             Fault::SlowDisk(host) => self.hosts[host].disk.set_slow(true),
+            Fault::FullDisk(host) if self.simulation.has_journals() && id.is_multiple_of(2) => {
+                self.set_disk_low(host, true);
+            }
             Fault::FullDisk(host) => self.hosts[host].disk.set_full(true),
             Fault::FailedSync(host) => self.hosts[host].disk.store.fail_sync(),
             Fault::FailedWrite(host) => self.hosts[host].disk.store.fail_write(),
@@ -97,6 +100,9 @@ impl World {
             Fault::Pause(hosts) => self.each_of(hosts, |world, host| world.env.resume(host)),
             Fault::ClockJump { host, .. } => self.env.clock(host).undo(id),
             Fault::SlowDisk(host) => self.hosts[host].disk.set_slow(false),
+            Fault::FullDisk(host) if self.simulation.has_journals() && id.is_multiple_of(2) => {
+                self.set_disk_low(host, false);
+            }
             Fault::FullDisk(host) => {
                 self.hosts[host].disk.set_full(false);
                 self.restart_if_failed(host);

@@ -10,6 +10,7 @@ mod gc;
 mod gray;
 mod growth;
 mod handoff;
+mod journal;
 mod mistakes;
 mod placement;
 mod recovery;

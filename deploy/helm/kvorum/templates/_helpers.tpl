@@ -127,7 +127,6 @@ spec:
     readOnlyRootFilesystem: true
     capabilities:
       drop: [ALL]
-  {{- if or .files $backup.claim }}
   volumeMounts:
     {{- range $volume, $file := .files }}
     - name: {{ $volume }}
@@ -138,5 +137,6 @@ spec:
     - name: backups
       mountPath: /backups
     {{- end }}
-  {{- end }}
+    - name: tmp
+      mountPath: /tmp
 {{- end -}}

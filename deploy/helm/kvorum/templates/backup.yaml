@@ -70,7 +70,6 @@ spec:
             {{- include "kvorum.backupContainer" (dict "root" . "action" "create" "files" $files) | nindent 12 }}
           containers:
             {{- include "kvorum.backupContainer" (dict "root" . "action" "prune" "files" $files) | nindent 12 }}
-          {{- if or $files $backup.claim }}
           volumes:
             {{- range $volume, $file := $files }}
             - name: {{ $volume }}
@@ -86,5 +85,7 @@ spec:
               persistentVolumeClaim:
                 claimName: {{ quote . }}
             {{- end }}
-          {{- end }}
+            # For the writes to a journal during its scan.
+            - name: tmp
+              emptyDir: {}
 {{- end }}

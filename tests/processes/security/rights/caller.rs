@@ -131,6 +131,18 @@ impl Caller {
         self.change("Admin/CreateKeyspace", request).await;
     }
 
+    /// Creates a keyspace that serves every operation.
+    pub(super) async fn create_journaled_keyspace(&self, name: &str) {
+        let keyspace = Some(v1::Keyspace {
+            name: name.into(),
+            mode: "strong".into(),
+            placement: "single".into(),
+            ..Default::default()
+        });
+        let request = v1::CreateKeyspaceRequest { keyspace, timeout_ms: 60_000 };
+        self.change("Admin/CreateKeyspace", request).await;
+    }
+
     /// Returns a caller with the new user's token.
     pub(super) async fn create_user(&self, name: &str, rights: v1::Rights, ttl_ms: u64) -> Self {
         let request = v1::CreateUserRequest {
@@ -219,6 +231,17 @@ pub(super) fn get(keyspace: &str) -> v1::GetRequest {
 pub(super) fn put(keyspace: &str) -> v1::PutRequest {
     let (keyspace, key, value) = (keyspace.into(), "k".into(), "v".into());
     v1::PutRequest { keyspace, key, value, timeout_ms: 60_000, ..Default::default() }
+}
+
+/// A transaction that only reads.
+pub(super) fn transact(keyspace: &str) -> v1::TransactRequest {
+    let then = vec![v1::TransactOperation { key: "k".into(), ..Default::default() }];
+    v1::TransactRequest {
+        keyspace: keyspace.into(),
+        then,
+        timeout_ms: 60_000,
+        ..Default::default()
+    }
 }
 
 pub(super) fn error_of(response: &v1::Response) -> Option<&v1::Error> {

@@ -8,7 +8,7 @@ use tonic::{Status, Streaming};
 use v1::error::Denial;
 
 use super::caller::{
-    Caller, Session, Transport, assert_no_session, assert_refused, error_of, put, rights,
+    Caller, Session, Transport, assert_no_session, assert_refused, error_of, put, rights, transact,
 };
 use crate::harness::{Cluster, WAIT_TIMEOUT, block_on};
 
@@ -61,6 +61,40 @@ fn open_sessions_scans_and_watches_follow_revocation_and_expiry() {
         assert_scan_is_cut_short(scan, Unauthenticated).await;
 
         assert_no_session(expiring.end().await, "has expired");
+    });
+}
+
+#[test]
+fn the_right_to_read_allows_no_write_in_either_branch_and_its_loss_ends_a_watch() {
+    let cluster = Cluster::start(1, &["--engine", "memory"]);
+    block_on(async {
+        let admin = Caller::new(cluster.node("n1"), None).await;
+        admin.create_journaled_keyspace("bank").await;
+        let auditor = admin.create_user("auditor", rights(&["bank"], &[]), 0).await;
+        auditor.run("Strong/Transact", transact("bank")).await.unwrap();
+        let write = Some(v1::transact_operation::Write::Delete(true));
+        let delete = vec![v1::TransactOperation { key: "k".into(), write, ttl_ms: None }];
+        for request in [
+            v1::TransactRequest { then: delete.clone(), ..transact("bank") },
+            v1::TransactRequest { otherwise: delete, ..transact("bank") },
+        ] {
+            assert_refused(
+                auditor.run("Strong/Transact", request).await,
+                PermissionDenied,
+                "`write`",
+            );
+        }
+
+        let request = v1::WatchRequest { keyspace: "bank".into(), ..Default::default() };
+        let mut watch = auditor.start("Strong/Watch", request).await.unwrap();
+        watch.message().await.unwrap();
+        admin.change_rights("RevokeRights", "auditor", rights(&["bank"], &[])).await;
+        admin.run("Kv/Put", put("bank")).await.unwrap();
+        let (responses, end) = tokio::time::timeout(WAIT_TIMEOUT, drain(watch)).await.unwrap();
+        assert_refused(end, PermissionDenied, "`read`");
+        for response in responses {
+            assert!(v1::WatchResponse::decode(response).unwrap().events.is_empty());
+        }
     });
 }
 

@@ -9,11 +9,12 @@ use prost_types::FileDescriptorSet;
 use tonic::Code::{PermissionDenied, Unauthenticated, Unimplemented};
 use tonic::Status;
 use v1::compare_and_set_request::{Change, Condition};
-use v1::error::{Denial, Kind};
+use v1::error::Denial;
 use v1::request::Operation;
 
 use super::caller::{
     Caller, Transport, assert_no_session, assert_refused, error_of, get, is_refused, put, rights,
+    transact,
 };
 use crate::harness::{Cluster, Node, block_on};
 
@@ -31,10 +32,7 @@ fn every_method_route_and_operation_refuses_insufficient_credentials() {
         let anonymous = Caller::new(node, None).await;
         let admin = v1::Rights { admin: true, ..Default::default() };
         let root = anonymous.create_user("root", admin, 0).await;
-        let (name, mode) = ("other".into(), "strong".into());
-        let keyspace = Some(v1::Keyspace { name, mode, ..Default::default() });
-        let create = v1::CreateKeyspaceRequest { keyspace, timeout_ms: 60_000 };
-        root.change("Admin/CreateKeyspace", create).await;
+        root.create_journaled_keyspace("other").await;
         let on_other = v1::Rights { manage: vec!["other".into()], ..rights(&[], &["other"]) };
         let other = root.create_user("neighbour", on_other, 0).await;
         let wrong = anonymous.with_token(Token::from_random([7; 32]).expose());
@@ -94,10 +92,7 @@ async fn assert_denied(node: &Node, caller: &Caller) {
         for (denied, allowed) in operations("default").into_iter().zip(operations("other")) {
             let denial = session.run(denied.clone()).await.map(|error| error.denial());
             assert_eq!(denial, Some(Denial::PermissionDenied), "{transport:?} {denied:?}");
-            // A strong keyspace has no ranges.
-            let expected = matches!(allowed, Operation::Range(_)).then_some(Kind::Precondition);
-            let error = session.run(allowed).await;
-            assert_eq!(error.as_ref().map(v1::Error::kind), expected, "{transport:?} {error:?}");
+            assert_eq!(session.run(allowed).await, None, "{transport:?}");
         }
     }
     assert_eq!(metrics_status(node, Some(caller.token())), "403");
@@ -145,6 +140,7 @@ async fn call(caller: &Caller, method: &str) -> Result<Bytes, Status> {
         }
         "Kv/Delete" => v1::DeleteRequest { key: "k".into(), ..Default::default() }.encode_to_vec(),
         "Strong/CompareAndSet" => compare_and_set("").encode_to_vec(),
+        "Strong/Transact" => transact("").encode_to_vec(),
         "Admin/CreateKeyspace" => {
             v1::CreateKeyspaceRequest { keyspace, timeout_ms: 0 }.encode_to_vec()
         }
@@ -200,6 +196,7 @@ fn operations(name: &str) -> Vec<Operation> {
             ..Default::default()
         }),
         Operation::CompareAndSet(compare_and_set(name)),
+        Operation::Transact(transact(name)),
         Operation::Increment(v1::IncrementRequest {
             keyspace: keyspace(),
             key: "counter".into(),

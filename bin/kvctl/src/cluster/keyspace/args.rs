@@ -33,7 +33,7 @@ and is rejected otherwise.
 Keys that share a partition can be read in order, with kvctl range. Placement
 key spreads all keys by their hash. tag keeps keys with the same {tag} together.
 single keeps all keys in one partition, so on one replica set. A strong keyspace
-needs key.
+with tag or single also has kvctl txn and kvctl watch.
 
 --sloppy (the default) uses a sloppy quorum: if too few replicas are reachable,
 fallback nodes are used instead. Writes stay available during failures, but

@@ -9,18 +9,20 @@ use kvorum_client::{Timestamp, ValueType, Version};
 use kvorum_ring::{Partitions, Placement};
 
 use crate::create::cluster::Described;
-use crate::create::source::{Page, Row, Source};
+use crate::create::source::{Changes, Page, Row, Source};
 use crate::format::manifest::Keyspace;
 use crate::{Error, unix_ms};
 
 const PARTITIONS: u32 = 4;
 const PAGE_ROWS: usize = 5;
+const ACCOUNTS: u64 = 60;
 const NAMES: [&str; 2] = ["first", "second"];
 
 /// The type, and the values with their expiry, by keyspace and key.
 pub(super) type Content = BTreeMap<(String, Bytes), (ValueType, Vec<(Bytes, Option<u64>)>)>;
 
 /// The generator `splitmix64`.
+#[derive(Clone, Default)]
 pub(super) struct Random(pub(super) u64);
 
 #[derive(Clone)]
@@ -31,6 +33,19 @@ pub(super) struct Model {
     pub(super) placement: Cell<Placement>,
     /// The time that a page takes.
     latency: Duration,
+    pub(super) journal: RefCell<Journal>,
+}
+
+/// The journal that the first keyspace has with placement `single`.
+#[derive(Clone, Default)]
+pub(super) struct Journal {
+    /// The rows of each transfer. Their versions count from 1.
+    pub(super) commits: Vec<[Row; 2]>,
+    /// Whether a transfer precedes every page and every get.
+    pub(super) is_busy: bool,
+    /// The number of polls for changes that will find their cursor expired.
+    pub(super) expiries: u32,
+    random: Random,
 }
 
 impl Random {
@@ -45,7 +60,12 @@ impl Random {
 impl Model {
     pub(super) fn new() -> Model {
         let keyspaces = RefCell::new([1, 2].map(|id| (id, BTreeMap::new())));
-        Model { keyspaces, placement: Cell::default(), latency: Duration::from_millis(300) }
+        Model {
+            keyspaces,
+            placement: Cell::default(),
+            latency: Duration::from_millis(300),
+            journal: RefCell::default(),
+        }
     }
 
     pub(super) fn without_latency(&self) -> Model {
@@ -76,6 +96,39 @@ impl Model {
                 rows.insert(key.clone(), Row { key, value_type, versions });
             }
         }
+    }
+
+    /// Moves a part of a balance to another account, if the journal is busy. A balance is the
+    /// length of a value, or 10 for an absent key, so transfers also create and delete keys.
+    pub(super) fn transfer(&self, from: Option<&Bytes>) {
+        let Journal { commits, random, is_busy: true, .. } = &mut *self.journal.borrow_mut() else {
+            return;
+        };
+        let mut account = || Bytes::from(random.below(ACCOUNTS).to_string());
+        let from = from.cloned().unwrap_or_else(&mut account);
+        let to = std::iter::repeat_with(account).find(|to| *to != from).unwrap();
+        let rows = &mut self.keyspaces.borrow_mut()[0].1;
+        let mut withdraw =
+            |key: &Bytes| rows.remove(key).map_or(10, |row| row.versions[0].value.len());
+        let total = withdraw(&from) + withdraw(&to);
+        let kept = random.below(total as u64 / 5 + 1) as usize * 5;
+        let timestamp = Timestamp(commits.len() as u64 + 1);
+        let written = [(from, kept), (to, total - kept)].map(|(key, balance)| {
+            let value = vec![timestamp.0 as u8; balance].into();
+            // This makes every version differ in `Content`.
+            let expires_at_ms = Some(timestamp.0);
+            let mut row = Row { key, value_type: ValueType::from_tag(1), versions: Vec::new() };
+            if balance != 10 {
+                row.versions.push(Version { value, actor: 0, timestamp, expires_at_ms });
+                rows.insert(row.key.clone(), row.clone());
+            }
+            row
+        });
+        commits.push(written);
+    }
+
+    fn has_journal(&self, keyspace: u32) -> bool {
+        keyspace == 1 && matches!(self.placement.get(), Placement::Single(_))
     }
 
     /// Writes all keys of the second keyspace again.
@@ -124,6 +177,7 @@ impl Model {
         let keyspace = |(name, id): (&str, u32)| Keyspace {
             name: name.into(),
             id,
+            mode: if self.has_journal(id) { "strong" } else { "causal" }.into(),
             placement: self.placement.get(),
             ..Keyspace::default()
         };
@@ -139,14 +193,23 @@ impl Model {
 
 /// Like requests to a cluster, these find a keyspace by its name, even if it has a new id.
 impl Source for Model {
+    type Position = usize;
+    type Watch = ();
+
+    fn has_reached(position: &usize, target: &usize) -> bool {
+        position >= target
+    }
+
     async fn page(
         &self,
         keyspace: u32,
         partition: u32,
         after: Option<Bytes>,
         with_values: bool,
-    ) -> Result<Page, Error> {
+    ) -> Result<Page<usize>, Error> {
         tokio::time::sleep(self.latency).await;
+        self.transfer(None);
+        let snapshot = self.has_journal(keyspace).then(|| self.journal.borrow().commits.len());
         let (_, rows) = &self.keyspaces.borrow()[usize::from(keyspace > 1)];
         let partitions = Partitions::new(PARTITIONS).unwrap();
         let is_wanted = |row: &&Row| {
@@ -160,12 +223,33 @@ impl Source for Model {
         if !with_values {
             rows.iter_mut().flat_map(|row| &mut row.versions).for_each(|it| it.value.clear());
         }
-        Ok(Page { next: rows.get(PAGE_ROWS - 1).map(|row| row.key.clone()), rows })
+        Ok(Page { next: rows.get(PAGE_ROWS - 1).map(|row| row.key.clone()), rows, snapshot })
     }
 
     async fn get(&self, keyspace: u32, key: Bytes) -> Result<Row, Error> {
+        self.transfer(Some(&key));
         let row = self.keyspaces.borrow()[usize::from(keyspace > 1)].1.get(&key).cloned();
         Ok(row.unwrap_or(Row { key, value_type: ValueType::STRING, versions: Vec::new() }))
+    }
+
+    async fn changes(
+        &self,
+        _: u32,
+        partition: u32,
+        from: &usize,
+        _: &mut Option<()>,
+    ) -> Result<Changes<usize>, Error> {
+        if self.journal.borrow().expiries > 0 {
+            self.journal.borrow_mut().expiries -= 1;
+            return Err(Error::FellBehind { keyspace: NAMES[0].into(), partition });
+        }
+        loop {
+            tokio::time::sleep(self.latency / 3).await;
+            if let Some(rows) = self.journal.borrow().commits.get(*from) {
+                let next = from + 1;
+                return Ok(Changes { rows: rows.to_vec(), highest_version: next as u64, next });
+            }
+        }
     }
 
     async fn changed_keyspaces(&self) -> Result<Option<BTreeMap<u32, String>>, Error> {

@@ -42,7 +42,7 @@ pub struct ConversionStatus {
     pub keyspace: String,
     /// The name of the new placement.
     pub placement: String,
-    /// `draining`, `copying` or `switching`.
+    /// `draining`, `copying`, `sealing` (in a `strong` keyspace) or `switching`.
     pub phase: String,
     /// The number of keys copied.
     pub keys: u64,

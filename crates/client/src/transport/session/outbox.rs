@@ -98,6 +98,7 @@ fn stamp_start_time(
         Operation::Range(range) => (range.timeout_ms, &mut range.asked_ms),
         Operation::CompareAndSet(update) => (update.timeout_ms, &mut update.asked_ms),
         Operation::Increment(update) => (update.timeout_ms, &mut update.asked_ms),
+        Operation::Transact(update) => (update.timeout_ms, &mut update.asked_ms),
     };
     let ms = |span: Duration| i64::try_from(span.as_millis()).unwrap_or(i64::MAX);
     *asked_ms = Some(
@@ -110,6 +111,8 @@ fn stamp_start_time(
 /// Upper bound on a request's encoding overhead: tags, lengths, ids, options and the cursor's
 /// partition.
 pub(super) const FRAME_BYTES: usize = 116;
+/// The same for each condition and step of a transaction.
+const STEP_BYTES: usize = 32;
 
 /// Returns an upper bound on a request's size on the wire.
 pub(super) fn weight(operation: &Operation) -> usize {
@@ -141,6 +144,20 @@ pub(super) fn weight(operation: &Operation) -> usize {
             update.keyspace.len() + update.key.len() + old + new
         }
         Operation::Increment(update) => update.keyspace.len() + update.key.len(),
+        Operation::Transact(update) => {
+            use kvorum_wire::internal::v1::transact_condition::Test;
+            use kvorum_wire::internal::v1::transact_operation::Write;
+            let conditions = update.conditions.iter().map(|condition| match &condition.test {
+                Some(Test::Value(value)) => condition.key.len() + value.len(),
+                _ => condition.key.len(),
+            });
+            let steps = update.then.iter().chain(&update.otherwise).map(|step| match &step.write {
+                Some(Write::Put(value)) => step.key.len() + value.len(),
+                _ => step.key.len(),
+            });
+            let parts: usize = conditions.chain(steps).map(|bytes| bytes + STEP_BYTES).sum();
+            update.keyspace.len() + parts
+        }
     };
     FRAME_BYTES + content
 }

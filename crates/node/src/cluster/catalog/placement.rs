@@ -9,8 +9,6 @@ use crate::{KeyspaceId, Layout, RowVersion};
 /// The first peer protocol with placements and range reads.
 pub const PLACEMENT_PROTOCOL: u32 = 14;
 
-const STRONG: &str = "a strong keyspace has placement `key`; use mode lww or causal";
-
 /// A change of a keyspace's placement in progress. The keyspace rejects writes meanwhile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -37,15 +35,18 @@ pub enum ConversionPhase {
     Copying,
     /// They learn that reads use the new placement.
     Switching,
+    /// Before the switch of a strong keyspace, they stop expiring its values.
+    Sealing,
 }
 
 impl ConversionPhase {
-    /// `draining`, `copying` or `switching`.
+    /// `draining`, `copying`, `sealing` or `switching`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Draining => "draining",
             Self::Copying => "copying",
+            Self::Sealing => "sealing",
             Self::Switching => "switching",
         }
     }
@@ -53,7 +54,7 @@ impl ConversionPhase {
     /// The inverse of [`Self::name`].
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        [Self::Draining, Self::Copying, Self::Switching]
+        [Self::Draining, Self::Copying, Self::Sealing, Self::Switching]
             .into_iter()
             .find(|phase| phase.name() == name)
     }
@@ -94,6 +95,66 @@ impl Catalog {
     #[must_use]
     pub fn context_id(&self, keyspace: KeyspaceId) -> Option<KeyspaceId> {
         self.entry(keyspace)?.context_id
+    }
+
+    /// The placement of the data under a keyspace's id or storage id, even that of a conversion.
+    pub(crate) fn placement_of_storage(&self, id: KeyspaceId) -> Placement {
+        let staged = self.conversion().filter(|running| running.storage_id == id);
+        staged
+            .map(|running| running.placement)
+            .or_else(|| Some(self.entry(id)?.placement))
+            .unwrap_or_default()
+    }
+
+    /// Whether the keyspace with this id or storage id has transactions and watches.
+    #[must_use]
+    pub fn has_journals(&self, id: KeyspaceId) -> bool {
+        self.is_strong(id) && self.placement_of_storage(id) != Placement::Key
+    }
+
+    /// Checks [`Self::has_journals`].
+    ///
+    /// # Errors
+    /// A message with the remedy.
+    pub fn require_journals(&self, id: KeyspaceId) -> Result<(), String> {
+        let name = self.by_id(id).map_or("NAME", |keyspace| &keyspace.name);
+        let remedy = if self.has_journals(id) {
+            return Ok(());
+        } else if self.is_strong(id) {
+            format!("run `kvctl keyspace convert {name} --placement single`")
+        } else {
+            "create one with `kvctl keyspace create NAME --mode strong --placement single`"
+                .to_owned()
+        };
+        Err(format!(
+            "transactions and watches need a strong keyspace with placement `single` or `tag`, \
+             and `{name}` is not one; {remedy}"
+        ))
+    }
+
+    /// Whether a feed's storage id is the keyspace's, or may be in a later catalog.
+    pub(crate) fn may_follow(&self, keyspace: KeyspaceId, id: KeyspaceId) -> bool {
+        self.by_storage_id(id)
+            .map_or(!self.is_retired(id) && self.may_store(keyspace, id), |owner| {
+                owner.id == keyspace
+            })
+    }
+
+    /// The time up to which a strong keyspace's values had expired before its last conversion.
+    #[must_use]
+    pub fn expired_ms(&self, id: KeyspaceId) -> u64 {
+        self.entry(id).map_or(0, |entry| entry.expired_ms)
+    }
+
+    /// Raises a keyspace's version floor and its [`Self::expired_ms`], within this version.
+    #[must_use]
+    pub fn with_handover(mut self, keyspace: KeyspaceId, version: u64, expired_ms: u64) -> Self {
+        if let Some(index) = self.index_of_id(keyspace) {
+            let entry = &mut self.entries[index];
+            entry.version_floor = entry.version_floor.max(version);
+            entry.expired_ms = entry.expired_ms.max(expired_ms);
+        }
+        self
     }
 
     /// The conversion in progress. A cluster runs one at a time.
@@ -155,8 +216,8 @@ impl Catalog {
     ) -> Result<(Self, Keyspace), CatalogError> {
         let name = match create {
             _ if placement == Placement::Key => return self.apply(create),
-            KeyspaceChange::Define { change: CatalogChange::Create { name, .. }, .. } => name,
-            KeyspaceChange::CreateStrong { name, .. } => return Err(refusal(name, STRONG)),
+            KeyspaceChange::Define { change: CatalogChange::Create { name, .. }, .. }
+            | KeyspaceChange::CreateStrong { name, .. } => name,
             _ => return Err(CatalogError::Unfit { what: "only a new keyspace can be placed" }),
         };
         let Ok(index) = self.index_of(name) else {
@@ -185,9 +246,7 @@ impl Catalog {
         if goal.unwrap_or(self.placement(keyspace.id)).name() == placement.name() {
             return Ok((self.clone(), keyspace));
         }
-        if self.is_strong(keyspace.id) {
-            return Err(refusal(name, STRONG));
-        }
+
         if let Some(other) = self.conversion().and_then(|running| self.by_id(running.keyspace)) {
             let why = format!(
                 "`{0}` is being converted; wait for that, or run `kvctl keyspace convert {0} \
@@ -216,7 +275,10 @@ impl Catalog {
         let mut next = self.at(self.version + 1);
         let phase = match running.phase {
             ConversionPhase::Draining => Some(ConversionPhase::Copying),
-            ConversionPhase::Copying => {
+            ConversionPhase::Copying if self.is_strong(running.keyspace) => {
+                Some(ConversionPhase::Sealing)
+            }
+            ConversionPhase::Copying | ConversionPhase::Sealing => {
                 let entry = &mut next.entries[self.index_of_id(running.keyspace)?];
                 entry.placement = running.placement;
                 entry.context_id = entry.context_id.or(self.storage_id(running.keyspace));

@@ -4,6 +4,7 @@ use core::num::NonZeroU8;
 use core::time::Duration;
 
 use bytes::Bytes;
+use kvorum_journal::{Cursor, Range, Watch};
 use kvorum_merkle::{Answer, Listing, Mine, Part, Question};
 use kvorum_quorum::Level;
 use kvorum_register::{self as register, Ballot, Term};
@@ -11,11 +12,13 @@ use kvorum_ring::PartitionId;
 use kvorum_vclock::{Context, Dot, Timestamp};
 
 use crate::data::record::History;
-use crate::message::strong::{KeyRequest, Leadership, Reply, Vote};
+use crate::message::strong::{Access, JournalRequest, KeyRequest, Leadership, Reply, Vote};
 use crate::strong::anchor::Anchor;
 use crate::strong::command::Command;
 use crate::strong::update::Status;
-use crate::strong::{Condition, Entry, Expiry, KeyCommand, Outcome, Update};
+use crate::strong::{
+    Condition, Entry, Expiry, KeyCommand, Outcome, Step, Test, Transaction, Update,
+};
 use crate::{
     ActorId, Attempt, Body, ClientOperation, ClientRequest, ClientResponse, Consistency, Copied,
     Digest, FailureKind, KeptHint, KeyRange, KeyspaceId, NodeId, Op, Outline, PeerShard, Record,
@@ -271,6 +274,45 @@ pub(super) fn typed(seed: u64, keyspace: KeyspaceId) -> Vec<Body> {
             replicas: draws.replicas(),
         };
         all.push(Body::ForwardReply { op, response: ClientResponse::Outcome(outcome) });
+    }
+    all
+}
+
+/// The messages of journals, which protocol 13 lacks.
+pub(super) fn journal(seed: u64, keyspace: KeyspaceId) -> Vec<Body> {
+    let mut draws = Draws::new(seed);
+    let op = Op::from_bits(draws.number());
+    let key = StoredKey::new(keyspace, PartitionId(9), &draws.array::<3>());
+    let term = Term::new(draws.number(), draws.number(), draws.byte());
+    let version = Timestamp::from_bits(draws.number());
+    let record = Record::strong(Ballot::new(term, 1), &History::default(), version, None);
+    let mut all = Vec::new();
+    for access in [
+        Access::Get(vec![draws.bytes()]),
+        Access::Scan(Range::of_prefix(draws.bytes())),
+        Access::Accept {
+            rows: vec![(key.clone(), record)],
+            uses_reserve: draws.pick(&[false, true]),
+        },
+    ] {
+        let request = KeyRequest::Journal(Box::new(JournalRequest { term, access }));
+        all.push(Body::StrongKey { op, key: key.clone(), request });
+    }
+    let mut read = Transaction::default();
+    read.require(draws.bytes(), Test::Version(draws.number()));
+    let mut write = read.clone();
+    write.then.push(Step::put(draws.bytes(), draws.bytes(), draws.optional()));
+    write.otherwise.push(Step::delete(draws.bytes()));
+    let mut watch = Watch::default();
+    watch.from = Some(Cursor::new(draws.number(), 1));
+    for operation in [
+        ClientOperation::transaction(read, None),
+        ClientOperation::transaction(write, Some(draws.attempt())),
+        ClientOperation::watch(keyspace, key.partition(), watch),
+        ClientOperation::flush(keyspace, key.partition()),
+    ] {
+        let request = Box::new(ClientRequest::new(keyspace, Duration::from_secs(1), operation));
+        all.push(Body::Forward { op, request });
     }
     all
 }

@@ -11,9 +11,15 @@ pub(super) const KEY: &str = "convert";
 impl Membership {
     pub(in crate::control) fn announce_conversion(&mut self, of: &Conversion, progress: Progress) {
         let mut value = Vec::new();
-        for number in
-            [of.since, of.phase as u64, progress.is_done.into(), progress.keys, progress.bytes]
-        {
+        for number in [
+            of.since,
+            of.phase as u64,
+            progress.is_done.into(),
+            progress.keys,
+            progress.bytes,
+            progress.version,
+            progress.expired_ms,
+        ] {
             number.encode(&mut value);
         }
         self.gossip.set(KEY, value).expect("the entry is within gossip's size limits");
@@ -29,6 +35,12 @@ impl Membership {
         let mut next = || reader.number().ok();
         next().filter(|since| *since == of.since)?;
         let is_done = (next()?, next()?) == (of.phase as u64, 1);
-        Some(Progress { is_done, keys: next()?, bytes: next()? })
+        Some(Progress {
+            is_done,
+            keys: next()?,
+            bytes: next()?,
+            version: next()?,
+            expired_ms: next()?,
+        })
     }
 }

@@ -174,6 +174,11 @@ impl Membership {
         Conditions {
             round_trips: self.round_trips().collect(),
             clocks_at_zero_ms: Some(clocks.collect()),
+            full_disks: self
+                .iter()
+                .filter(|(_, meta)| meta.disk_low)
+                .map(|(member, _)| *member.id())
+                .collect(),
             stalled_disks: ids.filter(|id| self.disk_stall(*id).is_some()).collect(),
         }
     }

@@ -49,7 +49,7 @@ impl Inspector<'_> {
                     return None;
                 }
                 Placement::Single(_) => {
-                    format!("if each of its ranges can stay within a {{tag}}, run {convert}")
+                    format!("if each range or transaction fits in a {{tag}}, run {convert}")
                 }
                 Placement::Tag => "spread its keys over more tags".to_owned(),
                 _ => "spread it over more keys or more tags; see `kvctl hotkeys`".to_owned(),

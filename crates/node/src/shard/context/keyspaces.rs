@@ -82,6 +82,51 @@ impl Context {
         Err(RequestError::new(FailureKind::Rejected, message))
     }
 
+    /// The size limit applies to puts only, so entries stay readable after it has been lowered.
+    pub(crate) fn check_entry_size(
+        &self,
+        keyspace: KeyspaceId,
+        key: usize,
+        written: Option<usize>,
+    ) -> Result<(), RequestError> {
+        let key_limit = self.limits().key_bytes;
+        let message = if key == 0 {
+            "the key is empty; a key must have at least one byte".to_owned()
+        } else if key > key_limit {
+            format!("the key has {key} bytes; at most {key_limit} are allowed")
+        } else if let Some(entry) = written
+            && entry > self.pair_bytes(keyspace)
+        {
+            let limit = self.pair_bytes(keyspace);
+            let name = self.view().keyspace(keyspace).map_or("NAME", |keyspace| &keyspace.name);
+            let remedy = if entry <= *crate::PAIR_BYTES_RANGE.end() as usize {
+                format!("raise the limit with `kvctl keyspace alter {name} --max-pair`")
+            } else {
+                "split the value, because `--max-pair` cannot exceed 1 MiB".to_owned()
+            };
+            format!(
+                "key and value together have {entry} bytes; at most {limit} are allowed; {remedy}"
+            )
+        } else {
+            return Ok(());
+        };
+        Err(RequestError::new(FailureKind::Invalid, message))
+    }
+
+    /// Checks that a conversion is copying into this storage id. A late copy must not overwrite.
+    pub(crate) fn admit_copy(&self, id: KeyspaceId) -> Result<(), RequestError> {
+        let is_copying = self.view.catalog.conversion().is_some_and(|running| {
+            running.storage_id == id && running.phase == ConversionPhase::Copying
+        });
+        if is_copying
+            || self.omits_placement(PlacementMutant::LateCopies)
+                && self.view.catalog.by_storage_id(id).is_some()
+        {
+            return Ok(());
+        }
+        Err(RequestError::new(FailureKind::Rejected, "the conversion is in another phase"))
+    }
+
     /// The key that a causal context is signed for. Truncations change it, but conversions do not.
     pub(crate) fn context_key<'a>(&self, key: &'a StoredKey) -> Cow<'a, StoredKey> {
         let catalog = &self.view.catalog;

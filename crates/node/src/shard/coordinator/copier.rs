@@ -24,9 +24,12 @@ use crate::shard::io::Progress;
 use crate::shard::operation::InFlight;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::write::Before;
+use crate::strong::journal::{Action, PageRequest, range_after, row_of};
+use crate::strong::{KeyCommand, Outcome};
 use crate::{
-    ActorId, Body, ClientOperation, Conversion, HINTS_KEYSPACE, NodeId, Op, Page, PlacementMutant,
-    RangeRead, Record, RowVersion, Rows, ShardEffect, StoreError, StoredKey,
+    ActorId, Body, ClientOperation, ClientRequest, ClientResponse, Conversion, HINTS_KEYSPACE,
+    KeyspaceId, NodeId, Op, Page, PlacementMutant, RangeRead, Record, RowVersion, Rows, ScanPage,
+    ShardEffect, StoreError, StoredKey,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -69,6 +72,7 @@ impl Position {
             is_done: input.try_get_u8().ok()? == 1,
             keys: input.try_get_u64().ok()?,
             bytes: input.try_get_u64().ok()?,
+            ..Progress::default()
         };
         Some(Self { progress, after: input })
     }
@@ -93,6 +97,21 @@ fn is_current(cx: &Context, conversion: &Conversion) -> bool {
 
 fn is_outdated(cx: &Context, conversion: &Conversion) -> bool {
     cx.view().layout.as_ref().is_none_or(|layout| conversion.is_outdated(layout))
+}
+
+/// Runs a command on the shard of this node that owns its partition. That always responds.
+fn command(cx: &mut Context, op: Op, keyspace: KeyspaceId, command: KeyCommand) {
+    let request =
+        Box::new(ClientRequest::new(keyspace, TIMEOUT, ClientOperation::Command(command)));
+    cx.ask(cx.me().node, RowVersion::default(), Duration::MAX, Body::Forward { op, request });
+}
+
+fn outcome(response: Body) -> Option<Outcome> {
+    if let Body::ForwardReply { response, .. } = response {
+        response.into_outcome().ok()
+    } else {
+        None
+    }
 }
 
 impl Copier {
@@ -137,10 +156,23 @@ impl Copier {
             self.partitions.pop();
             return self.load_position(env);
         }
+        let keyspace = self.conversion.keyspace;
+        let catalog = &env.cx.view().catalog;
+        if let Some(id) = catalog.storage_id(keyspace).filter(|id| catalog.has_journals(*id)) {
+            let range = range_after(&Bytes::new(), Some(&self.position.after), false);
+            let page = Action::Page(PageRequest { range, ..PageRequest::default() });
+            return command(
+                env.cx,
+                self.op,
+                keyspace,
+                KeyCommand::on_partition(id, partition, Some(page)),
+            );
+        }
         let reads_one = env.cx.omits_placement(PlacementMutant::ReadOneReplica);
         let read = ClientOperation::Range(Box::new(RangeRead {
             after: Some(self.position.after.clone()),
-            level: Some(if reads_one { Level::One } else { Level::All }),
+            level: Some(if reads_one { Level::One } else { Level::All })
+                .filter(|_| !catalog.is_strong(keyspace)),
             ..RangeRead::default()
         }));
         let slowness = |node| env.cx.peers().slowness(node);
@@ -168,6 +200,7 @@ impl Copier {
         self.position.after = rows.last().map(|(key, _)| key.key()).unwrap_or_default();
         // The last one may only mark the end of the page.
         rows.retain(|(_, record)| record.time() > Timestamp::MIN || record.is_causal());
+        rows.retain(|(_, record)| !(record.is_strong() && record.has_tombstone()));
         let sizes = rows.iter().map(|(key, record)| key.as_bytes().len() + record.as_bytes().len());
         let bytes = sizes.sum::<usize>() as u64;
         self.unsaved_bytes += bytes;
@@ -229,6 +262,23 @@ impl InFlight<Coordinator> for Copier {
         self.read(env);
     }
 
+    /// Takes a journal's page.
+    fn on_response(&mut self, env: &mut Env<'_>, _: NodeId, response: Body) {
+        let Some(ClientResponse::Page { partition, rows, next, .. }) =
+            outcome(response).map(Outcome::into_page)
+        else {
+            return self.retry(env.cx);
+        };
+        let stored = |key: Bytes| StoredKey::new(self.conversion.keyspace, partition, &key);
+        let rows = rows.into_iter().map(|(key, record)| (stored(key), record)).collect();
+        let page = ScanPage { rows, resume_after: next.map(stored), ..ScanPage::default() };
+        self.on_child_result(env, ChildResult::Page(Some(page.into_page())));
+    }
+
+    fn on_no_response(&mut self, env: &mut Env<'_>, _: NodeId, _: NoResponse) {
+        self.retry(env.cx);
+    }
+
     fn on_child_result(&mut self, env: &mut Env<'_>, result: ChildResult) {
         match result {
             _ if !is_current(env.cx, &self.conversion) => return env.cx.end(),
@@ -249,6 +299,7 @@ impl InFlight<Coordinator> for Copier {
 }
 
 /// Writes one record until all replicas have it. Repair would not spread it below their floor.
+/// A strong one is committed by its new leader instead.
 #[derive(Debug)]
 struct RecordCopy {
     op: Op,
@@ -282,6 +333,10 @@ impl InFlight<Coordinator> for RecordCopy {
     }
 
     fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, response: Body) {
+        if self.record.is_strong() {
+            self.resend_at = Duration::ZERO;
+            return outcome(response).into_iter().for_each(|_| self.end(env));
+        }
         self.waiting.retain(|node| *node != from || !matches!(response, Body::WriteReply { .. }));
         if self.waiting.is_empty() {
             self.end(env);
@@ -301,6 +356,22 @@ impl InFlight<Coordinator> for RecordCopy {
         }
         if self.resend_at <= now && self.waiting.iter().all(|node| env.cx.view().is_up(*node)) {
             self.resend_at = now.saturating_add(TIMEOUT);
+            if let Some(entry) = self.record.entry().filter(|_| self.record.is_strong()) {
+                let mut copy = row_of(entry);
+                copy.version = self.record.version();
+                let copy = KeyCommand::on_partition(
+                    self.key.keyspace(),
+                    partition,
+                    Some(Action::Copy(copy)),
+                );
+                command(
+                    env.cx,
+                    self.op,
+                    self.conversion.keyspace,
+                    KeyCommand { key: self.key.key(), ..copy },
+                );
+                self.waiting.clear();
+            }
             for node in &self.waiting {
                 let write = Body::repeated_write(self.op, self.key.clone(), self.record.clone());
                 env.cx.ask_batched((*node, row), partition, Duration::MAX, write);

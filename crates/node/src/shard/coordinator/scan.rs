@@ -81,9 +81,6 @@ pub(crate) fn admit(
             "the range would cross partitions of keyspace `{name}`, which has placement `tag`: \
              give a prefix with a complete tag, such as `{{user1}}`, or use an unordered scan"
         ),
-        None if cx.view().catalog.is_strong(request.keyspace) => {
-            format!("keyspace `{name}` is strong, and so has no ranges: use an unordered scan")
-        }
         None => format!(
             "keyspace `{name}` has placement `key`, which spreads keys over partitions and has no \
              ranges: use an unordered scan, or run `kvctl keyspace convert {name} --placement \
@@ -91,6 +88,15 @@ pub(crate) fn admit(
         ),
     };
     Err(RequestError::new(FailureKind::Precondition, message))
+}
+
+/// Ends the operation that reads a page.
+pub(super) fn fail(env: &mut Env<'_>, origin: Origin, failure: RequestError) {
+    match origin {
+        Origin::Parent(copier) => env.notify(copier, ChildResult::Page(None)),
+        origin => env.cx.respond(origin, ClientResponse::Failed(failure)),
+    }
+    env.cx.end();
 }
 
 fn range_of(operation: &ClientOperation, id: KeyspaceId, partition: PartitionId) -> KeyRange {
@@ -173,16 +179,8 @@ impl Scan {
                 self.pages.clear();
                 env.cx.restart();
             }
-            Err(failure) => self.fail(env, failure),
+            Err(failure) => fail(env, self.origin, failure),
         }
-    }
-
-    fn fail(&self, env: &mut Env<'_>, failure: RequestError) {
-        match self.origin {
-            Origin::Parent(copier) => env.notify(copier, ChildResult::Page(None)),
-            origin => env.cx.respond(origin, ClientResponse::Failed(failure)),
-        }
-        env.cx.end();
     }
 
     fn is_reverse(&self) -> bool {
@@ -257,7 +255,7 @@ impl Scan {
     fn finish(&mut self, env: &mut Env<'_>, outcome: Outcome) {
         if outcome != Outcome::Reached {
             let failure = self.reading.failure(env.cx, outcome);
-            return self.fail(env, failure);
+            return fail(env, self.origin, failure);
         }
         if self.voter.is_some() {
             let (pages, reading) = (core::mem::take(&mut self.pages), &self.reading);
@@ -299,7 +297,7 @@ impl Scan {
             self.limits.hashed.map_or(self.reading.preference.partition(), |(_, id)| id);
         env.cx.respond(
             self.origin,
-            ClientResponse::Page { partition, rows, as_of_ms, next, replicas },
+            ClientResponse::Page { partition, rows, as_of_ms, next, replicas, position: None },
         );
         env.cx.end();
     }
@@ -367,7 +365,7 @@ impl InFlight<Coordinator> for Scan {
                 self.keyspace = id;
                 self.start_again(env);
             }
-            Err(failure) => self.fail(env, failure),
+            Err(failure) => fail(env, self.origin, failure),
         }
     }
 
@@ -384,7 +382,7 @@ impl InFlight<Coordinator> for Scan {
     }
 
     fn on_over_budget(&mut self, env: &mut Env<'_>, failure: RequestError) {
-        self.fail(env, failure);
+        fail(env, self.origin, failure);
     }
 
     fn on_timeout(&mut self, env: &mut Env<'_>) {

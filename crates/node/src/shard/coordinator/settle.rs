@@ -9,8 +9,9 @@ use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
 use super::pages::PageLimits;
-use super::{Coordinator, Env};
-use crate::shard::context::{Context, Local, Origin};
+use super::scan::fail;
+use super::{ChildResult, Coordinator, Env};
+use crate::shard::context::{Local, Origin};
 use crate::shard::operation::InFlight;
 use crate::shard::replica::clocks::is_surely_live;
 use crate::strong::command::dot_of;
@@ -62,8 +63,7 @@ impl SettlePage {
                 break;
             }
             if count < voters
-                || !(record.has_tombstone()
-                    || is_surely_live(env.cx, env.store, key.partition(), &record))
+                || !(record.has_tombstone() || is_surely_live(env.cx, env.store, place, &record))
             {
                 unsettled.push(key.clone());
             }
@@ -81,23 +81,22 @@ impl SettlePage {
         }
     }
 
-    fn finish_if_settled(&mut self, cx: &mut Context) {
-        if self.unsettled.is_empty() {
+    fn finish_if_settled(&mut self, env: &mut Env<'_>) {
+        if let (Origin::Parent(copier), []) = (self.origin, &self.unsettled[..]) {
+            env.notify(copier, ChildResult::Page(Some(core::mem::take(&mut self.page))));
+            env.cx.end();
+        } else if self.unsettled.is_empty() {
+            let cx = &mut *env.cx;
             // Only a committed write ends a value, so none counts as expired.
             let as_of_ms = 0;
             let (rows, next) = self.limits.apply(core::mem::take(&mut self.page), as_of_ms);
             let Self { place: (_, partition), replicas, .. } = *self;
             cx.respond(
                 self.origin,
-                ClientResponse::Page { partition, rows, as_of_ms, next, replicas },
+                ClientResponse::Page { partition, rows, as_of_ms, next, replicas, position: None },
             );
             cx.end();
         }
-    }
-
-    fn fail(&self, cx: &mut Context, failure: RequestError) {
-        cx.respond(self.origin, ClientResponse::Failed(failure));
-        cx.end();
     }
 }
 
@@ -113,7 +112,7 @@ impl InFlight<Coordinator> for SettlePage {
             let key = key.clone();
             env.cx.send_local(Local::Settle { parent: op, key, deadline, is_background: false });
         }
-        self.finish_if_settled(env.cx);
+        self.finish_if_settled(env);
     }
 
     fn on_settled(
@@ -125,12 +124,12 @@ impl InFlight<Coordinator> for SettlePage {
         let key = StoredKey::new(self.place.0, self.place.1, &key);
         let absent = || Record::lww(dot_of(Timestamp::MIN), None, None);
         match (found, self.page.rows.binary_search_by(|(other, _)| other.cmp(&key))) {
-            (Err(failure), _) => return self.fail(env.cx, failure),
+            (Err(failure), _) => return fail(env, self.origin, failure),
             (Ok(found), Ok(at)) => self.page.rows[at].1 = found.unwrap_or_else(absent),
             (Ok(_), Err(_)) => {}
         }
         self.unsettled.retain(|other| *other != key);
-        self.finish_if_settled(env.cx);
+        self.finish_if_settled(env);
     }
 
     fn storage_id(&self) -> Option<KeyspaceId> {
@@ -140,7 +139,7 @@ impl InFlight<Coordinator> for SettlePage {
     fn on_retired(&mut self, env: &mut Env<'_>, successor: Result<KeyspaceId, RequestError>) {
         let truncated =
             || RequestError::new(FailureKind::Rejected, "the keyspace was truncated; retry");
-        self.fail(env.cx, successor.err().unwrap_or_else(truncated));
+        fail(env, self.origin, successor.err().unwrap_or_else(truncated));
     }
 
     fn held_bytes(&self) -> usize {

@@ -7,10 +7,14 @@ mod hints;
 
 use core::time::Duration;
 
+use kvorum_journal::Row;
+use prost::Message;
+
 use super::preference::Preference;
 use super::{ChildResult, Coordinator, Env};
 use crate::shard::context::{Context, NoResponse, Origin};
 use crate::shard::operation::InFlight;
+use crate::strong::journal::record_of;
 use crate::{
     Body, ClientResponse, Explanation, Holding, NodeId, Op, Record, StoreError, StoredKey,
 };
@@ -46,6 +50,11 @@ impl Why {
         let now = cx.now().elapsed;
         let until = now.saturating_add(deadline.saturating_sub(now) / 2);
         let answers = vec![None; preference.len()];
+        let key = if cx.view().catalog.has_journals(key.keyspace()) {
+            StoredKey::new(key.keyspace(), key.partition(), &Row::register(&key.key()))
+        } else {
+            key
+        };
         Self { op: Op::UNNAMED, origin, preference, key, until, answers, hints: None }
     }
 
@@ -63,7 +72,15 @@ impl Why {
     /// Records a replica's first response, and finishes if it was the last one outstanding.
     fn on_reply(&mut self, cx: &mut Context, replica: Option<usize>, answer: Answer) {
         if let Some(replica) = replica {
-            self.answers[replica].get_or_insert(answer);
+            let is_row = cx.view().catalog.has_journals(self.key.keyspace());
+            let unpack = |record: &Record| {
+                Some(record_of(
+                    record.ballot().filter(|_| is_row)?,
+                    &Row::decode(record.entry()?.value).ok()?,
+                ))
+            };
+            self.answers[replica]
+                .get_or_insert(answer.map(|held| held.as_ref().and_then(unpack).or(held)));
         }
         self.finish_if_complete(cx);
     }

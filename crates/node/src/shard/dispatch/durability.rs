@@ -153,6 +153,9 @@ impl Shard {
                 let stored = newest.map(|(record, _)| record);
                 dispatch!(self, op, on_base_record(stored));
             }
+            (Waiter::Nth(op, index), newest) => {
+                dispatch!(self, op, on_nth_base(index, newest.map(|(record, _)| record)));
+            }
             (Waiter::Merge { change, then }, Ok(newest)) => {
                 let is_outdated = reject_if_outdated(cx, &then, key.partition());
                 if !is_outdated && !cx.holds(key.partition()) {

@@ -65,7 +65,7 @@ impl Shard {
             _ if message.is_request() => from,
             _ => return self.receive_response(from.node, message),
         };
-        if let Err(failure) = self.admit_peer() {
+        if let Err(failure) = self.admit_peer(&message) {
             return self.parts.cx.send(coordinator, Body::Refused { op: message.op(), failure });
         }
         if let Some(message) =

@@ -1,12 +1,13 @@
 //! Starts client requests, and rejects those of clients and peers that this node cannot serve.
 
 use super::operations::{Parts, Pending};
-use crate::shard::context::{Context, Origin};
+use crate::shard::context::Origin;
 use crate::shard::coordinator::{runs_anywhere, scan, start_request};
 use crate::shard::leader::{admit_mode, start_strong};
+use crate::strong::KeyCommand;
 use crate::{
-    Bar, ClientOperation, ClientRequest, ClientResponse, FailureKind, KeyspaceId, RequestError,
-    Shard, TraceEvent,
+    Bar, Body, ClientOperation, ClientRequest, ClientResponse, FailureKind, RequestError, Shard,
+    TraceEvent,
 };
 
 impl Shard {
@@ -25,7 +26,11 @@ impl Shard {
         let cx = &self.parts.cx;
         let deadline = cx.now().elapsed.saturating_add(request.timeout.min(cx.limits().timeout));
         let partition = request.partition(cx.view()).expect("admission requires a partition");
-        if cx.view().catalog.is_strong(request.keyspace) && !runs_anywhere(&request.operation) {
+        let catalog = &cx.view().catalog;
+        let is_page =
+            || request.operation.key().is_none() && catalog.has_journals(request.keyspace);
+        if catalog.is_strong(request.keyspace) && (!runs_anywhere(&request.operation) || is_page())
+        {
             return start_strong(&mut self.parts.leader(), origin, request, partition, deadline);
         }
         let operation = start_request(
@@ -67,11 +72,20 @@ impl Shard {
         cx.storage_id(request.keyspace)?;
         admit_mode(cx, request)?;
         if let Some(key) = request.operation.key() {
-            check_entry_size(cx, request.keyspace, key.len(), &request.operation)?;
+            let stores = matches!(
+                request.operation,
+                ClientOperation::Put { .. } | ClientOperation::Command(_)
+            );
+            cx.check_entry_size(
+                request.keyspace,
+                key.len(),
+                stores.then(|| request.operation.entry_bytes()),
+            )?;
         } else {
             scan::admit(cx, layout.partitions(), request)?;
         }
-        if request.operation.is_write() {
+        // A forwarded read of a strong key is a command too. `Route` tells them apart.
+        if request.operation.is_write() && !cx.view().catalog.is_strong(request.keyspace) {
             cx.admit_write(request.keyspace)?;
         }
         if request.timeout.is_zero() {
@@ -86,7 +100,10 @@ impl Shard {
             let message = format!("{}'s disk is stalled; use another node", cx.my_name());
             return reject(FailureKind::Rejected, message);
         }
-        if self.is_busy() {
+        let is_watch = |sent: &KeyCommand| sent.command.is_watch();
+        if self.is_busy()
+            && !matches!(&request.operation, ClientOperation::Command(sent) if is_watch(sent))
+        {
             let message = format!(
                 "this node is at its limit of {} operations in flight; slow down and retry",
                 cx.limits().operations
@@ -102,47 +119,22 @@ impl Shard {
     }
 
     /// Admission control for requests from other coordinators.
-    pub(super) fn admit_peer(&self) -> Result<(), RequestError> {
+    pub(super) fn admit_peer(&self, message: &Body) -> Result<(), RequestError> {
         let Parts { cx, store, .. } = &self.parts;
+        // The requests that keep this shard busy may all wait for it.
+        let is_of_journal = || match message {
+            Body::StrongKey { key, .. } => cx.view().catalog.has_journals(key.keyspace()),
+            _ => false,
+        };
         let (kind, why) = if let Some(error) = store.log().failure() {
             (FailureKind::Rejected, format!(": {error}"))
         } else if let Some(bar) = cx.view().fitness().bar {
             (FailureKind::Rejected, format!(" is not ready: {bar}"))
-        } else if self.is_busy() || store.is_full(cx) {
+        } else if self.is_busy() && !is_of_journal() || store.is_full(cx) {
             (FailureKind::Overloaded, " is overloaded".to_owned())
         } else {
             return Ok(());
         };
         Err(RequestError::new(kind, format!("{}{why}", cx.my_name())))
     }
-}
-
-/// The size limit applies to puts only, so entries stay readable after it has been lowered.
-fn check_entry_size(
-    cx: &Context,
-    keyspace: KeyspaceId,
-    key: usize,
-    operation: &ClientOperation,
-) -> Result<(), RequestError> {
-    let key_limit = cx.limits().key_bytes;
-    let entry = operation.entry_bytes();
-    let message = if key == 0 {
-        "the key is empty; a key must have at least one byte".to_owned()
-    } else if key > key_limit {
-        format!("the key has {key} bytes; at most {key_limit} are allowed")
-    } else if matches!(operation, ClientOperation::Put { .. } | ClientOperation::Command(_))
-        && entry > cx.pair_bytes(keyspace)
-    {
-        let limit = cx.pair_bytes(keyspace);
-        let name = cx.view().keyspace(keyspace).map_or("NAME", |keyspace| &keyspace.name);
-        let remedy = if entry <= *crate::PAIR_BYTES_RANGE.end() as usize {
-            format!("raise the limit with `kvctl keyspace alter {name} --max-pair`")
-        } else {
-            "split the value, because `--max-pair` cannot exceed 1 MiB".to_owned()
-        };
-        format!("key and value together have {entry} bytes; at most {limit} are allowed; {remedy}")
-    } else {
-        return Ok(());
-    };
-    Err(RequestError::new(FailureKind::Invalid, message))
 }

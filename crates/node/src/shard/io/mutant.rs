@@ -78,4 +78,8 @@ pub enum PlacementMutant {
     OldCursor,
     /// Pages are merged beyond the end of the shortest.
     RangeIgnoresReach,
+    /// The copy of a strong keyspace does not wait for checkpoints.
+    ProposalsNotSettled,
+    /// A strong keyspace's versions and time do not continue from those before the switch.
+    NoHandover,
 }

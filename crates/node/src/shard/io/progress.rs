@@ -115,4 +115,7 @@ pub(crate) struct Progress {
     pub(crate) is_done: bool,
     pub(crate) keys: u64,
     pub(crate) bytes: u64,
+    /// Once a strong keyspace is sealed: its highest version, and the time that it has reached.
+    pub(crate) version: u64,
+    pub(crate) expired_ms: u64,
 }

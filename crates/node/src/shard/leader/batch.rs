@@ -9,11 +9,14 @@ use super::round::Job;
 use crate::data::record::{History, Receipt, Receipts};
 use crate::shard::context::Context;
 use crate::shard::context::errors::READ_FIRST;
-use crate::shard::replica::clocks::{earliest_clock_ms, is_clock_confirmed, unconfirmed_clock};
+use crate::shard::replica::clocks::{
+    earliest_clock_ms, expired_ms, is_clock_confirmed, unconfirmed_clock,
+};
 use crate::strong::command::{Command, Outcome};
+use crate::strong::journal::{Action, entry_of};
 use crate::strong::update::{Decision, Entry, Environment, Status};
 use crate::strong::{CallInput, Evaluation, StrongMutant, Update};
-use crate::{FailureKind, Record, RequestError, StoredKey};
+use crate::{FailureKind, KeyspaceId, Record, RequestError, StoredKey};
 
 /// A batch takes no more commands once its calls have handled this many bytes, or taken this many
 /// steps.
@@ -36,6 +39,7 @@ pub(super) struct Batch {
     must_write: bool,
     /// Whether a quorum confirms the time in `given`. If not, no expiry is set or acted on.
     is_clock_confirmed: bool,
+    expired_ms: Option<u64>,
     /// The number of unpinned receipts in the base.
     receipts_before: usize,
     receipts_added: usize,
@@ -98,6 +102,7 @@ impl Batch {
             record: base.cloned(),
             must_write: false,
             is_clock_confirmed,
+            expired_ms: expired_ms(env.cx, key.keyspace()).filter(|_| is_clock_confirmed),
         };
         batch.expire();
         batch
@@ -124,12 +129,22 @@ impl Batch {
                 unchanged(match (*storage_id == self.key.keyspace()).then_some(fate) {
                     Some(Fate::Applied) => {
                         // The deposed leader may not have heard of the floor.
-                        let version = self.highest_unacknowledged(env.cx);
+                        let version = highest_unacknowledged(env.cx, self.key.keyspace());
                         Ok(Outcome { version, ..Outcome::unchanged(Status::Applied, None) })
                     }
                     Some(Fate::Lost) => Ok(Outcome::unchanged(Status::ConditionUnmet, None)),
                     _ => Err(indeterminate("the key's history does not reach back far enough")),
                 })
+            }
+            command if let Some(Action::Copy(row)) = command.action() => {
+                unchanged(env.cx.admit_copy(self.key.keyspace()).map(|()| {
+                    self.change(Some(entry_of(row)));
+                    self.version = Timestamp::from_bits(row.version);
+                    Outcome::unchanged(Status::Applied, None)
+                }))
+            }
+            Command::Inspect(_) | Command::Partition(_) => {
+                unreachable!("only journals admit these")
             }
             _ if self.lacks_clock_for(self.entry.as_ref()) => {
                 unchanged(Err(unconfirmed_clock(env.cx, self.key.partition())))
@@ -154,7 +169,8 @@ impl Batch {
                     },
                     Seen::Before(receipt)
                         if receipt.status == Status::Applied
-                            && receipt.version <= self.highest_unacknowledged(env.cx) =>
+                            && receipt.version
+                                <= highest_unacknowledged(env.cx, self.key.keyspace()) =>
                     {
                         unchanged(Err(below_floor()))
                     }
@@ -174,50 +190,19 @@ impl Batch {
         Record::strong(ballot, &self.history, self.version, self.entry.as_ref())
     }
 
-    /// The version floor. A leader that had not heard of it may have proposed a lower version
-    /// since, which no client must get as a fencing token.
-    fn highest_unacknowledged(&self, cx: &Context) -> Timestamp {
-        if cx.omits(StrongMutant::AcknowledgeBelowFloor) {
-            Timestamp::MIN
-        } else {
-            Timestamp::from_bits(cx.view().catalog.version_floor(self.key.keyspace()))
-        }
-    }
-
     fn decide(&mut self, cx: &Context, update: &Update) -> Result<Decision, RequestError> {
         let current = self.entry.as_ref().map(|entry| (entry, self.version.to_bits()));
-        let Update::Call { call, .. } = update else {
-            return Ok(update.apply(current, self.given));
-        };
-        let invalid =
-            |why| RequestError::new(FailureKind::Invalid, format!("{}{why}", cx.my_name()));
-        let evaluate = cx.options().evaluator.ok_or_else(|| invalid(" cannot evaluate calls"))?;
-        let key = self.key.key();
-        let keyspace = cx.view().catalog.by_storage_id(self.key.keyspace());
-        let pair_bytes =
-            cx.pair_bytes(keyspace.map_or(self.key.keyspace(), |keyspace| keyspace.id));
-        let input = CallInput {
-            key: &key,
-            current: self.entry.as_ref(),
-            version: current.map_or(0, |(_, version)| version),
-            unix_ms: self.given.unix_ms,
-            seed: self.next_version.to_bits().wrapping_add(self.calls as u64),
-            default_ttl_ms: self.given.default_ttl_ms,
-            max_value_bytes: pair_bytes.saturating_sub(key.len()),
-        };
-        let evaluation = evaluate(call, input);
-        if !input.allows(&evaluation) {
-            return Err(invalid(": the value or the result exceeds the size limit; split it"));
+        let seed = self.next_version.to_bits().wrapping_add(self.calls as u64);
+        let (decision, steps) =
+            decide(cx, (self.key.keyspace(), &self.key.key()), update, current, self.given, seed)?;
+        if let (Update::Call { .. }, Decision::Return(output) | Decision::Change { output, .. }) =
+            (update, &decision)
+        {
+            self.call_steps = self.call_steps.saturating_add(steps);
+            self.call_bytes += output.len() + current.map_or(0, |(entry, _)| entry.value.len());
+            self.calls += 1;
         }
-        let (Evaluation::Keep { output, steps } | Evaluation::Change { output, steps, .. }) =
-            &evaluation;
-        self.call_steps = self.call_steps.saturating_add(*steps);
-        self.call_bytes += output.len() + input.current.map_or(0, |entry| entry.value.len());
-        self.calls += 1;
-        Ok(match evaluation {
-            Evaluation::Keep { output, .. } => Decision::Return(output),
-            Evaluation::Change { next, output, .. } => Decision::Change { next, output },
-        })
+        Ok(decision)
     }
 
     fn update(&mut self, decision: Decision, job: &Job) -> Evaluated {
@@ -285,8 +270,7 @@ impl Batch {
     /// Deletes an expired value. Expiry is a write, so that a slower clock cannot undo it.
     fn expire(&mut self) {
         let expires_at_ms = self.entry.as_ref().and_then(|entry| entry.expires_at_ms);
-        if self.is_clock_confirmed && expires_at_ms.is_some_and(|at_ms| at_ms <= self.given.unix_ms)
-        {
+        if expires_at_ms.is_some() && expires_at_ms <= self.expired_ms {
             self.change(None);
         }
     }
@@ -304,6 +288,51 @@ pub(super) fn below_floor() -> RequestError {
     indeterminate("the keyspace's version floor was raised during the update")
 }
 
-fn indeterminate(why: &str) -> RequestError {
+pub(super) fn indeterminate(why: &str) -> RequestError {
     RequestError::new(FailureKind::Indeterminate, format!("indeterminate: {why}. {READ_FIRST}"))
+}
+
+/// The version floor. A leader that had not heard of it may have proposed a lower version since,
+/// which no client must get as a fencing token.
+pub(super) fn highest_unacknowledged(cx: &Context, storage_id: KeyspaceId) -> Timestamp {
+    if cx.omits(StrongMutant::AcknowledgeBelowFloor) {
+        Timestamp::MIN
+    } else {
+        Timestamp::from_bits(cx.view().catalog.version_floor(storage_id))
+    }
+}
+
+/// Evaluates an update of one key, and also returns the steps that it took.
+pub(super) fn decide(
+    cx: &Context,
+    (storage_id, key): (KeyspaceId, &[u8]),
+    update: &Update,
+    current: Option<(&Entry, u64)>,
+    given: Environment,
+    seed: u64,
+) -> Result<(Decision, u64), RequestError> {
+    let Update::Call { call, .. } = update else {
+        return Ok((update.apply(current, given), 0));
+    };
+    let invalid = |why| RequestError::new(FailureKind::Invalid, format!("{}{why}", cx.my_name()));
+    let evaluate = cx.options().evaluator.ok_or_else(|| invalid(" cannot evaluate calls"))?;
+    let keyspace = cx.view().catalog.by_storage_id(storage_id);
+    let pair_bytes = cx.pair_bytes(keyspace.map_or(storage_id, |keyspace| keyspace.id));
+    let input = CallInput {
+        key,
+        current: current.map(|(entry, _)| entry),
+        version: current.map_or(0, |(_, version)| version),
+        unix_ms: given.unix_ms,
+        seed,
+        default_ttl_ms: given.default_ttl_ms,
+        max_value_bytes: pair_bytes.saturating_sub(key.len()),
+    };
+    let evaluation = evaluate(call, input);
+    if !input.allows(&evaluation) {
+        return Err(invalid(": the value or the result exceeds the size limit; split it"));
+    }
+    Ok(match evaluation {
+        Evaluation::Keep { output, steps } => (Decision::Return(output), steps),
+        Evaluation::Change { next, output, steps } => (Decision::Change { next, output }, steps),
+    })
 }

@@ -9,7 +9,7 @@ use kvorum_vclock::Timestamp;
 
 use super::election::{Election, ask_leader_to_collect, is_polite};
 use super::round::Queue;
-use super::{ChildResult, Env};
+use super::{ChildResult, Env, journals};
 use crate::message::strong::Leadership;
 use crate::shard::context::Context;
 use crate::shard::store::registers::group;
@@ -123,6 +123,7 @@ pub(super) fn on_leader_changed(env: &mut Env<'_>, partition: PartitionId) {
 
 /// Notes a change of the leader, and returns the operations that depend on who leads.
 pub(crate) fn note_new_leader(env: &mut Env<'_>, partition: PartitionId) -> Vec<Op> {
+    journals::on_new_leader(env, partition);
     let Some(state) = env.state.partitions.get_mut(partition) else { return Vec::new() };
     let mut ops = state.election.on_change(env.cx.now().elapsed);
     ops.extend(state.queues.values().map(|queue| queue.round));
@@ -176,4 +177,15 @@ pub(crate) fn run_strong_checkpoints(env: &mut Env<'_>, interval: Duration) {
             state.resent_at = now;
         }
     }
+}
+
+/// Whether no proposal from before a replica set version can still take effect on this shard's
+/// partitions. Asks for the checkpoints that are missing.
+pub(crate) fn has_settled(env: &mut Env<'_>, epoch: u64) -> bool {
+    let is_open = |id: &PartitionId| {
+        env.store.register(*id).is_none_or(|register| register.floor().term.epoch < epoch)
+    };
+    let open: Vec<_> = env.cx.held().filter(is_open).collect();
+    open.iter().for_each(|partition| request_strong_checkpoint(env, *partition));
+    open.is_empty()
 }

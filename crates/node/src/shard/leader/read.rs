@@ -80,7 +80,12 @@ impl Read {
         let found = own.filter(|record| !record.has_tombstone());
         // A value is gone only once the leader has committed its end.
         if let Some(record) = &found
-            && !is_surely_live(env.cx, env.store, self.call.partition, record)
+            && !is_surely_live(
+                env.cx,
+                env.store,
+                (poll.key.keyspace(), self.call.partition),
+                record,
+            )
         {
             return self.ask_leader(env);
         }

@@ -10,12 +10,13 @@ use kvorum_register::Term;
 use kvorum_vclock::Timestamp;
 
 use super::Env;
-use super::round::Job;
+use super::round::{Job, highest_version};
 use crate::data::record::{Receipt, Receipts, UNPURGED_RECEIPTS_MS};
 use crate::gc::millis;
+use crate::shard::context::Context;
 use crate::strong::anchor::{Anchor, version_before};
 use crate::strong::{ANCHOR_PROTOCOL, StrongMutant, Update};
-use crate::{MAX_DRIFT, StoredKey};
+use crate::{KeyspaceId, MAX_DRIFT, StoredKey};
 
 /// How many evicted receipts a shard remembers, and for how long.
 const MAX_REMEMBERED: usize = 1 << 16;
@@ -23,10 +24,10 @@ const REMEMBERED_FOR: Duration = Duration::from_secs(5 * 60);
 /// The number of keys whose last version a shard remembers, for anchors.
 const WRITTEN_SLOTS: usize = 1 << 12;
 
-const NO_ANCHOR: &str = "the first attempt has no result here, and may still be on its way; only \
-    a retry with an anchor can run in its place";
-const TOO_OLD: &str = "the key has changed too often since the first attempt to find its result, \
-    or that attempt is too old";
+pub(super) const NO_ANCHOR: &str = "the first attempt has no result here, and may still be on its \
+    way; only a retry with an anchor can run in its place";
+pub(super) const TOO_OLD: &str = "the key has changed too often since the first attempt to find \
+    its result, or that attempt is too old";
 
 #[derive(Debug, Default)]
 pub(super) struct Retries {
@@ -91,16 +92,19 @@ pub(super) fn seen_before(
         env.store.closed_ms(env.cx, key.partition()).saturating_sub(UNPURGED_RECEIPTS_MS);
     let lost = lost.max(Timestamp::from_parts(purged_ms, u16::MAX));
     let current = lost.max(next_version);
-    // An anchor raises the versions of its partition, so it must not be far ahead.
-    let floor = Timestamp::from_bits(env.cx.view().catalog.version_floor(key.keyspace()));
-    let latest_ms = env.cx.unix_ms().max(floor.millis()).saturating_add(millis(MAX_DRIFT));
-    if (lost..=current.max(version_before(latest_ms))).contains(&anchor.version) {
+    if (lost..=current.max(latest_anchor(env.cx, key.keyspace()))).contains(&anchor.version) {
         Seen::Never
     } else if is_retry {
         Seen::Unknown(TOO_OLD)
     } else {
         Seen::StaleAnchor(current)
     }
+}
+
+/// An anchor raises the versions of its partition, so it must not be far ahead.
+pub(super) fn latest_anchor(cx: &Context, storage_id: KeyspaceId) -> Timestamp {
+    let floor = Timestamp::from_bits(cx.view().catalog.version_floor(storage_id));
+    version_before(cx.unix_ms().max(floor.millis()).saturating_add(millis(MAX_DRIFT)))
 }
 
 /// Keeps the receipts that a record has no room for.
@@ -137,7 +141,11 @@ pub(super) fn anchor(env: &Env<'_>, key: &StoredKey, update: &Update) -> Option<
         let is_call = matches!(update, Update::Call { .. });
         return is_call.then_some(Anchor { storage_id, version, is_legacy: true });
     }
-    let version = version.max(version_before(env.cx.unix_ms()));
+    let mut version = version.max(version_before(env.cx.unix_ms()));
+    if env.cx.view().catalog.has_journals(storage_id) {
+        // A journal's receipts cover all of its keys, whose versions may be ahead of the clock.
+        version = version.max(highest_version(env, (storage_id, key.partition())));
+    }
     Some(Anchor { storage_id, version, is_legacy: false })
 }
 

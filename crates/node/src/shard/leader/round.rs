@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use kvorum_register::{Ballot, Place, Places, Term};
+use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
 use super::batch::{Batch, Evaluated};
@@ -19,7 +20,7 @@ use super::conditions::allowance;
 use super::partitions::call_register;
 use super::probe::{PROBE_AFTER, probe};
 use super::read::counted;
-use super::{ChildResult, Env, Leader};
+use super::{ChildResult, Env, Leader, journals};
 use crate::compat::peer::strong_reply;
 use crate::message::strong::{KeyRequest, Reply, Vote};
 use crate::shard::context::{Context, NoResponse, Origin};
@@ -65,6 +66,8 @@ pub(crate) enum JobResult {
     Declined(RequestError),
     /// The term ended after the update was proposed.
     Unresolved(Box<Unresolved>),
+    /// The same in a journal, where a retry finds out.
+    InDoubt,
     /// Not the result yet: a replica has rejected the proposal for this reason.
     Delayed(String),
 }
@@ -112,6 +115,9 @@ enum Stage {
 
 /// Queues a command on the leader, and starts a round if the key has none.
 pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Job) {
+    if env.cx.view().catalog.has_journals(key.keyspace()) {
+        return journals::enqueue(env, key, term, job);
+    }
     if let Some(queue) = queue_of(env, key) {
         return queue.jobs.push_back(job);
     }
@@ -130,7 +136,9 @@ pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Job) 
 
 /// Removes a command from its queue. Returns false if it has been evaluated already.
 pub(super) fn withdraw(env: &mut Env<'_>, key: &StoredKey, op: Op) -> bool {
-    let Some(Queue { jobs, .. }) = queue_of(env, key) else { return false };
+    let Some(Queue { jobs, .. }) = queue_of(env, key) else {
+        return journals::withdraw(env, key, op);
+    };
     jobs.iter().position(|job| job.op == op).and_then(|at| jobs.remove(at)).is_some()
 }
 
@@ -141,6 +149,21 @@ fn knows_old_versions(env: &Env<'_>, key: &StoredKey) -> bool {
     let state = env.state.partitions.get(key.partition());
     !env.cx.view().catalog.is_from_truncation(key.keyspace())
         || state.is_some_and(|state| state.confirmed.contains(&key.keyspace()))
+}
+
+/// What new versions must exceed.
+pub(super) fn highest_version(
+    env: &Env<'_>,
+    (storage_id, partition): (KeyspaceId, PartitionId),
+) -> Timestamp {
+    let floor = if env.cx.omits(StrongMutant::NoVersionFloor) {
+        0
+    } else {
+        env.cx.view().catalog.version_floor(storage_id)
+    };
+    Timestamp::from_bits(
+        env.store.register(partition).map_or(0, kvorum_register::Replica::version).max(floor),
+    )
 }
 
 fn confirm_truncation(env: &mut Env<'_>, key: &StoredKey) {
@@ -225,12 +248,7 @@ impl Round {
             let me = Places::EMPTY.with(self.term.place);
             return self.start_poll(env, Stage::Preparing(None), me);
         }
-        let floor = if env.cx.omits(StrongMutant::NoVersionFloor) {
-            0
-        } else {
-            env.cx.view().catalog.version_floor(self.key.keyspace())
-        };
-        let above = Timestamp::from_bits(register.version().max(floor));
+        let above = highest_version(env, (self.key.keyspace(), partition));
         let version = match env.store.mint(env.cx, partition, Timestamp::MIN, Mode::Lww) {
             Ok(minted) => minted.time.max(above.next()),
             Err(why) => return self.decline(env, &format!("cannot use its clock: {why}")),

@@ -21,13 +21,14 @@ use crate::compat::command::decode_outcome;
 use crate::shard::context::errors::{READ_FIRST, facts, shorten_timeout};
 use crate::shard::context::{Context, NoResponse, Origin};
 use crate::shard::operation::InFlight;
+use crate::strong::KeyCommand;
 use crate::strong::anchor::{Anchor, NO_STORAGE_ID, version_before};
 use crate::strong::command::{Command, Outcome};
+use crate::strong::journal::Action;
 use crate::strong::update::Status;
-use crate::strong::{KeyCommand, Update};
 use crate::{
-    Attempt, Body, ClientOperation, ClientRequest, FailureKind, NodeId, Op, RequestError,
-    StoredKey, TraceEvent,
+    Attempt, Body, ClientOperation, ClientRequest, FailureKind, KeyspaceId, NodeId, Op,
+    RequestError, StoredKey, TraceEvent,
 };
 
 /// A command is forwarded at most this often: to a replica, to a relay, and to the leader.
@@ -102,6 +103,32 @@ impl Route {
             Attempt { retried_after_ms: age_ms.map(|age| age.saturating_add(waited_ms)), ..attempt }
         });
         (self.call.command.clone(), attempt)
+    }
+
+    /// Checks that no conversion has frozen or moved the keys since the command was admitted.
+    fn check_placement(&self, cx: &Context, storage_id: KeyspaceId) -> Result<(), RequestError> {
+        let Call { keyspace, partition, command, .. } = &self.call;
+        let catalog = &cx.view().catalog;
+        if command.update().is_some() || matches!(command, Command::Resolve { .. }) {
+            cx.admit_write(*keyspace)?;
+        }
+        let is_in_place = match command {
+            _ if matches!(command.action(), Some(Action::Copy(_))) => {
+                return cx.admit_copy(storage_id);
+            }
+            Command::Partition(_) => {
+                catalog.storage_id(*keyspace) == Some(storage_id)
+                    && catalog.has_journals(storage_id)
+            }
+            _ => catalog.placement(*keyspace) == self.call.placement,
+        };
+        if is_in_place && cx.owns(*partition) {
+            return Ok(());
+        }
+        Err(RequestError::new(
+            FailureKind::Rejected,
+            "the keyspace was converted or truncated meanwhile. Try again",
+        ))
     }
 
     fn is_in_doubt(&self) -> bool {
@@ -243,7 +270,7 @@ impl Route {
 
 impl InFlight<Leader> for Route {
     fn is_background(&self) -> bool {
-        self.is_background
+        self.is_background || self.call.command.is_watch()
     }
 
     /// Takes the next step. Each one has its own id, so that late responses are ignored.
@@ -252,9 +279,18 @@ impl InFlight<Leader> for Route {
         self.stage = Stage::Searching;
         let Call { origin, keyspace, partition, hops, deadline, .. } = self.call;
         let storage_id = match env.cx.storage_id(keyspace) {
-            Ok(storage_id) => storage_id,
+            Ok(current) => match &self.call.command {
+                Command::Partition(command) => KeyspaceId(command.storage_id),
+                _ => current,
+            },
             Err(failure) => return self.fail(env.cx, failure),
         };
+        if self.call.command.is_watch() && !env.cx.view().catalog.may_follow(keyspace, storage_id) {
+            return self.call.finish(env.cx, Ok(Outcome::unchanged(Status::ConditionUnmet, None)));
+        }
+        if let Err(failure) = self.check_placement(env.cx, storage_id) {
+            return self.fail(env.cx, failure);
+        }
         let key = StoredKey::new(storage_id, partition, &self.call.key);
         self.anchor(env, &key);
         if let Some(Anchor { storage_id: anchored, .. }) = self.call.command.anchor()
@@ -276,7 +312,7 @@ impl InFlight<Leader> for Route {
         }
         probe_suspects(env, partition);
         let (command, attempt) = self.command(env.cx);
-        let needs_space = command.update().is_some_and(Update::needs_space);
+        let needs_space = command.needs_space();
         let obstacle = obstacle_to_leading(env, needs_space)
             .or_else(|| obstacle_to_deposing(env, partition))
             .filter(|_| env.cx.holds(partition));
@@ -318,7 +354,7 @@ impl InFlight<Leader> for Route {
     }
 
     fn held_bytes(&self) -> usize {
-        self.call.key.len() + self.call.command.update().map_or(0, Update::bytes)
+        self.call.key.len() + self.call.command.bytes()
     }
 
     fn waits_for(&self, node: NodeId) -> bool {
@@ -326,7 +362,9 @@ impl InFlight<Leader> for Route {
     }
 
     fn on_child_result(&mut self, env: &mut Env<'_>, result: ChildResult) {
-        if let ChildResult::Job(JobResult::NotRun | JobResult::Unresolved(_)) = result {
+        if let ChildResult::Job(JobResult::NotRun | JobResult::Unresolved(_) | JobResult::InDoubt) =
+            result
+        {
             // This node is deposed. The next leader may be any other, even the sender.
             self.call.hops = 0;
         }
@@ -338,6 +376,9 @@ impl InFlight<Leader> for Route {
             ChildResult::Job(JobResult::NotRun) => env.cx.restart(),
             ChildResult::Job(JobResult::Declined(why)) => {
                 self.decline(env.cx, env.cx.me().node, why);
+            }
+            ChildResult::Job(JobResult::InDoubt) if !self.repeat(env.cx) => {
+                self.give_up(env.cx, "the leader has changed");
             }
             ChildResult::Job(JobResult::Delayed(why)) => self.rejection = Some(why),
             ChildResult::Job(JobResult::Unresolved(unresolved)) => {
@@ -424,7 +465,10 @@ impl InFlight<Leader> for Route {
                 let is_given_up =
                     is_suspected(env, node) || is_bypassed(env, self.call.partition, node);
                 if !(is_given_up && self.repeat(env.cx)) {
-                    self.wake(env.cx, POLL_INTERVAL);
+                    self.wake(
+                        env.cx,
+                        if self.call.command.is_watch() { PROBE_AFTER } else { POLL_INTERVAL },
+                    );
                 }
             }
         }

@@ -6,8 +6,9 @@ use kvorum_register::{Ballot, Term};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
+use super::journal::JournalAccess;
 use super::{Env, NO_REPLICA, OTHER_MODE, RECOVERING, Serving};
-use crate::message::strong::{KeyRequest, Reply, Vote};
+use crate::message::strong::{Access, KeyRequest, Reply, Vote};
 use crate::shard::context::{Context, Requester};
 use crate::shard::operation::InFlight;
 use crate::shard::store::Store;
@@ -119,12 +120,21 @@ pub(crate) fn on_key_request(
     if !env.cx.view().catalog.is_strong(key.keyspace()) {
         return env.cx.reject_request(requester, FailureKind::Invalid, OTHER_MODE);
     }
-    let needs = if let KeyRequest::Accept(_) = request { Needs::Partition } else { Needs::Vote };
+    let needs = match &request {
+        KeyRequest::Accept(_) => Needs::Partition,
+        KeyRequest::Journal(request) if matches!(request.access, Access::Accept { .. }) => {
+            Needs::Register
+        }
+        _ => Needs::Vote,
+    };
     if !can_serve(env, requester, key.partition(), needs) {
         return;
     }
     match request {
         KeyRequest::Prepare(term) => read_key(env, requester, key, Some(term), until),
+        KeyRequest::Journal(request) => {
+            env.spawn(JournalAccess::new(env, requester, &key, *request));
+        }
         KeyRequest::Vote => read_key(env, requester, key, None, until),
         KeyRequest::Confirm(term) => {
             let promised = env.store.register(key.partition()).expect("it can vote").promised();

@@ -7,7 +7,7 @@ use crate::shard::context::Context;
 use crate::shard::store::Store;
 use crate::shard::store::registers::places;
 use crate::strong::StrongMutant;
-use crate::{FailureKind, Record, Replica, RequestError};
+use crate::{ConversionPhase, FailureKind, KeyspaceId, Record, Replica, RequestError};
 
 /// Whether the clocks of a quorum, as last heard, agree with this replica's.
 pub(crate) fn is_clock_confirmed(cx: &Context, store: &Store, partition: PartitionId) -> bool {
@@ -20,14 +20,25 @@ pub(crate) fn is_clock_confirmed(cx: &Context, store: &Store, partition: Partiti
 pub(crate) fn is_surely_live(
     cx: &Context,
     store: &Store,
-    partition: PartitionId,
+    (storage_id, partition): (KeyspaceId, PartitionId),
     record: &Record,
 ) -> bool {
     let never_expires = record.is_live(u64::MAX);
     never_expires
-        || record.is_live(cx.unix_ms())
+        || record.is_live(expired_ms(cx, storage_id).unwrap_or(0))
             && (is_clock_confirmed(cx, store, partition)
                 || peer_clocks_ms(cx, partition).all(|clock_ms| record.is_live(clock_ms)))
+}
+
+/// The time up to which a strong keyspace's values expire, if this node's clock is confirmed.
+/// It stands still at the end of a conversion, and then continues from the fastest clock.
+pub(crate) fn expired_ms(cx: &Context, storage_id: KeyspaceId) -> Option<u64> {
+    let catalog = &cx.view().catalog;
+    let is_sealed = catalog
+        .conversion_of(storage_id)
+        .is_some_and(|running| running.phase == ConversionPhase::Sealing);
+    (!is_sealed && !catalog.is_staged(storage_id))
+        .then(|| cx.unix_ms().max(catalog.expired_ms(storage_id)))
 }
 
 /// The time that the known clocks of all replicas have reached.

@@ -24,6 +24,8 @@ pub(crate) enum Waiter {
     Operation(Op),
     /// The same, but a bound on the base's timestamp would be enough.
     Overwrite(Op),
+    /// An operation that waits for several keys, with this one's index.
+    Nth(Op, usize),
     /// A change to apply to the base.
     Merge { change: Change, then: Merged },
     /// A missed write to merge into the stored hint.
@@ -73,14 +75,18 @@ impl Merged {
 }
 
 impl Waiter {
-    /// The size of the waiting record, if it belongs to another coordinator's write.
-    fn record_bytes(&self, me: NodeId) -> Option<usize> {
+    /// The requests and the bytes that it counts as, if it is another coordinator's write.
+    fn load(&self, me: NodeId) -> Option<(usize, usize)> {
         let (record, then) = match self {
-            Self::Operation(_) | Self::Overwrite(_) => return None,
+            Self::Operation(_) | Self::Overwrite(_) | Self::Nth(..) => return None,
+            // The proposals of a journal are one request.
+            Self::Merge { change: Change::Accept(record), then: Merged::Notify(_) } => {
+                return Some((0, record.as_bytes().len()));
+            }
             Self::Merge { change, then } => (change.record()?, then),
             Self::Hint(missed) => (&missed.record, &missed.then),
         };
-        then.is_for_others(me).then(|| record.as_bytes().len())
+        then.is_for_others(me).then(|| (1, record.as_bytes().len()))
     }
 }
 
@@ -157,8 +163,8 @@ impl Overlay {
             return Base::Known(record.clone(), *seq);
         }
         let waiter = waiter();
-        if let Some(bytes) = waiter.record_bytes(self.me) {
-            self.waiting_writes += 1;
+        if let Some((writes, bytes)) = waiter.load(self.me) {
+            self.waiting_writes += writes;
             self.waiting_bytes += bytes;
         }
         if let Some(Slot::Loading(waiters)) = found {
@@ -192,8 +198,8 @@ impl Overlay {
             Some(Slot::Loading(waiters)) => waiters,
             found => panic!("only a key that is being read is loaded, not {found:?}"),
         };
-        for bytes in waiters.iter().filter_map(|waiter| waiter.record_bytes(self.me)) {
-            self.waiting_writes -= 1;
+        for (writes, bytes) in waiters.iter().filter_map(|waiter| waiter.load(self.me)) {
+            self.waiting_writes -= writes;
             self.waiting_bytes -= bytes;
         }
         waiters

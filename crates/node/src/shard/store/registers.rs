@@ -6,9 +6,10 @@ use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
 use super::log::AfterDurable;
+use super::overlay::Merged;
 use super::{Source, Store, StoreEvent};
 use crate::message::strong::{Leadership, Reply};
-use crate::shard::context::{Context, Requester};
+use crate::shard::context::Context;
 use crate::{Body, FailureKind, Op, Record, View};
 
 pub(crate) const STARTING: &str = "has not loaded that partition's state yet; retry";
@@ -110,7 +111,7 @@ impl Store {
     pub(super) fn accepts(
         &mut self,
         cx: &mut Context,
-        requester: Requester,
+        then: Merged,
         partition: PartitionId,
         proposal: &Record,
         stored: Option<&Record>,
@@ -120,10 +121,16 @@ impl Store {
         let decide = |register: &mut Replica, out: &mut _| {
             register.accept(proposal.unwrap_or_default(), stored, out)
         };
-        match self.with_register(cx, partition, decide) {
-            Some(Acceptance::Accepted) => return true,
-            Some(Acceptance::Refused(term)) => cx.reply(requester, Reply::Refused(term)),
-            _ => cx.reject_request(requester, FailureKind::Rejected, STARTING),
+        match (self.with_register(cx, partition, decide), then) {
+            (Some(Acceptance::Accepted), _) => return true,
+            (Some(Acceptance::Refused(term)), Merged::Reply(requester)) => {
+                cx.reply(requester, Reply::Refused(term));
+            }
+            (_, Merged::Reply(requester)) => {
+                cx.reject_request(requester, FailureKind::Rejected, STARTING);
+            }
+            (_, Merged::Notify(op)) => self.raise(cx, StoreEvent::NotStored(op)),
+            (_, Merged::NoReply) => {}
         }
         false
     }

@@ -158,8 +158,8 @@ impl Store {
             return cx.refuse(requester, why);
         }
         let is_accept = matches!(change, Change::Accept(_));
-        if let (Merged::Reply(requester), Change::Accept(record)) = (then, &change)
-            && !self.accepts(cx, requester, key.partition(), record, newest.as_ref())
+        if let Change::Accept(record) = &change
+            && !self.accepts(cx, then, key.partition(), record, newest.as_ref())
         {
             return;
         }
@@ -183,7 +183,7 @@ impl Store {
         let is_mirror = matches!(change, Change::Mirror(_));
         // A conversion's copies keep their versions, however old.
         let catalog = &cx.view().catalog;
-        let is_copy = catalog.is_staged(key.keyspace())
+        let is_copy = catalog.is_staged(key.keyspace()) && !catalog.is_strong(key.keyspace())
             || cx.omits_placement(PlacementMutant::LateCopies)
                 && catalog.context_id(key.keyspace()).is_some();
         let waived = (is_copy && !is_purge).then(|| core::mem::take(&mut rules));

@@ -29,10 +29,19 @@ impl Admin {
         let found = data::keyspace(&view, &keyspace)?;
         let partition = view.catalog.placement(found.id).partition_of(partitions, &key);
         let mode = view.catalog.mode(found.id).unwrap_or(found.mode.into());
+        let deadline = data::now().saturating_add(timeout);
+        if let Some(id) = view.catalog.storage_id(found.id)
+            && view.catalog.has_journals(id)
+        {
+            // Rows lag behind their journal. Without a quorum, they are shown as they are.
+            let _ =
+                data::call_internal(found.id, timeout / 4, ClientOperation::flush(id, partition))
+                    .await;
+        }
         let request = ApiRequest::new(keyspace, timeout, ClientOperation::Why { key });
         let mut principal = self.principal.clone();
-        let reply = data::call(&mut principal, RequestKind::Get, data::Counted::No, |turn| {
-            Ok((request, turn.now().saturating_add(timeout)))
+        let reply = data::call(&mut principal, RequestKind::Get, data::Counted::No, |_| {
+            Ok((request, deadline))
         });
         let reply = reply.await.map_err(|_| AdminError::stopping())?.reply;
         let explanation = match (reply.response, reply.refusal) {

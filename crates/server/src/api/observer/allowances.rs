@@ -25,6 +25,7 @@ impl ReplyObserver for Allowance {
             (None, ClientResponse::Page { rows, .. }) => {
                 rows.iter().map(|(key, record)| key.len() + record.as_bytes().len()).sum()
             }
+            (None, ClientResponse::Outcome(outcome)) => outcome.output_bytes(),
             _ => return,
         };
         self.limiter.charge_bytes(bytes as u64, self.clock.elapsed());

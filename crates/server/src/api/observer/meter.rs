@@ -4,6 +4,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_auth::Security;
@@ -14,7 +15,7 @@ use kvorum_node::{ClientOperation, ClientResponse, FailureKind, Now};
 use super::allowances::Allowance;
 use super::{Observer, Outcome, entry, is_open};
 use crate::api::audit::{AuditLog, Class, Entry};
-use crate::api::data::ApiRequest;
+use crate::api::data::{ApiRequest, TRANSACT};
 use crate::api::identity::{Caller, Holder, Identity};
 use crate::api::refusal::{Refusal, RefusalKind};
 use crate::runtime::shard_loop::ReplyObserver;
@@ -52,12 +53,9 @@ impl Meter {
         request: &ApiRequest,
         now: Now,
     ) -> Result<Option<Arc<dyn ReplyObserver>>, Refusal> {
-        if self.noted_second.as_ref().is_some_and(|noted| is_first_in_second(noted, now)) {
-            observer.note_open_client(caller, now.unix_ms);
-        }
+        self.note_activity(observer, caller, now);
         if let Some(allowance) = &self.allowance
-            && let Err(exceeded) =
-                allowance.limiter.admit(charged_bytes(&request.operation), now.elapsed)
+            && let Err(exceeded) = allowance.limiter.admit(charged_bytes(request), now.elapsed)
         {
             let refusal = rate_limited(caller, exceeded);
             // A line for each would let one user's flood push out the refusals of all others.
@@ -80,6 +78,25 @@ impl Meter {
             _ => allowance.map(|allowance| allowance as _),
         })
     }
+
+    /// Charges a response with events like a request, or returns how long it has to wait.
+    pub(in crate::api) fn pace(
+        &self,
+        observer: &Observer,
+        caller: &Caller,
+        bytes: usize,
+        now: Now,
+    ) -> Option<Duration> {
+        self.note_activity(observer, caller, now);
+        let allowance = self.allowance.as_ref().filter(|_| bytes > 0)?;
+        allowance.limiter.admit(bytes as u64, now.elapsed).err().map(|exceeded| exceeded.wait)
+    }
+
+    fn note_activity(&self, observer: &Observer, caller: &Caller, now: Now) {
+        if self.noted_second.as_ref().is_some_and(|noted| is_first_in_second(noted, now)) {
+            observer.note_open_client(caller, now.unix_ms);
+        }
+    }
 }
 
 /// Writes its line when it is dropped, because a request goes on even if its client disconnects.
@@ -92,13 +109,14 @@ struct AuditedRequest {
 
 impl ReplyObserver for AuditedRequest {
     fn on_reply(&self, response: &ClientResponse) {
+        let is_transaction = self.entry.as_ref().is_some_and(|entry| entry.action == TRANSACT);
         let _ = self.outcome.set(match response {
             ClientResponse::Failed(error) if error.kind == FailureKind::Indeterminate => {
                 Outcome::Indeterminate
             }
             ClientResponse::Failed(_) => Outcome::Rejected,
             ClientResponse::Outcome(_) => match response.clone().into_updated() {
-                Ok(updated) if updated.is_applied => Outcome::Applied,
+                Ok(updated) if updated.is_applied || is_transaction => Outcome::Applied,
                 _ => Outcome::Rejected,
             },
             _ => Outcome::Applied,
@@ -125,7 +143,8 @@ fn is_first_in_second(last: &AtomicU64, now: Now) -> bool {
 }
 
 /// The bytes that a request is charged before it starts.
-fn charged_bytes(operation: &ClientOperation) -> u64 {
+fn charged_bytes(request: &ApiRequest) -> u64 {
+    let operation = &request.operation;
     let bytes = match operation {
         // An update is also charged its expected value, or its call.
         ClientOperation::Command(command) => {
@@ -133,7 +152,7 @@ fn charged_bytes(operation: &ClientOperation) -> u64 {
         }
         _ => operation.entry_bytes(),
     };
-    bytes as u64
+    request.bytes.unwrap_or(bytes) as u64
 }
 
 fn rate_limited(caller: &Caller, exceeded: Exceeded) -> Refusal {

@@ -89,6 +89,7 @@ impl CallTime {
             Operation::Delete(delete) => delete.timeout_ms,
             Operation::CompareAndSet(request) => request.timeout_ms,
             Operation::Increment(request) => request.timeout_ms,
+            Operation::Transact(request) => request.timeout_ms,
             Operation::Get(_) | Operation::Scan(_) | Operation::Range(_) => 0,
         };
         if timeout_ms == 0 && self.ends.is_some() { Instant::now() } else { self.arrived }

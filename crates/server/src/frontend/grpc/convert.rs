@@ -9,7 +9,7 @@ use kvorum_node::{ClientOperation, ClientResponse, RangeRead, Record, RequestErr
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_wire::internal::v1;
 
-use super::update;
+use super::{journal, update};
 use crate::api::RefusalKind;
 use crate::api::data::{self, ApiRequest, Reply, RequestKind, Turn};
 use crate::codec::client::{
@@ -19,7 +19,7 @@ use crate::codec::client::{
 use crate::net::transit::Transit;
 
 /// The maximum length of a prefix, bound or cursor, well above the maximum key length.
-const MAX_SCAN_BOUND: usize = 4 << 10;
+pub(super) const MAX_SCAN_BOUND: usize = 4 << 10;
 /// Reserved for each row of a range, so that a session can have hundreds of short ones in flight.
 const ROW_BYTES: usize = 1 << 10;
 
@@ -38,6 +38,7 @@ pub(super) fn kind_of(operation: &v1::request::Operation) -> RequestKind {
         Wire::Range(_) => RequestKind::Range,
         Wire::CompareAndSet(_) => RequestKind::CompareAndSet,
         Wire::Increment(_) => RequestKind::Increment,
+        Wire::Transact(_) => RequestKind::Transact,
     }
 }
 
@@ -52,6 +53,7 @@ pub(super) fn keyspace_of(operation: &v1::request::Operation) -> &str {
         Wire::Range(range) => &range.keyspace,
         Wire::CompareAndSet(request) => &request.keyspace,
         Wire::Increment(request) => &request.keyspace,
+        Wire::Transact(request) => &request.keyspace,
     }
 }
 
@@ -63,6 +65,7 @@ pub(super) fn reserved_bytes(operation: &v1::request::Operation, turn: &Turn<'_>
             update::bytes(request).max(turn.comparison_bytes(&request.keyspace))
         }
         v1::request::Operation::CompareAndSet(request) => update::bytes(request),
+        v1::request::Operation::Transact(request) => journal::reserved_bytes(request, turn),
         v1::request::Operation::Range(range) => limit_rows(range.limit)
             .map_or(usize::MAX, |rows| ROW_BYTES.saturating_mul(rows as usize)),
         _ => 0,
@@ -95,6 +98,7 @@ pub(super) fn asked_ms(operation: &v1::request::Operation) -> Option<i64> {
         Wire::Range(range) => range.asked_ms,
         Wire::CompareAndSet(request) => request.asked_ms,
         Wire::Increment(request) => request.asked_ms,
+        Wire::Transact(request) => request.asked_ms,
     }
 }
 
@@ -108,6 +112,7 @@ pub(super) fn request_from_wire(
         Wire::Delete(delete) => delete.attempt,
         Wire::CompareAndSet(request) => request.attempt,
         Wire::Increment(request) => request.attempt,
+        Wire::Transact(request) => request.attempt,
     };
     let mut request = unanchored_from_wire(operation)?;
     if let Some(v1::Anchor { epoch, version }) = attempt.and_then(|attempt| attempt.anchor) {
@@ -128,6 +133,7 @@ fn unanchored_from_wire(operation: v1::request::Operation) -> Result<ApiRequest,
         Wire::Range(range) => return range_from_wire(range),
         Wire::CompareAndSet(request) => return update::comparison_from_wire(request),
         Wire::Increment(request) => return Ok(update::increment_from_wire(request)),
+        Wire::Transact(request) => return journal::transaction_from_wire(request),
     };
     Ok(ApiRequest::new(keyspace, timeout(timeout_ms), operation))
 }
@@ -200,6 +206,7 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
         }
         _ if kind == RequestKind::CompareAndSet => update::comparison_to_wire(response),
         _ if kind == RequestKind::Increment => update::increment_to_wire(response),
+        _ if kind == RequestKind::Transact => journal::transaction_to_wire(response),
         ClientResponse::Value { record, context, as_of_ms, replicas, .. } => {
             Wire::Get(v1::GetResponse {
                 versions: record.iter().flat_map(|record| versions(record, as_of_ms)).collect(),
@@ -216,7 +223,8 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
                 Wire::Put(v1::PutResponse { actor, timestamp, replicas, expires_at: expires_at_ms })
             }
         }
-        ClientResponse::Page { partition, rows, as_of_ms, next, replicas, .. } => {
+        ClientResponse::Page { partition, rows, as_of_ms, next, replicas, position, .. } => {
+            let snapshot = position.as_deref().map(journal::snapshot_to_wire);
             let rows = rows
                 .into_iter()
                 .map(|(key, record)| v1::Row {
@@ -226,7 +234,7 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
                 .collect();
             let replicas = Some(replicas_to_wire(replicas));
             if kind == RequestKind::Range {
-                Wire::Range(v1::RangeResponse { rows, next, replicas })
+                Wire::Range(v1::RangeResponse { rows, next, replicas, snapshot })
             } else {
                 let next = next_cursor(placement, partition, next, partitions);
                 Wire::Scan(v1::ScanResponse {
@@ -234,6 +242,7 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
                     next,
                     replicas,
                     placement: placement.to_number(),
+                    snapshot,
                 })
             }
         }

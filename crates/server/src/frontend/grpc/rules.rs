@@ -43,6 +43,8 @@ fn rule(path: &str) -> Option<Rule> {
         "/kvorum.v1.Kv/Session" => return Some(Rule::Requires(data::SESSION)),
         "/kvorum.v1.Strong/CompareAndSet" => ("cas", Connect),
         "/kvorum.v1.Strong/Increment" => ("increment", Connect),
+        "/kvorum.v1.Strong/Transact" => ("transact", Connect),
+        "/kvorum.v1.Strong/Watch" => ("watch", Connect),
         "/kvorum.v1.Admin/Why" => ("why", Connect),
         "/kvorum.v1.Admin/CreateKeyspace" => ("keyspace.create", Connect),
         "/kvorum.v1.Admin/AlterKeyspace" => ("keyspace.alter", Connect),
@@ -108,6 +110,7 @@ fn operation(path: &str) -> Option<Operation> {
         "Kv/Scan" | "Kv/Range" => Operation::Scan,
         "Strong/CompareAndSet" => Operation::Cas,
         "Strong/Increment" => Operation::Increment,
+        "Strong/Transact" => Operation::Update,
         _ => return None,
     })
 }

@@ -13,6 +13,7 @@ use tonic::{Code, Status};
 use super::convert::failure_to_wire;
 use crate::api::Refusal;
 use crate::api::admin::AdminError;
+use crate::api::watch::WatchError;
 use crate::codec::client::error_to_wire;
 use crate::codec::error_text;
 
@@ -31,6 +32,19 @@ impl From<Refusal> for Status {
     fn from(refusal: Refusal) -> Self {
         let kind = refusal.kind;
         of_error(failure_to_wire(refusal.into(), Some(kind)))
+    }
+}
+
+impl From<WatchError> for Status {
+    fn from(error: WatchError) -> Self {
+        match error {
+            WatchError::Expired => Self::out_of_range(
+                "the cursor has expired: its changes are no longer retained, or the keyspace was \
+                 truncated, converted or dropped; read the keys again, and watch from there",
+            ),
+            WatchError::Refused(refusal) => refusal.into(),
+            WatchError::Failed(failure) => of_failure(failure),
+        }
     }
 }
 

@@ -1,6 +1,8 @@
-//! The `Strong` service. Like those of `Kv`, its calls run as sessions of one request.
+//! The `Strong` service. Like those of `Kv`, its unary calls run as sessions of one request.
 
 use kvorum_wire::internal::v1;
+use tokio_stream::StreamExt;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 use v1::request::Operation;
 use v1::response::Result as Answer;
@@ -8,12 +10,18 @@ use v1::response::Result as Answer;
 use super::call_time::CallTime;
 use super::kv::{call, unexpected};
 use super::rules::principal;
-use super::unread;
+use super::{journal, status, unread};
+use crate::api::watch;
+use crate::net::outbox::ResponseStream;
 
-pub(super) struct StrongService;
+pub(super) struct StrongService {
+    pub(super) stopped: tokio::sync::watch::Receiver<bool>,
+}
 
 #[tonic::async_trait]
 impl v1::strong_server::Strong for StrongService {
+    type WatchStream = ResponseStream<v1::WatchResponse>;
+
     async fn compare_and_set(
         &self,
         request: Request<v1::CompareAndSetRequest>,
@@ -34,5 +42,31 @@ impl v1::strong_server::Strong for StrongService {
             (Answer::Increment(incremented), _) => Ok(Response::new(incremented)),
             _ => Err(unexpected()),
         }
+    }
+
+    async fn transact(
+        &self,
+        request: Request<v1::TransactRequest>,
+    ) -> Result<Response<v1::TransactResponse>, Status> {
+        let time = CallTime::of_write(&request).await;
+        let mut principal = principal(&request);
+        match call(Operation::Transact(request.into_inner()), time, &mut principal).await? {
+            (Answer::Transact(transacted), unread) => Ok(unread::counted(transacted, unread)),
+            _ => Err(unexpected()),
+        }
+    }
+
+    async fn watch(
+        &self,
+        request: Request<v1::WatchRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
+        let principal = principal(&request);
+        let caller = principal.address();
+        let request = journal::watch_from_wire(request.into_inner()).map_err(status::of_failure)?;
+        let batches =
+            ReceiverStream::new(watch::start(principal, request, self.stopped.clone()).await?);
+        let responses: Self::WatchStream =
+            Box::pin(batches.map(|batch| batch.map(journal::batch_to_wire).map_err(Status::from)));
+        Ok(unread::counted_stream(responses, caller))
     }
 }

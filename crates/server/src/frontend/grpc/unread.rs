@@ -1,5 +1,6 @@
-//! Keeps the response to a unary call counted as unread until its last byte has been sent.
+//! Keeps a response counted as unread until its last byte has been sent.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::http;
@@ -10,9 +11,22 @@ use tonic::body::Body;
 
 use crate::api::data::Unread;
 
+#[derive(Clone)]
+enum Count {
+    Whole(Arc<Unread>),
+    /// Each part of the body counts by itself, for the connection with this address.
+    Chunks(Option<SocketAddr>),
+}
+
+pub(super) fn counted_stream<T>(stream: T, caller: Option<SocketAddr>) -> Response<T> {
+    let mut response = Response::new(stream);
+    response.extensions_mut().insert(Count::Chunks(caller));
+    response
+}
+
 pub(super) fn counted<T>(message: T, unread: Unread) -> Response<T> {
     let mut response = Response::new(message);
-    response.extensions_mut().insert(Arc::new(unread));
+    response.extensions_mut().insert(Count::Whole(Arc::new(unread)));
     response
 }
 
@@ -20,11 +34,17 @@ pub(super) fn counted<T>(message: T, unread: Unread) -> Response<T> {
 /// of it the client reads.
 pub(super) fn count_until_sent(response: http::Response<Body>) -> http::Response<Body> {
     let (mut parts, body) = response.into_parts();
-    let Some(unread) = parts.extensions.remove::<Arc<Unread>>() else {
+    let Some(count) = parts.extensions.remove::<Count>() else {
         return http::Response::from_parts(parts, body);
     };
     let body = body.map_frame(move |frame| {
-        frame.map_data(|bytes| Bytes::from_owner(Chunk { bytes, _unread: Arc::clone(&unread) }))
+        frame.map_data(|bytes: Bytes| {
+            let unread = match &count {
+                Count::Whole(unread) => Arc::clone(unread),
+                Count::Chunks(caller) => Arc::new(Unread::new(*caller, bytes.len())),
+            };
+            Bytes::from_owner(Chunk { bytes, _unread: unread })
+        })
     });
     http::Response::from_parts(parts, Body::new(body))
 }

@@ -4,6 +4,7 @@ mod audit;
 mod cluster;
 mod exposition;
 mod gc;
+mod journals;
 mod process;
 mod redis;
 mod requests;
@@ -207,6 +208,12 @@ impl Sources {
         figures.extend(cluster::backup_age(&snapshot.view, self.clock.now().unix_ms));
         figures.extend(verify::figures(&snapshot, self.verify_interval, self.clock.now().unix_ms));
         figures.extend(process::figures());
+        figures.extend(journals::figures(&self.shards));
+        figures.push(Figure::gauge(
+            "kvorum_watches",
+            "Number of open watches",
+            self.gate.watches(),
+        ));
         figures.extend(self.repair(&control));
         figures.extend(self.membership(&control));
         figures.extend(self.connections());

@@ -52,12 +52,13 @@ impl Counting {
 impl From<RequestKind> for Operation {
     fn from(kind: RequestKind) -> Self {
         match kind {
-            RequestKind::Get => Self::Get,
+            RequestKind::Get | RequestKind::Internal => Self::Get,
             RequestKind::Put => Self::Put,
             RequestKind::Delete => Self::Delete,
             RequestKind::Scan | RequestKind::Range => Self::Scan,
             RequestKind::CompareAndSet => Self::Cas,
             RequestKind::Increment => Self::Increment,
+            RequestKind::Transact => Self::Update,
         }
     }
 }
@@ -73,7 +74,7 @@ fn outcome(
         }
         (ClientResponse::Failed(failure), _) => failure.kind.into(),
         // Only the result tells that the value was not a number.
-        _ if operation == Operation::Increment => {
+        _ if matches!(operation, Operation::Increment | Operation::Update) => {
             response.clone().into_updated().map_or_else(|error| error.kind.into(), |_| Outcome::Ok)
         }
         _ => Outcome::Ok,

@@ -63,12 +63,15 @@ pub(crate) enum RequestKind {
     Range,
     CompareAndSet,
     Increment,
+    Transact,
+    /// A journal's poll or flush. It does not count as in flight, so no shutdown waits for it.
+    Internal,
 }
 
 impl RequestKind {
     /// Whether the request may change data. Its outcome is then always delivered.
     pub(crate) fn is_write(self) -> bool {
-        !matches!(self, Self::Get | Self::Scan | Self::Range)
+        !matches!(self, Self::Get | Self::Scan | Self::Range | Self::Internal)
     }
 }
 
@@ -263,8 +266,8 @@ impl Sessions {
         let fits = session.reserved_bytes == 0
             || session.reserved_bytes + pending.reserved_bytes <= SESSION_BYTES;
         session.reserved_bytes += pending.reserved_bytes;
+        self.counting.in_flight += usize::from(pending.kind != RequestKind::Internal);
         let request = session.pending.insert(pending) as u64;
-        self.counting.in_flight += 1;
         Some((ClientRef { session: id.0, request }, fits))
     }
 
@@ -281,7 +284,7 @@ impl Sessions {
         };
         let Some(pending) = session.pending.try_remove(to.request as usize) else { return };
         session.reserved_bytes -= pending.reserved_bytes;
-        self.counting.in_flight -= 1;
+        self.counting.in_flight -= usize::from(pending.kind != RequestKind::Internal);
         let Pending { id, kind, refusal, observer, counted, sampled, placement, .. } = pending;
         let anchor_version = ClientAnchor::renewal(&response).filter(|_| kind.is_write());
         if anchor_version.is_some() {
@@ -384,7 +387,9 @@ impl ShardLoop {
         } else if !fits {
             let why = "this session has too many requests in flight; wait for responses";
             RequestError::new(FailureKind::Overloaded, why)
-        } else if kind == RequestKind::CompareAndSet && self.sessions.is_slow_caller(session) {
+        } else if matches!(kind, RequestKind::CompareAndSet | RequestKind::Transact)
+            && self.sessions.is_slow_caller(session)
+        {
             // Its reply may be large, and cannot be rejected later.
             RequestError::new(FailureKind::Overloaded, UNREAD)
         } else {

@@ -25,6 +25,19 @@ pub(crate) struct Unread {
 }
 
 impl Unread {
+    /// Counts a response of a stream, even past the limit.
+    pub(crate) fn new(caller: Option<SocketAddr>, weight: usize) -> Self {
+        if weight == 0 {
+            return Self::default();
+        }
+        shard_loop::with(|shard_loop| shard_loop.sessions.unread.count_call(caller, weight))
+    }
+
+    /// Whether the streams of a connection may go on.
+    pub(crate) fn has_room(caller: Option<SocketAddr>) -> bool {
+        shard_loop::with(|shard_loop| shard_loop.sessions.unread.call_fits(caller, 0))
+    }
+
     /// Takes over the weight of another reply to the same caller.
     pub(crate) fn add(&mut self, mut other: Self) {
         if other.weight > 0 {

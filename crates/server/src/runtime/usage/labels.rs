@@ -11,7 +11,7 @@ pub(crate) enum Operation {
     Scan,
     Cas,
     Increment,
-    /// Any other Redis command that may write, including scripts and transactions.
+    /// A transaction, or any other Redis command that may write, including scripts.
     Update,
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kvorum_history::model::versioned::{Command, Condition, Output};
 use kvorum_node::request::Scan;
 use kvorum_node::strong::{Update, Updated};
-use kvorum_node::{ClientOperation, ClientResponse, Record};
+use kvorum_node::{ClientOperation, ClientResponse, Placement, Record};
 
 use super::{Pending, StrongClients};
 use crate::environment::Environment;
@@ -127,6 +127,7 @@ impl StrongClients {
         session: usize,
         pending: &Pending,
         scan: &Scan,
+        placement: Placement,
         response: ClientResponse,
         env: &mut Environment,
     ) -> Option<Bytes> {
@@ -136,10 +137,12 @@ impl StrongClients {
         let advances = next.as_ref().is_none_or(|next| scan.after.as_ref() < Some(next));
         assert!(advances, "the scan cursor must advance, but is {next:?}");
         let mut matched = 0;
-        for key in 0..self.partitions.len() {
-            let name = Some(name(key));
+        for key in 0..self.workload.seen.len() {
+            let name = name(key);
+            let partition = placement.partition_of(self.partitions, &name);
+            let name = Some(name);
             let is_in_range = name > scan.after && (next.is_none() || name <= next);
-            if self.partitions[key] == scan.partition && is_in_range {
+            if partition == scan.partition && is_in_range {
                 let row = rows.iter().find(|(row, _)| Some(row) == name.as_ref());
                 matched += usize::from(row.is_some());
                 let found = found_in(row.map(|(_, record)| record), as_of_ms);

@@ -1,6 +1,6 @@
 //! The steps of a script, and the traffic that they can select.
 
-use kvorum_node::{ControlInput, Record, Report};
+use kvorum_node::{ControlInput, Placement, Record, Report};
 use kvorum_register::Message::{Confirm, Floor, Spread};
 
 use crate::environment::event::{Event, HostIndex, Local};
@@ -25,6 +25,10 @@ pub(crate) enum Action {
     PutWithId,
     PutIfAbsent,
     Delete,
+    /// A put that expires after five seconds.
+    PutWithTtl,
+    /// A delete whose anchor puts its version ahead of all clocks.
+    DeleteAhead,
     /// Writes another key with an id, so that the partition has a leader.
     Touch,
 }
@@ -33,6 +37,8 @@ pub(crate) enum Action {
 pub(crate) enum Step {
     /// Sends a request to a node, and waits until it succeeds, fails or times out.
     Call(Node, Action),
+    /// The same, and the request must succeed.
+    Expect(Node, Action),
     /// Sends one with a long timeout, and goes on.
     Begin(Node, Action),
     /// Lets this many seconds pass.
@@ -54,6 +60,10 @@ pub(crate) enum Step {
     UnstickState(Node),
     /// An operator raises the keyspace's version floor through a node.
     RaiseVersionFloor(Node),
+    /// All disks become almost full, until the script ends.
+    FillDisks,
+    /// An operator asks for a placement, and waits a few seconds for all nodes to begin the copy.
+    Convert(Placement),
     /// An operator decommissions a node.
     Leave(Node),
     /// An operator moves the first node's replica to the second.

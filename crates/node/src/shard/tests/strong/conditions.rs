@@ -26,7 +26,7 @@ fn with_wrong_clock(skew_ms: i64, heard: &[u64]) -> Cluster {
 
 fn agreed_time_ms(cluster: &mut Cluster, node: u64) -> Option<u64> {
     let now = cluster.now(node);
-    cluster.node(node).shard.view().agreed_time_ms(b"session", now)
+    cluster.node(node).shard.view().agreed_time_ms("", b"session", now)
 }
 
 #[test]

@@ -1,11 +1,12 @@
 //! `SCAN` cursors. Clients keep them as numbers, some as doubles, so one has 53 bits: a partition,
-//! and a hash of the last key that was returned from it. A node remembers the keys of its recent
-//! cursors. Any other node can find the key again, by looking for the hash in the partition.
+//! a hash of the last key that was returned from it, and the keyspace's placement. A node remembers
+//! the keys of its recent cursors. Any other node finds the key by its hash in the partition.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Mutex;
 
 use bytes::Bytes;
+use kvorum_node::Placement;
 use kvorum_redis::Error;
 
 use super::lock;
@@ -13,6 +14,8 @@ use crate::api::database::Database;
 
 const PARTITION_BITS: u32 = 16;
 const HASH_BITS: u32 = 37;
+/// The placement replaces the top two bits of the hash.
+const PLACEMENT_SHIFT: u32 = PARTITION_BITS + HASH_BITS - 2;
 const REMEMBERED: usize = 4096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -41,7 +44,19 @@ impl Cursor {
         let hash =
             hasher.update(database.keyspace().as_bytes()).update(&[0]).update(key).finalize();
         let bits = hash.as_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes);
-        Self((bits >> (64 - HASH_BITS)).max(1) << PARTITION_BITS | u64::from(partition))
+        let hash = (bits >> (64 - HASH_BITS)) % (1 << (HASH_BITS - 2));
+        Self(hash.max(1) << PARTITION_BITS | u64::from(partition))
+    }
+
+    /// The cursor as clients see it. The other methods use that of placement `key`.
+    pub(super) fn under(self, placement: Placement) -> Self {
+        let code = match placement {
+            _ if self == Self::ZERO => 0,
+            Placement::Tag => 1,
+            Placement::Single(_) => 2,
+            _ => 0,
+        };
+        Self(self.0 & !(3 << PLACEMENT_SHIFT) | code << PLACEMENT_SHIFT)
     }
 
     pub(super) fn partition(self) -> u32 {

@@ -11,7 +11,7 @@ use kvorum_node::{
     request,
 };
 use kvorum_redis::{Context, Reason, Slot};
-use kvorum_ring::PartitionId;
+use kvorum_ring::{PartitionId, Placement};
 use tokio::time::Instant;
 
 use super::evaluator::decode_entry;
@@ -34,6 +34,8 @@ pub(super) struct Db<'a> {
     waits_for_rate_limit: bool,
     /// The job, if others of the connection may run beside it.
     job: Option<u64>,
+    /// The placement that pages follow. With `single`, they number its partition as 0.
+    pub(super) placement: Placement,
 }
 
 /// A key as it was read.
@@ -80,12 +82,33 @@ pub(super) fn check_key(key: &[u8]) -> Result<(), Fault> {
 
 impl<'a> Db<'a> {
     pub(super) fn new(link: &'a Link, number: u8) -> Self {
-        Self { link, database: Database::new(number), waits_for_rate_limit: false, job: None }
+        Self {
+            link,
+            database: Database::new(number),
+            waits_for_rate_limit: false,
+            job: None,
+            placement: Placement::Key,
+        }
     }
 
     /// For a command of several requests, which a rate limit slows down instead of breaking it off.
     pub(super) fn patient(self) -> Self {
         Self { waits_for_rate_limit: true, ..self }
+    }
+
+    /// For a command that reads pages. They all follow one placement, even across a conversion.
+    pub(super) fn scanning(self) -> Self {
+        let placement = data::with_view(|view| {
+            Some(view.catalog.placement(view.catalog.by_name(self.database.keyspace())?.id))
+        });
+        Self { placement: placement.unwrap_or_default(), ..self.patient() }
+    }
+
+    pub(super) fn was_converted(self) -> bool {
+        data::with_view(|view| {
+            view.catalog.context_id(view.catalog.by_name(self.database.keyspace())?.id)
+        })
+        .is_some()
     }
 
     pub(super) fn in_job(self, id: u64) -> Self {
@@ -133,7 +156,8 @@ impl<'a> Db<'a> {
         let now = self.shared().node.clock.now();
         let mut context = Context::new(now.unix_ms, random());
         let pair_bytes = data::with_view(|view| {
-            context.now_ms = view.agreed_time_ms(key, now).unwrap_or(now.unix_ms);
+            context.now_ms =
+                view.agreed_time_ms(self.database.keyspace(), key, now).unwrap_or(now.unix_ms);
             let keyspace = view.catalog.by_name(self.database.keyspace())?;
             context.default_ttl_ms = keyspace.settings.ttl_ms;
             view.catalog.pair_bytes(keyspace.id).or(view.layout.as_ref().map(|it| it.pair_bytes()))
@@ -168,16 +192,21 @@ impl<'a> Db<'a> {
         after: Option<Bytes>,
         rows: Option<u32>,
     ) -> Result<Page, Fault> {
+        let partition = match self.placement {
+            Placement::Single(only) => only,
+            _ => PartitionId(partition as u16),
+        };
         let scan = || {
-            ClientOperation::Scan(request::Scan {
-                partition: PartitionId(partition as u16),
+            let page = request::Scan {
+                partition,
                 prefix: prefix.clone(),
                 after: after.clone(),
                 limit_bytes: u32::MAX,
                 limit_rows: rows,
                 keys_only: true,
                 level: None,
-            })
+            };
+            data::scan_in(self.placement, page)
         };
         let (response, memory) = self.fetch(RequestKind::Scan, scan).await?;
         match response {
@@ -199,6 +228,7 @@ impl<'a> Db<'a> {
             let count = |view: &View| view.layout.as_ref().map(|it| it.partitions().count());
             let fault = match self.exists(&retry).await {
                 Ok(false) => return self.admit(Right::Read).map(|()| 0),
+                Ok(true) if matches!(self.placement, Placement::Single(_)) => return Ok(1),
                 Ok(true) => match data::with_view(count) {
                     Some(count) => return Ok(count),
                     None => Fault::Unavailable(data::with_view(View::not_ready_because), None),

@@ -60,7 +60,7 @@ pub(super) async fn write_back(
     check_key(key)?;
     // The entry was computed here, where a wrong clock may have taken the key for expired.
     let now = db.shared().node.clock.now();
-    if data::with_view(|view| view.agreed_time_ms(key, now)).is_none() {
+    if data::with_view(|view| view.agreed_time_ms(db.database.keyspace(), key, now)).is_none() {
         let why = "the clocks of the key's replicas disagree; see `kvctl health`";
         return Err(Fault::Unavailable(why.to_owned(), None));
     }

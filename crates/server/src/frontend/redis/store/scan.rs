@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use kvorum_node::Limits;
+use kvorum_node::{Limits, Placement};
 use kvorum_redis::{Budget, Error, Exhausted, Kind, Reason, Reply, glob, number};
 use tokio::time::Instant;
 
@@ -109,12 +109,15 @@ pub(super) async fn scan(db: Db<'_>, args: &[Bytes]) -> Result<Reply, Fault> {
             _ => return Err(Error::SYNTAX.into()),
         }
     }
-    let (db, pattern, time) = (db.patient(), Pattern::new(glob), TimeLimit::start());
+    let (db, pattern, time) = (db.scanning(), Pattern::new(glob), TimeLimit::start());
+    // A scan may repeat keys, so it starts again after a conversion.
+    let is_stale = cursor != cursor.under(db.placement) && db.was_converted();
+    let cursor = if is_stale { Cursor::ZERO } else { cursor.under(Placement::Key) };
     let scan = Scan { db, pattern, count, time };
     let (next, mut rows) = scan.read_from(cursor).await?;
     rows.retain(|(_, tag)| kind.is_none_or(|kind| kind.map(Kind::tag) == Some(*tag)));
     let keys = scan.pattern.select(db, rows).await?;
-    Ok(Reply::Array(vec![Reply::Bulk(next.to_bytes()), Reply::Array(keys)]))
+    Ok(Reply::Array(vec![Reply::Bulk(next.under(db.placement).to_bytes()), Reply::Array(keys)]))
 }
 
 impl Scan<'_> {

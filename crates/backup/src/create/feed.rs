@@ -1,0 +1,196 @@
+//! Follows a partition's journal during its scan, and stores the changes as a later run.
+//!
+//! The feed covers every instant at which the scan has read. So a key is either in the feed, or was
+//! the same throughout, and the result is the partition at the feed's last position.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use tokio::sync::watch;
+
+use super::partition::{Context, Finished, stacked};
+use super::source::{Row, Source};
+use crate::format::index::IndexEntry;
+use crate::format::manifest::{Partition, Totals};
+use crate::run::merged::Merged;
+use crate::run::packs::Content;
+use crate::run::spill::{Spill, VALUE_OVERHEAD_BYTES};
+use crate::run::writer::RunWriter;
+use crate::{Error, Storage, StorageError};
+
+/// Changes are spilled once they take the memory of this many blocks.
+const BUFFERED_BLOCKS: usize = 4;
+
+/// The snapshots that a scan has seen so far.
+pub(super) struct Span<P> {
+    pub(super) first: P,
+    pub(super) last: P,
+}
+
+/// The latest change of each key.
+#[derive(Default)]
+pub(super) struct Feed {
+    buffer: BTreeMap<Bytes, (IndexEntry, Bytes)>,
+    buffered_bytes: usize,
+    spill: Option<Spill>,
+    highest_version: u64,
+}
+
+impl Feed {
+    /// Collects changes until the scan has closed `span`, and they cover it. Unless the partition
+    /// is known to be busy, the watch starts only once two snapshots differ.
+    pub(super) async fn follow<S: Source>(
+        context: &Context<'_, S>,
+        keyspace: u32,
+        partition: u32,
+        mut span: watch::Receiver<Option<Span<S::Position>>>,
+        is_busy: bool,
+    ) -> Result<Feed, Error> {
+        let mut feed = Feed::default();
+        let mut position = loop {
+            if span.changed().await.is_err() {
+                return Ok(feed);
+            }
+            if let Some(Span { first, last }) = &*span.borrow()
+                && (is_busy || !S::has_reached(first, last))
+            {
+                break first.clone();
+            }
+        };
+        let mut watch = None;
+        loop {
+            let is_complete = async {
+                while span.changed().await.is_ok() {}
+                span.borrow().as_ref().is_some_and(|span| S::has_reached(&position, &span.last))
+            };
+            let next = context.source.changes(keyspace, partition, &position, &mut watch);
+            let changes = tokio::select! {
+                biased;
+                true = is_complete => return Ok(feed),
+                changes = next => changes?,
+            };
+            position = changes.next;
+            feed.highest_version = feed.highest_version.max(changes.highest_version);
+            changes.rows.into_iter().for_each(|row| feed.insert(row));
+            if feed.buffered_bytes >= BUFFERED_BLOCKS * Content::Values.block_bytes() {
+                let spill = feed.drain(context, Storage::temporary).await?;
+                feed.spill = Some(spill);
+            }
+        }
+    }
+
+    /// Adds a run with the changes that the scan has missed, and corrects the scan's counts.
+    pub(super) async fn apply<S>(
+        mut self,
+        context: &Context<'_, S>,
+        base: &Partition,
+        mut finished: Finished,
+    ) -> Result<Finished, Error> {
+        let _merging = match self.spill {
+            Some(_) => Some(context.merging.lock().await),
+            None if self.buffer.is_empty() => return Ok(finished),
+            None => None,
+        };
+        let spill = self.drain(context, || Ok(Storage::in_memory())).await?;
+        let mut changes = spill.into_merged().await?;
+        context.packs.sync().await?;
+        let mut scanned = Lookup::new(context, &finished.partition).await?;
+        let mut base = Lookup::new(context, base).await?;
+        let mut writer = RunWriter::new(context.packs);
+        let mut live = Totals::default();
+        changes.advance().await?;
+        while let Some(entry) = changes.entry().cloned() {
+            let latest = (!entry.is_deletion()).then_some(entry.digest);
+            let seen = scanned.digest(&entry.key).await?;
+            if latest.is_some() {
+                live.count(&entry);
+            }
+            if latest != seen {
+                writer.push(&entry, &changes.values().await?).await?;
+                let original = base.digest(&entry.key).await?;
+                if seen != original {
+                    *counter(&mut finished, seen) -= 1;
+                }
+                if latest != original {
+                    *counter(&mut finished, latest) += 1;
+                }
+            }
+            changes.advance().await?;
+        }
+        finished.highest_timestamp = finished.highest_timestamp.max(self.highest_version);
+        let Some(run) = writer.finish().await? else { return Ok(finished) };
+        scanned.skip_before(None).await?;
+        live.add(scanned.skipped);
+        let runs = match live.keys {
+            0 => Vec::new(),
+            _ => stacked(context, &finished.partition, &mut None, run).await?,
+        };
+        Ok(Finished { partition: Partition { live, runs }, ..finished })
+    }
+
+    fn insert(&mut self, row: Row) {
+        // Copies, so that they do not keep their response in memory. A strong key has one value.
+        let key = Bytes::copy_from_slice(&row.key);
+        let value = row.versions.first().map(|version| Bytes::copy_from_slice(&version.value));
+        let entry = IndexEntry::of(key.clone(), row.value_type, &row.versions);
+        self.buffered_bytes += entry.bytes() as usize + VALUE_OVERHEAD_BYTES;
+        if let Some((replaced, _)) = self.buffer.insert(key, (entry, value.unwrap_or_default())) {
+            self.buffered_bytes -= replaced.bytes() as usize + VALUE_OVERHEAD_BYTES;
+        }
+    }
+
+    /// Takes the spill, or starts one in `storage`, and moves the buffer into it.
+    async fn drain<S>(
+        &mut self,
+        context: &Context<'_, S>,
+        storage: fn() -> Result<Storage, StorageError>,
+    ) -> Result<Spill, Error> {
+        let mut spill = match self.spill.take() {
+            Some(spill) => spill,
+            None => Spill::new(storage()?, context.repository, context.packs.backup),
+        };
+        self.buffered_bytes = 0;
+        spill.add_sorted(std::mem::take(&mut self.buffer).into_values().collect()).await?;
+        Ok(spill)
+    }
+}
+
+/// Finds ascending keys in the index of a partition.
+struct Lookup {
+    index: Merged,
+    /// The live keys that were passed without being asked for.
+    skipped: Totals,
+}
+
+impl Lookup {
+    async fn new<S>(context: &Context<'_, S>, partition: &Partition) -> Result<Lookup, Error> {
+        let mut index = Merged::new(context.repository, &partition.runs);
+        index.advance_to_live().await?;
+        Ok(Lookup { index, skipped: Totals::default() })
+    }
+
+    /// `None` if the key does not exist.
+    async fn digest(&mut self, key: &Bytes) -> Result<Option<u64>, Error> {
+        self.skip_before(Some(key)).await?;
+        let digest = self.index.entry().filter(|entry| entry.key == key).map(|entry| entry.digest);
+        if digest.is_some() {
+            self.index.advance_to_live().await?;
+        }
+        Ok(digest)
+    }
+
+    async fn skip_before(&mut self, end: Option<&Bytes>) -> Result<(), Error> {
+        while let Some(entry) = self.index.entry()
+            && end.is_none_or(|end| entry.key < end)
+        {
+            self.skipped.count(entry);
+            self.index.advance_to_live().await?;
+        }
+        Ok(())
+    }
+}
+
+/// Where a key that differs from the base is counted.
+fn counter(finished: &mut Finished, digest: Option<u64>) -> &mut u64 {
+    if digest.is_some() { &mut finished.changed } else { &mut finished.deleted }
+}

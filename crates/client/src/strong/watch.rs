@@ -1,0 +1,240 @@
+//! Watches on keys. A task receives the responses, at most one ahead of the caller, so a cancelled
+//! call loses neither events nor the progress of a failover.
+
+pub(crate) mod cursor;
+mod feed;
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use kvorum_wire::internal::v1;
+use kvorum_wire::internal::v1::watch_event::Type;
+use kvorum_wire::internal::v1::watch_request::Keys;
+use tokio::sync::mpsc;
+
+use crate::{Client, Error, ValueType, Version, WatchCursor};
+
+/// Options of [`Client::watch`].
+#[derive(Debug, Clone, Default)]
+#[must_use]
+pub struct WatchOptions(v1::WatchRequest);
+
+/// The committed changes of some keys: each once, and in order within its group. It has its own
+/// connection, and moves to another node if that fails or stops sending heartbeats.
+#[derive(Debug)]
+pub struct Watch {
+    responses: mpsc::Receiver<Result<v1::WatchResponse, WatchError>>,
+    /// The rest of the last response.
+    events: VecDeque<v1::WatchEvent>,
+    /// The cursor after those events.
+    end: Option<v1::WatchCursor>,
+    cursor: WatchCursor,
+}
+
+/// A change of one key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WatchEvent {
+    /// The kind of change.
+    pub kind: WatchEventKind,
+    /// The key.
+    pub key: Bytes,
+    /// The same for all changes of a transaction, which come in key order.
+    pub version: u64,
+    /// The new value of a put.
+    pub value: Option<Version>,
+    /// The type of `value`.
+    pub value_type: ValueType,
+}
+
+/// The kind of a [`WatchEvent`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum WatchEventKind {
+    /// The key was written.
+    Put,
+    /// The key existed, and was deleted.
+    Delete,
+    /// The key's TTL ended.
+    Expire,
+}
+
+/// The reason why a watch failed.
+#[derive(Debug, Clone, thiserror::Error)]
+#[non_exhaustive]
+pub enum WatchError {
+    /// The changes after the cursor are gone. Read the keys again, and watch from that snapshot.
+    #[error("{message}")]
+    #[non_exhaustive]
+    Expired {
+        /// The node's message.
+        message: String,
+    },
+    /// The watch was refused, or no node could serve it.
+    #[error(transparent)]
+    Failed(#[from] Error),
+}
+
+impl WatchError {
+    /// Whether the nodes are only unreachable or busy, so that the watch may continue later.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        matches!(self, WatchError::Failed(error) if super::lock::may_pass(error))
+    }
+}
+
+impl WatchOptions {
+    /// Watches all keys, from now.
+    pub fn new() -> WatchOptions {
+        WatchOptions::default()
+    }
+
+    /// Watches one key, instead of a prefix.
+    pub fn key(mut self, key: impl Into<Bytes>) -> WatchOptions {
+        self.0.keys = Some(Keys::Key(key.into()));
+        self
+    }
+
+    /// Watches the keys with this prefix.
+    pub fn prefix(mut self, prefix: impl Into<Bytes>) -> WatchOptions {
+        self.0.keys = Some(Keys::Prefix(prefix.into()));
+        self
+    }
+
+    /// Starts at a [`Watch::cursor`], or at the snapshot of a page or a transaction. It must have a
+    /// position in each partition that can hold the keys.
+    pub fn from(mut self, cursor: impl Into<Option<WatchCursor>>) -> WatchOptions {
+        self.0.cursor = cursor.into().map(WatchCursor::into_wire);
+        self
+    }
+
+    /// Follows only the partitions in which the cursor has a position.
+    pub fn partial(mut self) -> WatchOptions {
+        self.0.partial = true;
+        self
+    }
+
+    /// Omits the values.
+    pub fn keys_only(mut self) -> WatchOptions {
+        self.0.keys_only = true;
+        self
+    }
+}
+
+impl Client {
+    /// Starts a watch, which sees every change that commits after this call returns. The keyspace
+    /// must be `strong`, with placement `tag` or `single`.
+    ///
+    /// ```no_run
+    /// # use kvorum_client::{Client, WatchError, WatchOptions};
+    /// # async fn example(client: Client) -> Result<(), WatchError> {
+    /// let mut watch = client.watch(WatchOptions::new().prefix("config/")).await?;
+    /// loop {
+    ///     let event = watch.next_event().await?;
+    ///     println!("{:?} {:?}; resume from {}", event.kind, event.key, watch.cursor());
+    /// }
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`WatchError::Expired`], those of [`Client::get`], and [`Error::Precondition`] in any other
+    /// keyspace.
+    pub async fn watch(&self, options: WatchOptions) -> Result<Watch, WatchError> {
+        let request = v1::WatchRequest { keyspace: self.keyspace(), ..options.0 };
+        let (sender, responses) = mpsc::channel(1);
+        let cursor = feed::start(self.clone(), request, sender).await?;
+        Ok(Watch { responses, events: VecDeque::new(), end: None, cursor })
+    }
+}
+
+impl Watch {
+    /// Waits for the next events, which end with a whole transaction. A heartbeat has none, and can
+    /// still advance the cursor. It is safe to cancel.
+    ///
+    /// # Errors
+    /// As [`Client::watch`]. A [transient](WatchError::is_transient) error means that no node has
+    /// served the watch for 30 s; the next call continues without a gap.
+    pub async fn next_batch(&mut self) -> Result<Vec<WatchEvent>, WatchError> {
+        self.fill().await?;
+        Ok(core::iter::from_fn(|| self.pop()).collect())
+    }
+
+    /// Waits for the next event. It is safe to cancel.
+    ///
+    /// # Errors
+    /// As [`Watch::next_batch`].
+    pub async fn next_event(&mut self) -> Result<WatchEvent, WatchError> {
+        loop {
+            self.fill().await?;
+            if let Some(event) = self.pop() {
+                return Ok(event);
+            }
+        }
+    }
+
+    /// The position after the events that were returned, for [`WatchOptions::from`].
+    #[must_use]
+    pub fn cursor(&self) -> &WatchCursor {
+        &self.cursor
+    }
+
+    async fn fill(&mut self) -> Result<(), WatchError> {
+        if self.events.is_empty() {
+            let Some(response) = self.responses.recv().await else {
+                return Err(Error::Config("the runtime of the watch has shut down".into()).into());
+            };
+            let response = response?;
+            self.events = response.events.into();
+            self.end = response.cursor;
+        }
+        Ok(())
+    }
+
+    fn pop(&mut self) -> Option<WatchEvent> {
+        let event = self.events.pop_front();
+        if let Some(end) = self.end.take_if(|_| self.events.is_empty()) {
+            self.cursor = WatchCursor::from_wire(end);
+        } else if let Some(position) = event.as_ref().and_then(|event| event.position) {
+            self.cursor.advance(position);
+        }
+        event.map(|event| WatchEvent {
+            kind: match event.r#type() {
+                Type::Unspecified if event.value.is_none() => WatchEventKind::Delete,
+                Type::Put | Type::Unspecified => WatchEventKind::Put,
+                Type::Delete => WatchEventKind::Delete,
+                Type::Expire => WatchEventKind::Expire,
+            },
+            key: event.key,
+            version: event.version,
+            value_type: ValueType::of(event.value.as_slice()),
+            value: event.value.map(Version::from),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_cursor_follows_the_returned_events_and_heartbeats() {
+        let at = |text: &str| text.parse::<WatchCursor>().unwrap();
+        let event = |offset| v1::WatchEvent {
+            position: Some(v1::WatchPosition { partition: 1, entry: 5, offset }),
+            ..Default::default()
+        };
+        let (sender, responses) = mpsc::channel(2);
+        for (events, end) in [(vec![event(1), event(2)], "7_3_6"), (Vec::new(), "7_9_6")] {
+            let cursor = Some(at(end).into_wire());
+            sender.try_send(Ok(v1::WatchResponse { events, cursor })).unwrap();
+        }
+        let mut watch =
+            Watch { responses, events: VecDeque::new(), end: None, cursor: at("7_3_4") };
+        watch.next_event().await.unwrap();
+        assert_eq!(watch.cursor(), &at("7_3_5.1"));
+        for (count, end) in [(1, "7_3_6"), (0, "7_9_6")] {
+            assert_eq!(watch.next_batch().await.unwrap().len(), count);
+            assert_eq!(watch.cursor(), &at(end));
+        }
+    }
+}

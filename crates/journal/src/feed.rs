@@ -1,0 +1,111 @@
+//! The changes of a journal, as its watchers see them.
+
+use bytes::Bytes;
+use prost::Message;
+
+use crate::log::Logged;
+use crate::table::weight;
+use crate::{Range, Row};
+
+/// A place between two changes. Later places are greater, but one place can have several cursors.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
+#[non_exhaustive]
+pub struct Cursor {
+    /// The position of an entry, from 1.
+    #[prost(uint64, tag = "1")]
+    pub position: u64,
+    /// The number of its changes that come before the place.
+    #[prost(uint32, tag = "2")]
+    pub offset: u32,
+}
+
+impl Cursor {
+    /// A cursor from its stored parts.
+    #[must_use]
+    pub fn new(position: u64, offset: u32) -> Self {
+        Self { position, offset }
+    }
+}
+
+/// A request for the next changes.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct Watch {
+    /// Without a cursor, the reply has only the current one.
+    #[prost(message, optional, tag = "1")]
+    pub from: Option<Cursor>,
+    /// The keys of interest. Only the bounds count.
+    #[prost(message, required, tag = "2")]
+    pub keys: Range,
+    /// For how long to wait if there are no changes.
+    #[prost(uint32, tag = "3")]
+    pub wait_ms: u32,
+}
+
+/// Committed changes in order, up to the end of a transaction.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct Changes {
+    /// There may be none, even if the watcher is behind.
+    #[prost(message, repeated, tag = "1")]
+    pub events: Vec<Event>,
+    /// Where to continue.
+    #[prost(message, required, tag = "2")]
+    pub next: Cursor,
+}
+
+/// What a transaction has made of one key. Those of one transaction are in key order.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct Event {
+    /// The key.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: Bytes,
+    /// `None` if it was deleted or has expired.
+    #[prost(message, optional, tag = "2")]
+    pub row: Option<Row>,
+    /// The transaction's version.
+    #[prost(fixed64, tag = "3")]
+    pub version: u64,
+    /// Whether the key has expired.
+    #[prost(bool, tag = "4")]
+    pub is_expiry: bool,
+    /// The place after this change.
+    #[prost(message, required, tag = "5")]
+    pub cursor: Cursor,
+}
+
+impl Changes {
+    /// Takes the changes after a cursor, until it has examined `limit_bytes`.
+    pub(crate) fn collect<'a>(
+        commits: impl Iterator<Item = &'a Logged>,
+        from: Cursor,
+        keys: &Range,
+        limit_bytes: usize,
+    ) -> Self {
+        let mut events = Vec::new();
+        let mut next = from;
+        let mut bytes = 0;
+        for Logged { first, last, commit, .. } in commits {
+            let skipped = if *first == from.position { from.offset as usize } else { 0 };
+            for (change, offset) in commit.changes.iter().zip(1..).skip(skipped) {
+                let cursor = Cursor::new(*first, offset);
+                let is_wanted =
+                    keys.contains(&change.key) && !(change.is_expiry && change.row.is_some());
+                bytes += weight(&change.key, change.row.as_ref().filter(|_| is_wanted));
+                events.extend(is_wanted.then(|| Event {
+                    key: change.key.clone(),
+                    row: change.row.clone(),
+                    version: change.row.as_ref().map_or(change.version, |row| row.version),
+                    is_expiry: change.is_expiry,
+                    cursor,
+                }));
+                if bytes >= limit_bytes && !change.has_more {
+                    return Self { events, next: cursor };
+                }
+            }
+            next = Cursor::new(last + 1, 0);
+        }
+        Self { events, next }
+    }
+}

@@ -1,0 +1,199 @@
+//! The keys and values of a journal's registers. The values are protobuf.
+//!
+//! ```text
+//! row     0 | key                  a `Row`
+//! due     1 | time (8) | key       empty: the expiry index
+//! entry   2 | inverted slot (4)    an `Entry`: a `Commit`, or a part of one
+//! head    3                        the `Head`
+//! ```
+
+use bytes::Bytes;
+use prost::Message;
+
+/// A register holds something that no journal has written.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the journal is corrupt: {0}")]
+pub struct Corrupt(pub(crate) String);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Row = 0,
+    Due = 1,
+    Entry = 2,
+    Head = 3,
+}
+
+impl Kind {
+    pub(crate) fn key(self, rest: &[u8]) -> Bytes {
+        [&[self as u8], rest].concat().into()
+    }
+}
+
+/// Later entries sort first, so that a copy in key order does not chase new ones.
+pub(crate) fn entry_key(position: u64, slots: u32) -> Bytes {
+    Kind::Entry.key(&(!((position % u64::from(slots)) as u32)).to_be_bytes())
+}
+
+pub(crate) fn due_item(time_ms: u64, key: &[u8]) -> Bytes {
+    [&time_ms.to_be_bytes(), key].concat().into()
+}
+
+pub(crate) fn due_time(item: &[u8]) -> u64 {
+    item.first_chunk().map_or(0, |time| u64::from_be_bytes(*time))
+}
+
+pub(crate) fn encode(message: &impl Message) -> Bytes {
+    message.encode_to_vec().into()
+}
+
+pub(crate) fn decode<T: Message + Default>(bytes: Bytes) -> Result<T, Corrupt> {
+    T::decode(bytes).map_err(|error| Corrupt(error.to_string()))
+}
+
+/// The value of a key.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct Row {
+    /// The value.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub value: Bytes,
+    /// Its type, which the journal does not interpret.
+    #[prost(uint32, tag = "2")]
+    pub tag: u32,
+    /// When it expires, in milliseconds since the Unix epoch.
+    #[prost(uint64, optional, tag = "3")]
+    pub expires_at_ms: Option<u64>,
+    /// That of the transaction that wrote it.
+    #[prost(fixed64, tag = "4")]
+    pub version: u64,
+    /// Its time in the expiry index. An extended expiry moves there only when that is due.
+    #[prost(uint64, optional, tag = "5")]
+    pub(crate) due_ms: Option<u64>,
+}
+
+impl Row {
+    /// A value that does not expire.
+    pub fn new(value: impl Into<Bytes>) -> Self {
+        Self { value: value.into(), ..Self::default() }
+    }
+
+    /// The register to which a key's row is flushed, for diagnostics.
+    #[must_use]
+    pub fn register(key: &[u8]) -> Bytes {
+        Kind::Row.key(key)
+    }
+
+    pub(crate) fn is_expired(&self, expired_ms: Option<u64>) -> bool {
+        self.expires_at_ms.is_some() && self.expires_at_ms <= expired_ms
+    }
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Entry {
+    #[prost(uint64, tag = "1")]
+    pub(crate) position: u64,
+    /// The number of the commit's parts before this one.
+    #[prost(uint64, tag = "2")]
+    pub(crate) part: u64,
+    #[prost(bool, tag = "3")]
+    pub(crate) has_more: bool,
+    #[prost(bytes = "bytes", tag = "4")]
+    pub(crate) bytes: Bytes,
+}
+
+/// The effects of a batch of transactions.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Commit {
+    #[prost(message, repeated, tag = "1")]
+    pub(crate) changes: Vec<Change>,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) receipts: Vec<Receipt>,
+    #[prost(message, required, tag = "3")]
+    pub(crate) state: State,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Change {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(crate) key: Bytes,
+    #[prost(message, optional, tag = "2")]
+    pub(crate) row: Option<Row>,
+    /// That of a delete. A row has its own.
+    #[prost(fixed64, tag = "3")]
+    pub(crate) version: u64,
+    #[prost(uint64, optional, tag = "4")]
+    pub(crate) old_due_ms: Option<u64>,
+    /// With a row, this change only moves it in the expiry index.
+    #[prost(bool, tag = "5")]
+    pub(crate) is_expiry: bool,
+    /// Whether the next change belongs to the same transaction.
+    #[prost(bool, tag = "6")]
+    pub(crate) has_more: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Receipt {
+    #[prost(fixed64, tag = "1")]
+    pub(crate) id_high: u64,
+    #[prost(fixed64, tag = "2")]
+    pub(crate) id_low: u64,
+    #[prost(fixed64, tag = "3")]
+    pub(crate) version: u64,
+    #[prost(bytes = "bytes", tag = "4")]
+    pub(crate) output: Bytes,
+}
+
+impl Receipt {
+    pub(crate) fn id(&self) -> u128 {
+        u128::from(self.id_high) << 64 | u128::from(self.id_low)
+    }
+}
+
+/// What a commit leaves besides its rows.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct State {
+    /// The highest version.
+    #[prost(fixed64, tag = "1")]
+    pub(crate) version: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) unix_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub(crate) keys: u64,
+    #[prost(uint64, tag = "4")]
+    pub(crate) expiring: u64,
+    /// The expiry index is empty before this time, and takes new items only after it.
+    #[prost(uint64, tag = "5")]
+    pub(crate) swept_ms: u64,
+}
+
+/// The end of a commit.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Mark {
+    #[prost(uint64, tag = "1")]
+    pub(crate) position: u64,
+    /// The size of all commits so far.
+    #[prost(uint64, tag = "2")]
+    pub(crate) bytes: u64,
+    #[prost(message, required, tag = "3")]
+    pub(crate) state: State,
+}
+
+/// Each position is at most the one above it.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Head {
+    /// The rows have all changes up to here.
+    #[prost(message, required, tag = "1")]
+    pub(crate) flushed: Mark,
+    /// A new leader replays from here, so that it knows the latest receipts.
+    #[prost(message, required, tag = "2")]
+    pub(crate) replayed: Mark,
+    /// The entries up to here may be deleted.
+    #[prost(message, required, tag = "3")]
+    pub(crate) trimmed: Mark,
+    /// Those up to here are, so their registers can be used again.
+    #[prost(uint64, tag = "4")]
+    pub(crate) deleted: u64,
+    /// Where to trim next, in order.
+    #[prost(message, repeated, tag = "5")]
+    pub(crate) marks: Vec<Mark>,
+}

@@ -1,0 +1,135 @@
+//! What a journal takes from its caller, and asks of it.
+
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use crate::{Mutant, Range, Reply};
+
+/// The settings of a journal. Only `slots` must be the same for all of its leaders.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Config {
+    /// The number of registers that entries cycle through. At most half of them hold flushed ones.
+    pub slots: u32,
+    /// The size of an entry, and roughly the limit of a batch, a page and a step of a flush.
+    pub entry_bytes: usize,
+    /// What one transaction may load, and what it may write: at most an eighth of all slots.
+    pub transaction_bytes: usize,
+    /// The most rows in one [`Io::Get`].
+    pub load_keys: usize,
+    /// The interval between flushes, unless memory is short.
+    pub flush_interval: Duration,
+    /// For how long entries are kept, for feeds and retries.
+    pub retention: Duration,
+    #[doc(hidden)]
+    pub mutant: Option<Mutant>,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self {
+            slots: 1 << 20,
+            entry_bytes: 256 << 10,
+            transaction_bytes: 16 << 20,
+            load_keys: 256,
+            flush_interval: Duration::from_secs(1),
+            retention: Duration::from_secs(300),
+            mutant: None,
+        }
+    }
+}
+
+impl Config {
+    pub(crate) fn omits(&self, rule: Mutant) -> bool {
+        self.mutant == Some(rule)
+    }
+}
+
+/// The clocks and the limits at one moment.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Conditions {
+    /// A monotonic time.
+    pub now: Duration,
+    /// Milliseconds since the Unix epoch. This decides only retention.
+    pub unix_ms: u64,
+    /// Rows expire up to this time; `None` while the clock is in doubt.
+    pub expired_ms: Option<u64>,
+    /// The lowest version that a transaction may get.
+    pub min_version: u64,
+    /// A flush starts at a quarter of the unflushed bytes, and transactions wait at the limit.
+    pub limits: Usage,
+}
+
+impl Conditions {
+    /// A trusted clock, 16 MiB each of unflushed and cached data, and 256 MiB of retained entries.
+    #[must_use]
+    pub fn new(now: Duration, unix_ms: u64) -> Self {
+        let limits =
+            Usage { unflushed_bytes: 16 << 20, cached_bytes: 16 << 20, retained_bytes: 256 << 20 };
+        Self { now, unix_ms, expired_ms: Some(unix_ms), min_version: 0, limits }
+    }
+}
+
+/// The resources of a journal, or the limits on them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Usage {
+    /// The memory of the commits whose rows are not flushed.
+    pub unflushed_bytes: u64,
+    /// The memory of flushed commits, and of the index of receipts.
+    pub cached_bytes: u64,
+    /// The size of the flushed entries that are still stored.
+    pub retained_bytes: u64,
+}
+
+/// Identifies an [`Io`] of one journal.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Ticket(pub(crate) u64);
+
+/// An action for the caller.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Effect<C> {
+    /// Do this, then call [`Journal::complete`](crate::Journal::complete). It cannot fail: repeat
+    /// it, or close the journal.
+    Io(Ticket, Io),
+    /// A request has ended.
+    Reply(C, Reply),
+}
+
+/// An operation on the registers, under the journal's term.
+///
+/// A read returns the record with the highest ballot among a quorum that has promised the term.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Io {
+    /// Read these sorted registers, or at least the first, if all would be too large.
+    Get(Vec<Bytes>),
+    /// Read the start of a range: at least one register or tombstone, and a bounded amount.
+    Scan(Range),
+    /// Have a quorum accept these values, or deletes. That need not be atomic.
+    #[non_exhaustive]
+    Write {
+        /// The registers and their values.
+        records: Vec<(Bytes, Option<Bytes>)>,
+        /// At least the highest version in them, and [`Conditions::min_version`].
+        version: u64,
+        /// Whether later reads must see this write and all earlier ones. That matters to a caller
+        /// that reads its own replica, which need not be in the quorum.
+        must_be_readable: bool,
+    },
+    /// Have a quorum confirm, from now on, that it has promised no later term.
+    Confirm,
+}
+
+/// The result of an [`Io`]; empty unless that is a read.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Found {
+    /// The registers that have a value; for a scan, in its order.
+    pub records: Vec<(Bytes, Bytes)>,
+    /// The last key that the read has examined, unless it has finished.
+    pub resume_after: Option<Bytes>,
+}

@@ -1,0 +1,373 @@
+//! The state of a journal on its leader, and its inputs.
+
+mod batch;
+mod evaluate;
+mod flush;
+mod history;
+mod recovery;
+
+use core::time::Duration;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::format::{Head, Kind, Mark, State};
+use crate::log::{Logged, Reader, Tail};
+use crate::receipts::Receipts;
+use crate::table::{Scan, Table, insert_found};
+use crate::{
+    Attempt, Conditions, Config, Corrupt, Effect, Found, Io, Miss, Mutant, Range, Reply, Request,
+    Ticket, Transaction, Usage, Watch,
+};
+use batch::Batch;
+use evaluate::Sweep;
+use flush::Flush;
+use history::Watcher;
+
+/// The most pages that are being read, or wait for a batch.
+const MAX_PAGES: usize = 32;
+
+/// One leader's view of a journal, for one term. `C` stands for a request.
+///
+/// After any input, and about every 100 ms, call [`advance`](Self::advance).
+#[derive(Debug)]
+pub struct Journal<C> {
+    config: Config,
+    conditions: Conditions,
+    stage: Stage,
+    /// The last committed head.
+    head: Head,
+    /// The last committed entry. It is beyond `applied` within a commit of several parts.
+    position: u64,
+    applied: Mark,
+    /// The state after the transactions that have been evaluated.
+    state: State,
+    tail: Tail,
+    receipts: Receipts,
+    /// The committed changes since the last flush began, and those of the flush in progress.
+    dirty: Table,
+    flushing: Arc<Table>,
+    queue: VecDeque<Job<C>>,
+    /// Jobs whose range waits for its turn.
+    ranges: VecDeque<(Job<C>, Range)>,
+    batch: Batch<C>,
+    flush: Flush<C>,
+    sweep: Sweep,
+    watchers: Vec<Watcher<C>>,
+    pending: BTreeMap<Ticket, Pending<C>>,
+    last_ticket: Ticket,
+    effects: Vec<Effect<C>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Recovering,
+    /// All entries that were found are committed. The first request commits an empty one, which
+    /// rules out any that an earlier leader has left on a minority.
+    Recovered,
+    Open,
+}
+
+/// What waits for an [`Io`].
+#[derive(Debug)]
+enum Pending<C> {
+    Head,
+    Replay(Reader),
+    Recommit,
+    Load(Vec<Bytes>),
+    Entry,
+    Confirm,
+    Flush,
+    Page(Job<C>),
+    /// A search for a receipt, and whether the attempt may run if it finds none.
+    Search(Job<C>, Reader, bool),
+    Feed(Watcher<C>, Reader),
+}
+
+/// Work for a batch.
+#[derive(Debug)]
+struct Job<C> {
+    /// `None` for a sweep of the expiry index.
+    call: Option<C>,
+    keys: Vec<Bytes>,
+    attempt: Option<Attempt>,
+    scan: Option<Box<Scan>>,
+    /// A watch that has no changes, if the term is still current.
+    watch: Option<Box<Watch>>,
+    /// The attempt has no receipt up to this position.
+    searched: Option<u64>,
+}
+
+impl<C> Job<C> {
+    fn new(call: Option<C>) -> Self {
+        Self { call, keys: Vec::new(), attempt: None, scan: None, watch: None, searched: None }
+    }
+}
+
+impl<C> Pending<C> {
+    fn call(&self) -> Option<&C> {
+        match self {
+            Self::Page(job) | Self::Search(job, ..) => job.call.as_ref(),
+            Self::Feed(watcher, _) => Some(&watcher.call),
+            _ => None,
+        }
+    }
+
+    fn into_call(self) -> Option<C> {
+        match self {
+            Self::Page(job) | Self::Search(job, ..) => job.call,
+            Self::Feed(watcher, _) => Some(watcher.call),
+            _ => None,
+        }
+    }
+}
+
+impl<C> Journal<C> {
+    /// Starts to recover the journal from its registers. An earlier one of the same term must be
+    /// closed, and its writes must be readable or never happen.
+    #[must_use]
+    pub fn new(config: Config) -> Self {
+        let mut journal = Self {
+            config,
+            conditions: Conditions::new(Duration::ZERO, 0),
+            stage: Stage::Recovering,
+            head: Head::default(),
+            position: 0,
+            applied: Mark::default(),
+            state: State::default(),
+            tail: Tail::default(),
+            receipts: Receipts::default(),
+            dirty: Table::default(),
+            flushing: Arc::default(),
+            queue: VecDeque::new(),
+            ranges: VecDeque::new(),
+            batch: Batch::default(),
+            flush: Flush::default(),
+            sweep: Sweep::default(),
+            watchers: Vec::new(),
+            pending: BTreeMap::new(),
+            last_ticket: Ticket::default(),
+            effects: Vec::new(),
+        };
+        journal.start(Io::Get(vec![Kind::Head.key(&[])]), Pending::Head);
+        journal
+    }
+
+    /// Queues a transaction. The caller bounds their number.
+    pub fn submit(&mut self, Request { call, keys, range, attempt }: Request<C>) {
+        let job = Job { keys, attempt, ..Job::new(Some(call)) };
+        match range {
+            Some(range) => self.ranges.push_back((job, range)),
+            None => self.queue.push_back(job),
+        }
+    }
+
+    /// Asks for the next changes. The journal keeps nothing for a watcher between its requests.
+    pub fn watch(&mut self, call: C, watch: Watch) {
+        self.watchers.push(Watcher { call, watch, since: None });
+    }
+
+    /// Asks for a reply once the rows have all that it has committed. The term is not confirmed.
+    pub fn flush(&mut self, call: C) {
+        self.flush.waiting.push((call, None));
+    }
+
+    /// Removes the matching requests that have not been evaluated. Returns whether there was one.
+    pub fn withdraw(&mut self, matches: impl Fn(&C) -> bool) -> bool {
+        let before = self.outstanding();
+        self.queue.retain(|job| !job.call.as_ref().is_some_and(&matches));
+        self.ranges.retain(|(job, _)| !job.call.as_ref().is_some_and(&matches));
+        self.pending.retain(|_, pending| !pending.call().is_some_and(&matches));
+        self.watchers.retain(|watcher| !matches(&watcher.call));
+        self.flush.waiting.retain(|(call, _)| !matches(call));
+        self.outstanding() < before
+    }
+
+    /// Takes the result of an [`Io`].
+    ///
+    /// # Errors
+    /// A register cannot be decoded. The journal must then be closed.
+    pub fn complete(&mut self, ticket: Ticket, found: Found) -> Result<(), Corrupt> {
+        match self.pending.remove(&ticket) {
+            None => {}
+            Some(Pending::Head) => self.on_head(found)?,
+            Some(Pending::Replay(reader)) => self.on_replay(reader, found)?,
+            Some(Pending::Recommit) => self.stage = Stage::Recovered,
+            Some(Pending::Load(keys)) => {
+                self.batch.is_waiting = false;
+                let last = found.resume_after.as_deref();
+                let read =
+                    keys.into_iter().filter(|key| last.is_none_or(|last| key[..] <= last[1..]));
+                self.batch.loaded.extend(read.map(|key| (key, None)));
+                self.batch.loaded_bytes += insert_found(&mut self.batch.loaded, found.records)?;
+            }
+            Some(Pending::Entry) => self.on_entry(),
+            Some(Pending::Confirm) => self.end_batch(),
+            Some(Pending::Flush) => self.continue_flush(),
+            Some(Pending::Page(mut job)) => {
+                let result = job.scan.as_mut().map_or(Ok(()), |scan| scan.fill(found));
+                self.queue.push_back(job);
+                result?;
+            }
+            Some(Pending::Search(job, reader, may_run)) => {
+                self.on_search(job, reader, may_run, found)?;
+            }
+            Some(Pending::Feed(watcher, reader)) => self.on_feed(watcher, reader, found)?,
+        }
+        Ok(())
+    }
+
+    /// Does all that is due, and appends the effects to `out`.
+    ///
+    /// `evaluate` runs a transaction, possibly several times. Its result counts only with a
+    /// [`Reply::Done`], so it must have no other effect than on its arguments.
+    pub fn advance(
+        &mut self,
+        conditions: Conditions,
+        mut evaluate: impl FnMut(&mut C, &mut Transaction<'_>) -> Result<(), Miss>,
+        out: &mut Vec<Effect<C>>,
+    ) {
+        self.conditions = conditions;
+        if self.stage != Stage::Recovering {
+            self.serve_watchers();
+            self.start_sweep();
+            self.fill_batch(&mut evaluate);
+            self.start_ranges();
+            self.start_flush();
+            let limit_bytes = conditions.limits.cached_bytes / 2;
+            self.tail.shrink(limit_bytes, self.oldest_ms());
+            self.receipts.shrink(
+                limit_bytes,
+                self.head.trimmed.state.version,
+                self.applied.state.version,
+            );
+        }
+        out.append(&mut self.effects);
+    }
+
+    /// Ends the journal, as the end of its term must. Returns the last replies.
+    pub fn close(self) -> impl Iterator<Item = (C, Reply)> {
+        let replies = self.effects.into_iter().filter_map(|effect| match effect {
+            Effect::Reply(call, reply) => Some((call, reply)),
+            Effect::Io(..) => None,
+        });
+        let waiting = self
+            .queue
+            .into_iter()
+            .chain(self.ranges.into_iter().map(|(job, _)| job))
+            .filter_map(|job| job.call)
+            .chain(self.pending.into_values().filter_map(Pending::into_call))
+            .chain(self.watchers.into_iter().map(|watcher| watcher.call))
+            .chain(self.flush.waiting.into_iter().map(|(call, _)| call));
+        replies.chain(self.batch.abandon()).chain(waiting.map(|call| (call, Reply::NotRun)))
+    }
+
+    /// The resources in use.
+    #[must_use]
+    pub fn usage(&self) -> Usage {
+        Usage {
+            unflushed_bytes: self.tail.unflushed_bytes,
+            cached_bytes: self.tail.flushed_bytes + self.receipts.bytes(),
+            retained_bytes: self.head.flushed.bytes - self.head.trimmed.bytes,
+        }
+    }
+
+    /// When the flush in progress began.
+    #[must_use]
+    pub fn flushing_since(&self) -> Option<Duration> {
+        self.flush.is_running().then_some(self.flush.started_at)
+    }
+
+    /// Whether it has no requests, and nothing left to flush, trim or expire.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.outstanding() == 0
+            && self.head.deleted == self.applied.position
+            && self.state.expiring == 0
+    }
+
+    fn outstanding(&self) -> usize {
+        self.queue.len()
+            + self.ranges.len()
+            + self.pending.len()
+            + self.watchers.len()
+            + self.flush.waiting.len()
+    }
+
+    /// The commits up to this time need not be retained.
+    fn oldest_ms(&self) -> u64 {
+        self.conditions.unix_ms.saturating_sub(self.config.retention.as_millis() as u64)
+    }
+
+    fn start(&mut self, io: Io, pending: Pending<C>) {
+        self.last_ticket.0 += 1;
+        self.pending.insert(self.last_ticket, pending);
+        self.effects.push(Effect::Io(self.last_ticket, io));
+    }
+
+    fn start_ranges(&mut self) {
+        if self.ranges.is_empty() {
+            return;
+        }
+        let reading = self.pending.values().filter(|pending| matches!(pending, Pending::Page(_)));
+        let read = self.queue.iter().filter(|job| job.scan.is_some());
+        for _ in reading.count() + read.count()..MAX_PAGES {
+            let Some((job, range)) = self.ranges.pop_front() else { return };
+            self.start_scan(job, Scan::new(Kind::Row, range));
+        }
+    }
+
+    fn start_scan(&mut self, job: Job<C>, scan: Scan) {
+        let io = Io::Scan(scan.registers([&self.flushing, &self.dirty]));
+        self.start(io, Pending::Page(Job { scan: Some(Box::new(scan)), ..job }));
+    }
+
+    fn write(&mut self, records: Vec<(Bytes, Option<Bytes>)>, pending: Pending<C>) {
+        let must_be_readable =
+            !matches!(pending, Pending::Entry) && !self.config.omits(Mutant::EvictBeforeLocal);
+        self.start(
+            Io::Write {
+                records,
+                version: self.state.version.max(self.conditions.min_version),
+                must_be_readable,
+            },
+            pending,
+        );
+    }
+
+    /// For mutants: a write that nothing waits for.
+    fn write_blindly(&mut self, records: Vec<(Bytes, Option<Bytes>)>) {
+        self.write(records, Pending::Entry);
+        self.pending.pop_last();
+    }
+
+    fn reply(&mut self, call: Option<C>, reply: Reply) {
+        self.effects.extend(call.map(|call| Effect::Reply(call, reply)));
+    }
+
+    fn apply(&mut self, logged: Logged) {
+        let skips = self.stage == Stage::Recovering && self.config.omits(Mutant::NoReplay);
+        if logged.last > self.head.flushed.position && !skips {
+            for change in &logged.commit.changes {
+                if self.config.omits(Mutant::SkipEqualRow)
+                    && change.row.is_none()
+                    && self.dirty.rows.remove(&change.key).is_some()
+                {
+                    continue;
+                }
+                self.dirty.apply(change);
+                if self.stage == Stage::Recovering {
+                    // An earlier leader may have begun to flush it.
+                    self.dirty.unwritten.clear();
+                }
+            }
+        }
+        self.applied = Mark {
+            position: logged.last,
+            bytes: self.applied.bytes + logged.bytes,
+            state: logged.commit.state,
+        };
+        self.tail.push(logged);
+    }
+}

@@ -1,0 +1,206 @@
+//! One batch at a time: the queued transactions are evaluated in order, and share a commit.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::evaluate::Evaluator;
+use super::{Job, Journal, Pending, Stage};
+use crate::format::{Commit, Entry, encode, entry_key};
+use crate::log::Logged;
+use crate::table::{Rows, Table};
+use crate::transaction::lookup;
+use crate::{Config, Effect, Io, Mutant, Reply, Row};
+
+/// A batch with results waits for no more loads than this.
+const MAX_LOADS: usize = 4;
+
+#[derive(Debug)]
+pub(super) struct Batch<C> {
+    /// Whether a load, an entry or a confirmation is in flight.
+    pub(super) is_waiting: bool,
+    /// Rows from the registers. They stay valid, because nothing is committed meanwhile.
+    pub(super) loaded: Rows,
+    pub(super) loaded_bytes: usize,
+    loads: usize,
+    pub(super) written: Table,
+    pub(super) commit: Commit,
+    /// What its transactions have read and written.
+    pub(super) bytes: usize,
+    /// All wait for the commit, because reads may have seen its writes.
+    pub(super) replies: Vec<(C, Reply)>,
+    /// The encoded commit, once the batch is closed.
+    encoded: Option<Bytes>,
+    committed_parts: usize,
+}
+
+impl<C> Default for Batch<C> {
+    fn default() -> Self {
+        Self {
+            is_waiting: false,
+            loaded: Rows::new(),
+            loaded_bytes: 0,
+            loads: 0,
+            written: Table::default(),
+            commit: Commit::default(),
+            bytes: 0,
+            replies: Vec::new(),
+            encoded: None,
+            committed_parts: 0,
+        }
+    }
+}
+
+impl<C> Batch<C> {
+    pub(super) fn abandon(self) -> impl Iterator<Item = (C, Reply)> {
+        let is_proposed = self.encoded.is_some();
+        self.replies.into_iter().map(move |(call, reply)| match reply {
+            Reply::Done | Reply::Repeated { .. } if is_proposed => (call, Reply::InDoubt),
+            _ => (call, Reply::NotRun),
+        })
+    }
+
+    /// The size of a job's own loaded values.
+    fn loaded_for(&self, job: &Job<C>) -> usize {
+        let keys: BTreeSet<_> = job.keys.iter().collect();
+        keys.into_iter().filter_map(|key| Some(self.loaded.get(key)?.as_ref()?.value.len())).sum()
+    }
+
+    /// Whether it is closed, but has no room for its entries.
+    pub(super) fn awaits_slots(&self) -> bool {
+        self.encoded.is_some() && !self.is_waiting
+    }
+}
+
+impl<C> Journal<C> {
+    pub(super) fn fill_batch(&mut self, evaluate: &mut Evaluator<'_, C>) {
+        if self.stage == Stage::Recovered && self.config.omits(Mutant::NoOpeningEntry) {
+            self.stage = Stage::Open;
+        }
+        while !self.batch.is_waiting {
+            if self.batch.encoded.is_some() {
+                self.propose();
+                if self.batch.awaits_slots() {
+                    return;
+                }
+            } else if self.stage == Stage::Recovered {
+                if self.queue.is_empty() && self.watchers.is_empty() {
+                    return;
+                }
+                self.seal();
+            } else if self.batch.bytes == 0
+                && self.tail.unflushed_bytes > self.conditions.limits.unflushed_bytes
+            {
+                return;
+            } else if self.batch.bytes < self.config.entry_bytes
+                && let Some(job) = self.queue.pop_front()
+            {
+                if let Some(job) = self.run(job, evaluate) {
+                    self.load(job);
+                }
+            } else if self.batch.bytes > 0 {
+                self.close_batch();
+            } else {
+                return self.end_batch();
+            }
+        }
+    }
+
+    /// Loads the rows of a job, which none may overtake, and those of the jobs behind it.
+    fn load(&mut self, job: Job<C>) {
+        let Batch { bytes, loaded_bytes, loads, .. } = self.batch;
+        let limit = self.config.transaction_bytes;
+        if job.call.is_some() && loaded_bytes > limit && self.batch.loaded_for(&job) > limit {
+            self.answer(job, Reply::TooLarge);
+            return self.close_batch();
+        }
+        let is_full = loaded_bytes >= self.config.entry_bytes;
+        self.queue.push_front(job);
+        if bytes > 0 && (loads >= MAX_LOADS || is_full) {
+            return self.close_batch();
+        }
+        let jobs = if is_full { 1 } else { self.config.load_keys };
+        let declared = self.queue.iter().take(jobs).flat_map(|job| &job.keys);
+        let missing = declared.filter(|key| lookup(self.layers(), key).is_none());
+        let keys: BTreeSet<_> = missing.take(self.config.load_keys).cloned().collect();
+        let get = Io::Get(keys.iter().map(|key| Row::register(key)).collect());
+        self.start(get, Pending::Load(keys.into_iter().collect()));
+        self.batch.is_waiting = true;
+        self.batch.loads += 1;
+    }
+
+    fn close_batch(&mut self) {
+        if self.config.omits(Mutant::ReplyEarly) {
+            self.send_replies();
+        }
+        if self.state.version > self.applied.state.version {
+            self.seal();
+        } else if self.batch.replies.is_empty() || self.config.omits(Mutant::NoTermCheck) {
+            self.end_batch();
+        } else {
+            self.batch.is_waiting = true;
+            self.start(Io::Confirm, Pending::Confirm);
+        }
+    }
+
+    fn seal(&mut self) {
+        self.state.unix_ms = self.conditions.unix_ms;
+        self.batch.commit.state = self.state;
+        self.batch.encoded = Some(encode(&self.batch.commit));
+    }
+
+    /// Writes the next entry, if there is room for the rest and for a successor's opening entry.
+    fn propose(&mut self) {
+        let Config { slots, entry_bytes, .. } = self.config;
+        let Some(encoded) = &self.batch.encoded else { return };
+        let rest = encoded.slice(self.batch.committed_parts * entry_bytes..);
+        let parts = rest.len().div_ceil(entry_bytes) as u64;
+        let deleted = if self.config.omits(Mutant::ReuseSlotEarly) {
+            self.head.trimmed.position
+        } else {
+            self.head.deleted
+        };
+        if self.position + parts + u64::from(parts > 1) > deleted + u64::from(slots) {
+            return;
+        }
+        let position = self.position + 1;
+        let bytes = rest.slice(..rest.len().min(entry_bytes));
+        let entry =
+            Entry { position, part: self.batch.committed_parts as u64, has_more: parts > 1, bytes };
+        let records = vec![(entry_key(position, slots), Some(encode(&entry)))];
+        if self.config.omits(Mutant::SkipPosition) && (parts > 1 || self.stage == Stage::Recovered)
+        {
+            self.write_blindly(records);
+            return self.on_entry();
+        }
+        self.batch.is_waiting = true;
+        self.write(records, Pending::Entry);
+    }
+
+    pub(super) fn on_entry(&mut self) {
+        self.position += 1;
+        self.batch.is_waiting = false;
+        self.batch.committed_parts += 1;
+        let parts = self.batch.committed_parts;
+        let Some(encoded) =
+            self.batch.encoded.take_if(|encoded| encoded.len() <= parts * self.config.entry_bytes)
+        else {
+            return self.propose();
+        };
+        // Decoded again, so that the rows keep no buffer of a request alive.
+        let logged = Logged::decode(self.position + 1 - parts as u64, self.position, encoded);
+        self.stage = Stage::Open;
+        self.apply(logged.expect("this journal has encoded it"));
+        self.end_batch();
+    }
+
+    pub(super) fn end_batch(&mut self) {
+        self.send_replies();
+        self.batch = Batch::default();
+    }
+
+    fn send_replies(&mut self) {
+        self.effects
+            .extend(self.batch.replies.drain(..).map(|(call, reply)| Effect::Reply(call, reply)));
+    }
+}

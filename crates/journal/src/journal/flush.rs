@@ -1,0 +1,208 @@
+//! A flush commits the changed rows, then the head, and then deletes the entries that it trims.
+
+use core::time::Duration;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{Journal, Pending};
+use crate::format::{Head, Kind, Mark, encode, entry_key};
+use crate::range::successor;
+use crate::table::weight;
+use crate::{Effect, Mutant, Range, Reply};
+
+/// The retained entries are trimmed in about this many steps.
+const TRIM_STEPS: u64 = 16;
+const MAX_MARKS: usize = 64;
+const ENTRIES_PER_STEP: usize = 2;
+
+type Records = Vec<(Bytes, Option<Bytes>)>;
+
+#[derive(Debug)]
+pub(super) struct Flush<C> {
+    step: Option<Step>,
+    /// The head that it commits.
+    head: Head,
+    pub(super) started_at: Duration,
+    /// The entries up to here are deleted, or being deleted by this flush.
+    pub(super) deleted: u64,
+    /// Requests, with the position that they wait for.
+    pub(super) waiting: Vec<(C, Option<u64>)>,
+}
+
+/// What follows the write in flight.
+#[derive(Debug)]
+enum Step {
+    /// The rows of a kind from a key on.
+    Rows(Kind, Bytes),
+    AdoptHead,
+    Deletes,
+}
+
+impl<C> Default for Flush<C> {
+    fn default() -> Self {
+        Self {
+            step: None,
+            head: Head::default(),
+            started_at: Duration::ZERO,
+            deleted: 0,
+            waiting: Vec::new(),
+        }
+    }
+}
+
+impl<C> Flush<C> {
+    pub(super) fn is_running(&self) -> bool {
+        self.step.is_some()
+    }
+}
+
+impl<C> Journal<C> {
+    pub(super) fn start_flush(&mut self) {
+        let flushed = self.head.flushed.position;
+        let done = self.flush.waiting.extract_if(.., |(_, position)| {
+            *position.get_or_insert(self.applied.position) <= flushed
+        });
+        self.effects.extend(done.map(|(call, _)| Effect::Reply(call, Reply::Done)));
+        let is_due = self.conditions.now >= self.flush.started_at + self.config.flush_interval
+            || self.tail.unflushed_bytes > self.conditions.limits.unflushed_bytes / 4
+            || self.batch.awaits_slots()
+            || !self.flush.waiting.is_empty();
+        if self.flush.is_running() || !is_due {
+            return;
+        }
+        self.flush.started_at = self.conditions.now;
+        self.flush.head = self.next_head();
+        if self.flush.head == self.head && self.flush.deleted == self.head.trimmed.position {
+            return;
+        }
+        if self.config.omits(Mutant::FlushUncommitted) {
+            self.dirty.rows.extend(self.batch.written.rows.clone());
+        }
+        if self.config.omits(Mutant::HeadBeforeRows) {
+            self.write_blindly(self.head_record());
+        }
+        self.flushing = Arc::new(core::mem::take(&mut self.dirty));
+        self.flush.step = Some(Step::Rows(Kind::Row, Bytes::new()));
+        self.continue_flush();
+    }
+
+    fn next_head(&self) -> Head {
+        let flushed = self.applied;
+        // Whether the commits after a mark take more than this fraction of the bytes or the slots.
+        let exceeds = |mark: &Mark, divisor: u64| {
+            flushed.bytes - mark.bytes > self.conditions.limits.retained_bytes / divisor
+                || flushed.position - mark.position > u64::from(self.config.slots) / 2 / divisor
+        };
+        let Head { mut replayed, mut trimmed, mut marks, .. } = self.head.clone();
+        if flushed != self.head.flushed {
+            replayed = self.head.flushed;
+            let last = marks.last().unwrap_or(&trimmed);
+            let age = Duration::from_millis(flushed.state.unix_ms.abs_diff(last.state.unix_ms));
+            if marks.len() < MAX_MARKS
+                && (exceeds(last, TRIM_STEPS) || age >= self.config.retention / TRIM_STEPS as u32)
+            {
+                marks.push(flushed);
+            }
+        }
+        for mark in marks.iter().chain([&flushed]) {
+            if exceeds(&trimmed, 1) || mark.state.unix_ms <= self.oldest_ms() {
+                trimmed = *mark;
+            }
+        }
+        marks.retain(|mark| mark.position > trimmed.position);
+        if replayed.position < trimmed.position {
+            replayed = trimmed;
+        }
+        Head { flushed, replayed, trimmed, deleted: self.flush.deleted, marks }
+    }
+
+    fn head_record(&self) -> Records {
+        vec![(Kind::Head.key(&[]), Some(encode(&self.flush.head)))]
+    }
+
+    /// Starts the next write, if there is one.
+    pub(super) fn continue_flush(&mut self) {
+        let mut records = Records::new();
+        while records.is_empty()
+            && let Some(step) = self.flush.step.take()
+        {
+            self.flush.step = match step {
+                Step::Rows(kind, start) => {
+                    records = self.rows_from(kind, start);
+                    Some(match records.last() {
+                        Some((last, _)) => Step::Rows(kind, successor(&last[1..])),
+                        None if kind == Kind::Row => Step::Rows(Kind::Due, Bytes::new()),
+                        None => {
+                            self.evict();
+                            records = self.head_record();
+                            if self.config.omits(Mutant::TrimBeforeHead) {
+                                self.write_blindly(core::mem::take(&mut records));
+                            }
+                            Step::AdoptHead
+                        }
+                    })
+                }
+                Step::AdoptHead => {
+                    self.head = core::mem::take(&mut self.flush.head);
+                    self.tail.set_flushed(self.head.flushed.position);
+                    Some(Step::Deletes)
+                }
+                Step::Deletes => {
+                    let count = self.config.entry_bytes.div_ceil(4 * weight(&[], None));
+                    let positions =
+                        (self.flush.deleted + 1..=self.head.trimmed.position).take(count);
+                    records.extend(
+                        positions.map(|position| (entry_key(position, self.config.slots), None)),
+                    );
+                    self.flush.deleted += records.len() as u64;
+                    (!records.is_empty()).then_some(Step::Deletes)
+                }
+            };
+        }
+        if !records.is_empty() {
+            self.write(records, Pending::Flush);
+        }
+    }
+
+    /// Every changed row is written: only a higher ballot defeats an earlier leader's write.
+    fn rows_from(&self, kind: Kind, start: Bytes) -> Records {
+        let mut records = Records::new();
+        let limit_bytes = self.step_bytes();
+        let mut bytes = 0;
+        for (key, row) in self.flushing.range(kind, &Range { start, ..Range::default() }) {
+            records.push((kind.key(key), row.as_ref().map(encode)));
+            bytes += weight(key, row.as_ref());
+            if bytes >= limit_bytes {
+                break;
+            }
+        }
+        records
+    }
+
+    /// Commits wait behind a step, so it is only large enough to outpace them.
+    fn step_bytes(&self) -> usize {
+        let from = self.head.flushed;
+        let to = self.flush.head.flushed;
+        let mean_entry = (to.bytes - from.bytes) / (to.position - from.position).max(1);
+        (ENTRIES_PER_STEP * mean_entry as usize)
+            .clamp(self.config.entry_bytes / 32, self.config.entry_bytes)
+    }
+
+    /// Drops the flushed rows, except for the scans that began before they were readable.
+    fn evict(&mut self) {
+        let table = core::mem::take(&mut self.flushing);
+        if self.config.omits(Mutant::EvictNewer) {
+            self.dirty.rows.retain(|key, _| !table.rows.contains_key(key));
+        }
+        let aside = self.pending.values_mut().filter_map(|pending| match pending {
+            Pending::Page(job) | Pending::Search(job, ..) => Some(job),
+            _ => None,
+        });
+        for scan in aside.chain(&mut self.queue).filter_map(|job| job.scan.as_mut()) {
+            if !self.config.omits(Mutant::EvictDuringScan) {
+                scan.evicted.push(Arc::clone(&table));
+            }
+        }
+    }
+}

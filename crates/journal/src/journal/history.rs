@@ -1,0 +1,189 @@
+//! Reads past commits: for watchers, and for the receipts of repeated attempts.
+
+use core::time::Duration;
+
+use super::{Job, Journal, Pending, Stage};
+use crate::format::Commit;
+use crate::log::{Logged, Reader};
+use crate::{Attempt, Changes, Corrupt, Cursor, Found, Mutant, Reply, Watch};
+
+#[derive(Debug)]
+pub(super) struct Watcher<C> {
+    pub(super) call: C,
+    pub(super) watch: Watch,
+    /// When it began to wait.
+    pub(super) since: Option<Duration>,
+}
+
+fn receipt_in(commit: &Commit, attempt: Option<Attempt>) -> Option<Reply> {
+    let id = attempt?.id;
+    let receipt = commit.receipts.iter().find(|receipt| receipt.id() == id)?;
+    Some(Reply::Repeated { version: receipt.version, output: receipt.output.clone() })
+}
+
+impl<C> Journal<C> {
+    pub(super) fn serve_watchers(&mut self) {
+        if self.stage == Stage::Open {
+            core::mem::take(&mut self.watchers).into_iter().for_each(|watcher| self.serve(watcher));
+        }
+    }
+
+    fn serve(&mut self, mut watcher: Watcher<C>) {
+        let end = self.applied.position + 1;
+        let waited =
+            self.conditions.now.saturating_sub(*watcher.since.get_or_insert(self.conditions.now));
+        if let Some(mut from) = watcher.watch.from.filter(|from| from.position <= end) {
+            if from.position <= self.head.trimmed.position
+                && self.config.omits(Mutant::FeedSkipsGap)
+            {
+                from = from.max(Cursor::new(self.tail.after + 1, 0));
+            }
+            let shows_batch =
+                self.config.omits(Mutant::FeedUncommitted) && !self.batch.commit.changes.is_empty();
+            let batch = shows_batch.then(|| Logged {
+                first: end,
+                last: end,
+                bytes: 0,
+                commit: self.batch.commit.clone(),
+            });
+            let changes = self.tail.since(from.position).map(|commits| {
+                Changes::collect(
+                    commits.chain(&batch),
+                    from,
+                    &watcher.watch.keys,
+                    self.config.entry_bytes,
+                )
+            });
+            let Some(changes) = changes else {
+                if from.position <= self.head.trimmed.position {
+                    return self.reply(Some(watcher.call), Reply::CursorExpired);
+                }
+                let reader = Reader::new(from.position, self.head.flushed.position);
+                return self.start(reader.scan(&self.config), Pending::Feed(watcher, reader));
+            };
+            if !changes.events.is_empty() || changes.next.position < end {
+                return self.reply(Some(watcher.call), Reply::Changes(changes));
+            }
+            watcher.watch.from = Some(changes.next);
+            if waited < Duration::from_millis(watcher.watch.wait_ms.into()) {
+                return self.watchers.push(watcher);
+            }
+        }
+        // This leader may be deposed, which a batch finds out.
+        self.queue.push_back(Job {
+            watch: Some(Box::new(watcher.watch)),
+            ..Job::new(Some(watcher.call))
+        });
+    }
+
+    pub(super) fn on_feed(
+        &mut self,
+        watcher: Watcher<C>,
+        mut reader: Reader,
+        found: Found,
+    ) -> Result<(), Corrupt> {
+        let commits = match reader.read(found, &self.config) {
+            Ok(commits) => commits,
+            Err(corrupt) => return self.fail(Some(watcher.call), corrupt),
+        };
+        match commits.zip(watcher.watch.from) {
+            None => self.reply(Some(watcher.call), Reply::CursorExpired),
+            Some((commits, _)) if commits.is_empty() => {
+                self.start(reader.scan(&self.config), Pending::Feed(watcher, reader));
+            }
+            Some((commits, from)) => {
+                let changes = Changes::collect(
+                    commits.iter(),
+                    from,
+                    &watcher.watch.keys,
+                    self.config.entry_bytes,
+                );
+                self.reply(Some(watcher.call), Reply::Changes(changes));
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps a request for `close` to hand back.
+    fn fail(&mut self, call: Option<C>, corrupt: Corrupt) -> Result<(), Corrupt> {
+        self.reply(call, Reply::NotRun);
+        Err(corrupt)
+    }
+
+    /// Returns the job if no other attempt of it can have run.
+    pub(super) fn admit(&mut self, job: Job<C>) -> Option<Job<C>> {
+        let Some(Attempt { id, anchor, is_retry }) = job.attempt else { return Some(job) };
+        if let Some(position) = self.receipts.position(id) {
+            match receipt_in(&self.batch.commit, job.attempt) {
+                Some(reply) => return self.answer(job, reply),
+                None => self.search(job, position, false),
+            }
+            return None;
+        }
+        let is_indexed = anchor >= Some(self.receipts.forgotten_version)
+            || job.searched >= Some(self.receipts.forgotten_position);
+        if is_indexed || anchor.is_none() && !is_retry || self.config.omits(Mutant::IgnoreAnchor) {
+            return Some(job);
+        }
+        if !is_retry {
+            self.reply(job.call, Reply::StaleAnchor(self.state.version));
+            return None;
+        }
+        let head = &self.head;
+        let marks = head.marks.iter().chain([&head.trimmed, &head.replayed, &head.flushed]);
+        let before = marks
+            .filter(|mark| Some(mark.state.version) <= anchor)
+            .map(|mark| mark.position)
+            .max()
+            .max(job.searched);
+        self.search(job, before.unwrap_or(head.trimmed.position) + 1, before.is_some());
+        None
+    }
+
+    /// Looks for a receipt from a position on. Other jobs overtake this one meanwhile.
+    fn search(&mut self, job: Job<C>, position: u64, may_run: bool) {
+        let found = self
+            .tail
+            .since(position)
+            .map(|mut commits| commits.find_map(|logged| receipt_in(&logged.commit, job.attempt)));
+        match found {
+            Some(Some(reply)) => self.reply(job.call, reply),
+            Some(None) if may_run => {
+                self.queue.push_front(Job { searched: Some(self.applied.position), ..job });
+            }
+            None if position > self.head.trimmed.position => {
+                let reader = Reader::new(position, self.head.flushed.position);
+                self.start(reader.scan(&self.config), Pending::Search(job, reader, may_run));
+            }
+            _ => self.reply(job.call, Reply::Unknown),
+        }
+    }
+
+    pub(super) fn on_search(
+        &mut self,
+        job: Job<C>,
+        mut reader: Reader,
+        may_run: bool,
+        found: Found,
+    ) -> Result<(), Corrupt> {
+        let commits = match reader.read(found, &self.config) {
+            Ok(Some(commits)) => commits,
+            Ok(None) => {
+                self.reply(job.call, Reply::Unknown);
+                return Ok(());
+            }
+            Err(corrupt) => return self.fail(job.call, corrupt),
+        };
+        match (
+            commits.iter().find_map(|logged| receipt_in(&logged.commit, job.attempt)),
+            commits.last(),
+        ) {
+            (Some(reply), _) => self.reply(job.call, reply),
+            (None, Some(logged)) => self.search(job, logged.last + 1, may_run),
+            (None, None) => {
+                self.start(reader.scan(&self.config), Pending::Search(job, reader, may_run));
+            }
+        }
+        Ok(())
+    }
+}

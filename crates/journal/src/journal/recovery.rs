@@ -1,0 +1,85 @@
+//! A new leader reads the head, and replays the entries up to the first absent one.
+//!
+//! One entry is in flight at a time, so only the last one can be uncommitted. As in Paxos, the
+//! leader proposes it again, and is then free to write the next position.
+
+use super::{Journal, Pending, Stage};
+use crate::format::{Head, Kind, Mark, decode, due_item, encode};
+use crate::log::{Reader, Tail};
+use crate::receipts::Receipts;
+use crate::{Corrupt, Found, Mutant, Row};
+
+impl<C> Journal<C> {
+    pub(super) fn on_head(&mut self, mut found: Found) -> Result<(), Corrupt> {
+        self.head = decode(found.records.pop().unwrap_or_default().1)?;
+        self.flush.deleted = self.head.deleted;
+        self.replay_from(self.head.replayed);
+        Ok(())
+    }
+
+    fn replay_from(&mut self, mark: Mark) {
+        self.applied = mark;
+        self.tail = Tail::default();
+        self.tail.after = mark.position;
+        self.receipts = Receipts::default();
+        self.receipts.forgotten_position = mark.position;
+        self.receipts.forgotten_version = mark.state.version;
+        let reader = Reader::new(mark.position + 1, u64::MAX);
+        self.start(reader.scan(&self.config), Pending::Replay(reader));
+    }
+
+    pub(super) fn on_replay(&mut self, mut reader: Reader, found: Found) -> Result<(), Corrupt> {
+        let Some(commits) = reader.read(found, &self.config)? else {
+            if self.applied.position < self.head.flushed.position {
+                // Flushed entries hold only receipts. A successor may have trimmed them.
+                self.replay_from(self.head.flushed);
+            } else {
+                self.end_replay(reader);
+            }
+            return Ok(());
+        };
+        for logged in commits {
+            if !self.config.omits(Mutant::ForgetReceipts) {
+                logged
+                    .commit
+                    .receipts
+                    .iter()
+                    .for_each(|receipt| self.receipts.insert(receipt, logged.first));
+            }
+            self.apply(logged);
+            if self.config.omits(Mutant::FlushDuringReplay) {
+                let rows = self
+                    .dirty
+                    .rows
+                    .iter()
+                    .map(|(key, row)| (Row::register(key), row.as_ref().map(encode)));
+                self.write_blindly(rows.collect());
+            }
+        }
+        self.start(reader.scan(&self.config), Pending::Replay(reader));
+        Ok(())
+    }
+
+    fn end_replay(&mut self, reader: Reader) {
+        self.position = reader.next - 1;
+        self.state = self.applied.state;
+        self.sweep.start = due_item(self.state.swept_ms, &[]);
+        self.tail.set_flushed(self.head.flushed.position);
+        let mut records = Vec::new();
+        if self.head != Head::default() {
+            // It may be uncommitted, and a successor must not repeat the deletes of reused slots.
+            records.push((Kind::Head.key(&[]), Some(encode(&self.head))));
+        }
+        if self.position > self.head.flushed.position
+            && !self.config.omits(Mutant::ReplayUncommitted)
+        {
+            records.extend(reader.previous.map(|(key, value)| (key, Some(value))));
+            self.position -= u64::from(self.config.omits(Mutant::OverwriteEntry));
+        }
+        if records.is_empty() {
+            self.stage = Stage::Recovered;
+        } else {
+            self.write(records, Pending::Recommit);
+        }
+    }
+}

@@ -1,0 +1,23 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod feed;
+mod format;
+mod io;
+mod journal;
+mod log;
+mod mutant;
+mod range;
+mod receipts;
+mod request;
+mod table;
+mod transaction;
+
+pub use feed::{Changes, Cursor, Event, Watch};
+pub use format::{Corrupt, Row};
+pub use io::{Conditions, Config, Effect, Found, Io, Ticket, Usage};
+pub use journal::Journal;
+pub use mutant::Mutant;
+pub use range::{Page, PageRow, Range};
+pub use request::{Attempt, Reply, Request};
+pub use transaction::{Miss, Transaction};

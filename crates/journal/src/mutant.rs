@@ -1,0 +1,104 @@
+//! Rules that a test can switch off, to prove that it notices.
+
+/// A rule that is switched off. The last four are for the caller to break.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mutant {
+    /// Replies do not wait for their commit.
+    ReplyEarly,
+    /// A new leader overwrites the last entry that it finds.
+    OverwriteEntry,
+    /// The next entry does not wait for the one in flight.
+    SkipPosition,
+    /// A batch without an entry does not confirm its term.
+    NoTermCheck,
+    /// A new leader ignores the rows in the entries.
+    NoReplay,
+    /// A new leader does not commit the last entry that it finds.
+    ReplayUncommitted,
+    /// A new leader serves reads before it has committed an entry.
+    NoOpeningEntry,
+    /// The parts of an unfinished commit are joined to the next one.
+    KeepOrphanParts,
+    /// A flush includes the batch in flight.
+    FlushUncommitted,
+    /// A new leader flushes before it has read all entries.
+    FlushDuringReplay,
+    /// A flush omits the delete of a row that was written since the last one.
+    SkipEqualRow,
+    /// The head is written before the rows.
+    HeadBeforeRows,
+    /// Entries are deleted before their head is committed.
+    TrimBeforeHead,
+    /// The end of a flush also drops later changes to its rows.
+    EvictNewer,
+    /// Rows leave memory before they can be read back.
+    EvictBeforeLocal,
+    /// A scan misses the rows that are flushed meanwhile.
+    EvictDuringScan,
+    /// An entry's register is used again before a head records its delete.
+    ReuseSlotEarly,
+    /// A range reads only the registers.
+    BypassJournal,
+    /// The writes before a miss take effect.
+    KeepAbortedWrites,
+    /// A row enters the expiry index behind the sweep.
+    DueBehindSweep,
+    /// A new leader ignores the receipts in the entries.
+    ForgetReceipts,
+    /// An attempt runs although its receipt may be forgotten.
+    IgnoreAnchor,
+    /// A retry that changes nothing leaves no receipt.
+    UnloggedRetry,
+    /// A watch sees the batch in flight.
+    FeedUncommitted,
+    /// An expired cursor continues with the oldest change in memory.
+    FeedSkipsGap,
+    /// A transaction's cursor is behind the rest of its batch.
+    WaitFromNow,
+    /// The caller continues its writes under a later term.
+    ForwardWrite,
+    /// The caller reads its own replica before that has caught up.
+    ReadBeforeCatchUp,
+    /// The replicas refuse all entries once their disks are almost full.
+    NoReserve,
+    /// The caller opens a journal only for a request.
+    NoElectionUnasked,
+}
+
+impl Mutant {
+    /// All mutants.
+    pub const ALL: &[Self] = &[
+        Self::ReplyEarly,
+        Self::OverwriteEntry,
+        Self::SkipPosition,
+        Self::NoTermCheck,
+        Self::NoReplay,
+        Self::ReplayUncommitted,
+        Self::NoOpeningEntry,
+        Self::KeepOrphanParts,
+        Self::FlushUncommitted,
+        Self::FlushDuringReplay,
+        Self::SkipEqualRow,
+        Self::HeadBeforeRows,
+        Self::TrimBeforeHead,
+        Self::EvictNewer,
+        Self::EvictBeforeLocal,
+        Self::EvictDuringScan,
+        Self::ReuseSlotEarly,
+        Self::BypassJournal,
+        Self::KeepAbortedWrites,
+        Self::DueBehindSweep,
+        Self::ForgetReceipts,
+        Self::IgnoreAnchor,
+        Self::UnloggedRetry,
+        Self::FeedUncommitted,
+        Self::FeedSkipsGap,
+        Self::WaitFromNow,
+        Self::ForwardWrite,
+        Self::ReadBeforeCatchUp,
+        Self::NoReserve,
+        Self::NoElectionUnasked,
+    ];
+}

@@ -1,0 +1,102 @@
+//! The limits on transactions, pages and tombstones.
+
+use core::time::Duration;
+
+use bytes::Bytes;
+use kvorum_journal::{
+    Conditions, Config, Effect, Found, Io, Journal, Miss, Range, Reply, Request, Row, Transaction,
+};
+use prost::Message;
+
+#[test]
+fn a_transaction_is_too_large_only_by_its_own_rows() {
+    let mut config = Config::default();
+    config.transaction_bytes = 500;
+    config.load_keys = 4;
+    let mut journal = Journal::new(config);
+    // Each letter is a key with 100 bytes. The first transaction does not declare its keys.
+    journal.submit(Request::new("abcd"));
+    let mut large = Request::new("efghijklmnopqrstuvwxyz");
+    large.keys = large.call.as_bytes().chunks(1).map(Bytes::from).collect();
+    journal.submit(large);
+
+    let row = Bytes::from(Row::new(vec![0; 100]).encode_to_vec());
+    let mut effects = Vec::new();
+    let mut replies = Vec::new();
+    while replies.len() < 2 {
+        journal.advance(
+            Conditions::new(Duration::ZERO, 0),
+            |keys, rows| keys.bytes().try_for_each(|key| rows.get(&[key]).map(drop)),
+            &mut effects,
+        );
+        match effects.remove(0) {
+            Effect::Io(ticket, io) => {
+                let mut found = Found::default();
+                if let Io::Get(mut keys) = io {
+                    keys.retain(|key| key.starts_with(&Row::register(b"")));
+                    found.records.extend(keys.into_iter().map(|key| (key, row.clone())));
+                }
+                journal.complete(ticket, found).unwrap();
+            }
+            Effect::Reply(_, reply) => replies.push(reply),
+            other => unreachable!("{other:?}"),
+        }
+    }
+    assert_eq!(replies, [Reply::Done, Reply::TooLarge]);
+}
+
+/// Runs a journal on empty registers, and returns its I/O. Scans of rows never finish.
+fn io_of<C>(
+    journal: &mut Journal<C>,
+    evaluate: fn(&mut C, &mut Transaction<'_>) -> Result<(), Miss>,
+) -> Vec<Io> {
+    let mut effects = Vec::new();
+    let mut all = Vec::new();
+    loop {
+        journal.advance(Conditions::new(Duration::ZERO, 0), evaluate, &mut effects);
+        let Some(effect) = effects.pop() else { return all };
+        if let Effect::Io(ticket, io) = effect {
+            if !is_page(&io) {
+                journal.complete(ticket, Found::default()).expect("nothing is stored");
+            }
+            all.push(io);
+        }
+    }
+}
+
+fn is_page(io: &Io) -> bool {
+    matches!(io, Io::Scan(range) if range.start == Row::register(b""))
+}
+
+#[test]
+fn ranges_take_turns() {
+    let mut journal = Journal::new(Config::default());
+    for _ in 0..100 {
+        let mut request = Request::new(());
+        request.range = Some(Range::default());
+        journal.submit(request);
+    }
+    assert_eq!(io_of(&mut journal, |(), _| Ok(())).into_iter().filter(is_page).count(), 32);
+    assert_eq!(journal.close().count(), 100);
+}
+
+#[test]
+fn a_short_lived_lock_leaves_no_tombstone_in_the_expiry_index() {
+    let mut journal = Journal::new(Config::default());
+    (1..=100).for_each(|time_ms| journal.submit(Request::new(time_ms)));
+    io_of(&mut journal, |time_ms, rows| {
+        let mut row = Row::new("holder");
+        row.expires_at_ms = Some(*time_ms);
+        if *time_ms % 2 == 1 {
+            rows.put("lock".into(), row);
+        } else {
+            rows.delete("lock".into());
+        }
+        Ok(())
+    });
+    journal.flush(0);
+    let written = io_of(&mut journal, |_, _| Ok(()))
+        .into_iter()
+        .flat_map(|io| if let Io::Write { records, .. } = io { records } else { Vec::new() });
+    assert_eq!(written.filter(|(key, _)| key.ends_with(b"lock")).count(), 1);
+}

@@ -1,0 +1,4 @@
+//! Tests of the public API, and a randomized model of a journal on three replicas.
+
+mod limits;
+mod model;

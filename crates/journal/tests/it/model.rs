@@ -1,0 +1,93 @@
+//! Runs real journals under seeded faults, and compares all that clients see with an oracle.
+
+mod client;
+mod oracle;
+mod replicas;
+mod world;
+
+use kvorum_journal::Mutant;
+
+use world::World;
+
+/// The error names the violation.
+type Verdict = Result<(), &'static str>;
+
+fn check(holds: bool, violation: &'static str) -> Verdict {
+    if holds { Ok(()) } else { Err(violation) }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Bug {
+    Journal(Mutant),
+    /// A retry whose outcome is unknown takes a new anchor.
+    RenewAnchor,
+    /// The reply to an earlier attempt counts.
+    AcceptOldReply,
+    /// A backup ignores the feed.
+    BackupScanOnly,
+    /// A backup's feed ends before the batch of its last page.
+    BackupStopsEarly,
+    /// A term counts as current if the next entry is absent.
+    CheckByVotes,
+}
+
+/// SplitMix64.
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, bound: u64) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+        (mixed ^ mixed >> 31) % bound
+    }
+
+    fn percent(&mut self, chance: u64) -> bool {
+        self.below(100) < chance
+    }
+
+    fn pick<T: Copy>(&mut self, options: &[T]) -> T {
+        options[self.below(options.len() as u64) as usize]
+    }
+}
+
+fn passes(seeds: core::ops::Range<u64>) {
+    for seed in seeds {
+        assert_eq!(World::new(seed, None).run(), Ok(()), "seed {seed}");
+    }
+}
+
+#[test]
+fn the_journal_is_safe_and_makes_progress() {
+    passes(0..300);
+}
+
+mod acceptance {
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn the_journal_passes_many_more_seeds() {
+        super::passes(300..20_000);
+    }
+}
+
+#[test]
+fn every_broken_rule_is_caught() {
+    // These concern a node's disks and its idle journals.
+    let unmodelled = [Mutant::NoReserve, Mutant::NoElectionUnasked];
+    let mutants = Mutant::ALL.iter().copied().filter(|mutant| !unmodelled.contains(mutant));
+    let mut survivors = vec![
+        Bug::RenewAnchor,
+        Bug::AcceptOldReply,
+        Bug::BackupScanOnly,
+        Bug::BackupStopsEarly,
+        Bug::CheckByVotes,
+    ];
+    survivors.extend(mutants.map(Bug::Journal));
+    survivors.retain(|&bug| {
+        (0..3000).all(|seed| {
+            let verdict = World::new(seed, Some(bug)).run();
+            verdict.inspect_err(|violation| println!("{bug:?}, seed {seed}: {violation}")).is_ok()
+        })
+    });
+    assert_eq!(survivors, []);
+}

@@ -1,0 +1,221 @@
+//! Clients that transact and retry, follow the feed, or take backups.
+
+use bytes::Bytes;
+use kvorum_journal::{
+    Attempt, Cursor, Journal, Miss, Page, Range, Reply, Request, Row, Transaction, Watch,
+};
+
+use super::oracle::{Op, Oracle, State, Value, apply, value_of};
+use super::{Bug, Random, Verdict, check};
+
+#[derive(Clone, Debug)]
+pub(super) struct Call {
+    pub(super) client: usize,
+    /// Tells a client's attempts apart.
+    pub(super) serial: u64,
+    op: Op,
+    attempt: Attempt,
+    output: Bytes,
+    page: Page,
+}
+
+impl Call {
+    pub(super) fn submit(self, journal: &mut Journal<Self>) {
+        let mut request = Request::new(self.clone());
+        match self.op {
+            Op::Watch(watch) => return journal.watch(request.call, watch),
+            Op::Page(range) => request.range = Some(range),
+            Op::Get(key) => request.keys.push(key),
+            Op::Put(..) | Op::Move(..) => request.attempt = Some(self.attempt),
+        }
+        journal.submit(request);
+    }
+
+    pub(super) fn evaluate(
+        &mut self,
+        rows: &mut Transaction<'_>,
+        expired_ms: Option<u64>,
+    ) -> Result<(), Miss> {
+        self.page = rows.page().clone();
+        let is_live = |row: &Row| row.expires_at_ms.is_none() || row.expires_at_ms > expired_ms;
+        assert!(self.page.rows.iter().all(|found| is_live(&found.row)));
+        let (Op::Get(key) | Op::Put(key, _) | Op::Move(key, _)) = &self.op else { return Ok(()) };
+        let old = rows.get(key)?.inspect(|row| assert!(is_live(row))).map(value_of);
+        match (&self.op, &old) {
+            (Op::Put(_, Some(new)), _) => rows.put(key.clone(), row_of(new)),
+            (Op::Put(_, None), _) => rows.delete(key.clone()),
+            (Op::Move(_, to), Some(old)) => {
+                rows.delete(key.clone());
+                rows.get(to)?; // A miss after a write.
+                rows.put(to.clone(), row_of(old));
+            }
+            _ => {}
+        }
+        self.output = old.unwrap_or_default().0;
+        rows.set_output(self.output.clone());
+        Ok(())
+    }
+}
+
+fn row_of((value, expires_at_ms): &Value) -> Row {
+    let mut row = Row::new(value.clone());
+    row.expires_at_ms = *expires_at_ms;
+    row
+}
+
+pub(super) enum Role {
+    Worker,
+    Watcher(Option<Cursor>),
+    Backup(Backup),
+}
+
+/// Reads all pages, and then the feed from the first page's cursor to the last one's.
+#[derive(Default)]
+pub(super) struct Backup {
+    image: State,
+    rest: Range,
+    from: Option<Cursor>,
+    end: Option<Cursor>,
+}
+
+impl Backup {
+    fn on_reply(&mut self, page: Page, reply: Reply, oracle: &Oracle, bug: Option<Bug>) -> Verdict {
+        match (reply, self.end) {
+            (Reply::Done, _) => {
+                self.from.get_or_insert(page.cursor);
+                page.rows
+                    .iter()
+                    .for_each(|found| apply(&mut self.image, &found.key, Some(&found.row)));
+                match page.resume_after {
+                    Some(last) => self.rest.start = [&last[..], &[0]].concat().into(),
+                    None => self.end = Some(page.cursor),
+                }
+            }
+            (Reply::Changes(changes), Some(mut end)) => {
+                if bug == Some(Bug::BackupStopsEarly) {
+                    end.offset = 0;
+                }
+                for event in changes.events {
+                    if event.cursor <= end && bug != Some(Bug::BackupScanOnly) {
+                        apply(&mut self.image, &event.key, event.row.as_ref());
+                    }
+                }
+                self.from = Some(changes.next);
+                if changes.next >= end {
+                    let image = core::mem::take(self).image;
+                    check(image == *oracle.state_at(end), "a torn backup")?;
+                }
+            }
+            _ => *self = Self::default(),
+        }
+        Ok(())
+    }
+}
+
+pub(super) struct Client {
+    role: Role,
+    anchor: u64,
+    pub(super) serial: u64,
+    pub(super) call: Option<Call>,
+}
+
+impl Client {
+    pub(super) fn new(role: Role) -> Self {
+        Self { role, anchor: 0, serial: 0, call: None }
+    }
+
+    fn choose(&self, random: &mut Random, now: u64) -> Op {
+        let mut key = || Bytes::from(random.pick(&["a", "b", "c", "d", "e"]));
+        let first = key();
+        let second = key();
+        let mut range = Range::default();
+        range.start = first.clone();
+        range.reverse = random.percent(50);
+        range.limit = random.pick(&[None, Some(1), Some(2)]);
+        let mut watch = Watch::default();
+        watch.wait_ms = 20;
+        match &self.role {
+            Role::Worker => {
+                let value = now.to_string().repeat(random.pick(&[1, 1, 40])).into();
+                let expiry = random.percent(30).then(|| now + random.below(300));
+                return match random.below(10) {
+                    0 => Op::Page(range),
+                    1 => Op::Put(first, None),
+                    2..5 => Op::Put(first, Some((value, expiry))),
+                    5..9 if first != second => Op::Move(first, second),
+                    _ => Op::Get(first),
+                };
+            }
+            Role::Backup(Backup { rest, end: None, .. }) => return Op::Page(rest.clone()),
+            Role::Backup(backup) => watch.from = backup.from,
+            Role::Watcher(from) => {
+                watch.from = *from;
+                watch.keys = range;
+            }
+        }
+        Op::Watch(watch)
+    }
+
+    /// The next attempt of its call, or a new call.
+    pub(super) fn attempt(
+        &mut self,
+        client: usize,
+        random: &mut Random,
+        oracle: &mut Oracle,
+        now: u64,
+    ) -> Call {
+        let mut call = self.call.take().unwrap_or_else(|| {
+            let op = self.choose(random, now);
+            let anchor = random.percent(90).then_some(self.anchor);
+            let attempt = Attempt::new(oracle.begin(op.clone()) as u128, anchor);
+            Call { client, serial: 0, op, attempt, output: Bytes::new(), page: Page::default() }
+        });
+        self.serial += 1;
+        call.serial = self.serial;
+        self.call.insert(call.clone()).attempt.is_retry = true;
+        call
+    }
+
+    pub(super) fn awaits(&self, call: &Call, reply: &Reply, bug: Option<Bug>) -> bool {
+        let takes_any = bug == Some(Bug::AcceptOldReply) && *reply == Reply::Done;
+        self.call.as_ref().is_some_and(|own| own.attempt.id == call.attempt.id)
+            && (call.serial == self.serial || takes_any)
+    }
+
+    pub(super) fn on_reply(
+        &mut self,
+        mut call: Call,
+        reply: Reply,
+        oracle: &mut Oracle,
+        bug: Option<Bug>,
+    ) -> Verdict {
+        let id = call.attempt.id as usize;
+        self.serial += 1;
+        match (&reply, &call.op) {
+            (Reply::Done, _) => oracle.done(id, &call.output, &call.page)?,
+            (Reply::Repeated { output, .. }, _) => oracle.repeated(id, output)?,
+            (Reply::Changes(changes), Op::Watch(watch)) => oracle.watched(id, watch, changes)?,
+            (Reply::InDoubt, _) => return Ok(()),
+            (Reply::Unknown, _) if bug != Some(Bug::RenewAnchor) => {}
+            (Reply::CursorExpired, _) => {}
+            (Reply::StaleAnchor(_) | Reply::NotRun | Reply::Unknown, _) => {
+                if let Reply::StaleAnchor(anchor) = reply {
+                    self.anchor = anchor;
+                    call.attempt.anchor = Some(anchor);
+                }
+                call.attempt.is_retry &= reply != Reply::Unknown;
+                self.call = Some(call);
+                return Ok(());
+            }
+            _ => return Err("an unexpected reply"),
+        }
+        self.call = None;
+        match (&mut self.role, reply) {
+            (Role::Backup(backup), reply) => backup.on_reply(call.page, reply, oracle, bug)?,
+            (Role::Watcher(from), Reply::Changes(changes)) => *from = Some(changes.next),
+            (Role::Watcher(from), _) => *from = None,
+            (Role::Worker, _) => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,259 @@
+//! Decodes the entries that a quorum has accepted, and runs their transactions again on one map.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use kvorum_journal::{Changes, Cursor, Page, Range, Row, Watch};
+use prost::Message;
+
+use super::{Verdict, check};
+
+/// A version has its leader's term above this many bits.
+pub(super) const TERM_SHIFT: u32 = 32;
+
+/// A value and its expiry.
+pub(super) type Value = (Bytes, Option<u64>);
+pub(super) type State = BTreeMap<Bytes, Value>;
+type Writes = BTreeMap<Bytes, Option<Value>>;
+
+pub(super) fn value_of(row: &Row) -> Value {
+    (row.value.clone(), row.expires_at_ms)
+}
+
+pub(super) fn apply(state: &mut State, key: &Bytes, row: Option<&Row>) {
+    state.remove(key);
+    state.extend(row.map(|row| (key.clone(), value_of(row))));
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Op {
+    Get(Bytes),
+    /// Returns the old value.
+    Put(Bytes, Option<Value>),
+    /// Returns the value. Without one, it changes nothing, like a pop from an empty queue.
+    Move(Bytes, Bytes),
+    Page(Range),
+    Watch(Watch),
+}
+
+impl Op {
+    /// The output and the writes.
+    fn run(&self, state: &State) -> (Bytes, Writes) {
+        let (Self::Get(key) | Self::Put(key, _) | Self::Move(key, _)) = self else {
+            return Default::default();
+        };
+        let old = state.get(key).cloned();
+        let writes = match self {
+            Self::Put(_, new) if new.is_some() || old.is_some() => {
+                [(key.clone(), new.clone())].into()
+            }
+            Self::Move(_, to) if old.is_some() => {
+                [(key.clone(), None), (to.clone(), old.clone())].into()
+            }
+            _ => Writes::new(),
+        };
+        (old.unwrap_or_default().0, writes)
+    }
+}
+
+#[derive(PartialEq, Message)]
+struct Entry {
+    #[prost(uint64, tag = "1")]
+    position: u64,
+    #[prost(uint64, tag = "2")]
+    part: u64,
+    #[prost(bool, tag = "3")]
+    has_more: bool,
+    #[prost(bytes = "bytes", tag = "4")]
+    bytes: Bytes,
+}
+
+#[derive(Message)]
+struct Commit {
+    #[prost(message, repeated, tag = "1")]
+    changes: Vec<Change>,
+    #[prost(message, repeated, tag = "2")]
+    receipts: Vec<Receipt>,
+}
+
+#[derive(Message)]
+struct Change {
+    #[prost(bytes = "bytes", tag = "1")]
+    key: Bytes,
+    #[prost(message, optional, tag = "2")]
+    row: Option<Row>,
+    #[prost(fixed64, tag = "3")]
+    version: u64,
+    #[prost(bool, tag = "5")]
+    is_expiry: bool,
+}
+
+impl Change {
+    fn version(&self) -> u64 {
+        self.row.as_ref().map_or(self.version, |row| row.version)
+    }
+}
+
+#[derive(Message)]
+struct Receipt {
+    #[prost(fixed64, tag = "2")]
+    id: u64,
+    #[prost(fixed64, tag = "3")]
+    version: u64,
+    #[prost(bytes = "bytes", tag = "4")]
+    output: Bytes,
+}
+
+/// A change, with the cursor and the state after it.
+struct Step {
+    change: Change,
+    cursor: Cursor,
+    state: State,
+}
+
+#[derive(Default)]
+pub(super) struct Oracle {
+    entries: Vec<Entry>,
+    steps: Vec<Step>,
+    /// By id: each operation, and the number of steps when it began.
+    calls: Vec<(Op, usize)>,
+    outputs: BTreeMap<usize, Bytes>,
+    /// The calls that may no longer change anything.
+    ended: BTreeSet<usize>,
+    /// The latest term that has answered a call.
+    pub(super) answered_term: usize,
+}
+
+impl Oracle {
+    /// Returns the call's id.
+    pub(super) fn begin(&mut self, op: Op) -> usize {
+        self.calls.push((op, self.steps.len()));
+        self.calls.len() - 1
+    }
+
+    fn steps_before(&self, cursor: Cursor) -> usize {
+        self.steps.partition_point(|step| step.cursor <= cursor)
+    }
+
+    fn state_after(&self, steps: usize) -> &State {
+        static EMPTY: State = State::new();
+        self.steps[..steps].last().map_or(&EMPTY, |step| &step.state)
+    }
+
+    pub(super) fn state_at(&self, cursor: Cursor) -> &State {
+        self.state_after(self.steps_before(cursor))
+    }
+
+    pub(super) fn state(&self) -> &State {
+        self.state_after(self.steps.len())
+    }
+
+    /// Takes an entry that a quorum has accepted. No clock is past `latest_ms`.
+    pub(super) fn chosen(&mut self, entry: Bytes, latest_ms: u64) -> Verdict {
+        let entry = Entry::decode(entry).or(Err("a corrupt entry"))?;
+        let Entry { position, part, has_more, .. } = entry;
+        if let Some(earlier) = self.entries.get(position as usize - 1) {
+            return check(*earlier == entry, "two entries at one position");
+        }
+        self.entries.push(entry);
+        check(position == self.entries.len() as u64, "a gap in the entries")?;
+        if has_more {
+            return Ok(());
+        }
+        let first = position - part;
+        let parts = self.entries[first as usize - 1..].iter().map(|entry| &entry.bytes[..]);
+        let commit = Commit::decode(Bytes::from(parts.collect::<Vec<_>>().concat()));
+        self.commit(first, commit.or(Err("a corrupt commit"))?, latest_ms)
+    }
+
+    fn commit(&mut self, position: u64, commit: Commit, latest_ms: u64) -> Verdict {
+        for (change, offset) in commit.changes.into_iter().zip(1..) {
+            let mut state = self.state().clone();
+            apply(&mut state, &change.key, change.row.as_ref());
+            let version = change.version();
+            if !change.is_expiry {
+                let has_receipt = commit.receipts.iter().any(|receipt| receipt.version == version);
+                check(has_receipt, "a change without a transaction")?;
+            } else if change.row.is_some() {
+                check(state == *self.state(), "a move in the expiry index changes a row")?;
+                continue;
+            } else {
+                let expiry = self.state().get(&change.key).and_then(|value| value.1);
+                check(expiry.is_some_and(|at_ms| at_ms <= latest_ms), "an early expiry")?;
+            }
+            let term = (version >> TERM_SHIFT) as usize;
+            check(term >= self.answered_term, "a write appears after a later leader missed it")?;
+            let previous = self.steps.last().map_or(0, |step| step.change.version());
+            check(previous <= version, "versions fall")?;
+            self.steps.push(Step { change, cursor: Cursor::new(position, offset), state });
+        }
+        for Receipt { id, version, output } in commit.receipts {
+            let id = id as usize;
+            let before = self.steps.partition_point(|step| step.change.version() < version);
+            let writes: Writes = self.steps[before..]
+                .iter()
+                .take_while(|step| step.change.version() == version)
+                .map(|step| (step.change.key.clone(), step.change.row.as_ref().map(value_of)))
+                .collect();
+            check(writes.is_empty() || !self.ended.contains(&id), "applied after its reply")?;
+            check(self.outputs.insert(id, output.clone()).is_none(), "applied twice")?;
+            let expected = self.calls[id].0.run(self.state_after(before));
+            check(expected == (output, writes), "not serializable")?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn repeated(&self, id: usize, output: &Bytes) -> Verdict {
+        check(self.outputs.get(&id) == Some(output), "a reply differs from its commit")
+    }
+
+    /// A call must have seen exactly the state at its cursor, or a waiter could miss its wake-up.
+    pub(super) fn done(&mut self, id: usize, output: &Bytes, page: &Page) -> Verdict {
+        self.ended.insert(id);
+        check(self.steps_before(page.cursor) >= self.calls[id].1, "a stale read")?;
+        let op = &self.calls[id].0;
+        let state = self.state_at(page.cursor);
+        if let Op::Page(range) = op {
+            let mut rows: Vec<_> = state.clone().into_iter().collect();
+            let is_covered = |key: &Bytes| {
+                page.resume_after
+                    .iter()
+                    .all(|last| if range.reverse { key >= last } else { key <= last })
+            };
+            rows.retain(|(key, _)| range.contains(key) && is_covered(key));
+            if range.reverse {
+                rows.reverse();
+            }
+            let found = page.rows.iter().map(|found| (found.key.clone(), value_of(&found.row)));
+            return check(found.eq(rows), "a page differs from the state at its cursor");
+        }
+        match op.run(state) {
+            (expected, _) if expected != output => {
+                Err("a reply differs from the state at its cursor")
+            }
+            (_, writes) if writes.is_empty() && !self.outputs.contains_key(&id) => Ok(()),
+            _ => self.repeated(id, output),
+        }
+    }
+
+    pub(super) fn watched(&self, id: usize, watch: &Watch, changes: &Changes) -> Verdict {
+        let end = self.steps_before(changes.next);
+        let Some(from) = watch.from else {
+            return check(end >= self.calls[id].1, "a stale cursor");
+        };
+        check(from <= changes.next, "a feed goes back")?;
+        if let [last, next, ..] = &self.steps[end.saturating_sub(1)..] {
+            let is_whole = end == 0 || last.change.version() < next.change.version();
+            check(is_whole, "a feed splits a transaction")?;
+        }
+        let expected = self.steps[self.steps_before(from)..end]
+            .iter()
+            .filter(|step| watch.keys.contains(&step.change.key))
+            .map(|Step { change, cursor, .. }| {
+                (*cursor, &change.key, &change.row, change.version())
+            });
+        let events = changes.events.iter();
+        let found = events.map(|event| (event.cursor, &event.key, &event.row, event.version));
+        check(found.eq(expected), "a feed differs from the history")
+    }
+}

@@ -1,0 +1,64 @@
+//! Paxos acceptors, whose registers share a promise.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use kvorum_journal::{Found, Io};
+
+/// The first bytes of the registers' keys.
+pub(super) const ROW: u8 = 0;
+pub(super) const ENTRY: u8 = 2;
+pub(super) const HEAD: u8 = 3;
+
+/// A term and a serial number.
+pub(super) type Ballot = (usize, usize);
+
+#[derive(Clone, Default)]
+pub(super) struct Replica {
+    promised: usize,
+    pub(super) records: BTreeMap<Bytes, (Ballot, Option<Bytes>)>,
+}
+
+impl Replica {
+    /// Returns false if it has promised a later term.
+    pub(super) fn promise(&mut self, term: usize) -> bool {
+        self.promised = self.promised.max(term);
+        self.promised == term
+    }
+
+    pub(super) fn store(&mut self, key: &Bytes, ballot: Ballot, value: Option<&Bytes>) {
+        let stored = self.records.entry(key.clone()).or_default();
+        if stored.0 < ballot {
+            *stored = (ballot, value.cloned());
+        }
+    }
+}
+
+/// The newest value of a register.
+pub(super) fn get(quorum: [&Replica; 2], key: &[u8]) -> Option<Bytes> {
+    quorum[0].records.get(key).max(quorum[1].records.get(key))?.1.clone()
+}
+
+/// A read examines at most `page` registers, including tombstones.
+pub(super) fn read(quorum: [&Replica; 2], io: &Io, mut page: usize) -> Found {
+    let mut found = Found::default();
+    let mut keys: Vec<&Bytes> = Vec::new();
+    if let Io::Get(wanted) = io {
+        keys.extend(wanted);
+    } else if let Io::Scan(range) = io {
+        for replica in quorum {
+            let later = replica.records.range(range.start.clone()..).map(|(key, _)| key);
+            keys.extend(later.take_while(|key| range.contains(key)));
+        }
+        keys.sort();
+        keys.dedup();
+        if range.reverse {
+            keys.reverse();
+        }
+        page = range.limit.map_or(page, |limit| page.min(limit as usize));
+    }
+    found.resume_after = (keys.len() > page).then(|| keys[page - 1].clone());
+    keys.truncate(page);
+    found.records.extend(keys.into_iter().filter_map(|key| Some((key.clone(), get(quorum, key)?))));
+    found
+}

@@ -1,0 +1,85 @@
+//! Checks the requests that need a journal, before anything runs.
+
+use prost::Message;
+
+use crate::shard::context::Context;
+use crate::strong::command::Command;
+use crate::strong::journal::{Action, PageRequest, range_after};
+use crate::strong::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, Transaction};
+use crate::{Cause, ClientOperation, ClientRequest, FailureKind, KeyspaceId, RequestError};
+
+pub(super) fn admit(cx: &Context, request: &ClientRequest) -> Result<(), RequestError> {
+    let ClientOperation::Command(command) = &request.operation else { return Ok(()) };
+    if let Command::Partition(_) = command.command {
+        let exists = request
+            .partition(cx.view())
+            .zip(cx.view().layout.as_ref())
+            .is_some_and(|(id, layout)| layout.partitions().contains(id));
+        return exists.then_some(()).ok_or_else(|| {
+            RequestError::new(FailureKind::Invalid, "the cursor is not from this cluster")
+        });
+    }
+    let Some(transaction) = command.command.transaction() else { return Ok(()) };
+    cx.view().catalog.require_journals(request.keyspace).map_err(|why| {
+        RequestError::new(FailureKind::Precondition, why).with_cause(Cause::WrongMode)
+    })?;
+    check(cx, request.keyspace, transaction)
+}
+
+fn check(
+    cx: &Context,
+    keyspace: KeyspaceId,
+    transaction: &Transaction,
+) -> Result<(), RequestError> {
+    let invalid = |why| Err(RequestError::new(FailureKind::Invalid, why));
+    let Some(first) = transaction.keys().next() else {
+        return invalid("the transaction is empty; give a condition or an operation".to_owned());
+    };
+    let count = transaction.keys().count();
+    let bytes = transaction.encoded_len();
+    if count > MAX_TRANSACTION_KEYS || bytes > MAX_TRANSACTION_BYTES {
+        return invalid(format!(
+            "the transaction has {count} conditions and operations in {bytes} bytes; at most \
+             {MAX_TRANSACTION_KEYS} in 2 MiB are allowed; split it"
+        ));
+    }
+    transaction.keys().try_for_each(|key| cx.check_entry_size(keyspace, key.len(), None))?;
+    for step in transaction.steps() {
+        cx.check_entry_size(
+            keyspace,
+            step.key.len(),
+            step.update().map(|update| step.key.len() + update.bytes()),
+        )?;
+    }
+    let placement = cx.view().catalog.placement(keyspace);
+    match transaction.keys().find(|key| placement.token_of(key) != placement.token_of(first)) {
+        Some(other) => invalid(format!(
+            "a transaction must stay in one group, but `{}` and `{}` are in two; give its keys \
+             the same {{tag}}, or use a keyspace with placement `single`",
+            first.escape_ascii(),
+            other.escape_ascii()
+        )),
+        None => Ok(()),
+    }
+}
+
+/// What a journal does for a scan or a range read.
+pub(super) fn page_request(operation: &ClientOperation) -> Option<Action> {
+    let request = match operation {
+        ClientOperation::Scan(scan) => PageRequest {
+            range: range_after(&scan.prefix, scan.after.as_ref(), false),
+            keys_only: scan.keys_only,
+            hashed: Some(scan.partition.0.into()),
+            limit: scan.limit_rows,
+        },
+        ClientOperation::Range(read) => {
+            let mut range = range_after(&read.prefix, read.after.as_ref(), read.reverse);
+            range.start = range.start.max(read.start.clone());
+            range.end = range.end.into_iter().chain(read.end.clone()).min();
+            range.limit = read.limit_rows;
+            PageRequest { range, keys_only: read.keys_only, hashed: None, limit: None }
+        }
+        _ => return None,
+    };
+    Some(Action::Page(request))
+}

@@ -1,0 +1,350 @@
+//! The journals that a shard leads: one for each partition of a strong keyspace with a placement.
+//! `kvorum-journal` has the rules, and `docs/internals/journal.md` explains them.
+
+mod evaluate;
+mod quorum;
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use kvorum_journal::{Conditions, Config, Effect, Found, Io, Journal, Mutant, Ticket, Usage};
+use kvorum_merkle::Tree;
+use kvorum_register::Term;
+use kvorum_ring::{PartitionId, Placement};
+use kvorum_vclock::Timestamp;
+
+use super::election::{Destination, campaign, destination, has_quorum_up, obstacle_to_leading};
+use super::round::{Job, JobResult};
+use super::{ChildResult, Env, Leader};
+use crate::shard::context::Context;
+use crate::shard::store::Store;
+use crate::shard::store::registers::places;
+use crate::strong::JournalStats;
+use crate::{FailureKind, KeyspaceId, Mode, Op, Replicas, RequestError, StoredKey};
+use evaluate::{Call, Evaluator};
+use quorum::Quorum;
+
+const TICK: Duration = Duration::from_millis(100);
+/// How often a shard looks for journals that nobody leads, and how many it then takes on.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_ADOPTED: usize = 64;
+/// A journal with nothing left to do is closed this long after its last request.
+const CLOSE_AFTER: Duration = Duration::from_secs(60);
+/// The entries that a shard's journals retain together, and the same on a full disk.
+const RETAINED_BYTES: u64 = 256 << 20;
+const RETAINED_BYTES_IF_FULL: u64 = 1 << 20;
+/// The most memory for unflushed commits, and again for flushed ones.
+const MAX_MEMORY_BYTES: usize = 64 << 20;
+/// A `tag` keyspace has many journals, whose tombstones add up while a replica is down.
+const SINGLE_SLOTS: u32 = 1 << 18;
+const TAG_SLOTS: u32 = 1 << 15;
+
+/// A partition and a storage id.
+type Name = (PartitionId, KeyspaceId);
+
+#[derive(Debug, Default)]
+pub(super) struct Journals {
+    open: BTreeMap<Name, Box<Led>>,
+    /// Those that were closed in this term for being idle.
+    idle: BTreeSet<Name>,
+    openings: u64,
+    stats: JournalStats,
+    next_tick: Option<Duration>,
+    next_survey: Duration,
+}
+
+#[derive(Debug)]
+struct Led {
+    journal: Journal<Call>,
+    handle: Handle,
+    /// What it counts in the shard's total.
+    usage: Usage,
+    used_at: Duration,
+    /// Whether it has started any I/O.
+    has_started: bool,
+    /// The quorum of its last commit or confirmation.
+    replicas: Replicas,
+}
+
+/// One opening of a journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Handle {
+    name: Name,
+    term: Term,
+    opening: u64,
+}
+
+impl Handle {
+    /// Whether it may still read and write. An old row must never get a new ballot.
+    fn is_current(self, env: &Env<'_>) -> bool {
+        env.state.journals.open.get(&self.name).is_some_and(|led| led.handle == self)
+            && env
+                .store
+                .register(self.name.0)
+                .is_some_and(|register| register.term() == Some(self.term))
+            && env.cx.view().catalog.by_storage_id(self.name.1).is_some()
+            && env.store.log().failure().is_none()
+    }
+}
+
+impl Leader {
+    pub(crate) fn next_timeout(&self) -> Option<Duration> {
+        self.journals.next_tick
+    }
+
+    pub(crate) fn journal_stats(&self) -> JournalStats {
+        JournalStats { open: self.journals.open.len() as u64, ..self.journals.stats }
+    }
+}
+
+/// Queues a command on the leader.
+pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Job) {
+    let name = (key.partition(), key.keyspace());
+    if let Some(result) = evaluate::refuse_anchor(env, name, &job) {
+        return env.notify(job.op, ChildResult::Job(JobResult::Done(result)));
+    }
+    let now = env.cx.now().elapsed;
+    let led = open(env, name, term);
+    led.used_at = now;
+    evaluate::submit(&mut led.journal, key.key(), job, now);
+    advance(env, name);
+}
+
+/// Removes a command. Returns false if it has been evaluated already.
+pub(super) fn withdraw(env: &mut Env<'_>, key: &StoredKey, op: Op) -> bool {
+    let led = env.state.journals.open.get_mut(&(key.partition(), key.keyspace()));
+    led.is_some_and(|led| led.journal.withdraw(|call| call.job.op == op))
+}
+
+fn open<'a>(env: &'a mut Env<'_>, name: Name, term: Term) -> &'a mut Led {
+    if env.state.journals.open.get(&name).is_some_and(|led| led.handle.term != term) {
+        close(env, name, None);
+    }
+    let Journals { open, openings, next_tick, idle, .. } = &mut env.state.journals;
+    open.entry(name).or_insert_with(|| {
+        let soon = env.cx.now().elapsed + TICK;
+        *next_tick = Some(next_tick.map_or(soon, |at| at.min(soon)));
+        *openings += 1;
+        idle.remove(&name);
+        Box::new(Led {
+            journal: Journal::new(config(env.cx, name.1)),
+            handle: Handle { name, term, opening: *openings },
+            usage: Usage::default(),
+            used_at: Duration::ZERO,
+            has_started: false,
+            replicas: Replicas::default(),
+        })
+    })
+}
+
+fn config(cx: &Context, storage_id: KeyspaceId) -> Config {
+    if let Some(config) = cx.journal_override() {
+        return config;
+    }
+    let catalog = &cx.view().catalog;
+    let mut config = Config::default();
+    config.slots = if catalog.placement_of_storage(storage_id) == Placement::Tag {
+        TAG_SLOTS
+    } else {
+        SINGLE_SLOTS
+    };
+    config
+}
+
+fn omits(cx: &Context, rule: Mutant) -> bool {
+    cx.journal_override().is_some_and(|config| config.mutant == Some(rule))
+}
+
+/// Ends a journal, and hands its commands back. With a `failure`, this node cannot run them.
+fn close(env: &mut Env<'_>, name: Name, failure: Option<&RequestError>) {
+    let Some(led) = env.state.journals.open.remove(&name) else { return };
+    account(&mut env.state.journals.stats.usage, led.usage, Usage::default());
+    for (call, reply) in led.journal.close() {
+        let op = call.job.op;
+        let result = match (call.finish(env.cx, name.1, reply, led.replicas), failure) {
+            (JobResult::NotRun, Some(failure)) => JobResult::Declined(failure.clone()),
+            (result, _) => result,
+        };
+        env.notify(op, ChildResult::Job(result));
+    }
+}
+
+fn fail(env: &mut Env<'_>, name: Name, why: &dyn core::fmt::Display) {
+    let failure = RequestError::new(FailureKind::Rejected, format!("{}: {why}", env.cx.my_name()));
+    close(env, name, Some(&failure));
+}
+
+fn account(total: &mut Usage, before: Usage, now: Usage) {
+    total.unflushed_bytes = total.unflushed_bytes + now.unflushed_bytes - before.unflushed_bytes;
+    total.cached_bytes = total.cached_bytes + now.cached_bytes - before.cached_bytes;
+    total.retained_bytes = total.retained_bytes + now.retained_bytes - before.retained_bytes;
+}
+
+/// Whether a quorum of the replicas that are up has room for new data.
+fn has_space(cx: &Context, store: &Store, partition: PartitionId) -> bool {
+    let full = &cx.view().conditions.full_disks;
+    let roomy =
+        || places(cx.view(), partition, |replica| replica.up && !full.contains(&replica.id));
+    !store.space().is_low()
+        && (full.is_empty()
+            || store
+                .register(partition)
+                .is_some_and(|register| register.group().is_quorum(roomy())))
+}
+
+/// A journal may use what the others leave of the shard's limits, and always an equal share.
+fn limits(env: &Env<'_>, own: Usage, has_space: bool) -> Usage {
+    let Journals { open, stats: JournalStats { usage: total, .. }, .. } = &env.state.journals;
+    let share =
+        |limit: u64, others: u64| limit.saturating_sub(others).max(limit / open.len() as u64);
+    let memory = (env.cx.limits().operation_bytes / 8).min(MAX_MEMORY_BYTES) as u64;
+    let retained = if has_space { RETAINED_BYTES } else { RETAINED_BYTES_IF_FULL };
+    let mut limits = Usage::default();
+    limits.unflushed_bytes = share(memory, total.unflushed_bytes - own.unflushed_bytes);
+    limits.cached_bytes = share(memory, total.cached_bytes - own.cached_bytes);
+    limits.retained_bytes = share(retained, total.retained_bytes - own.retained_bytes);
+    limits
+}
+
+fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
+    let Some(&Led { handle, usage, .. }) = env.state.journals.open.get(&name).map(Box::as_ref)
+    else {
+        return;
+    };
+    if !handle.is_current(env) {
+        return close(env, name, None);
+    }
+    let minted = env
+        .store
+        .mint(env.cx, partition, Timestamp::MIN, Mode::Lww)
+        .map_or(0, |dot| dot.time.to_bits());
+    let evaluator = Evaluator::new(env.cx, env.store, name);
+    let mut conditions = Conditions::new(env.cx.now().elapsed, evaluator.given.unix_ms);
+    conditions.expired_ms = evaluator.expired_ms;
+    conditions.min_version =
+        minted.max(super::round::highest_version(env, (storage_id, partition)).next().to_bits());
+    conditions.limits = limits(env, usage, evaluator.has_space);
+
+    let Journals { open, stats, .. } = &mut env.state.journals;
+    let Some(led) = open.get_mut(&name) else { return };
+    let mut effects = Vec::new();
+    led.journal.advance(
+        conditions,
+        |call, transaction| evaluator.run(call, transaction),
+        &mut effects,
+    );
+    led.usage = led.journal.usage();
+    account(&mut stats.usage, usage, led.usage);
+    let is_first = !core::mem::replace(&mut led.has_started, true);
+    let replicas = led.replicas;
+    for effect in effects {
+        match effect {
+            Effect::Io(ticket, io) => {
+                let stats = &mut env.state.journals.stats;
+                match &io {
+                    Io::Write { must_be_readable: false, .. } => stats.entries += 1,
+                    Io::Write { records, .. } => stats.flushed_records += records.len() as u64,
+                    _ => {}
+                }
+                env.spawn(Quorum::new(handle, ticket, io, is_first));
+            }
+            Effect::Reply(call, reply) => env.notify(
+                call.job.op,
+                ChildResult::Job(call.finish(env.cx, storage_id, reply, replicas)),
+            ),
+            other => unreachable!("unknown journal effect {other:?}"),
+        }
+    }
+}
+
+fn complete(
+    env: &mut Env<'_>,
+    handle: Handle,
+    ticket: Ticket,
+    found: Found,
+    replicas: Option<Replicas>,
+) {
+    let led = env.state.journals.open.get_mut(&handle.name);
+    let Some(led) = led.filter(|led| led.handle == handle) else { return };
+    led.replicas = replicas.unwrap_or(led.replicas);
+    match led.journal.complete(ticket, found) {
+        Ok(()) => advance(env, handle.name),
+        Err(corrupt) => fail(env, handle.name, &corrupt),
+    }
+}
+
+/// Closes the journals of a partition whose term has ended.
+pub(super) fn on_new_leader(env: &mut Env<'_>, partition: PartitionId) {
+    let all = (partition, KeyspaceId(0))..=(partition, KeyspaceId(u32::MAX));
+    env.state.journals.idle.extract_if(all.clone(), |_| true).for_each(drop);
+    let ended = env.state.journals.open.range(all).filter(|(_, led)| !led.handle.is_current(env));
+    for name in ended.map(|(name, _)| *name).collect::<Vec<_>>() {
+        close(env, name, None);
+    }
+}
+
+/// Lets the journals flush and expire, and closes those that have ended. Also applies a new view.
+pub(crate) fn tick(env: &mut Env<'_>) {
+    let now = env.cx.now().elapsed;
+    let mut longest_flush = Duration::ZERO;
+    for name in env.state.journals.open.keys().copied().collect::<Vec<_>>() {
+        advance(env, name);
+        let Some(led) = env.state.journals.open.get(&name) else { continue };
+        longest_flush = longest_flush.max(now - led.journal.flushing_since().unwrap_or(now));
+        if led.journal.is_idle() && now >= led.used_at + CLOSE_AFTER {
+            close(env, name, None);
+            env.state.journals.idle.insert(name);
+        }
+    }
+    let catalog = &env.cx.view().catalog;
+    let journals = &mut env.state.journals;
+    journals.stats.longest_flush = longest_flush;
+    let has_any = !journals.open.is_empty()
+        || catalog.has_strong() && catalog.storage_ids().any(|id| catalog.has_journals(id));
+    journals.next_tick =
+        has_any.then_some(now + if journals.open.is_empty() { SURVEY_INTERVAL } else { TICK });
+    if has_any && now >= journals.next_survey && !omits(env.cx, Mutant::NoElectionUnasked) {
+        journals.next_survey = now + SURVEY_INTERVAL;
+        journals.idle.retain(|(_, id)| catalog.by_storage_id(*id).is_some());
+        survey(env);
+    }
+}
+
+/// Takes on the journals that this node should lead. Rows expire, and entries are flushed and
+/// trimmed, even if no request comes.
+fn survey(env: &mut Env<'_>) {
+    if obstacle_to_leading(env, false).is_some() {
+        return;
+    }
+    let catalog = &env.cx.view().catalog;
+    let Journals { open: led, idle, .. } = &env.state.journals;
+    let ids: Vec<_> = catalog
+        .storage_ids()
+        .filter(|id| catalog.has_journals(*id))
+        .map(|id| (id, catalog.placement_of_storage(id)))
+        .collect();
+    let mut unled = Vec::new();
+    for partition in env.cx.held().filter(|partition| has_quorum_up(env, *partition)) {
+        let term = match destination(env, partition, false, |_| false) {
+            Some(Destination::Here(term)) => Some(term),
+            Some(Destination::Campaign) => None,
+            _ => continue,
+        };
+        let stored = ids.iter().filter(|(id, placement)| {
+            [Placement::Tag, Placement::Single(partition)].contains(placement)
+                && !env.store.trees().tree((*id, partition)).is_some_and(Tree::is_empty)
+        });
+        let names = stored
+            .map(|(id, _)| (partition, *id))
+            .filter(|name| !led.contains_key(name) && !idle.contains(name));
+        unled.extend(names.take(MAX_ADOPTED - unled.len()).map(|name| (name, term)));
+    }
+    for (name, term) in unled {
+        if let Some(term) = term {
+            open(env, name, term);
+            advance(env, name);
+        } else {
+            campaign(env, name.0, None);
+        }
+    }
+}

@@ -1,0 +1,337 @@
+//! Carries out one read, write or confirmation of a journal, and repeats it until the term ends.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kvorum_journal::{Found, Io, Mutant, Ticket};
+use kvorum_register::{Place, Places};
+use kvorum_vclock::Timestamp;
+
+use super::{Handle, close, complete, fail, has_space, omits};
+use crate::data::record::History;
+use crate::message::strong::{Access, JournalRequest, KeyRequest, Reply};
+use crate::shard::context::NoResponse;
+use crate::shard::leader::conditions::allowance;
+use crate::shard::leader::partitions::call_register;
+use crate::shard::leader::probe::{PROBE_AFTER, probe};
+use crate::shard::leader::read::counted;
+use crate::shard::leader::{Env, Leader};
+use crate::shard::operation::InFlight;
+use crate::shard::store::log::AfterDurable;
+use crate::shard::store::overlay::Waiter;
+use crate::strong::Entry;
+use crate::strong::update::PLAIN;
+use crate::{Body, NodeId, Op, Record, Rows, StoreError, StoredKey};
+
+/// The interval between repeats of an unanswered request doubles within these bounds.
+const MIN_RESEND: Duration = Duration::from_millis(200);
+const MAX_RESEND: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(super) struct Quorum {
+    op: Op,
+    handle: Handle,
+    ticket: Ticket,
+    io: Io,
+    /// Whether it waits for the writes of an earlier opening in this term.
+    awaits_log: bool,
+    /// Whether it is a read for which this replica suffices.
+    is_local: bool,
+    /// The records of a write, as far as they are appended here.
+    proposed: Rows,
+    /// The newest records of a read, and the key that all of its pages reach.
+    newest: BTreeMap<StoredKey, Record>,
+    reach: Option<StoredKey>,
+    agreed: Places,
+    resend_at: Duration,
+    resend_after: Duration,
+}
+
+impl Quorum {
+    pub(super) fn new(handle: Handle, ticket: Ticket, io: Io, awaits_log: bool) -> Self {
+        Self {
+            op: Op::UNNAMED,
+            handle,
+            ticket,
+            io,
+            awaits_log,
+            is_local: false,
+            proposed: Rows::new(),
+            newest: BTreeMap::new(),
+            reach: None,
+            agreed: Places::EMPTY,
+            resend_at: Duration::MAX,
+            resend_after: MIN_RESEND,
+        }
+    }
+
+    fn key(&self, register: &[u8]) -> StoredKey {
+        StoredKey::new(self.handle.name.1, self.handle.name.0, register)
+    }
+
+    fn is_read(&self) -> bool {
+        matches!(self.io, Io::Get(_) | Io::Scan(_))
+    }
+
+    fn is_reverse(&self) -> bool {
+        matches!(&self.io, Io::Scan(range) if range.reverse)
+    }
+
+    fn can_read_locally(&self, env: &Env<'_>) -> bool {
+        let register = env.store.register(self.handle.name.0);
+        self.is_read()
+            && (register.is_some_and(|register| register.is_up_to_date(None))
+                || omits(env.cx, Mutant::ReadBeforeCatchUp))
+    }
+
+    /// Returns false if the operation has ended with its journal, or starts again.
+    fn goes_on(&mut self, env: &mut Env<'_>) -> bool {
+        if self.handle.is_current(env) {
+            // The floor may now pass what the own replica has answered.
+            let starts_again = !self.is_local && self.can_read_locally(env);
+            if starts_again {
+                env.cx.restart();
+            }
+            return !starts_again;
+        }
+        match env.state.journals.open.get(&self.handle.name) {
+            _ if !omits(env.cx, Mutant::ForwardWrite) || self.proposed.is_empty() => env.cx.end(),
+            Some(led) if led.handle.is_current(env) => {
+                self.handle = led.handle;
+                self.ticket = Ticket::default();
+                env.cx.restart();
+            }
+            _ => env.cx.wake_at(env.cx.now().elapsed + MAX_RESEND, self.op),
+        }
+        false
+    }
+
+    fn fail(&self, env: &mut Env<'_>, error: &StoreError) {
+        if self.handle.is_current(env) {
+            fail(env, self.handle.name, error);
+        }
+        env.cx.end();
+    }
+
+    fn send(&mut self, env: &mut Env<'_>, to_self: bool) {
+        let Handle { name: (partition, _), term, .. } = self.handle;
+        let of_journal = |access| KeyRequest::Journal(Box::new(JournalRequest { term, access }));
+        let view = Arc::clone(env.cx.view());
+        for (place, replica) in (0..).zip(view.replicas(partition)) {
+            let is_asked = if place == term.place { to_self } else { replica.up && !self.is_local };
+            if !is_asked || self.agreed.contains(place) {
+                continue;
+            }
+            let request = match &self.io {
+                Io::Get(keys) => of_journal(Access::Get(keys.clone())),
+                Io::Scan(range) => of_journal(Access::Scan(range.clone())),
+                Io::Write { .. } => of_journal(Access::Accept {
+                    rows: self.proposed.clone(),
+                    uses_reserve: !has_space(env.cx, env.store, partition)
+                        && !omits(env.cx, Mutant::NoReserve),
+                }),
+                Io::Confirm => KeyRequest::Confirm(term),
+                other => unreachable!("unknown journal I/O {other:?}"),
+            };
+            let message = Body::StrongKey { op: self.op, key: self.key(&[0]), request };
+            env.cx.ask_batched(
+                (replica.id, view.row_version(partition)),
+                partition,
+                Duration::MAX,
+                message,
+            );
+        }
+        let now = env.cx.now().elapsed;
+        self.resend_at = now + self.resend_after + allowance(env.cx, partition);
+        env.cx.wake_at(now + PROBE_AFTER, self.op);
+    }
+
+    /// Appends one record of a write. Its ballot is issued only now, or the floor could pass it.
+    /// Returns false if the term has ended.
+    fn propose(&mut self, env: &mut Env<'_>, index: usize, stored: Option<&Record>) -> bool {
+        let Io::Write { records, version, .. } = &self.io else { return false };
+        let Handle { name: (partition, _), term, .. } = self.handle;
+        let ballot = call_register(env, partition, |register, out| {
+            register.promise(stored.and_then(Record::ballot).unwrap_or_default().term, out);
+            register.propose().filter(|ballot| ballot.term == term)
+        });
+        let Some(ballot) = ballot.flatten() else {
+            env.cx.end();
+            return false;
+        };
+        let (register, value) = &records[index];
+        let entry = value.clone().map(|value| Entry::new(value, PLAIN, None));
+        let record = Record::strong(
+            ballot,
+            &History::default(),
+            Timestamp::from_bits(*version),
+            entry.as_ref(),
+        );
+        let key = self.key(register);
+        let is_last = self.proposed.len() + 1 == records.len();
+        let then = if is_last { AfterDurable::Stored(self.op) } else { AfterDurable::Nothing };
+        env.store.append(env.cx, &key, env.store.before(env.cx, &key, stored), &record, then);
+        self.proposed.push((key, record));
+        if is_last {
+            self.send(env, false);
+        }
+        true
+    }
+
+    fn merge(&mut self, env: &Env<'_>, place: Place, rows: Rows, more: bool) {
+        let partition = self.handle.name.0;
+        // A pending replica's records may be leftovers.
+        if env.cx.node_at(partition, place).is_none_or(|replica| replica.joins) {
+            return;
+        }
+        let ends = self
+            .reach
+            .take()
+            .into_iter()
+            .chain(rows.last().filter(|_| more).map(|(key, _)| key.clone()));
+        self.reach = if self.is_reverse() { ends.max() } else { ends.min() };
+        let rules = env.store.rules(env.cx, partition);
+        for (key, record) in rows {
+            // A delayed response may hold a value whose tombstone has been purged since.
+            let counts = place == self.handle.term.place || !rules.is_settled_record(&record);
+            if counts && self.newest.get(&key).and_then(Record::ballot) < record.ballot() {
+                self.newest.insert(key, record);
+            }
+        }
+    }
+
+    fn count(&mut self, env: &mut Env<'_>, place: Place) {
+        self.agreed = self.agreed.with(place);
+        let Some(register) = env.store.register(self.handle.name.0) else { return };
+        let has_own = self.agreed.contains(self.handle.term.place)
+            || matches!(self.io, Io::Write { must_be_readable: false, .. });
+        if has_own && (self.is_local || register.group().is_quorum(self.agreed)) {
+            let replicas = (!self.is_read()).then(|| counted(register.group(), self.agreed));
+            complete(env, self.handle, self.ticket, self.found(), replicas);
+            env.cx.end();
+        }
+    }
+
+    fn found(&self) -> Found {
+        let is_reached = |key| {
+            self.reach
+                .as_ref()
+                .is_none_or(|reach| if self.is_reverse() { key >= reach } else { key <= reach })
+        };
+        let reached = self.newest.iter().filter(|(key, _)| is_reached(*key));
+        let mut found = Found::default();
+        found.records =
+            reached.filter_map(|(key, record)| Some((key.key(), record.entry()?.value))).collect();
+        found.resume_after = self.reach.as_ref().map(StoredKey::key);
+        if self.is_reverse() {
+            found.records.reverse();
+        }
+        found
+    }
+}
+
+impl InFlight<Leader> for Quorum {
+    /// Its commands count themselves.
+    fn is_background(&self) -> bool {
+        true
+    }
+
+    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
+        let io = core::mem::replace(&mut self.io, Io::Confirm);
+        *self = Self { op, ..Self::new(self.handle, self.ticket, io, self.awaits_log) };
+        self.is_local = self.can_read_locally(env);
+        if !self.goes_on(env) || self.awaits_log && !env.store.all_is_durable(op) {
+            return;
+        }
+        self.awaits_log = false;
+        match &self.io {
+            Io::Write { records, .. } => {
+                let keys: Vec<_> = records.iter().map(|(register, _)| self.key(register)).collect();
+                for (index, key) in keys.iter().enumerate() {
+                    if let Some((stored, _)) =
+                        env.store.newest_or_wait(env.cx, key, || Waiter::Nth(op, index), true)
+                        && !self.propose(env, index, stored.as_ref())
+                    {
+                        return;
+                    }
+                }
+            }
+            Io::Confirm => {
+                self.send(env, false);
+                self.count(env, self.handle.term.place);
+            }
+            _ => self.send(env, true),
+        }
+    }
+
+    fn on_nth_base(
+        &mut self,
+        env: &mut Env<'_>,
+        index: usize,
+        stored: Result<Option<Record>, StoreError>,
+    ) {
+        match stored {
+            Ok(stored) if self.goes_on(env) => drop(self.propose(env, index, stored.as_ref())),
+            Ok(_) => {}
+            Err(error) => self.fail(env, &error),
+        }
+    }
+
+    fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
+        if let Err(error) = result {
+            self.fail(env, &error);
+        } else if core::mem::take(&mut self.awaits_log) {
+            env.cx.restart();
+        } else if self.goes_on(env) {
+            self.count(env, self.handle.term.place);
+        }
+    }
+
+    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, response: Body) {
+        let partition = self.handle.name.0;
+        let Some(place) = env.cx.place_of(partition, from).filter(|_| self.goes_on(env)) else {
+            return;
+        };
+        match response {
+            Body::ScanReply { rows, more, .. } => {
+                self.merge(env, place, rows, more);
+                self.count(env, place);
+            }
+            Body::WriteReply { .. } | Body::ReadSame { .. } => self.count(env, place),
+            Body::StrongReply { reply: Reply::Refused(term), .. } => {
+                call_register(env, partition, |register, out| register.promise(term, out));
+            }
+            _ => {}
+        }
+    }
+
+    fn on_no_response(&mut self, env: &mut Env<'_>, from: NodeId, why: NoResponse) {
+        if let NoResponse::Rejected(failure) = why
+            && from == env.cx.me().node
+            && self.goes_on(env)
+        {
+            close(env, self.handle.name, Some(&failure));
+            env.cx.end();
+        }
+    }
+
+    fn on_timeout(&mut self, env: &mut Env<'_>) {
+        if !self.goes_on(env) {
+            return;
+        }
+        let now = env.cx.now().elapsed;
+        let partition = self.handle.name.0;
+        let view = Arc::clone(env.cx.view());
+        for (place, replica) in (0..).zip(view.replicas(partition)) {
+            if replica.up && !self.is_local && !self.agreed.contains(place) {
+                probe(env, replica.id, partition);
+            }
+        }
+        if now < self.resend_at {
+            return env.cx.wake_at(now + PROBE_AFTER, self.op);
+        }
+        self.resend_after = MAX_RESEND.min(2 * self.resend_after);
+        self.send(env, false);
+    }
+}

@@ -1,0 +1,205 @@
+//! Commands on a whole partition of a keyspace with journals, and their results.
+
+use core::time::Duration;
+
+use bytes::Bytes;
+use kvorum_journal::{Changes, Cursor, Page, Range, Row, Usage, Watch};
+use kvorum_register::Ballot;
+use kvorum_ring::PartitionId;
+use kvorum_vclock::Timestamp;
+use prost::{Message, Oneof};
+
+use super::command::{Command, KeyCommand, Outcome};
+use super::update::{Entry, Status};
+use crate::data::record::History;
+use crate::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, Record, RequestError};
+
+/// A place in the changes of one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FeedPosition {
+    /// A truncation or a conversion retires it, and so ends the feed.
+    pub storage_id: KeyspaceId,
+    /// The partition.
+    pub partition: PartitionId,
+    /// The place in its journal.
+    pub cursor: Cursor,
+}
+
+impl FeedPosition {
+    pub(super) fn from_numbers(storage_id: u32, partition: u32, cursor: Cursor) -> Self {
+        Self {
+            storage_id: KeyspaceId(storage_id),
+            partition: PartitionId(partition as u16),
+            cursor,
+        }
+    }
+}
+
+/// The journals that a shard leads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JournalStats {
+    /// How many are in memory.
+    pub open: u64,
+    /// Their resources.
+    pub usage: Usage,
+    /// For how long the slowest flush has been running.
+    pub longest_flush: Duration,
+    /// The entries that were proposed since the start.
+    pub entries: u64,
+    /// The records that flushes have written since the start.
+    pub flushed_records: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct PartitionCommand {
+    #[prost(uint32, tag = "1")]
+    pub(crate) storage_id: u32,
+    #[prost(uint32, tag = "2")]
+    pub(crate) partition: u32,
+    /// Without one, the command waits for a flush.
+    #[prost(oneof = "Action", tags = "3, 4, 5")]
+    pub(crate) action: Option<Action>,
+}
+
+#[derive(Clone, PartialEq, Oneof)]
+pub(crate) enum Action {
+    #[prost(message, tag = "3")]
+    Page(PageRequest),
+    #[prost(message, tag = "4")]
+    Watch(Watch),
+    /// Stores the command's key for a conversion, with any placement.
+    #[prost(message, tag = "5")]
+    Copy(Row),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct PageRequest {
+    #[prost(message, required, tag = "1")]
+    pub(crate) range: Range,
+    #[prost(bool, tag = "2")]
+    pub(crate) keys_only: bool,
+    /// Only the keys whose hash is in this partition.
+    #[prost(uint32, optional, tag = "3")]
+    pub(crate) hashed: Option<u32>,
+    /// The most of those keys.
+    #[prost(uint32, optional, tag = "4")]
+    pub(crate) limit: Option<u32>,
+}
+
+#[derive(Message)]
+pub(crate) struct PageOutput {
+    #[prost(message, required, tag = "1")]
+    pub(crate) page: Page,
+    #[prost(uint32, tag = "2")]
+    pub(crate) storage_id: u32,
+    #[prost(uint32, tag = "3")]
+    pub(crate) partition: u32,
+    #[prost(uint32, optional, tag = "4")]
+    pub(crate) hashed: Option<u32>,
+}
+
+impl KeyCommand {
+    pub(crate) fn on_partition(
+        storage_id: KeyspaceId,
+        partition: PartitionId,
+        action: Option<Action>,
+    ) -> Self {
+        let command =
+            PartitionCommand { storage_id: storage_id.0, partition: partition.0.into(), action };
+        Self::new(Bytes::new(), Command::Partition(Box::new(command)), None)
+    }
+}
+
+impl ClientOperation {
+    /// Waits for the next changes of a journal, for at most half of the request's timeout.
+    #[must_use]
+    pub fn watch(storage_id: KeyspaceId, partition: PartitionId, watch: Watch) -> Self {
+        Self::Command(KeyCommand::on_partition(storage_id, partition, Some(Action::Watch(watch))))
+    }
+
+    /// Waits until a quorum's rows, which [`Self::Why`] shows, have all of a journal's commits.
+    #[must_use]
+    pub fn flush(storage_id: KeyspaceId, partition: PartitionId) -> Self {
+        Self::Command(KeyCommand::on_partition(storage_id, partition, None))
+    }
+}
+
+impl ClientResponse {
+    /// Interprets the response to a watch. `None` means that its cursor has expired.
+    ///
+    /// # Errors
+    /// The request has failed, and can be repeated.
+    pub fn into_changes(self) -> Result<Option<Changes>, RequestError> {
+        let outcome = self.into_outcome()?;
+        (outcome.status == Status::Applied).then(|| decode_output(outcome.output)).transpose()
+    }
+}
+
+impl Outcome {
+    /// The response to a scan or a range read.
+    pub(crate) fn into_page(self) -> ClientResponse {
+        decode_output(self.output).map_or_else(
+            ClientResponse::Failed,
+            |PageOutput { page, storage_id, partition, hashed }| ClientResponse::Page {
+                partition: PartitionId(hashed.unwrap_or(partition) as u16),
+                rows: page
+                    .rows
+                    .into_iter()
+                    .map(|found| (found.key, record_of(Ballot::ZERO, &found.row)))
+                    .collect(),
+                as_of_ms: 0,
+                next: page.resume_after,
+                replicas: self.replicas,
+                position: Some(Box::new(FeedPosition::from_numbers(
+                    storage_id,
+                    partition,
+                    page.cursor,
+                ))),
+            },
+        )
+    }
+}
+
+pub(crate) fn decode_output<T: Message + Default>(output: Bytes) -> Result<T, RequestError> {
+    T::decode(output).map_err(|_| {
+        RequestError::new(
+            FailureKind::Indeterminate,
+            "indeterminate: the leader's response is malformed",
+        )
+    })
+}
+
+pub(crate) fn entry_of(row: &Row) -> Entry {
+    Entry::new(row.value.clone(), row.tag as u8, row.expires_at_ms)
+}
+
+pub(crate) fn row_of(entry: Entry) -> Row {
+    let mut row = Row::new(entry.value);
+    row.tag = entry.tag.into();
+    row.expires_at_ms = entry.expires_at_ms;
+    row
+}
+
+/// A row as the record that a key without a journal would have.
+pub(crate) fn record_of(ballot: Ballot, row: &Row) -> Record {
+    Record::strong(
+        ballot,
+        &History::default(),
+        Timestamp::from_bits(row.version),
+        Some(&entry_of(row)),
+    )
+}
+
+/// The keys with a prefix that come after a key, in either direction.
+pub(crate) fn range_after(prefix: &Bytes, after: Option<&Bytes>, reverse: bool) -> Range {
+    let mut range = Range::of_prefix(prefix.clone());
+    range.reverse = reverse;
+    if reverse {
+        range.end = range.end.into_iter().chain(after.cloned()).min();
+    } else if let Some(after) = after {
+        range.start = range.start.max([after, &[0][..]].concat().into());
+    }
+    range
+}

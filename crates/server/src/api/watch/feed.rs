@@ -1,0 +1,251 @@
+//! The changes of one journal. The subscribers on a shard thread share one long poll for all keys,
+//! and a buffer of its latest results. One whose cursor is before that buffer polls for itself.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvorum_journal::{Changes, Cursor, Event, Range, Watch};
+use kvorum_node::{ClientOperation, FailureKind, KeyspaceId};
+use kvorum_ring::PartitionId;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, sleep};
+
+use super::WatchError;
+use crate::api::data;
+
+/// How long a shared poll waits for changes. The leader then checks that it still leads.
+const WAIT_MS: u32 = 2000;
+const POLL_TIMEOUT: Duration = Duration::from_secs(4);
+/// A poll is repeated for this long, which covers an election.
+const RETRY_TIME: Duration = Duration::from_secs(5);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// The most polls of a thread that are not shared.
+const MAX_OWN_POLLS: usize = 32;
+/// What one buffer keeps besides the latest result, and what all of a thread keep.
+const BUFFER_BYTES: usize = 1 << 20;
+const THREAD_BYTES: usize = 16 << 20;
+/// A read from a buffer ends with the transaction that reaches this size.
+const READ_BYTES: usize = 64 << 10;
+
+thread_local! {
+    static SHARED: RefCell<BTreeMap<Feed, watch::Sender<Buffer>>> =
+        const { RefCell::new(BTreeMap::new()) };
+    static OWN_POLLS: Arc<Semaphore> = Arc::new(Semaphore::new(MAX_OWN_POLLS));
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Feed {
+    pub(super) keyspace: KeyspaceId,
+    pub(super) storage_id: KeyspaceId,
+    pub(super) partition: PartitionId,
+}
+
+impl Feed {
+    /// Follows the changes after a cursor, which the leader checks first, or else from now on.
+    pub(super) async fn subscribe(self, from: Option<Cursor>) -> Result<Subscription, WatchError> {
+        // No key is empty, so this returns no events.
+        let checked = self.poll(from, &Range::of_key(Bytes::new()), 0).await?;
+        let buffer = SHARED.with_borrow_mut(|shared| {
+            let sender = shared.entry(self).or_insert_with(|| {
+                let sender = watch::Sender::new(Buffer::default());
+                tokio::spawn(self.fill(sender.clone()));
+                sender
+            });
+            sender.subscribe()
+        });
+        Ok(Subscription { feed: self, cursor: from.unwrap_or(checked.next), buffer })
+    }
+
+    /// Runs the shared poll. It is never abandoned, so short watches cannot pile polls up.
+    async fn fill(self, sender: watch::Sender<Buffer>) {
+        let mut from = None;
+        while !sender.is_closed() {
+            match self.poll(from, &Range::default(), WAIT_MS).await {
+                Ok(changes) => {
+                    let limit = BUFFER_BYTES.min(THREAD_BYTES / SHARED.with_borrow(BTreeMap::len));
+                    let previous = from.replace(changes.next);
+                    sender.send_if_modified(|buffer| {
+                        if previous.is_none() {
+                            *buffer = Buffer { start: changes.next, ..Buffer::default() };
+                        }
+                        buffer.push(changes, limit);
+                        previous != from
+                    });
+                }
+                // Each subscriber finds out whether its own cursor has expired too.
+                Err(WatchError::Expired) if from.is_some() => from = None,
+                Err(error) => {
+                    sender.send_modify(|buffer| buffer.error = Some(error));
+                    break;
+                }
+            }
+        }
+        SHARED.with_borrow_mut(|shared| shared.remove(&self));
+    }
+
+    /// Only the shared poll may wait for changes.
+    async fn poll(
+        self,
+        from: Option<Cursor>,
+        keys: &Range,
+        wait_ms: u32,
+    ) -> Result<Changes, WatchError> {
+        let mut request = Watch::default();
+        request.from = from;
+        request.keys = keys.clone();
+        request.wait_ms = wait_ms;
+        let own_polls = OWN_POLLS.with(Arc::clone);
+        let give_up = Instant::now() + RETRY_TIME;
+        loop {
+            let permit = if wait_ms == 0 { own_polls.acquire().await.ok() } else { None };
+            let operation =
+                ClientOperation::watch(self.storage_id, self.partition, request.clone());
+            let response = data::call_internal(self.keyspace, POLL_TIMEOUT, operation).await;
+            drop(permit);
+            match response.into_changes() {
+                Ok(changes) => return changes.map(detach).ok_or(WatchError::Expired),
+                Err(failure) if Instant::now() >= give_up => {
+                    let why = format!("cannot read the changes: {}", failure.message);
+                    return Err(WatchError::new(FailureKind::Rejected, why));
+                }
+                Err(_) => sleep(RETRY_PAUSE).await,
+            }
+        }
+    }
+}
+
+pub(super) struct Subscription {
+    pub(super) feed: Feed,
+    pub(super) cursor: Cursor,
+    buffer: watch::Receiver<Buffer>,
+}
+
+impl Subscription {
+    /// Waits until the journal has passed the cursor, or cannot be read.
+    pub(super) async fn ready(mut self) -> Self {
+        let cursor = self.cursor;
+        let _ = self.buffer.wait_for(|buffer| buffer.end > cursor || buffer.error.is_some()).await;
+        self
+    }
+
+    /// The next events, and the cursor after them.
+    pub(super) async fn read(&self, keys: &Range) -> Result<(Vec<Event>, Cursor), WatchError> {
+        let buffered = self.buffer.borrow().read(self.cursor, keys)?;
+        if let Some(buffered) = buffered {
+            return Ok(buffered);
+        }
+        let changes = self.feed.poll(Some(self.cursor), keys, 0).await?;
+        Ok((changes.events, changes.next))
+    }
+}
+
+/// All events between two cursors.
+#[derive(Default)]
+struct Buffer {
+    start: Cursor,
+    end: Cursor,
+    events: VecDeque<Event>,
+    bytes: usize,
+    /// Why the shared poll has ended.
+    error: Option<WatchError>,
+}
+
+impl Buffer {
+    fn push(&mut self, changes: Changes, limit_bytes: usize) {
+        while self.bytes > limit_bytes
+            && let Some(oldest) = self.events.pop_front()
+        {
+            self.bytes -= weight(&oldest);
+            self.start = oldest.cursor;
+        }
+        self.bytes += changes.events.iter().map(weight).sum::<usize>();
+        self.events.extend(changes.events);
+        self.end = changes.next;
+    }
+
+    /// Returns `None` if the cursor is before the buffer.
+    fn read(&self, from: Cursor, keys: &Range) -> Result<Option<(Vec<Event>, Cursor)>, WatchError> {
+        if let Some(error) = &self.error {
+            return Err(error.clone());
+        }
+        if from < self.start {
+            return Ok(None);
+        }
+        let first = self.events.partition_point(|event| event.cursor <= from);
+        let mut events: Vec<Event> = Vec::new();
+        let mut bytes = 0;
+        for event in self.events.range(first..).filter(|event| keys.contains(&event.key)) {
+            if let Some(&Event { version, cursor, .. }) = events.last()
+                && bytes >= READ_BYTES
+                && version != event.version
+            {
+                return Ok(Some((events, cursor)));
+            }
+            bytes += weight(event);
+            events.push(event.clone());
+        }
+        Ok(Some((events, self.end.max(from))))
+    }
+}
+
+/// Copies the events, each of which would otherwise keep its whole message in memory.
+fn detach(mut changes: Changes) -> Changes {
+    for event in &mut changes.events {
+        event.key = Bytes::copy_from_slice(&event.key);
+        if let Some(row) = &mut event.row {
+            row.value = Bytes::copy_from_slice(&row.value);
+        }
+    }
+    changes
+}
+
+/// The size of an event's key and value.
+pub(super) fn data_bytes(event: &Event) -> usize {
+    event.key.len() + event.row.as_ref().map_or(0, |row| row.value.len())
+}
+
+fn weight(event: &Event) -> usize {
+    size_of::<Event>() + data_bytes(event)
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_journal::Row;
+
+    use super::*;
+
+    /// An entry with one transaction, which writes large values to `a` and `b`.
+    fn entry(position: u64) -> Changes {
+        let mut changes = Changes::default();
+        for (key, offset) in [("a", 1), ("b", 2)] {
+            let mut event = Event::default();
+            event.key = key.into();
+            event.row = Some(Row::new(vec![0; READ_BYTES]));
+            event.version = position;
+            event.cursor = Cursor::new(position, offset);
+            changes.events.push(event);
+        }
+        changes.next = Cursor::new(position + 1, 0);
+        changes
+    }
+
+    #[test]
+    fn a_buffer_serves_whole_transactions_and_never_skips_an_evicted_event() {
+        let mut buffer = Buffer::default();
+        (1..=3).for_each(|position| buffer.push(entry(position), 3 * READ_BYTES));
+        let at = Cursor::new;
+        let read = |from, prefix: &'static str| {
+            let found = buffer.read(from, &Range::of_prefix(prefix.into())).unwrap();
+            found.map(|(events, next)| (events.len(), next))
+        };
+        assert_eq!(read(at(1, 1), ""), None);
+        assert_eq!(read(at(1, 2), ""), Some((2, at(2, 2))));
+        assert_eq!(read(at(2, 0), ""), Some((2, at(2, 2))));
+        assert_eq!(read(at(3, 1), ""), Some((1, at(4, 0))));
+        assert_eq!(read(at(2, 0), "c"), Some((0, at(4, 0))));
+        assert_eq!(read(at(5, 0), ""), Some((0, at(5, 0))));
+    }
+}

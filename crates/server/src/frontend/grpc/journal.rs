@@ -1,0 +1,166 @@
+//! Transactions and watches in protobuf.
+
+use bytes::Bytes;
+use kvorum_journal::{Cursor, Event, Row};
+use kvorum_node::strong::{FeedPosition, MAX_TRANSACTION_BYTES, Step, Test, Transaction};
+use kvorum_node::{ClientResponse, KeyspaceId, RequestError};
+use kvorum_ring::PartitionId;
+use kvorum_wire::internal::v1;
+use prost::Message;
+use v1::response::Result as Answer;
+use v1::transact_condition::Test as WireTest;
+use v1::transact_operation::Write;
+use v1::watch_event::Type;
+use v1::watch_request::Keys as WireKeys;
+
+use super::convert::{MAX_SCAN_BOUND, timeout};
+use crate::api::data::{ApiRequest, Turn};
+use crate::api::watch::{Batch, Keys, WatchCursor, WatchRequest};
+use crate::codec::client::{attempt_from_wire, error_to_wire, invalid, replicas_to_wire};
+
+/// The memory of a transaction, with a part of the largest reply that it can have.
+pub(super) fn reserved_bytes(request: &v1::TransactRequest, turn: &Turn<'_>) -> usize {
+    let operations = request.then.iter().chain(&request.otherwise);
+    let gets = operations.filter(|operation| operation.write.is_none()).count();
+    let reply = gets.saturating_mul(turn.comparison_bytes(&request.keyspace));
+    request.encoded_len() + reply.min(MAX_TRANSACTION_BYTES)
+}
+
+pub(super) fn transaction_from_wire(
+    request: v1::TransactRequest,
+) -> Result<ApiRequest, RequestError> {
+    let mut transaction = Transaction::default();
+    for condition in request.conditions {
+        let test = match condition.test {
+            Some(WireTest::Value(value)) => Test::Value(value),
+            Some(WireTest::Version(version)) => Test::Version(version),
+            Some(WireTest::Absent(is_absent)) => Test::Absent(is_absent),
+            Some(WireTest::AtLeast(least)) => Test::AtLeast(least),
+            None => {
+                let why = "a condition needs `value`, `version`, `absent` or `at_least`";
+                return Err(invalid(why.into()));
+            }
+        };
+        transaction.require(condition.key, test);
+    }
+    transaction.then = request.then.into_iter().map(step).collect::<Result<_, _>>()?;
+    transaction.otherwise = request.otherwise.into_iter().map(step).collect::<Result<_, _>>()?;
+    let attempt = request.attempt.map(attempt_from_wire);
+    let bytes = transaction.encoded_len();
+    let mut decoded = ApiRequest::transaction(
+        request.keyspace,
+        timeout(request.timeout_ms),
+        transaction,
+        attempt,
+    );
+    decoded.bytes = Some(bytes);
+    Ok(decoded)
+}
+
+fn step(operation: v1::TransactOperation) -> Result<Step, RequestError> {
+    let v1::TransactOperation { key, write, ttl_ms } = operation;
+    match write {
+        Some(Write::Put(value)) => Ok(Step::put(key, value, ttl_ms)),
+        Some(Write::Increment(amount)) => Ok(Step::increment(key, amount, ttl_ms)),
+        _ if ttl_ms.is_some() => Err(invalid("a get or delete takes no `ttl_ms`; omit it".into())),
+        Some(Write::Delete(true)) => Ok(Step::delete(key)),
+        Some(Write::Delete(false)) => Err(invalid("`delete` must be true, or omitted".into())),
+        None => Ok(Step::get(key)),
+    }
+}
+
+pub(super) fn transaction_to_wire(response: ClientResponse) -> Answer {
+    let result = |row: Option<Row>| v1::TransactResult { value: row.map(row_to_wire) };
+    match response.into_transacted() {
+        Ok(transacted) => Answer::Transact(v1::TransactResponse {
+            succeeded: transacted.succeeded,
+            version: transacted.version,
+            results: transacted.rows.into_iter().map(result).collect(),
+            snapshot: Some(snapshot_to_wire(&transacted.position)),
+            replicas: Some(replicas_to_wire(transacted.replicas)),
+        }),
+        Err(failure) => Answer::Error(error_to_wire(failure)),
+    }
+}
+
+pub(super) fn snapshot_to_wire(position: &FeedPosition) -> v1::WatchCursor {
+    let positions = vec![position_to_wire((position.partition, position.cursor))];
+    v1::WatchCursor { storage_id: position.storage_id.0, positions }
+}
+
+pub(super) fn watch_from_wire(request: v1::WatchRequest) -> Result<WatchRequest, RequestError> {
+    let keys = match request.keys {
+        Some(WireKeys::Key(key)) if key.is_empty() => {
+            return Err(invalid("the key is empty; omit it to watch all keys".into()));
+        }
+        Some(WireKeys::Key(key) | WireKeys::Prefix(key)) if key.len() > MAX_SCAN_BOUND => {
+            return Err(invalid(format!(
+                "the key or prefix of a watch may have at most {MAX_SCAN_BOUND} bytes, not {}",
+                key.len()
+            )));
+        }
+        Some(WireKeys::Key(key)) => Keys::One(key),
+        Some(WireKeys::Prefix(prefix)) => Keys::Prefix(prefix),
+        None => Keys::Prefix(Bytes::new()),
+    };
+    Ok(WatchRequest {
+        keyspace: request.keyspace,
+        keys,
+        from: request.cursor.map(cursor_from_wire).transpose()?,
+        is_partial: request.partial,
+        keys_only: request.keys_only,
+    })
+}
+
+fn cursor_from_wire(cursor: v1::WatchCursor) -> Result<WatchCursor, RequestError> {
+    let positions = cursor.positions.iter().map(|position| {
+        let partition = PartitionId(position.partition.try_into().ok()?);
+        Some((partition, Cursor::new(position.entry, position.offset)))
+    });
+    let malformed = || invalid("the cursor is malformed; pass one that a watch returned".into());
+    Ok(WatchCursor {
+        storage_id: KeyspaceId(cursor.storage_id),
+        positions: positions.collect::<Option<_>>().ok_or_else(malformed)?,
+    })
+}
+
+pub(super) fn batch_to_wire(Batch { events, cursor, .. }: Batch) -> v1::WatchResponse {
+    let positions = cursor.positions.into_iter().map(position_to_wire).collect();
+    v1::WatchResponse {
+        events: events.into_iter().map(event_to_wire).collect(),
+        cursor: Some(v1::WatchCursor { storage_id: cursor.storage_id.0, positions }),
+    }
+}
+
+fn event_to_wire((partition, event): (PartitionId, Event)) -> v1::WatchEvent {
+    let kind = match event.row {
+        Some(_) => Type::Put,
+        None if event.is_expiry => Type::Expire,
+        None => Type::Delete,
+    };
+    v1::WatchEvent {
+        r#type: kind.into(),
+        key: event.key,
+        version: event.version,
+        value: event.row.map(row_to_wire),
+        position: Some(position_to_wire((partition, event.cursor))),
+    }
+}
+
+fn position_to_wire((partition, cursor): (PartitionId, Cursor)) -> v1::WatchPosition {
+    v1::WatchPosition {
+        partition: partition.0.into(),
+        entry: cursor.position,
+        offset: cursor.offset,
+    }
+}
+
+fn row_to_wire(row: Row) -> v1::Version {
+    v1::Version {
+        value: row.value,
+        actor: 0,
+        timestamp: row.version,
+        expires_at: row.expires_at_ms,
+        value_type: (row.tag as u8).into(),
+    }
+}

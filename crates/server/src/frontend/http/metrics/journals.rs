@@ -1,0 +1,52 @@
+//! The metrics of the journals that this node leads. They lag by up to a few seconds.
+
+use kvorum_node::strong::JournalStats;
+
+use crate::engine::{Figure, Unit};
+use crate::runtime::load::Shards;
+
+pub(super) fn figures(shards: &Shards) -> Vec<Figure> {
+    let all: Vec<_> = shards.iter().map(|shard| *shard.journals()).collect();
+    let sum = |of: fn(&JournalStats) -> u64| all.iter().map(of).sum::<u64>();
+    vec![
+        Figure::gauge(
+            "kvorum_journals",
+            "Number of journals that this node leads and has in memory",
+            sum(|stats| stats.open),
+        ),
+        Figure::gauge(
+            "kvorum_journal_unflushed",
+            "Memory of the commits whose rows are not flushed",
+            sum(|stats| stats.usage.unflushed_bytes),
+        )
+        .with_unit(Unit::Bytes),
+        Figure::gauge(
+            "kvorum_journal_cached",
+            "Memory of the flushed commits that are kept for watches and retries",
+            sum(|stats| stats.usage.cached_bytes),
+        )
+        .with_unit(Unit::Bytes),
+        Figure::gauge(
+            "kvorum_journal_retained",
+            "Size of the flushed journal entries that are still stored",
+            sum(|stats| stats.usage.retained_bytes),
+        )
+        .with_unit(Unit::Bytes),
+        Figure::gauge(
+            "kvorum_journal_flush_age",
+            "How long the slowest flush of a journal has been running; 0 if none is",
+            all.iter().map(|stats| stats.longest_flush.as_secs()).max().unwrap_or(0),
+        )
+        .with_unit(Unit::Seconds),
+        Figure::counter(
+            "kvorum_journal_entries",
+            "Journal entries that this node has proposed",
+            sum(|stats| stats.entries),
+        ),
+        Figure::counter(
+            "kvorum_journal_flushed_records",
+            "Records that the flushes of this node's journals have written",
+            sum(|stats| stats.flushed_records),
+        ),
+    ]
+}

@@ -1,0 +1,68 @@
+//! The settings of a run whose strong keyspace has journals.
+
+use kvorum_journal::{Config, Mutant};
+use kvorum_node::Placement;
+use kvorum_ring::PartitionId;
+
+use super::StrongScenario;
+use super::script::StrongScript;
+use crate::random::{Purpose, Random};
+use crate::simulation::Simulation;
+
+impl Simulation {
+    /// Runs on a strong keyspace with placement `single` (even seeds and scripts) or `tag`, and
+    /// adds transactions, watches and backups. Call this after choosing a scenario or a script.
+    #[must_use]
+    pub fn with_journal(self) -> Self {
+        let mut simulation = self.with_strong();
+        simulation.strong.get_or_insert_default().has_journals = true;
+        simulation
+    }
+
+    /// Like [`with_journal`](Self::with_journal), without one of the journal's rules.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_journal_sabotage(self, mutant: Mutant) -> Self {
+        let mut simulation = self.with_journal();
+        simulation.strong.get_or_insert_default().journal_sabotage = Some(mutant);
+        simulation
+    }
+
+    pub(crate) fn has_journals(&self) -> bool {
+        self.strong.is_some_and(|strong| strong.has_journals)
+    }
+
+    /// The placement with which the strong keyspace is created.
+    pub(crate) fn strong_placement(&self) -> Placement {
+        let seed = self.config.seed;
+        match self.strong.filter(|strong| strong.has_journals).map(|strong| strong.script) {
+            None | Some(Some(StrongScript::UnsettledProposal)) => Placement::Key,
+            Some(Some(_)) => Placement::Single(PartitionId(0)),
+            Some(None) if seed % 2 == 1 => Placement::Tag,
+            Some(None) => Placement::Single(PartitionId(
+                (seed / 2 % u64::from(self.config.partitions)) as u16,
+            )),
+        }
+    }
+
+    /// Settings so small that commits have parts, slots are reused and cursors expire.
+    pub(crate) fn journal_config(&self) -> Option<Config> {
+        let strong = self.strong.filter(|strong| strong.has_journals)?;
+        let mut random = Random::stream(self.config.seed, Purpose::JournalShape);
+        let mut config = Config::default();
+        config.mutant = strong.journal_sabotage;
+        config.retention = random.millis(500, 5000);
+        config.flush_interval = random.millis(100, 1000);
+        // Each part takes a round trip, for which the bounds on progress leave no time.
+        if matches!(strong.scenario, Some(StrongScenario::HungDisk | StrongScenario::WideArea)) {
+            return Some(config);
+        }
+        let row_bytes = self.config.max_entry_bytes();
+        let scale = if self.has_churn() || self.config.slow_disks { 4 } else { random.below(4) };
+        config.entry_bytes = (row_bytes / 4).max(192) << scale;
+        config.load_keys = 2 << scale;
+        config.transaction_bytes = 2048 + 2 * row_bytes;
+        config.slots = 8 * config.transaction_bytes.div_ceil(config.entry_bytes).max(4) as u32;
+        Some(config)
+    }
+}
