@@ -19,7 +19,8 @@ use crate::api::{Right, data};
 const USE_SCAN: &str = "use SCAN";
 
 pub(super) async fn keys(db: Db<'_>, glob: &Bytes) -> Result<Reply, Fault> {
-    let (db, pattern) = (db.scanning(), Pattern::new(Some(glob)));
+    let db = db.scanning();
+    let pattern = Pattern::new(Some(glob));
     let mut keys = Vec::new();
     let mut memory = db.link.account.hold(0);
     let mut pages = Pages::start(db, &pattern.prefix).await?;
@@ -41,7 +42,8 @@ pub(super) async fn size(db: Db<'_>) -> Result<Reply, Fault> {
 
 /// Chooses among the first keys of the next partitions after a random one.
 pub(super) async fn random_key(db: Db<'_>) -> Result<Reply, Fault> {
-    let (db, time) = (db.scanning(), TimeLimit::start());
+    let db = db.scanning();
+    let time = TimeLimit::start();
     let partitions = db.partitions().await?;
     let choose = |partition: u32| async move {
         let mut after = None;

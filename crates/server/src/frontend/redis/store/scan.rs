@@ -109,7 +109,9 @@ pub(super) async fn scan(db: Db<'_>, args: &[Bytes]) -> Result<Reply, Fault> {
             _ => return Err(Error::SYNTAX.into()),
         }
     }
-    let (db, pattern, time) = (db.scanning(), Pattern::new(glob), TimeLimit::start());
+    let db = db.scanning();
+    let pattern = Pattern::new(glob);
+    let time = TimeLimit::start();
     // A scan may repeat keys, so it starts again after a conversion.
     let is_stale = cursor != cursor.under(db.placement) && db.was_converted();
     let cursor = if is_stale { Cursor::ZERO } else { cursor.under(Placement::Key) };
