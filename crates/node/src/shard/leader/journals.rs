@@ -25,7 +25,7 @@ use evaluate::{Call, Evaluator};
 use quorum::Quorum;
 
 const TICK: Duration = Duration::from_millis(100);
-/// How often a shard looks for journals that nobody leads, and how many it then takes on.
+/// How often a shard looks for journals without a leader, and how many it then opens.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_ADOPTED: usize = 64;
 /// A journal with nothing left to do is closed this long after its last request.
