@@ -68,6 +68,8 @@ const LONG_PAUSE: Duration = Duration::from_secs(5);
 /// Page size under request load. A page is stored in one go, which delays requests. Full pages are
 /// used again after `IDLE_AFTER` without requests.
 const SMALL_PAGE_BYTES: u32 = 4 << 10;
+/// That delay depends on the number of records, so a page of large ones still has this many.
+const SMALL_PAGE_ROWS: u64 = 32;
 /// Page size under request load when an explicit rate is set.
 const PACED_PAGE_BYTES: u32 = 16 << 10;
 const IDLE_AFTER: Duration = Duration::from_millis(200);
@@ -86,6 +88,8 @@ pub(crate) type Env<'a> = LayerEnv<'a, Pace>;
 pub(crate) struct Pace {
     /// The bytes that one step fetches, unless the shard is calm enough for full pages.
     small_page: Option<u32>,
+    /// The mean size of the records that were fetched last.
+    row_bytes: u64,
 }
 
 impl Layer for Pace {
@@ -404,7 +408,9 @@ impl Repair {
         let asked = limits.transfer_rate.filter(|_| fills).or(limits.repair_rate);
         let rate = asked.unwrap_or(limits.pull_bytes_per_second).max(1);
         let pause = Duration::from_micros(bytes.saturating_mul(1_000_000) / rate);
-        let small_page = if asked.is_some() { PACED_PAGE_BYTES } else { SMALL_PAGE_BYTES };
+        let by_rows = (SMALL_PAGE_ROWS * env.state.row_bytes).min(PAGE_BYTES.into()) as u32;
+        let small_page =
+            if asked.is_some() { PACED_PAGE_BYTES } else { SMALL_PAGE_BYTES.max(by_rows) };
         env.state.small_page = (!is_calm).then_some(small_page);
         if asked.is_some() || bytes < NEGLIGIBLE_BYTES {
             return pause;

@@ -146,10 +146,12 @@ impl Fetch {
     }
 
     fn ask(&mut self, env: &mut Env<'_>, up_to: Option<StoredKey>, read: u64, held: Listing) {
+        // Small pages would never catch up with writes of rising keys.
+        let is_last = up_to.is_none() && self.range.after_start && !self.is_dense;
         self.stage = Stage::Asking { up_to, read };
         let op = self.op;
         let range = self.range.clone();
-        let limit_bytes = env.state.page_bytes();
+        let limit_bytes = if is_last { PAGE_BYTES } else { env.state.page_bytes() };
         let message = match &self.wanted {
             Selection::Everything => {
                 Body::Scan { op, range, limit_bytes, is_streaming: true, order: None }
@@ -206,6 +208,7 @@ impl Fetch {
         let Stage::Asking { up_to, read } = &mut self.stage else { return };
         let next = next.or_else(|| up_to.take());
         let came: u64 = rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();
+        env.state.row_bytes = came / rows.len().max(1) as u64;
         let rules = env.store.rules(env.cx, self.partition);
         let divergence = self.floor_check.take().and_then(|check| check.finish(&rules, &rows));
         // Each replica deletes the data of a retired id in its own time.
