@@ -61,7 +61,7 @@ fn a_join_is_healthy_until_its_node_dies_and_then_reported_as_stuck() {
     let layout = json(&cluster, &["layout", "show"]);
     assert_eq!((&layout["stuck"], &layout["estimate_ms"]), (&true.into(), &Value::Null));
 
-    cluster.run("n1", &["node", "remove", "--lost", "n5"]);
+    cluster.run("n1", &["node", "remove", "--lost", "n5", "--timeout", "60s"]);
     wait_until_healthy(&cluster);
 }
 
