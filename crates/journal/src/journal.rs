@@ -204,7 +204,7 @@ impl<C> Journal<C> {
             }
             Some(Pending::Entry) => self.on_entry(),
             Some(Pending::Confirm) => self.end_batch(),
-            Some(Pending::Flush) => self.continue_flush(),
+            Some(Pending::Flush) => self.flush.is_ready = true,
             Some(Pending::Page(mut job)) => {
                 let result = job.scan.as_mut().map_or(Ok(()), |scan| scan.fill(found));
                 self.queue.push_back(job);
@@ -230,6 +230,10 @@ impl<C> Journal<C> {
     ) {
         self.conditions = conditions;
         if self.stage != Stage::Recovering {
+            // A step in the middle of an entry would cost the next one a second sync.
+            if !self.batch.is_writing() && core::mem::take(&mut self.flush.is_ready) {
+                self.continue_flush();
+            }
             self.serve_watchers();
             self.start_sweep();
             self.fill_batch(&mut evaluate);

@@ -66,6 +66,10 @@ impl<C> Batch<C> {
         keys.into_iter().filter_map(|key| Some(self.loaded.get(key)?.as_ref()?.value.len())).sum()
     }
 
+    pub(super) fn is_writing(&self) -> bool {
+        self.encoded.is_some() && self.is_waiting
+    }
+
     /// Whether it is closed, but has no room for its entries.
     pub(super) fn awaits_slots(&self) -> bool {
         self.encoded.is_some() && !self.is_waiting

@@ -14,13 +14,15 @@ use crate::{Effect, Mutant, Range, Reply};
 /// The retained entries are trimmed in about this many steps.
 const TRIM_STEPS: u64 = 16;
 const MAX_MARKS: usize = 64;
-const ENTRIES_PER_STEP: usize = 2;
+const ENTRIES_PER_STEP: usize = 3;
 
 type Records = Vec<(Bytes, Option<Bytes>)>;
 
 #[derive(Debug)]
 pub(super) struct Flush<C> {
     step: Option<Step>,
+    /// Whether that write is complete.
+    pub(super) is_ready: bool,
     /// The head that it commits.
     head: Head,
     pub(super) started_at: Duration,
@@ -43,6 +45,7 @@ impl<C> Default for Flush<C> {
     fn default() -> Self {
         Self {
             step: None,
+            is_ready: false,
             head: Head::default(),
             started_at: Duration::ZERO,
             deleted: 0,

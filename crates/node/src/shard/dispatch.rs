@@ -39,15 +39,20 @@ impl Shard {
         out.extend(self.parts.cx.effects());
     }
 
-    /// Whether messages wait for [`Self::flush`].
+    /// Whether messages or commands wait for [`Self::flush`].
     #[must_use]
     pub fn needs_flush(&self) -> bool {
-        self.parts.cx.batches().needs_flush()
+        self.parts.cx.batches().needs_flush() || self.parts.leader.state().has_scheduled()
     }
 
     /// Sends the [batches](crate::ShardOptions::batches) that have been collected. Call it whenever
     /// no further input is ready.
     pub fn flush(&mut self, out: &mut impl Extend<ShardEffect>) {
+        while self.parts.leader.state().has_scheduled() {
+            journals::run_scheduled(&mut self.parts.leader());
+            self.run_all_queued();
+            out.extend(self.parts.cx.effects());
+        }
         let batches = self.parts.cx.batches_mut();
         batches.sweep(|op| self.ops.get(op).is_some());
         batches.flush(|to, until, message| {

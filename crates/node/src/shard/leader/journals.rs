@@ -47,6 +47,8 @@ pub(super) struct Journals {
     open: BTreeMap<Name, Box<Led>>,
     /// Those that were closed in this term for being idle.
     idle: BTreeSet<Name>,
+    /// Those with new input.
+    scheduled: BTreeSet<Name>,
     openings: u64,
     stats: JournalStats,
     next_tick: Option<Duration>,
@@ -92,6 +94,10 @@ impl Leader {
         self.journals.next_tick
     }
 
+    pub(crate) fn has_scheduled(&self) -> bool {
+        !self.journals.scheduled.is_empty()
+    }
+
     pub(crate) fn journal_stats(&self) -> JournalStats {
         JournalStats { open: self.journals.open.len() as u64, ..self.journals.stats }
     }
@@ -107,7 +113,21 @@ pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Job) 
     let led = open(env, name, term);
     led.used_at = now;
     evaluate::submit(&mut led.journal, key.key(), job, now);
-    advance(env, name);
+    schedule(env, name);
+}
+
+/// Advances a journal once no further input is ready, so that the inputs share an entry and a sync.
+fn schedule(env: &mut Env<'_>, name: Name) {
+    env.state.journals.scheduled.insert(name);
+    if !env.cx.options().batches {
+        run_scheduled(env);
+    }
+}
+
+pub(crate) fn run_scheduled(env: &mut Env<'_>) {
+    while let Some(name) = env.state.journals.scheduled.pop_first() {
+        advance(env, name);
+    }
 }
 
 /// Removes a command. Returns false if it has been evaluated already.
@@ -268,7 +288,7 @@ fn complete(
     let Some(led) = led.filter(|led| led.handle == handle) else { return };
     led.replicas = replicas.unwrap_or(led.replicas);
     match led.journal.complete(ticket, found) {
-        Ok(()) => advance(env, handle.name),
+        Ok(()) => schedule(env, handle.name),
         Err(corrupt) => fail(env, handle.name, &corrupt),
     }
 }
