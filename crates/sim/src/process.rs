@@ -506,6 +506,7 @@ impl Process {
         for input in inputs {
             self.turn(shard, input, disk, env);
         }
+        self.end_turn(shard, disk, env);
     }
 
     fn timer(&mut self, machine: usize, due: Duration, disk: &mut Disk, env: &mut Environment) {
