@@ -31,7 +31,7 @@ fn create(cluster: &Cluster, keyspace: &str, placement: &str) {
 }
 
 /// A running node that leads a journal.
-fn leader(cluster: &Cluster) -> String {
+pub(crate) fn leader(cluster: &Cluster) -> String {
     wait_for("a journal has a leader", || {
         let mut running = cluster.nodes.iter().filter(|node| node.process.is_some());
         running.find(|node| node.metric("kvorum_journals") > 0.0).map(|node| node.name.clone())

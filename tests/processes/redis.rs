@@ -6,6 +6,7 @@ mod conservation;
 mod differential;
 mod failover;
 mod flushes;
+mod groups;
 mod haproxy;
 pub(crate) mod harness;
 mod import;

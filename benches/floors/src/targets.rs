@@ -3,6 +3,7 @@
 mod args;
 mod chart;
 mod etcd;
+mod messaging;
 mod plan;
 mod rows;
 mod stage;

@@ -73,11 +73,16 @@ impl Limiter {
             return Err(exceeded);
         }
         // Two threads may both have seen the last unit. The excess is a debt like any other.
-        if let Some(requests) = &self.requests {
-            requests.charge(1, now);
-        }
+        self.charge_requests(1, now);
         self.charge_bytes(bytes, now);
         Ok(())
+    }
+
+    /// Charges further requests that were admitted together with one.
+    pub fn charge_requests(&self, requests: u64, now: Duration) {
+        if let Some(bucket) = &self.requests {
+            bucket.charge(requests, now);
+        }
     }
 
     /// Charges bytes that were not known at admission, such as those of a response.

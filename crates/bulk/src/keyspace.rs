@@ -24,7 +24,7 @@ pub fn is_database(keyspace: &str) -> bool {
 }
 
 /// Like [`find_keyspace`], with the size limit. A missing [database](is_database) is created as the
-/// Redis port would create it: `strong`, with a limit of 1 MiB.
+/// Redis port would create it: `strong`, with a limit of 1 MiB and the node's `--redis-placement`.
 ///
 /// # Errors
 /// As [`find_keyspace`] and [`Admin::create_keyspace`](kvorum_client::Admin::create_keyspace).

@@ -40,6 +40,9 @@ pub struct Watch {
     /// For how long to wait if there are no changes.
     #[prost(uint32, tag = "3")]
     pub wait_ms: u32,
+    /// Whether the rows of the events have empty values.
+    #[prost(bool, tag = "4")]
+    pub keys_only: bool,
 }
 
 /// Committed changes in order, up to the end of a transaction.
@@ -80,7 +83,7 @@ impl Changes {
     pub(crate) fn collect<'a>(
         commits: impl Iterator<Item = &'a Logged>,
         from: Cursor,
-        keys: &Range,
+        Watch { keys, keys_only, .. }: &Watch,
         limit_bytes: usize,
     ) -> Self {
         let mut events = Vec::new();
@@ -92,10 +95,13 @@ impl Changes {
                 let cursor = Cursor::new(*first, offset);
                 let is_wanted =
                     keys.contains(&change.key) && !(change.is_expiry && change.row.is_some());
-                bytes += weight(&change.key, change.row.as_ref().filter(|_| is_wanted));
+                bytes +=
+                    weight(&change.key, change.row.as_ref().filter(|_| is_wanted && !keys_only));
                 events.extend(is_wanted.then(|| Event {
                     key: change.key.clone(),
-                    row: change.row.clone(),
+                    row: change.row.clone().map(|row| {
+                        if *keys_only { Row { value: Bytes::new(), ..row } } else { row }
+                    }),
                     version: change.row.as_ref().map_or(change.version, |row| row.version),
                     is_expiry: change.is_expiry,
                     cursor,

@@ -110,6 +110,20 @@ pub(crate) struct Commit {
     pub(crate) receipts: Vec<Receipt>,
     #[prost(message, required, tag = "3")]
     pub(crate) state: State,
+    #[prost(message, repeated, tag = "4")]
+    pub(crate) notices: Vec<Notice>,
+}
+
+/// Something that a commit announces.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[non_exhaustive]
+pub struct Notice {
+    /// A transaction's [message](crate::Transaction::announce), or an expired key.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub bytes: Bytes,
+    /// Whether it is the latter.
+    #[prost(bool, tag = "2")]
+    pub is_expiry: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -164,6 +178,9 @@ pub(crate) struct State {
     /// The expiry index is empty before this time, and takes new items only after it.
     #[prost(uint64, tag = "5")]
     pub(crate) swept_ms: u64,
+    /// The number of commits with notices.
+    #[prost(uint64, tag = "6")]
+    pub(crate) announcements: u64,
 }
 
 /// The end of a commit.

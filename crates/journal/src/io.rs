@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::{Mutant, Range, Reply};
+use crate::{Mutant, Notice, Range, Reply};
 
 /// The settings of a journal. Only `slots` must be the same for all of its leaders.
 #[derive(Clone, Copy, Debug)]
@@ -58,6 +58,8 @@ pub struct Conditions {
     pub expired_ms: Option<u64>,
     /// The lowest version that a transaction may get.
     pub min_version: u64,
+    /// Whether each expired key becomes a [`Notice`].
+    pub announces_expiry: bool,
     /// A flush starts at a quarter of the unflushed bytes, and transactions wait at the limit.
     pub limits: Usage,
 }
@@ -68,7 +70,14 @@ impl Conditions {
     pub fn new(now: Duration, unix_ms: u64) -> Self {
         let limits =
             Usage { unflushed_bytes: 16 << 20, cached_bytes: 16 << 20, retained_bytes: 256 << 20 };
-        Self { now, unix_ms, expired_ms: Some(unix_ms), min_version: 0, limits }
+        Self {
+            now,
+            unix_ms,
+            expired_ms: Some(unix_ms),
+            min_version: 0,
+            announces_expiry: false,
+            limits,
+        }
     }
 }
 
@@ -122,6 +131,15 @@ pub enum Io {
     },
     /// Have a quorum confirm, from now on, that it has promised no later term.
     Confirm,
+    /// Deliver the notices of a commit, after the earlier ones. Until that is complete, no flush
+    /// passes the commit, so the next leader announces it again.
+    #[non_exhaustive]
+    Announce {
+        /// Counts a journal's announcements from 1, so that receivers can tell repeats and gaps.
+        number: u64,
+        /// In the order of their transactions.
+        notices: Vec<Notice>,
+    },
 }
 
 /// The result of an [`Io`]; empty unless that is a read.

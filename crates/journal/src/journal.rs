@@ -1,5 +1,6 @@
 //! The state of a journal on its leader, and its inputs.
 
+mod announce;
 mod batch;
 mod evaluate;
 mod flush;
@@ -20,6 +21,7 @@ use crate::{
     Attempt, Conditions, Config, Corrupt, Effect, Found, Io, Miss, Mutant, Range, Reply, Request,
     Ticket, Transaction, Usage, Watch,
 };
+use announce::Announcer;
 use batch::Batch;
 use evaluate::Sweep;
 use flush::Flush;
@@ -53,6 +55,9 @@ pub struct Journal<C> {
     ranges: VecDeque<(Job<C>, Range)>,
     batch: Batch<C>,
     flush: Flush<C>,
+    announcer: Announcer<C>,
+    /// Rises whenever what a waiting job has read may have changed.
+    turn: u64,
     sweep: Sweep,
     watchers: Vec<Watcher<C>>,
     pending: BTreeMap<Ticket, Pending<C>>,
@@ -80,6 +85,10 @@ enum Pending<C> {
     Confirm,
     Flush,
     Page(Job<C>),
+    /// A page for the queued job with this ticket, for which the batch waits.
+    PageOfQueued,
+    /// The announcement of the commit that ends at this position.
+    Announce(u64),
     /// A search for a receipt, and whether the attempt may run if it finds none.
     Search(Job<C>, Reader, bool),
     Feed(Watcher<C>, Reader),
@@ -97,11 +106,37 @@ struct Job<C> {
     watch: Option<Box<Watch>>,
     /// The attempt has no receipt up to this position.
     searched: Option<u64>,
+    /// The first of its keys that the current batch has loaded and expired.
+    ready: Ready,
+    /// Rows expire up to the time of its first evaluation, so that later ones see the same.
+    expired_ms: Option<u64>,
+    limit_bytes: Option<usize>,
+    /// That of `scan`, if the evaluator has asked for it.
+    ticket: Option<Ticket>,
+}
+
+#[derive(Debug, Default)]
+struct Ready {
+    batch: u64,
+    keys: usize,
+    /// The size of their values.
+    bytes: usize,
 }
 
 impl<C> Job<C> {
     fn new(call: Option<C>) -> Self {
-        Self { call, keys: Vec::new(), attempt: None, scan: None, watch: None, searched: None }
+        Self {
+            call,
+            keys: Vec::new(),
+            attempt: None,
+            scan: None,
+            watch: None,
+            searched: None,
+            ready: Ready::default(),
+            expired_ms: None,
+            limit_bytes: None,
+            ticket: None,
+        }
     }
 }
 
@@ -145,6 +180,8 @@ impl<C> Journal<C> {
             batch: Batch::default(),
             flush: Flush::default(),
             sweep: Sweep::default(),
+            announcer: Announcer::default(),
+            turn: 0,
             watchers: Vec::new(),
             pending: BTreeMap::new(),
             last_ticket: Ticket::default(),
@@ -155,8 +192,10 @@ impl<C> Journal<C> {
     }
 
     /// Queues a transaction. The caller bounds their number.
-    pub fn submit(&mut self, Request { call, keys, range, attempt }: Request<C>) {
-        let job = Job { keys, attempt, ..Job::new(Some(call)) };
+    pub fn submit(&mut self, Request { call, mut keys, range, attempt, limit_bytes }: Request<C>) {
+        keys.sort_unstable();
+        keys.dedup();
+        let job = Job { keys, attempt, limit_bytes, ..Job::new(Some(call)) };
         match range {
             Some(range) => self.ranges.push_back((job, range)),
             None => self.queue.push_back(job),
@@ -173,6 +212,11 @@ impl<C> Journal<C> {
         self.flush.waiting.push((call, None));
     }
 
+    /// Asks for a reply once all that it has committed is announced. The term is not confirmed.
+    pub fn await_announcements(&mut self, call: C) {
+        self.announcer.waiting.push((call, None));
+    }
+
     /// Removes the matching requests that have not been evaluated. Returns whether there was one.
     pub fn withdraw(&mut self, matches: impl Fn(&C) -> bool) -> bool {
         let before = self.outstanding();
@@ -181,6 +225,7 @@ impl<C> Journal<C> {
         self.pending.retain(|_, pending| !pending.call().is_some_and(&matches));
         self.watchers.retain(|watcher| !matches(&watcher.call));
         self.flush.waiting.retain(|(call, _)| !matches(call));
+        self.announcer.waiting.retain(|(call, _)| !matches(call));
         self.outstanding() < before
     }
 
@@ -210,6 +255,12 @@ impl<C> Journal<C> {
                 self.queue.push_back(job);
                 result?;
             }
+            Some(Pending::PageOfQueued) => {
+                self.batch.is_waiting = false;
+                let job = self.queue.iter_mut().find(|job| job.ticket == Some(ticket));
+                job.and_then(|job| job.scan.as_mut()).map_or(Ok(()), |scan| scan.fill(found))?;
+            }
+            Some(Pending::Announce(position)) => drop(self.announcer.running.remove(&position)),
             Some(Pending::Search(job, reader, may_run)) => {
                 self.on_search(job, reader, may_run, found)?;
             }
@@ -230,6 +281,7 @@ impl<C> Journal<C> {
     ) {
         self.conditions = conditions;
         if self.stage != Stage::Recovering {
+            self.announce();
             // A step in the middle of an entry would cost the next one a second sync.
             if !self.batch.is_writing() && core::mem::take(&mut self.flush.is_ready) {
                 self.continue_flush();
@@ -263,7 +315,9 @@ impl<C> Journal<C> {
             .filter_map(|job| job.call)
             .chain(self.pending.into_values().filter_map(Pending::into_call))
             .chain(self.watchers.into_iter().map(|watcher| watcher.call))
-            .chain(self.flush.waiting.into_iter().map(|(call, _)| call));
+            .chain(
+                self.flush.waiting.into_iter().chain(self.announcer.waiting).map(|(call, _)| call),
+            );
         replies.chain(self.batch.abandon()).chain(waiting.map(|call| (call, Reply::NotRun)))
     }
 
@@ -297,6 +351,7 @@ impl<C> Journal<C> {
             + self.pending.len()
             + self.watchers.len()
             + self.flush.waiting.len()
+            + self.announcer.waiting.len()
     }
 
     /// The commits up to this time need not be retained.

@@ -14,10 +14,10 @@ mod table;
 mod transaction;
 
 pub use feed::{Changes, Cursor, Event, Watch};
-pub use format::{Corrupt, Row};
+pub use format::{Corrupt, Notice, Row};
 pub use io::{Conditions, Config, Effect, Found, Io, Ticket, Usage};
 pub use journal::Journal;
 pub use mutant::Mutant;
 pub use range::{Page, PageRow, Range};
 pub use request::{Attempt, Reply, Request};
-pub use transaction::{Miss, Transaction};
+pub use transaction::{Counts, Miss, Transaction};

@@ -27,7 +27,14 @@ impl Logged {
 
     fn memory(&self) -> u64 {
         self.bytes
-            + CHANGE_BYTES * self.commit.changes.len().max(self.commit.receipts.len()).max(1) as u64
+            + CHANGE_BYTES
+                * self
+                    .commit
+                    .changes
+                    .len()
+                    .max(self.commit.receipts.len())
+                    .max(self.commit.notices.len())
+                    .max(1) as u64
     }
 }
 
@@ -109,6 +116,10 @@ impl Tail {
     pub(crate) fn since(&self, position: u64) -> Option<impl Iterator<Item = &Logged>> {
         let start = self.commits.partition_point(|logged| logged.last < position);
         (position > self.after).then(|| self.commits.range(start..))
+    }
+
+    pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Commit> {
+        self.commits.iter().rev().map(|logged| &logged.commit)
     }
 
     pub(crate) fn set_flushed(&mut self, position: u64) {

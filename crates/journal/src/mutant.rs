@@ -57,6 +57,12 @@ pub enum Mutant {
     FeedSkipsGap,
     /// A transaction's cursor is behind the rest of its batch.
     WaitFromNow,
+    /// A flush does not wait for the announcements of its commits.
+    FlushUnannounced,
+    /// A new leader does not announce the unflushed commits again.
+    ForgetNotices,
+    /// An evaluator is not told that another transaction has run since its last evaluation.
+    KeepTurn,
     /// The caller continues its writes under a later term.
     ForwardWrite,
     /// The caller reads its own replica before that has caught up.
@@ -96,6 +102,9 @@ impl Mutant {
         Self::FeedUncommitted,
         Self::FeedSkipsGap,
         Self::WaitFromNow,
+        Self::FlushUnannounced,
+        Self::ForgetNotices,
+        Self::KeepTurn,
         Self::ForwardWrite,
         Self::ReadBeforeCatchUp,
         Self::NoReserve,

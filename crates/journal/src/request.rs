@@ -17,12 +17,14 @@ pub struct Request<C> {
     pub range: Option<Range>,
     /// Makes the transaction run at most once.
     pub attempt: Option<Attempt>,
+    /// Replaces [`Config::transaction_bytes`](crate::Config::transaction_bytes).
+    pub limit_bytes: Option<usize>,
 }
 
 impl<C> Request<C> {
     /// A request that declares nothing.
     pub fn new(call: C) -> Self {
-        Self { call, keys: Vec::new(), range: None, attempt: None }
+        Self { call, keys: Vec::new(), range: None, attempt: None, limit_bytes: None }
     }
 }
 

@@ -67,7 +67,7 @@ fn in_order<'a>(
 #[derive(Debug)]
 pub(crate) struct Scan {
     kind: Kind,
-    range: Range,
+    pub(crate) range: Range,
     stored: Rows,
     resume_after: Option<Bytes>,
     /// The tables that were flushed since it began, oldest first. It may have missed their rows.

@@ -2,13 +2,41 @@
 
 use bytes::Bytes;
 
+use crate::format::{Commit, State};
+use crate::log::Tail;
 use crate::table::{Rows, weight};
-use crate::{Cursor, Page, Row};
+use crate::{Cursor, Page, Range, Row};
 
-/// A row has to be loaded or expired first. The evaluator returns this, and is called again.
+/// The evaluator cannot go on yet. It returns this, and is called again, without its writes so far.
 #[derive(Debug, thiserror::Error)]
-#[error("a row is not loaded yet")]
-pub struct Miss(pub(crate) Bytes);
+#[error("the transaction has to wait")]
+pub struct Miss(pub(crate) Need);
+
+#[derive(Debug)]
+pub(crate) enum Need {
+    /// This row has to be loaded or expired.
+    Row(Bytes),
+    Page(Box<Range>),
+    Caller,
+}
+
+impl Miss {
+    /// The work goes on elsewhere. Later transactions wait, and each
+    /// [`advance`](crate::Journal::advance) calls the evaluator again.
+    pub const BUSY: Self = Self(Need::Caller);
+}
+
+/// The number of rows in a journal, including expired ones that are not deleted yet.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+#[non_exhaustive]
+pub struct Counts {
+    /// All rows.
+    #[prost(uint64, tag = "1")]
+    pub keys: u64,
+    /// Those with an expiry.
+    #[prost(uint64, tag = "2")]
+    pub expiring: u64,
+}
 
 /// The state after all earlier transactions, and this one's writes.
 #[derive(Debug)]
@@ -18,6 +46,14 @@ pub struct Transaction<'a> {
     pub(crate) expired_ms: Option<u64>,
     pub(crate) version: u64,
     pub(crate) page: Page,
+    /// The range of `page`.
+    pub(crate) range: Option<&'a Range>,
+    pub(crate) tail: &'a Tail,
+    pub(crate) batch: &'a Commit,
+    pub(crate) state: &'a State,
+    pub(crate) turn: u64,
+    pub(crate) has_expiry: bool,
+    pub(crate) messages: Vec<Bytes>,
     pub(crate) writes: Rows,
     pub(crate) output: Option<Bytes>,
     pub(crate) read_bytes: usize,
@@ -34,6 +70,7 @@ impl<'a> Transaction<'a> {
             None => self.before(key)?,
         };
         self.read_bytes += weight(key, row);
+        self.has_expiry |= row.is_some_and(|row| row.expires_at_ms.is_some());
         Ok(row)
     }
 
@@ -42,6 +79,7 @@ impl<'a> Transaction<'a> {
         if row.version == 0 {
             row.version = self.version;
         }
+        self.has_expiry |= row.expires_at_ms.is_some();
         self.writes.insert(key, Some(row));
     }
 
@@ -68,6 +106,57 @@ impl<'a> Transaction<'a> {
         &self.page
     }
 
+    /// The same for any range. Later transactions wait while it is read.
+    ///
+    /// # Errors
+    /// It is not read yet. Only the next evaluation gets it.
+    pub fn scan(&self, range: &Range) -> Result<&Page, Miss> {
+        if self.range == Some(range) {
+            Ok(&self.page)
+        } else {
+            Err(Miss(Need::Page(Box::new(range.clone()))))
+        }
+    }
+
+    /// The number of rows before this transaction.
+    #[must_use]
+    pub fn counts(&self) -> Counts {
+        Counts { keys: self.state.keys, expiring: self.state.expiring }
+    }
+
+    /// The highest version before this transaction.
+    #[must_use]
+    pub fn last_version(&self) -> u64 {
+        self.state.version
+    }
+
+    /// The keys that were deleted after a version, and when, as far as the commits in memory reach.
+    pub fn deleted_since(&self, version: u64) -> impl Iterator<Item = (&[u8], u64)> {
+        let commits =
+            self.tail.newest_first().take_while(move |commit| commit.state.version > version);
+        let changes = commits.chain([self.batch]).flat_map(|commit| &commit.changes);
+        changes
+            .filter(move |change| change.version > version)
+            .map(|change| (&change.key[..], change.version))
+    }
+
+    /// While this stays the same, so does all that earlier evaluations of the request have read.
+    #[must_use]
+    pub fn turn(&self) -> u64 {
+        self.turn
+    }
+
+    /// Whether this evaluation has met a row with an expiry, and so depends on the clock.
+    #[must_use]
+    pub fn has_expiry(&self) -> bool {
+        self.has_expiry
+    }
+
+    /// Adds a message for [`Io::Announce`](crate::Io::Announce).
+    pub fn announce(&mut self, message: Bytes) {
+        self.messages.push(message);
+    }
+
     /// Sets what later attempts get instead of running.
     pub fn set_output(&mut self, output: Bytes) {
         self.output = Some(output);
@@ -81,13 +170,14 @@ impl<'a> Transaction<'a> {
     /// Discards the writes and the output. Unless an output is set again, a retry can still run.
     pub fn roll_back(&mut self) {
         self.writes.clear();
+        self.messages.clear();
         self.output = None;
     }
 
     pub(crate) fn before(&self, key: &[u8]) -> Result<Option<&'a Row>, Miss> {
         let found = lookup(self.layers, key)
             .filter(|row| !row.is_some_and(|row| row.is_expired(self.expired_ms)));
-        found.ok_or_else(|| Miss(Bytes::copy_from_slice(key)))
+        found.ok_or_else(|| Miss(Need::Row(Bytes::copy_from_slice(key))))
     }
 }
 

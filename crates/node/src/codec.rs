@@ -91,6 +91,7 @@ pub fn is_request(frame: &v1::Frame) -> bool {
                 | Wire::Checkpoint(_)
                 | Wire::Command(_)
                 | Wire::Batch(_)
+                | Wire::Broadcast(_)
         )
     )
 }
@@ -213,6 +214,8 @@ fn encode(body: Body, mut shard: ShardIndex, row: RowVersion) -> v1::Frame {
             request: Some(strong::key_request_to_wire(request)),
         }),
         Body::StrongReply { reply, .. } => Wire::StrongReply(strong::reply_to_wire(reply)),
+        Body::Broadcast { packed } => Wire::Broadcast(packed),
+        Body::BroadcastReply { packed, .. } => Wire::BroadcastReply(packed),
         Body::Batch { requests, .. } => Wire::Batch(requests),
         Body::BatchReply { acknowledged, others, .. } => {
             Wire::BatchReply(v1::BatchReply { acknowledged, others })
@@ -358,6 +361,8 @@ fn decode(frame: v1::Frame) -> Result<Body, BadFrame> {
             let response = ClientResponse::Outcome(command::outcome_from_wire(*outcome)?);
             Body::ForwardReply { op, response }
         }
+        Wire::Broadcast(packed) => Body::Broadcast { packed },
+        Wire::BroadcastReply(packed) => Body::BroadcastReply { op, packed },
         Wire::Batch(requests) => Body::Batch { op, requests },
         Wire::BatchReply(v1::BatchReply { acknowledged, others }) => {
             Body::BatchReply { op, acknowledged, others }

@@ -37,6 +37,7 @@ use core::net::IpAddr;
 use core::time::Duration;
 
 use kvorum_gossip::{Evidence, Input, Setup};
+use kvorum_ring::Placement;
 
 use crate::{
     Address, ControlBody, ControlMessage, ConversionReport, Divergence, GcReport, KeyspaceChange,
@@ -417,6 +418,11 @@ impl Control {
     /// they name no client.
     pub fn offer_client_tls(&mut self, insecure_clients: &[IpAddr]) {
         self.members.offer_client_tls(insecure_clients);
+    }
+
+    /// Announces this node's placement for new Redis databases. Status warns if members disagree.
+    pub fn announce_redis_placement(&mut self, placement: Placement) {
+        self.members.announce_redis_placement(placement);
     }
 
     /// Announces that this node is leaving permanently, so that peers do not treat it as failed.

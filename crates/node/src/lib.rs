@@ -10,6 +10,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod broadcast;
 mod cluster;
 #[cfg(feature = "wire")]
 #[doc(hidden)]

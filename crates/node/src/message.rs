@@ -57,7 +57,8 @@ impl PeerMessage {
     /// The approximate memory held while the message is queued, in bytes. Used to bound queues.
     #[must_use]
     pub fn weight(&self) -> usize {
-        self.0.weight()
+        // The caller of a procedure has reserved its memory, so a queue need not drop it.
+        if self.0.is_large_procedure() { 1 << 20 } else { self.0.weight() }
     }
 
     /// The partition whose shard must receive the message; `None` for responses, which name their
@@ -265,6 +266,10 @@ pub(crate) enum Body {
     StrongReply { op: Op, reply: Reply },
     /// A step of a garbage collection checkpoint. No operation awaits a response.
     Checkpoint { partition: PartitionId, message: kvorum_checkpoint::Message },
+    /// Numbered items for a node's first shard. No operation awaits the response.
+    Broadcast { packed: Bytes },
+    /// Acknowledges them.
+    BroadcastReply { op: Op, packed: Bytes },
     /// Requests of one kind. Each is checked and answered as if it had come alone.
     Batch { op: Op, requests: Bytes },
     /// The responses to a batch that have become ready together.
@@ -340,6 +345,7 @@ macro_rules! response {
             | Body::ForwardReply { op: $op, .. }
             | Body::StrongReply { op: $op, .. }
             | Body::BatchReply { op: $op, .. }
+            | Body::BroadcastReply { op: $op, .. }
             | Body::Refused { op: $op, .. }
             | Body::ReplicaSetChanged { op: $op }
     };
@@ -367,8 +373,17 @@ impl Body {
         use Body::{Compare, CompareReply, Fetch, FetchReply, Scan, ScanReply};
         let is_bulk = matches!(self, Scan { .. } | Compare { .. } | Fetch { .. })
             || matches!(self, ScanReply { .. } | CompareReply { .. } | FetchReply { .. })
-            || matches!(self, Self::Targets { .. } | Self::TargetsReply { .. });
-        if is_bulk { Lane::Bulk } else { Lane::Requests }
+            || matches!(self, Self::Targets { .. } | Self::TargetsReply { .. })
+            || matches!(self, Self::Broadcast { packed } if packed.len() > 1 << 20);
+        if is_bulk || self.is_large_procedure() { Lane::Bulk } else { Lane::Requests }
+    }
+
+    /// Nothing else that is forwarded can be this large.
+    fn is_large_procedure(&self) -> bool {
+        matches!(
+            self,
+            Self::Forward { .. } | Self::ForwardReply { response: ClientResponse::Outcome(_), .. }
+        ) && self.weight() > 4 << 20
     }
 
     pub(crate) fn op(&self) -> Op {
@@ -386,7 +401,7 @@ impl Body {
             | Self::StrongKey { op, .. }
             | Self::Batch { op, .. }
             | response!(op) => *op,
-            Self::Checkpoint { .. } => Op::UNNAMED,
+            Self::Broadcast { .. } | Self::Checkpoint { .. } => Op::UNNAMED,
         }
     }
 
@@ -410,6 +425,7 @@ impl Body {
             | Self::Targets { .. }
             | Self::Compare { .. }
             | Self::Fetch { .. }
+            | Self::Broadcast { .. }
             | response!(_) => false,
         }
     }
@@ -428,6 +444,7 @@ impl Body {
             Self::Targets { cursors, .. } => {
                 cursors.first().map_or(Subject::Nothing, |(first, _)| Subject::Partition(*first))
             }
+            Self::Broadcast { .. } => Subject::Partition(PartitionId(0)),
             Self::Forward { request, .. } => Subject::Request(request),
             Self::Batch { .. } | response!(_) => Subject::Nothing,
         }
@@ -486,6 +503,7 @@ impl Body {
             | Self::Leadership { .. }
             | Self::Checkpoint { .. }
             | Self::Batch { .. }
+            | Self::Broadcast { .. }
             | response!(_) => {}
         }
     }
@@ -522,17 +540,21 @@ impl Body {
                 rows.iter().map(|(key, record)| row_weight(key, record)).sum()
             }
             Self::Scan { range, .. } => range.start.len(),
-            Self::Batch { requests: packed, .. } | Self::BatchReply { others: packed, .. } => {
-                packed.len()
-            }
+            Self::Batch { requests: packed, .. }
+            | Self::BatchReply { others: packed, .. }
+            | Self::Broadcast { packed }
+            | Self::BroadcastReply { packed, .. } => packed.len(),
             Self::Forward { request, .. } => {
-                use crate::ClientOperation::{Command, Delete, Get, Put, Range, Scan, Why};
+                use crate::ClientOperation::{
+                    Broadcast, Command, Delete, Get, Put, Range, Scan, Why,
+                };
                 match &request.operation {
                     Put { key, value, context, .. } => key.len() + value.len() + context.len(),
                     Delete { key, context, .. } => key.len() + context.len(),
                     Get { key, .. } | Why { key } => key.len(),
                     Command(command) => command.key.len() + command.command.bytes(),
                     Range(range) => range.prefix.len(),
+                    Broadcast(_) => 0,
                     Scan(scan) => scan.prefix.len() + scan.after.as_ref().map_or(0, Bytes::len),
                 }
             }
@@ -541,7 +563,9 @@ impl Body {
                 | ClientResponse::Outcome(Outcome { found: record, output: context, .. }) => {
                     record.as_ref().map_or(0, |record| record.as_bytes().len()) + context.len()
                 }
-                ClientResponse::Written { .. } | ClientResponse::Why(_) => 0,
+                ClientResponse::Written { .. }
+                | ClientResponse::Why(_)
+                | ClientResponse::Broadcast { .. } => 0,
                 ClientResponse::Page { rows, .. } => {
                     rows.iter().map(|(key, record)| key.len() + record.as_bytes().len() + 16).sum()
                 }

@@ -8,6 +8,7 @@ use kvorum_quorum::Level;
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_vclock::Dot;
 
+use crate::broadcast::Broadcast;
 #[expect(deprecated, reason = "released paths")]
 pub use crate::compat::{Failure, Operation, Request, Response};
 use crate::strong::anchor::Anchor;
@@ -164,6 +165,8 @@ pub enum ClientOperation {
     Command(KeyCommand),
     /// One page of the keys of one group, in either direction.
     Range(Box<RangeRead>),
+    /// Messages or a question for all live nodes. Any shard can run it.
+    Broadcast(Broadcast),
 }
 
 /// A page of the keys that start with `prefix`, and for which `start <= key < end`.
@@ -240,7 +243,7 @@ impl ClientOperation {
             }
             Self::Scan(scan) => is_quorum(&scan.level),
             Self::Range(range) => is_quorum(&range.level),
-            Self::Why { .. } | Self::Command(_) => true,
+            Self::Why { .. } | Self::Broadcast(_) | Self::Command(_) => true,
         }
     }
 
@@ -249,7 +252,11 @@ impl ClientOperation {
         match self {
             Self::Put { attempt, .. } | Self::Delete { attempt, .. } => *attempt,
             Self::Command(command) => command.attempt,
-            Self::Get { .. } | Self::Scan(_) | Self::Range(_) | Self::Why { .. } => None,
+            Self::Get { .. }
+            | Self::Scan(_)
+            | Self::Range(_)
+            | Self::Why { .. }
+            | Self::Broadcast(_) => None,
         }
     }
 
@@ -261,7 +268,7 @@ impl ClientOperation {
             }
             Self::Scan(scan) => Some(&mut scan.level),
             Self::Range(range) => Some(&mut range.level),
-            Self::Why { .. } | Self::Command(_) => None,
+            Self::Why { .. } | Self::Broadcast(_) | Self::Command(_) => None,
         }
     }
 
@@ -270,7 +277,11 @@ impl ClientOperation {
         match self {
             Self::Put { attempt, .. } | Self::Delete { attempt, .. } => attempt.as_mut(),
             Self::Command(command) => command.attempt.as_mut(),
-            Self::Get { .. } | Self::Scan(_) | Self::Range(_) | Self::Why { .. } => None,
+            Self::Get { .. }
+            | Self::Scan(_)
+            | Self::Range(_)
+            | Self::Why { .. }
+            | Self::Broadcast(_) => None,
         }
     }
 
@@ -299,7 +310,7 @@ impl ClientOperation {
             | Self::Delete { key, .. }
             | Self::Command(KeyCommand { key, .. })
             | Self::Why { key } => Some(key),
-            Self::Scan(_) | Self::Range(_) => None,
+            Self::Scan(_) | Self::Range(_) | Self::Broadcast(_) => None,
         }
     }
 }
@@ -351,6 +362,14 @@ pub enum ClientResponse {
     Why(Explanation),
     /// The result of a command; see [`ClientResponse::into_updated`].
     Outcome(Outcome),
+    /// The result of a broadcast, from the nodes that have responded.
+    #[non_exhaustive]
+    Broadcast {
+        /// The number of receivers of each message.
+        counts: Vec<u64>,
+        /// The answers to a question.
+        answers: Vec<Bytes>,
+    },
     /// The request failed, or its outcome is indeterminate.
     Failed(RequestError),
 }
@@ -364,7 +383,11 @@ impl ClientResponse {
             Self::Value { record, .. } | Self::Outcome(Outcome { found: record, .. }) => {
                 record.as_ref()
             }
-            Self::Written { .. } | Self::Page { .. } | Self::Why(_) | Self::Failed(_) => None,
+            Self::Written { .. }
+            | Self::Page { .. }
+            | Self::Why(_)
+            | Self::Broadcast { .. }
+            | Self::Failed(_) => None,
         }
     }
 }

@@ -4,6 +4,7 @@
 //!
 //! Its modules are layers, which `ARCHITECTURE.md` lists. Start at `dispatch`.
 
+mod broadcast;
 mod context;
 mod conversion;
 mod coordinator;
@@ -52,6 +53,8 @@ pub struct Shard {
     repair: repair::Repair,
     collector: gc::Collector,
     converter: conversion::Converter,
+    sender: broadcast::Sender,
+    receiver: broadcast::Receiver,
     /// Peer requests parked until this node learns of their newer replica set version.
     parked: Vec<Parked>,
     pub(crate) adapter: crate::compat::Adapter,
@@ -70,6 +73,8 @@ impl Shard {
             repair: repair::Repair::new(),
             collector: gc::Collector::default(),
             converter: conversion::Converter::default(),
+            sender: broadcast::Sender::default(),
+            receiver: broadcast::Receiver::default(),
             parked: Vec::new(),
             adapter: Default::default(),
         }
@@ -135,7 +140,8 @@ impl Shard {
     pub fn next_timeout(&self) -> Option<Duration> {
         let all = self.parts.cx.next_wake().into_iter().chain(self.hints.next_timeout());
         let all = all.chain(self.repair.next_timeout()).chain(self.collector.next_timeout());
-        let all = all.chain(self.parts.leader.state().next_timeout());
+        let all =
+            all.chain(self.parts.leader.state().next_timeout()).chain(self.sender.next_timeout());
         all.chain(self.next_parked_deadline()).chain(self.converter.next_timeout()).min()
     }
 
@@ -200,6 +206,12 @@ impl Shard {
     #[doc(hidden)]
     pub fn mutate_placement(&mut self, mutant: PlacementMutant) {
         self.parts.cx.mutants().placement = Some(mutant);
+    }
+
+    /// Switches off one rule of broadcasts. Only for simulations.
+    #[doc(hidden)]
+    pub fn mutate_broadcast(&mut self, mutant: crate::broadcast::BroadcastMutant) {
+        self.parts.cx.mutants().broadcast = Some(mutant);
     }
 
     /// Switches off one rule of garbage collection. Only for simulations.

@@ -149,7 +149,7 @@ fn bitop(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
         }
         _ => return Err(Error::SYNTAX),
     };
-    let read = |key: &Bytes| slots.get(key).get(Kind::String).map(Option::unwrap_or_default);
+    let read = |key: &Bytes| slots.source(key).get(Kind::String).map(Option::unwrap_or_default);
     let sources = args[3..].iter().map(read).collect::<Result<Vec<_>, _>>()?;
     let lengths = sources.iter().map(Bytes::len);
     let (shortest, longest) = (lengths.clone().min().unwrap_or(0), lengths.max().unwrap_or(0));

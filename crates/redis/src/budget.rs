@@ -60,6 +60,12 @@ impl Budget {
         Ok(())
     }
 
+    /// Takes or returns memory for a result that has changed its size.
+    pub(crate) fn resize(&mut self, old_bytes: usize, new_bytes: usize) -> Result<(), Exhausted> {
+        self.memory_bytes = self.memory_bytes.saturating_add(old_bytes.saturating_sub(new_bytes));
+        self.reserve(new_bytes.saturating_sub(old_bytes))
+    }
+
     /// Checks that a command has the memory for `count` values of `T`, before it builds them.
     pub(crate) fn fit<T>(&mut self, count: usize) -> Result<(), Exhausted> {
         self.lacks_memory |= count.saturating_mul(size_of::<T>()) > self.memory_bytes;

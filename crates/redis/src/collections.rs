@@ -27,13 +27,17 @@ mod list;
 mod sample;
 mod scan;
 mod set;
+mod sort;
 mod sorted_set;
 mod stored;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use arguments::{is, timeout};
 pub use convert::{Collection, EncodingError, validate};
 pub(crate) use hash::HASHES;
 pub(crate) use list::LISTS;
+pub(crate) use scan::check_cursor;
 pub(crate) use set::SETS;
+pub(crate) use sort::{SORTING, Sort};
 pub(crate) use sorted_set::SORTED_SETS;

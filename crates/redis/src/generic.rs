@@ -10,10 +10,12 @@ use crate::number::parse_integer;
 use crate::table::{Combine, Command, Keys};
 use crate::{Error, Reply, Slot, Slots};
 
-const EACH_KEY: &str = "Atomic for each key. After an error, some keys may have been deleted.";
-const NO_SNAPSHOT: &str = "Each key is read separately.";
-const COPY_THEN_DELETE: &str = "A copy, and then a delete if the source is unchanged. Both keys \
-                                exist for a moment.";
+const DATABASES: u8 = 16;
+const EACH_KEY: &str =
+    "With placement `key`, atomic for each key: an error may leave some deleted.";
+const NO_SNAPSHOT: &str = "With placement `key`, each key is read separately.";
+const COPY_THEN_DELETE: &str = "With placement `key`, a copy, and then a delete if the source is \
+                                unchanged, so both keys exist for a moment.";
 
 pub(crate) const COMMANDS: &[Command] = &[
     Command::write("del", -2, del, "Deletes keys.")
@@ -45,7 +47,8 @@ pub(crate) const COMMANDS: &[Command] = &[
         "Renames a key unless the new name exists.",
     )
     .differs(COPY_THEN_DELETE),
-    Command::gathered_write("copy", -3, Keys::TWO, copy, "Copies a key with its expiry."),
+    Command::gathered_write("copy", -3, Keys::TWO, copy, "Copies a key with its expiry.")
+        .differs("With placement `key`, or into another database, a read and then a write."),
     Command::read("memory|usage", -3, memory_usage, "Returns the size of a key.")
         .on(Keys::range(2, 2, 1))
         .fast()
@@ -81,23 +84,56 @@ fn renamenx(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
     rename(slots, args).map(|_| Reply::Integer(1))
 }
 
-fn copy(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
-    let mut replaces = false;
-    for option in &args[3..] {
-        if option.eq_ignore_ascii_case(b"replace") {
-            replaces = true;
-        } else if option.eq_ignore_ascii_case(b"db") {
-            return Err(Error::fixed("ERR a script cannot use COPY with DB; it has only one key"));
-        } else {
-            return Err(Error::SYNTAX);
+#[derive(Default)]
+pub(crate) struct CopyOptions {
+    replaces: bool,
+    database: Option<u8>,
+}
+
+impl CopyOptions {
+    pub(crate) fn parse(args: &[Bytes]) -> Result<Self, Error> {
+        let mut options = Self::default();
+        let mut args = args.iter().skip(3);
+        while let Some(option) = args.next() {
+            if option.eq_ignore_ascii_case(b"replace") {
+                options.replaces = true;
+            } else if option.eq_ignore_ascii_case(b"db") {
+                options.database = Some(parse_database(args.next().ok_or(Error::SYNTAX)?)?);
+            } else {
+                return Err(Error::SYNTAX);
+            }
         }
+        Ok(options)
+    }
+
+    /// Whether the destination is outside the database `number`.
+    pub(crate) fn leaves(&self, number: u8) -> bool {
+        self.database.is_some_and(|database| database != number)
+    }
+}
+
+fn parse_database(text: &[u8]) -> Result<u8, Error> {
+    let number = i32::try_from(parse_integer(text)?).map_err(|_| {
+        Error::fixed("ERR value is out of range, value must between -2147483648 and 2147483647")
+    })?;
+    let database = u8::try_from(number).ok().filter(|database| *database < DATABASES);
+    database.ok_or(Error::fixed("ERR DB index is out of range"))
+}
+
+fn copy(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    if slots.database.is_none() && args[3..].iter().any(|arg| arg.eq_ignore_ascii_case(b"db")) {
+        return Err(Error::fixed("ERR a script cannot use COPY with DB; it has only one key"));
+    }
+    let options = CopyOptions::parse(args)?;
+    if slots.database.is_some_and(|number| options.leaves(number)) {
+        return Err(Error::fixed("ERR a script cannot COPY into another database"));
     }
     if args[1] == args[2] {
         return Err(Error::fixed("ERR source and destination objects are the same"));
     }
-    let entry = slots.get(&args[1]).entry().cloned();
+    let entry = slots.source(&args[1]).entry().cloned();
     let destination = slots.get(&args[2]);
-    match entry.filter(|_| replaces || destination.entry().is_none()) {
+    match entry.filter(|_| options.replaces || destination.entry().is_none()) {
         Some(entry) => destination.set(entry).map(|()| Reply::Integer(1)),
         None => Ok(Reply::Integer(0)),
     }

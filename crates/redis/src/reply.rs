@@ -1,10 +1,14 @@
 //! Replies and errors, independent of the protocol version.
 
+mod reason;
+
 use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use crate::{Command, Reason};
+pub use reason::Reason;
+
+use crate::Command;
 
 /// The reply to a command. [`resp::encode`](crate::resp::encode) writes it in either version of the
 /// protocol.
@@ -54,6 +58,21 @@ impl Reply {
     #[must_use]
     pub fn count(count: usize) -> Self {
         Self::Integer(i64::try_from(count).unwrap_or(i64::MAX))
+    }
+
+    /// Copies the strings, so that they do not keep the value that they are part of in memory.
+    pub(crate) fn unshare(&mut self) {
+        match self {
+            Self::Bulk(bytes) => *bytes = Bytes::copy_from_slice(bytes),
+            Self::Array(items) | Self::Set(items) => items.iter_mut().for_each(Self::unshare),
+            Self::Map(pairs) | Self::Pairs(pairs) => {
+                pairs
+                    .iter_mut()
+                    .flat_map(|(first, second)| [first, second])
+                    .for_each(Self::unshare);
+            }
+            _ => {}
+        }
     }
 }
 

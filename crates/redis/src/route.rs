@@ -11,9 +11,6 @@ use crate::run::{MAX_REPLY_BYTES, reply_too_large, size_of_reply};
 use crate::table::{Action, Combine, GatheredHandler};
 use crate::{Budget, Command, Error, Reply, Slot, Slots, Step};
 
-const NOT_ATOMIC: &str = "with different keys it would have to write them atomically, and Kvorum \
-                          is atomic for each key only; use one command per key";
-
 /// Where a command runs.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -26,7 +23,7 @@ pub enum Route {
     Gather(Gather),
     /// Nowhere: this is the reply, which may be an error about the arguments.
     Reply(Reply),
-    /// Nowhere, because the command is not supported, or not with several keys.
+    /// Nowhere, because the command is not supported, or [needs a journal](Command::needs_journal).
     Refused(Error),
     /// In the caller, which recognises it by its [`name`](Command::name).
     FrontEnd,
@@ -52,7 +49,8 @@ impl Command {
             Action::Gathered(handler) if has_keys => {
                 Route::Gather(Gather::new(self, handler, args))
             }
-            Action::OneKeyOnly(_) if has_keys => Route::Refused(self.refusal(NOT_ATOMIC)),
+            Action::OneKeyOnly(_) if has_keys => Route::Refused(self.refusal_without_journal()),
+            Action::Blocking(_) | Action::Sort => Route::Refused(self.refusal_without_journal()),
             // The arguments are malformed, and the handler knows how to say so.
             Action::Gathered(handler) | Action::OneKeyOnly(handler) => {
                 Route::Reply(handler(&mut Slots::new(Vec::new()), args).into())
@@ -159,28 +157,18 @@ impl Gather {
     /// Like [`evaluate`](Self::evaluate), within `budget`. Beyond that, the reply is an error.
     pub fn evaluate_within(
         &self,
-        mut slots: Vec<Slot>,
+        slots: Vec<Slot>,
         budget: &mut Budget,
     ) -> (Reply, Vec<(usize, Step)>) {
-        let granted = *budget;
-        slots.iter_mut().for_each(|slot| *slot.budget() = granted);
         let mut slots = Slots::new(self.keys.iter().cloned().zip(slots).collect());
         // A key is read once, but processed as often as it is named.
-        let paid = self.command.keys(&self.args).try_for_each(|key| {
-            budget.spend_bytes(slots.get(key).entry().map_or(0, |entry| entry.bytes.len()))
-        });
-        let mut result =
-            paid.map_err(Error::from).and_then(|()| (self.handler)(&mut slots, &self.args));
-        for key in &self.keys {
-            let left = *slots.get(key).budget();
-            if left.is_exhausted() {
-                *budget = left;
-            } else if let Err(exhausted) = budget.spend(granted.remaining() - left.remaining()) {
-                result = Err(exhausted.into());
-            }
-        }
+        let mut keys = self.command.keys(&self.args);
+        let paid = keys.try_for_each(|key| budget.spend_bytes(slots.get(key).size()));
+        let handler = |slots: &mut Slots| (self.handler)(slots, &self.args);
+        let result = paid.map_err(Error::from).and_then(|()| slots.within(budget, handler));
         let Ok(reply) = result else { return (result.into(), Vec::new()) };
-        let changed = slots.into_slots().enumerate().filter(|(_, slot)| slot.is_changed());
+        let slots = slots.drain().map(|(_, slot)| slot);
+        let changed = slots.enumerate().filter(|(_, slot)| slot.is_changed());
         let mut writes: Vec<_> = changed
             .map(|(index, slot)| (index, slot.into_entry().map_or(Step::Delete, Step::Store)))
             .collect();

@@ -17,14 +17,41 @@ const BYTES_PER_ELEMENT: usize = 64;
 /// What a command needs to sort an argument, and to insert it or reply to it.
 const MEMORY_PER_ARGUMENT: usize = 128;
 
-/// Why a script cannot go on.
+/// Why a script or a transaction cannot go on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Interruption {
-    /// The command touches this key, which is not the script's.
+    /// The command touches this key, which is out of reach.
     OtherKey(Bytes),
     /// The budget is used up.
     Exhausted,
+    /// The stored keys cannot be read now. Start over once they can.
+    Unavailable,
+}
+
+impl From<Exhausted> for Interruption {
+    fn from(_: Exhausted) -> Self {
+        Self::Exhausted
+    }
+}
+
+/// Why a command has no result.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    Error(Error),
+    Interrupted(Interruption),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::Error(error)
+    }
+}
+
+impl<T: Into<Interruption>> From<T> for Failure {
+    fn from(interruption: T) -> Self {
+        Self::Interrupted(interruption.into())
+    }
 }
 
 /// Runs a command for a script whose one key, if it has any yet, is in `slot`. A command that fails
@@ -40,6 +67,9 @@ pub fn call_from_script(
     budget: &mut Budget,
 ) -> Result<Reply, Interruption> {
     let command = match script_command(args, is_read_only) {
+        Ok(command) if command.is_database_command() => {
+            return Ok(command.refusal_without_journal().into());
+        }
         Ok(command) => command,
         Err(error) => return Ok(error.into()),
     };
@@ -47,14 +77,20 @@ pub fn call_from_script(
         return Err(Interruption::OtherKey(other.clone()));
     }
     if command.name == "time" {
-        let now_ms = slot.context().now_ms;
-        let parts = [now_ms / 1000, now_ms % 1000 * 1000];
-        return Ok(Reply::Array(parts.map(|part| Reply::bulk(part.to_string())).into()));
+        return Ok(time(slot.context().now_ms));
     }
-    run(command, slot, args, budget).map_err(|Exhausted| Interruption::Exhausted)
+    Ok(run(command, slot, args, budget)?)
 }
 
-fn script_command(args: &[Bytes], is_read_only: bool) -> Result<&'static Command, Error> {
+pub(crate) fn time(now_ms: u64) -> Reply {
+    let parts = [now_ms / 1000, now_ms % 1000 * 1000];
+    Reply::Array(parts.map(|part| Reply::bulk(part.to_string())).into())
+}
+
+pub(crate) fn script_command(
+    args: &[Bytes],
+    is_read_only: bool,
+) -> Result<&'static Command, Error> {
     let refuse = |text| Err(Error::fixed(text));
     let unsupported = |text| Err(Error::fixed(text).with_reason(Reason::UnsupportedInScript));
     if args.is_empty() {
@@ -68,7 +104,9 @@ fn script_command(args: &[Bytes], is_read_only: bool) -> Result<&'static Command
     } else if !command.accepts(args.len()) {
         refuse("ERR Wrong number of args calling Redis command from script")
     } else if !command.is_allowed_in_script() {
-        unsupported("ERR This Redis command is not allowed from script")
+        const TEXT: &str = "ERR This Redis command is not allowed from script";
+        // Redis refuses these too, and keeps the script's earlier writes.
+        if matches!(command.action, Action::Blocking(_)) { refuse(TEXT) } else { unsupported(TEXT) }
     } else if is_read_only && command.is_write() {
         refuse("ERR Write commands are not allowed from read-only scripts.")
     } else {
@@ -83,11 +121,9 @@ pub(crate) fn run(
     args: &[Bytes],
     budget: &mut Budget,
 ) -> Result<Reply, Exhausted> {
-    let stored = slot.entry().filter(|_| !command.is_fast).map_or(0, |entry| entry.bytes.len());
-    let given: usize = args.iter().map(|arg| arg.len() + BYTES_PER_ELEMENT).sum();
-    budget.spend(STEPS_PER_COMMAND)?;
-    budget.fit::<[u8; MEMORY_PER_ARGUMENT]>(args.len())?;
-    budget.spend_bytes(given + stored.saturating_mul(command.keys(args).count()))?;
+    let stored = if command.is_fast { 0 } else { slot.size() };
+    pay_for_arguments(args, budget)?;
+    budget.spend_bytes(stored.saturating_mul(command.keys(args).count()))?;
     if !command.accepts(args.len()) {
         return Ok(Error::arity(command.name).into());
     }
@@ -99,17 +135,28 @@ pub(crate) fn run(
         (Action::Gathered(handler) | Action::OneKeyOnly(handler), Some(key)) => {
             run_gathered(handler, key, slot, args)
         }
-        _ => match command.route(args) {
-            Route::Reply(reply) => reply,
-            Route::Refused(error) => error.into(),
-            _ => Error::new(format!("ERR {} cannot run on one key", command.title())).into(),
-        },
+        _ => without_keys(command, args),
     };
     *budget = *slot.budget();
     budget.spend(0)?;
     let size = size_of_reply(&reply);
     budget.settle_bytes(size);
     Ok(if size > MAX_REPLY_BYTES { reply_too_large() } else { reply })
+}
+
+pub(crate) fn pay_for_arguments(args: &[Bytes], budget: &mut Budget) -> Result<(), Exhausted> {
+    budget.spend(STEPS_PER_COMMAND)?;
+    budget.fit::<[u8; MEMORY_PER_ARGUMENT]>(args.len())?;
+    budget.spend_bytes(args.iter().map(|arg| arg.len() + BYTES_PER_ELEMENT).sum())
+}
+
+/// The reply to a command that is constant, malformed or misplaced.
+pub(crate) fn without_keys(command: &'static Command, args: &[Bytes]) -> Reply {
+    match command.route(args) {
+        Route::Reply(reply) => reply,
+        Route::Refused(error) => error.into(),
+        _ => Error::new(format!("ERR {} cannot run on one key", command.title())).into(),
+    }
 }
 
 fn run_gathered(handler: GatheredHandler, key: &Bytes, slot: &mut Slot, args: &[Bytes]) -> Reply {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::{Budget, Entry, Error, Kind, Reason};
+use crate::{Budget, Entry, Error, Kind, Reason, Reply};
 
 /// The inputs of a command besides its key and arguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +24,15 @@ impl Context {
     pub fn new(now_ms: u64, seed: u64) -> Self {
         Self { now_ms, seed, max_value_bytes: 1 << 20, default_ttl_ms: None }
     }
+
+    /// Advances the seed, and returns a pseudo-random number (SplitMix64).
+    pub(crate) fn random(&mut self) -> u64 {
+        self.seed = self.seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut bits = self.seed;
+        bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        bits ^ (bits >> 31)
+    }
 }
 
 /// A working copy of one key. A command that fails leaves it unchanged.
@@ -33,13 +42,27 @@ pub struct Slot {
     context: Context,
     is_changed: bool,
     budget: Budget,
+    /// Whether the key existed before any change.
+    pub(crate) existed: bool,
+    /// Whether Redis would tell watchers and subscribers of a write, even one that changes nothing.
+    pub(crate) is_touched: bool,
+    /// The keyspace event of the write, if it depends on the command's arguments.
+    pub(crate) event: Option<&'static str>,
 }
 
 impl Slot {
     /// A key with this entry. The store decides what has expired: `entry` counts as live.
     #[must_use]
     pub fn new(entry: Option<Entry>, context: Context) -> Self {
-        Self { entry, context, is_changed: false, budget: Budget::FULL }
+        Self {
+            existed: entry.is_some(),
+            entry,
+            context,
+            is_changed: false,
+            budget: Budget::FULL,
+            is_touched: false,
+            event: None,
+        }
     }
 
     /// The current entry.
@@ -95,10 +118,13 @@ impl Slot {
         let is_empty = entry.kind != Kind::String && entry.bytes.is_empty();
         if is_empty || entry.expires_at_ms.is_some_and(|at_ms| at_ms <= self.context.now_ms) {
             self.delete();
+            self.is_touched |= !is_empty;
             return Ok(());
         }
         self.check_size(entry.bytes.len())?;
-        (self.entry, self.is_changed) = (Some(entry), true);
+        self.entry = Some(entry);
+        self.is_changed = true;
+        self.is_touched = true;
         Ok(())
     }
 
@@ -106,7 +132,17 @@ impl Slot {
     pub fn delete(&mut self) -> bool {
         let existed = self.entry.take().is_some();
         self.is_changed |= existed;
+        self.is_touched |= existed;
         existed
+    }
+
+    pub(crate) fn is_written(&self) -> bool {
+        self.is_changed || self.is_touched
+    }
+
+    /// The size of the value in bytes.
+    pub(crate) fn size(&self) -> usize {
+        self.entry.as_ref().map_or(0, |entry| entry.bytes.len())
     }
 
     /// The budget of the running command, for work that is not linear in its arguments and value.
@@ -122,7 +158,7 @@ impl Slot {
     /// Checks the size of a value, which may be done before it is built.
     pub(crate) fn check_size(&self, bytes: usize) -> Result<(), Error> {
         let limit = self.context.max_value_bytes;
-        if bytes <= limit.max(self.entry.as_ref().map_or(0, |entry| entry.bytes.len())) {
+        if bytes <= limit.max(self.size()) {
             return Ok(());
         }
         Err(Error::new(format!(
@@ -133,13 +169,9 @@ impl Slot {
         .with_reason(Reason::ValueSize))
     }
 
-    /// A pseudo-random number below `bound`, which must not be 0 (SplitMix64).
+    /// A pseudo-random number below `bound`, which must not be 0.
     pub fn random_below(&mut self, bound: usize) -> usize {
-        self.context.seed = self.context.seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut bits = self.context.seed;
-        bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((u128::from(bits ^ (bits >> 31)) * bound as u128) >> 64) as usize
+        ((u128::from(self.context.random()) * bound as u128) >> 64) as usize
     }
 }
 
@@ -148,13 +180,36 @@ pub(crate) struct Slots {
     /// Sorted by key.
     slots: Vec<(Bytes, Slot)>,
     absent: Slot,
+    /// The number of the database, if it is known.
+    pub(crate) database: Option<u8>,
+    /// The absent keys that the command has read, if they are to be announced.
+    misses: Option<Vec<Bytes>>,
 }
 
 impl Slots {
     /// `slots` must be sorted by key.
     pub(crate) fn new(slots: Vec<(Bytes, Slot)>) -> Self {
         let context = slots.first().map_or(Context::new(0, 0), |(_, slot)| slot.context);
-        Self { slots, absent: Slot::new(None, context) }
+        Self { slots, absent: Slot::new(None, context), database: None, misses: None }
+    }
+
+    pub(crate) fn in_database(number: u8, notes_misses: bool) -> Self {
+        Self {
+            database: Some(number),
+            misses: notes_misses.then(Vec::new),
+            ..Self::new(Vec::new())
+        }
+    }
+
+    /// Adds a slot, which can be found after [`sort`](Self::sort).
+    pub(crate) fn push(&mut self, key: Bytes, slot: Slot) {
+        self.slots.push((key, slot));
+    }
+
+    /// Sorts the slots, and keeps the first of each key.
+    pub(crate) fn sort(&mut self) {
+        self.slots.sort_by(|(left, _), (right, _)| left.cmp(right));
+        self.slots.dedup_by(|(left, _), (right, _)| left == right);
     }
 
     /// The slot of a key. A command with a malformed key count has no keys, and sees empty slots.
@@ -165,8 +220,52 @@ impl Slots {
         }
     }
 
-    /// The slots, in the order of their keys.
-    pub(crate) fn into_slots(self) -> impl Iterator<Item = Slot> {
-        self.slots.into_iter().map(|(_, slot)| slot)
+    /// The slot of an input, whose absence is the event `keymiss`.
+    pub(crate) fn source(&mut self, key: &Bytes) -> &mut Slot {
+        if !self.get(key).existed
+            && let Some(misses) = &mut self.misses
+        {
+            misses.push(key.clone());
+        }
+        self.get(key)
+    }
+
+    pub(crate) fn take_misses(&mut self) -> Vec<Bytes> {
+        self.misses.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    /// The size of all values in bytes.
+    pub(crate) fn size(&self) -> usize {
+        self.slots.iter().map(|(_, slot)| slot.size()).sum()
+    }
+
+    /// The written keys that did not exist.
+    pub(crate) fn created(&self) -> impl Iterator<Item = &Bytes> {
+        let created = self.slots.iter().filter(|(_, slot)| slot.is_written() && !slot.existed);
+        created.map(|(key, _)| key)
+    }
+
+    /// Runs a handler, and charges `budget` for its work on all slots.
+    pub(crate) fn within(
+        &mut self,
+        budget: &mut Budget,
+        handler: impl FnOnce(&mut Self) -> Result<Reply, Error>,
+    ) -> Result<Reply, Error> {
+        let granted = *budget;
+        self.slots.iter_mut().for_each(|(_, slot)| slot.budget = granted);
+        let result = handler(self);
+        for (_, slot) in &self.slots {
+            if slot.budget.is_exhausted() {
+                *budget = slot.budget;
+                break;
+            }
+            budget.spend(granted.remaining() - slot.budget.remaining())?;
+        }
+        result
+    }
+
+    /// Removes the slots, in the order of their keys.
+    pub(crate) fn drain(&mut self) -> impl Iterator<Item = (Bytes, Slot)> {
+        self.slots.drain(..)
     }
 }

@@ -31,12 +31,12 @@ pub(crate) const COMMANDS: &[Command] = &[
     Command::read("mget", -2, mget, "Returns the strings of several keys.")
         .split(Keys::ALL, Combine::Elements)
         .fast()
-        .differs("Each key is read separately, so the reply is not a snapshot."),
+        .differs("With placement `key`, each key is read separately: it is not a snapshot."),
     Command::write("mset", -3, set::mset, "Stores several strings.")
         .split(Keys::WITH_VALUES, Combine::Ok)
         .blind()
         .fast()
-        .differs("Atomic for each key. After an error, some keys may have been written."),
+        .differs("With placement `key`, atomic for each key: an error may leave some written."),
     Command::gathered_write(
         "msetnx",
         -3,
@@ -62,7 +62,10 @@ pub(crate) const COMMANDS: &[Command] = &[
         lcs::lcs,
         "Finds the longest common subsequence of two strings.",
     )
-    .differs("The keys are read separately. The product of their lengths is at most 16,777,216."),
+    .differs(
+        "The product of the lengths is at most 16,777,216. With placement `key`, the keys are \
+         read separately.",
+    ),
 ];
 
 fn get(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {

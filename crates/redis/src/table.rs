@@ -4,6 +4,7 @@ mod builder;
 mod command;
 mod front_end;
 mod introspection;
+mod journal;
 mod keys;
 #[cfg(test)]
 mod reference;
@@ -15,8 +16,9 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 
-pub(crate) use command::{Action, Combine, GatheredHandler};
+pub(crate) use command::{Action, Combine, GatheredHandler, Handler};
 pub use command::{Command, Group};
+pub use journal::Blocking;
 pub(crate) use keys::Keys;
 pub use unsupported::NO_PUB_SUB;
 
@@ -29,6 +31,7 @@ const GROUPS: &[(Group, &[Command])] = &[
     (Group::Generic, generic::COMMANDS),
     (Group::Generic, generic::expiry::COMMANDS),
     (Group::Generic, front_end::KEYSPACE),
+    (Group::Generic, collections::SORTING),
     (Group::Hash, collections::HASHES),
     (Group::List, collections::LISTS),
     (Group::Set, collections::SETS),

@@ -89,7 +89,7 @@ impl Database {
     }
 }
 
-fn render(reply: &Reply) -> String {
+pub(crate) fn render(reply: &Reply) -> String {
     let list = |items: &[Reply]| items.iter().map(render).collect::<Vec<_>>().join(" ");
     match reply {
         Reply::Status(text) => text.to_string(),

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use kvorum_redis::{Error, Reason, Reply, Slot};
+use kvorum_redis::database::Database;
+use kvorum_redis::{Error, Interruption, Reason, Reply, Slot};
 use mlua::chunk::ChunkMode;
 use mlua::{Function, Lua, LuaOptions, StdLib, Table, Value};
 
+use crate::bridge::Bridge;
 use crate::fault::{self, Fault, SCRIPT_CHUNK};
 use crate::host::{Host, Session};
 use crate::meter::Meter;
@@ -39,11 +41,7 @@ pub fn run(call: Call<'_>, key: Option<&[u8]>, slot: &mut Slot, limits: Limits) 
     metered(limits, |engine| {
         let source = Source::parse(call.source).map_err(Fault::Redis)?;
         let function = engine.compile(&source)?;
-        if call.read_only && source.access == Access::ReadWrite {
-            let text = "ERR Can not execute a script with write flag using *_ro command.";
-            return Err(Fault::redis(text));
-        }
-        let is_read_only = call.read_only || source.access == Access::ReadOnly;
+        let is_read_only = refuses_writes(call, &source)?;
         engine.host.session.replace(Session::new(key, slot.clone(), is_read_only));
         let meter = &engine.host.meter;
         let reply = engine.call(&function, call).unwrap_or_else(|it| it.into_error(meter).into());
@@ -53,6 +51,37 @@ pub fn run(call: Call<'_>, key: Option<&[u8]>, slot: &mut Slot, limits: Limits) 
         }
         Ok(reply)
     })
+}
+
+/// Runs a script on any keys of a database, declared or not. The limit on memory also bounds its
+/// writes and messages together.
+///
+/// The outcome is [`Outcome::Reply`], or [`Outcome::Exceeded`]. After the latter, discard the
+/// database: it may hold a part of the script's writes.
+///
+/// # Errors
+/// The database's rows have failed, which the script cannot catch. Discard the database.
+pub fn run_in(
+    call: Call<'_>,
+    database: &mut Database<'_>,
+    limits: Limits,
+) -> Result<Run, Interruption> {
+    let mut interruption = None;
+    let run = metered(limits, |engine| {
+        let source = Source::parse(call.source).map_err(Fault::Redis)?;
+        let function = engine.compile(&source)?;
+        let is_read_only = refuses_writes(call, &source)?;
+        let session = Session::new(None, Slot::new(None, database.next_context()), is_read_only);
+        engine.lua.scope(|scope| {
+            let bridge =
+                Bridge::new(scope, database, &mut interruption, is_read_only, limits.memory_bytes)?;
+            engine.host.session.replace(Session { bridge: Some(bridge), ..session });
+            let result = engine.call(&function, call);
+            engine.host.session.replace(Session::idle());
+            Ok(result)
+        })?
+    });
+    interruption.map_or(Ok(run), Err)
 }
 
 /// Checks that a script compiles within [`Limits::WORKER`], as `SCRIPT LOAD` does.
@@ -68,6 +97,14 @@ pub fn check(source: &[u8]) -> Result<(), Error> {
         Outcome::Exceeded(limit) => Err(limit.error(&Limits::WORKER)),
         Outcome::Reply(_) | Outcome::NeedsKey(_) | Outcome::SecondKey(_) => Ok(()),
     }
+}
+
+fn refuses_writes(call: Call<'_>, source: &Source<'_>) -> Result<bool, Fault> {
+    if call.read_only && source.access == Access::ReadWrite {
+        let text = "ERR Can not execute a script with write flag using *_ro command.";
+        return Err(Fault::redis(text));
+    }
+    Ok(call.read_only || source.access == Access::ReadOnly)
 }
 
 /// Does `work` in the thread's engine, under the limits.

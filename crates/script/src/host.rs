@@ -8,6 +8,7 @@ use kvorum_redis::{Context, Slot};
 use mlua::{IntoLuaMulti, Lua, MultiValue, Table};
 
 use crate::arguments::Arguments;
+use crate::bridge::Bridge;
 use crate::fault::Fault;
 use crate::meter::Meter;
 
@@ -25,6 +26,8 @@ pub(crate) struct Session {
     pub(crate) key: Option<Vec<u8>>,
     /// A copy of the caller's slot.
     pub(crate) slot: Slot,
+    /// The way to the caller's database, which commands then use instead of the slot.
+    pub(crate) bridge: Option<Bridge>,
     pub(crate) is_read_only: bool,
     /// The version that `redis.setresp` has selected.
     pub(crate) protocol: Protocol,
@@ -39,7 +42,15 @@ impl Session {
         // Drawing from the slot gives each script of a program other numbers.
         let random = slot.random_below(usize::MAX) as u64;
         let key = key.map(<[u8]>::to_vec);
-        Self { key, slot, is_read_only, protocol: Protocol::Resp2, random, failure: None }
+        Self {
+            key,
+            slot,
+            bridge: None,
+            is_read_only,
+            protocol: Protocol::Resp2,
+            random,
+            failure: None,
+        }
     }
 
     /// The session between runs.

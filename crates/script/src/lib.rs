@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod arguments;
+mod bridge;
 mod call;
 mod convert;
 mod engine;
@@ -15,6 +16,6 @@ mod sandbox;
 mod source;
 
 pub use call::{Call, Outcome, Run, second_key_error};
-pub use engine::{check, run};
+pub use engine::{check, run, run_in};
 pub use limits::{Limit, Limits};
 pub use source::{MAX_SOURCE_BYTES, is_read_only, sha1_hex};

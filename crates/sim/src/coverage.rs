@@ -68,6 +68,10 @@ pub struct Coverage {
     pub transfers: u64,
     /// Those that a watcher has checked.
     pub transfers_watched: u64,
+    /// Expiry events that were checked in a feed.
+    pub expiries_watched: u64,
+    /// Deliveries of broadcasts and announcements.
+    pub messages: u64,
     /// Watches whose cursor had expired.
     pub expired_feeds: u64,
     /// Snapshots that were assembled from pages and the feed.

@@ -29,6 +29,7 @@ use crate::random::{Purpose, Random};
 use crate::report::Stats;
 use crate::simulation::Simulation;
 use crate::strong::StrongConfig;
+use crate::strong::messages::Messages;
 use crate::verdict::agreement::Agreement;
 use crate::verdict::watch::Watch;
 
@@ -41,6 +42,7 @@ pub(crate) struct Environment {
     pub(crate) coverage: Coverage,
     pub(crate) watch: Watch,
     pub(crate) agreement: Agreement,
+    pub(crate) messages: Messages,
     pub(crate) disk_random: Random,
     pub(crate) identities: Random,
     batch_random: Random,
@@ -114,6 +116,7 @@ impl Environment {
             coverage: Coverage::default(),
             watch: Watch::new(simulation),
             agreement: Agreement::default(),
+            messages: Messages::default(),
             disk_random: Random::stream(config.seed, Purpose::Disk),
             identities,
             batch_random: Random::stream(config.seed, Purpose::Batches),

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+use kvorum_node::broadcast::BroadcastMutant::{self, GapIgnored, NoDedupe, NoResend};
 use kvorum_node::strong::StrongMutant;
 use kvorum_node::{Consistency, GC_PROTOCOL, Mode, PlacementMutant};
 use kvorum_sim::{
@@ -171,6 +172,14 @@ struct Options {
         conflicts_with_all = ["mode", "consistency"]
     )]
     journal_sabotage: Option<kvorum_journal::Mutant>,
+    /// Switch off a rule of broadcasts, such as no-resend
+    #[arg(
+        long,
+        value_name = "BUG",
+        value_parser = |text: &str| parse_mutant(text, &[NoResend, NoDedupe, GapIgnored]),
+        requires = "journal"
+    )]
+    broadcast_sabotage: Option<BroadcastMutant>,
     /// Run a scenario of range reads or conversions
     #[arg(
         long,
@@ -293,6 +302,9 @@ impl Options {
         }
         if let Some(mutant) = self.strong_sabotage {
             simulation = simulation.with_strong_sabotage(mutant);
+        }
+        if let Some(mutant) = self.broadcast_sabotage {
+            simulation = simulation.with_broadcast_sabotage(mutant);
         }
         if let Some(mutant) = self.journal_sabotage {
             simulation = simulation.with_journal_sabotage(mutant);

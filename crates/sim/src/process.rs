@@ -3,6 +3,7 @@
 //! submits one group commit to the WAL. The process is dropped without notice when its host
 //! crashes.
 
+mod broadcast;
 mod engine;
 mod gc;
 mod perform;
@@ -11,7 +12,7 @@ mod repair;
 use core::num::NonZeroU8;
 use core::time::Duration;
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
 use kvorum_gossip as gossip;
@@ -33,8 +34,10 @@ use crate::environment::Environment;
 use crate::environment::event::{HostIndex, Local};
 use crate::environment::packet::{Content, Packet, message_in};
 use crate::gc::GRACE;
+use crate::strong::procedure::Worker;
 use crate::verdict::watch::Place;
 use crate::workload::attempt_of;
+use broadcast::{Heard, Subscribers};
 
 /// The first peer protocol with batches. Runs below it also have no snapshot reads.
 pub(crate) const BATCH_PROTOCOL: u32 = 14;
@@ -104,6 +107,8 @@ pub(crate) struct Process {
     /// The latency of a message between threads.
     hop: Duration,
     observer: Observer,
+    worker: Worker,
+    heard: mpsc::Receiver<Heard>,
     /// The current turn's newest report, and its range delete. They leave when the turn ends.
     gc_report: Option<GcReport>,
     range_delete: Option<RangeDelete>,
@@ -195,9 +200,22 @@ impl Process {
         let saved = disk.store.saved_states();
         env.coverage.saved_states_loaded += u64::from(saved.is_some());
         let mut saved = saved.into_iter().flatten();
+        let worker = Worker::default();
+        let (listener, heard) = mpsc::channel();
+        env.messages.start_process(settings.host, env.now);
         let shards: Vec<Shard> = configs
             .into_iter()
-            .map(|config| new_shard(config, saved.next(), &view, disk, env))
+            .map(|config| {
+                new_shard(
+                    config,
+                    saved.next(),
+                    &view,
+                    &worker,
+                    Subscribers(listener.clone()),
+                    disk,
+                    env,
+                )
+            })
             .collect();
         let mut process = Self {
             host: settings.host,
@@ -214,6 +232,8 @@ impl Process {
             shards,
             hop: env.disk_random.micros(5, 200),
             observer: Observer::new(disk.ceiling),
+            worker,
+            heard,
             gc_report: None,
             range_delete: None,
             verified_epoch_ms: None,
@@ -327,6 +347,7 @@ impl Process {
         }
         let shard = self.shard_of(request.partition(self.view())).unwrap_or(0);
         self.turn(shard, ShardInput::Client { from, request }, disk, env);
+        self.broadcast_by_chance(disk, env);
     }
 
     /// Routes a peer message: a request to the shard that owns its partition, a batch to all
@@ -531,6 +552,11 @@ impl Process {
     fn end_turn(&mut self, shard: usize, disk: &mut Disk, env: &mut Environment) {
         self.observer.end_turn();
         self.submit_gc_effects(shard, env);
+        self.check_heard(env);
+        if self.worker.take_busy() {
+            let delay = env.disk_random.micros(50, 5000);
+            env.local(self.host, delay, Local::Shard { shard, input: ShardInput::Resume });
+        }
         if self.shards[shard].needs_flush() && self.batching_since[shard].is_none() {
             self.batching_since[shard] = Some(env.now);
             let delay = env.batch_delay();
@@ -603,11 +629,14 @@ fn new_shard(
     config: ShardConfig,
     saved: Option<Bytes>,
     view: &Arc<View>,
+    worker: &Worker,
+    subscribers: Subscribers,
     disk: &Disk,
     env: &Environment,
 ) -> Shard {
     let mut options = ShardOptions::new(config);
     options.evaluator = Some(crate::strong::calls::evaluate);
+    options.interpreter = Some(Arc::new(worker.clone()));
     options.version_cache_bytes = env.version_cache_bytes;
     options.batches = !env.sabotage.is_some_and(Sabotage::needs_single_frames);
     options.range_deletes &= env.gc.is_some();
@@ -616,12 +645,18 @@ fn new_shard(
     options.verify_rate = env.repair.verify_rate;
     options.verify_interval = env.repair.verify_interval;
     options.resume_bytes = env.repair.resume_bytes;
+    if env.journal.is_some() {
+        options.audience = Some(Arc::new(subscribers));
+    }
     let mut shard = Shard::with_options(options, Arc::clone(view));
     if let Some(sabotage) = env.gc.and_then(|gc| gc.sabotage) {
         shard.mutate_gc(sabotage.mutant());
     }
     if let Some(mutant) = env.strong.and_then(|strong| strong.sabotage) {
         shard.mutate_strong(mutant);
+    }
+    if let Some(mutant) = env.strong.and_then(|strong| strong.broadcast_sabotage) {
+        shard.mutate_broadcast(mutant);
     }
     if let Some(config) = env.journal {
         shard.configure_journals(config);

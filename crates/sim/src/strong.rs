@@ -8,6 +8,8 @@ pub(crate) mod calls;
 pub(crate) mod clients;
 pub(crate) mod history;
 mod journal;
+pub(crate) mod messages;
+pub(crate) mod procedure;
 pub(crate) mod script;
 pub(crate) mod violation;
 mod workload;
@@ -46,6 +48,7 @@ pub struct StrongConfig {
     pub(crate) is_drawn: bool,
     pub(crate) has_journals: bool,
     pub(crate) journal_sabotage: Option<kvorum_journal::Mutant>,
+    pub(crate) broadcast_sabotage: Option<kvorum_node::broadcast::BroadcastMutant>,
 }
 
 /// A situation that matters to strong keyspaces. They also run with every [`GcScenario`], and every

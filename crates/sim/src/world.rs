@@ -161,7 +161,7 @@ impl World {
             clients.use_churn();
         }
         let strong_clients = strong.map(|strong| {
-            let bank = strong.has_journals.then(|| Bank::new(config.seed, strong.converts()));
+            let bank = strong.has_journals.then(|| Bank::new(&config, strong.converts()));
             StrongClients::new(&config, partitions, is_churn, strong.habits(config.seed), bank)
         });
         Self {

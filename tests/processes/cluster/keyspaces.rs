@@ -139,7 +139,7 @@ fn invalid_keyspace_changes_are_rejected_with_the_reason() {
 #[ignore = "cargo xtask ci runs it"]
 fn dropping_a_keyspace_deletes_only_its_data() {
     for engine in ["lsm", "sled", "memory"] {
-        let mut cluster = Cluster::start(3, &["--engine", engine]);
+        let mut cluster = Cluster::start(3, &["--engine", engine, "--partitions", "32"]);
         for name in ["before", "dropped", "after"] {
             cluster.run("n1", &["keyspace", "create", name]);
             let pairs: String = (0..300).map(|n| format!("k{n}\t{name} {n}\n")).collect();

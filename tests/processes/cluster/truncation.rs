@@ -33,7 +33,7 @@ fn data_format(cluster: &Cluster, node: &str) -> String {
 
 #[test]
 fn truncated_data_stays_away_after_a_node_returns() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "32"]);
     let other = keyspace(&cluster, "n1", &["create", "other", "--ttl", "1h"]);
     cluster.run("n1", &["put", "old", "v", "-w", "all"]);
     cluster.run("n1", &["-k", "other", "put", "kept", "v", "-w", "all"]);

@@ -127,7 +127,7 @@ fn without_a_quorum_requests_fail_in_time_and_name_the_missing_replicas() {
 }
 
 fn kill_all_nodes(engine: &str) {
-    let mut cluster = Cluster::start(3, &["--engine", engine]);
+    let mut cluster = Cluster::start(3, &["--engine", engine, "--partitions", "32"]);
     put_many(&cluster, "n1", "a-", 500);
     put_many(&cluster, "n3", "b-", 500);
     cluster.run("n2", &["del", "a-0"]);

@@ -112,6 +112,10 @@ impl Cluster {
         for node in self.nodes.iter().filter(|node| node.process.is_some()) {
             let start = Instant::now();
             let sees_all = || {
+                // The probe costs far less than a run of `kvctl`.
+                if !node.returns_ok("/readyz") {
+                    return None;
+                }
                 let states = self.states(&node.name)?;
                 let are_up = states.iter().filter(|(_, state)| state == "up").count() == nodes;
                 (are_up && node.returns_ok("/readyz")).then_some(())

@@ -5,7 +5,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process, setrlimit};
 
 use super::{WAIT_TIMEOUT, wait_for};
 
@@ -122,6 +122,13 @@ pub(crate) fn send_signal(process: u32, signal: Signal) {
             (!threads.flatten().any(is_running)).then_some(())
         });
     }
+}
+
+/// Thousands of connections need file descriptors in this process too.
+pub(crate) fn raise_file_limit() {
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    setrlimit(Resource::Nofile, limit).unwrap();
 }
 
 /// See [`Process::memory`].

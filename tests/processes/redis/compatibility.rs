@@ -20,7 +20,7 @@ struct Case {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
     Supported,
-    AtomicWriteToSeveralKeys,
+    Journal,
     UnsupportedCommand,
 }
 
@@ -46,11 +46,10 @@ impl Case {
     fn need(&self) -> Need {
         let need = |args: &[Bytes]| {
             let command = Command::resolve(args).unwrap();
-            // SUBSCRIBE accepts one channel, for the sake of one library.
-            if command.unsupported().is_some() || command.name() == "subscribe" {
+            if command.unsupported().is_some() {
                 Need::UnsupportedCommand
             } else if matches!(command.route(args), Route::Refused(_)) {
-                Need::AtomicWriteToSeveralKeys
+                Need::Journal
             } else {
                 Need::Supported
             }
@@ -110,10 +109,9 @@ fn every_case_with_supported_commands_passes() {
     let address = &cluster.node("n1").redis;
     let failed = failures(Need::Supported, address);
     let passed = with(Need::Supported).count() - failed.len();
-    let refused = failures(Need::AtomicWriteToSeveralKeys, address);
+    let refused = failures(Need::Journal, address);
     println!(
-        "{passed} of {} cases pass; {} use an unsupported command; {} write several keys \
-         atomically:\n{}",
+        "{passed} of {} cases pass; {} use an unsupported command; {} need a journal:\n{}",
         cases.len(),
         with(Need::UnsupportedCommand).count(),
         refused.len(),
@@ -122,4 +120,9 @@ fn every_case_with_supported_commands_passes() {
     assert!(failed.is_empty(), "{} cases fail:\n{}", failed.len(), failed.join("\n"));
     assert!(refused.iter().all(|failure| failure.contains("is not supported")));
     assert!(passed >= 180, "only {passed} cases use nothing but supported commands");
+
+    let cluster = start(1, &["--redis-placement", "single"]);
+    let address = &cluster.node("n1").redis;
+    let failed = [Need::Supported, Need::Journal].map(|need| failures(need, address)).concat();
+    assert!(failed.is_empty(), "these fail with a journal:\n{}", failed.join("\n"));
 }

@@ -10,7 +10,7 @@ use super::harness::{Raw, Value, request, start};
 use super::pipelines::ready;
 use crate::harness::{Cluster, wait_for};
 
-const CHANNEL: &str = "__Booksleeve_MasterChanged";
+const CHANNEL: &str = "news";
 
 #[test]
 fn a_connection_follows_the_protocol() {
@@ -19,14 +19,13 @@ fn a_connection_follows_the_protocol() {
     ready(&node.redis);
     hello_select_and_reset_change_the_state(&node.redis);
     a_transaction_queues_local_commands_and_aborts_after_an_error(&node.redis);
-    only_the_configuration_channel_can_be_subscribed(&node.redis);
+    a_subscription_restricts_commands_only_in_resp2(&node.redis);
     malformed_input_ends_the_connection_after_the_earlier_replies(&node.redis);
 
     let mut client = Raw::connect(&node.redis);
     let metric = "kvorum_redis_unsupported_commands_total";
     for (command, label) in [
         ("BLPOP list 0", "blpop"),
-        ("SUBSCRIBE news", "subscribe"),
         ("XADD stream * a 1", "xadd"),
         ("SMOVE a b member", "smove"),
         ("FROBNICATE", "unknown"),
@@ -128,12 +127,11 @@ fn a_transaction_queues_local_commands_and_aborts_after_an_error(address: &str) 
     assert_eq!(replies[5], Value::NullArray, "a watch must not be dropped silently");
 }
 
-fn only_the_configuration_channel_can_be_subscribed(address: &str) {
+fn a_subscription_restricts_commands_only_in_resp2(address: &str) {
     let mut client = Raw::connect(address);
     let confirmation =
         |kind: &str, count| vec![Value::bulk(kind), Value::bulk(CHANNEL), Value::Integer(count)];
     let subscribe = format!("SUBSCRIBE {CHANNEL}");
-    client.run(&format!("{subscribe} news")).assert_error("supported");
     assert_eq!(client.run(&subscribe), Value::Array(confirmation("subscribe", 1)));
     assert_eq!(client.run("PING"), Value::bulks(&["pong", ""]));
     client.run("GET k").assert_error("ERR Can't execute 'get'");

@@ -56,7 +56,9 @@ const REFUSED: &[(&str, &str)] = &[
     (INCR, "MSETNX dst 1 src 1"),
     (SADD, "SMOVE src dst m0"),
     (RPUSH, "LMOVE src dst LEFT LEFT; RPOPLPUSH src dst; LMPOP 2 src dst LEFT"),
-    (ZADD, "ZMPOP 2 src dst MIN"),
+    (RPUSH, "BLMOVE src dst LEFT LEFT 1; BRPOPLPUSH src dst 1; BLMPOP 1 2 src dst LEFT"),
+    (RPUSH, "BLPOP src dst 1; BRPOP src dst 1"),
+    (ZADD, "ZMPOP 2 src dst MIN; BZMPOP 1 2 src dst MIN; BZPOPMIN src dst 1; BZPOPMAX src dst 1"),
 ];
 
 #[test]

@@ -1,6 +1,8 @@
 //! Sends the same random commands to Kvorum and to a real Redis 7.0, and compares the replies.
+//! With a journal, it also compares all messages and keyspace notifications.
 //!
-//! Even seeds use RESP2 and odd ones RESP3. To run other seeds:
+//! Even seeds use RESP2 and odd ones RESP3. `DIFFERENTIAL_ROUNDS` sets the length of each. To run
+//! other seeds:
 //!
 //! ```sh
 //! DIFFERENTIAL_SEEDS=100..200 cargo test -p kvorum-tests differential -- --ignored
@@ -18,9 +20,9 @@ use bytes::Bytes;
 use kvorum_redis::{Command, Group};
 
 use self::generator::Generator;
+use self::grammar::{GROUPS, JOURNAL_GROUPS};
 use super::harness::{Raw, RedisServer, Value, request, start};
 
-const SEEDS: Range<u64> = 0..32;
 const ROUNDS_PER_SEED: usize = 100;
 const MAX_REPORTED: usize = 20;
 
@@ -31,32 +33,96 @@ const COMPACT: [&str; 4] =
 /// A command with its arguments.
 type Args = Vec<Bytes>;
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
-    #[test]
-    #[ignore = "cargo xtask ci runs it"]
-    fn random_commands_get_the_replies_of_redis() {
-        super::run_seeds();
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Placement {
+    Key,
+    Tag,
+    Single,
+}
+
+impl Placement {
+    fn groups(self) -> Vec<&'static str> {
+        if self == Self::Key { GROUPS.into() } else { [JOURNAL_GROUPS, &GROUPS].concat() }
     }
 }
 
-fn run_seeds() {
-    let real = RedisServer::start_with(&COMPACT);
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn random_commands_get_the_replies_of_redis() {
+        run_seeds(Placement::Key, 0..32);
+    }
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn a_single_database_replies_and_notifies_as_redis_does() {
+        run_seeds(Placement::Single, 0..2 * Placement::Single.groups().len() as u64);
+    }
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn one_tag_replies_and_notifies_as_redis_does() {
+        run_seeds(Placement::Tag, 0..2);
+    }
+}
+
+/// The connections to one server.
+struct Session {
+    clients: [Raw; 2],
+    subscriber: Option<Raw>,
+}
+
+impl Session {
+    fn open(address: &str, placement: Placement, seed: u64) -> Self {
+        let connect = if seed.is_multiple_of(2) { Raw::connect } else { Raw::resp3 };
+        let subscriber = (placement != Placement::Key).then(|| {
+            let mut subscriber = connect(address);
+            assert_eq!(subscriber.run("CONFIG SET notify-keyspace-events KEAmn"), Value::ok());
+            subscriber.pipeline(&["PSUBSCRIBE __key*@0__:*", "SUBSCRIBE news", "SSUBSCRIBE news"]);
+            subscriber
+        });
+        Self { clients: [connect(address), connect(address)], subscriber }
+    }
+
+    /// The messages that a client has caused since the last call.
+    fn messages(&mut self, client: usize) -> Vec<Value> {
+        let Some(subscriber) = &mut self.subscriber else { return Vec::new() };
+        assert!(self.clients[client].run("PUBLISH news end").integer() > 0);
+        let messages = std::iter::repeat_with(|| subscriber.read());
+        let mut messages =
+            Vec::from_iter(messages.take_while(|message| message.items()[2] != Value::bulk("end")));
+        // `SORT` looks up the weights of a set in any order.
+        let is_miss =
+            |message: &Value| message.items().iter().any(|part| part.text().ends_with("keymiss"));
+        messages.chunk_by_mut(|one, next| is_miss(one) && is_miss(next)).for_each(<[_]>::sort);
+        messages
+    }
+}
+
+fn run_seeds(placement: Placement, seeds: Range<u64>) {
+    // Redis ends a blocking command only at a tick.
+    let real = RedisServer::start_with(&[&COMPACT[..], &["--hz", "500"]].concat());
     let version = Raw::connect(&real.address).run("INFO server").text();
     if !version.contains("redis_version:7.0.") {
         crate::harness::missing("redis-server 7.0");
     }
-    let cluster = start(1, &["--partitions", "4"]);
+    let name = format!("{placement:?}").to_lowercase();
+    let cluster = start(1, &["--partitions", "4", "--redis-placement", &name]);
     let chosen = std::env::var("DIFFERENTIAL_SEEDS").ok().map(|range| {
         let (first, end) = range.split_once("..").expect("the seeds should be FIRST..END");
         first.parse().unwrap()..end.parse().unwrap()
     });
 
     let (mut succeeded, mut differences) = (BTreeSet::new(), Vec::new());
-    for seed in chosen.clone().unwrap_or(SEEDS) {
-        let connect = if seed % 2 == 0 { Raw::connect } else { Raw::resp3 };
-        let (mut ours, mut redis) = (connect(&cluster.nodes[0].redis), connect(&real.address));
-        if let Err(difference) = run_seed(seed, &mut ours, &mut redis, &mut succeeded) {
+    for seed in chosen.clone().unwrap_or(seeds) {
+        let ours = Session::open(&cluster.nodes[0].redis, placement, seed);
+        let redis = Session::open(&real.address, placement, seed);
+        if let Err(difference) =
+            run_seed(Generator::new(seed, placement), ours, redis, &mut succeeded)
+        {
             differences.push(format!("DIFFERENTIAL_SEEDS={seed}..{}, {difference}", seed + 1));
         }
         if differences.len() == MAX_REPORTED {
@@ -64,9 +130,10 @@ fn run_seeds() {
         }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
-    let untested: Vec<_> = data_commands().filter(|name| !succeeded.contains(name)).collect();
+    let untested: Vec<_> =
+        data_commands(placement).filter(|name| !succeeded.contains(name)).collect();
     assert!(
-        chosen.is_some() || untested.is_empty(),
+        chosen.is_some() || placement == Placement::Tag || untested.is_empty(),
         "these commands never succeeded: {untested:?}"
     );
 }
@@ -74,25 +141,41 @@ fn run_seeds() {
 /// Runs one seed from empty databases up to its first difference, and notes the commands that had
 /// another reply than an error.
 fn run_seed(
-    seed: u64,
-    ours: &mut Raw,
-    redis: &mut Raw,
+    mut generator: Generator,
+    mut ours: Session,
+    mut redis: Session,
     succeeded: &mut BTreeSet<&'static str>,
 ) -> Result<(), String> {
-    let mut generator = Generator::new(seed);
-    for number in 0..ROUNDS_PER_SEED {
-        let round = if number == 0 { generator.setup() } else { generator.round() };
-        let (actual, expected) = (exchange(ours, &round), exchange(redis, &round));
-        if let Some(index) = compare::first_difference(&round, &actual, &expected) {
-            let sent: String = round[..=index].iter().map(|it| format!("  > {it:?}\n")).collect();
-            let (actual, expected) = (&actual[index], &expected[index]);
-            return Err(format!(
-                "round {number}:\n{sent}  Kvorum: {actual:?}\n  Redis:  {expected:?}"
-            ));
-        }
-        for (args, reply) in round.iter().zip(&expected) {
-            if !matches!(reply, Value::Error(_)) && *reply != Value::status("QUEUED") {
-                succeeded.insert(name_of(args));
+    let rounds = std::env::var("DIFFERENTIAL_ROUNDS");
+    for number in 0..rounds.map_or(ROUNDS_PER_SEED, |rounds| rounds.parse().unwrap()) {
+        let round = if number == 0 { vec![generator.setup()] } else { generator.round() };
+        let mut report = format!("round {number}:\n");
+        for (pipeline, client) in round.iter().zip((0..2).cycle()) {
+            let actual = exchange(&mut ours.clients[client], pipeline);
+            let expected = exchange(&mut redis.clients[client], pipeline);
+            let sent = pipeline.iter().map(|args| format!("  {client}> {args:?}\n"));
+            if let Some(index) = compare::first_difference(pipeline, &actual, &expected) {
+                report.extend(sent.take(index + 1));
+                return Err(format!(
+                    "{report}  Kvorum: {:?}\n  Redis:  {:?}",
+                    actual[index], expected[index]
+                ));
+            }
+            report.extend(sent);
+            for (args, reply) in pipeline.iter().zip(&expected) {
+                if !matches!(reply, Value::Error(_)) && *reply != Value::status("QUEUED") {
+                    succeeded.insert(name_of(args));
+                }
+            }
+            let actual = ours.messages(client);
+            let expected = redis.messages(client);
+            if actual != expected {
+                let same =
+                    actual.iter().zip(&expected).take_while(|(ours, redis)| ours == redis).count();
+                let [actual, expected] = [actual.get(same), expected.get(same)];
+                return Err(format!(
+                    "{report}  message {same}\n  Kvorum: {actual:?}\n  Redis:  {expected:?}"
+                ));
             }
         }
     }
@@ -124,13 +207,18 @@ fn scan(server: &mut Raw, mut args: Args, cursor_position: usize) -> Value {
     }
 }
 
-/// The supported commands that read or write data, or frame a transaction.
-fn data_commands() -> impl Iterator<Item = &'static str> {
+/// The supported commands that read or write data, or frame a transaction. Those that only
+/// [`JOURNAL_GROUPS`] has do not count for `key`.
+fn data_commands(placement: Placement) -> impl Iterator<Item = &'static str> {
     let is_covered = |command: &&Command| {
         let has_data = command.is_read() || command.is_write();
         command.unsupported().is_none() && (has_data || command.group() == Group::Transactions)
     };
-    Command::all().iter().filter(is_covered).map(Command::name)
+    let groups = placement.groups().concat();
+    let has =
+        |groups: &str, name: &str| groups.split(' ').any(|word| word.eq_ignore_ascii_case(name));
+    let names = Command::all().iter().filter(is_covered).map(Command::name);
+    names.filter(move |name| has(&groups, name) || !has(&JOURNAL_GROUPS.concat(), name))
 }
 
 /// The name of a command in the table; empty if it is unknown or has a wrong number of arguments.

@@ -7,7 +7,7 @@ mod value;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::process::Command;
 
-pub(crate) use raw::{Raw, request};
+pub(crate) use raw::{Raw, request, words};
 pub(crate) use real::RedisServer;
 pub(crate) use value::Value;
 

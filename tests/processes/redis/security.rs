@@ -134,6 +134,22 @@ fn a_user_can_do_only_what_its_rights_allow() {
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
+fn a_message_needs_write_and_reaches_only_readers_of_its_database() {
+    let node = Secured::start();
+    let mut root = node.log_in(&node.kvctl("token create root"));
+    let mut reader = node.log_in(&node.kvctl("user create reader --read db1"));
+    node.connect().run("SUBSCRIBE news").assert_error("NOAUTH");
+    reader.pipeline(&["SELECT 1", "PUBLISH news forged", "SUBSCRIBE news"])[1]
+        .assert_error("NOPERM");
+    let replies = root.pipeline(&["PUBLISH news private", "SELECT 1", "PUBLISH news public"]);
+    assert_eq!(replies, [Value::Integer(0), Value::ok(), Value::Integer(1)]);
+    assert_eq!(reader.read(), Value::bulks(&["message", "news", "public"]));
+    node.kvctl("user drop reader --yes");
+    wait_for("the subscription ends", || reader.is_closed().then_some(()));
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
 fn redis_cli_connects_with_tls_and_a_token_or_a_certificate() {
     require_tool("redis-cli");
     let node = Secured::start();

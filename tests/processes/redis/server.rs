@@ -14,6 +14,7 @@ use crate::resources::descriptors::limited;
 /// Commands whose replies do not depend on the server's state.
 const STATELESS: &str = "CLIENT GETNAME; CLIENT SETNAME web-1; CLIENT GETNAME; CLIENT SETNAME é;
     CLIENT NO-EVICT on; CLIENT NO-EVICT x; CLIENT GETREDIR; CLIENT NOPE;
+    CLIENT UNBLOCK 999; CLIENT UNBLOCK x; CLIENT UNBLOCK 999 x; UNSUBSCRIBE; PUNSUBSCRIBE a;
     CLIENT LIST TYPE master; CLIENT LIST TYPE x; CLIENT LIST ID 999; CLIENT LIST ID x;
     CLIENT LIST ID; CLIENT KILL 127.0.0.1:1; CLIENT KILL ID 0; CLIENT KILL ID 999;
     CLIENT KILL TYPE pubsub; CLIENT KILL TYPE x; CLIENT KILL SKIPME x; CLIENT KILL ID 1 ADDR;
@@ -97,8 +98,7 @@ fn unsupported_commands_are_counted_and_shown_by_status() {
     let cluster = start(1, &[]);
     let node = cluster.node("n1");
     let mut raw = Raw::connect(&node.redis);
-    let refused =
-        ["BLPOP k 0", "BLPOP k 0", "SUBSCRIBE news", "XADD s * a b", "CONFIG SET a b", "NOPE"];
+    let refused = ["BLPOP k 0", "BLPOP k 0", "MONITOR", "XADD s * a b", "CONFIG SET a b", "NOPE"];
     for reply in raw.pipeline(&refused) {
         reply.assert_error("ERR ");
     }
@@ -107,7 +107,7 @@ fn unsupported_commands_are_counted_and_shown_by_status() {
     let mut status: serde_json::Value = serde_json::from_str(&status).unwrap();
     let kinds = status["redis"].as_object_mut().unwrap().remove("incompatibilities").unwrap();
     assert_eq!(kinds[0]["count"], refused.len());
-    let counts = json!({"blpop": 2, "subscribe": 1, "xadd": 1, "config|set": 1, "unknown": 1});
+    let counts = json!({"blpop": 2, "monitor": 1, "xadd": 1, "config|set": 1, "unknown": 1});
     let expected = json!({"address": node.redis, "connections": 1, "unsupported_commands": counts});
     assert_eq!(status["redis"], expected);
     let text = cluster.run("n1", &["status", "--wide"]);

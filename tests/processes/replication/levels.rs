@@ -149,7 +149,7 @@ fn assert_two_suffice_where_two_are_asked(cluster: &Cluster, when: &str) {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn with_a_node_killed_only_requests_for_three_replicas_fail() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = Cluster::start(3, &["--partitions", "32"]);
     let mut latest = 0;
     let key = "counted";
     let count_on = |cluster: &Cluster, latest: &mut usize, through: &[&str]| {

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kvorum_wire::{internal, plain, v1};
-use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
@@ -18,7 +17,7 @@ use v1::kv_client::KvClient;
 use v1::peer_client::PeerClient;
 use v1::request::Operation;
 
-use crate::harness::{Cluster, assert_success, block_on, kvctl, wait_for};
+use crate::harness::{Cluster, assert_success, block_on, kvctl, raise_file_limit, wait_for};
 
 /// The allowed growth of a node's peak memory under attack.
 const GROWTH: u64 = 64 << 20;
@@ -94,13 +93,6 @@ impl Victim {
         println!("{by}: peak memory grew by {} KiB", growth >> 10);
         assert!(growth < bound, "{by}: peak memory grew by {} MiB", growth >> 20);
     }
-}
-
-/// Thousands of connections need file descriptors in this process too.
-fn raise_file_limit() {
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    setrlimit(Resource::Nofile, limit).unwrap();
 }
 
 fn readyz(address: &str) -> String {

@@ -14,7 +14,7 @@ const LAYERS: &[&[&str]] = &[
     &[TOP],
     &["hints", "repair", "gc", "conversion"],
     &["coordinator", "leader"],
-    &["replica"],
+    &["replica", "broadcast"],
     &["operation"],
     &["store"],
     &["context"],

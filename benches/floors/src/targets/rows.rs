@@ -17,12 +17,15 @@ pub(super) enum Store {
     BeyondMemory,
     /// Kvorum, through the Redis port of one node.
     RedisPort,
+    /// The same with placement `single`.
+    RedisSingle,
     /// Kvorum with a strong keyspace beside the default one.
     Strong,
     /// Kvorum with two strong keyspaces, whose placements are `key` and `single`.
     Journal,
     Valkey,
     ValkeyForLargeValues,
+    ValkeyForSingle,
     Etcd,
 }
 
@@ -41,6 +44,10 @@ pub(super) enum Operation {
     Transact,
     /// Puts that 100 watchers receive.
     Watch,
+    /// An `LPUSH` and its `BRPOP`.
+    Queue,
+    /// Deliveries to 100 subscribers.
+    Publish,
 }
 
 /// How requests are kept in flight.
@@ -79,7 +86,7 @@ pub(super) struct Row {
 
 impl Store {
     pub(super) fn is_valkey(self) -> bool {
-        matches!(self, Store::Valkey | Store::ValkeyForLargeValues)
+        matches!(self, Store::Valkey | Store::ValkeyForLargeValues | Store::ValkeyForSingle)
     }
 
     pub(super) fn is_kvorum(self) -> bool {
@@ -140,6 +147,16 @@ pub(super) fn all() -> Vec<Row> {
             Pipelined, [(RedisPort, Increment), (Valkey, Increment)]),
         row("redis", "redis-get", "GET, 64 connections / Valkey's single copy", 0.8,
             Own, [(RedisPort, Get), (Valkey, Get)]),
+        row("single", "single-incr", "single: INCR of one key / Valkey", 1.3,
+            Own, [(RedisSingle, HotIncrement), (ValkeyForSingle, HotIncrement)]),
+        row("single", "single-queue", "single: LPUSH with BRPOP / Valkey", 1.0,
+            Own, [(RedisSingle, Queue), (ValkeyForSingle, Queue)]),
+        row("single", "single-set", "single: SET, 64 connections / Valkey", 1.2,
+            Own, [(RedisSingle, Put), (ValkeyForSingle, Put)]),
+        row("single", "single-set-16", "single: SET, 16 pipelines of 16 / Valkey", 1.0,
+            Pipelined, [(RedisSingle, Put), (ValkeyForSingle, Put)]),
+        row("single", "single-publish", "single: messages to 100 subscribers / Valkey", 0.7,
+            Own, [(RedisSingle, Publish), (ValkeyForSingle, Publish)]),
         row("strong", "strong-get", "strong get / quorum get", 0.9,
             Shared, [(Strong, StrongGet), (Strong, Get)]),
         row("strong", "strong-put", "strong put / quorum put", 0.8,
@@ -194,9 +211,9 @@ pub(super) mod tests {
     #[test]
     fn rows_are_selected_by_name_or_group() {
         let names = |rows: Vec<Row>| rows.iter().map(|row| row.name).collect::<Vec<_>>();
-        assert_eq!(selected("", "").unwrap().len(), 20);
+        assert_eq!(selected("", "").unwrap().len(), 25);
         assert_eq!(names(selected("memory put", "memory-get").unwrap()), ["put", "memory-put"]);
-        assert_eq!(selected("", "valkey redis journal cas-etcd").unwrap().len(), 6);
+        assert_eq!(selected("", "valkey redis single journal cas-etcd").unwrap().len(), 6);
         assert!(selected("", "puts").unwrap_err().to_string().contains("no row or group puts"));
         assert!(selected("put", "valkey").is_err());
     }

@@ -12,6 +12,7 @@ use anyhow::{Context, Result};
 
 use super::TargetsArgs;
 use super::etcd::Etcd;
+use super::messaging;
 use super::plan::{Build, Step};
 use super::rows::{Clients, Operation, Store, VALUE_SIZE};
 use super::table::Sample;
@@ -147,10 +148,11 @@ impl Setup<'_> {
         let Programs { kvnode, kvctl, .. } = self.tools.programs(build)?;
         let settings: &[&str] = match store {
             Store::WithinMemory | Store::BeyondMemory => &["--memory", "64MiB"],
+            Store::RedisSingle => &["--redis-placement", "single"],
             _ => &[],
         };
         let cluster = Cluster::start_with(Command::new(kvnode), NODES, settings)?;
-        if store == Store::RedisPort {
+        if matches!(store, Store::RedisPort | Store::RedisSingle) {
             let port = cluster.redis.context("the nodes have no Redis port")?;
             wait_until("the Redis port accepts writes", || {
                 ask(port, b"SET ready 1\r\n").ok().filter(|answer| answer == b"+OK\r\n")
@@ -178,7 +180,17 @@ impl Setup<'_> {
     fn measure(&self, servers: &Servers, Step { job, build }: Step, seed: u64) -> Result<Sample> {
         let (processes, duration, warm_up) =
             (servers.processes(), self.args.duration, self.args.warm_up);
-        let benchmark = |port| self.benchmark(port).measure(job, &processes, duration, warm_up);
+        let clients = NonZeroUsize::try_from(match job.clients {
+            Clients::One => 1,
+            Clients::Own | Clients::Shared => 64,
+            Clients::Pipelined => 256,
+        })?;
+        let load = Load { clients, duration, warm_up, value_size: job.store.value_size() };
+        let benchmark = |port| match job.operation {
+            Operation::Queue => messaging::queue(port, &processes, &load, job.store.is_valkey()),
+            Operation::Publish => messaging::publish(port, &processes, &load),
+            _ => self.benchmark(port).measure(job, &processes, duration, warm_up),
+        };
         let endpoints = match servers {
             Servers::Valkey(valkey) => return benchmark(valkey.address),
             Servers::RedisPort(_, port) => return benchmark(*port),
@@ -192,6 +204,7 @@ impl Setup<'_> {
             Operation::Increment | Operation::HotIncrement => "incr",
             Operation::Transact => "txn",
             Operation::Watch => "watch",
+            Operation::Queue | Operation::Publish => unreachable!("only Redis ports have them"),
         };
         let keyspace = match job.operation {
             Operation::Put | Operation::Get => "default",
@@ -208,12 +221,6 @@ impl Setup<'_> {
         if job.operation == Operation::HotIncrement {
             kvbench.records = 1;
         }
-        let clients = NonZeroUsize::try_from(match job.clients {
-            Clients::One => 1,
-            Clients::Own | Clients::Shared => 64,
-            Clients::Pipelined => 256,
-        })?;
-        let load = Load { clients, duration, warm_up, value_size: job.store.value_size() };
         let own_connections = job.clients == Clients::Own;
         let report = kvbench.measure(&endpoints, &processes, &load, workload, own_connections)?;
         Ok(Sample {

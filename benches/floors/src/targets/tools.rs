@@ -40,7 +40,7 @@ impl Tools {
                     && help_mentions(&mut Command::new(&tools.valkey_benchmark), "--duration"),
             "{} and {} are missing or too old: install Valkey 9.1 or later (`micromamba create -p \
              DIR -c conda-forge valkey-server`) and pass `--valkey DIR/bin`, or leave out its rows \
-             with `--skip valkey,redis`",
+             with `--skip valkey,redis,single`",
             tools.valkey_server.display(),
             tools.valkey_benchmark.display()
         );
@@ -63,6 +63,9 @@ impl Tools {
     pub(super) fn supports(&self, build: Build, store: Store) -> bool {
         self.programs(build).is_ok_and(|Programs { kvnode, kvbench, .. }| match store {
             Store::RedisPort => help_mentions(Command::new(kvnode).arg("run"), "--redis-listen"),
+            Store::RedisSingle => {
+                help_mentions(Command::new(kvnode).arg("run"), "--redis-placement")
+            }
             Store::Strong => help_mentions(Command::new(kvbench).arg("run"), "compare-and-set"),
             Store::Journal => help_mentions(Command::new(kvbench).arg("run"), "--watchers"),
             _ => true,

@@ -86,7 +86,8 @@ fn requests(job: Job) -> (String, f64) {
     };
     let command = match job.operation {
         Operation::Get | Operation::StrongGet => GET,
-        Operation::Increment | Operation::HotIncrement => INCR,
+        Operation::Increment => INCR,
+        Operation::HotIncrement => "incr counter",
         _ => SET,
     };
     if job.store.is_valkey() && command != GET {

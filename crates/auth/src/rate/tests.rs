@@ -93,3 +93,10 @@ fn a_bucket_holds_its_burst() {
     assert_eq!((0..100).filter(|_| bucket.try_take(ms(0))).count(), 50);
     assert_eq!((0..100).filter(|_| bucket.try_take(ms(1000))).count(), 10);
 }
+
+#[test]
+fn a_batch_above_the_limit_leaves_a_debt() {
+    let limiter = limiter(10, 0);
+    limiter.charge_requests(30, ms(0));
+    assert_eq!(limiter.admit(0, ms(0)).unwrap_err().wait, ms(2100));
+}

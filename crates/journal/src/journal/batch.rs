@@ -6,11 +6,11 @@ use bytes::Bytes;
 
 use super::evaluate::Evaluator;
 use super::{Job, Journal, Pending, Stage};
-use crate::format::{Commit, Entry, encode, entry_key};
+use crate::format::{Commit, Entry, Kind, encode, entry_key};
 use crate::log::Logged;
-use crate::table::{Rows, Table};
-use crate::transaction::lookup;
-use crate::{Config, Effect, Io, Mutant, Reply, Row};
+use crate::table::{Rows, Scan, Table};
+use crate::transaction::{Need, lookup};
+use crate::{Config, Effect, Io, Mutant, Range, Reply, Row};
 
 /// A batch with results waits for no more loads than this.
 const MAX_LOADS: usize = 4;
@@ -23,6 +23,9 @@ pub(super) struct Batch<C> {
     pub(super) loaded: Rows,
     pub(super) loaded_bytes: usize,
     loads: usize,
+    pub(super) number: u64,
+    /// Whether it has finished a job.
+    has_jobs: bool,
     pub(super) written: Table,
     pub(super) commit: Commit,
     /// What its transactions have read and written.
@@ -41,6 +44,8 @@ impl<C> Default for Batch<C> {
             loaded: Rows::new(),
             loaded_bytes: 0,
             loads: 0,
+            number: 0,
+            has_jobs: false,
             written: Table::default(),
             commit: Commit::default(),
             bytes: 0,
@@ -58,12 +63,6 @@ impl<C> Batch<C> {
             Reply::Done | Reply::Repeated { .. } if is_proposed => (call, Reply::InDoubt),
             _ => (call, Reply::NotRun),
         })
-    }
-
-    /// The size of a job's own loaded values.
-    fn loaded_for(&self, job: &Job<C>) -> usize {
-        let keys: BTreeSet<_> = job.keys.iter().collect();
-        keys.into_iter().filter_map(|key| Some(self.loaded.get(key)?.as_ref()?.value.len())).sum()
     }
 
     pub(super) fn is_writing(&self) -> bool {
@@ -99,8 +98,20 @@ impl<C> Journal<C> {
             } else if self.batch.bytes < self.config.entry_bytes
                 && let Some(job) = self.queue.pop_front()
             {
-                if let Some(job) = self.run(job, evaluate) {
-                    self.load(job);
+                match self.run(job, evaluate) {
+                    None => {
+                        self.next_turn();
+                        self.batch.has_jobs = self.batch.bytes > 0;
+                    }
+                    Some((job, Need::Row(_))) => self.load(job),
+                    Some((job, Need::Page(range))) => self.load_page(job, *range),
+                    Some((job, Need::Caller)) => {
+                        self.queue.push_front(job);
+                        if !self.batch.has_jobs {
+                            return;
+                        }
+                        self.close_batch();
+                    }
                 }
             } else if self.batch.bytes > 0 {
                 self.close_batch();
@@ -112,25 +123,37 @@ impl<C> Journal<C> {
 
     /// Loads the rows of a job, which none may overtake, and those of the jobs behind it.
     fn load(&mut self, job: Job<C>) {
-        let Batch { bytes, loaded_bytes, loads, .. } = self.batch;
-        let limit = self.config.transaction_bytes;
-        if job.call.is_some() && loaded_bytes > limit && self.batch.loaded_for(&job) > limit {
-            self.answer(job, Reply::TooLarge);
-            return self.close_batch();
-        }
+        let Batch { has_jobs, loaded_bytes, loads, .. } = self.batch;
+        let ready = job.ready.keys;
         let is_full = loaded_bytes >= self.config.entry_bytes;
         self.queue.push_front(job);
-        if bytes > 0 && (loads >= MAX_LOADS || is_full) {
+        if has_jobs && (loads >= MAX_LOADS || is_full) {
             return self.close_batch();
         }
         let jobs = if is_full { 1 } else { self.config.load_keys };
-        let declared = self.queue.iter().take(jobs).flat_map(|job| &job.keys);
+        let declared = self.queue.iter().take(jobs).flat_map(|job| &job.keys).skip(ready);
         let missing = declared.filter(|key| lookup(self.layers(), key).is_none());
         let keys: BTreeSet<_> = missing.take(self.config.load_keys).cloned().collect();
         let get = Io::Get(keys.iter().map(|key| Row::register(key)).collect());
         self.start(get, Pending::Load(keys.into_iter().collect()));
         self.batch.is_waiting = true;
         self.batch.loads += 1;
+    }
+
+    fn load_page(&mut self, job: Job<C>, range: Range) {
+        if self.batch.has_jobs && self.batch.loads >= MAX_LOADS {
+            self.queue.push_front(job);
+            return self.close_batch();
+        }
+        self.batch.loads += 1;
+        let scan = Scan::new(Kind::Row, range);
+        self.start(Io::Scan(scan.registers([&self.flushing, &self.dirty])), Pending::PageOfQueued);
+        self.queue.push_front(Job {
+            scan: Some(Box::new(scan)),
+            ticket: Some(self.last_ticket),
+            ..job
+        });
+        self.batch.is_waiting = true;
     }
 
     fn close_batch(&mut self) {
@@ -149,6 +172,7 @@ impl<C> Journal<C> {
 
     fn seal(&mut self) {
         self.state.unix_ms = self.conditions.unix_ms;
+        self.state.announcements += u64::from(!self.batch.commit.notices.is_empty());
         self.batch.commit.state = self.state;
         self.batch.encoded = Some(encode(&self.batch.commit));
     }
@@ -200,7 +224,7 @@ impl<C> Journal<C> {
 
     pub(super) fn end_batch(&mut self) {
         self.send_replies();
-        self.batch = Batch::default();
+        self.batch = Batch { number: self.batch.number + 1, ..Batch::default() };
     }
 
     fn send_replies(&mut self) {

@@ -6,12 +6,12 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::{Job, Journal};
+use super::{Job, Journal, Ready};
 use crate::format::{Change, Kind, Receipt, due_item, due_time};
 use crate::range::successor;
 use crate::table::{Rows, Scan, Table, weight};
-use crate::transaction::lookup;
-use crate::{Changes, Cursor, Miss, Mutant, Page, PageRow, Range, Reply, Row, Transaction};
+use crate::transaction::{Need, lookup};
+use crate::{Changes, Cursor, Miss, Mutant, Notice, Page, PageRow, Range, Reply, Row, Transaction};
 
 const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
 /// How many loads a sweep covers once it has fallen behind.
@@ -35,8 +35,12 @@ impl<C> Journal<C> {
         [&self.batch.written.rows, &self.batch.loaded, &self.dirty.rows, &self.flushing.rows]
     }
 
-    /// Returns the job if some of its keys have to be loaded first.
-    pub(super) fn run(&mut self, job: Job<C>, evaluate: &mut Evaluator<'_, C>) -> Option<Job<C>> {
+    /// Returns the job if it has to wait.
+    pub(super) fn run(
+        &mut self,
+        job: Job<C>,
+        evaluate: &mut Evaluator<'_, C>,
+    ) -> Option<(Job<C>, Need)> {
         if let Some(watch) = &job.watch {
             let next = watch.from.unwrap_or(self.cursor());
             let reply = if next <= self.cursor() {
@@ -47,28 +51,53 @@ impl<C> Journal<C> {
             return self.answer(job, reply);
         }
         if job.call.is_none() {
-            return self.run_sweep(job);
+            return self.run_sweep(job).map(|job| (job, Need::Row(Bytes::new())));
         }
         let mut job = self.admit(job)?;
+        if job.expired_ms.is_none() && self.conditions.expired_ms.is_some() {
+            // Rows that it has read may expire now.
+            job.expired_ms = self.conditions.expired_ms;
+            self.next_turn();
+        }
+        if job.ready.batch != self.batch.number {
+            job.ready = Ready { batch: self.batch.number, ..Ready::default() };
+        }
         loop {
-            for key in &job.keys {
-                match lookup(self.layers(), key) {
-                    None => return Some(job),
-                    Some(Some(row)) if row.is_expired(self.conditions.expired_ms) => {
-                        self.expire(key.clone(), row.due_ms, None);
+            while let Some(key) = job.keys.get(job.ready.keys).cloned() {
+                match lookup(self.layers(), &key) {
+                    None => return Some((job, Need::Row(key))),
+                    Some(Some(row)) if row.is_expired(job.expired_ms) => {
+                        self.expire(key, row.due_ms, None);
                     }
-                    Some(_) => {}
+                    Some(row) => job.ready.bytes += row.map_or(0, |row| row.value.len()),
+                }
+                job.ready.keys += 1;
+                if job.ready.bytes > self.limit_bytes(&job) {
+                    return self.answer(job, Reply::TooLarge);
                 }
             }
-            match self.run_call(&mut job, evaluate) {
+            let result = self.run_call(&mut job, evaluate);
+            if job.ticket.take().is_some() {
+                job.scan = None;
+            }
+            match result {
                 Ok(reply) => return self.answer(job, reply),
-                Err(Miss(key)) => job.keys.push(key),
+                Err(Miss(Need::Row(key))) => job.keys.push(key),
+                Err(Miss(need)) => return Some((job, need)),
             }
         }
     }
 
+    pub(super) fn next_turn(&mut self) {
+        self.turn += u64::from(!self.config.omits(Mutant::KeepTurn));
+    }
+
+    fn limit_bytes(&self, job: &Job<C>) -> usize {
+        job.limit_bytes.unwrap_or(self.config.transaction_bytes)
+    }
+
     /// Ends a job with its batch.
-    pub(super) fn answer(&mut self, job: Job<C>, reply: Reply) -> Option<Job<C>> {
+    pub(super) fn answer<T>(&mut self, job: Job<C>, reply: Reply) -> Option<T> {
         self.batch.bytes += JOB_BYTES;
         self.batch.replies.extend(job.call.map(|call| (call, reply)));
         None
@@ -100,7 +129,7 @@ impl<C> Journal<C> {
         job: &mut Job<C>,
         evaluate: &mut Evaluator<'_, C>,
     ) -> Result<Reply, Miss> {
-        let expired_ms = self.conditions.expired_ms;
+        let expired_ms = job.expired_ms;
         let mut page = self.page(job);
         for PageRow { key, row } in
             page.rows.extract_if(.., |found| found.row.is_expired(expired_ms))
@@ -115,7 +144,14 @@ impl<C> Journal<C> {
             layers: self.layers(),
             expired_ms,
             version,
+            has_expiry: page.rows.iter().any(|found| found.row.expires_at_ms.is_some()),
             page,
+            range: job.scan.as_ref().map(|scan| &scan.range),
+            tail: &self.tail,
+            batch: &self.batch.commit,
+            state: &self.state,
+            turn: self.turn,
+            messages: Vec::new(),
             writes: Rows::new(),
             output: None,
             read_bytes,
@@ -126,8 +162,20 @@ impl<C> Journal<C> {
             return result.map(|()| Reply::Done);
         }
 
-        let has_written = !transaction.writes.is_empty();
-        let mut bytes = transaction.output.as_ref().map_or(0, Bytes::len);
+        // The first of these ends the evaluation below, and all are loaded before the next.
+        job.keys.extend(
+            transaction
+                .writes
+                .keys()
+                .filter(|key| transaction.before(key).is_err())
+                .skip(1)
+                .cloned(),
+        );
+        let has_written = !transaction.writes.is_empty() || !transaction.messages.is_empty();
+        let message_bytes: usize =
+            transaction.messages.iter().map(|message| weight(message, None)).sum();
+        let result_bytes = message_bytes + transaction.output.as_ref().map_or(0, Bytes::len);
+        let mut bytes = result_bytes;
         let mut changes = Vec::with_capacity(transaction.writes.len());
         for (key, row) in core::mem::take(&mut transaction.writes) {
             let old = transaction.before(&key)?;
@@ -140,11 +188,15 @@ impl<C> Journal<C> {
                 ));
             }
         }
-        if bytes > self.config.transaction_bytes {
+        if bytes > self.limit_bytes(job) {
             return Ok(Reply::TooLarge);
         }
-        let Transaction { output, read_bytes, .. } = transaction;
-        self.batch.bytes += read_bytes + output.as_ref().map_or(0, Bytes::len);
+        let Transaction { output, read_bytes, messages, .. } = transaction;
+        self.batch.bytes += read_bytes + result_bytes;
+        self.batch
+            .commit
+            .notices
+            .extend(messages.into_iter().map(|bytes| Notice { bytes, is_expiry: false }));
         // A retry is logged even if it changes nothing, because the first attempt may still arrive.
         let is_retry = job.attempt.is_some_and(|attempt| attempt.is_retry)
             && !self.config.omits(Mutant::UnloggedRetry);
@@ -172,6 +224,9 @@ impl<C> Journal<C> {
     /// Deletes an expired row, or moves an `extended` one in the index.
     fn expire(&mut self, key: Bytes, old_due_ms: Option<u64>, extended: Option<Row>) {
         self.state.version = self.next_version();
+        if self.conditions.announces_expiry && extended.is_none() {
+            self.batch.commit.notices.push(Notice { bytes: key.clone(), is_expiry: true });
+        }
         self.record(
             true,
             Change { key, row: extended, old_due_ms, is_expiry: true, ..Change::default() },

@@ -37,6 +37,7 @@ pub(super) struct Flush<C> {
 enum Step {
     /// The rows of a kind from a key on.
     Rows(Kind, Bytes),
+    WriteHead,
     AdoptHead,
     Deletes,
 }
@@ -138,13 +139,24 @@ impl<C> Journal<C> {
                         None if kind == Kind::Row => Step::Rows(Kind::Due, Bytes::new()),
                         None => {
                             self.evict();
-                            records = self.head_record();
-                            if self.config.omits(Mutant::TrimBeforeHead) {
-                                self.write_blindly(core::mem::take(&mut records));
-                            }
-                            Step::AdoptHead
+                            Step::WriteHead
                         }
                     })
+                }
+                Step::WriteHead
+                    if self.announcer.delivered() < self.flush.head.flushed.position
+                        && !self.config.omits(Mutant::FlushUnannounced) =>
+                {
+                    self.flush.step = Some(step);
+                    self.flush.is_ready = true;
+                    return;
+                }
+                Step::WriteHead => {
+                    records = self.head_record();
+                    if self.config.omits(Mutant::TrimBeforeHead) {
+                        self.write_blindly(core::mem::take(&mut records));
+                    }
+                    Some(Step::AdoptHead)
                 }
                 Step::AdoptHead => {
                     self.head = core::mem::take(&mut self.flush.head);

@@ -50,7 +50,7 @@ impl<C> Journal<C> {
                 Changes::collect(
                     commits.chain(&batch),
                     from,
-                    &watcher.watch.keys,
+                    &watcher.watch,
                     self.config.entry_bytes,
                 )
             });
@@ -92,12 +92,8 @@ impl<C> Journal<C> {
                 self.start(reader.scan(&self.config), Pending::Feed(watcher, reader));
             }
             Some((commits, from)) => {
-                let changes = Changes::collect(
-                    commits.iter(),
-                    from,
-                    &watcher.watch.keys,
-                    self.config.entry_bytes,
-                );
+                let changes =
+                    Changes::collect(commits.iter(), from, &watcher.watch, self.config.entry_bytes);
                 self.reply(Some(watcher.call), Reply::Changes(changes));
             }
         }

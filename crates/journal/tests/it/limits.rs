@@ -1,10 +1,11 @@
-//! The limits on transactions, pages and tombstones.
+//! The limits on transactions, pages and tombstones, and what the model does not observe.
 
 use core::time::Duration;
 
 use bytes::Bytes;
 use kvorum_journal::{
-    Conditions, Config, Effect, Found, Io, Journal, Miss, Range, Reply, Request, Row, Transaction,
+    Conditions, Config, Effect, Found, Io, Journal, Miss, Mutant, Range, Reply, Request, Row,
+    Transaction,
 };
 use prost::Message;
 
@@ -99,4 +100,52 @@ fn a_short_lived_lock_leaves_no_tombstone_in_the_expiry_index() {
         .into_iter()
         .flat_map(|io| if let Io::Write { records, .. } = io { records } else { Vec::new() });
     assert_eq!(written.filter(|(key, _)| key.ends_with(b"lock")).count(), 1);
+}
+
+#[test]
+fn counts_and_deletes_include_earlier_commits_and_the_batch() {
+    let mut journal = Journal::new(Config::default());
+    for batch in [&["+a", "+b", "+c", "+d", "-a", "-b"][..], &["-c", "+e", "?"]] {
+        batch.iter().for_each(|command| journal.submit(Request::new(*command)));
+        io_of(&mut journal, |command, rows| {
+            match command.split_at(1) {
+                ("+", key) => rows.put(key.into(), Row::new("")),
+                ("-", key) => rows.delete(key.into()),
+                _ => {
+                    assert_eq!(rows.counts().keys, 2);
+                    assert!(
+                        rows.deleted_since(rows.last_version() - 3)
+                            .map(|(key, _)| key)
+                            .eq([b"b", b"c"])
+                    );
+                }
+            }
+            Ok(())
+        });
+    }
+    assert_eq!(journal.close().count(), 0);
+}
+
+#[test]
+fn a_busy_transaction_gets_a_new_turn_when_expiry_resumes() {
+    for mutant in [None, Some(Mutant::KeepTurn)] {
+        let mut config = Config::default();
+        config.mutant = mutant;
+        let mut journal = Journal::new(config);
+        journal.submit(Request::new(()));
+        io_of(&mut journal, |(), _| Ok(()));
+        journal.submit(Request::new(()));
+        let mut turns = Vec::new();
+        for expired_ms in [None, None, Some(1), Some(2)] {
+            let mut conditions = Conditions::new(Duration::ZERO, 2);
+            conditions.expired_ms = expired_ms;
+            let evaluate = |(): &mut (), rows: &mut Transaction<'_>| {
+                turns.push(rows.turn());
+                Err(Miss::BUSY)
+            };
+            journal.advance(conditions, evaluate, &mut Vec::new());
+        }
+        turns.dedup();
+        assert_eq!(turns.len() == 2, mutant.is_none());
+    }
 }

@@ -63,6 +63,15 @@ fn the_journal_is_safe_and_makes_progress() {
 }
 
 mod acceptance {
+    use super::{Bug, Mutant, World};
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn a_kept_turn_is_caught() {
+        let bug = Some(Bug::Journal(Mutant::KeepTurn));
+        assert!((0..20_000).any(|seed| World::new(seed, bug).run().is_err()));
+    }
+
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]
     fn the_journal_passes_many_more_seeds() {
@@ -72,8 +81,8 @@ mod acceptance {
 
 #[test]
 fn every_broken_rule_is_caught() {
-    // These concern a node's disks and its idle journals.
-    let unmodelled = [Mutant::NoReserve, Mutant::NoElectionUnasked];
+    // Two concern a node's disks and its idle journals. The third needs thousands of seeds.
+    let unmodelled = [Mutant::NoReserve, Mutant::NoElectionUnasked, Mutant::KeepTurn];
     let mutants = Mutant::ALL.iter().copied().filter(|mutant| !unmodelled.contains(mutant));
     let mut survivors = vec![
         Bug::RenewAnchor,

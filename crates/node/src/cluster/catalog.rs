@@ -2,6 +2,7 @@
 //! It is part of the agreed state (`cluster.rs`).
 
 mod change;
+mod notifications;
 mod placement;
 mod settings;
 mod storage_ids;
@@ -139,6 +140,7 @@ struct Entry {
     placement: Placement,
     context_id: Option<KeyspaceId>,
     expired_ms: u64,
+    notifications: u32,
 }
 
 /// A keyspace change requested by an operator.
@@ -296,7 +298,7 @@ pub enum CatalogError {
         /// The requested floor.
         version: u64,
     },
-    /// The keyspace's placement cannot be set or changed as requested.
+    /// The keyspace's placement cannot be set as requested, or does not allow the change.
     #[error("{why}")]
     #[non_exhaustive]
     Placement {

@@ -59,8 +59,11 @@ pub(super) fn request_to_wire(request: ClientRequest) -> frame::Message {
                 typed, keyspace, timeout_ms,
             )));
         }
-        ClientOperation::Scan(_) | ClientOperation::Range(_) | ClientOperation::Why { .. } => {
-            unreachable!("any node can coordinate a scan or a `why`, so they are never forwarded")
+        ClientOperation::Scan(_)
+        | ClientOperation::Range(_)
+        | ClientOperation::Why { .. }
+        | ClientOperation::Broadcast(_) => {
+            unreachable!("any node can coordinate these, so they are never forwarded")
         }
     };
     let request = Some(v1::Request { id: 0, operation: Some(operation) });
@@ -107,8 +110,8 @@ pub(super) fn response_to_wire(response: ClientResponse) -> frame::Message {
         ClientResponse::Outcome(outcome) => {
             return frame::Message::Outcome(Box::new(command::outcome_to_wire(outcome)));
         }
-        ClientResponse::Page { .. } | ClientResponse::Why(_) => {
-            unreachable!("scans and `why` requests are never forwarded")
+        ClientResponse::Page { .. } | ClientResponse::Why(_) | ClientResponse::Broadcast { .. } => {
+            unreachable!("their requests are never forwarded")
         }
     };
     frame::Message::ForwardReply(v1::ForwardReply { outcome: Some(outcome) })

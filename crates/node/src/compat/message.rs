@@ -299,6 +299,9 @@ impl Message {
             Body::Batch { .. } | Body::BatchReply { .. } => {
                 unreachable!("only `Shard::flush` sends batches")
             }
+            Body::Broadcast { .. } | Body::BroadcastReply { .. } => {
+                unreachable!("`ShardOptions::audience` needs `Shard::step`")
+            }
             Body::Targets { .. } | Body::TargetsReply { .. } => {
                 unreachable!("`ShardOptions::openings` needs `Shard::step`")
             }

@@ -235,6 +235,7 @@ impl Operation {
     fn from_typed(operation: ClientOperation) -> Self {
         convert_operation!(operation, ClientOperation => Operation,
             ClientOperation::Command(typed) => Self::from_typed(command::encode(&typed)),
+            ClientOperation::Broadcast(_) => unreachable!("a broadcast is never forwarded"),
             ClientOperation::Range(_) => unreachable!("a range read is never forwarded"),
         )
     }
@@ -257,6 +258,7 @@ impl Response {
                 Self::Page { partition, rows, as_of_ms, next, replicas }
             }
             ClientResponse::Outcome(outcome) => Self::from_typed(command::encode_outcome(outcome)),
+            ClientResponse::Broadcast { .. } => unreachable!("a broadcast needs `Shard::step`"),
             ClientResponse::Failed(error) => Self::Failed(Failure::from_typed(error)),
         )
     }

@@ -9,6 +9,7 @@ pub(super) mod events;
 pub(super) mod gc;
 mod links;
 pub(super) mod meta;
+mod redis_placement;
 mod tls;
 pub(super) mod transfer;
 pub(super) mod upgrade;

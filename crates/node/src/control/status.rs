@@ -322,6 +322,21 @@ impl Inspector<'_> {
             .map(|(member, meta)| (*member.id(), meta))
     }
 
+    fn redis_placement_warning(&self) -> Option<String> {
+        let own = self.topo.members.redis_placement(self.topo.me)?;
+        self.topo.remaining().find_map(|(member, meta)| {
+            let other = self.topo.members.redis_placement(*member.id())?;
+            (other != own).then(|| {
+                format!(
+                    "{} has --redis-placement {own}, but {} has {other}, so a new database's \
+                     placement depends on the node that creates it; give all nodes the same value",
+                    self.topo.own().name,
+                    meta.name
+                )
+            })
+        })
+    }
+
     fn warnings(&self, members: &[MemberStatus]) -> Vec<String> {
         let mut warnings = Vec::new();
         if let Some(error) = self.reports.store_failure() {
@@ -388,6 +403,7 @@ impl Inspector<'_> {
         }
         warnings.extend(self.divergences().into_iter().map(|problem| problem.message));
         warnings.extend(self.upgrade_warnings());
+        warnings.extend(self.redis_placement_warning());
         warnings.extend(self.skew_warning(UsageUnit::Bytes));
         warnings.extend(self.skew_warning(UsageUnit::Requests));
         let conversion =

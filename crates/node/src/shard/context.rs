@@ -17,15 +17,16 @@ use bytes::Bytes;
 use kvorum_register::Place;
 use kvorum_ring::PartitionId;
 
+use crate::broadcast::BroadcastMutant;
 use crate::data::record::Pruned;
 use crate::message::batch::BATCH_PROTOCOL;
 use crate::message::strong::Reply;
 use crate::strong::StrongMutant;
 use crate::{
-    Body, CURSOR_PROTOCOL, ClientRef, ClientResponse, ClockFault, GcMutant, Limits, NodeId, Now,
-    Op, Openings, PeerMessage, PeerShard, Phases, PlacementMutant, Record, RepairMutant, Replica,
-    Report, RequestError, RequestPhase, RowVersion, ShardEffect, ShardIndex, ShardOptions,
-    StoredKey, TraceEvent, View,
+    Body, CURSOR_PROTOCOL, ClientRef, ClientResponse, ClockFault, GcMutant, KeyspaceId, Limits,
+    NodeId, Now, Op, Openings, PeerMessage, PeerShard, Phases, PlacementMutant, Record,
+    RepairMutant, Replica, Report, RequestError, RequestPhase, RowVersion, ShardEffect, ShardIndex,
+    ShardOptions, StoredKey, TraceEvent, View,
 };
 use batches::Batches;
 use clock::Clock;
@@ -65,6 +66,7 @@ pub(crate) struct Context {
 #[derive(Debug, Default)]
 pub(crate) struct Mutants {
     pub(crate) strong: Option<StrongMutant>,
+    pub(crate) broadcast: Option<BroadcastMutant>,
     pub(crate) gc: Option<GcMutant>,
     pub(crate) repair: Option<RepairMutant>,
     pub(crate) placement: Option<PlacementMutant>,
@@ -89,6 +91,19 @@ pub(crate) enum Local {
     Settle { parent: Op, key: StoredKey, deadline: Duration, is_background: bool },
     /// The key's live record, according to the leader.
     Settled { parent: Op, key: Bytes, found: Result<Option<Record>, RequestError> },
+    /// Broadcasts the notices of a commit.
+    Announce(Announcement),
+    /// The live nodes have those of this operation.
+    Announced(Op),
+}
+
+#[derive(Debug)]
+pub(crate) struct Announcement {
+    pub(crate) parent: Op,
+    pub(crate) storage_id: KeyspaceId,
+    pub(crate) partition: PartitionId,
+    pub(crate) number: u64,
+    pub(crate) notices: Vec<kvorum_journal::Notice>,
 }
 
 /// The recipient of an operation's result.

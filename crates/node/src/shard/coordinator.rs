@@ -191,6 +191,7 @@ pub(crate) fn coordinate(env: &mut Env<'_>, coordinated: Coordinated) -> Started
             };
             put::Put::new(env.cx, origin, preference, wanted, deadline)?
         }
+        ClientOperation::Broadcast(_) => unreachable!("a broadcast has no coordinator"),
         scan @ (ClientOperation::Scan(_) | ClientOperation::Range(_)) => {
             Box::new(scan::Scan::new(env, origin, preference, request.keyspace, scan, deadline)?)
         }

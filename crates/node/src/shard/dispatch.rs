@@ -83,6 +83,7 @@ impl Shard {
             },
             ShardInput::Started => {
                 self.is_started = true;
+                self.sender.adopt_view(cx);
                 self.adopt_in_background();
             }
             ShardInput::Loading { op } => dispatch!(self, op, on_slow_read()),
@@ -102,6 +103,7 @@ impl Shard {
             ShardInput::Durable(seq) => self.durable(seq),
             ShardInput::LogFailed(error) => self.log_failed(&error),
             ShardInput::Timeout => self.on_timeout(),
+            ShardInput::Resume => journals::resume(&mut self.parts.leader()),
             ShardInput::DiskSpace(space) => self.parts.store.set_space(space),
             ShardInput::Unsent { to, op } => {
                 cx.report_failed(to);
@@ -144,6 +146,9 @@ impl Shard {
         }
         if self.parts.leader.state().next_timeout().is_some_and(|at| at <= now) {
             journals::tick(&mut self.parts.leader());
+        }
+        if self.sender.next_timeout().is_some_and(|at| at <= now) {
+            self.sender.advance(&mut self.parts.cx);
         }
         for op in self.parts.cx.take_woken() {
             dispatch!(self, op, on_timeout());
@@ -232,6 +237,8 @@ impl Shard {
                 let read = leader::settle(&self.parts.cx, parent, &key, deadline, is_background);
                 self.spawn(Pending::Leader(read));
             }
+            Local::Announce(announcement) => self.sender.announce(&mut self.parts.cx, announcement),
+            Local::Announced(parent) => dispatch!(self, parent, on_announced()),
             Local::Settled { parent, key, found } => {
                 dispatch!(self, parent, on_settled(key, found));
             }
@@ -288,6 +295,8 @@ impl Shard {
     fn adopt(&mut self, view: &Arc<View>) {
         let before = self.parts.cx.set_view(Arc::clone(view));
         self.parts.store.adopt_view(&mut self.parts.cx);
+        self.sender.adopt_view(&mut self.parts.cx);
+        self.receiver.adopt_view(&self.parts.cx);
         adopt_strong_view(&mut self.parts.leader(), &before);
         let has_new_ids = !before.catalog.storage_ids().eq(view.catalog.storage_ids());
         if has_new_ids {

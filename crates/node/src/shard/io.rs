@@ -11,7 +11,8 @@ use bytes::Bytes;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
-use crate::strong::Evaluator;
+use crate::broadcast::Audience;
+use crate::strong::{Evaluator, Interpreter};
 use crate::{
     ActorId, ClientRequest, ClientResponse, FailureKind, GcReport, KeyRange, KeyspaceId, Lane,
     NodeId, Op, Openings, PeerMessage, PeerShard, Record, RowVersion, Rows, ShardIndex, StoredKey,
@@ -157,6 +158,8 @@ pub enum ShardInput {
     },
     /// The time of [`Shard::next_timeout`](crate::Shard::next_timeout) has come.
     Timeout,
+    /// A [procedure](crate::strong::Procedure) that was busy can go on.
+    Resume,
     /// The free disk space has changed.
     DiskSpace(DiskSpace),
     /// A request could not be sent, because the queue to that node is full or there is no
@@ -473,6 +476,10 @@ pub struct ShardOptions {
     /// The function that evaluates [`Update::Call`](crate::strong::Update::Call). All nodes must
     /// use the same one.
     pub evaluator: Option<Evaluator>,
+    /// The same for [procedures](crate::ClientOperation::procedure).
+    pub interpreter: Option<Arc<dyn Interpreter>>,
+    /// Switches on [broadcasts](crate::broadcast), for which all shards of all nodes need one.
+    pub audience: Option<Arc<dyn Audience>>,
     /// Whether messages to a peer are collected in batches, which the caller must then
     /// [flush](crate::Shard::flush). Off by default. A shard serves batches either way.
     pub batches: bool,
@@ -500,6 +507,8 @@ impl ShardOptions {
             version_cache_bytes: 1 << 20,
             range_deletes: true,
             evaluator: None,
+            interpreter: None,
+            audience: None,
             batches: false,
             openings: None,
             saved: None,

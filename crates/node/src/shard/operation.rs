@@ -200,6 +200,9 @@ pub(crate) trait InFlight<L: Layer>:
     ) {
     }
 
+    /// Called when the live nodes have the operation's announcement.
+    fn on_announced(&mut self, _env: &mut LayerEnv<'_, L>) {}
+
     /// Called when the operation's timer fires, which may be early.
     fn on_timeout(&mut self, _env: &mut LayerEnv<'_, L>) {}
 }

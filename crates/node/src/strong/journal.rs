@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_journal::{Changes, Cursor, Page, Range, Row, Usage, Watch};
+use kvorum_journal::{Changes, Counts, Cursor, Page, Range, Row, Usage, Watch};
 use kvorum_register::Ballot;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
@@ -59,7 +59,7 @@ pub(crate) struct PartitionCommand {
     #[prost(uint32, tag = "2")]
     pub(crate) partition: u32,
     /// Without one, the command waits for a flush.
-    #[prost(oneof = "Action", tags = "3, 4, 5")]
+    #[prost(oneof = "Action", tags = "3, 4, 5, 6, 7")]
     pub(crate) action: Option<Action>,
 }
 
@@ -72,6 +72,10 @@ pub(crate) enum Action {
     /// Stores the command's key for a conversion, with any placement.
     #[prost(message, tag = "5")]
     Copy(Row),
+    #[prost(message, tag = "6")]
+    Count(()),
+    #[prost(message, tag = "7")]
+    AwaitMessages(()),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -119,6 +123,22 @@ impl ClientOperation {
         Self::Command(KeyCommand::on_partition(storage_id, partition, Some(Action::Watch(watch))))
     }
 
+    /// Counts the keys of a journal, without reading them.
+    #[must_use]
+    pub fn count(storage_id: KeyspaceId, partition: PartitionId) -> Self {
+        Self::Command(KeyCommand::on_partition(storage_id, partition, Some(Action::Count(()))))
+    }
+
+    /// Waits until the messages of a journal's commits have reached the live nodes.
+    #[must_use]
+    pub fn await_messages(storage_id: KeyspaceId, partition: PartitionId) -> Self {
+        Self::Command(KeyCommand::on_partition(
+            storage_id,
+            partition,
+            Some(Action::AwaitMessages(())),
+        ))
+    }
+
     /// Waits until a quorum's rows, which [`Self::Why`] shows, have all of a journal's commits.
     #[must_use]
     pub fn flush(storage_id: KeyspaceId, partition: PartitionId) -> Self {
@@ -127,6 +147,14 @@ impl ClientOperation {
 }
 
 impl ClientResponse {
+    /// Interprets the response to a count.
+    ///
+    /// # Errors
+    /// The request has failed, and can be repeated.
+    pub fn into_counts(self) -> Result<Counts, RequestError> {
+        decode_output(self.into_outcome()?.output)
+    }
+
     /// Interprets the response to a watch. `None` means that its cursor has expired.
     ///
     /// # Errors

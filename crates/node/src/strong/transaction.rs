@@ -28,6 +28,9 @@ pub struct Transaction {
     /// What runs if not.
     #[prost(message, repeated, tag = "3")]
     pub otherwise: Vec<Step>,
+    /// What runs instead of the conditions and steps.
+    #[prost(message, optional, tag = "4")]
+    pub(crate) invocation: Option<super::Invocation>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -125,7 +128,10 @@ impl Transaction {
     }
 
     pub(crate) fn needs_space(&self) -> bool {
-        self.steps().any(|step| matches!(step.write, Some(Write::Put(_) | Write::Increment(_))))
+        self.invocation.as_ref().is_some_and(|invocation| invocation.needs_space)
+            || self
+                .steps()
+                .any(|step| matches!(step.write, Some(Write::Put(_) | Write::Increment(_))))
     }
 }
 

@@ -93,10 +93,11 @@ fn run(slot: &mut Slot, operations: &[(Field, Operation)]) -> Result<Reply, Erro
         return Ok(Reply::Array(numbers.collect()));
     };
     let mut value = padded(slot, &old, length)?;
+    let mut is_touched = false;
     let mut apply = |&(field, operation): &(Field, Operation)| {
         let before = field.read(&value);
-        match operation {
-            Operation::Get => Some(before),
+        let result = match operation {
+            Operation::Get => return Some(before),
             Operation::Set(number, overflow) => {
                 // For an unsigned field, Redis takes a negative number as a very large one.
                 let wide = if field.is_signed { number.into() } else { (number as u64).into() };
@@ -105,13 +106,16 @@ fn run(slot: &mut Slot, operations: &[(Field, Operation)]) -> Result<Reply, Erro
             Operation::Add(increment, overflow) => {
                 field.write(&mut value, i128::from(before) + i128::from(increment), overflow)
             }
-        }
+        };
+        is_touched |= result.is_some() && (length > old.len() || field.read(&value) != before);
+        result
     };
     let replies = operations.iter().map(|it| apply(it).map_or(Reply::Null, Reply::Integer));
     let reply = Reply::Array(replies.collect());
     if value != old {
         slot.update(Kind::String, value.into())?;
     }
+    slot.is_touched = is_touched;
     Ok(reply)
 }
 

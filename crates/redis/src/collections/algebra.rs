@@ -45,7 +45,7 @@ pub(super) fn read(slots: &mut Slots, keys: &[Bytes], kind: Kind) -> Result<Vec<
     let (mut seen, mut repeated, mut inputs) = (BTreeSet::new(), 0, Vec::new());
     let mut members = 0;
     for key in keys {
-        let slot = slots.get(key);
+        let slot = slots.source(key);
         let is_set = slot.entry().is_some_and(|entry| entry.kind == Kind::Set);
         let set = Stored::read(slot, if is_set { Kind::Set } else { kind })?;
         repeated += if seen.insert(key) { 0 } else { set.len() };

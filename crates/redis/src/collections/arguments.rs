@@ -1,17 +1,18 @@
 //! Arguments that the commands of several types share.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::Error;
-use crate::number::parse_integer;
+use crate::number::{parse_float, parse_integer};
+use crate::{Error, Slots};
 
 pub(super) const NO_KEYS: Error = Error::fixed("ERR numkeys should be greater than 0");
 pub(super) const NEGATIVE_LIMIT: Error = Error::fixed("ERR LIMIT can't be negative");
 
 /// Whether an argument is this keyword, in any case.
-pub(super) fn is(argument: &[u8], keyword: &str) -> bool {
+pub(crate) fn is(argument: &[u8], keyword: &str) -> bool {
     argument.eq_ignore_ascii_case(keyword.as_bytes())
 }
 
@@ -82,11 +83,11 @@ impl End {
     }
 }
 
-/// Parses `LMPOP` or `ZMPOP` into the key, the end and the count. All keys are the same one.
+/// Parses `LMPOP` or `ZMPOP` into the keys, the end and the count.
 pub(super) fn multi_pop<'a>(
     args: &'a [Bytes],
     ends: [&str; 2],
-) -> Result<(&'a Bytes, End, usize), Error> {
+) -> Result<(&'a [Bytes], End, usize), Error> {
     let keys = at_least(1, &args[1], NO_KEYS)?;
     let Some([end, options @ ..]) = args[2..].get(keys..) else { return Err(Error::SYNTAX) };
     let end = End::parse(end, ends)?;
@@ -96,5 +97,22 @@ pub(super) fn multi_pop<'a>(
         }
         rest => (1, rest),
     };
-    if rest.is_empty() { Ok((&args[2], end, count)) } else { Err(Error::SYNTAX) }
+    if rest.is_empty() { Ok((&args[2..2 + keys], end, count)) } else { Err(Error::SYNTAX) }
+}
+
+/// The key that a pop takes from: the first that exists, or else any. `keys` is not empty.
+pub(super) fn first_existing<'a>(slots: &mut Slots, keys: &'a [Bytes]) -> &'a Bytes {
+    keys.iter().find(|key| slots.get(key).entry().is_some()).unwrap_or(&keys[0])
+}
+
+/// Parses the seconds that a blocking command waits; `None` for no limit.
+pub(crate) fn timeout(argument: &[u8]) -> Result<Option<Duration>, Error> {
+    let seconds = parse_float(argument)
+        .map_err(|_| Error::fixed("ERR timeout is not a float or out of range"))?;
+    match (seconds * 1000.0).ceil() as i64 {
+        // Redis 7.0 takes an overflow for a negative number.
+        ..0 | i64::MAX => Err(Error::fixed("ERR timeout is negative")),
+        0 => Ok(None),
+        ms => Ok(Some(Duration::from_millis(ms.unsigned_abs()))),
+    }
 }

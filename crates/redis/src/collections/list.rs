@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::arguments::{End, at_least, is, magnitude, multi_pop, negatable};
-use super::arguments::{pop_count, position, positions};
+use super::arguments::{first_existing, pop_count, position, positions, timeout};
 use super::encoding::Item;
 use super::stored::Stored;
 use crate::number::parse_integer;
@@ -11,10 +11,24 @@ use crate::table::{Command, Keys};
 use crate::{Error, Kind, Reply, Slot, Slots};
 
 pub(crate) const LISTS: &[Command] = &[
+    Command::blocking_write("blmove", 6, Keys::TWO, blmove, "Waits for an element to move."),
+    Command::blocking_write(
+        "blmpop",
+        -5,
+        Keys::AFTER_TIMEOUT,
+        blmpop,
+        "Waits for elements to take.",
+    )
+    .frees_space(),
+    Command::blocking_write("blpop", -3, Keys::BEFORE_TIMEOUT, blpop, "Waits for a head to take.")
+        .frees_space(),
+    Command::blocking_write("brpop", -3, Keys::BEFORE_TIMEOUT, brpop, "Waits for a tail to take.")
+        .frees_space(),
+    Command::blocking_write("brpoplpush", 4, Keys::TWO, brpoplpush, "Waits for a tail to move."),
     Command::read("lindex", 3, lindex, "Returns the element at an index."),
     Command::write("linsert", 5, linsert, "Inserts an element next to another."),
     Command::read("llen", 2, llen, "Counts the elements.").fast(),
-    Command::gathered_write("lmove", 5, Keys::TWO, lmove, "Moves an element between the ends.")
+    Command::gathered_write("lmove", 5, Keys::TWO, lmove, "Moves an element between lists.")
         .one_key_only(),
     Command::gathered_write("lmpop", -4, Keys::COUNTED, lmpop, "Takes elements from one end.")
         .one_key_only()
@@ -28,13 +42,39 @@ pub(crate) const LISTS: &[Command] = &[
     Command::write("lset", 4, lset, "Replaces the element at an index."),
     Command::write("ltrim", 4, ltrim, "Keeps the elements between two indexes.").frees_space(),
     Command::write("rpop", -2, rpop, "Takes elements from the tail.").frees_space(),
-    Command::gathered_write("rpoplpush", 3, Keys::TWO, rpoplpush, "Moves the tail to the head.")
+    Command::gathered_write("rpoplpush", 3, Keys::TWO, rpoplpush, "Moves a tail to a head.")
         .one_key_only(),
     Command::write("rpush", -3, rpush, "Adds elements at the tail.").blind(),
     Command::write("rpushx", -3, rpushx, "Adds elements at the tail of an existing list."),
 ];
 
 const ENDS: [&str; 2] = ["left", "right"];
+
+fn blmove(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    let from = End::parse(&args[3], ENDS)?;
+    let to = End::parse(&args[4], ENDS)?;
+    timeout(&args[5])?;
+    transfer(slots, args, from, to)
+}
+
+fn blmpop(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    multi_pop(&args[1..], ENDS)?;
+    timeout(&args[1])?;
+    lmpop(slots, &args[1..])
+}
+
+fn blpop(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    blocking_pop(slots, args, End::Head)
+}
+
+fn brpop(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    blocking_pop(slots, args, End::Tail)
+}
+
+fn brpoplpush(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    timeout(&args[3])?;
+    rpoplpush(slots, args)
+}
 
 fn lindex(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     let list = read(slot)?;
@@ -61,11 +101,12 @@ fn llen(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn lmove(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
-    rotate(slots.get(&args[1]), End::parse(&args[3], ENDS)?, End::parse(&args[4], ENDS)?)
+    transfer(slots, args, End::parse(&args[3], ENDS)?, End::parse(&args[4], ENDS)?)
 }
 
 fn lmpop(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
-    let (key, end, count) = multi_pop(args, ENDS)?;
+    let (keys, end, count) = multi_pop(args, ENDS)?;
+    let key = first_existing(slots, keys);
     let reply = |taken| Reply::Array(vec![Reply::Bulk(key.clone()), Reply::Array(taken)]);
     Ok(take(slots.get(key), end, count)?.map_or(Reply::NullArray, reply))
 }
@@ -167,7 +208,7 @@ fn rpop(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn rpoplpush(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
-    rotate(slots.get(&args[1]), End::Tail, End::Head)
+    transfer(slots, args, End::Tail, End::Head)
 }
 
 fn rpush(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
@@ -202,11 +243,32 @@ fn pop(slot: &mut Slot, args: &[Bytes], end: End, command: &str) -> Result<Reply
     })
 }
 
+fn blocking_pop(slots: &mut Slots, args: &[Bytes], end: End) -> Result<Reply, Error> {
+    timeout(&args[args.len() - 1])?;
+    let key = first_existing(slots, &args[1..args.len() - 1]);
+    let slot = slots.get(key);
+    let list = read(slot)?;
+    let Some(item) = list.take(slot, end, 1)?.pop() else { return Ok(Reply::NullArray) };
+    Ok(Reply::Array(vec![Reply::Bulk(key.clone()), list.bulk(item.name)]))
+}
+
 /// Removes up to `count` elements, and returns them outermost first; `None` without a list.
 fn take(slot: &mut Slot, end: End, count: usize) -> Result<Option<Vec<Reply>>, Error> {
     let list = read(slot)?;
     let taken = list.take(slot, end, count)?;
     Ok((!list.is_empty()).then(|| taken.iter().map(|item| list.bulk(item.name)).collect()))
+}
+
+/// Moves an element from an end of the first key to an end of the second.
+fn transfer(slots: &mut Slots, args: &[Bytes], from: End, to: End) -> Result<Reply, Error> {
+    let source = slots.get(&args[1]);
+    if args[1] == args[2] {
+        return rotate(source, from, to);
+    }
+    let list = read(source)?;
+    let Some(item) = list.take(source, from, 1)?.pop() else { return Ok(Reply::Null) };
+    push(slots.get(&args[2]), &[list.share(item.name)], to)?;
+    Ok(list.bulk(item.name))
 }
 
 /// Moves an element from one end of a list to an end of the same list.

@@ -34,7 +34,7 @@ pub(super) fn scan(slot: &mut Slot, args: &[Bytes], kind: Kind) -> Result<Reply,
 }
 
 /// Accepts what C's `strtoul` consumes entirely.
-fn check_cursor(cursor: &[u8]) -> Result<(), Error> {
+pub(crate) fn check_cursor(cursor: &[u8]) -> Result<(), Error> {
     let digits = match cursor {
         [] => return Ok(()),
         [b'-', digits @ ..] if !digits.starts_with(b"+") => digits,

@@ -22,7 +22,7 @@ pub(crate) const SETS: &[Command] = &[
     Command::read("sismember", 3, sismember, "Tells whether a string is a member."),
     Command::read("smembers", 2, smembers, "Returns all members."),
     Command::read("smismember", -3, smismember, "Tells which strings are members."),
-    Command::gathered_write("smove", 4, Keys::TWO, smove, "Moves a member onto its own set.")
+    Command::gathered_write("smove", 4, Keys::TWO, smove, "Moves a member between sets.")
         .one_key_only(),
     Command::write("spop", -2, spop, "Takes random members.").frees_space(),
     Command::read("srandmember", -2, srandmember, "Returns random members.")
@@ -92,9 +92,17 @@ fn smismember(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::Array(names.map(|name| Reply::Integer(found.contains_key(name).into())).collect()))
 }
 
-/// Both keys are the same, so nothing moves.
 fn smove(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
-    sismember(slots.get(&args[1]), &args[1..])
+    let source = read(slots.get(&args[1]))?;
+    if !source.is_empty() {
+        read(slots.get(&args[2]))?;
+    }
+    let member = source.find(&args[3]);
+    if member.is_some() && args[1] != args[2] {
+        source.remove(slots.get(&args[1]), member)?;
+        sadd(slots.get(&args[2]), &args[1..])?;
+    }
+    Ok(Reply::Integer(member.is_some().into()))
 }
 
 fn spop(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {

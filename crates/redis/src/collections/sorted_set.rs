@@ -12,15 +12,40 @@ use self::combine::{zdiff, zdiffstore, zinter, zintercard, zinterstore, zunion, 
 use self::range::{zcount, zlexcount, zrange, zrangebylex, zrangebyscore, zrangestore};
 use self::range::{zremrangebylex, zremrangebyrank, zremrangebyscore};
 use self::range::{zrevrange, zrevrangebylex, zrevrangebyscore};
-use super::arguments::{End, multi_pop, pop_count};
+use super::arguments::{End, first_existing, multi_pop, pop_count, timeout};
 use super::stored::Stored;
 use super::{sample, scan};
 use crate::table::{Command, Keys};
 use crate::{Error, Kind, Reply, Slot, Slots};
 
+const ENDS: [&str; 2] = ["min", "max"];
 const STORE: Keys = Keys::DESTINATION_AND_COUNTED;
 
 pub(crate) const SORTED_SETS: &[Command] = &[
+    Command::blocking_write(
+        "bzmpop",
+        -5,
+        Keys::AFTER_TIMEOUT,
+        bzmpop,
+        "Waits for members to take.",
+    )
+    .frees_space(),
+    Command::blocking_write(
+        "bzpopmax",
+        -3,
+        Keys::BEFORE_TIMEOUT,
+        bzpopmax,
+        "Waits to take the highest member.",
+    )
+    .frees_space(),
+    Command::blocking_write(
+        "bzpopmin",
+        -3,
+        Keys::BEFORE_TIMEOUT,
+        bzpopmin,
+        "Waits to take the lowest member.",
+    )
+    .frees_space(),
     Command::write("zadd", -4, zadd, "Adds members or changes their scores.")
         .blind_if(add::is_unconditional),
     Command::read("zcard", 2, zcard, "Counts the members.").fast(),
@@ -61,12 +86,27 @@ pub(crate) const SORTED_SETS: &[Command] = &[
     Command::gathered_write("zunionstore", -4, STORE, zunionstore, "Stores a union."),
 ];
 
+fn bzmpop(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    multi_pop(&args[1..], ENDS)?;
+    timeout(&args[1])?;
+    zmpop(slots, &args[1..])
+}
+
+fn bzpopmax(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    blocking_pop(slots, args, End::Tail)
+}
+
+fn bzpopmin(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+    blocking_pop(slots, args, End::Head)
+}
+
 fn zcard(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::count(read(slot)?.len()))
 }
 
 fn zmpop(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
-    let (key, end, count) = multi_pop(args, ["min", "max"])?;
+    let (keys, end, count) = multi_pop(args, ENDS)?;
+    let key = first_existing(slots, keys);
     let slot = slots.get(key);
     let set = read(slot)?;
     if set.is_empty() {
@@ -133,4 +173,13 @@ fn pop(slot: &mut Slot, args: &[Bytes], end: End) -> Result<Reply, Error> {
         Some(_) => Reply::Pairs(pairs.collect()),
         None => Reply::Array(pairs.flat_map(<[Reply; 2]>::from).collect()),
     })
+}
+
+fn blocking_pop(slots: &mut Slots, args: &[Bytes], end: End) -> Result<Reply, Error> {
+    timeout(&args[args.len() - 1])?;
+    let key = first_existing(slots, &args[1..args.len() - 1]);
+    let slot = slots.get(key);
+    let set = read(slot)?;
+    let Some(item) = set.take(slot, end, 1)?.pop() else { return Ok(Reply::NullArray) };
+    Ok(Reply::Array(vec![Reply::Bulk(key.clone()), set.bulk(item.name), Reply::Double(item.score)]))
 }

@@ -82,7 +82,11 @@ impl Stored {
 
     /// A reply that shares the memory of `part`, which is a name or a value of this collection.
     pub(super) fn bulk(&self, part: &[u8]) -> Reply {
-        Reply::Bulk(self.bytes.slice_ref(part))
+        Reply::Bulk(self.share(part))
+    }
+
+    pub(super) fn share(&self, part: &[u8]) -> Bytes {
+        self.bytes.slice_ref(part)
     }
 
     /// A field and its value, or a member and its score.
@@ -138,6 +142,9 @@ impl Stored {
         count: usize,
     ) -> Result<Vec<Item<'_>>, Error> {
         slot.budget().fit::<(Item<'_>, Reply)>(count.min(self.len))?;
+        let events =
+            if self.kind == Kind::List { ["lpop", "rpop"] } else { ["zpopmin", "zpopmax"] };
+        slot.event = Some(events[end as usize]);
         let mut taken = Vec::new();
         let elements = self.range(end.positions(count, self.len));
         self.remove(slot, elements.inspect(|element| taken.push(element.item)))?;

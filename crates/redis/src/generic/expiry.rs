@@ -109,6 +109,7 @@ pub(crate) fn invalid_time(command: &str) -> Error {
 
 /// Changes the expiry of the key, if it exists. A time that has passed deletes it.
 pub(crate) fn set_expiry(slot: &mut Slot, expires_at_ms: Option<u64>) -> Result<(), Error> {
+    slot.event = Some(if expires_at_ms.is_some() { "expire" } else { "persist" });
     match slot.entry().filter(|entry| expires_at_ms.or(entry.expires_at_ms).is_some()) {
         Some(entry) => slot.set(Entry { expires_at_ms, ..entry.clone() }),
         None => Ok(()),

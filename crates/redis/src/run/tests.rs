@@ -35,7 +35,8 @@ fn other_failures_are_replies() {
         ("NOPE", "ERR Unknown Redis command called from script"),
         ("GET", "ERR Wrong number of args"),
         ("MULTI", "ERR This Redis command is not allowed from script"),
-        ("PUBLISH a b", "ERR PUBLISH is not supported"),
+        ("XLEN k", "ERR XLEN is not supported"),
+        ("KEYS *", "ERR KEYS is not supported: in a script it needs a journal"),
         ("DEL k", "ERR Write commands are not allowed from read-only scripts."),
     ] {
         let reply = call(Some("k"), line, true);

@@ -16,11 +16,14 @@ struct Run {
 }
 
 pub(super) fn lcs(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
-    let mut string = |key: &[u8]| {
-        let value = slots.get(key).get(Kind::String).map(Option::unwrap_or_default);
+    let mut string = |key: &Bytes| {
+        let value = slots.source(key).get(Kind::String).map(Option::unwrap_or_default);
         value.map_err(|_| Error::fixed("ERR The specified keys must contain string values"))
     };
-    let (first, second) = (string(&args[1])?, string(&args[2])?);
+    // Redis looks up both keys before it checks their types.
+    let first = string(&args[1]);
+    let second = string(&args[2])?;
+    let first = first?;
     let (mut wants_runs, mut wants_length, mut with_lengths, mut shortest) =
         (false, false, false, 0);
     let mut options = args[3..].iter();

@@ -106,7 +106,14 @@ pub(super) fn msetnx(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> 
     if args.len().is_multiple_of(2) {
         return Err(Error::arity("msetnx"));
     }
-    setnx(slots.get(&args[1]), args)
+    if args[1..].iter().step_by(2).any(|key| slots.get(key).entry().is_some()) {
+        return Ok(Reply::Integer(0));
+    }
+    // Backwards, because the last value of a key wins.
+    for pair in args[1..].rchunks(2) {
+        setnx(slots.get(&pair[0]), pair)?;
+    }
+    Ok(Reply::Integer(1))
 }
 
 pub(super) fn getex(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {

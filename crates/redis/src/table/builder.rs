@@ -67,13 +67,23 @@ impl Command {
         Self::new(name, arity, Action::Gathered(handler), summary).on(keys).writes()
     }
 
+    pub(crate) const fn blocking_write(
+        name: &'static str,
+        arity: i8,
+        keys: Keys,
+        handler: GatheredHandler,
+        summary: &'static str,
+    ) -> Self {
+        Self::new(name, arity, Action::Blocking(handler), summary).on(keys).writes()
+    }
+
     /// Makes a one-key command run once for each of several keys.
     pub(crate) const fn split(self, keys: Keys, combine: Combine) -> Self {
         let Action::OneKey(handler) = self.action else { panic!("only one-key commands split") };
         Self { action: Action::Split(handler, combine), ..self.on(keys) }
     }
 
-    /// Refuses several distinct keys, because the command is useless unless it is atomic.
+    /// Needs a journal for several distinct keys, because it is useless unless it is atomic.
     pub(crate) const fn one_key_only(self) -> Self {
         let Action::Gathered(handler) = self.action else { panic!("the command has several keys") };
         Self { action: Action::OneKeyOnly(handler), ..self }

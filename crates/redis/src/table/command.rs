@@ -55,8 +55,11 @@ pub(crate) enum Action {
     /// The handler gets the arguments of one key, which may be repeated.
     Split(Handler, Combine),
     Gathered(GatheredHandler),
-    /// Supported only if all keys are the same.
+    /// Needs a journal unless all keys are the same.
     OneKeyOnly(GatheredHandler),
+    /// The handler tries once, and replies null if the client has to wait.
+    Blocking(GatheredHandler),
+    Sort,
     /// The reply depends on the arguments alone.
     Constant(fn(&[Bytes]) -> Result<Reply, Error>),
     Help,
@@ -160,10 +163,15 @@ impl Command {
         self.access == Access::Write
     }
 
-    /// Whether a script may call it.
+    /// Whether a script may call it, at least in a [`Database`](crate::database::Database).
     #[must_use]
     pub fn is_allowed_in_script(&self) -> bool {
-        self.is_data_command() || matches!(self.name, "ping" | "echo" | "time")
+        match self.action {
+            // As in Redis 7.0, whose other blocking commands are refused.
+            Action::Blocking(_) => matches!(self.name, "blmpop" | "bzmpop"),
+            _ if self.is_data_command() || self.is_database_command() => true,
+            _ => matches!(self.name, "ping" | "echo" | "time"),
+        }
     }
 
     /// Whether a client may send it before it has authenticated.

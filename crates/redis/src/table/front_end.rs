@@ -7,12 +7,13 @@ use crate::{Error, Reply};
 
 pub(super) const KEYSPACE: &[Command] = &[
     command("keys", 2, "Returns all keys that match a pattern.").reads().differs(
-        "Not a snapshot. It reads every partition, and its reply is limited in size: prefer \
-         `SCAN`.",
+        "A snapshot only in a script or `MULTI` with placement `single`. Its reply is limited in \
+         size: prefer `SCAN`.",
     ),
-    command("scan", -2, "Iterates over the keys of the database.")
-        .reads()
-        .differs("A cursor works on any node, and after a restart. `COUNT` is at most 10,000."),
+    command("scan", -2, "Iterates over the keys of the database.").reads().differs(
+        "A cursor works on any node, and after a restart. `COUNT` is at most 10,000. In a script \
+         or `MULTI` with placement `single`, it returns all matches.",
+    ),
     command("randomkey", 1, "Returns some key of the database.")
         .reads()
         .differs("The choice is not uniform."),
@@ -23,16 +24,17 @@ pub(super) const KEYSPACE: &[Command] = &[
 pub(super) const TRANSACTIONS: &[Command] = &[
     command("multi", 1, "Starts to queue commands for a transaction."),
     command("exec", 1, "Runs the queued commands.")
-        .differs("Atomic for each key, not across keys."),
+        .differs("With placement `key`, atomic for each key, not across keys."),
     command("discard", 1, "Drops the queued commands."),
-    command("watch", -2, "Makes the next transaction depend on a key staying unchanged.")
+    command("watch", -2, "Makes the next transaction depend on keys staying unchanged.")
         .on(Keys::ALL)
         .reads()
-        .differs("One key only, and the transaction may touch no other."),
-    command("unwatch", 1, "Forgets the watched key."),
+        .differs("With placement `key`, one key only, and the transaction may touch no other."),
+    command("unwatch", 1, "Forgets the watched keys."),
 ];
 
-const ONE_KEY: &str = "A script may touch one key, and has limits on time and memory.";
+const ONE_KEY: &str =
+    "A script has limits on time and memory. With placement `key`, it may touch one key.";
 
 pub(super) const SCRIPTING: &[Command] = &[
     command("eval", -3, "Runs a Lua script.").on(Keys::SCRIPT).writes().differs(ONE_KEY),
@@ -74,6 +76,7 @@ pub(super) const CONNECTION: &[Command] = &[
     command("client|info", 2, "Describes the connection."),
     command("client|list", -2, "Describes all connections.").differs(THIS_NODE),
     command("client|kill", -3, "Closes connections.").differs(THIS_NODE),
+    command("client|unblock", -3, "Ends the wait of a blocked connection.").differs(THIS_NODE),
     command("client|getname", 2, "Returns the name of the connection."),
     command("client|setname", 3, "Names the connection."),
     command("client|setinfo", 4, "Records the name or version of the client library.")
@@ -90,7 +93,7 @@ const NO_EVENTS: &str = "No events are recorded; see the node's metrics.";
 pub(super) const SERVER: &[Command] = &[
     command("dbsize", 1, "Counts the keys of the database.")
         .reads()
-        .differs("Reads all keys, so its time grows with their number."),
+        .differs("With placement `key`, it reads all keys, so its time grows with their number."),
     command("flushdb", -1, "Deletes all keys of the database.")
         .frees_space()
         .differs("`ASYNC` waits too."),
@@ -103,9 +106,13 @@ pub(super) const SERVER: &[Command] = &[
     command("time", 1, "Returns the server's time."),
     command("lastsave", 1, "Returns when data was last saved.")
         .differs("The current time, because every write is stored before it is acknowledged."),
-    command("config", -2, "Reads settings."),
+    command("config", -2, "Reads and changes settings."),
     command("config|get", -3, "Returns the settings that match patterns.")
         .differs("Only the settings that clients and tools ask for."),
+    command("config|set", -4, "Changes settings.").differs(
+        "Only `notify-keyspace-events`, which applies to the selected database on all nodes. With \
+         placement `key`, there are no notifications.",
+    ),
     help("config|help"),
     command("slowlog", -2, "Inspects the log of slow commands."),
     command("slowlog|get", -2, "Returns the latest slow commands.").differs(NO_EVENTS),
@@ -129,11 +136,27 @@ pub(super) const SERVER: &[Command] = &[
     help("memory|help"),
 ];
 
+const PUBLISH: &str = "Needs the right `write`. In a script or `MULTI` on a journal, it counts \
+                       only the leader's subscribers. With placement `key`, not in scripts.";
+
 pub(super) const PUB_SUB: &[Command] = &[
-    command("subscribe", -2, "Subscribes to a channel on which nothing is ever sent.").differs(
-        "Only `__Booksleeve_MasterChanged`, without which StackExchange.Redis does not connect.",
-    ),
-    command("unsubscribe", -1, "Ends a subscription."),
+    command("publish", 3, "Sends a message to a channel.").frees_space().differs(PUBLISH),
+    command("spublish", 3, "Sends a message to a shard channel.")
+        .frees_space()
+        .differs("As for `PUBLISH`."),
+    command("subscribe", -2, "Subscribes to channels."),
+    command("psubscribe", -2, "Subscribes to the channels that match patterns."),
+    command("ssubscribe", -2, "Subscribes to shard channels."),
+    command("unsubscribe", -1, "Ends subscriptions to channels."),
+    command("punsubscribe", -1, "Ends subscriptions to patterns."),
+    command("sunsubscribe", -1, "Ends subscriptions to shard channels."),
+    command("pubsub", -2, "Inspects the subscriptions on all nodes."),
+    command("pubsub|channels", -2, "Lists the channels that have subscribers."),
+    command("pubsub|numsub", -2, "Counts the subscribers of channels."),
+    command("pubsub|numpat", 2, "Counts the patterns that have subscribers."),
+    command("pubsub|shardchannels", -2, "Lists the shard channels that have subscribers."),
+    command("pubsub|shardnumsub", -2, "Counts the subscribers of shard channels."),
+    help("pubsub|help"),
 ];
 
 const fn command(name: &'static str, arity: i8, summary: &'static str) -> Command {

@@ -63,15 +63,17 @@ fn info(args: &[Bytes]) -> Result<Reply, Error> {
 fn info_of(command: &Command) -> Reply {
     let keys = command.key_positions;
     // Redis does not know in advance whether a script writes, and so gives it neither flag.
-    let is_plain = command.group != Group::Scripting;
+    // Nor does it count a message as a write.
+    let is_plain = !matches!(command.group, Group::Scripting | Group::PubSub);
     let flags = [
         ("write", is_plain && command.is_write()),
         ("readonly", is_plain && command.is_read() && command.name != "watch"),
         ("denyoom", is_plain && command.needs_space()),
         ("noscript", !command.is_allowed_in_script()),
+        ("blocking", matches!(command.action, Action::Blocking(_))),
         ("fast", command.is_fast),
         ("no_auth", command.is_allowed_before_auth()),
-        ("movablekeys", keys.count_at.is_some()),
+        ("movablekeys", keys.count_at.is_some() || keys.has_store),
     ];
     let subcommands: Vec<_> = children(command).map(info_of).collect();
     Reply::Array(vec![
@@ -109,7 +111,7 @@ fn categories(command: &Command) -> impl Iterator<Item = &'static str> {
 }
 
 fn key_specifications(command: &Command) -> Vec<Reply> {
-    let Keys { first, last, step, count_at } = command.key_positions;
+    let Keys { first, last, step, count_at, .. } = command.key_positions;
     let search = |kind, numbers: &[(&'static str, i64)]| {
         let numbers = numbers.iter().map(|&(name, number)| (name, Reply::Integer(number)));
         map([("type", Reply::bulk(kind)), ("spec", map(numbers))])
@@ -212,7 +214,7 @@ fn describe_keys(args: &[Bytes], describe: fn(&Command, Reply) -> Reply) -> Resu
     }
     let keys = command.keys(args).map(|key| describe(command, Reply::Bulk(key.clone())));
     let keys: Vec<_> = keys.collect();
-    if keys.is_empty() && command.key_positions != Keys::SCRIPT {
+    if keys.is_empty() && command.group != Group::Scripting {
         return Err(Error::fixed("ERR Invalid arguments specified for command"));
     }
     Ok(Reply::Array(keys))

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::collections::Sort;
 use crate::number::parse_integer;
 
 /// The positions of keys. The command's name is at 0.
@@ -9,11 +10,13 @@ use crate::number::parse_integer;
 pub(crate) struct Keys {
     /// The first key at a fixed position, or 0 if there is none.
     pub(crate) first: u8,
-    /// The last such key, or -1 for the last argument.
+    /// The last such key. Negative positions count from the end, where -1 is the last argument.
     pub(crate) last: i8,
     pub(crate) step: u8,
     /// The position of a count, which is followed by that many more keys.
     pub(crate) count_at: Option<u8>,
+    /// Whether the option `STORE` of `SORT` names one more key.
+    pub(crate) has_store: bool,
 }
 
 impl Keys {
@@ -24,15 +27,18 @@ impl Keys {
     pub(crate) const WITH_VALUES: Self = Self::range(1, -1, 2);
     pub(crate) const COUNTED: Self = Self { count_at: Some(1), ..Self::NONE };
     pub(crate) const DESTINATION_AND_COUNTED: Self = Self { count_at: Some(2), ..Self::ONE };
+    pub(crate) const BEFORE_TIMEOUT: Self = Self::range(1, -2, 1);
+    pub(crate) const AFTER_TIMEOUT: Self = Self { count_at: Some(2), ..Self::NONE };
+    pub(crate) const SORT: Self = Self { has_store: true, ..Self::ONE };
     pub(crate) const SCRIPT: Self = Self { count_at: Some(2), ..Self::NONE };
 
     pub(crate) const fn range(first: u8, last: i8, step: u8) -> Self {
-        Self { first, last, step, count_at: None }
+        Self { first, last, step, count_at: None, has_store: false }
     }
 
     pub(crate) fn of(self, args: &[Bytes]) -> impl Iterator<Item = &Bytes> {
-        let (fixed, counted) = self.fixed(args).zip(self.counted(args)).unwrap_or_default();
-        fixed.iter().step_by(self.step.max(1).into()).chain(counted)
+        let (fixed, movable) = self.fixed(args).zip(self.movable(args)).unwrap_or_default();
+        fixed.iter().step_by(self.step.max(1).into()).chain(movable)
     }
 
     fn fixed(self, args: &[Bytes]) -> Option<&[Bytes]> {
@@ -40,12 +46,17 @@ impl Keys {
             (0, _) => Some(&[]),
             (first, Ok(last)) => args.get(first..=last),
             (first, Err(_)) => {
-                args.get(first..).filter(|rest| rest.len().is_multiple_of(self.step.into()))
+                let end = args.len().checked_add_signed(isize::from(self.last) + 1)?;
+                args.get(first..end).filter(|rest| rest.len().is_multiple_of(self.step.into()))
             }
         }
     }
 
-    fn counted(self, args: &[Bytes]) -> Option<&[Bytes]> {
+    fn movable(self, args: &[Bytes]) -> Option<&[Bytes]> {
+        if self.has_store {
+            let destination = Sort::parse(args, true).ok().and_then(|sort| sort.destination);
+            return Some(destination.map_or(&[], std::slice::from_ref));
+        }
         let Some(position) = self.count_at else { return Some(&[]) };
         let (count, rest) = args.get(position.into()..)?.split_first()?;
         rest.get(..usize::try_from(parse_integer(count).ok()?).ok()?)

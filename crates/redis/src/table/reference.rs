@@ -16,15 +16,21 @@ same replies as in Redis 7.0, except for the difference beside it. [Redis](../ap
 describes what applies to all commands: the limits on keys and values, the order within a pipeline,
 and failures.
 
-A command marked † can run concurrently with the connection's commands on other keys, if it names
-one key. With ‡, it can unless an option makes it conditional or returns the old value, as `NX`,
-`XX` and `GET` do for `SET`. Other commands keep [their order](../applications/redis.md#pipelines).
+With placement `single`, commands, transactions and scripts are atomic over any keys. With `tag`,
+their keys must share a slot; only `MGET`, `MSET`, `DEL` and the like are split by slot.
+
+With placement `key`, a command marked † can run concurrently with the connection's commands on
+other keys, if it names one key. With ‡, it can unless an option makes it conditional or returns the
+old value, as `NX`, `XX` and `GET` do for `SET`. Other commands keep
+[their order](../applications/redis.md#pipelines).
 ";
 
-const ONE_KEY_ONLY: &str = "All keys must be the same, because the Redis port cannot write \
-                            several keys atomically.";
-const GATHERED_READ: &str = "Each key is read separately.";
-const GATHERED_WRITE: &str = "Each source is read separately, and the result is stored afterwards.";
+const ONE_KEY_ONLY: &str = "With placement `key`, all keys must be the same.";
+const BLOCKING: &str =
+    "Waiting clients are served in order on each node. Refused with placement `key`.";
+const GATHERED_READ: &str = "With placement `key`, each key is read separately.";
+const GATHERED_WRITE: &str =
+    "With placement `key`, each source is read separately, and the result is stored afterwards.";
 
 fn heading(group: Group) -> &'static str {
     match group {
@@ -53,6 +59,7 @@ fn row(command: &Command) -> String {
         Order::Barrier => "",
     };
     let difference = command.difference.or(match command.action {
+        Action::Blocking(_) => Some(BLOCKING),
         Action::OneKeyOnly(_) => Some(ONE_KEY_ONLY),
         Action::Gathered(_) if command.is_write() => Some(GATHERED_WRITE),
         Action::Gathered(_) => Some(GATHERED_READ),

@@ -38,7 +38,7 @@ fn lookup_fails_with_the_errors_of_redis() {
 #[test]
 fn unsupported_commands_say_why() {
     check(
-        "BLPOP k 0 => ERR BLPOP is not supported: Kvorum has no blocking commands
+        "BLPOP k 0 => ERR BLPOP is not supported: it needs a journal
          CLIENT TRACKING ON => ERR CLIENT TRACKING is not supported: Kvorum sends no invalidations
          CLUSTER NODES => ERR This instance has cluster support disabled",
     );
@@ -64,6 +64,8 @@ fn keys_are_found_among_the_arguments() {
         "COMMAND GETKEYS MSET a 1 b 2 => ['a' 'b']
          COMMAND GETKEYS BITOP AND a b c => ['a' 'b' 'c']
          COMMAND GETKEYS ZUNIONSTORE d 2 a b WEIGHTS 1 2 => ['d' 'a' 'b']
+         COMMAND GETKEYS BLPOP a b 0 => ['a' 'b']
+         COMMAND GETKEYS SORT a GET store STORE b => ['a' 'b']
          COMMAND GETKEYS EVAL script 1 k arg => ['k']
          COMMAND GETKEYS EVAL script 5 k => []
          COMMAND GETKEYS ZUNION 3 a => ERR Invalid arguments specified for command
@@ -82,7 +84,7 @@ fn command_describes_what_is_supported() {
          'find_keys': {'type': 'range', 'spec': {'lastkey': 0, 'keystep': 1, 'limit': 0}}}) ()] nil]
          COMMAND DOCS get nope => {'get': {'summary': 'Returns a string.', 'group': 'string'}}
          COMMAND LIST FILTERBY PATTERN ACL* => ['acl' 'acl|whoami' 'acl|help']
-         COMMAND LIST FILTERBY ACLCAT pubsub => ['subscribe' 'unsubscribe']
+         COMMAND LIST FILTERBY ACLCAT transaction => ['multi' 'exec' 'discard' 'watch' 'unwatch']
          COMMAND LIST FILTERBY NOPE x => ERR syntax error",
     );
     check(&format!("COMMAND INFO {} => ERR ask for at most", "get ".repeat(2000)));

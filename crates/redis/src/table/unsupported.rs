@@ -2,23 +2,14 @@
 
 use super::{Action, Command, Group};
 
-/// The reason for refusing channels.
+/// The reason that a server without channels gives for refusing them.
 pub const NO_PUB_SUB: &str = "Kvorum has no publish/subscribe; use a message broker";
-const BLOCKING: &str = "Kvorum has no blocking commands; poll with the non-blocking form";
 const DUMP: &str =
     "Kvorum does not use Redis's dump format; copy data with kvctl import and export";
 const DATABASES: &str = "each database is a separate keyspace; read the keys and write them again";
 
 /// A group, the reason, and the names.
 const UNSUPPORTED: &[(Group, &str, &str)] = &[
-    (Group::List, BLOCKING, "blmove blmpop blpop brpop brpoplpush"),
-    (Group::SortedSet, BLOCKING, "bzmpop bzpopmax bzpopmin"),
-    (Group::Connection, BLOCKING, "client|unblock"),
-    (
-        Group::PubSub,
-        NO_PUB_SUB,
-        "psubscribe publish pubsub punsubscribe spublish ssubscribe sunsubscribe",
-    ),
     (
         Group::Stream,
         "Kvorum has no streams; use a message broker, or a list for a short log",
@@ -38,11 +29,6 @@ const UNSUPPORTED: &[(Group, &str, &str)] = &[
     ),
     (Group::Scripting, "Kvorum has no functions; use EVAL", "fcall fcall_ro function"),
     (Group::Scripting, "Kvorum has no script debugger; debug the script on Redis", "script|debug"),
-    (
-        Group::Generic,
-        "its patterns read other keys; sort in the client, or use a sorted set",
-        "sort sort_ro",
-    ),
     (Group::Generic, DUMP, "dump migrate restore restore-asking"),
     (Group::Generic, DATABASES, "move swapdb"),
     (
@@ -80,7 +66,7 @@ const UNSUPPORTED: &[(Group, &str, &str)] = &[
     (
         Group::Server,
         "Redis's settings do not apply; configure the node or the keyspace instead",
-        "config|rewrite config|set",
+        "config|rewrite",
     ),
     (
         Group::Server,

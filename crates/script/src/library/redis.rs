@@ -57,6 +57,9 @@ fn execute(args: &Arguments<'_>) -> Result<Reply, Fault> {
         let text = "ERR Lua redis lib command arguments must be strings or integers";
         return Ok(Error::fixed(text).into());
     };
+    if let Some(bridge) = &args.host.session.borrow().bridge {
+        return bridge.call(words, args.meter());
+    }
     let (meter, session) = (args.meter(), &mut *args.host.session.borrow_mut());
     let (key, granted) = (session.key.as_deref(), meter.remaining());
     let mut budget = Budget::new(granted).with_memory(meter.memory_bytes());

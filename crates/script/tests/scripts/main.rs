@@ -1,6 +1,7 @@
 //! Scripts through the crate's public functions.
 
 mod advisories;
+mod database;
 mod isolation;
 mod keys;
 mod limits;

@@ -107,6 +107,8 @@ pub(crate) struct NodeHandle {
     pub(crate) compactor: Compactor,
     pub(crate) monitor: Monitor,
     pub(crate) stopped: watch::Receiver<bool>,
+    /// The setting `redis-placement`, which imports follow even without a Redis port.
+    pub(crate) redis_placement: Placement,
     /// `None` without a Redis port.
     pub(crate) redis: Option<Arc<RedisUsage>>,
 }

@@ -9,10 +9,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use kvorum_node::broadcast::Broadcast;
 use kvorum_node::strong::{ClientAnchor, Transaction, Update};
 use kvorum_node::{
-    Attempt, ClientOperation, ClientRequest, ClientResponse, FailureKind, Keyspace, KeyspaceId,
-    Now, Placement, RangeRead, RequestError, View, request,
+    Attempt, ClientOperation, ClientRequest, ClientResponse, DEFAULT_KEYSPACE, FailureKind,
+    Keyspace, KeyspaceId, Now, Placement, RangeRead, RequestError, View, request,
 };
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
@@ -49,6 +50,8 @@ pub(crate) struct ApiRequest {
     pub(super) acts_as: Option<(&'static str, Right)>,
     /// Its size for rate limits, if the operation does not tell.
     pub(crate) bytes: Option<usize>,
+    /// The number of requests that it counts as in its user's rate limit.
+    pub(crate) commands: u32,
 }
 
 impl ApiRequest {
@@ -62,6 +65,7 @@ impl ApiRequest {
             stored_in: None,
             acts_as: None,
             bytes: None,
+            commands: 1,
         }
     }
 
@@ -88,6 +92,17 @@ impl ApiRequest {
         Self { acts_as: Some((TRANSACT, right)), ..Self::new(keyspace, timeout, operation) }
     }
 
+    /// A procedure that needs [`Right::Read`] or [`Right::Write`]. The caller sets `bytes`.
+    pub(crate) fn procedure(
+        keyspace: String,
+        timeout: Duration,
+        operation: ClientOperation,
+        right: Right,
+    ) -> Self {
+        let name = if right == Right::Read { "get" } else { "update" };
+        Self { acts_as: Some((name, right)), ..Self::new(keyspace, timeout, operation) }
+    }
+
     #[deny(clippy::wildcard_enum_match_arm)]
     pub(super) fn action(&self) -> Action<'_> {
         let (name, right) = match &self.operation {
@@ -96,6 +111,8 @@ impl ApiRequest {
             ClientOperation::Why { .. } => ("why", Right::Read),
             ClientOperation::Put { .. } => ("put", Right::Write),
             ClientOperation::Delete { .. } => ("delete", Right::Write),
+            ClientOperation::Broadcast(Broadcast::Ask(_)) => ("pubsub", Right::Read),
+            ClientOperation::Broadcast(_) => ("publish", Right::Write),
             ClientOperation::Command(command) => match command.update() {
                 Some(Update::Increment { .. }) => ("increment", Right::Write),
                 Some(Update::Call { .. }) => ("update", Right::Write),
@@ -108,6 +125,10 @@ impl ApiRequest {
     }
 
     pub(super) fn resolve(self, view: &View) -> Result<ClientRequest, RequestError> {
+        // Its keyspace only decides the rights, and need not exist.
+        if let ClientOperation::Broadcast(_) = self.operation {
+            return Ok(ClientRequest::new(DEFAULT_KEYSPACE, self.timeout, self.operation));
+        }
         let keyspace = keyspace(view, self.stored_in.unwrap_or(&self.keyspace))?.id;
         if let ClientOperation::Put { context, .. } | ClientOperation::Delete { context, .. } =
             &self.operation
@@ -364,7 +385,7 @@ pub(crate) fn call(
 }
 
 /// Runs a request of this node's own, which is not authorised, charged or counted.
-pub(super) async fn call_internal(
+pub(crate) async fn call_internal(
     keyspace: KeyspaceId,
     timeout: Duration,
     operation: ClientOperation,

@@ -54,6 +54,10 @@ impl Database {
         (0..DATABASES).map(Self::new)
     }
 
+    pub(crate) fn number(self) -> u8 {
+        self.number
+    }
+
     /// The scripts, which all databases share, under the rights of this one.
     pub(crate) fn scripts(self) -> Self {
         Self { is_scripts: true, ..self }

@@ -109,6 +109,10 @@ impl Principal {
         (!is_current).then(|| self.resolve_again())
     }
 
+    pub(super) fn has_old_catalog(&self) -> bool {
+        !Arc::ptr_eq(&self.0.catalog, &self.gate().snapshot.borrow().view.catalog)
+    }
+
     pub(super) fn resolve_again(&self) -> Self {
         Self::resolve(Arc::clone(&self.0.gate), self.caller().origin, self.0.proof.clone())
     }

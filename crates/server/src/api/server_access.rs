@@ -1,5 +1,6 @@
 //! What a client may learn about the node that it is connected to, and do to its other connections.
 
+use super::database::Database;
 use super::observer::Outcome;
 use super::{Action, Principal, Refusal, Right};
 
@@ -7,6 +8,7 @@ const MONITOR: Action<'static> = Action::new("info", Right::Monitor);
 const CLOSE_ANY: Action<'static> = Action::new("client.kill", Right::Admin);
 
 /// The present rights of a client whose credentials are still accepted.
+#[derive(Clone)]
 pub(crate) struct ServerAccess(Principal);
 
 impl ServerAccess {
@@ -16,9 +18,29 @@ impl ServerAccess {
         Ok(Self(principal))
     }
 
+    /// Looks the rights up again if the users may have changed, and returns whether it did.
+    pub(crate) fn refresh(&mut self) -> bool {
+        let is_stale = self.0.has_old_catalog();
+        if is_stale {
+            self.0 = self.0.resolve_again();
+        }
+        is_stale
+    }
+
+    /// A bit for each database that the client may read.
+    pub(crate) fn readable_databases(&self) -> u16 {
+        Database::all()
+            .map(|database| u16::from(self.may_read(database)) << database.number())
+            .sum()
+    }
+
     /// Whether the client may see figures that describe the activity of others.
     pub(crate) fn may_monitor(&self) -> bool {
         self.0.may(MONITOR)
+    }
+
+    pub(crate) fn may_read(&self, database: Database) -> bool {
+        self.0.may(database.action("get", Right::Read))
     }
 
     /// Whether the client may see and close a connection of `user`, which is `None` before a login.

@@ -1,7 +1,7 @@
 //! Watches: the committed changes of a keyspace with journals. A watch holds cursors, and reads
 //! more only once its client has taken the last batch, so a slow client only falls behind.
 
-mod feed;
+pub(crate) mod feed;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

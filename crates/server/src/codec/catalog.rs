@@ -174,6 +174,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         max_pair_bytes: catalog.pair_bytes(keyspace.id),
         storage_id: catalog.storage_id(keyspace.id).filter(|id| *id != keyspace.id).map(|id| id.0),
         expired_ms: catalog.expired_ms(keyspace.id),
+        notifications: catalog.notifications(keyspace.id),
         context_id: catalog.context_id(keyspace.id).map(|id| id.0),
         ..keyspace_to_wire(catalog, keyspace)
     };
@@ -227,7 +228,11 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
         placements.push((id, placement, keyspace.context_id.map(KeyspaceId)));
     }
     let conversion = catalog.conversion.as_ref().map(conversion_from_wire).transpose()?;
-    Ok(decoded.with_pair_bytes(limits)?.with_placements(placements, conversion)?)
+    decoded = decoded.with_pair_bytes(limits)?.with_placements(placements, conversion)?;
+    for keyspace in &catalog.keyspaces {
+        decoded = decoded.with_notifications(&keyspace.name, keyspace.notifications)?;
+    }
+    Ok(decoded)
 }
 
 fn conversion_from_wire(conversion: &v1::Conversion) -> Result<Conversion, CatalogError> {
@@ -280,7 +285,9 @@ mod tests {
         let catalog = catalog.apply(&raise).unwrap().0.with_last_backup(backup);
         let catalog = catalog.with_pair_bytes([(KeyspaceId(1), 4096)]).unwrap();
         let carts = (KeyspaceId(3), Placement::Single(PartitionId(5)), Some(KeyspaceId(3)));
-        let catalog = catalog.with_placements([carts], None).unwrap();
+        let bank = (KeyspaceId(4), Placement::Tag, None);
+        let catalog = catalog.with_placements([carts, bank], None).unwrap();
+        let catalog = catalog.with_notifications("bank", 5).unwrap();
         let convert = KeyspaceChange::Convert { name: "carts".into(), placement: Placement::Tag };
         let (catalog, _) = catalog.apply(&convert).unwrap();
         catalog.changed(&CatalogChange::Drop { name: "plain".into() }).unwrap().0
@@ -313,6 +320,7 @@ mod tests {
             |wire: &mut v1::Catalog| wire.keyspaces[0].storage_id = wire.keyspaces[1].storage_id,
             |wire: &mut v1::Catalog| wire.keyspaces[0].max_pair_bytes = Some(1023),
             |wire: &mut v1::Catalog| wire.keyspaces[0].version_floor = 1,
+            |wire: &mut v1::Catalog| wire.keyspaces[0].notifications = 1,
             |wire: &mut v1::Catalog| wire.keyspaces[2].version_floor = u64::MAX,
             |wire: &mut v1::Catalog| wire.keyspaces[1].name = "default".to_owned(),
             |wire: &mut v1::Catalog| wire.keyspaces[1].name = "a/b".to_owned(),

@@ -2,10 +2,12 @@
 
 use std::net::SocketAddr;
 
+use kvorum_ring::{PartitionId, Placement};
+
 use super::Config;
 use super::error::{Result, invalid};
 use super::layers::Settings;
-use super::validate::{REDIS_PORT, address, switch};
+use super::validate::{self, REDIS_PORT, address, switch};
 
 /// The settings of the Redis protocol. By default it is off.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -17,6 +19,8 @@ pub struct RedisSettings {
     pub is_ordered: bool,
     /// Whether a transaction over several keys is refused, instead of being atomic per key.
     pub has_single_key_transactions: bool,
+    /// The placement of new databases. The partition of a `single` one is chosen at its creation.
+    pub placement: Placement,
 }
 
 pub(super) fn parse(settings: &Settings, config: &Config) -> Result<RedisSettings> {
@@ -25,6 +29,9 @@ pub(super) fn parse(settings: &Settings, config: &Config) -> Result<RedisSetting
         listen: listen.transpose()?,
         is_ordered: switch(settings, "redis-ordered")?,
         has_single_key_transactions: switch(settings, "redis-single-key-transactions")?,
+        placement: validate::parse(settings, "redis-placement", |text| {
+            Placement::from_name(text, PartitionId(0)).filter(|_| !text.is_empty())
+        })?,
     })
 }
 
@@ -81,6 +88,13 @@ mod tests {
         }
         with(&[("redis-listen", "127.0.0.2:7400")]).unwrap();
         with(&[("redis-listen", "127.0.0.1:0"), ("listen", "127.0.0.1:0")]).unwrap();
+    }
+
+    #[test]
+    fn a_placement_is_given_by_name() {
+        assert_eq!(with(&[("redis-placement", "single")]).unwrap().placement.name(), "single");
+        let error = with(&[("redis-placement", "hash")]).unwrap_err().to_string();
+        assert_eq!(error, "flag --redis-placement: `hash` is not one of single, tag, key");
     }
 
     #[test]

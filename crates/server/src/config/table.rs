@@ -46,7 +46,7 @@ const BOOLEAN: &str = "true or false";
 const PEM_FILE: &str = "the path of a PEM file";
 const WORD: &str = "a word of at most 255 bytes, without spaces, commas or equals signs";
 
-pub(super) static SETTINGS: [Setting; 44] = [
+pub(super) static SETTINGS: [Setting; 45] = [
     Setting {
         key: "name",
         kind: Kind::Text,
@@ -117,6 +117,16 @@ pub(super) static SETTINGS: [Setting; 44] = [
                   keyspaces db0 to db15; port 0 picks a free port",
         allowed: "HOST:PORT, such as 127.0.0.1:6379",
         fallback: Fallback::Open("none: the Redis protocol is off"),
+    },
+    Setting {
+        key: "redis-placement",
+        kind: Kind::Text,
+        placeholder: "PLACEMENT",
+        meaning: "Placement of the Redis databases that a first write or an import creates; \
+                  commands are atomic over all keys with single, per hash slot with tag, and per \
+                  key with key",
+        allowed: "one of single, tag, key",
+        fallback: Fallback::Value("key"),
     },
     Setting {
         key: "redis-ordered",

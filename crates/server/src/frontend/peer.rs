@@ -32,7 +32,7 @@ use crate::net::remote::Remote;
 use crate::net::transit::Transit;
 use crate::net::wrong_port::WrongPort;
 use crate::peer::credentials::PeerCredentials;
-use crate::peer::lane::{MAX_MESSAGE, NEWEST, OLDEST, PROCESS};
+use crate::peer::lane::{MAX_DATA_MESSAGE, MAX_MESSAGE, NEWEST, OLDEST, PROCESS};
 use crate::peer::protocols::Protocols;
 use crate::peer::rejection::Rejection;
 use crate::peer::seal::Seal;
@@ -59,7 +59,7 @@ pub(crate) async fn serve(
         let open = move |metadata: &_, frames: plain::Incoming<_, _>| {
             lanes.open_lane(remote, metadata, Arrivals::plain(frames.limited(), backlog))
         };
-        plain::serve_stream(socket, plain::LANE, MAX_MESSAGE, open)
+        plain::serve_stream(socket, plain::LANE, MAX_DATA_MESSAGE, open)
     });
     let monitor = PeerMonitorServer::from_arc(Arc::clone(&peer_service))
         .max_decoding_message_size(monitor::MAX_REQUEST_BYTES);

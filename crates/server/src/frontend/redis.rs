@@ -6,9 +6,11 @@
 //! | `connection` | moves requests and replies, with back-pressure |
 //! | `dispatch` | keeps a connection's login, database and transaction, and routes its commands |
 //! | `store` | runs the commands on data against the cluster |
+//! | `channels` | delivers messages to the node's subscribers |
 //! | `memory` | keeps all of them within the port's part of `--memory` |
 //! | `server` | runs the commands about the node and its clients |
 
+mod channels;
 mod connection;
 mod counting;
 mod dispatch;
@@ -17,4 +19,4 @@ pub(crate) mod memory;
 pub(crate) mod server;
 mod store;
 
-pub(crate) use store::evaluate;
+pub(crate) use store::{Interpreter, Runtime, evaluate};

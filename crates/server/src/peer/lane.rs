@@ -35,6 +35,8 @@ const UNKNOWN_CALLER_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The maximum size of a frame or message between nodes.
 pub(crate) const MAX_MESSAGE: usize = 8 << 20;
+/// The same on a raw data connection, which also carries Redis transactions and their replies.
+pub(crate) const MAX_DATA_MESSAGE: usize = (256 << 20) + MAX_MESSAGE;
 
 /// Headers with the range of protocol versions that the caller supports.
 pub(crate) const NEWEST: &str = "kvorum-protocol";

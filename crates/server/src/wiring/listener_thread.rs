@@ -13,7 +13,7 @@ use super::ports::Ports;
 use super::server::ServerError;
 use super::shard_thread::{ShardThread, runtime};
 use crate::frontend::http::{self, console::Console, metrics::Sources};
-use crate::frontend::redis::server::MAX_CONNECTIONS;
+use crate::frontend::redis::server::{MAX_CONNECTIONS, Server};
 use crate::host::descriptors::{self, Bounds};
 use crate::net::accept::{Acceptor, Limits, Speaks, accept};
 use crate::net::arrival::StallWatch;
@@ -84,7 +84,9 @@ impl ListenerThread {
         let speaks = Speaks::Grpc(plain::LANE);
         let peers = accept(peers, speaks, queues, limits, peer_rejections, Arc::clone(&stalls));
         let mut tasks = vec![tokio::spawn(clients), tokio::spawn(peers)];
-        if let Some((listener, (_, rejections))) = redis.zip(sources.redis.clone()) {
+        if let Some((listener, rejections)) =
+            redis.zip(sources.redis.as_ref().map(Server::rejections).cloned())
+        {
             let queues = shards.iter().map(|shard| shard.redis.clone()).collect();
             let limits = Limits::new(MAX_CONNECTIONS, descriptors.clients);
             let port = (vec![listener], for_redis);

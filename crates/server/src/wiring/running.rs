@@ -23,6 +23,7 @@ use crate::frontend::http::metrics::{Format, Metrics, Sources};
 use crate::frontend::peer::PeerService;
 use crate::frontend::redis::memory::store_budget;
 use crate::frontend::redis::server::Server;
+use crate::frontend::redis::{Interpreter, Runtime};
 use crate::net::accept::Rejections;
 use crate::net::certificate::ServerCertificate;
 use crate::net::wrong_port::WrongPort;
@@ -167,6 +168,7 @@ impl Running {
         let mut first_effects = Vec::new();
         let mut control =
             Control::with_gc_grace(control_config, gc_grace, clock.now(), &mut first_effects);
+        control.announce_redis_placement(redis_settings.placement);
         if credentials.offers_tls() {
             control.offer_peer_tls();
         }
@@ -245,10 +247,11 @@ impl Running {
             monitor: monitor.clone(),
             compactor: Compactor::new(Arc::downgrade(&store.engine)),
             stopped: stopped.clone(),
-            redis: redis_usage.clone(),
+            redis: redis_usage,
+            redis_placement: redis_settings.placement,
         });
-        let redis_server = Server::new(&node, me, config, redis_settings);
-        let redis_rejections = redis_server.as_ref().map(Server::rejections);
+        let runtime = Runtime::new(config.memory);
+        let redis_server = Server::new(&node, me, config, redis_settings, Arc::clone(&runtime));
         let peers = PeerService {
             protocols: tuning.peer_protocols.clone(),
             process: actor,
@@ -260,14 +263,19 @@ impl Running {
         };
         let services = Services {
             node: Arc::clone(&node),
-            redis: redis_server,
+            redis: redis_server.clone(),
             peers: Arc::new(peers),
             wrong_port: wrong_port.clone(),
             all_drained: Arc::new(Barrier::new(config.shards)),
         };
         let announcer = Arc::clone(&services.node).keep_announcing_clients();
         let limits = limits(config, tuning, &store);
-        let options = shard_options(config, &process, limits, verify, &mut store)?;
+        let mut options = shard_options(config, &process, limits, verify, &mut store)?;
+        for (options, mailbox) in options.iter_mut().zip(mailboxes.iter().cloned()) {
+            options.audience = Some(Arc::clone(&runtime.channels) as _);
+            options.interpreter =
+                Some(Arc::new(Interpreter { runtime: Arc::clone(&runtime), mailbox }));
+        }
         let threads = start_threads(options, &unpublished, shared, services)?;
 
         let mut tasks = vec![tokio::spawn(control_loop.run(control, first_effects))];
@@ -322,7 +330,7 @@ impl Running {
             traffic: Arc::clone(&traffic),
             peer_credentials: credentials.clone(),
             rejections: ["client", "peer"].map(|port| Arc::new(Rejections::new(port))),
-            redis: redis_usage.zip(redis_rejections),
+            redis: redis_server,
             certificate: certificate.clone(),
             shards: shard_stats,
             usage: Arc::clone(&usage),

@@ -55,6 +55,7 @@ pub(crate) enum Content {
     /// A forwarded request or command.
     Forward,
     ForwardReply,
+    Broadcast,
     /// The response to a request that was not executed. It is never part of a batch.
     Rejection,
     Other,
@@ -184,6 +185,7 @@ fn content_of(body: &Wire, record: Option<&Record>) -> Option<Content> {
         Wire::Scan(scan) if scan.fetches => Content::Pull,
         Wire::Forward(_) | Wire::Command(_) => Content::Forward,
         Wire::ForwardReply(_) | Wire::Outcome(_) => Content::ForwardReply,
+        Wire::Broadcast(_) => Content::Broadcast,
         Wire::Refused(_) | Wire::RowChanged(_) => Content::Rejection,
         _ => Content::Other,
     })

@@ -76,7 +76,11 @@ impl Traffic {
             }
             Content::Checkpoint(_) | Content::Leadership(_) => self == Self::Checkpoints,
             Content::Pull => self == Self::Pulls,
-            Content::Forward | Content::ForwardReply | Content::Rejection | Content::Other => false,
+            Content::Forward
+            | Content::ForwardReply
+            | Content::Rejection
+            | Content::Broadcast
+            | Content::Other => false,
         }
     }
 }

@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use kvorum_node::control::{DoubtEnd, Note};
 use kvorum_node::{
-    ChangeId, ControlEffect, ControlInput, HINTS_KEYSPACE, KeyRange, Lane, Layout, NodeId, Op,
-    Page, PeerShard, Record, Report, Row, ShardEffect, ShardIndex, ShardInput, StoreError,
-    StoredKey, View,
+    ChangeId, ClientResponse, ControlEffect, ControlInput, HINTS_KEYSPACE, KeyRange, Lane, Layout,
+    NodeId, Op, Page, PeerShard, Record, Report, Row, ShardEffect, ShardIndex, ShardInput,
+    StoreError, StoredKey, View,
 };
 use kvorum_wire::internal::v1;
 
+use super::broadcast::PUBLISHER;
 use super::repair::scan_since;
 use super::{BATCH_PROTOCOL, Process, Trigger};
 use crate::config::sabotage::{IoSabotage, Sabotage};
@@ -39,6 +40,11 @@ impl Process {
             env.trace.record(env.now, format_args!("n{}.{shard} -> {effect:?}", self.host));
             self.observer.effect(shard, &effect, disk, &mut env.coverage);
             match effect {
+                ShardEffect::Reply { to, response, .. } if to.session == PUBLISHER => {
+                    if matches!(response, ClientResponse::Failed(_)) {
+                        env.messages.reject(to.request);
+                    }
+                }
                 ShardEffect::Reply { to, response, .. } => env.reply(to, response),
                 ShardEffect::Send { to, row, until, message, .. }
                     if to.node == env.id(self.host) =>

@@ -1,15 +1,17 @@
 //! The workload of a keyspace with journals: transfers between accounts, and clients that mirror
 //! the accounts through snapshots, pages and the feed. `clients` sends and retries the requests.
 
+mod lease;
 pub(crate) mod ledger;
 
 use core::time::Duration;
 
 use bytes::Bytes;
-use kvorum_journal::{Changes, Cursor, Range, Row, Watch};
+use kvorum_journal::{Changes, Cursor, Event, Range, Row, Watch};
 use kvorum_node::strong::FeedPosition;
 use kvorum_node::{Attempt, ClientOperation, ClientResponse, RangeRead};
 
+use crate::config::SimConfig;
 use crate::environment::Environment;
 use crate::gc::marks::value;
 use crate::random::{Purpose, Random};
@@ -23,6 +25,8 @@ pub(crate) struct Bank {
     pub(crate) ledger: Ledger,
     random: Random,
     last_id: i64,
+    /// The largest error of any wall clock.
+    max_offset: Duration,
     mirrors: [Option<Mirror>; MIRRORS],
 }
 
@@ -41,20 +45,23 @@ struct Mirror {
     next_page: Option<RangeRead>,
     /// The cursor of a backup's last page. The rows are a snapshot once the feed has reached it.
     torn_until: Option<Cursor>,
+    /// The last event of the lease.
+    lease: Option<Event>,
 }
 
 impl Mirror {
     fn new(rows: Snapshot, position: FeedPosition, started: Duration) -> Self {
-        Self { rows, position, started, next_page: None, torn_until: None }
+        Self { rows, position, started, next_page: None, torn_until: None, lease: None }
     }
 }
 
 impl Bank {
-    pub(crate) fn new(seed: u64, is_converted: bool) -> Self {
+    pub(crate) fn new(config: &SimConfig, is_converted: bool) -> Self {
         let mut ledger = Ledger::default();
         ledger.is_converted = is_converted;
-        let random = Random::stream(seed, Purpose::Bank);
-        Self { ledger, random, last_id: 0, mirrors: Default::default() }
+        let random = Random::stream(config.seed, Purpose::Bank);
+        let max_offset = config.clocks.max_offset();
+        Self { ledger, random, last_id: 0, max_offset, mirrors: Default::default() }
     }
 
     /// Draws a client's next request, or `None` if it pauses to fall behind its feed.
@@ -153,6 +160,15 @@ impl Bank {
         for events in changes.events.chunk_by(|a, b| a.version == b.version) {
             if !events.is_sorted_by(|a, b| a.key < b.key) {
                 return Err(format!("a feed has {events:?} out of order"));
+            }
+            if let Some(event) = events.iter().find(|event| event.key == lease::KEY) {
+                if let Some(last) = mirror.lease.replace(event.clone()) {
+                    lease::check_step(&last, event, env.now + self.max_offset)?;
+                    env.coverage.expiries_watched += u64::from(event.is_expiry);
+                }
+                if event.is_expiry && events.len() == 1 {
+                    continue;
+                }
             }
             let before = mirror.rows;
             for event in events {

@@ -15,12 +15,14 @@ use kvorum_node::{
 };
 use kvorum_ring::{PartitionId, Partitions};
 
-use super::Habits;
 use super::bank::{self, Bank};
 use super::history::History;
+use super::messages::Post;
+use super::procedure::publish;
 use super::script::step::Action;
 use super::violation::StrongViolationKind;
 use super::workload::{Task, Workload, name};
+use super::{Habits, StrongConfig};
 use crate::client::{DISCONNECT_DELAY, RESPONSE_GRACE, refused};
 use crate::config::SimConfig;
 use crate::config::retries::Retries;
@@ -38,6 +40,8 @@ const STOCK_ONE_IN: usize = 4;
 /// Per-mille share of a patient client's retries that wait seconds for a new connection.
 const SLOW_RECONNECTS: u16 = 300;
 const TRANSFER_RETRIES: u8 = 4;
+/// Per-mille share of procedures among the requests of the bank's clients.
+const PROCEDURES: u16 = 150;
 
 pub(crate) struct StrongClients {
     pub(crate) history: History,
@@ -119,6 +123,14 @@ enum Query {
     /// With the placement that assigns keys to the partition.
     Page(Scan, Placement),
     Bank(bank::Request),
+    /// A procedure, with the id of its message.
+    Publish(u64),
+}
+
+impl Query {
+    fn is_writing_transaction(&self) -> bool {
+        matches!(self, Self::Publish(_) | Self::Bank(bank::Request { transfer: Some(_), .. }))
+    }
 }
 
 impl StrongClients {
@@ -202,7 +214,10 @@ impl StrongClients {
         timeout: Duration,
         env: &mut Environment,
     ) -> usize {
-        let query = Query::One(self.workload.scripted(action));
+        let query = match action {
+            Action::Publish => Query::Publish(env.messages.next_id()),
+            _ => Query::One(self.workload.scripted(action)),
+        };
         let session = self.sessions.len();
         self.sessions.push(Session::default());
         let mut pending = self.pending(session, host, query, timeout, env.now);
@@ -281,10 +296,15 @@ impl StrongClients {
     }
 
     /// Draws a session's next operation, or `None` for a long pause.
-    fn draw(&mut self, session: usize, now: Duration) -> Option<Query> {
+    fn draw(&mut self, session: usize, env: &mut Environment) -> Option<Query> {
+        let now = env.now;
         if let Some(bank) = &mut self.bank
             && let Some(client) = session.checked_sub(self.looping - bank::CLIENTS)
         {
+            // Messages have no order across the two journals of a conversion.
+            if !env.strong.is_some_and(StrongConfig::converts) && self.random.permille(PROCEDURES) {
+                return Some(Query::Publish(env.messages.next_id()));
+            }
             return bank.draw(client).map(Query::Bank);
         }
         let key = self.workload.key(now);
@@ -302,7 +322,7 @@ impl StrongClients {
         if !self.is_running {
             return;
         }
-        let Some(query) = self.draw(session, env.now) else {
+        let Some(query) = self.draw(session, env) else {
             return env.after(self.random.millis(100, 3000), Event::Think { session });
         };
         let mut host = self.random.index(self.hosts);
@@ -335,9 +355,9 @@ impl StrongClients {
         now: Duration,
     ) -> Pending {
         let is_final = session >= self.looping;
-        let is_transfer = matches!(&query, Query::Bank(request) if request.transfer.is_some());
+        let is_transaction = query.is_writing_transaction();
         let has_id =
-            is_transfer || matches!(&query, Query::One(task) if task.has_id() && !task.is_call);
+            is_transaction || matches!(&query, Query::One(task) if task.has_id() && !task.is_call);
         let retries =
             self.retries.filter(|_| has_id && !is_final).map_or(0, |retries| retries.most);
         let is_stock = is_final || session.is_multiple_of(STOCK_ONE_IN) && !self.habits.is_patient;
@@ -348,7 +368,7 @@ impl StrongClients {
             timeout,
             deadline: now,
             redirects: if is_final { 0 } else { self.redirects },
-            retries: if is_transfer { TRANSFER_RETRIES } else { retries },
+            retries: if is_transaction { TRANSFER_RETRIES } else { retries },
             is_in_doubt: false,
             anchor: None,
             anchoring: if has_id && !is_stock { Anchoring::Offered } else { Anchoring::None },
@@ -363,6 +383,7 @@ impl StrongClients {
             }
             Query::Page(scan, _) => ClientOperation::Scan(scan.clone()),
             Query::Bank(request) => request.operation.clone(),
+            Query::Publish(id) => publish(*id),
         };
         if let Some(Some(attempt)) = attempt_of(&mut operation) {
             let age_ms = (env.now - pending.invoked).as_millis() as u64;
@@ -439,6 +460,11 @@ impl StrongClients {
                 self.judge(verdict.map_err(|why| format!("at {:?}, {why}", env.now)));
                 return self.finish(session, true, env);
             }
+            (Some(response), Query::Publish(_)) => {
+                let updated = response.into_updated().expect("it has not failed");
+                env.messages.observe(Post::decode(&updated.output));
+                return self.finish(session, true, env);
+            }
             (Some(response), Query::Page(scan, placement)) => {
                 let after = self.record_page(session, &pending, scan, *placement, response, env);
                 if after.is_none() || session < self.looping {
@@ -456,7 +482,8 @@ impl StrongClients {
             Query::Bank(request) => request.transfer,
             _ => None,
         };
-        pending.is_in_doubt |= (update.is_some() || transfer.is_some()) && !is_rejected;
+        pending.is_in_doubt |=
+            (update.is_some() || pending.query.is_writing_transaction()) && !is_rejected;
         if pending.is_in_doubt && pending.retries > 0 {
             pending.retries -= 1;
             env.stats.asked_again += 1;

@@ -2,6 +2,7 @@
 
 use kvorum_journal::{Config, Mutant};
 use kvorum_node::Placement;
+use kvorum_node::broadcast::BroadcastMutant;
 use kvorum_ring::PartitionId;
 
 use super::StrongScenario;
@@ -11,7 +12,8 @@ use crate::simulation::Simulation;
 
 impl Simulation {
     /// Runs on a strong keyspace with placement `single` (even seeds and scripts) or `tag`, and
-    /// adds transactions, watches and backups. Call this after choosing a scenario or a script.
+    /// adds transactions, watches, backups and messages. Call this after choosing a scenario or a
+    /// script.
     #[must_use]
     pub fn with_journal(self) -> Self {
         let mut simulation = self.with_strong();
@@ -25,6 +27,15 @@ impl Simulation {
     pub fn with_journal_sabotage(self, mutant: Mutant) -> Self {
         let mut simulation = self.with_journal();
         simulation.strong.get_or_insert_default().journal_sabotage = Some(mutant);
+        simulation
+    }
+
+    /// The same for a rule of broadcasts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_broadcast_sabotage(self, mutant: BroadcastMutant) -> Self {
+        let mut simulation = self.with_journal();
+        simulation.strong.get_or_insert_default().broadcast_sabotage = Some(mutant);
         simulation
     }
 

@@ -13,14 +13,17 @@ use kvorum_node::{Limits, Placement};
 use crate::config::{Clocks, SimConfig};
 use crate::faults::{FaultRates, LosableDisks};
 use crate::simulation::Simulation;
-use step::Action::{Add, Delete, DeleteAhead, Get, Put, PutIfAbsent, PutWithId, PutWithTtl, Touch};
+use step::Action::{
+    Add, Delete, DeleteAhead, Get, Publish, Put, PutIfAbsent, PutWithId, PutWithTtl, Touch,
+};
 use step::Node::{A, B, C, D};
 use step::Step::{
-    Allow, BackUp, Begin, Call, Convert, Drop, Expect, FillDisks, Hold, Leave, LoseDisk,
-    RaiseVersionFloor, Replace, Restart, Restore, StickState, UnstickState, Wait,
+    Allow, BackUp, Begin, Call, Convert, Drop, Expect, ExpectMessages, FillDisks, Hold, Leave,
+    LoseDisk, RaiseVersionFloor, Replace, Restart, Restore, StickState, UnstickState, Wait,
+    WaitMillis,
 };
 use step::Traffic::{
-    Accepts, Checkpoints, Cleanups, Control, Floors, Progress, Pulls, Requests, Results,
+    Accepts, Broadcasts, Checkpoints, Cleanups, Control, Floors, Progress, Pulls, Requests, Results,
 };
 use step::{Node, Step};
 
@@ -88,6 +91,8 @@ pub enum StrongScript {
     UnsettledProposal,
     /// A deleted key moves to another partition while its version is ahead of all clocks.
     VersionAhead,
+    /// A journal's leader crashes with a committed message that it could not send.
+    UnsentMessage,
 }
 
 impl Simulation {
@@ -116,6 +121,7 @@ impl Simulation {
         match script {
             StrongScript::InterruptedFlush
             | StrongScript::FullDisks
+            | StrongScript::UnsentMessage
             | StrongScript::UnattendedExpiry
             | StrongScript::UnsettledProposal
             | StrongScript::VersionAhead => simulation.with_journal(),
@@ -249,6 +255,11 @@ impl StrongScript {
                 // The switch waits for D, while a get can still find B's proposal.
                 Convert(Placement::Tag), StickState(D), Wait(5),
                 Allow(Requests), Allow(Accepts), Allow(Pulls), depose(C), Wait(2), Call(B, Get),
+            ],
+            Self::UnsentMessage => vec![
+                // A flush is due before A stops waiting for the others.
+                Drop(Broadcasts, &[A], ALL), Call(A, Publish), WaitMillis(700), Restart(A),
+                Allow(Broadcasts), Wait(5), Call(B, Publish), Wait(3), ExpectMessages(C),
             ],
             Self::VersionAhead => vec![
                 Call(A, DeleteAhead), Convert(Placement::Tag), Wait(8),

@@ -33,6 +33,8 @@ pub enum StrongViolationKind {
     NotSerializable,
     /// The rows that a journal has flushed differ between replicas, or are stale or expired.
     WrongRows,
+    /// A message came twice, out of order or uncommitted, or was lost without a signal.
+    WrongMessages,
 }
 
 impl StrongViolationKind {
@@ -47,6 +49,7 @@ impl StrongViolationKind {
             Self::NoProgress => "progress",
             Self::NotSerializable => "transactions",
             Self::WrongRows => "rows",
+            Self::WrongMessages => "messages",
         }
     }
 }
@@ -55,7 +58,9 @@ impl fmt::Display for StrongViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if matches!(
             self.kind,
-            StrongViolationKind::NotSerializable | StrongViolationKind::WrongRows
+            StrongViolationKind::NotSerializable
+                | StrongViolationKind::WrongRows
+                | StrongViolationKind::WrongMessages
         ) {
             return write!(f, "{}: {}", self.kind.name(), self.account);
         }

@@ -183,6 +183,7 @@ impl Workload {
                 self.write_if(key, false, None, Condition::Always)
             }
             Action::Touch => self.overwrite(1 - key),
+            Action::Publish => unreachable!("it concerns no key"),
         };
         if let Some(attempt) = attempt_of(&mut task.operation) {
             let has_id = !matches!(action, Action::Put | Action::PutIfAbsent | Action::Delete);

@@ -91,6 +91,8 @@ impl World {
                 });
             }
             Step::Wait(seconds) => self.run_to(self.env.now + Duration::from_secs(seconds)),
+            Step::WaitMillis(millis) => self.run_to(self.env.now + Duration::from_millis(millis)),
+            Step::ExpectMessages(node) => self.env.messages.expect_all(host(node)),
             Step::Drop(traffic, from, to) | Step::Hold(traffic, from, to) => {
                 let held = matches!(step, Step::Hold(..)).then(Vec::new);
                 self.filters.push(Filter { traffic, from: hosts(from), to: hosts(to), held });

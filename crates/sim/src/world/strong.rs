@@ -20,7 +20,7 @@ use crate::random::{Purpose, Random};
 use crate::strong::StrongScenario;
 use crate::strong::clients::{Final, StrongClients};
 use crate::strong::history::Entry;
-use crate::strong::violation::StrongViolation;
+use crate::strong::violation::{StrongViolation, StrongViolationKind};
 use crate::verdict::Violation;
 
 pub(super) const KEYSPACE: &str = "strong";
@@ -215,6 +215,10 @@ impl World {
         }
         self.expect_success(reads);
         self.expect_rows_current();
+        // Nothing is owed to a node that has left.
+        if !self.grows() {
+            (0..hosts).for_each(|host| self.env.messages.expect_settled(host));
+        }
     }
 
     /// Repeats requests until they succeed, and reports those that do not in time.
@@ -264,6 +268,9 @@ impl World {
             return Vec::new();
         };
         let mut history = clients.history;
+        for account in self.env.messages.violations.drain(..) {
+            history.report(StrongViolationKind::WrongMessages, 0, account);
+        }
         for (ticket, (at, completed)) in truncations {
             let returned = completed.map(|at| (at, Output::Cleared));
             if returned.is_some() || self.env.agreement.is_decided(ticket) {

@@ -2,6 +2,7 @@
 
 use kvorum_journal::Mutant;
 use kvorum_node::PlacementMutant;
+use kvorum_node::broadcast::BroadcastMutant;
 use kvorum_sim::{SimConfig, Simulation, StrongScenario, StrongScript};
 
 use crate::common::clean_outcome;
@@ -18,6 +19,7 @@ fn transactions_feeds_and_backups_survive_faults() {
         .collect();
     assert!(runs.iter().any(|run| run.transfers.min(run.transfers_watched).min(run.backups) > 0));
     assert!(runs.iter().any(|run| run.expired_feeds > 0));
+    assert!(runs.iter().any(|run| run.expiries_watched.min(run.messages) > 0));
 }
 
 #[test]
@@ -29,13 +31,14 @@ fn a_strong_keyspace_converts_under_faults() {
 #[derive(Clone, Copy, Debug)]
 enum Bug {
     Journal(Mutant),
+    Broadcast(BroadcastMutant),
     Conversion(PlacementMutant),
 }
 
-/// The model in `kvorum-journal` covers the other mutants.
+/// An acceptance test searches for the other mutants.
 #[test]
 fn each_mutant_is_detected_in_a_run_that_is_clean_without_it() {
-    use Bug::{Conversion, Journal};
+    use Bug::{Broadcast, Conversion, Journal};
     use StrongScript::*;
 
     let mut unnoticed = vec![
@@ -47,6 +50,11 @@ fn each_mutant_is_detected_in_a_run_that_is_clean_without_it() {
         (Journal(Mutant::ReadBeforeCatchUp), Some(LaggingReplica), "linearizability"),
         (Journal(Mutant::NoReserve), Some(FullDisks), "progress"),
         (Journal(Mutant::NoElectionUnasked), Some(UnattendedExpiry), "rows"),
+        (Journal(Mutant::FlushUnannounced), Some(UnsentMessage), "messages"),
+        (Journal(Mutant::ForgetNotices), Some(UnsentMessage), "messages"),
+        (Broadcast(BroadcastMutant::NoResend), None, "messages"),
+        (Broadcast(BroadcastMutant::NoDedupe), None, "messages"),
+        (Broadcast(BroadcastMutant::GapIgnored), None, "messages"),
         (
             Conversion(PlacementMutant::ProposalsNotSettled),
             Some(UnsettledProposal),
@@ -55,7 +63,7 @@ fn each_mutant_is_detected_in_a_run_that_is_clean_without_it() {
         (Conversion(PlacementMutant::NoHandover), Some(VersionAhead), "linearizability"),
     ];
     unnoticed.retain(|&(bug, script, checker)| {
-        let mut runs = (0..12).map(standard).map(|run| match script {
+        let mut runs = (0..30).map(standard).map(|run| match script {
             Some(script) => run.with_strong_script(script).with_journal(),
             None => run.with_journal(),
         });
@@ -63,6 +71,7 @@ fn each_mutant_is_detected_in_a_run_that_is_clean_without_it() {
             let mut run = run.clone();
             match bug {
                 Journal(mutant) => run = run.with_journal_sabotage(mutant),
+                Broadcast(mutant) => run = run.with_broadcast_sabotage(mutant),
                 Conversion(mutant) => run.placement_sabotage = Some(mutant),
             }
             run.run(None).violation_kinds().any(|kind| kind == checker)
@@ -70,4 +79,47 @@ fn each_mutant_is_detected_in_a_run_that_is_clean_without_it() {
         exposing.map(clean_outcome).is_none()
     });
     assert!(unnoticed.is_empty(), "no seed exposes {unnoticed:?}");
+}
+
+mod acceptance {
+    use std::panic::catch_unwind;
+
+    use super::*;
+
+    const SEEDS: u64 = 300;
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
+    fn random_faults_expose_the_other_mutants() {
+        use Mutant::*;
+        use StrongScenario::{Any, Delays, Elections};
+
+        let scripted = [
+            NoTermCheck,
+            ForwardWrite,
+            ReadBeforeCatchUp,
+            NoReserve,
+            NoElectionUnasked,
+            FlushUnannounced,
+            ForgetNotices,
+        ];
+        // These need the tiny caches, or the overtaken attempts, of the model in `kvorum-journal`.
+        let modelled = [KeepTurn, UnloggedRetry];
+        let mut unnoticed = Mutant::ALL.to_vec();
+        unnoticed.retain(|mutant| !scripted.contains(mutant) && !modelled.contains(mutant));
+        unnoticed.retain(|&mutant| {
+            !(0..SEEDS).zip([Elections, Any, Delays].into_iter().cycle()).any(|(seed, scenario)| {
+                let run = || standard(seed).with_strong_scenario(scenario).with_journal();
+                // A node's own assertion may be the first to notice.
+                let found = catch_unwind(|| {
+                    run().with_journal_sabotage(mutant).run(None).violation_kinds().next()
+                });
+                let Some(checker) = found.unwrap_or(Some("panic")) else { return false };
+                clean_outcome(run());
+                println!("{mutant:?}: seed {seed} of {scenario:?}, {checker}");
+                true
+            })
+        });
+        assert!(unnoticed.is_empty(), "{SEEDS} seeds do not expose {unnoticed:?}");
+    }
 }

@@ -19,3 +19,6 @@ mod retries;
 mod simulation;
 mod strong;
 mod strong_mutants;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -1,12 +1,12 @@
-//! Turns a seed into rounds of commands. Each round is sent as one pipeline.
+//! Turns a seed into rounds of commands. A round has pipelines, which two clients send in turn.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use kvorum_redis::{Command, Group, Route};
 
-use super::grammar::{GROUPS, JUNK, RARE, RULES, SETUP};
-use super::{Args, compare, is_keyword, limits, name_of};
+use super::grammar::{JUNK, KEY_NAMES, RARE, RULES, SETUP, TAG};
+use super::{Args, Placement, compare, is_keyword, limits, name_of};
 
 /// Commands that together show all there is to a key.
 const INSPECTION: [&str; 7] =
@@ -18,40 +18,64 @@ const WRAPPERS: [&str; 3] = [
     "redis.setresp(3) return redis.pcall(unpack(ARGV))",
 ];
 
+/// Runs commands, each preceded by its length, with the function that the first argument names.
+const SEQUENCE: &str = "local replies, at = {}, 2 while ARGV[at] do \
+    replies[#replies + 1] = redis[ARGV[1]](unpack(ARGV, at + 1, at + ARGV[at])) \
+    at = at + ARGV[at] + 1 end return replies";
+
 pub(super) struct Generator {
     state: u64,
+    placement: Placement,
     preferred: &'static str,
 }
 
 impl Generator {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64, placement: Placement) -> Self {
+        let groups = placement.groups();
         // Each group gets an even and an odd seed in turn, and so both protocols.
-        Self { state: seed, preferred: GROUPS[(seed / 2) as usize % GROUPS.len()] }
+        Self { state: seed, placement, preferred: groups[(seed / 2) as usize % groups.len()] }
     }
 
     /// Commands that remove all data and scripts, and create keys of all types.
     pub(super) fn setup(&mut self) -> Vec<Args> {
-        SETUP.split('|').map(|template| self.expand(template)).collect()
+        // Too rare among the random commands to be sure of its turn.
+        let mut setup = vec![vec!["FLUSHDB".into()]];
+        setup.extend(SETUP.split('|').map(|template| self.expand(template)));
+        setup
     }
 
     /// Some commands, and then others that inspect the keys that they wrote.
-    pub(super) fn round(&mut self) -> Vec<Args> {
-        let mut round = match self.below(200) {
+    pub(super) fn round(&mut self) -> Vec<Vec<Args>> {
+        let placement = self.placement;
+        let mut round = Vec::new();
+        let mut last = match self.below(if placement == Placement::Key { 200 } else { 250 }) {
             0 => vec![self.expand(RARE)],
             1..20 => self.transaction(|_| true),
             20..40 => self.watched_transaction(),
             40..100 => (0..8).flat_map(|_| self.commands(is_pipelined)).collect(),
             100..120 => self.wrapped_in_script(),
+            200..225 => self.script_with_undeclared_keys(),
+            225.. => {
+                round.push(vec![self.expand("WATCH $key+"), self.expand("WATCH $key")]);
+                round.push((0..2).flat_map(|_| self.commands(is_pipelined)).collect());
+                self.transaction(|args| {
+                    limits::is_atomic(args, placement) || name_of(args) == "eval"
+                })
+            }
             _ => self.commands(|_| true),
         };
-        let written = round.iter().filter_map(|args| {
+        last.extend(self.inspection(&[round.concat(), last.clone()].concat()));
+        round.push(last);
+        round
+    }
+
+    fn inspection(&mut self, commands: &[Args]) -> Vec<Args> {
+        let written = commands.iter().filter_map(|args| {
             let command = Command::resolve(args).ok().filter(|command| command.is_write())?;
             Some(command.keys(args).cloned())
         });
-        for key in written.flatten().collect::<BTreeSet<_>>() {
-            round.extend(INSPECTION.map(|template| self.on_key(template, &key)));
-        }
-        round
+        let keys: BTreeSet<_> = written.flatten().collect();
+        keys.iter().flat_map(|key| INSPECTION.map(|template| self.on_key(template, key))).collect()
     }
 
     fn transaction(&mut self, is_wanted: impl Fn(&Args) -> bool) -> Vec<Args> {
@@ -97,16 +121,36 @@ impl Generator {
         commands
     }
 
+    fn script_with_undeclared_keys(&mut self) -> Vec<Args> {
+        let placement = self.placement;
+        let is_wanted = |args: &Args| {
+            // An error would skip the command that must follow a `SORT`.
+            !name_of(args).starts_with("sort")
+                && limits::is_atomic(args, placement)
+                && compare::is_exact(args)
+                && is_pipelined(args)
+        };
+        let commands: Vec<_> = (0..3).flat_map(|_| self.commands(is_wanted)).collect();
+        let mut script = self.expand("EVAL 0 call | EVAL 0 pcall | EVAL 2 $key $key pcall");
+        script.insert(1, SEQUENCE.into());
+        for args in &commands {
+            script.push(args.len().to_string().into());
+            script.extend_from_slice(args);
+        }
+        [vec![script], self.inspection(&commands)].concat()
+    }
+
     /// One wanted command, with those that it needs for its effect to be determined.
     fn commands(&mut self, is_wanted: impl Fn(&Args) -> bool) -> Vec<Args> {
+        let groups = self.placement.groups();
         let args = loop {
-            let any = GROUPS[self.below(GROUPS.len())];
+            let any = groups[self.below(groups.len())];
             let group = if self.below(3) == 0 { any } else { self.preferred };
             let mut args = self.expand(group);
             if self.below(5) == 0 {
                 self.mutate(&mut args);
             }
-            if limits::is_comparable(&args) && is_wanted(&args) {
+            if limits::is_comparable(&args, self.placement) && is_wanted(&args) {
                 break args;
             }
         };
@@ -115,6 +159,12 @@ impl Generator {
             // The servers take different members.
             let after = ["SCARD", "DEL"].map(|template| self.on_key(template, &args[1]));
             return [&[args][..], &after].concat();
+        }
+        if name.starts_with("sort") {
+            // Redis takes a sorted set out of its compact form, and this brings it back.
+            let mut compact = self.on_key("ZRANGESTORE 0 -1", &args[1]);
+            compact.insert(1, args[1].clone());
+            return vec![args, compact];
         }
         let has_bylex = name.starts_with("zrange") && args.iter().any(|it| is_keyword(it, "bylex"));
         if name.contains("lex") || has_bylex {
@@ -152,7 +202,9 @@ impl Generator {
         let mut args = Vec::new();
         for word in alternatives[self.below(alternatives.len())].split_whitespace() {
             let Some(rule) = word.strip_prefix('$') else {
-                args.push(unescape(word));
+                let has_tag =
+                    self.placement == Placement::Tag && KEY_NAMES.split(' ').any(|key| key == word);
+                args.push(unescape(&[if has_tag { TAG } else { "" }, word].concat()));
                 continue;
             };
             let times = match rule.as_bytes().last() {

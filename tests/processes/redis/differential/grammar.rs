@@ -7,6 +7,14 @@
 pub(super) const GROUPS: [&str; 8] =
     [STRINGS, BITMAPS, KEYS, HASHES, LISTS, SETS, SORTED_SETS, SCRIPTS];
 
+/// Further groups, for databases with a journal.
+pub(super) const JOURNAL_GROUPS: &[&str] = &[SEVERAL_KEYS];
+
+/// With placement `tag`, all [`KEY_NAMES`] get this prefix.
+pub(super) const TAG: &str = "{t}";
+pub(super) const KEY_NAMES: &str =
+    "s1 | s2 | h1 | h2 | l1 | l2 | t1 | t2 | z1 | z2 | other | k%00%ff%0d%0a";
+
 /// The commands with which every seed starts.
 pub(super) const SETUP: &str = "
     FLUSHALL | SCRIPT FLUSH
@@ -81,6 +89,15 @@ const SCRIPTS: &str = "
   | SCRIPT LOAD return%20ARGV | SCRIPT EXISTS $digest+ | EVALSHA $digest 1 $key $value*
   | EVALSHA_RO $digest 0 $value* | SET $s $integer";
 
+const SEVERAL_KEYS: &str = "
+    LMOVE $l $l $end $end | RPOPLPUSH $l $l | LMPOP 2 $l $l $end $count_option?
+  | SMOVE $t $t $member | ZMPOP 2 $z $z $extreme $count_option? | BLPOP $l+ $wait | BRPOP $l+ $wait
+  | BLMOVE $l $l $end $end $wait | BRPOPLPUSH $l $l $wait | BLMPOP $wait 2 $l $l $end $count_option?
+  | BZPOPMIN $z+ $wait | BZPOPMAX $z+ $wait | BZMPOP $wait 2 $z $z $extreme $count_option?
+  | SORT $sorted | SORT $sorted STORE $l | SORT_RO $sorted | PUBLISH news $value
+  | SPUBLISH news $value | RPUSH $l 2 1 $member+ | ZADD $z $scored+ | SADD $t $member+
+  | SCAN 0 $scan_option* | SSCAN $t 0";
+
 /// Commands that wipe the state that others need.
 pub(super) const RARE: &str = "FLUSHDB $flush_option? | FLUSHALL $flush_option? | SCRIPT FLUSH";
 
@@ -90,7 +107,7 @@ pub(super) const JUNK: &str = "
   | 9223372036854775808 | NX | GT | COUNT | LIMIT | WITHSCORES | REV | BYLEX | GET | $key";
 
 pub(super) const RULES: &[(&str, &str)] = &[
-    ("key", "s1 | s2 | h1 | h2 | l1 | l2 | t1 | t2 | z1 | z2 | other | k%00%ff%0d%0a"),
+    ("key", KEY_NAMES),
     ("s", "s1 | s1 | s1 | s1 | s2 | s2 | s2 | $key"),
     ("h", "h1 | h1 | h1 | h1 | h2 | h2 | h2 | $key"),
     ("l", "l1 | l1 | l1 | l1 | l2 | l2 | l2 | $key"),
@@ -169,6 +186,10 @@ pub(super) const RULES: &[(&str, &str)] = &[
          | 3 $input $input $input $aggregate? WEIGHTS $score $score $score",
     ),
     ("aggregate", "AGGREGATE SUM | AGGREGATE MIN | AGGREGATE MAX"),
+    // Several keys.
+    ("wait", "0.002"),
+    ("sorted", "$l $sort_option* | $l ALPHA $sort_option* | $input $sort_option+"),
+    ("sort_option", "ALPHA | DESC | $window | BY s* | BY h*->a | GET # | GET s* | GET h*->b"),
     // Scripts. The first digest is that of `return ARGV`.
     (
         "digest",

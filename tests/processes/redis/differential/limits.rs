@@ -5,18 +5,37 @@ use std::ops::Range;
 use bytes::Bytes;
 use kvorum_redis::{Command, Route};
 
-use super::{is_keyword, name_of};
+use super::grammar::TAG;
+use super::{Placement, is_keyword, name_of};
 
 /// TTLs that outlast the test, even as milliseconds.
 pub(super) const DISTANT: Range<usize> = 10_000_000..2_000_000_000;
 
-pub(super) fn is_comparable(args: &[Bytes]) -> bool {
+pub(super) fn is_comparable(args: &[Bytes], placement: Placement) -> bool {
     let Ok(command) = Command::resolve(args) else { return true };
-    // Kvorum refuses atomic writes to several keys, and the empty key.
-    if matches!(command.route(args), Route::Refused(_)) || command.keys(args).any(Bytes::is_empty) {
+    let is_refused = match placement {
+        Placement::Key => matches!(command.route(args), Route::Refused(_)),
+        Placement::Tag => !command.keys(args).all(|key| key.starts_with(TAG.as_bytes())),
+        Placement::Single => false,
+    };
+    let waits_long = command
+        .blocking(args)
+        .is_some_and(|blocking| blocking.timeout.is_none_or(|timeout| timeout.as_secs() > 0));
+    if is_refused || waits_long || command.keys(args).any(Bytes::is_empty) {
         return false;
     }
+    let has = |keyword| args.iter().any(|arg| is_keyword(arg, keyword));
     match command.name() {
+        // Redis would announce the expiry of a key that Kvorum has never stored.
+        "set" if placement != Placement::Key && may_store_expired_key(args) => {
+            !args.iter().any(|arg| is_short_ttl(arg))
+        }
+        // A pattern names keys of other slots.
+        "sort" | "sort_ro" if placement == Placement::Tag => !has("by") && !has("get"),
+        // Equal strings as weights leave the order open, as does a set that is not sorted.
+        "sort" | "sort_ro" => args
+            .windows(2)
+            .all(|pair| !is_keyword(&pair[0], "by") || pair[1].contains(&b'*') && !has("alpha")),
         "setex" | "psetex" | "expire" | "pexpire" => !is_short_ttl(&args[2]),
         "set" | "getex" => !args.windows(2).any(|pair| {
             (is_keyword(&pair[0], "ex") || is_keyword(&pair[0], "px")) && is_short_ttl(&pair[1])
@@ -29,7 +48,7 @@ pub(super) fn is_comparable(args: &[Bytes]) -> bool {
         "lpos" => !args.iter().any(|arg| integer(arg) == Some(i64::MIN)),
         "bitfield" => {
             let is_lowest = |arg: &Bytes| integer(arg).is_some_and(|value| value <= -i64::MAX);
-            !args.iter().any(|arg| is_keyword(arg, "sat"))
+            !has("sat")
                 || !args.windows(4).any(|set| is_keyword(&set[0], "set") && is_lowest(&set[3]))
         }
         // Any other cursor has a meaning only for the server that returned it.
@@ -37,10 +56,19 @@ pub(super) fn is_comparable(args: &[Bytes]) -> bool {
             let cursor = &args[cursor_position(args).unwrap()];
             cursor == "0" || cursor.iter().any(u8::is_ascii_alphabetic)
         }
-        // A script has one key.
-        "eval" | "eval_ro" | "evalsha" | "evalsha_ro" => command.keys(args).count() <= 1,
+        // Without a journal, a script has one key.
+        "eval" | "eval_ro" | "evalsha" | "evalsha_ro" => {
+            placement != Placement::Key || command.keys(args).count() <= 1
+        }
         _ => true,
     }
+}
+
+/// Whether a journal can run a command together with others.
+pub(super) fn is_atomic(args: &[Bytes], placement: Placement) -> bool {
+    let spans_slots =
+        placement == Placement::Tag && matches!(name_of(args), "keys" | "dbsize" | "randomkey");
+    !spans_slots && Command::resolve(args).is_ok_and(|command| command.runs_in_database(args, 0))
 }
 
 /// Where the cursor is, if Kvorum and Redis may return different parts of a scan.

@@ -95,6 +95,6 @@ pub(crate) fn request(args: &[impl AsRef<[u8]>]) -> Vec<u8> {
     bytes
 }
 
-fn words(command: &str) -> Vec<&str> {
+pub(crate) fn words(command: &str) -> Vec<&str> {
     command.split_whitespace().collect()
 }

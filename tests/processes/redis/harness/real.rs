@@ -25,7 +25,8 @@ impl RedisServer {
         let (directory, port) = (tempfile::tempdir().unwrap(), free_port().to_string());
         let mut command = Command::new("redis-server");
         command.args(["--bind", "127.0.0.1", "--port", &port, "--save", ""]).args(flags);
-        command.current_dir(directory.path());
+        // The locale decides the order of `SORT ALPHA`.
+        command.current_dir(directory.path()).env("LC_ALL", "C");
         let process = Process::start("redis-server", command);
         let address = format!("127.0.0.1:{port}");
         wait_for("redis-server listens", || {

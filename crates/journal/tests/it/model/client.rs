@@ -17,13 +17,22 @@ pub(super) struct Call {
     attempt: Attempt,
     output: Bytes,
     page: Page,
+    sent_ms: u64,
+    /// What a worker has read, and in which turn.
+    remembered: Option<(u64, Option<Value>)>,
 }
 
 impl Call {
+    /// Whether it declares no range, and is busy between its read and its writes.
+    fn has_worker(&self) -> bool {
+        self.attempt.id.is_multiple_of(3)
+    }
+
     pub(super) fn submit(self, journal: &mut Journal<Self>) {
         let mut request = Request::new(self.clone());
         match self.op {
             Op::Watch(watch) => return journal.watch(request.call, watch),
+            Op::Page(_) if self.has_worker() => {}
             Op::Page(range) => request.range = Some(range),
             Op::Get(key) => request.keys.push(key),
             Op::Put(..) | Op::Move(..) => request.attempt = Some(self.attempt),
@@ -36,16 +45,29 @@ impl Call {
         rows: &mut Transaction<'_>,
         expired_ms: Option<u64>,
     ) -> Result<(), Miss> {
-        self.page = rows.page().clone();
+        self.page = match &self.op {
+            Op::Page(range) if self.has_worker() => rows.scan(range)?.clone(),
+            _ => rows.page().clone(),
+        };
+        let expired_ms = expired_ms.and(Some(self.sent_ms));
         let is_live = |row: &Row| row.expires_at_ms.is_none() || row.expires_at_ms > expired_ms;
         assert!(self.page.rows.iter().all(|found| is_live(&found.row)));
         let (Op::Get(key) | Op::Put(key, _) | Op::Move(key, _)) = &self.op else { return Ok(()) };
-        let old = rows.get(key)?.inspect(|row| assert!(is_live(row))).map(value_of);
+        let mut old = rows.get(key)?.inspect(|row| assert!(is_live(row))).map(value_of);
+        match &self.remembered {
+            Some((turn, read)) if *turn == rows.turn() => old.clone_from(read),
+            _ if self.has_worker() => {
+                self.remembered = Some((rows.turn(), old));
+                return Err(Miss::BUSY);
+            }
+            _ => {}
+        }
         match (&self.op, &old) {
             (Op::Put(_, Some(new)), _) => rows.put(key.clone(), row_of(new)),
             (Op::Put(_, None), _) => rows.delete(key.clone()),
             (Op::Move(_, to), Some(old)) => {
                 rows.delete(key.clone());
+                rows.announce(to.clone());
                 rows.get(to)?; // A miss after a write.
                 rows.put(to.clone(), row_of(old));
             }
@@ -168,10 +190,20 @@ impl Client {
             let op = self.choose(random, now);
             let anchor = random.percent(90).then_some(self.anchor);
             let attempt = Attempt::new(oracle.begin(op.clone()) as u128, anchor);
-            Call { client, serial: 0, op, attempt, output: Bytes::new(), page: Page::default() }
+            Call {
+                client,
+                serial: 0,
+                op,
+                attempt,
+                output: Bytes::new(),
+                page: Page::default(),
+                sent_ms: now,
+                remembered: None,
+            }
         });
         self.serial += 1;
         call.serial = self.serial;
+        call.remembered = None;
         self.call.insert(call.clone()).attempt.is_retry = true;
         call
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use kvorum_journal::{Changes, Cursor, Page, Range, Row, Watch};
+use kvorum_journal::{Changes, Cursor, Notice, Page, Range, Row, Watch};
 use prost::Message;
 
 use super::{Verdict, check};
@@ -120,6 +120,9 @@ pub(super) struct Oracle {
     outputs: BTreeMap<usize, Bytes>,
     /// The calls that may no longer change anything.
     ended: BTreeSet<usize>,
+    /// For each commit with notices: their bytes, and whether they are of an expiry.
+    announcements: Vec<Vec<(Bytes, bool)>>,
+    delivered: BTreeSet<u64>,
     /// The latest term that has answered a call.
     pub(super) answered_term: usize,
 }
@@ -167,6 +170,7 @@ impl Oracle {
     }
 
     fn commit(&mut self, position: u64, commit: Commit, latest_ms: u64) -> Verdict {
+        let mut notices = BTreeMap::new();
         for (change, offset) in commit.changes.into_iter().zip(1..) {
             let mut state = self.state().clone();
             apply(&mut state, &change.key, change.row.as_ref());
@@ -180,6 +184,7 @@ impl Oracle {
             } else {
                 let expiry = self.state().get(&change.key).and_then(|value| value.1);
                 check(expiry.is_some_and(|at_ms| at_ms <= latest_ms), "an early expiry")?;
+                notices.insert(version, (change.key.clone(), true));
             }
             let term = (version >> TERM_SHIFT) as usize;
             check(term >= self.answered_term, "a write appears after a later leader missed it")?;
@@ -198,9 +203,29 @@ impl Oracle {
             check(writes.is_empty() || !self.ended.contains(&id), "applied after its reply")?;
             check(self.outputs.insert(id, output.clone()).is_none(), "applied twice")?;
             let expected = self.calls[id].0.run(self.state_after(before));
+            if let Op::Move(_, to) = &self.calls[id].0
+                && !writes.is_empty()
+            {
+                notices.insert(version, (to.clone(), false));
+            }
             check(expected == (output, writes), "not serializable")?;
         }
+        if !notices.is_empty() {
+            self.announcements.push(notices.into_values().collect());
+        }
         Ok(())
+    }
+
+    pub(super) fn announced(&mut self, number: u64, notices: Vec<Notice>) -> Verdict {
+        self.delivered.insert(number);
+        let found: Vec<_> =
+            notices.into_iter().map(|notice| (notice.bytes, notice.is_expiry)).collect();
+        let expected = self.announcements.get(number as usize - 1);
+        check(expected == Some(&found), "an announcement differs from its commit")
+    }
+
+    pub(super) fn check_all_announced(&self) -> Verdict {
+        check(self.delivered.len() == self.announcements.len(), "a lost announcement")
     }
 
     pub(super) fn repeated(&self, id: usize, output: &Bytes) -> Verdict {

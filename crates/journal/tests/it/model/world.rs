@@ -136,6 +136,7 @@ impl World {
             check(now < RUN_ENDS, "no progress")?;
             events.into_iter().try_for_each(|event| self.handle(event))?;
         }
+        self.oracle.check_all_announced()?;
         let expected = self.oracle.state();
         for place in 0..3 {
             let quorum = [&self.replicas[place], &self.replicas[(place + 1) % 3]];
@@ -300,6 +301,7 @@ impl World {
         conditions.expired_ms.take_if(|_| self.fault(5));
         conditions.min_version = (term as u64) << TERM_SHIFT;
         conditions.limits = self.limits;
+        conditions.announces_expiry = true;
         let Some(journal) = &mut self.leaders[term].journal else { return };
         let mut effects = Vec::new();
         journal.advance(
@@ -375,6 +377,11 @@ impl World {
                     .then(Found::default)
             }
             Io::Confirm => (is_current && self.replicas[own].promise(term)).then(Found::default),
+            Io::Announce { .. } if self.leaders[term].journal.is_none() => None,
+            Io::Announce { number, notices, .. } => {
+                self.oracle.announced(number, notices)?;
+                Some(Found::default())
+            }
             io => {
                 let other = if reads_locally { own } else { place };
                 Some(read(

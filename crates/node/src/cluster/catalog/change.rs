@@ -63,6 +63,13 @@ pub enum KeyspaceChange {
         /// The keyspace's name.
         name: Arc<str>,
     },
+    /// Replaces a keyspace's [notification bits](Catalog::notifications).
+    SetNotifications {
+        /// The keyspace's name.
+        name: Arc<str>,
+        /// The new bits, which must be 0 unless it has journals.
+        bits: u32,
+    },
 }
 
 impl From<CatalogChange> for KeyspaceChange {
@@ -82,6 +89,8 @@ impl KeyspaceChange {
             Self::Truncate { .. } => Some(("truncation", GC_PROTOCOL)),
             Self::RaiseVersionFloor { .. } => Some(("a version floor", BACKUP_PROTOCOL)),
             Self::Place { create, placement: Placement::Key } => create.new_feature(),
+            // The journals that it needs imply the protocol.
+            Self::SetNotifications { .. } => None,
             Self::Place { .. } | Self::Convert { .. } | Self::AbortConversion { .. } => {
                 Some(("a placement", PLACEMENT_PROTOCOL))
             }
@@ -111,6 +120,7 @@ impl Catalog {
             KeyspaceChange::Place { create, placement } => self.place(create, *placement),
             KeyspaceChange::Convert { name, placement } => self.convert(name, *placement),
             KeyspaceChange::AbortConversion { name } => self.abort_conversion(name),
+            KeyspaceChange::SetNotifications { name, bits } => self.set_notifications(name, *bits),
             KeyspaceChange::RaiseVersionFloor { name, version } => {
                 self.raise_version_floor(name, *version)
             }

@@ -281,6 +281,9 @@ impl Catalog {
             ConversionPhase::Copying | ConversionPhase::Sealing => {
                 let entry = &mut next.entries[self.index_of_id(running.keyspace)?];
                 entry.placement = running.placement;
+                if running.placement == Placement::Key {
+                    entry.notifications = 0;
+                }
                 entry.context_id = entry.context_id.or(self.storage_id(running.keyspace));
                 next.storage.switch(running.keyspace, running.storage_id);
                 Some(ConversionPhase::Switching)

@@ -112,3 +112,20 @@ fn inconsistent_parts_are_rejected() {
         assert!(matches!(build(next_id, keyspaces), Err(CatalogError::Unfit { .. })));
     }
 }
+
+#[test]
+fn notifications_last_as_long_as_the_journals() {
+    let set = KeyspaceChange::SetNotifications { name: "db0".into(), bits: 5 };
+    let converted = |catalog: &Catalog, placement| {
+        let started = catalog.convert("db0", placement).unwrap().0;
+        std::iter::successors(Some(started), Catalog::with_next_phase).last().unwrap()
+    };
+    let (catalog, keyspace) = initial().create_strong(&"db0".into(), None, None).unwrap();
+    assert!(matches!(catalog.apply(&set), Err(CatalogError::Placement { .. })));
+    let catalog = converted(&catalog, Placement::Tag).apply(&set).unwrap().0;
+    assert_eq!(catalog.apply(&set).unwrap().0, catalog);
+    let catalog = catalog.apply(&KeyspaceChange::Truncate { names: vec!["db0".into()] }).unwrap().0;
+    let catalog = converted(&catalog, Placement::Single(kvorum_ring::PartitionId(1)));
+    assert_eq!(catalog.notifications(catalog.storage_id(keyspace.id).unwrap()), 5);
+    assert_eq!(converted(&catalog, Placement::Key).notifications(keyspace.id), 0);
+}

@@ -298,6 +298,8 @@ pub(super) fn journal(seed: u64, keyspace: KeyspaceId) -> Vec<Body> {
         let request = KeyRequest::Journal(Box::new(JournalRequest { term, access }));
         all.push(Body::StrongKey { op, key: key.clone(), request });
     }
+    all.push(Body::Broadcast { packed: key.as_bytes().clone() });
+    all.push(Body::BroadcastReply { op, packed: key.as_bytes().clone() });
     let mut read = Transaction::default();
     read.require(draws.bytes(), Test::Version(draws.number()));
     let mut write = read.clone();

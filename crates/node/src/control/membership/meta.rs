@@ -47,6 +47,7 @@ pub(in crate::control) fn affects_view(key: &str) -> bool {
         && !matches!(key, super::usage::BYTES_KEY | super::usage::REQUESTS_KEY)
         && key != super::verify::KEY
         && key != super::conversion::KEY
+        && key != super::redis_placement::KEY
 }
 
 /// Whether the store size has changed enough to be announced.

@@ -266,3 +266,16 @@ fn a_skewed_partition_is_a_warning_on_other_nodes_and_no_problem() {
     assert!(warnings(UsageUnit::Bytes, 8 << 20, 9 << 20).contains(larger));
     assert!(warnings(UsageUnit::Requests, 80, 81).contains("busier than the others: 160 requests"));
 }
+
+#[test]
+fn different_redis_placements_are_a_warning() {
+    let mut bench = bootstrapped();
+    bench.at(1).control.announce_redis_placement(crate::Placement::Tag);
+    for (placement, differs) in [(crate::Placement::Key, true), (crate::Placement::Tag, false)] {
+        bench.at(2).control.announce_redis_placement(placement);
+        bench.run(seconds(3));
+        let now = bench.elapsed;
+        let warnings = bench.at(1).control.status(now).warnings.join("\n");
+        assert_eq!(warnings.contains("--redis-placement tag, but n2 has"), differs, "{warnings}");
+    }
+}

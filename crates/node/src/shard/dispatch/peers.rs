@@ -61,6 +61,8 @@ impl Shard {
         }
         let coordinator = match message {
             Body::Batch { op, requests } => return self.receive_batch(from, op, &requests, until),
+            // It needs neither the store nor a replica set.
+            Body::Broadcast { .. } => return self.receive(from, until, message),
             Body::Relayed { coordinator, .. } => coordinator,
             _ if message.is_request() => from,
             _ => return self.receive_response(from.node, message),
@@ -169,6 +171,7 @@ impl Shard {
             Body::Checkpoint { partition, message } => {
                 env.store.on_checkpoint_message(env.cx, from.node, partition, message);
             }
+            Body::Broadcast { packed } => self.receiver.receive(env.cx, from, packed),
             Body::Batch { .. } => unreachable!("a batch is unpacked before its checks"),
             response!(_) => self.receive_response(from.node, message),
         }
@@ -230,6 +233,9 @@ impl Shard {
         match response {
             Body::Refused { failure, .. } => {
                 dispatch!(self, op, on_no_response(from, NoResponse::Rejected(failure)));
+            }
+            Body::BroadcastReply { packed, .. } => {
+                self.sender.on_response(&mut self.parts.cx, from, packed);
             }
             Body::ReplicaSetChanged { .. } => {
                 self.parts.cx.report_newer_replica_set(from);

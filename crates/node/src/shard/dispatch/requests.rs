@@ -10,6 +10,9 @@ use crate::{
     TraceEvent,
 };
 
+/// What journals' leaders may start here beyond the limit on operations.
+const JOURNAL_OPERATIONS: usize = 16;
+
 impl Shard {
     /// Handles a client request, received directly or forwarded by a peer.
     pub(super) fn request(&mut self, origin: Origin, request: ClientRequest) {
@@ -22,6 +25,9 @@ impl Shard {
     }
 
     fn start(&mut self, origin: Origin, request: ClientRequest) -> Result<(), RequestError> {
+        if let ClientOperation::Broadcast(broadcast) = request.operation {
+            return self.sender.start(&mut self.parts.cx, origin, broadcast);
+        }
         self.admit(&request)?;
         let cx = &self.parts.cx;
         let deadline = cx.now().elapsed.saturating_add(request.timeout.min(cx.limits().timeout));
@@ -121,7 +127,9 @@ impl Shard {
     /// Admission control for requests from other coordinators.
     pub(super) fn admit_peer(&self, message: &Body) -> Result<(), RequestError> {
         let Parts { cx, store, .. } = &self.parts;
-        // The requests that keep this shard busy may all wait for it.
+        // The requests that keep this shard busy may all wait for it. But its repeats pile up on a
+        // stalled disk.
+        let has_headroom = || self.operations() < cx.limits().operations + JOURNAL_OPERATIONS;
         let is_of_journal = || match message {
             Body::StrongKey { key, .. } => cx.view().catalog.has_journals(key.keyspace()),
             _ => false,
@@ -130,7 +138,7 @@ impl Shard {
             (FailureKind::Rejected, format!(": {error}"))
         } else if let Some(bar) = cx.view().fitness().bar {
             (FailureKind::Rejected, format!(" is not ready: {bar}"))
-        } else if self.is_busy() && !is_of_journal() || store.is_full(cx) {
+        } else if self.is_busy() && !(is_of_journal() && has_headroom()) || store.is_full(cx) {
             (FailureKind::Overloaded, " is overloaded".to_owned())
         } else {
             return Ok(());

@@ -23,6 +23,9 @@ pub(super) fn admit(cx: &Context, request: &ClientRequest) -> Result<(), Request
     cx.view().catalog.require_journals(request.keyspace).map_err(|why| {
         RequestError::new(FailureKind::Precondition, why).with_cause(Cause::WrongMode)
     })?;
+    if transaction.invocation.is_some() {
+        return Ok(());
+    }
     check(cx, request.keyspace, transaction)
 }
 

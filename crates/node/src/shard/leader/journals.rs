@@ -1,6 +1,7 @@
 //! The journals that a shard leads: one for each partition of a strong keyspace with a placement.
 //! `kvorum-journal` has the rules, and `docs/internals/journal.md` explains them.
 
+mod announce;
 mod evaluate;
 mod quorum;
 
@@ -21,6 +22,7 @@ use crate::shard::store::Store;
 use crate::shard::store::registers::places;
 use crate::strong::JournalStats;
 use crate::{FailureKind, KeyspaceId, Mode, Op, Replicas, RequestError, StoredKey};
+use announce::Announce;
 use evaluate::{Call, Evaluator};
 use quorum::Quorum;
 
@@ -49,6 +51,8 @@ pub(super) struct Journals {
     idle: BTreeSet<Name>,
     /// Those with new input.
     scheduled: BTreeSet<Name>,
+    /// Those whose last evaluation has not finished.
+    unfinished: BTreeSet<Name>,
     openings: u64,
     stats: JournalStats,
     next_tick: Option<Duration>,
@@ -110,9 +114,10 @@ pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Job) 
         return env.notify(job.op, ChildResult::Job(JobResult::Done(result)));
     }
     let now = env.cx.now().elapsed;
+    let interpreter = env.cx.options().interpreter.clone();
     let led = open(env, name, term);
     led.used_at = now;
-    evaluate::submit(&mut led.journal, key.key(), job, now);
+    evaluate::submit(&mut led.journal, key.key(), job, now, interpreter.as_deref());
     schedule(env, name);
 }
 
@@ -121,6 +126,12 @@ fn schedule(env: &mut Env<'_>, name: Name) {
     env.state.journals.scheduled.insert(name);
     if !env.cx.options().batches {
         run_scheduled(env);
+    }
+}
+
+pub(crate) fn resume(env: &mut Env<'_>) {
+    for name in core::mem::take(&mut env.state.journals.unfinished) {
+        advance(env, name);
     }
 }
 
@@ -179,6 +190,7 @@ fn omits(cx: &Context, rule: Mutant) -> bool {
 fn close(env: &mut Env<'_>, name: Name, failure: Option<&RequestError>) {
     let Some(led) = env.state.journals.open.remove(&name) else { return };
     account(&mut env.state.journals.stats.usage, led.usage, Usage::default());
+    env.state.journals.unfinished.remove(&name);
     for (call, reply) in led.journal.close() {
         let op = call.job.op;
         let result = match (call.finish(env.cx, name.1, reply, led.replicas), failure) {
@@ -245,12 +257,21 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
         minted.max(super::round::highest_version(env, (storage_id, partition)).next().to_bits());
     conditions.limits = limits(env, usage, evaluator.has_space);
 
-    let Journals { open, stats, .. } = &mut env.state.journals;
+    conditions.announces_expiry = evaluator.input.notifications != 0;
+    let Journals { open, stats, unfinished, .. } = &mut env.state.journals;
     let Some(led) = open.get_mut(&name) else { return };
     let mut effects = Vec::new();
     led.journal.advance(
         conditions,
-        |call, transaction| evaluator.run(call, transaction),
+        |call, transaction| {
+            let result = evaluator.run(call, transaction);
+            if result.is_ok() {
+                unfinished.remove(&name)
+            } else {
+                unfinished.insert(name)
+            };
+            result
+        },
         &mut effects,
     );
     led.usage = led.journal.usage();
@@ -259,6 +280,9 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     let replicas = led.replicas;
     for effect in effects {
         match effect {
+            Effect::Io(ticket, Io::Announce { number, notices, .. }) => {
+                env.spawn(Announce { handle, ticket, number, notices });
+            }
             Effect::Io(ticket, io) => {
                 let stats = &mut env.state.journals.stats;
                 match &io {

@@ -107,6 +107,7 @@ fn add(slot: &mut Slot, options: Options, pairs: &[Bytes]) -> Result<Reply, Erro
     }
     splice.insert_in_order(moved);
     splice.apply(slot)?;
+    slot.event = options.incr.then_some("zincr");
     Ok(match options.incr {
         true => last_score.map_or(Reply::Null, Reply::Double),
         false => Reply::Integer(if options.ch { added + updated } else { added }),

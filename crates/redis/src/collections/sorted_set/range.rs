@@ -33,7 +33,7 @@ pub(super) fn zrangebyscore(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Er
 
 pub(super) fn zrangestore(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
     let query = Query::parse(&args[3..], Syntax::Store)?;
-    let set = read(slots.get(&args[2]))?;
+    let set = read(slots.source(&args[2]))?;
     let items: Vec<_> = set.range(query.ranks(&set)).map(|element| element.item).collect();
     store(slots.get(&args[1]), Kind::SortedSet, &items)
 }

@@ -1,4 +1,4 @@
-//! Creates and truncates numbered databases, and decides when one may be read as missing.
+//! Creates, alters and truncates numbered databases, and decides when one may be read as missing.
 //!
 //! A node whose catalog lacks a database may just be out of date. So it asks the voters, and trusts
 //! their answer for a short lease. In return, no node writes to a new database before all members
@@ -11,6 +11,7 @@ use std::time::Duration;
 use kvorum_node::control::{ChangeErrorKind, ClusterChange, Proposal, Requester};
 use kvorum_node::{
     Alteration, CatalogChange, DEFAULT_KEYSPACE_NAME, KeyspaceChange, KeyspaceId, PAIR_BYTES_RANGE,
+    PLACEMENT_PROTOCOL, Placement, View,
 };
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout_at};
@@ -18,6 +19,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{Admin, AdminError, NodeHandle, layout_of};
 use crate::api::database::{Database, KEYSPACES};
 use crate::api::{Principal, Right};
+use crate::config::RedisSettings;
 
 /// How long the voters' answer is trusted.
 const LEASE: Duration = Duration::from_millis(250);
@@ -25,6 +27,7 @@ const LEASE: Duration = Duration::from_millis(250);
 /// One per node.
 pub(crate) struct Databases {
     node: Arc<NodeHandle>,
+    placement: Placement,
     /// When the voters were last asked, and the catalog version that they had.
     lease: Mutex<Option<(Instant, u64)>>,
     /// For each keyspace, the id under which this node may write to it.
@@ -34,9 +37,20 @@ pub(crate) struct Databases {
 }
 
 impl Databases {
-    pub(crate) fn new(node: Arc<NodeHandle>) -> Self {
+    pub(crate) fn new(node: Arc<NodeHandle>, settings: RedisSettings) -> Self {
         let writable = std::array::from_fn(|_| AtomicU64::new(u64::MAX));
-        Self { node, lease: Mutex::default(), writable, creating: Default::default() }
+        Self {
+            node,
+            placement: settings.placement,
+            lease: Mutex::default(),
+            writable,
+            creating: Default::default(),
+        }
+    }
+
+    /// The placement that a database would get now. The partition of a `single` one is arbitrary.
+    pub(crate) fn default_placement(&self) -> Placement {
+        supported(self.placement, &self.node.view())
     }
 
     /// Whether [`Self::create`] has completed for the keyspace with this id.
@@ -56,22 +70,39 @@ impl Databases {
             (database.keyspace(), database.action("keyspace.create", Right::Write));
         admin.authorize(action)?;
         let _creating = lock(&self.creating[database.index()], deadline).await?;
-        let view = self.node.view();
+        let mut view = self.node.view();
         layout_of(&view)?;
-        let (id, version, since) = match view.catalog.by_name(name) {
-            Some(keyspace) => (keyspace.id, view.catalog.version(), Instant::now()),
-            None => {
-                let pair_bytes = Some(*PAIR_BYTES_RANGE.end());
-                let change =
-                    KeyspaceChange::CreateStrong { name: name.into(), ttl_ms: None, pair_bytes };
-                let proposal = proposal(change, admin.requester(&[action]));
-                let changed = admin
-                    .administer(action, async |node| node.decide(proposal, left(deadline)).await)
-                    .await?;
-                let missing = || AdminError::Internal("the creation returned no keyspace".into());
-                (changed.keyspace.ok_or_else(missing)?.id, changed.version, Instant::now())
+        if view.catalog.by_name(name).is_none()
+            && supported(self.placement, &view) != self.placement
+        {
+            // A new cluster starts at an old protocol, and any proposal makes it switch at once.
+            view = self.current_view(deadline).await?;
+        }
+        let (keyspace, version) = if let Some(keyspace) = view.catalog.by_name(name) {
+            (Some(keyspace.clone()), view.catalog.version())
+        } else {
+            let pair_bytes = Some(*PAIR_BYTES_RANGE.end());
+            let create =
+                KeyspaceChange::CreateStrong { name: name.into(), ttl_ms: None, pair_bytes };
+            let placement = placement_for(name, self.placement, &view);
+            let change = KeyspaceChange::Place { create: Box::new(create), placement };
+            let proposal = proposal(change, admin.requester(&[action]));
+            let decided = admin
+                .administer(action, async |node| node.decide(proposal, left(deadline)).await)
+                .await;
+            match decided {
+                Ok(changed) => (changed.keyspace, changed.version),
+                // A node with another placement was first.
+                Err(AdminError::Change(error)) if error.kind == ChangeErrorKind::Exists => {
+                    view = self.current_view(deadline).await?;
+                    (Some(view.catalog.by_name(name).ok_or(error)?.clone()), view.catalog.version())
+                }
+                Err(error) => return Err(error),
             }
         };
+        let since = Instant::now();
+        let missing = || AdminError::Internal("the creation returned no keyspace".into());
+        let id = keyspace.ok_or_else(missing)?.id;
         if !self.is_writable(database, id) {
             self.node.wait_until_known(version, deadline).await;
             let mut snapshot = self.node.snapshot.clone();
@@ -105,6 +136,30 @@ impl Databases {
         Ok(version)
     }
 
+    /// Asks the voters regardless of the lease, and waits briefly for their version.
+    async fn current_view(&self, deadline: Instant) -> Result<Arc<View>, AdminError> {
+        *lock(&self.lease, deadline).await? = None;
+        let version = self.current_version(deadline).await?;
+        self.node.wait_until_known(version, deadline).await;
+        Ok(self.node.view())
+    }
+
+    /// Sets the notification bits of a database, which must exist, and waits for the live members.
+    pub(crate) async fn set_notifications(
+        &self,
+        principal: Principal,
+        database: Database,
+        bits: u32,
+        deadline: Instant,
+    ) -> Result<(), AdminError> {
+        let admin = Admin::new(Arc::clone(&self.node), principal);
+        let action = database.action("keyspace.alter", Right::Write).on("notify-keyspace-events");
+        let change = KeyspaceChange::SetNotifications { name: database.keyspace().into(), bits };
+        let proposal = proposal(change, admin.requester(&[action]));
+        admin.administer(action, async |node| node.propose(proposal, left(deadline)).await).await?;
+        Ok(())
+    }
+
     /// Removes all keys of the databases, which must exist.
     pub(crate) async fn truncate(
         &self,
@@ -123,6 +178,30 @@ impl Databases {
             .await?;
         self.node.complete_truncation(&names, changed.version, deadline).await.map(drop)
     }
+}
+
+impl Admin {
+    /// The placement of a strong keyspace whose creator, such as an import, specifies none.
+    pub(crate) fn default_strong_placement(&self, name: &str) -> Placement {
+        placement_for(name, self.node.redis_placement, &self.view())
+    }
+}
+
+/// Only databases follow the setting. One that exists keeps its placement, so that its creation can
+/// be repeated through any node.
+fn placement_for(name: &str, setting: Placement, view: &View) -> Placement {
+    if Database::all().all(|database| database.keyspace() != name) {
+        return Placement::Key;
+    }
+    match (view.catalog.by_name(name), supported(setting, view)) {
+        (Some(existing), _) => view.catalog.placement(existing.id),
+        (None, Placement::Single(_)) => Placement::Single(view.least_used_partition(name)),
+        (None, placement) => placement,
+    }
+}
+
+fn supported(placement: Placement, view: &View) -> Placement {
+    if view.protocol() < PLACEMENT_PROTOCOL { Placement::Key } else { placement }
 }
 
 /// A proposal for which the right `write` suffices.

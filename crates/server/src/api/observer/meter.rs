@@ -1,5 +1,5 @@
 //! What happens to a data request after it has been authorised: the rate limit, the note that its
-//! client is active, and the audit line. A request to which none of them applies costs three
+//! client is active, and the audit line. A request to which none of them applies costs a few
 //! comparisons.
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -65,6 +65,11 @@ impl Meter {
                 observer.count(refusal.kind);
             }
             return Err(refusal);
+        }
+        if let Some(allowance) = &self.allowance
+            && request.commands > 1
+        {
+            allowance.limiter.charge_requests(u64::from(request.commands - 1), now.elapsed);
         }
         let is_update = matches!(request.operation, ClientOperation::Command(_));
         let returns_data = is_update || !request.operation.is_write();

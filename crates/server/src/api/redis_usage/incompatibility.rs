@@ -16,15 +16,16 @@ impl Incompatibility {
     pub(crate) const NON_ATOMIC_TRANSACTION: Self = Self {
         kind: "non_atomic_transaction",
         description: "transactions that were atomic for each key only",
-        remedy: "if the keys must change together, keep their values in one key, such as a hash; \
+        remedy: "if the keys must change together, run \
+                 `kvctl keyspace convert DB --placement single`; \
                  `--redis-single-key-transactions` refuses such transactions",
         reason: None,
     };
     pub(crate) const NON_ATOMIC_WRITE: Self = Self {
         kind: "non_atomic_write",
         description: "multi-key writes that were atomic for each key only",
-        remedy: "if the keys of a command such as MSET, DEL or RENAME must change together, keep \
-                 their values in one key, such as a hash",
+        remedy: "if the keys of a command such as MSET, DEL or RENAME must change together, run \
+                 `kvctl keyspace convert DB --placement single`",
         reason: None,
     };
 
@@ -51,19 +52,22 @@ pub(super) const ALL: &[Incompatibility] = &[
     Incompatibility {
         kind: "multi_key_script",
         description: "scripts refused for touching a second key",
-        remedy: "keep the values in one key, such as a hash, or use one script for each key",
+        remedy: "use one script for each key, or run \
+                 `kvctl keyspace convert DB --placement single`",
         reason: Some(Reason::MultiKeyScript),
     },
     Incompatibility {
         kind: "multi_key_watch",
         description: "uses of WATCH refused for involving a second key",
-        remedy: "watch and change one key, such as a hash that has all the values",
+        remedy: "watch and change one key, or run \
+                 `kvctl keyspace convert DB --placement single`",
         reason: Some(Reason::MultiKeyWatch),
     },
     Incompatibility {
         kind: "multi_key_transaction",
         description: "transactions refused for touching a second key",
-        remedy: "use one transaction for each key, or drop `--redis-single-key-transactions`",
+        remedy: "use one transaction for each key or {tag}, or run \
+                 `kvctl keyspace convert DB --placement single`",
         reason: Some(Reason::MultiKeyTransaction),
     },
     Incompatibility {

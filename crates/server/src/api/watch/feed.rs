@@ -17,7 +17,7 @@ use super::WatchError;
 use crate::api::data;
 
 /// How long a shared poll waits for changes. The leader then checks that it still leads.
-const WAIT_MS: u32 = 2000;
+pub(crate) const WAIT_MS: u32 = 2000;
 const POLL_TIMEOUT: Duration = Duration::from_secs(4);
 /// A poll is repeated for this long, which covers an election.
 const RETRY_TIME: Duration = Duration::from_secs(5);
@@ -37,17 +37,17 @@ thread_local! {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Feed {
-    pub(super) keyspace: KeyspaceId,
-    pub(super) storage_id: KeyspaceId,
-    pub(super) partition: PartitionId,
+pub(crate) struct Feed {
+    pub(crate) keyspace: KeyspaceId,
+    pub(crate) storage_id: KeyspaceId,
+    pub(crate) partition: PartitionId,
 }
 
 impl Feed {
     /// Follows the changes after a cursor, which the leader checks first, or else from now on.
     pub(super) async fn subscribe(self, from: Option<Cursor>) -> Result<Subscription, WatchError> {
         // No key is empty, so this returns no events.
-        let checked = self.poll(from, &Range::of_key(Bytes::new()), 0).await?;
+        let checked = self.poll(from, &Range::of_key(Bytes::new()), 0, false).await?;
         let buffer = SHARED.with_borrow_mut(|shared| {
             let sender = shared.entry(self).or_insert_with(|| {
                 let sender = watch::Sender::new(Buffer::default());
@@ -63,7 +63,7 @@ impl Feed {
     async fn fill(self, sender: watch::Sender<Buffer>) {
         let mut from = None;
         while !sender.is_closed() {
-            match self.poll(from, &Range::default(), WAIT_MS).await {
+            match self.poll(from, &Range::default(), WAIT_MS, false).await {
                 Ok(changes) => {
                     let limit = BUFFER_BYTES.min(THREAD_BYTES / SHARED.with_borrow(BTreeMap::len));
                     let previous = from.replace(changes.next);
@@ -86,17 +86,19 @@ impl Feed {
         SHARED.with_borrow_mut(|shared| shared.remove(&self));
     }
 
-    /// Only the shared poll may wait for changes.
-    async fn poll(
+    /// Only a shared poll may wait for changes.
+    pub(crate) async fn poll(
         self,
         from: Option<Cursor>,
         keys: &Range,
         wait_ms: u32,
+        keys_only: bool,
     ) -> Result<Changes, WatchError> {
         let mut request = Watch::default();
         request.from = from;
         request.keys = keys.clone();
         request.wait_ms = wait_ms;
+        request.keys_only = keys_only;
         let own_polls = OWN_POLLS.with(Arc::clone);
         let give_up = Instant::now() + RETRY_TIME;
         loop {
@@ -137,7 +139,7 @@ impl Subscription {
         if let Some(buffered) = buffered {
             return Ok(buffered);
         }
-        let changes = self.feed.poll(Some(self.cursor), keys, 0).await?;
+        let changes = self.feed.poll(Some(self.cursor), keys, 0, false).await?;
         Ok((changes.events, changes.next))
     }
 }

@@ -25,8 +25,9 @@ use prometheus_client::metrics::exemplar::Exemplar;
 use prometheus_client::registry::{Registry, Unit};
 use tokio::sync::watch;
 
-use crate::api::{Gate, RedisUsage};
+use crate::api::Gate;
 use crate::engine::{Engine, Figure, FigureKind, Number, Unit as FigureUnit};
+use crate::frontend::redis::server::Server as RedisServer;
 use crate::host::clock::Clock;
 use crate::host::descriptors;
 use crate::host::resident::resident_bytes;
@@ -67,7 +68,7 @@ pub(crate) struct Sources {
     /// Those of the client and peer ports.
     pub(crate) rejections: [Arc<Rejections>; 2],
     /// `None` without a Redis port.
-    pub(crate) redis: Option<(Arc<RedisUsage>, Arc<Rejections>)>,
+    pub(crate) redis: Option<RedisServer>,
     pub(crate) peer_credentials: PeerCredentials,
     pub(crate) certificate: Option<ServerCertificate>,
     pub(crate) shards: Shards,
@@ -217,7 +218,7 @@ impl Sources {
         figures.extend(self.repair(&control));
         figures.extend(self.membership(&control));
         figures.extend(self.connections());
-        figures.extend(self.redis.iter().flat_map(|(usage, _)| redis::figures(usage)));
+        figures.extend(self.redis.iter().flat_map(redis::figures));
         figures.extend(tls::expiry(self.certificate.as_ref(), &self.peer_credentials));
         figures.push(tls::peer_tls_required(&self.peer_credentials));
         figures.extend(self.disk());
@@ -372,7 +373,7 @@ impl Sources {
         let rejected = self
             .rejections
             .iter()
-            .chain(self.redis.iter().map(|(_, rejections)| rejections))
+            .chain(self.redis.iter().map(RedisServer::rejections))
             .map(|rejections| (rejections.port().to_owned(), rejections.count()));
         let mut figures = vec![
             Figure::counter(

@@ -137,6 +137,9 @@ impl Connection {
                 self.advance(cx, &mut turn);
             }
         }
+        if self.input.is_exhausted() && !self.has_commands() {
+            self.dispatcher.unsubscribe_all();
+        }
         let has_written = self.output.write(&mut self.socket, cx);
         if has_written {
             self.written_at = now;
@@ -181,8 +184,7 @@ impl Connection {
     /// Lets the running commands finish, answers the others that have arrived with `error`, and
     /// then closes the connection.
     fn reject_rest(&mut self, error: Error) {
-        self.rejection.get_or_insert(error);
-        self.dispatcher.account.end();
+        self.dispatcher.end(self.rejection.get_or_insert(error));
         self.input.close();
     }
 

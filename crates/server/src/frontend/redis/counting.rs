@@ -16,6 +16,7 @@ pub(super) fn operation(command: &Command) -> Option<Operation> {
         "scan" | "keys" | "dbsize" | "randomkey" => Operation::Scan,
         "incr" | "incrby" | "incrbyfloat" | "decr" | "decrby" => Operation::Increment,
         "eval" | "evalsha" | "exec" | "script" => Operation::Update,
+        "config" if command.name() == "config|set" => Operation::Update,
         "eval_ro" | "evalsha_ro" | "watch" => Operation::Get,
         _ if command.is_write() => Operation::Update,
         _ if command.is_read() => Operation::Get,

@@ -3,6 +3,7 @@
 
 mod auth;
 mod local;
+mod placement;
 mod subscription;
 mod transaction;
 
@@ -15,16 +16,22 @@ use kvorum_redis::pipeline::{Access, Batch, reply_bytes};
 use kvorum_redis::resp::{Protocol, Request};
 use kvorum_redis::{Command, Error, Reply, Route};
 
+use super::channels::Subscriptions;
 use super::counting::{count_unstarted, operation, operation_of};
 use super::memory::Account;
-use super::server::{Client, Server};
-use super::store::{Args, Job, Outcome, Piece};
+use super::server::{Client, Server, info};
+use super::store::{Args, DATABASES, Job, Outcome, Piece, runs_in_group};
 use crate::net::remote::Remote;
 use crate::runtime::usage::Operation;
 use auth::Login;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use kvorum_ring::Placement;
 use transaction::Transaction;
 
 const MANY_KEYS: usize = 1024;
+/// A pipeline treats all channels like one key, in this database.
+const CHANNELS: u8 = u8::MAX;
 
 /// What a request needs next.
 pub(super) enum Step {
@@ -36,18 +43,20 @@ pub(super) enum Step {
 
 pub(super) enum Local {
     Reply(Reply),
-    /// A subscription is confirmed once for each channel.
-    Replies(Vec<Reply>),
+    /// The replies are among the connection's messages.
+    Confirmed,
     /// A command for [`Dispatcher::run`].
     Command(&'static Command, Args),
+    /// A step that depends on other nodes.
+    Later(BoxFuture<'static, Self>),
 }
 
 impl Local {
     pub(super) fn bytes(&self) -> usize {
         match self {
             Self::Reply(reply) => reply_bytes(reply),
-            Self::Replies(replies) => replies.iter().map(reply_bytes).sum(),
             Self::Command(_, args) => weight(args),
+            Self::Confirmed | Self::Later(_) => 0,
         }
     }
 }
@@ -80,8 +89,12 @@ pub(super) struct Dispatcher {
     executing: Option<Transaction>,
     /// Keys were watched under an earlier login, and so can no longer be checked.
     has_lost_watch: bool,
-    is_subscribed: bool,
+    subscriptions: Option<Box<Subscriptions>>,
     has_quit: bool,
+    /// That of the last data command's database.
+    placement: Option<Placement>,
+    /// Whether the running command may block.
+    is_blocking: bool,
 }
 
 impl Dispatcher {
@@ -99,8 +112,10 @@ impl Dispatcher {
             queueing: None,
             executing: None,
             has_lost_watch: false,
-            is_subscribed: false,
+            subscriptions: None,
             has_quit: false,
+            placement: None,
+            is_blocking: false,
         }
     }
 
@@ -125,12 +140,21 @@ impl Dispatcher {
         {
             return self.reject_command(Some(command), error);
         }
-        if let Err(error) = self.check_subscription(command, &args) {
+        if let Err(error) = self.check_subscription(command) {
             return self.reject_command(Some(command), error);
         }
         // The plan for many keys takes memory, which the store waits for.
         let has_many_keys = args.len() > MANY_KEYS && command.keys(&args).count() > MANY_KEYS;
-        let access = match if has_many_keys { Route::FrontEnd } else { command.route(&args) } {
+        let database = self.next_database();
+        let placement = self.server.store.placement(database);
+        let is_in_group = runs_in_group(command, &args, database, placement, false);
+        let route = match placement::setting_refusal(command, &args, placement) {
+            Some(error) => Route::Refused(error),
+            None if has_many_keys || is_in_group => Route::FrontEnd,
+            None => command.route(&args),
+        };
+        let access = match route {
+            _ if is_in_group => Some(self.group_access(command, &args, placement)),
             Route::Key(key) if self.server.settings.is_ordered => {
                 Some(Access::Barrier((self.database, key)))
             }
@@ -147,6 +171,9 @@ impl Dispatcher {
                 return Step::reply(reply);
             }
             Route::Reply(_) => None,
+            _ if matches!(command.name(), "publish" | "spublish") => {
+                Some(Access::Barrier((CHANNELS, Bytes::new())))
+            }
             Route::FrontEnd if !has_many_keys && !needs_store(command) => None,
             _ => Some(Access::Alone),
         };
@@ -159,6 +186,10 @@ impl Dispatcher {
                 step
             }
             _ if self.queueing.is_some() => Step::Local(Local::Command(command, args)),
+            // After a conversion, the pipeline knows the same key by another name.
+            Some(_) if self.placement.replace(placement).is_some_and(|last| last != placement) => {
+                Step::Data(Access::Alone, args)
+            }
             Some(access) => Step::Data(access, args),
             None => Step::Local(Local::Command(command, args)),
         }
@@ -169,8 +200,15 @@ impl Dispatcher {
         let since = self.server.node.clock.elapsed();
         let step = match command.name() {
             "exec" => self.exec(args),
-            "subscribe" => self.subscribe(&args[1..]),
-            "unsubscribe" => self.unsubscribe(&args[1..]),
+            _ if subscription::is_subscription(command) => {
+                self.change_subscriptions(command, args).unwrap_or_else(Step::reply)
+            }
+            "info" => {
+                let reply = self.answer(command, &args).into();
+                let later = info::with_counts(&self.server, self.principal(), &args[1..], &reply);
+                let later = later.map(|reply| reply.map(Local::Reply).boxed());
+                return Step::Local(later.map_or(Local::Reply(reply), Local::Later));
+            }
             _ => return Step::reply(self.answer(command, &args)),
         };
         self.count_run(command, since, step.is_error());
@@ -181,10 +219,15 @@ impl Dispatcher {
     pub(super) fn start(&mut self, batch: Batch<Args>) {
         let Batch { id, key, mut commands, .. } = batch;
         let job = match (key, &mut self.executing) {
+            (Some((CHANNELS, _)), _) => Job::Publish { db: self.database, commands },
+            (Some((db @ DATABASES.., _)), _) => Job::Group { db: db - DATABASES, commands },
             (Some((db, key)), _) => Job::Key { db, key, commands },
             (None, Some(transaction)) => transaction.take_job(),
             (None, None) => Job::Command { db: self.database, args: commands.swap_remove(0) },
         };
+        let blocks =
+            |args| Command::resolve(args).is_ok_and(|command| command.blocking(args).is_some());
+        self.is_blocking = matches!(&job, Job::Command { args, .. } if blocks(args));
         self.login.as_mut().expect("a data command follows a login").store.start(
             id,
             job,
@@ -215,6 +258,7 @@ impl Dispatcher {
 
     /// The replies to the commands of a batch, and the commands that have yet to run.
     pub(super) fn replies(&mut self, outcome: Outcome) -> (Vec<Reply>, Vec<Args>) {
+        self.is_blocking = false;
         let replies = match (outcome, self.executing.take()) {
             (Outcome::Suspended(replies, rest), _) => return (replies, rest),
             (Outcome::Aborted(reply), _) => vec![reply],
@@ -222,6 +266,16 @@ impl Dispatcher {
             (Outcome::Replies(replies), None) => replies,
         };
         (replies, Vec::new())
+    }
+
+    pub(super) fn is_blocking(&self) -> bool {
+        self.is_blocking
+    }
+
+    /// Makes the commands that wait for memory or for an element fail.
+    pub(super) fn end(&self, error: &Error) {
+        self.account.end();
+        self.login.iter().for_each(|login| login.store.end(error));
     }
 
     pub(super) fn protocol(&self) -> Protocol {
@@ -261,5 +315,8 @@ pub(super) fn weight(args: &[Bytes]) -> usize {
 
 /// Whether a command that the table leaves to the front end works on data.
 fn needs_store(command: &Command) -> bool {
-    command.is_read() || command.is_write() || command.base_name() == "script"
+    command.is_read()
+        || command.is_write()
+        || matches!(command.base_name(), "script" | "pubsub")
+        || command.name() == "config|set"
 }

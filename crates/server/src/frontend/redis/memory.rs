@@ -27,7 +27,7 @@ const FLOORS: usize = 4;
 /// The division of the allowance, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Limits {
-    pool: usize,
+    pub(super) pool: usize,
     /// One connection's input, queued commands and unread replies.
     pub(super) buffers: usize,
     /// The values, intermediate results and replies of one connection's running commands.
@@ -77,15 +77,16 @@ fn allowance(budget: u64) -> u64 {
 #[derive(Default)]
 pub(super) struct Allowance {
     pub(super) limits: Limits,
-    /// The use of the pool.
+    /// The use of the pool by accounts, and by pub/sub.
     used: AtomicUsize,
+    subscribed: Arc<AtomicUsize>,
     /// The connections that want the overdraft. The first holds it.
     queue: Mutex<VecDeque<(u64, Waker)>>,
 }
 
 impl Allowance {
-    pub(super) fn new(budget: u64) -> Arc<Self> {
-        Arc::new(Self { limits: Limits::of(budget), ..Self::default() })
+    pub(super) fn new(budget: u64, subscribed: Arc<AtomicUsize>) -> Arc<Self> {
+        Arc::new(Self { limits: Limits::of(budget), subscribed, ..Self::default() })
     }
 
     /// Every account holds one reference.
@@ -95,7 +96,8 @@ impl Allowance {
 
     /// The part of the pool that the others leave to an account that has been charged `own`.
     fn left_for(&self, own: usize) -> usize {
-        (self.limits.pool + own).saturating_sub(self.used.load(Ordering::Relaxed))
+        let used = self.used.load(Ordering::Relaxed) + self.subscribed.load(Ordering::Relaxed);
+        (self.limits.pool + own).saturating_sub(used)
     }
 
     fn is_first(&self, connection: u64) -> bool {

@@ -3,7 +3,7 @@
 
 mod client;
 mod config;
-mod info;
+pub(super) mod info;
 mod registry;
 mod replication;
 
@@ -15,6 +15,8 @@ use kvorum_redis::number::parse_integer;
 use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Command, Error, Reply};
 
+use super::channels::Figures;
+use super::memory::lock;
 use super::store;
 use crate::api::admin::NodeHandle;
 use crate::api::{Principal, RedisCounters, RedisUsage, ServerAccess};
@@ -36,7 +38,7 @@ pub(crate) struct Server {
     pub(super) node: Arc<NodeHandle>,
     pub(super) settings: RedisSettings,
     pub(super) store: Arc<store::Shared>,
-    usage: Arc<RedisUsage>,
+    pub(crate) usage: Arc<RedisUsage>,
     clients: Arc<Registry>,
     rejections: Arc<Rejections>,
     id: NodeId,
@@ -53,17 +55,13 @@ impl Server {
         id: NodeId,
         config: &Config,
         settings: RedisSettings,
+        runtime: Arc<store::Runtime>,
     ) -> Option<Self> {
         Some(Self {
             usage: node.redis.clone()?,
             node: Arc::clone(node),
             settings,
-            store: store::Shared::new(
-                Arc::clone(node),
-                config.memory,
-                settings.is_ordered,
-                settings.has_single_key_transactions,
-            ),
+            store: store::Shared::new(Arc::clone(node), runtime, config.memory, settings),
             clients: Arc::default(),
             rejections: Arc::new(Rejections::redis()),
             id,
@@ -77,8 +75,16 @@ impl Server {
         Self { shard, ..self }
     }
 
-    pub(crate) fn rejections(&self) -> Arc<Rejections> {
-        Arc::clone(&self.rejections)
+    pub(crate) fn rejections(&self) -> &Arc<Rejections> {
+        &self.rejections
+    }
+
+    pub(crate) fn blocked_clients(&self) -> usize {
+        lock(&self.store.waiters).blocked()
+    }
+
+    pub(crate) fn pubsub(&self) -> Figures {
+        self.store.runtime.channels.figures()
     }
 
     pub(super) fn counters(&self) -> &RedisCounters {
@@ -121,9 +127,10 @@ fn run_authorized(
         "client|info" => client::info(client),
         "client|list" => client::list(client, access, &args[2..])?,
         "client|kill" => client::kill(client, access, &args[2..])?,
+        "client|unblock" => client::unblock(client, access, &args[2..])?,
         "acl|whoami" => client::who_am_i(client),
         "info" => info::info(server, access, &args[1..]),
-        "config|get" => config::get(server, &args[2..])?,
+        "config|get" => config::get(server, client.database(), &args[2..])?,
         "time" => {
             let parts = [unix_ms / 1000, unix_ms % 1000 * 1000];
             Reply::Array(parts.map(|part| Reply::bulk(part.to_string())).into())

@@ -8,6 +8,7 @@ mod db;
 mod envelope;
 mod evaluator;
 mod fault;
+mod group;
 mod keyspace;
 mod link;
 mod linked;
@@ -21,30 +22,37 @@ mod task;
 mod transaction;
 mod workers;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use kvorum_redis::Reply;
+use kvorum_redis::{Error, Reply};
 use slab::Slab;
 
 use super::memory::{Account, Allowance, lock};
 use crate::api::admin::{Databases, NodeHandle};
 use crate::api::data::{self, Session};
 pub(crate) use crate::api::database::DATABASES;
+use crate::api::database::Database;
 use crate::api::{Incompatibility, Principal, RedisCounters, Refusal};
+use crate::config::RedisSettings;
+pub(crate) use command::pubsub::await_known;
 use cursor::Cursors;
 use db::Db;
 pub(crate) use evaluator::evaluate;
 pub(crate) use fault::refusal_error;
+use group::counts::CountCache;
+pub(crate) use group::leader::Interpreter;
+use group::waiters::Waiters;
+pub(crate) use group::{Runtime, runs_in_group};
+use kvorum_ring::Placement;
 use link::Link;
 use running::Running;
 use script_cache::ScriptCache;
 pub(crate) use task::parse_database;
-use workers::Workers;
 
 /// A command's name and arguments. The command exists, and has a valid number of them.
 pub(crate) type Args = Vec<Bytes>;
@@ -52,6 +60,10 @@ pub(crate) type Args = Vec<Bytes>;
 pub(crate) enum Job {
     /// Commands other than scripts that touch only `key`. They run as one program.
     Key { db: u8, key: Bytes, commands: Vec<Args> },
+    /// Commands within one group of a database with journals.
+    Group { db: u8, commands: Vec<Args> },
+    /// `PUBLISH` and `SPUBLISH`.
+    Publish { db: u8, commands: Vec<Args> },
     /// Any data command, or `WATCH`.
     Command { db: u8, args: Args },
     /// The data commands of a transaction, each with its database.
@@ -63,7 +75,7 @@ pub(crate) enum Outcome {
     Replies(Vec<Reply>),
     /// The reply to a transaction that has no results.
     Aborted(Reply),
-    /// The replies to the first commands of a [`Job::Key`], and the others, which have not run.
+    /// The replies to the first commands of a job, and the others, which have not run.
     Suspended(Vec<Reply>, Vec<Args>),
 }
 
@@ -86,8 +98,10 @@ pub(crate) struct Piece {
 /// What the connections of a node share.
 pub(crate) struct Shared {
     node: Arc<NodeHandle>,
-    databases: Databases,
-    workers: Workers,
+    pub(super) databases: Databases,
+    pub(super) runtime: Arc<Runtime>,
+    pub(super) waiters: Mutex<Waiters>,
+    pub(super) counts: CountCache,
     pub(super) memory: Arc<Allowance>,
     scripts: ScriptCache,
     cursors: Cursors,
@@ -98,21 +112,31 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn new(
         node: Arc<NodeHandle>,
+        runtime: Arc<Runtime>,
         memory_budget: u64,
-        is_ordered: bool,
-        has_single_key_transactions: bool,
+        settings: RedisSettings,
     ) -> Arc<Self> {
-        let memory = Allowance::new(memory_budget);
+        let memory = Allowance::new(memory_budget, Arc::clone(&runtime.channels.used));
         Arc::new(Self {
-            databases: Databases::new(Arc::clone(&node)),
+            databases: Databases::new(Arc::clone(&node), settings),
             node,
-            workers: Workers::default(),
+            runtime,
+            waiters: Mutex::default(),
+            counts: CountCache::default(),
             scripts: ScriptCache::new(memory.limits.cached_scripts),
             memory,
             cursors: Cursors::default(),
-            is_ordered,
-            has_single_key_transactions,
+            is_ordered: settings.is_ordered,
+            has_single_key_transactions: settings.has_single_key_transactions,
         })
+    }
+
+    /// The placement that a database has, or gets with its first write.
+    pub(crate) fn placement(&self, database: Database) -> Placement {
+        let existing = data::with_view(|view| {
+            Some(view.catalog.placement(view.catalog.by_name(database.keyspace())?.id))
+        });
+        existing.unwrap_or_else(|| self.databases.default_placement())
     }
 
     /// The number of scripts in this node's cache.
@@ -157,6 +181,15 @@ impl Store {
             Job::Key { db, key, commands } => Box::pin(async move {
                 (index, command::run_on_key(Db::new(&link, db).in_job(id), &key, commands).await)
             }),
+            Job::Group { db, commands } => Box::pin(async move {
+                (index, group::run_pipelined(Db::new(&link, db).in_job(id), commands).await)
+            }),
+            Job::Publish { db, commands } => Box::pin(async move {
+                (
+                    index,
+                    command::pubsub::run_pipelined(Db::new(&link, db).in_job(id), commands).await,
+                )
+            }),
             Job::Command { db, args } => Box::pin(async move {
                 let reply = command::run(Db::new(&link, db), args).await;
                 (index, Outcome::Replies(vec![reply.unwrap_or_else(Reply::from)]))
@@ -198,12 +231,20 @@ impl Store {
         self.session.refusal()
     }
 
+    /// Makes a blocking command fail instead of trying again.
+    pub(crate) fn end(&self, error: &Error) {
+        if self.link.ending.set(error.clone()).is_ok() {
+            self.link.wake.notify_one();
+        }
+    }
+
     pub(crate) fn unwatch(&mut self) {
         *self.link.watch() = None;
+        *lock(&self.link.watched) = None;
     }
 
     pub(crate) fn is_watching(&self) -> bool {
-        self.link.watch().is_some()
+        self.link.watch().is_some() || lock(&self.link.watched).is_some()
     }
 }
 

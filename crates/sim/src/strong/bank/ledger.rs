@@ -9,6 +9,8 @@ use kvorum_journal::Row;
 use kvorum_node::KeyspaceId;
 use kvorum_node::strong::{Step, Test, Transaction};
 
+use super::lease;
+
 pub(crate) const PREFIX: &[u8] = b"{bank}";
 pub(super) const ACCOUNTS: usize = 3;
 /// The rows after the accounts: the number of transfers, and the id of the last one.
@@ -21,6 +23,10 @@ const OVERDRAFT: i64 = 10;
 
 fn key(index: usize) -> Bytes {
     [PREFIX, &[b'0' + index as u8]].concat().into()
+}
+
+pub(super) fn number(row: &Row) -> i64 {
+    String::from_utf8_lossy(&row.value).parse().expect("the bank stores only numbers")
 }
 
 /// The version and the number in each row.
@@ -64,9 +70,10 @@ impl Snapshot {
     }
 
     pub(crate) fn set(&mut self, key: &[u8], row: Option<&Row>) {
-        let number = |row: &Row| str::from_utf8(&row.value).ok()?.parse::<i64>().ok();
-        self.0[usize::from(key[PREFIX.len()] - b'0')] =
-            row.map(|row| (row.version, number(row).expect("the bank stores only numbers")));
+        if key == lease::KEY {
+            return;
+        }
+        self.0[usize::from(key[PREFIX.len()] - b'0')] = row.map(|row| (row.version, number(row)));
     }
 
     fn number(&self, index: usize) -> i64 {
@@ -85,6 +92,9 @@ impl Transfer {
         let mut transaction = Snapshot::read();
         transaction.require(key(self.from), Test::AtLeast(self.amount - OVERDRAFT));
         transaction.then.extend([add(COUNT, 1), sign(LAST)]);
+        if self.id % 4 == 0 {
+            transaction.then.push(Step::increment(lease::KEY.into(), 1, Some(lease::TTL_MS)));
+        }
         transaction.otherwise.clone_from(&transaction.then);
         transaction.otherwise.push(sign(REFUSED));
         transaction.then.extend([add(self.from, -self.amount), add(self.to, self.amount)]);

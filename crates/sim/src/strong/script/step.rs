@@ -31,6 +31,8 @@ pub(crate) enum Action {
     DeleteAhead,
     /// Writes another key with an id, so that the partition has a leader.
     Touch,
+    /// Runs a procedure that announces a message.
+    Publish,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +45,9 @@ pub(crate) enum Step {
     Begin(Node, Action),
     /// Lets this many seconds pass.
     Wait(u64),
+    WaitMillis(u64),
+    /// The node must have received every message.
+    ExpectMessages(Node),
     /// Starts dropping the traffic from the first nodes to the second. The newest rule wins.
     Drop(Traffic, &'static [Node], &'static [Node]),
     /// Starts holding it back.
@@ -84,6 +89,8 @@ pub(crate) enum Traffic {
     Floors,
     /// The requests of all pulls, anti-entropy and streaming.
     Pulls,
+    /// The frames with messages for subscribers.
+    Broadcasts,
     /// Gossip, and the consensus on the cluster state.
     Control,
     /// Inside a node: the reports that it has streamed a partition.
@@ -127,6 +134,7 @@ impl Traffic {
             | Content::TermConfirmation
             | Content::Forward => self == Self::Requests,
             Content::ForwardReply => self == Self::Results,
+            Content::Broadcast => self == Self::Broadcasts,
             Content::Pull => self == Self::Pulls,
             Content::Relayed | Content::Checkpoint(_) | Content::Rejection | Content::Other => {
                 false

@@ -1,6 +1,7 @@
 //! Turns commands into a journal's requests, runs them, and turns the replies into outcomes.
 
 use core::time::Duration;
+use std::sync::Mutex;
 
 use bytes::Bytes;
 use kvorum_journal::{self as journal, Attempt, Journal, Miss, Reply, Request, Row};
@@ -25,7 +26,9 @@ use crate::strong::journal::{
 };
 use crate::strong::transaction::Results;
 use crate::strong::update::{Decision, Environment, Status};
-use crate::strong::{MAX_TRANSACTION_BYTES, Transaction, Update};
+use crate::strong::{
+    Interpreter, MAX_TRANSACTION_BYTES, Procedure, ProcedureInput, Transaction, Update,
+};
 use crate::{Cause, DISK_LOW, FailureKind, KeyspaceId, Replicas, RequestError};
 
 /// The steps of a call that count like one byte of a batch.
@@ -37,6 +40,8 @@ pub(super) struct Call {
     key: Bytes,
     /// That of the last evaluation.
     result: JobResult,
+    /// The lock only makes it `Sync` and unwind safe, as a shard is.
+    procedure: Option<Mutex<Box<dyn Procedure>>>,
 }
 
 /// What a retry needs of an outcome, besides the version.
@@ -101,10 +106,16 @@ pub(super) fn refuse_anchor(
     Some(if is_retry { Err(indeterminate(TOO_OLD)) } else { Ok(Outcome::stale_anchor(current)) })
 }
 
-pub(super) fn submit(journal: &mut Journal<Call>, key: Bytes, job: Job, now: Duration) {
+pub(super) fn submit(
+    journal: &mut Journal<Call>,
+    key: Bytes,
+    job: Job,
+    now: Duration,
+    interpreter: Option<&dyn Interpreter>,
+) {
     let result = JobResult::Done(Ok(Outcome::unchanged(Status::Applied, None)));
-    let mut request = Request::new(Call { job, key, result });
-    let Call { job, key, .. } = &request.call;
+    let mut request = Request::new(Call { job, key, result, procedure: None });
+    let Call { job, key, procedure, .. } = &mut request.call;
     match (job.command.action(), job.command.transaction()) {
         (Some(Action::Watch(watch)), _) => {
             let mut watch = watch.clone();
@@ -115,6 +126,17 @@ pub(super) fn submit(journal: &mut Journal<Call>, key: Bytes, job: Job, now: Dur
         }
         (None, _) if matches!(job.command, Command::Partition(_)) => {
             return journal.flush(request.call);
+        }
+        (Some(Action::AwaitMessages(())), _) => return journal.await_announcements(request.call),
+        (Some(Action::Count(())), _) => {}
+        (_, Some(Transaction { invocation: Some(invocation), .. })) => {
+            if let Some(interpreter) = interpreter
+                && let Some((started, keys)) = interpreter.start(&invocation.input)
+            {
+                *procedure = Some(Mutex::new(started));
+                request.keys = keys;
+                request.limit_bytes = Some(interpreter.limit_bytes());
+            }
         }
         (Some(Action::Page(page)), _) => request.range = Some(page.range.clone()),
         (_, Some(transaction)) => request.keys.extend(transaction.keys().cloned()),
@@ -156,6 +178,9 @@ impl Call {
             (Reply::Unknown, _) => {
                 Err(indeterminate(self.job.command.anchor().map_or(NO_ANCHOR, |_| TOO_OLD)))
             }
+            (Reply::TooLarge, _) if self.procedure.is_some() => {
+                Ok(Outcome::unchanged(Status::ConditionUnmet, None))
+            }
             (Reply::TooLarge, _) => Err(RequestError::new(
                 FailureKind::Invalid,
                 "the stored values of the transaction's keys exceed 16 MiB; split it",
@@ -175,6 +200,7 @@ pub(super) struct Evaluator<'a> {
     cx: &'a Context,
     name: Name,
     pub(super) given: Environment,
+    pub(super) input: ProcedureInput,
     /// Whether a quorum confirms the time. If not, no expiry is set or acted on.
     is_clock_confirmed: bool,
     pub(super) expired_ms: Option<u64>,
@@ -190,10 +216,20 @@ impl<'a> Evaluator<'a> {
         let is_clock_confirmed = is_clock_confirmed(cx, store, partition);
         let unix_ms =
             if is_clock_confirmed { cx.unix_ms() } else { earliest_clock_ms(cx, partition) };
+        let catalog = &cx.view().catalog;
+        let keyspace = catalog.by_storage_id(storage_id).map_or(storage_id, |keyspace| keyspace.id);
+        let default_ttl_ms = cx.settings(storage_id).ttl_ms;
         Self {
             cx,
             name,
-            given: Environment { unix_ms, default_ttl_ms: cx.settings(storage_id).ttl_ms },
+            given: Environment { unix_ms, default_ttl_ms },
+            input: ProcedureInput {
+                unix_ms,
+                default_ttl_ms,
+                placement: catalog.placement_of_storage(storage_id),
+                pair_bytes: cx.pair_bytes(keyspace),
+                notifications: catalog.notifications(keyspace),
+            },
             is_clock_confirmed,
             expired_ms: expired_ms(cx, storage_id).filter(|_| is_clock_confirmed),
             has_space: has_space(cx, store, partition),
@@ -205,7 +241,12 @@ impl<'a> Evaluator<'a> {
         call: &mut Call,
         rows: &mut journal::Transaction<'_>,
     ) -> Result<(), Miss> {
-        call.result = match self.evaluate(call, rows) {
+        let result = self.evaluate(call, rows);
+        call.result = match result {
+            _ if rows.has_expiry() && !self.is_clock_confirmed => {
+                rows.roll_back();
+                JobResult::Declined(unconfirmed_clock(self.cx, self.name.0))
+            }
             Ok(receipt) => {
                 if call.job.attempt.is_some() {
                     rows.set_output(receipt.encode_to_vec().into());
@@ -223,7 +264,7 @@ impl<'a> Evaluator<'a> {
 
     fn evaluate(
         &self,
-        Call { job, key, .. }: &Call,
+        Call { job, key, procedure, .. }: &mut Call,
         rows: &mut journal::Transaction<'_>,
     ) -> Result<Receipt, Stop> {
         if job.deadline <= self.cx.now().elapsed {
@@ -238,11 +279,21 @@ impl<'a> Evaluator<'a> {
                 .into());
         }
         if let Some(transaction) = job.command.transaction() {
-            return self.transact(transaction, rows);
+            if transaction.invocation.is_none() {
+                return self.transact(transaction, rows);
+            }
+            let Some(Ok(procedure)) = procedure.as_mut().map(Mutex::get_mut) else {
+                let why = "the group's leader cannot decode the command; upgrade all nodes";
+                return Err(RequestError::new(FailureKind::Invalid, why).into());
+            };
+            return Ok(Receipt::new(Status::Applied, procedure.run(rows, self.input)?));
         }
         match (job.command.update(), job.command.action()) {
             (Some(update), _) => self.update(key, update, rows),
-            (_, Some(Action::Page(request))) => self.page(request, rows),
+            (_, Some(Action::Page(request))) => Ok(self.page(request, rows)),
+            (_, Some(Action::Count(()))) => {
+                Ok(Receipt::new(Status::Applied, rows.counts().encode_to_vec()))
+            }
             (_, Some(Action::Copy(row))) => {
                 self.cx.admit_copy(self.name.1)?;
                 rows.put(key.clone(), row.clone());
@@ -251,19 +302,8 @@ impl<'a> Evaluator<'a> {
             _ if matches!(job.command, Command::Resolve { .. }) => {
                 Err(indeterminate("the keyspace was converted meanwhile").into())
             }
-            _ => Ok(Receipt { found: self.get(key, rows)?, ..Receipt::default() }),
+            _ => Ok(Receipt { found: rows.get(key)?.cloned(), ..Receipt::default() }),
         }
-    }
-
-    fn check_clock(&self, row: &Row) -> Result<(), Stop> {
-        if self.is_clock_confirmed || row.expires_at_ms.is_none() {
-            return Ok(());
-        }
-        Err(Stop::Ended(Box::new(JobResult::Declined(unconfirmed_clock(self.cx, self.name.0)))))
-    }
-
-    fn get(&self, key: &[u8], rows: &mut journal::Transaction<'_>) -> Result<Option<Row>, Stop> {
-        rows.get(key)?.map(|row| self.check_clock(row).map(|()| row.clone())).transpose()
     }
 
     fn update(
@@ -272,7 +312,7 @@ impl<'a> Evaluator<'a> {
         update: &Update,
         rows: &mut journal::Transaction<'_>,
     ) -> Result<Receipt, Stop> {
-        let found = self.get(key, rows)?;
+        let found = rows.get(key)?.cloned();
         let entry = found.as_ref().map(entry_of);
         let current = entry.as_ref().zip(found.as_ref().map(|row| row.version));
         let (decision, steps) =
@@ -284,10 +324,7 @@ impl<'a> Evaluator<'a> {
             Decision::Change { next, output } => {
                 let expires_at_ms = next.as_ref().and_then(|entry| entry.expires_at_ms);
                 match next.map(row_of) {
-                    Some(row) => {
-                        self.check_clock(&row)?;
-                        rows.put(key.clone(), row);
-                    }
+                    Some(row) => rows.put(key.clone(), row),
                     None => rows.delete(key.clone()),
                 }
                 Receipt { expires_at_ms, ..Receipt::new(Status::Applied, output) }
@@ -309,7 +346,7 @@ impl<'a> Evaluator<'a> {
             cursor: rows.cursor(),
         };
         for check in &transaction.conditions {
-            let found = self.get(&check.key, rows)?.map(|row| (entry_of(&row), row.version));
+            let found = rows.get(&check.key)?.cloned().map(|row| (entry_of(&row), row.version));
             results.succeeded &=
                 check.holds(found.as_ref().map(|(entry, version)| (entry, *version)));
         }
@@ -326,7 +363,7 @@ impl<'a> Evaluator<'a> {
             }
             let is_returned = matches!(update, None | Some(Update::Increment { .. }));
             results.rows.push(if is_returned {
-                self.get(&step.key, rows)?.unwrap_or_default()
+                rows.get(&step.key)?.cloned().unwrap_or_default()
             } else {
                 Row::default()
             });
@@ -339,11 +376,7 @@ impl<'a> Evaluator<'a> {
         Ok(Receipt::new(status, results.encode_to_vec()))
     }
 
-    fn page(
-        &self,
-        request: &PageRequest,
-        rows: &journal::Transaction<'_>,
-    ) -> Result<Receipt, Stop> {
+    fn page(&self, request: &PageRequest, rows: &journal::Transaction<'_>) -> Receipt {
         let PageRequest { keys_only, hashed, .. } = *request;
         let mut page = rows.page().clone();
         page.rows.retain(|found| {
@@ -358,15 +391,12 @@ impl<'a> Evaluator<'a> {
             page.rows.truncate(limit);
             page.resume_after = page.rows.last().map(|found| found.key.clone());
         }
-        for found in &mut page.rows {
-            self.check_clock(&found.row)?;
-            if keys_only {
-                found.row.value.clear();
-            }
+        if keys_only {
+            page.rows.iter_mut().for_each(|found| found.row.value.clear());
         }
         let (partition, storage_id) = self.name;
         let output =
             PageOutput { page, storage_id: storage_id.0, partition: partition.0.into(), hashed };
-        Ok(Receipt::new(Status::Applied, output.encode_to_vec()))
+        Receipt::new(Status::Applied, output.encode_to_vec())
     }
 }

@@ -51,7 +51,11 @@ pub(super) async fn create(
         let replication = keyspace.replication.parse::<Replication>();
         admin.check_replication(&replication.map_err(|it| AdminError::invalid(it.to_string()))?)?;
     }
-    let placement = new_placement(admin, &keyspace.name, &keyspace.placement)?;
+    let placement = if keyspace.placement.is_empty() && keyspace.mode == "strong" {
+        admin.default_strong_placement(&keyspace.name)
+    } else {
+        new_placement(admin, &keyspace.name, &keyspace.placement)?
+    };
     let mut change = creation_from_wire(keyspace)?;
     if placement != Placement::Key {
         change = KeyspaceChange::Place { create: Box::new(change), placement };

@@ -1,9 +1,11 @@
 //! The metrics of the Redis port.
 
-use crate::api::RedisUsage;
 use crate::engine::Figure;
+use crate::frontend::redis::server::Server;
 
-pub(super) fn figures(usage: &RedisUsage) -> Vec<Figure> {
+pub(super) fn figures(server: &Server) -> Vec<Figure> {
+    let usage = &server.usage;
+    let pubsub = server.pubsub();
     let series = |counts: Vec<(&str, u64)>| -> Vec<_> {
         counts.into_iter().map(|(name, count)| (name.to_owned(), count)).collect()
     };
@@ -13,6 +15,25 @@ pub(super) fn figures(usage: &RedisUsage) -> Vec<Figure> {
             "kvorum_redis_connections",
             "Number of open connections to the Redis port",
             usage.open_connections(),
+        ),
+        Figure::gauge(
+            "kvorum_redis_blocked_clients",
+            "Number of Redis clients that wait in a blocking command",
+            server.blocked_clients() as u64,
+        ),
+        Figure::gauge(
+            "kvorum_redis_subscribers",
+            "Number of Redis clients with a subscription",
+            pubsub.subscribers as u64,
+        ),
+        Figure::counter(
+            "kvorum_redis_dropped_subscribers",
+            "Subscribers that were disconnected because they were slow or may have lost a message",
+            0,
+        )
+        .with_label(
+            "reason",
+            series(vec![("slow", pubsub.dropped_slow), ("loss", pubsub.dropped_after_loss)]),
         ),
         Figure::counter("kvorum_redis_commands", "Redis commands received", 0)
             .with_label("command", series(usage.commands())),

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use kvorum_redis::Reply;
@@ -9,6 +10,7 @@ use kvorum_redis::pipeline::reply_bytes;
 use kvorum_redis::resp::{Protocol, encode};
 use tokio::io::AsyncWrite;
 
+use crate::frontend::redis::channels::Queue;
 use crate::frontend::redis::store::Piece;
 use crate::net::socket::Socket;
 
@@ -19,9 +21,18 @@ const FIRST_BYTES: usize = 512;
 /// How much one poll writes before other tasks get their turn.
 const BYTES_PER_POLL: usize = 1 << 20;
 
+enum Chunk {
+    Replies(Vec<u8>),
+    /// This many bytes of the queue of messages, which has its own limits.
+    Messages(usize),
+}
+
 #[derive(Default)]
 pub(super) struct Output {
-    chunks: VecDeque<Vec<u8>>,
+    chunks: VecDeque<Chunk>,
+    pub(super) messages: Option<Arc<Queue>>,
+    /// Whether an array awaits its last element, so that no message may follow.
+    is_in_array: bool,
     /// How much of the first chunk has been written.
     written: usize,
     len: usize,
@@ -33,6 +44,12 @@ pub(super) struct Output {
 
 impl Output {
     pub(super) fn push(&mut self, reply: Reply, protocol: Protocol) {
+        self.claim_messages();
+        self.encode(reply, protocol);
+        self.is_in_array = false;
+    }
+
+    fn encode(&mut self, reply: Reply, protocol: Protocol) {
         let bytes = reply_bytes(&reply);
         match reply {
             // Each element is freed once it is encoded, so the reply is not held twice.
@@ -44,20 +61,34 @@ impl Output {
     }
 
     pub(super) fn push_piece(&mut self, Piece { header, elements }: Piece, protocol: Protocol) {
+        self.claim_messages();
+        self.is_in_array = true;
         if let Some(length) = header {
             self.append(0, |chunk| chunk.extend(format!("*{length}\r\n").bytes()));
         }
-        elements.into_iter().for_each(|element| self.push(element, protocol));
+        elements.into_iter().for_each(|element| self.encode(element, protocol));
+    }
+
+    /// Puts the messages that have arrived before all later replies.
+    fn claim_messages(&mut self) {
+        let queue = self.messages.as_ref().filter(|_| !self.is_in_array && !self.is_closed);
+        match (queue.map_or(0, |queue| queue.claim()), self.chunks.back_mut()) {
+            (0, _) => {}
+            (bytes, Some(Chunk::Messages(earlier))) => *earlier += bytes,
+            (bytes, _) => self.chunks.push_back(Chunk::Messages(bytes)),
+        }
     }
 
     fn append(&mut self, bytes: usize, encode: impl FnOnce(&mut Vec<u8>)) {
         if self.is_closed {
             return;
         }
-        if self.chunks.back().is_none_or(|chunk| chunk.len() >= CHUNK_BYTES) {
-            self.chunks.push_back(Vec::with_capacity(bytes.max(FIRST_BYTES)));
+        if !matches!(self.chunks.back(), Some(Chunk::Replies(chunk)) if chunk.len() < CHUNK_BYTES) {
+            self.chunks.push_back(Chunk::Replies(Vec::with_capacity(bytes.max(FIRST_BYTES))));
         }
-        let chunk = self.chunks.back_mut().expect("there is a chunk with room");
+        let Some(Chunk::Replies(chunk)) = self.chunks.back_mut() else {
+            unreachable!("there is a chunk with room")
+        };
         let before = chunk.len();
         encode(chunk);
         self.len += chunk.len() - before;
@@ -65,6 +96,8 @@ impl Output {
 
     /// Writes what the socket takes, and returns whether the output has shrunk.
     pub(super) fn write(&mut self, socket: &mut Socket, cx: &mut Context<'_>) -> bool {
+        self.messages.iter().for_each(|queue| queue.register(cx.waker()));
+        self.claim_messages();
         let before = self.len;
         if let Poll::Ready(Err(_)) = self.poll_write(socket, cx) {
             *self = Self { is_closed: true, ..Self::default() };
@@ -86,7 +119,7 @@ impl Output {
     }
 
     pub(super) fn is_flushed(&self) -> bool {
-        self.len == 0 && !self.needs_flush
+        self.chunks.is_empty() && !self.needs_flush
     }
 
     fn poll_write(
@@ -94,20 +127,35 @@ impl Output {
         socket: &mut Socket,
         cx: &mut Context<'_>,
     ) -> Poll<std::io::Result<()>> {
-        let before = self.len;
+        let mut total = 0;
         while let Some(chunk) = self.chunks.front() {
-            if before - self.len >= BYTES_PER_POLL {
+            if total >= BYTES_PER_POLL {
                 cx.waker().wake_by_ref();
                 return Poll::Pending;
             }
-            let bytes = ready!(Pin::new(&mut *socket).poll_write(cx, &chunk[self.written..]))?;
+            let bytes = match chunk {
+                Chunk::Replies(replies) => {
+                    let bytes =
+                        ready!(Pin::new(&mut *socket).poll_write(cx, &replies[self.written..]))?;
+                    self.len -= bytes;
+                    bytes
+                }
+                Chunk::Messages(claimed) => {
+                    let queue = self.messages.as_ref().expect("they were claimed from a queue");
+                    ready!(queue.poll_write(socket, cx, claimed - self.written))?
+                }
+            };
             if bytes == 0 {
                 return Poll::Ready(Err(std::io::ErrorKind::WriteZero.into()));
             }
             self.needs_flush = true;
             self.written += bytes;
-            self.len -= bytes;
-            if self.written == chunk.len() {
+            total += bytes;
+            let end = match chunk {
+                Chunk::Replies(replies) => replies.len(),
+                Chunk::Messages(claimed) => *claimed,
+            };
+            if self.written == end {
                 self.chunks.pop_front();
                 self.written = 0;
             }

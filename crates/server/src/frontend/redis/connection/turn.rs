@@ -1,6 +1,6 @@
 //! The commands' part of one poll: parse, start, collect and encode, as far as the limits allow.
 
-use std::task::Context;
+use std::task::{Context, Poll};
 
 use kvorum_redis::resp::Request;
 use kvorum_redis::{Error, Reply};
@@ -34,7 +34,7 @@ impl Connection {
     pub(super) fn advance(&mut self, cx: &mut Context<'_>, turn: &mut Turn) {
         let mut must_poll = true;
         loop {
-            self.admit(turn);
+            self.admit(cx, turn);
             let before = turn.steps;
             must_poll |= self.start(turn) | self.dispatcher.take_new_login();
             if std::mem::take(&mut must_poll) {
@@ -48,15 +48,15 @@ impl Connection {
     }
 
     /// Parses requests into the pipeline, and runs the local ones whose turn has come.
-    fn admit(&mut self, turn: &mut Turn) {
+    fn admit(&mut self, cx: &mut Context<'_>, turn: &mut Turn) {
         loop {
             if self.local.is_some() {
                 if !self.pipeline.is_empty() || !turn.allows(self.usage().may_reply()) {
                     return;
                 }
-                self.run_local(turn);
+                self.run_local(cx, turn);
             }
-            if self.input.is_starved() || self.dispatcher.is_executing() {
+            if self.local.is_some() || self.input.is_starved() || self.dispatcher.is_executing() {
                 return;
             }
             if !turn.allows(self.usage().may_parse(self.pipeline.len())) {
@@ -93,19 +93,25 @@ impl Connection {
         }
     }
 
-    fn run_local(&mut self, turn: &mut Turn) {
+    fn run_local(&mut self, cx: &mut Context<'_>, turn: &mut Turn) {
+        if let Some(Local::Later(later)) = &mut self.local {
+            let Poll::Ready(local) = later.as_mut().poll(cx) else { return };
+            self.local = Some(local);
+        }
         let Some(local) = self.local.take() else { return };
         turn.steps += 1;
         match (local, &self.rejection) {
             (Local::Reply(reply), _) => self.send(reply, turn),
-            (Local::Replies(replies), _) => {
-                replies.into_iter().for_each(|reply| self.send(reply, turn));
+            (Local::Confirmed, _) => {
+                turn.has_replied = true;
+                self.output.messages = self.dispatcher.messages().cloned();
             }
+            (Local::Later(_), _) => unreachable!("a step waits only once"),
             (Local::Command(..), Some(error)) => self.send(error.clone().into(), turn),
             (Local::Command(command, args), None) => {
                 let step = self.dispatcher.run(command, args);
                 self.queue(step);
-                self.run_local(turn);
+                self.run_local(cx, turn);
             }
         }
     }
@@ -133,6 +139,12 @@ impl Connection {
     }
 
     fn collect(&mut self, cx: &mut Context<'_>, turn: &mut Turn) {
+        // A close may be behind input that is not read yet.
+        if self.dispatcher.is_blocking()
+            && (self.input.is_at_end() || self.input.is_paused() && self.socket.is_closed_by_peer())
+        {
+            self.reject_rest(super::ABANDONED);
+        }
         let usage = self.usage();
         let next = self.pipeline.next_to_reply().filter(|_| usage.may_reply());
         self.dispatcher.account.prepare(usage.total(), self.pipeline.running(), next);
@@ -179,7 +191,7 @@ impl Connection {
     fn send(&mut self, reply: Reply, turn: &mut Turn) {
         turn.has_replied = true;
         self.dispatcher.count_refusals(&reply);
-        self.output.push(reply, self.dispatcher.protocol());
+        self.output.push(self.dispatcher.with_remedy(reply), self.dispatcher.protocol());
         if self.dispatcher.is_closing() {
             self.input.discard();
         }

@@ -23,6 +23,9 @@ impl Dispatcher {
     ) -> Result<Reply, Error> {
         let since = self.server.node.clock.elapsed();
         let result = self.evaluate(command, args);
+        if matches!(command.name(), "auth" | "hello") {
+            self.update_subscriber();
+        }
         self.count_run(command, since, matches!(result, Err(_) | Ok(Reply::Error(_))));
         result
     }
@@ -98,7 +101,7 @@ impl Dispatcher {
         self.unwatch();
         self.login = None;
         self.has_failed_login = false;
-        self.is_subscribed = false;
+        self.unsubscribe_all();
         self.select(0);
         self.set_protocol(Protocol::default());
         self.client.reset();

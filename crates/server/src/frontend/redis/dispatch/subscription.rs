@@ -1,34 +1,48 @@
-//! The one subscription that is accepted. StackExchange.Redis subscribes to a channel that
-//! announces a new primary, and does not connect without it. No message is ever sent.
+//! `SUBSCRIBE` and its like, and the commands that a subscriber may send.
 
-use bytes::Bytes;
+use std::sync::Arc;
+
 use kvorum_redis::resp::Protocol;
-use kvorum_redis::{Command, Error, NO_PUB_SUB, Reply};
+use kvorum_redis::{Command, Error};
 
 use super::{Dispatcher, Local, Step};
+use crate::api::database::Database;
+use crate::api::{Right, ServerAccess};
+use crate::frontend::redis::channels::format::Kind;
+use crate::frontend::redis::channels::{Queue, Subscriptions};
+use crate::frontend::redis::store::{Args, await_known, refusal_error};
 
-const CHANNEL: &[u8] = b"__Booksleeve_MasterChanged";
+/// StackExchange.Redis does not connect without this subscription, so it needs neither a right nor
+/// other nodes.
+const NEW_PRIMARY: &[u8] = b"__Booksleeve_MasterChanged";
+
+pub(super) fn is_subscription(command: &Command) -> bool {
+    command.name().ends_with("subscribe")
+}
 
 impl Dispatcher {
-    /// Whether replies could be confused with messages, which restricts the commands.
-    pub(super) fn is_subscriber(&self) -> bool {
-        self.is_subscribed && self.protocol == Protocol::Resp2
+    /// The connection's messages, once it has used a subscription.
+    pub(in crate::frontend::redis) fn messages(&self) -> Option<&Arc<Queue>> {
+        self.subscriptions.as_ref().map(|subscriptions| &subscriptions.queue)
     }
 
-    /// Refuses other channels, and the commands that a subscriber may not send.
-    pub(super) fn check_subscription(
-        &self,
-        command: &'static Command,
-        args: &[Bytes],
-    ) -> Result<(), Error> {
+    pub(in crate::frontend::redis) fn unsubscribe_all(&mut self) {
+        self.subscriptions.iter_mut().for_each(|subscriptions| subscriptions.clear());
+    }
+
+    /// Whether replies could be confused with messages, which restricts the commands.
+    pub(super) fn is_subscriber(&self) -> bool {
+        self.protocol == Protocol::Resp2
+            && self.subscriptions.as_ref().is_some_and(|all| !all.is_empty())
+    }
+
+    /// Refuses the commands that a subscriber may not send.
+    pub(super) fn check_subscription(&self, command: &Command) -> Result<(), Error> {
         let name = command.name();
-        if name == "subscribe" && args[1..].iter().any(|channel| channel != CHANNEL) {
-            self.client.record_unsupported(Some(command));
-            return Err(command.refusal(NO_PUB_SUB));
-        }
-        let is_allowed =
-            || matches!(name, "ping" | "quit" | "reset") || name.ends_with("subscribe");
-        if !self.is_subscriber() || is_allowed() {
+        if !self.is_subscriber()
+            || matches!(name, "ping" | "quit" | "reset")
+            || is_subscription(command)
+        {
             return Ok(());
         }
         Err(Error::new(format!(
@@ -37,26 +51,55 @@ impl Dispatcher {
         )))
     }
 
-    pub(super) fn subscribe(&mut self, channels: &[Bytes]) -> Step {
-        self.is_subscribed = true;
-        let confirm = |channel: &Bytes| self.confirmation("subscribe", Some(channel.clone()));
-        Step::Local(Local::Replies(channels.iter().map(confirm).collect()))
-    }
-
-    pub(super) fn unsubscribe(&mut self, channels: &[Bytes]) -> Step {
-        if channels.is_empty() {
-            let channel = std::mem::take(&mut self.is_subscribed).then_some(CHANNEL.into());
-            return Step::reply(self.confirmation("unsubscribe", channel));
+    /// Applies a new login or protocol to later messages.
+    pub(super) fn update_subscriber(&self) {
+        if let Some(subscriptions) = &self.subscriptions {
+            let access = self.login.as_ref().and_then(|_| ServerAccess::of(self.principal()).ok());
+            subscriptions.set_client(access, self.protocol);
         }
-        let confirm = |channel: &Bytes| {
-            self.is_subscribed &= channel != CHANNEL;
-            self.confirmation("unsubscribe", Some(channel.clone()))
-        };
-        Step::Local(Local::Replies(channels.iter().map(confirm).collect()))
     }
 
-    fn confirmation(&self, kind: &'static str, channel: Option<Bytes>) -> Reply {
-        let count = Reply::Integer(self.is_subscribed.into());
-        Reply::Push(vec![Reply::bulk(kind), channel.into(), count])
+    pub(super) fn change_subscriptions(
+        &mut self,
+        command: &'static Command,
+        args: Args,
+    ) -> Result<Step, Error> {
+        let name = command.name();
+        let adds = !name.ends_with("unsubscribe");
+        let access =
+            ServerAccess::of(self.principal()).map_err(|refusal| refusal_error(&refusal))?;
+        let channels = Arc::clone(&self.server.store.runtime.channels);
+        if adds && args[1..] != [NEW_PRIMARY] {
+            if access.readable_databases() == 0 {
+                Database::new(self.database)
+                    .authorize(&mut self.principal().clone(), Right::Read)
+                    .map_err(|refusal| refusal_error(&refusal))?;
+            }
+            if let Some(losses) = channels.unknown_since() {
+                return Ok(Step::Local(Local::Later(Box::pin(async move {
+                    if let Err(error) = await_known().await {
+                        return Local::Reply(error.into());
+                    }
+                    channels.set_known(losses);
+                    Local::Command(command, args)
+                }))));
+            }
+        }
+        let kind = match name {
+            "psubscribe" | "punsubscribe" => Kind::Pattern,
+            "ssubscribe" | "sunsubscribe" => Kind::Shard,
+            _ => Kind::Channel,
+        };
+        let subscriptions = self
+            .subscriptions
+            .get_or_insert_with(|| Box::new(Subscriptions::new(channels, self.remote.clone())));
+        subscriptions.set_client(Some(access), self.protocol);
+        if adds {
+            subscriptions.add(name, kind, &args[1..])?;
+        } else {
+            subscriptions.remove(name, kind, &args[1..]);
+        }
+        self.client.set_subscriptions(subscriptions.counts());
+        Ok(Step::Local(Local::Confirmed))
     }
 }

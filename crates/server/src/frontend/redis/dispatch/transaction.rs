@@ -5,6 +5,7 @@ use bytes::Bytes;
 use kvorum_redis::pipeline::Access;
 use kvorum_redis::{Command, Error, Reason, Reply};
 
+use super::subscription::is_subscription;
 use super::{Dispatcher, Step, weight};
 use crate::frontend::redis::store::{Args, Job, parse_database};
 
@@ -21,7 +22,7 @@ pub(super) struct Transaction {
     /// The other commands, each with the number of commands on data before it.
     local: Vec<(usize, &'static Command, Args)>,
     /// The database after the queued `SELECT`s.
-    database: u8,
+    pub(super) database: u8,
     bytes: usize,
     /// A command was rejected, so `EXEC` will fail, and nothing is kept.
     has_failed: bool,
@@ -77,7 +78,11 @@ impl Dispatcher {
     /// Answers a command that cannot run. An open transaction then fails as a whole.
     pub(super) fn reject(&mut self, error: Error) -> Step {
         if let Some(transaction) = &mut self.queueing {
-            *transaction = Transaction { has_failed: true, ..Transaction::default() };
+            *transaction = Transaction {
+                has_failed: true,
+                database: transaction.database,
+                ..Transaction::default()
+            };
         }
         Step::reply(error)
     }
@@ -91,7 +96,7 @@ impl Dispatcher {
         let transaction = self.queueing.as_mut().expect("a transaction is open");
         let extra = match command.name() {
             // They would take effect only after the commands on data that follow them.
-            "auth" | "hello" | "subscribe" | "unsubscribe" => {
+            name if matches!(name, "auth" | "hello") || is_subscription(command) => {
                 return self.reject(
                     Error::fixed("ERR Command not allowed inside a transaction")
                         .with_reason(Reason::UnsupportedCommand),

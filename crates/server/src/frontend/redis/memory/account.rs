@@ -120,6 +120,10 @@ impl Account {
         Self(Arc::new(Mutex::new(state)))
     }
 
+    pub(crate) fn connection(&self) -> u64 {
+        lock(&self.0).connection
+    }
+
     pub(crate) fn limits(&self) -> Limits {
         lock(&self.0).allowance.limits
     }

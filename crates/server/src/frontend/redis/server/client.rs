@@ -8,6 +8,7 @@ use kvorum_redis::{Error, Reply};
 
 use super::registry::{Client, Peer, label};
 use crate::api::ServerAccess;
+use crate::frontend::redis::memory::lock;
 
 /// Arguments are cut to this length in errors.
 const MAX_SHOWN_BYTES: usize = 128;
@@ -49,9 +50,8 @@ pub(super) fn list(client: &Client, access: &ServerAccess, args: &[Bytes]) -> Re
     match args {
         [] => {}
         [option, kind] if option.eq_ignore_ascii_case(b"type") => {
-            if !is_normal(kind)? {
-                peers.clear();
-            }
+            let kind = parse_kind(kind)?;
+            peers.retain(|peer| peer.kind() == kind);
         }
         [option, ids @ ..] if option.eq_ignore_ascii_case(b"id") && !ids.is_empty() => {
             let ids: Option<BTreeSet<i64>> = ids.iter().map(|id| parse_integer(id).ok()).collect();
@@ -83,6 +83,27 @@ pub(super) fn kill(client: &Client, access: &ServerAccess, args: &[Bytes]) -> Re
     }
 }
 
+pub(super) fn unblock(
+    client: &Client,
+    access: &ServerAccess,
+    args: &[Bytes],
+) -> Result<Reply, Error> {
+    let reply = match &args[1..] {
+        [] => Reply::NullArray,
+        [reason] if reason.eq_ignore_ascii_case(b"timeout") => Reply::NullArray,
+        [reason] if reason.eq_ignore_ascii_case(b"error") => {
+            Error::fixed("UNBLOCKED client unblocked via CLIENT UNBLOCK").into()
+        }
+        [_] => return Err(Error::fixed("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")),
+        _ => return Err(Error::SYNTAX),
+    };
+    let id = parse_integer(&args[0])?.cast_unsigned();
+    let server = client.server();
+    let controls =
+        server.clients.get(id).is_some_and(|peer| access.controls(peer.user().as_deref()));
+    Ok(Reply::Integer((controls && lock(&server.store.waiters).interrupt(id, reply)).into()))
+}
+
 /// The connections that `CLIENT KILL` selects.
 #[derive(Default)]
 struct Filter<'a> {
@@ -90,8 +111,7 @@ struct Filter<'a> {
     address: Option<&'a [u8]>,
     local_address: Option<&'a [u8]>,
     user: Option<&'a [u8]>,
-    /// The filter asks for a type of connection that does not exist here.
-    is_other_type: bool,
+    kind: Option<&'static str>,
     includes_self: bool,
 }
 
@@ -106,7 +126,7 @@ impl<'a> Filter<'a> {
                     let invalid = Error::fixed("ERR client-id should be greater than 0");
                     filter.id = Some(id.ok_or(invalid)?);
                 }
-                b"type" => filter.is_other_type = !is_normal(value)?,
+                b"type" => filter.kind = Some(parse_kind(value)?),
                 b"addr" => filter.address = Some(value),
                 b"laddr" => filter.local_address = Some(value),
                 b"user" => filter.user = Some(value),
@@ -120,7 +140,7 @@ impl<'a> Filter<'a> {
 
     fn matches(&self, client: &Client, peer: &Peer) -> bool {
         let local_address = || client.server().usage.address().to_string();
-        !self.is_other_type
+        self.kind.is_none_or(|kind| kind == peer.kind())
             && (self.includes_self || peer.id != client.id())
             && self.id.is_none_or(|id| id == peer.id)
             && self.address.is_none_or(|address| address == peer.address().as_bytes())
@@ -129,13 +149,12 @@ impl<'a> Filter<'a> {
     }
 }
 
-/// Parses a type of connection. All connections here are of the type `normal`.
-fn is_normal(kind: &[u8]) -> Result<bool, Error> {
-    match &kind.to_ascii_lowercase()[..] {
-        b"normal" => Ok(true),
-        b"master" | b"replica" | b"slave" | b"pubsub" => Ok(false),
-        _ => Err(Error::new(format!("ERR Unknown client type '{}'", shown(kind)))),
-    }
+/// Parses a type of connection.
+fn parse_kind(kind: &[u8]) -> Result<&'static str, Error> {
+    let mut known = ["normal", "pubsub", "master", "replica", "slave"].into_iter();
+    known
+        .find(|known| kind.eq_ignore_ascii_case(known.as_bytes()))
+        .ok_or_else(|| Error::new(format!("ERR Unknown client type '{}'", shown(kind))))
 }
 
 fn shown(argument: &[u8]) -> String {

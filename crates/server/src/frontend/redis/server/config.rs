@@ -2,14 +2,17 @@
 //! node.
 
 use bytes::Bytes;
-use kvorum_redis::{Budget, Error, Reply, glob};
+use kvorum_redis::{Budget, Error, Notifications, Reply, glob};
 
 use super::{MAX_CONNECTIONS, Server};
+use crate::api::data;
+use crate::api::database::Database;
 use crate::engine::Durability;
 use crate::frontend::redis::store::DATABASES;
 
-pub(super) fn get(server: &Server, patterns: &[Bytes]) -> Result<Reply, Error> {
-    let (mut left, mut found) = (parameters(server), Vec::new());
+pub(super) fn get(server: &Server, database: Database, patterns: &[Bytes]) -> Result<Reply, Error> {
+    let mut left = parameters(server, database);
+    let mut found = Vec::new();
     let mut budget = Budget::SHARD;
     for pattern in patterns {
         budget.spend_bytes(pattern.len())?;
@@ -30,7 +33,11 @@ pub(super) fn get(server: &Server, patterns: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::Map(found))
 }
 
-fn parameters(server: &Server) -> Vec<(&'static str, String)> {
+fn parameters(server: &Server, database: Database) -> Vec<(&'static str, String)> {
+    let bits = data::with_view(|view| {
+        Some(view.catalog.notifications(view.catalog.by_name(database.keyspace())?.id))
+    });
+    let notifications = Notifications::from_bits(bits.unwrap_or(0)).to_string();
     let sync = match server.durability {
         Some(Durability::Always) => "always",
         Some(Durability::Interval) => "everysec",
@@ -44,7 +51,7 @@ fn parameters(server: &Server) -> Vec<(&'static str, String)> {
         ("maxmemory", "0"),
         ("maxmemory-policy", "noeviction"),
         ("timeout", "0"),
-        ("notify-keyspace-events", ""),
+        ("notify-keyspace-events", &notifications),
         ("cluster-enabled", "no"),
         ("replica-read-only", "yes"),
         ("slave-read-only", "yes"),

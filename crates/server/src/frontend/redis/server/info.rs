@@ -1,13 +1,15 @@
-//! `INFO`. It has the fields that clients need, and figures that this node really measures. It
-//! reads no data, so it cannot count keys.
+//! `INFO`. It has the fields that clients need, and figures that this node really measures.
 
 use std::fmt::{Display, Write};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use kvorum_redis::Reply;
 
 use super::{MAX_CONNECTIONS, Server, VERSION};
-use crate::api::{CommandStats, ServerAccess};
+use crate::api::database::Database;
+use crate::api::{CommandStats, Principal, ServerAccess};
 use crate::host::resident::resident_bytes;
 
 /// Writes the fields of a section.
@@ -48,6 +50,24 @@ pub(super) fn info(server: &Server, access: &ServerAccess, sections: &[Bytes]) -
     Reply::Text(report.text.into())
 }
 
+/// Fills in the last section of a reply, for the databases that the client may read.
+pub(in crate::frontend::redis) fn with_counts(
+    server: &Server,
+    principal: &Principal,
+    sections: &[Bytes],
+    reply: &Reply,
+) -> Option<BoxFuture<'static, Reply>> {
+    let Reply::Text(text) = reply.clone() else { return None };
+    let access = ServerAccess::of(principal).ok().filter(|_| text.ends_with(b"# Keyspace\r\n"))?;
+    let databases = Database::all().filter(|database| access.may_read(*database)).collect();
+    let is_named = sections.iter().any(|section| section.eq_ignore_ascii_case(b"keyspace"));
+    let store = Arc::clone(&server.store);
+    Some(Box::pin(async move {
+        let lines = store.counts.lines(databases, is_named).await;
+        Reply::Text([&text, lines.as_bytes()].concat().into())
+    }))
+}
+
 impl Report<'_> {
     fn line(&mut self, line: impl Display) {
         write!(self.text, "{line}\r\n").expect("writing to a string cannot fail");
@@ -78,9 +98,11 @@ fn server(report: &mut Report<'_>) {
 fn clients(report: &mut Report<'_>) {
     if report.has_figures {
         report.field("connected_clients", report.server.usage.open_connections());
+        report.field("pubsub_clients", report.server.pubsub().subscribers);
     }
     report.field("maxclients", MAX_CONNECTIONS);
-    report.field("blocked_clients", 0);
+    let blocked = if report.has_figures { report.server.blocked_clients() } else { 0 };
+    report.field("blocked_clients", blocked);
 }
 
 fn memory(report: &mut Report<'_>) {
@@ -118,6 +140,10 @@ fn stats(report: &mut Report<'_>) {
         let lookups = usage.lookups();
         report.field("keyspace_hits", lookups.hits);
         report.field("keyspace_misses", lookups.misses);
+        let [channels, patterns, shard_channels] = report.server.pubsub().names;
+        report.field("pubsub_channels", channels);
+        report.field("pubsub_patterns", patterns);
+        report.field("pubsubshard_channels", shard_channels);
     }
     report.field("evicted_keys", 0);
 }

@@ -13,6 +13,7 @@ use kvorum_redis::{Command, Error, Reason};
 
 use super::{Server, protocol_version};
 use crate::api::Principal;
+use crate::api::database::Database;
 use crate::net::remote::Remote;
 
 /// The limit on a connection's name, and on its library's name and version.
@@ -40,6 +41,8 @@ pub(super) struct State {
     user: Option<Arc<str>>,
     database: u8,
     protocol: Protocol,
+    /// The numbers of its channels, patterns and shard channels.
+    subscriptions: [usize; 3],
     pub(super) name: String,
     pub(super) library: String,
     pub(super) library_version: String,
@@ -53,6 +56,10 @@ pub(in crate::frontend::redis) struct Client {
 }
 
 impl Registry {
+    pub(super) fn get(&self, id: u64) -> Option<Arc<Peer>> {
+        lock(&self.0).get(&id).cloned()
+    }
+
     /// The open connections, oldest first.
     pub(super) fn all(&self) -> Vec<Arc<Peer>> {
         lock(&self.0).values().cloned().collect()
@@ -76,6 +83,10 @@ impl Client {
 
     pub(super) fn server(&self) -> &Server {
         &self.server
+    }
+
+    pub(super) fn database(&self) -> Database {
+        Database::new(self.peer.state().database)
     }
 
     pub(super) fn peer(&self) -> &Peer {
@@ -115,6 +126,10 @@ impl Client {
 
     pub(in crate::frontend::redis) fn set_protocol(&self, protocol: Protocol) {
         self.peer.state().protocol = protocol;
+    }
+
+    pub(in crate::frontend::redis) fn set_subscriptions(&self, counts: [usize; 3]) {
+        self.peer.state().subscriptions = counts;
     }
 
     /// An empty name removes the name.
@@ -166,23 +181,36 @@ impl Peer {
         self.user().filter(|user| **user != *ANONYMOUS).unwrap_or_else(|| "default".into())
     }
 
+    /// Its type, as `CLIENT LIST` and `CLIENT KILL` select it.
+    pub(super) fn kind(&self) -> &'static str {
+        if self.state().subscriptions == [0; 3] { "normal" } else { "pubsub" }
+    }
+
     pub(super) fn address(&self) -> String {
         self.remote.address().map(|address| address.to_string()).unwrap_or_default()
     }
 
-    /// Appends the connection's line of `CLIENT LIST`. Libraries require the fields about buffers,
-    /// subscriptions and transactions, which are not tracked and have their resting values.
+    /// Appends the connection's line of `CLIENT LIST`. Libraries require the fields about buffers
+    /// and transactions, which are not tracked and have their resting values.
     pub(super) fn describe(&self, server: &Server, out: &mut String) {
         let now = server.node.clock.elapsed().as_secs();
         let age = now.saturating_sub(self.connected_at);
         let idle = now.saturating_sub(self.active_at.load(Ordering::Relaxed));
         let command = Command::all().get(self.last_command.load(Ordering::Relaxed));
         let (id, address, user) = (self.id, self.address(), self.shown_user());
+        let [sub, psub, ssub] = self.state().subscriptions;
+        let flags = match (sub + psub + ssub, lock(&server.store.waiters).is_blocked(id)) {
+            (0, false) => "N",
+            (0, true) => "b",
+            (_, false) => "P",
+            (_, true) => "Pb",
+        };
         let State { database, protocol, name, library, library_version, .. } = &*self.state();
         writeln!(
             out,
-            "id={id} addr={address} laddr={} fd=-1 name={name} age={age} idle={idle} flags=N \
-             db={database} sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 \
+            "id={id} addr={address} laddr={} fd=-1 name={name} age={age} idle={idle} \
+             flags={flags} db={database} sub={sub} psub={psub} ssub={ssub} \
+             multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 \
              obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={} user={user} redir=-1 resp={} \
              lib-name={library} lib-ver={library_version}",
             server.usage.address(),

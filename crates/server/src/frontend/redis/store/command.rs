@@ -1,12 +1,14 @@
 //! Chooses how a data command runs.
 
+pub(super) mod pubsub;
+
 use bytes::Bytes;
 use kvorum_redis::{Command, Program, Reply, Step};
 
 use super::db::Db;
 use super::fault::Fault;
 use super::task::Task;
-use super::{Args, Outcome, keyspace, linked, program, scan, scripts, several, transaction};
+use super::{Args, Outcome, group, keyspace, linked, program, scan, scripts, several, transaction};
 
 /// Runs the consecutive commands of a pipeline that touch only `key`, or the first of them. They
 /// are independent, so those that are too much for one program wait for the next.
@@ -45,6 +47,14 @@ pub(super) async fn run_on_key(db: Db<'_>, key: &Bytes, commands: Vec<Args>) -> 
 /// Runs any data command outside a transaction.
 pub(super) async fn run(db: Db<'_>, args: Args) -> Result<Reply, Fault> {
     let command = Command::resolve(&args)?;
+    if group::runs_in_group(command, &args, db.database, db.shared().placement(db.database), false)
+    {
+        return group::run(db, args).await;
+    }
+    Box::pin(run_by_key(db, command, args)).await
+}
+
+async fn run_by_key(db: Db<'_>, command: &'static Command, args: Args) -> Result<Reply, Fault> {
     match command.name() {
         "mget" => return Box::pin(several::get(db, &args[1..])).await,
         "del" | "unlink" | "exists" | "touch" | "mset" => {
@@ -70,6 +80,7 @@ pub(super) async fn run_other(
     args: &[Bytes],
 ) -> Result<Reply, Fault> {
     match command.name() {
+        "watch" if db.has_journals() => group::transaction::watch(db, &args[1..]).await,
         "watch" => transaction::watch(db, &args[1..]).await,
         "scan" => scan::scan(db, args).await,
         "keys" => keyspace::keys(db, &args[1]).await,
@@ -77,6 +88,9 @@ pub(super) async fn run_other(
         "randomkey" => keyspace::random_key(db).await,
         "flushdb" => keyspace::flush(db, &args[1..]).await,
         "flushall" => keyspace::flush_all(db, &args[1..]).await,
+        "config|set" => keyspace::set_notifications(db, &args[3]).await,
+        "publish" | "spublish" => Ok(pubsub::publish(db, &[args.to_vec()]).await?.swap_remove(0)),
+        _ if command.base_name() == "pubsub" => pubsub::inspect(db, command, args).await,
         "script|load" => scripts::load(db, &args[2]).await,
         "script|exists" => scripts::exist(db, &args[2..]).await,
         "script|flush" => scripts::flush(db, &args[2..]).await,

@@ -32,6 +32,7 @@ pub(super) struct Db<'a> {
     pub(super) link: &'a Link,
     pub(super) database: Database,
     waits_for_rate_limit: bool,
+    pub(super) is_blocking: bool,
     /// The job, if others of the connection may run beside it.
     job: Option<u64>,
     /// The placement that pages follow. With `single`, they number its partition as 0.
@@ -86,6 +87,7 @@ impl<'a> Db<'a> {
             link,
             database: Database::new(number),
             waits_for_rate_limit: false,
+            is_blocking: false,
             job: None,
             placement: Placement::Key,
         }
@@ -102,6 +104,14 @@ impl<'a> Db<'a> {
             Some(view.catalog.placement(view.catalog.by_name(self.database.keyspace())?.id))
         });
         Self { placement: placement.unwrap_or_default(), ..self.patient() }
+    }
+
+    pub(super) fn retry(self) -> Retry {
+        Retry::new(self.waits_for_rate_limit)
+    }
+
+    pub(super) fn has_journals(self) -> bool {
+        self.shared().placement(self.database) != Placement::Key
     }
 
     pub(super) fn was_converted(self) -> bool {
@@ -223,7 +233,7 @@ impl<'a> Db<'a> {
 
     /// The number of partitions to scan; 0 if the database does not exist.
     pub(super) async fn partitions(self) -> Result<u32, Fault> {
-        let mut retry = Retry::new(self.waits_for_rate_limit);
+        let mut retry = self.retry();
         loop {
             let count = |view: &View| view.layout.as_ref().map(|it| it.partitions().count());
             let fault = match self.exists(&retry).await {
@@ -246,7 +256,7 @@ impl<'a> Db<'a> {
         update: Update,
         bytes: usize,
     ) -> Result<Updated, Fault> {
-        let mut retry = Retry::new(self.waits_for_rate_limit);
+        let mut retry = self.retry();
         loop {
             let attempt = async {
                 self.open_for_writing(&retry).await?;
@@ -316,7 +326,7 @@ impl<'a> Db<'a> {
         let mut cost = Cost::Request(0);
         loop {
             let permit = self.acquire_with(&ticket, cost).await?;
-            let mut retry = Retry::new(self.waits_for_rate_limit);
+            let mut retry = self.retry();
             let bytes = loop {
                 let answer = match self.exists(&retry).await {
                     Ok(true) => {

@@ -4,8 +4,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kvorum_node::strong::{self, CallInput, Evaluation, MAX_OUTPUT_BYTES};
+use kvorum_redis::database::Database;
 use kvorum_redis::{
-    Budget, Context, Entry, Error, Exhausted, Kind, Outcome, Program, Reply, Script, Slot,
+    Budget, Context, Entry, Error, Exhausted, Interruption, Kind, Outcome, Program, Reply, Script,
+    Slot,
 };
 use kvorum_script::{Call, Limit, Limits};
 
@@ -23,6 +25,10 @@ const CONTENDED: Budget = Budget::new(5_000_000).with_memory(8 << 20);
 /// A shard admits every request as if it needed about this much.
 const SMALL_CALL_BYTES: usize = 16 << 10;
 const SHARD: Budget = Budget::SHARD.with_memory(MAX_OUTPUT_BYTES);
+pub(super) const SMALLER: &str = "use smaller values, or ask for less at a time";
+pub(super) const UNKNOWN_TYPE: Error = Error::fixed(
+    "ERR the value has a type that this version of Kvorum does not know; upgrade the node",
+);
 
 /// One reply for each step; `None` if the key does not have the program's version.
 pub(super) type Replies = Option<Vec<Reply>>;
@@ -89,9 +95,7 @@ pub(crate) fn evaluate(call: &Bytes, input: CallInput<'_>) -> Evaluation {
 }
 
 pub(super) fn decode_entry(entry: &strong::Entry) -> Result<Entry, Error> {
-    let why =
-        "ERR the value has a type that this version of Kvorum does not know; upgrade the node";
-    let kind = Kind::from_tag(entry.tag).ok_or(Error::fixed(why))?;
+    let kind = Kind::from_tag(entry.tag).ok_or(UNKNOWN_TYPE)?;
     Ok(Entry::new(kind, entry.value.clone(), entry.expires_at_ms))
 }
 
@@ -109,7 +113,6 @@ pub(super) async fn escalate<T: Send + 'static>(
     db: Db<'_>,
     task: impl FnOnce(&mut Tier) -> Result<T, Error> + Clone + Send + 'static,
 ) -> Result<(T, Reservation), Fault> {
-    const REMEDY: &str = "use smaller values, or ask for less at a time";
     let limits = db.link.account.limits();
     let mut granted = SHARD.memory_bytes();
     let mut tier = Tier::shard();
@@ -128,13 +131,13 @@ pub(super) async fn escalate<T: Send + 'static>(
             let mut tier = Tier::worker(granted);
             (task(&mut tier), tier, permit)
         };
-        (result, tier, _) = db.shared().workers.run(run).await?;
+        (result, tier, _) = db.shared().runtime.workers.run(run).await?;
     }
     if tier.budget.lacks_memory() {
-        return Err(limits.too_large(REMEDY).into());
+        return Err(limits.too_large(SMALLER).into());
     }
     let mut memory = db.link.account.hold(0);
-    memory.grow(granted - tier.budget.memory_bytes(), REMEDY)?;
+    memory.grow(granted - tier.budget.memory_bytes(), SMALLER)?;
     Ok((result?, memory))
 }
 
@@ -143,7 +146,7 @@ impl Tier {
         Self { budget: SHARD, worker_scripts: None, script_limit: None }
     }
 
-    fn worker(memory_bytes: usize) -> Self {
+    pub(super) fn worker(memory_bytes: usize) -> Self {
         let mut scripts = Limits::WORKER.until(Instant::now() + SCRIPT_TIME);
         // A script's limit applies to its heap, and again to a buffer outside it.
         scripts.memory_bytes = scripts.memory_bytes.min(memory_bytes / 2);
@@ -152,7 +155,7 @@ impl Tier {
     }
 
     /// Whether the next tier would have the same result.
-    fn is_enough(&self) -> bool {
+    pub(super) fn is_enough(&self) -> bool {
         if self.worker_scripts.is_some() {
             !self.budget.lacks_memory() && self.script_limit != Some(Limit::Memory)
         } else {
@@ -190,6 +193,39 @@ impl Tier {
         }
     }
 
+    fn script_limits(&self) -> Limits {
+        let mut inline = Limits::INLINE;
+        inline.steps = self.budget.remaining();
+        let mut limits = self.worker_scripts.unwrap_or(inline);
+        limits.memory_bytes = limits.memory_bytes.min(self.budget.memory_bytes());
+        limits
+    }
+
+    /// Runs a script on any keys. After either error, `database` must not be stored.
+    pub(super) fn run_script_in(
+        &mut self,
+        call: Call<'_>,
+        database: &mut Database<'_>,
+    ) -> Result<Result<Reply, Error>, Interruption> {
+        let limits = self.script_limits();
+        let before = database.memory_bytes();
+        let run = kvorum_script::run_in(call, database, limits)?;
+        self.budget
+            .reserve(database.memory_bytes().saturating_sub(before))
+            .map_err(|_| Interruption::Exhausted)?;
+        if self.worker_scripts.is_none() {
+            self.budget.spend(run.steps).map_err(|_| Interruption::Exhausted)?;
+        }
+        Ok(match run.outcome {
+            kvorum_script::Outcome::Reply(reply) => Ok(reply),
+            kvorum_script::Outcome::Exceeded(limit) => {
+                self.script_limit = Some(limit);
+                Err(limit.error(&limits))
+            }
+            _ => unreachable!("a database has all keys"),
+        })
+    }
+
     /// Runs a script on `key`, whose value is in `slot`.
     pub(super) fn run_script(
         &mut self,
@@ -199,10 +235,7 @@ impl Tier {
     ) -> Result<Ending, Exhausted> {
         let mut call = Call::new(&script.source, &script.keys, &script.args);
         call.read_only = script.is_read_only;
-        let mut inline = Limits::INLINE;
-        inline.steps = self.budget.remaining();
-        let mut limits = self.worker_scripts.unwrap_or(inline);
-        limits.memory_bytes = limits.memory_bytes.min(self.budget.memory_bytes());
+        let limits = self.script_limits();
         let run = kvorum_script::run(call, key, slot, limits);
         if self.worker_scripts.is_none() {
             self.budget.spend(run.steps)?;

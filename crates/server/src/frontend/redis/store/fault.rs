@@ -179,7 +179,7 @@ pub(super) struct Retry {
     deadline: Instant,
     timeout: Duration,
     backoff: Duration,
-    waits_for_rate_limit: bool,
+    pub(super) waits_for_rate_limit: bool,
 }
 
 impl Retry {

@@ -5,7 +5,7 @@ use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::stream::FuturesUnordered;
 use kvorum_node::View;
-use kvorum_redis::{Error, Reply};
+use kvorum_redis::{Error, Notifications, Reply};
 use tokio::time::Instant;
 
 use super::db::{Db, Page, out_of_date};
@@ -33,6 +33,12 @@ pub(super) async fn keys(db: Db<'_>, glob: &Bytes) -> Result<Reply, Fault> {
 }
 
 pub(super) async fn size(db: Db<'_>) -> Result<Reply, Fault> {
+    if db.has_journals() {
+        db.admit(Right::Read)?;
+        if let Some(counts) = super::group::counts::count(db.database).await? {
+            return Ok(Reply::count(counts.keys as usize));
+        }
+    }
     let (mut pages, mut count) = (Pages::start(db.scanning(), &Bytes::new()).await?, 0);
     while let Some(page) = pages.next().await? {
         count += page.rows.len();
@@ -111,6 +117,33 @@ pub(super) async fn flush_all(db: Db<'_>, options: &[Bytes]) -> Result<Reply, Fa
             Err(fault) => retry.after(fault).await?,
         }
     }
+}
+
+/// `CONFIG SET notify-keyspace-events`, for the selected database.
+pub(super) async fn set_notifications(db: Db<'_>, classes: &[u8]) -> Result<Reply, Fault> {
+    db.authorize(Right::Write)?;
+    let bits = Notifications::parse(classes)?.bits();
+    let mut retry = db.retry();
+    while bits != 0 || db.has_journals() {
+        let attempt = async {
+            db.open_for_writing(&retry).await?;
+            let principal = db.link.principal().clone();
+            Ok::<_, Fault>(
+                db.shared()
+                    .databases
+                    .set_notifications(
+                        principal,
+                        db.database,
+                        bits,
+                        Instant::now() + retry.timeout(),
+                    )
+                    .await?,
+            )
+        };
+        let Err(fault) = attempt.await else { break };
+        retry.after(fault.in_preparation()).await?;
+    }
+    Ok(Reply::OK)
 }
 
 /// Whether the options of a flush are valid. Both modes are synchronous.

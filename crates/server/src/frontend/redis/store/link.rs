@@ -2,19 +2,23 @@
 //! connection submits all that are queued in one turn. Both run in one task, so the locks are never
 //! contended.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, Waker};
 
 use futures_util::task::AtomicWaker;
 use kvorum_node::ClientResponse;
+use kvorum_redis::Error;
 use slab::Slab;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 use super::fault::Fault;
+use super::group::transaction::Watched;
 use super::transaction::Watch;
 use super::{Piece, Shared, lock};
 use crate::api::Principal;
 use crate::api::data::{ApiRequest, Counted, Reply, ReplySink, RequestKind, Session};
+use crate::api::watch::feed::Feed;
 use crate::frontend::redis::memory::{Account, Reservation};
 use crate::runtime::usage::{Outcome, Port};
 
@@ -23,6 +27,13 @@ pub(super) struct Link {
     pub(super) account: Account,
     /// Held by a program that may need a worker, and all the memory of a command.
     pub(super) slow_program: tokio::sync::Mutex<()>,
+    /// The watched keys, if their database has journals.
+    pub(super) watched: Mutex<Option<Watched>>,
+    /// The journals that may not have delivered this connection's messages yet.
+    pub(super) unannounced: Mutex<BTreeSet<Feed>>,
+    /// Wakes a blocked command, and is its reply once the connection is ending.
+    pub(super) wake: Arc<Notify>,
+    pub(super) ending: OnceLock<Error>,
     principal: Mutex<Principal>,
     watch: Mutex<Option<Watch>>,
     /// Its sender waits until the second field is dropped.
@@ -87,6 +98,10 @@ impl Link {
             slow_program: tokio::sync::Mutex::default(),
             principal: Mutex::new(principal.clone()),
             watch: Mutex::default(),
+            watched: Mutex::default(),
+            unannounced: Mutex::default(),
+            wake: Arc::default(),
+            ending: OnceLock::new(),
             piece: Mutex::default(),
             exchange: Mutex::default(),
             connection: AtomicWaker::new(),

@@ -187,6 +187,6 @@ async fn run_here(
     Ok(Some(replies))
 }
 
-fn malformed() -> Fault {
+pub(super) fn malformed() -> Fault {
     Fault::Indeterminate("the result from the key's leader is malformed".to_owned(), None)
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_redis::{Command, Reply};
+use kvorum_ring::Placement;
 
 use super::scripts::is_eval;
 use super::{Job, Outcome as JobOutcome, Shared};
@@ -20,6 +21,8 @@ pub(super) struct Running {
     first: Call,
     others: Vec<Call>,
     is_transaction: bool,
+    /// Its time is no measure of latency.
+    may_block: bool,
     since: Duration,
 }
 
@@ -38,13 +41,19 @@ impl Running {
             first: Call::of(first),
             others,
             is_transaction: matches!(job, Job::Exec { .. }),
+            may_block: false,
             since: data::now(),
         };
         match job {
-            Job::Key { db, commands, .. } => {
+            Job::Key { db, commands, .. }
+            | Job::Group { db, commands }
+            | Job::Publish { db, commands } => {
                 new(*db, &commands[0], commands[1..].iter().map(|args| Call::of(args)).collect())
             }
-            Job::Command { db, args } => new(*db, args, Vec::new()),
+            Job::Command { db, args } => {
+                let running = new(*db, args, Vec::new());
+                Self { may_block: running.first.command.blocking(args).is_some(), ..running }
+            }
             Job::Exec { commands } => new(
                 commands.first().map_or(selected, |(db, _)| *db),
                 &[Bytes::from_static(b"exec")],
@@ -73,9 +82,15 @@ impl Running {
         let has_results = self.is_transaction && matches!(result, JobOutcome::Replies(_));
         let of_exec = has_results.then_some(Reply::OK);
         let counters = shared.counters();
-        let elapsed = data::now().saturating_sub(self.since);
+        let elapsed = data::now().saturating_sub(self.since());
         for (call, reply) in self.calls().zip(of_exec.iter().chain(replies)) {
             call.count(counters, elapsed, reply);
+            if call.is_multi_key_write
+                && !matches!(reply, Reply::Error(_))
+                && shared.placement(Database::new(self.database)) == Placement::Key
+            {
+                counters.count_incompatibility(&Incompatibility::NON_ATOMIC_WRITE);
+            }
         }
     }
 
@@ -86,6 +101,10 @@ impl Running {
             false => Outcome::Indeterminate,
         };
         self.count(session, self.operations().map(outcome));
+    }
+
+    fn since(&self) -> Duration {
+        if self.may_block { data::now() } else { self.since }
     }
 
     fn calls(&self) -> impl Iterator<Item = &Call> {
@@ -100,7 +119,7 @@ impl Running {
 
     fn count(&self, session: &Session, outcomes: impl IntoIterator<Item = Outcome>) {
         let keyspace = Database::new(self.database).keyspace();
-        session.count(keyspace, self.since, self.operations().zip(outcomes));
+        session.count(keyspace, self.since(), self.operations().zip(outcomes));
     }
 }
 
@@ -122,8 +141,5 @@ impl Call {
             return;
         }
         counters.count_lookups(lookups(self.command, self.keys, reply));
-        if self.is_multi_key_write {
-            counters.count_incompatibility(&Incompatibility::NON_ATOMIC_WRITE);
-        }
     }
 }

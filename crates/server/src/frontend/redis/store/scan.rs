@@ -58,7 +58,8 @@ impl Pattern {
             return Ok(keys);
         }
         let glob = self.glob.clone();
-        let keys = db.shared().workers.run(move || select(Budget::FULL, glob.as_ref(), &rows));
+        let keys =
+            db.shared().runtime.workers.run(move || select(Budget::FULL, glob.as_ref(), &rows));
         keys.await?.map_err(|_| {
             Fault::limit(Reason::WorkLimit, "the pattern takes too long to match; simplify it")
         })

@@ -27,27 +27,49 @@ pub(super) fn is_eval(command: &Command) -> bool {
     matches!(command.name(), "eval" | "evalsha" | "eval_ro" | "evalsha_ro")
 }
 
-/// Does everything for `EVAL` and its relatives that comes before the script's key is touched.
-pub(super) async fn prepare(db: Db<'_>, command: &Command, mut args: Args) -> Result<Task, Fault> {
+#[derive(Clone, Debug)]
+pub(super) struct Source {
+    pub(super) digest: Bytes,
+    pub(super) source: Bytes,
+}
+
+/// The `KEYS` and `ARGV` of `EVAL` and its relatives.
+pub(super) fn keys_and_arguments(args: &[Bytes]) -> Result<(&[Bytes], &[Bytes]), Error> {
+    let count = usize::try_from(number::parse_integer(&args[2])?)
+        .map_err(|_| Error::fixed("ERR Number of keys can't be negative"))?;
+    args[3..]
+        .split_at_checked(count)
+        .ok_or(Error::fixed("ERR Number of keys can't be greater than number of args"))
+}
+
+/// Checks such a command, and finds its script.
+pub(super) async fn resolve(
+    db: Db<'_>,
+    command: &Command,
+    args: &[Bytes],
+) -> Result<Source, Fault> {
     db.authorize(Right::Write)?;
     let is_digest = command.name().starts_with("evalsha");
     if is_digest && args[1].len() != DIGEST_BYTES {
         return Err(NO_SCRIPT.into());
     }
-    let count = usize::try_from(number::parse_integer(&args[2])?)
-        .map_err(|_| Fault::refused("Number of keys can't be negative"))?;
-    if count > args.len() - 3 {
-        return Err(Fault::refused("Number of keys can't be greater than number of args"));
-    }
-    let source = if is_digest {
-        find(db, &args[1]).await?.ok_or(NO_SCRIPT)?
+    keys_and_arguments(args)?;
+    Ok(if is_digest {
+        Source {
+            digest: args[1].to_ascii_lowercase().into(),
+            source: find(db, &args[1]).await?.ok_or(NO_SCRIPT)?,
+        }
     } else {
-        cache(db, &args[1]).await?;
-        args[1].clone()
-    };
-    let (rest, keys) = (args.split_off(3 + count), args.split_off(3));
+        Source { digest: cache(db, &args[1]).await?.into(), source: args[1].clone() }
+    })
+}
+
+/// Finds the one key that a script can have in a database without journals.
+pub(super) async fn prepare(db: Db<'_>, command: &Command, args: Args) -> Result<Task, Fault> {
+    let source = resolve(db, command, &args).await?.source;
+    let (keys, rest) = keys_and_arguments(&args)?;
     let only_key = keys.first().filter(|first| keys.iter().all(|key| key == *first)).cloned();
-    let script = Script::new(source, keys, rest, command.name().ends_with("_ro"));
+    let script = Script::new(source, keys.to_vec(), rest.to_vec(), command.name().ends_with("_ro"));
     let ending = match only_key {
         Some(key) => Ending::NeedsKey(key),
         None => Box::pin(run_without_key(db, &script)).await?,
@@ -119,7 +141,7 @@ async fn cache(db: Db<'_>, source: &Bytes) -> Result<String, Fault> {
             kvorum_script::check(source)?;
         } else {
             let source = source.clone();
-            shared.workers.run(move || kvorum_script::check(&source)).await??;
+            shared.runtime.workers.run(move || kvorum_script::check(&source)).await??;
         }
         shared.scripts.insert(&digest, source, storage);
     }

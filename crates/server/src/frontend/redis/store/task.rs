@@ -15,6 +15,8 @@ pub(super) type Key = (Database, Bytes);
 pub(super) enum Task {
     /// It touches no key, and has run.
     Done(Reply),
+    /// It runs on the leader of a journal.
+    InGroup(Database, super::group::Step),
     OnKey(Key, Step),
     Split(Database, Split),
     Gather {
@@ -78,6 +80,11 @@ impl Task {
     pub(super) fn keys(&self) -> Vec<(Key, bool)> {
         match self {
             Self::Done(_) | Self::Other(..) => Vec::new(),
+            Self::InGroup(database, step) => step
+                .command
+                .keys(&step.args)
+                .map(|key| ((*database, key.clone()), step.command.is_write()))
+                .collect(),
             Self::OnKey(key, step) => vec![(key.clone(), may_discard(step))],
             Self::Split(database, split) => (split.parts().iter())
                 .map(|(key, step)| ((*database, key.clone()), may_discard(step)))
@@ -93,6 +100,7 @@ impl Task {
     pub(super) fn reads_keys(&self) -> bool {
         match self {
             Self::Done(_) | Self::Other(..) => false,
+            Self::InGroup(_, step) => step.command.is_read() || scripts::is_eval(step.command),
             Self::OnKey(_, step) => step.is_read_only() || matches!(step, Step::Script(_)),
             Self::Split(_, split) => split.parts().iter().any(|(_, step)| step.is_read_only()),
             Self::Gather { .. } | Self::Copy { .. } => true,

@@ -14,12 +14,13 @@ use kvorum_redis::{Command, Error, Reason, Reply};
 use super::db::Db;
 use super::evaluator::within_limits;
 use super::fault::Fault;
+use super::group::transaction::{Stage as GroupStage, Watched, not_one_group};
 use super::link::Link;
 use super::linked::{self, Stopped, Versions};
 use super::program::{self, weight};
 use super::several::{self, CONCURRENT_KEYS, right};
 use super::task::Task;
-use super::{Args, Outcome, command, scripts};
+use super::{Args, Outcome, command, group, lock, scripts};
 use crate::api::database::Database;
 use crate::frontend::redis::memory::{Cost, Reservation};
 use stage::{Batch, Stage};
@@ -50,6 +51,7 @@ enum Flaw {
 
 /// A part of a transaction that starts when the one before it has ended.
 enum Part {
+    Group(GroupStage),
     Stage(Stage),
     Linked(Vec<Task>),
     Alone(Database, &'static Command, Args),
@@ -91,21 +93,30 @@ pub(super) async fn watch(db: Db<'_>, keys: &[Bytes]) -> Result<Reply, Fault> {
 }
 
 pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, Args)>) -> Outcome {
+    let watched = lock(&link.watched).take();
+    let has_journals = |database| Db::new(link, 0).with(database).has_journals();
+    let was_converted = watch.as_ref().is_some_and(|watch| has_journals(watch.database))
+        || watched.as_ref().is_some_and(|watched| !has_journals(watched.database));
+    if was_converted {
+        return Outcome::Aborted(Reply::NullArray);
+    }
     let planned = plan(link, commands).await.and_then(|(tasks, memory)| {
         let is_linked = discards_across_stages(&tasks)?;
-        Ok((check(link, watch, divide(tasks, is_linked))?, is_linked, memory))
+        let first = watched.map(Watched::into_stage).transpose()?;
+        let is_watched = first.is_some();
+        let parts = divide(first, tasks, is_linked);
+        if is_watched && (watch.is_some() || !is_atomic(&parts)) {
+            return Err(not_one_group());
+        }
+        Ok((check(link, watch, parts)?, is_linked, memory))
     });
     let (parts, is_linked, memory) = match planned {
         Ok(planned) => planned,
-        Err(Fault::Refused(error)) => {
-            let why = error.as_str().strip_prefix("ERR ").unwrap_or(error.as_str());
-            let error =
-                error.reworded(format!("EXECABORT Transaction discarded because of: {why}"));
-            return Outcome::Aborted(error.into());
-        }
-        Err(fault) => return Outcome::Aborted(fault.into()),
+        Err(fault) => return abort(fault),
     };
-    let (db, is_atomic) = (Db::new(link, 0), is_on_one_key(&parts));
+    let db = Db::new(link, 0);
+    let is_atomic = is_atomic(&parts);
+    let is_in_group = matches!(parts.last(), Some(Part::Group(_)));
     link.shared.count_transaction(is_atomic);
     let mut run = Run {
         db: if is_atomic { db } else { db.patient() },
@@ -119,6 +130,7 @@ pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, A
     for part in parts {
         match part {
             Part::Stage(stage) => run.stage(stage).await,
+            Part::Group(stage) => Box::pin(run.group(stage)).await,
             Part::Linked(tasks) => Box::pin(run.linked(tasks)).await,
             Part::Alone(database, command, args) => {
                 Box::pin(run.alone(database, command, &args)).await;
@@ -128,9 +140,22 @@ pub(super) async fn exec(link: &Link, watch: Option<Watch>, commands: Vec<(u8, A
     match run.fault {
         _ if run.is_watch_broken => Outcome::Aborted(Reply::NullArray),
         Some(fault @ Fault::Indeterminate(..)) if is_atomic => Outcome::Aborted(fault.into()),
+        Some(fault) if is_atomic && is_in_group => abort(fault),
         Some(fault) if !run.may_be_applied => Outcome::Aborted(fault.into()),
         _ => Outcome::Replies(run.replies),
     }
+}
+
+fn abort(fault: Fault) -> Outcome {
+    let Fault::Refused(error) = &fault else { return Outcome::Aborted(fault.into()) };
+    if error.code() == "CROSSSLOT" {
+        return Outcome::Aborted(fault.into());
+    }
+    Outcome::Aborted(
+        error
+            .reworded(format!("EXECABORT Transaction discarded because of: {}", fault.why()))
+            .into(),
+    )
 }
 
 /// Authorises all commands and finds their keys, without changing any.
@@ -146,16 +171,27 @@ async fn plan(link: &Link, commands: Vec<(u8, Args)>) -> Result<(Vec<Task>, Rese
     for (number, args) in commands {
         let db = Db::new(link, number).patient();
         let command = Command::resolve(&args)?;
-        // A later command of the transaction may need the script.
-        let is_script = command.base_name() == "script";
-        let task = match Task::of(db, command, args).await {
-            Ok(Task::Other(.., args)) if is_script => {
+        // A later command of the transaction may need the script, and neither should divide it.
+        let runs_first = matches!(command.base_name(), "script" | "pubsub");
+        let task = if group::runs_in_group(
+            command,
+            &args,
+            db.database,
+            link.shared.placement(db.database),
+            true,
+        ) {
+            group::Step::prepare(db, args).await.map(|step| Task::InGroup(db.database, step))
+        } else {
+            Task::of(db, command, args).await
+        };
+        let task = match task {
+            Ok(Task::Other(.., args)) if runs_first => {
                 Box::pin(command::run_other(db, command, &args)).await.map(Task::Done)
             }
             task => task,
         };
         let task = match task {
-            Err(Fault::Refused(error)) if is_script || scripts::is_eval(command) => {
+            Err(Fault::Refused(error)) if runs_first || scripts::is_eval(command) => {
                 Task::Done(error.into())
             }
             task => task.map_err(Fault::in_preparation)?,
@@ -173,7 +209,7 @@ async fn plan(link: &Link, commands: Vec<(u8, Args)>) -> Result<(Vec<Task>, Rese
 /// Whether a command may remove or overwrite data in a key that an earlier stage has touched.
 /// Another client could write to the key in between.
 fn discards_across_stages(tasks: &[Task]) -> Result<bool, Fault> {
-    if tasks.iter().all(Task::is_per_key) {
+    if tasks.iter().all(|task| task.is_per_key() || matches!(task, Task::InGroup(..))) {
         return Ok(false);
     }
     let mut read = BTreeSet::new();
@@ -200,12 +236,24 @@ fn flushes(command: &Command, selected: Database, database: Database) -> bool {
     command.name() == "flushall" || command.name() == "flushdb" && selected == database
 }
 
-fn divide(tasks: Vec<Task>, is_linked: bool) -> Vec<Part> {
+fn divide(watched: Option<GroupStage>, tasks: Vec<Task>, is_linked: bool) -> Vec<Part> {
     let mut parts = vec![Part::Stage(Stage::default())];
+    parts.extend(watched.map(Part::Group));
     for task in tasks {
         match (task, parts.last_mut()) {
             (Task::Other(database, command, args), _) => {
                 parts.push(Part::Alone(database, command, args));
+            }
+            (Task::Done(reply), Some(Part::Group(stage))) => stage.push_reply(reply),
+            (Task::InGroup(database, step), Some(Part::Group(stage)))
+                if stage.database == database =>
+            {
+                stage.push(step);
+            }
+            (Task::InGroup(database, step), _) => {
+                let mut stage = GroupStage::new(database);
+                stage.push(step);
+                parts.push(Part::Group(stage));
             }
             (task, Some(Part::Linked(tasks))) if is_linked => tasks.push(task),
             (task, _) if is_linked || !task.is_per_key() => parts.push(Part::Linked(vec![task])),
@@ -235,7 +283,7 @@ fn check(link: &Link, watch: Option<Watch>, mut parts: Vec<Part>) -> Result<Vec<
             stage.require(database, key, version);
         }
     }
-    let is_atomic = is_on_one_key(&parts);
+    let is_atomic = is_atomic(&parts);
     if !is_atomic && is_watched {
         return Err(Fault::limit(Reason::MultiKeyWatch, OTHER_THAN_WATCHED));
     }
@@ -245,9 +293,13 @@ fn check(link: &Link, watch: Option<Watch>, mut parts: Vec<Part>) -> Result<Vec<
     Ok(parts)
 }
 
-/// Whether a transaction touches at most one key.
-fn is_on_one_key(parts: &[Part]) -> bool {
-    matches!(parts, [Part::Stage(stage)] if stage.batches().len() <= 1)
+/// Whether a transaction touches at most one key, or one group.
+fn is_atomic(parts: &[Part]) -> bool {
+    match parts {
+        [Part::Stage(stage)] => stage.batches().len() <= 1,
+        [Part::Stage(stage), Part::Group(_)] => stage.batches().is_empty(),
+        _ => false,
+    }
 }
 
 impl Run<'_> {
@@ -282,6 +334,25 @@ impl Run<'_> {
         let results = results.into_iter().map(|it| it.unwrap_or_else(|| Err(self.skipped())));
         let replies = stage.into_replies(results.collect());
         self.replies.extend(replies);
+    }
+
+    async fn group(&mut self, stage: GroupStage) {
+        let end = self.replies.len() + stage.len();
+        if self.fault.is_some() {
+            return self.replies.resize(end, self.skipped().into());
+        }
+        match stage.run(self.db).await {
+            Ok(Some(replies)) => {
+                self.may_be_applied = true;
+                self.memory.add(weight(&replies));
+                self.replies.extend(replies);
+            }
+            Ok(None) => self.is_watch_broken = true,
+            Err(fault) => {
+                let error = self.fail(fault);
+                self.replies.resize(end, error.into());
+            }
+        }
     }
 
     async fn linked(&mut self, tasks: Vec<Task>) {

@@ -2,7 +2,7 @@
 //! start with the first task, and end when the pool is dropped.
 
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
@@ -16,11 +16,16 @@ const MAX_WAIT: Duration = Duration::from_secs(3);
 /// Lua recurses on the native stack.
 const STACK_BYTES: usize = 8 << 20;
 
+static THREADS: LazyLock<usize> =
+    LazyLock::new(|| (std::thread::available_parallelism().map_or(1, usize::from) / 2).clamp(2, 4));
+
 type Task = Box<dyn FnOnce() + Send>;
 
 #[derive(Default)]
 pub(super) struct Workers {
     queue: OnceLock<SyncSender<Task>>,
+    /// Each task that waits or runs holds a reference.
+    tasks: Arc<()>,
 }
 
 impl Workers {
@@ -30,23 +35,43 @@ impl Workers {
         task: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = Result<T, Fault>> {
         let (sender, result) = oneshot::channel();
-        let queued_at = Instant::now();
-        // If the queue is full, the sender is dropped with the task.
-        let _ = self.queue.get_or_init(start).try_send(Box::new(move || {
-            if !sender.is_closed() && queued_at.elapsed() < MAX_WAIT {
+        self.spawn(move || {
+            if !sender.is_closed() {
                 let _ = sender.send(task());
             }
-        }));
-        let why = "this node's workers are busy with slow scripts or large commands";
-        async { result.await.map_err(|_| Fault::Unavailable(why.to_owned(), None)) }
+        });
+        async { result.await.map_err(|_| busy()) }
     }
+
+    /// Starts a task, or drops it if no thread is idle.
+    pub(super) fn spawn_now(&self, task: impl FnOnce() + Send + 'static) {
+        if Arc::strong_count(&self.tasks) <= *THREADS {
+            self.spawn(task);
+        }
+    }
+
+    /// Queues a task, or drops it if the workers are too busy.
+    fn spawn(&self, task: impl FnOnce() + Send + 'static) {
+        let queued_at = Instant::now();
+        let counted = Arc::clone(&self.tasks);
+        let _ = self.queue.get_or_init(start).try_send(Box::new(move || {
+            if queued_at.elapsed() < MAX_WAIT {
+                task();
+            }
+            drop(counted);
+        }));
+    }
+}
+
+pub(super) fn busy() -> Fault {
+    let why = "this node's workers are busy with slow scripts or large commands";
+    Fault::Unavailable(why.to_owned(), None)
 }
 
 fn start() -> SyncSender<Task> {
     let (sender, receiver) = sync_channel(QUEUE);
     let receiver = Arc::new(Mutex::new(receiver));
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    for index in 0..(cores / 2).clamp(2, 4) {
+    for index in 0..*THREADS {
         let receiver = Arc::clone(&receiver);
         let thread = std::thread::Builder::new().name(format!("kvorum-redis-{index}"));
         if let Err(error) = thread.stack_size(STACK_BYTES).spawn(move || work(&receiver)) {

@@ -57,7 +57,7 @@ impl Draft {
                 }
                 _ => Reply::Integer(0),
             },
-            Task::Other(..) => unreachable!("a command on a whole database runs alone"),
+            Task::Other(..) | Task::InGroup(..) => unreachable!("these have their own stages"),
         };
         self.replies.push(reply);
         Ok(())

@@ -1,0 +1,45 @@
+//! Opaque messages for all live nodes, such as those of Redis's pub/sub. They need no disk and no
+//! leader. A node gets each at most once, and in the order of the shard or journal that sent it.
+
+use core::fmt::Debug;
+use core::panic::RefUnwindSafe;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+/// The subscribers of a node. Its first shard calls this within a step, so it must be quick.
+pub trait Audience: Debug + Send + Sync + RefUnwindSafe {
+    /// Hands over messages, and returns the number of receivers of each.
+    fn deliver(&self, messages: &[Bytes]) -> Vec<u64>;
+
+    /// This node's answer to [`Broadcast::Ask`].
+    fn answer(&self, question: &Bytes) -> Bytes;
+
+    /// Those who were already subscribed this long ago may have missed a message.
+    fn lost(&self, ago: Duration);
+}
+
+/// A request to all live nodes. It has no keyspace and no timeout, but waits about a second for a
+/// node that does not respond. If it fails, nothing was sent. It and each answer travel whole, so
+/// keep them to a few MiB.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Broadcast {
+    /// Delivers messages. Without any, it only waits until the live nodes know this process.
+    Publish(Vec<Bytes>),
+    /// Asks a question.
+    Ask(Bytes),
+}
+
+/// A rule of broadcasts that a simulation switches off.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum BroadcastMutant {
+    /// A frame is sent only once.
+    NoResend,
+    /// Known numbers are delivered again.
+    NoDedupe,
+    /// Missing numbers are not reported.
+    GapIgnored,
+}

@@ -1,0 +1,216 @@
+//! Sends numbered items to the first shard of every node, including this one, and gathers the
+//! results. `docs/internals/pubsub.md` has the rules.
+
+mod format;
+mod receiver;
+mod stream;
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use kvorum_journal::Notice;
+use prost::Message;
+
+use crate::broadcast::Broadcast;
+use crate::shard::context::{Announcement, Context, Local, Origin};
+use crate::{
+    ActorId, ClientResponse, FailureKind, KeyspaceId, NodeId, RequestError, ShardIndex, View,
+};
+use format::{Acknowledgement, FRAME_BYTES, Item, Part};
+pub(crate) use receiver::Receiver;
+use stream::{Queued, Stream};
+
+const BROADCAST_PROTOCOL: u32 = 14;
+
+#[derive(Debug, Default)]
+pub(crate) struct Sender {
+    /// The number of the next item.
+    next: u64,
+    last_published_at: Option<Duration>,
+    streams: BTreeMap<NodeId, Stream>,
+    /// By the numbers of their last items.
+    waiting: BTreeMap<u64, Waiter>,
+    next_timeout: Option<Duration>,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    origin: Origin,
+    counts: Vec<u64>,
+    answers: Vec<Bytes>,
+}
+
+impl Sender {
+    pub(crate) fn next_timeout(&self) -> Option<Duration> {
+        self.next_timeout
+    }
+
+    pub(crate) fn start(
+        &mut self,
+        cx: &mut Context,
+        origin: Origin,
+        request: Broadcast,
+    ) -> Result<(), RequestError> {
+        self.admit(cx)?;
+        let item = match request {
+            Broadcast::Publish(messages) => Item { messages, ..Item::default() },
+            Broadcast::Ask(question) => Item { question: Some(question), ..Item::default() },
+        };
+        let counts = vec![0; item.messages.len()];
+        self.waiting.insert(self.next, Waiter { origin, counts, answers: Vec::new() });
+        self.push(&item, (!item.messages.is_empty()).then_some(cx.now().elapsed));
+        self.advance(cx);
+        Ok(())
+    }
+
+    /// Never refuses, because a journal bounds its unflushed commits.
+    pub(crate) fn announce(&mut self, cx: &mut Context, announcement: Announcement) {
+        let Announcement { parent, storage_id, partition, number, notices } = announcement;
+        let mut notices = notices.into_iter();
+        let mut part = Part {
+            storage_id: storage_id.0,
+            partition: partition.0.into(),
+            number,
+            ..Part::default()
+        };
+        while !part.is_last {
+            let mut messages = Vec::new();
+            let mut bytes = 0;
+            while bytes < FRAME_BYTES
+                && let Some(Notice { bytes: content, is_expiry, .. }) = notices.next()
+            {
+                bytes += 32 + content.len();
+                if is_expiry {
+                    messages.extend(expired(cx, storage_id, &content).unwrap_or_default());
+                } else {
+                    messages.push(content);
+                }
+            }
+            part.is_last = notices.len() == 0;
+            self.push(&Item { messages, question: None, part: Some(part) }, Some(cx.now().elapsed));
+            part.index += 1;
+        }
+        let origin = Origin::Parent(parent);
+        self.waiting
+            .insert(self.next - 1, Waiter { origin, counts: Vec::new(), answers: Vec::new() });
+        self.advance(cx);
+    }
+
+    pub(crate) fn on_response(&mut self, cx: &mut Context, from: NodeId, packed: Bytes) {
+        let Ok(response) = Acknowledgement::decode(packed) else { return };
+        let Some(stream) = self.streams.get_mut(&from) else { return };
+        if response.receiver != stream.actor.0 || response.sender != cx.options().config.actor.0 {
+            return;
+        }
+        for result in response.results.into_iter().filter(|result| result.number >= stream.first) {
+            let Some(waiter) = self.waiting.get_mut(&result.number) else { continue };
+            waiter.answers.extend(result.answer);
+            for (sum, count) in waiter.counts.iter_mut().zip(result.counts) {
+                *sum = sum.saturating_add(count);
+            }
+        }
+        stream.acknowledge(response.next);
+        self.advance(cx);
+    }
+
+    pub(crate) fn adopt_view(&mut self, cx: &mut Context) {
+        if !is_enabled(cx) {
+            return;
+        }
+        let view = cx.view();
+        self.streams.retain(|node, stream| actor_of(cx, *node) == Some(stream.actor));
+        // A process that was down gets a gap, since those that skipped it may have died.
+        let returned = self.streams.iter().filter(|(node, _)| view.is_up(**node));
+        if let Some(down_at) = returned.filter_map(|(_, stream)| stream.down_at).max() {
+            self.push(&Item::default(), Some(down_at));
+            self.advance(cx);
+        }
+        let view = cx.view();
+        let is_witness = cx.me().shard == ShardIndex(0) && has_majority(view);
+        for &node in view.members.keys().chain([&view.me]) {
+            let Some(actor) = actor_of(cx, node) else { continue };
+            let stream = self
+                .streams
+                .entry(node)
+                .or_insert_with(|| Stream::new(node, actor, self.next, self.last_published_at));
+            let was_up = core::mem::replace(&mut stream.is_up, view.is_up(node));
+            let down_at = if was_up { Some(cx.now().elapsed) } else { stream.down_at };
+            stream.down_at = down_at.filter(|_| is_witness && !stream.is_up);
+        }
+        self.advance(cx);
+    }
+
+    /// Sends the frames that are due, and responds to those who need wait no longer.
+    pub(crate) fn advance(&mut self, cx: &mut Context) {
+        self.streams.values_mut().for_each(|stream| stream.advance(cx));
+        self.next_timeout = self.streams.values().filter_map(|stream| stream.resend_at).min();
+        let awaited = self.streams.values().filter(|stream| stream.is_awaited());
+        let delivered = awaited.map(|stream| stream.first).min().unwrap_or(self.next);
+        for (_, Waiter { origin, counts, answers }) in
+            self.waiting.extract_if(..delivered, |_, _| true)
+        {
+            match origin {
+                Origin::Parent(parent) => cx.send_local(Local::Announced(parent)),
+                _ => cx.respond(origin, ClientResponse::Broadcast { counts, answers }),
+            }
+        }
+    }
+
+    fn push(&mut self, item: &Item, published_at: Option<Duration>) {
+        let queued = Queued {
+            item: item.encode_to_vec().into(),
+            published_at,
+            is_question: item.question.is_some(),
+        };
+        self.streams.values_mut().for_each(|stream| stream.push(queued.clone()));
+        self.last_published_at = self.last_published_at.max(published_at);
+        self.next += 1;
+    }
+
+    fn admit(&self, cx: &Context) -> Result<(), RequestError> {
+        let view = cx.view();
+        let fail = |kind, why: &str| Err(cx.own(RequestError::new(kind, why)));
+        if view.layout.is_none() || view.fitness().bar.is_some() {
+            fail(FailureKind::Rejected, &view.not_ready_because())
+        } else if !is_enabled(cx) {
+            fail(
+                FailureKind::Precondition,
+                "pub/sub needs peer protocol 14; finish the upgrade of all nodes",
+            )
+        } else if !has_majority(view) {
+            fail(FailureKind::Rejected, "pub/sub needs a majority of the nodes; try another node")
+        } else if self.streams.values().any(Stream::is_full) {
+            fail(FailureKind::Overloaded, "too many messages are in flight; slow down and retry")
+        } else {
+            Ok(())
+        }
+    }
+}
+
+fn is_enabled(cx: &Context) -> bool {
+    cx.options().audience.is_some() && cx.view().protocol() >= BROADCAST_PROTOCOL
+}
+
+/// A member's current process.
+fn actor_of(cx: &Context, node: NodeId) -> Option<ActorId> {
+    if node == cx.me().node {
+        return Some(cx.options().config.actor);
+    }
+    cx.view().members.get(&node).map(|member| member.actor)
+}
+
+fn has_majority(view: &View) -> bool {
+    view.layout.as_ref().is_some_and(|layout| {
+        let members = layout.members().iter().filter(|member| !layout.is_removed(member.id));
+        2 * members.clone().filter(|member| view.is_up(member.id)).count() > members.count()
+    })
+}
+
+/// The messages about an expired key.
+fn expired(cx: &Context, storage_id: KeyspaceId, key: &[u8]) -> Option<Vec<Bytes>> {
+    let catalog = &cx.view().catalog;
+    let keyspace = catalog.by_storage_id(storage_id)?;
+    let interpreter = cx.options().interpreter.as_ref()?;
+    Some(interpreter.expired(&keyspace.name, catalog.notifications(keyspace.id), key))
+}

@@ -1,0 +1,211 @@
+//! Runs commands atomically over any keys, on a working copy of a database.
+//!
+//! The caller supplies the stored keys, and commits the [`Effects`] as one transaction.
+
+mod evaluate;
+mod events;
+mod keys;
+pub(crate) mod notifications;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use self::notifications::Class;
+use crate::run::{self, Failure, MAX_REPLY_BYTES, reply_too_large, size_of_reply};
+use crate::{Budget, Command, Context, Entry, Interruption, Kind, Message};
+use crate::{Notifications, Reply, Slots};
+
+/// The cost of looking up a key.
+const STEPS_PER_KEY: u64 = 20;
+/// What a write or a message needs besides its contents.
+const MEMORY_PER_EFFECT: usize = 128;
+/// How many times its own size a reply may keep in memory. Without a limit, a transaction of pops
+/// would hold every version of its list.
+const MAX_SHARING: usize = 4;
+
+/// The stored keys that have not expired, without the writes of the [`Database`] that reads them.
+///
+/// An error, such as [`Interruption::Unavailable`], ends the command and is passed to its caller.
+pub trait Rows {
+    /// The entry of a key. It is asked for before the key is written, too.
+    fn get(&mut self, key: &Bytes) -> Result<Option<Entry>, Interruption>;
+
+    /// Some of the keys that have this prefix, and come after `after`.
+    fn keys(&mut self, prefix: &Bytes, after: Option<&Bytes>) -> Result<KeyPage, Interruption>;
+
+    /// The number of keys.
+    fn count(&mut self) -> Result<u64, Interruption>;
+
+    /// The number of subscriptions that a message would reach.
+    fn subscribers(&mut self, message: &Message) -> usize;
+}
+
+/// Keys in order with their types, and the key after which to go on, unless these are the last.
+pub type KeyPage = (Vec<(Bytes, Kind)>, Option<Bytes>);
+
+/// The inputs of a [`Database`] besides its keys.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Settings {
+    /// The number of the database.
+    pub number: u8,
+    /// The time, seed and limits. Here `max_value_bytes` includes the key.
+    pub context: Context,
+    /// The maximum size of a key. A longer or empty one is absent, and cannot be created.
+    pub max_key_bytes: usize,
+    /// The events that commands publish.
+    pub notifications: Notifications,
+    /// Whether the rows are all keys of the database. If not, `KEYS`, `SCAN`, `DBSIZE` and
+    /// `RANDOMKEY` fail.
+    pub is_whole: bool,
+    /// Whether a blocking command has waited, and so skips sources of another type.
+    pub is_resumed: bool,
+}
+
+impl Settings {
+    /// A whole database with keys of up to 1 KiB, and no notifications.
+    #[must_use]
+    pub fn new(number: u8, context: Context) -> Self {
+        Self {
+            number,
+            context,
+            max_key_bytes: 1 << 10,
+            notifications: Notifications::default(),
+            is_whole: true,
+            is_resumed: false,
+        }
+    }
+}
+
+/// The changes and messages of all commands that a [`Database`] has run.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Effects {
+    /// The last entry of each written key, by key. It may equal the stored one, if `WATCH` must
+    /// notice the write anyway.
+    pub writes: Vec<(Bytes, Option<Entry>)>,
+    /// Published messages and notifications, in order.
+    pub messages: Vec<Message>,
+}
+
+/// A working copy of a database. A command that fails writes nothing.
+pub struct Database<'a> {
+    rows: &'a mut dyn Rows,
+    settings: Settings,
+    writes: BTreeMap<Bytes, Option<Entry>>,
+    messages: Vec<Message>,
+    /// The number of keys created, less those deleted.
+    added_keys: i64,
+    memory_bytes: usize,
+    /// The keys of the running command.
+    slots: Slots,
+    is_in_script: bool,
+}
+
+impl<'a> Database<'a> {
+    /// A copy without changes.
+    pub fn new(rows: &'a mut dyn Rows, settings: Settings) -> Self {
+        Self {
+            rows,
+            settings,
+            writes: BTreeMap::new(),
+            messages: Vec::new(),
+            added_keys: 0,
+            memory_bytes: 0,
+            slots: Slots::in_database(settings.number, settings.notifications.has(Class::Miss)),
+            is_in_script: false,
+        }
+    }
+
+    /// Runs a command that [runs in a database](Command::runs_in_database). A blocking one that
+    /// finds nothing replies null at once, as in `MULTI`.
+    ///
+    /// The budget pays for the work, and for the memory of the effects, but not that of the reply.
+    ///
+    /// # Errors
+    /// The rows have failed, or the budget is used up. Discard the database.
+    pub fn run(
+        &mut self,
+        command: &'static Command,
+        args: &[Bytes],
+        budget: &mut Budget,
+    ) -> Result<Reply, Interruption> {
+        run::pay_for_arguments(args, budget)?;
+        let memory_before = self.memory_bytes;
+        let mut reply = match self.evaluate(command, args, budget) {
+            Ok(reply) => reply,
+            Err(Failure::Error(error)) => error.into(),
+            Err(Failure::Interrupted(interruption)) => return Err(interruption),
+        };
+        budget.spend(0)?;
+        let size = size_of_reply(&reply);
+        budget.settle_bytes(size);
+        if size > MAX_REPLY_BYTES {
+            reply = reply_too_large();
+        } else if self.slots.size() / MAX_SHARING > size {
+            reply.unshare();
+        }
+        let is_done = !matches!(reply, Reply::Error(_));
+        for key in self.slots.take_misses() {
+            self.announce_miss(&key);
+        }
+        if is_done && self.settings.notifications.is_on() {
+            self.announce(command, args);
+        }
+        for (key, slot) in self.slots.drain().filter(|(_, slot)| is_done && slot.is_written()) {
+            self.added_keys += i64::from(slot.entry().is_some()) - i64::from(slot.existed);
+            let overhead = MEMORY_PER_EFFECT + key.len();
+            self.memory_bytes += overhead + slot.size();
+            if let Some(old) = self.writes.insert(key, slot.into_entry()) {
+                self.memory_bytes -= overhead + old.map_or(0, |entry| entry.bytes.len());
+            }
+        }
+        budget.resize(memory_before, self.memory_bytes)?;
+        Ok(reply)
+    }
+
+    /// Runs the command of a `redis.call`.
+    ///
+    /// # Errors
+    /// As for [`run`](Self::run).
+    pub fn call_from_script(
+        &mut self,
+        args: &[Bytes],
+        is_read_only: bool,
+        budget: &mut Budget,
+    ) -> Result<Reply, Interruption> {
+        self.is_in_script = true;
+        let result = match run::script_command(args, is_read_only) {
+            Ok(command) => self.run(command, args, budget),
+            Err(error) => Ok(error.into()),
+        };
+        self.is_in_script = false;
+        result
+    }
+
+    /// The context, with another seed each time.
+    pub fn next_context(&mut self) -> Context {
+        let context = &mut self.settings.context;
+        Context { seed: context.random(), ..*context }
+    }
+
+    /// The memory that the effects need so far.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes
+    }
+
+    /// Returns what the caller must store and publish.
+    #[must_use]
+    pub fn into_effects(self) -> Effects {
+        Effects { writes: self.writes.into_iter().collect(), messages: self.messages }
+    }
+
+    fn publish(&mut self, message: Message) {
+        self.memory_bytes += MEMORY_PER_EFFECT + message.channel.len() + message.payload.len();
+        self.messages.push(message);
+    }
+}

@@ -1,0 +1,154 @@
+//! Loads the keys of a command, and calls its handler.
+
+use bytes::Bytes;
+
+use super::{Database, STEPS_PER_KEY};
+use crate::collections::Sort;
+use crate::run::{self, Failure};
+use crate::table::{Action, Combine, Handler};
+use crate::{Budget, Command, Error, Interruption, Message, Reason, Reply, Slot, Slots};
+
+impl Database<'_> {
+    /// Computes the reply, and leaves the changes in the slots.
+    pub(super) fn evaluate(
+        &mut self,
+        command: &'static Command,
+        args: &[Bytes],
+        budget: &mut Budget,
+    ) -> Result<Reply, Failure> {
+        if !command.accepts(args.len()) {
+            return Err(Error::arity(command.name).into());
+        }
+        self.load_keys(command, args, budget)?;
+        let reply = match (command.action, command.keys(args).next()) {
+            (Action::OneKey(handler), Some(key)) => {
+                self.slots.within(budget, |slots| handler(slots.get(key), args))?
+            }
+            (Action::Split(handler, combine), Some(_)) => {
+                let step = command.key_positions.step.into();
+                self.slots.within(budget, |slots| run_split(slots, handler, combine, step, args))?
+            }
+            (
+                Action::Gathered(handler) | Action::OneKeyOnly(handler) | Action::Blocking(handler),
+                _,
+            ) => self.slots.within(budget, |slots| handler(slots, args))?,
+            (Action::Sort, _) => self.sort(command, args, budget)?,
+            _ => self.run_without_keys(command, args, budget)?,
+        };
+        for key in self.slots.created() {
+            self.check_key(key)?;
+        }
+        Ok(reply)
+    }
+
+    fn run_without_keys(
+        &mut self,
+        command: &'static Command,
+        args: &[Bytes],
+        budget: &mut Budget,
+    ) -> Result<Reply, Failure> {
+        match command.name {
+            "publish" | "spublish" => {
+                let is_sharded = command.name == "spublish";
+                let message = Message::new(args[1].clone(), args[2].clone(), is_sharded);
+                let subscribers = self.rows.subscribers(&message);
+                self.publish(message);
+                Ok(Reply::count(subscribers))
+            }
+            "keys" | "scan" | "dbsize" | "randomkey" => self.inspect(command, args, budget),
+            "time" => Ok(run::time(self.settings.context.now_ms)),
+            _ => Ok(run::without_keys(command, args)),
+        }
+    }
+
+    /// `SORT` finds further keys while it runs.
+    fn sort(
+        &mut self,
+        command: &Command,
+        args: &[Bytes],
+        budget: &mut Budget,
+    ) -> Result<Reply, Failure> {
+        let sort = Sort::parse(args, command.is_write())?;
+        let memory_before = self.memory_bytes;
+        let values = sort.select(self.is_in_script, budget, &mut |key, budget| {
+            let slot = self.load(key, budget)?;
+            if slot.entry().is_none() {
+                self.announce_miss(key);
+                budget.fit::<u8>(self.memory_bytes - memory_before)?;
+            }
+            Ok(slot)
+        })?;
+        Ok(sort.finish(&mut self.slots, values)?)
+    }
+
+    fn load_keys(
+        &mut self,
+        command: &Command,
+        args: &[Bytes],
+        budget: &mut Budget,
+    ) -> Result<(), Interruption> {
+        let sources = if self.settings.is_resumed { command.sources(args).count() } else { 0 };
+        for (index, key) in command.keys(args).enumerate() {
+            let mut slot = self.load(key, budget)?;
+            if index < sources && slot.get(command.source_kind()).is_err() {
+                slot = Slot::new(None, *slot.context());
+            }
+            budget.spend_bytes(if command.is_fast { 0 } else { slot.size() })?;
+            budget.fit::<(Bytes, Slot)>(index)?;
+            self.slots.push(key.clone(), slot);
+        }
+        self.slots.sort();
+        Ok(())
+    }
+
+    /// Every key that a command sees comes from here.
+    fn load(&mut self, key: &Bytes, budget: &mut Budget) -> Result<Slot, Interruption> {
+        budget.spend(STEPS_PER_KEY)?;
+        let entry = match self.writes.get(key) {
+            Some(entry) => entry.clone(),
+            None if self.check_key(key).is_err() => None,
+            None => self.rows.get(key)?,
+        };
+        let mut context = self.next_context();
+        context.max_value_bytes = context.max_value_bytes.saturating_sub(key.len());
+        Ok(Slot::new(entry, context))
+    }
+
+    fn check_key(&self, key: &[u8]) -> Result<(), Error> {
+        let limit = self.settings.max_key_bytes;
+        let error = match key.len() {
+            0 => Error::fixed("ERR the key is empty; a key must have at least one byte"),
+            bytes if bytes > limit => Error::new(format!(
+                "ERR the key has {bytes} bytes, but at most {limit} are allowed; use a shorter \
+                 key, such as a hash of this one"
+            )),
+            _ => return Ok(()),
+        };
+        Err(error.with_reason(Reason::KeySize))
+    }
+}
+
+/// Runs a command such as `MSET` on each key in turn. A key has `step` arguments.
+fn run_split(
+    slots: &mut Slots,
+    handler: Handler,
+    combine: Combine,
+    step: usize,
+    args: &[Bytes],
+) -> Result<Reply, Error> {
+    let mut sum = 0;
+    let mut elements = Vec::new();
+    // The argument before a key takes the place of the name, which these handlers ignore.
+    for part in args.windows(1 + step).step_by(step) {
+        match handler(slots.get(&part[1]), part)? {
+            Reply::Integer(count) => sum += count,
+            Reply::Array(items) => elements.extend(items),
+            _ => {}
+        }
+    }
+    Ok(match combine {
+        Combine::Sum => Reply::Integer(sum),
+        Combine::Ok => Reply::OK,
+        Combine::Elements => Reply::Array(elements),
+    })
+}

@@ -1,0 +1,149 @@
+//! The keyspace events of a command, in the order of Redis 7.0. They are derived from its slots
+//! after it has run, and only if notifications are on.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::Database;
+use super::notifications::Class;
+use crate::collections::is;
+use crate::generic::expiry::TimeForm;
+use crate::table::Action;
+use crate::{Command, Group};
+
+impl Database<'_> {
+    /// Publishes the events of a command that has succeeded.
+    pub(super) fn announce(&mut self, command: &Command, args: &[Bytes]) {
+        for key in command.keys(args).filter(|_| reports_misses(command, args)) {
+            if !self.slots.get(key).existed {
+                self.announce_miss(key);
+            }
+        }
+        let mut keys: Vec<_> = command.keys(args).collect();
+        keys.retain(|key| self.slots.get(key).is_written());
+        match (command.name, &keys[..]) {
+            ("rename" | "renamenx", [source, destination]) => {
+                self.notify(Class::New, "new", destination);
+                self.notify(Class::Generic, "rename_from", source);
+                self.notify(Class::Generic, "rename_to", destination);
+            }
+            ("copy", [destination]) => {
+                self.notify(Class::New, "new", destination);
+                self.notify(Class::Generic, "copy_to", destination);
+            }
+            ("lmove" | "blmove" | "rpoplpush" | "brpoplpush", [source, destination]) => {
+                let pops_head = args.len() > 4 && is(&args[3], "left");
+                let pushes_tail = args.len() > 4 && is(&args[4], "right");
+                self.changed(Class::List, if pushes_tail { "rpush" } else { "lpush" }, destination);
+                self.changed(Class::List, if pops_head { "lpop" } else { "rpop" }, source);
+            }
+            ("smove", _) => {
+                for (key, event) in keys.into_iter().zip(["srem", "sadd"]) {
+                    self.changed(Class::Set, event, key);
+                }
+            }
+            ("set" | "setex" | "psetex" | "setnx" | "getset" | "mset" | "msetnx", _) => {
+                self.announce_sets(command, args, keys);
+            }
+            _ => self.announce_each(command, keys),
+        }
+    }
+
+    pub(super) fn announce_miss(&mut self, key: &[u8]) {
+        self.notify(Class::Miss, "keymiss", key);
+    }
+
+    fn announce_sets(&mut self, command: &Command, args: &[Bytes], keys: Vec<&Bytes>) {
+        let has_ttl = match command.name {
+            "set" => args[3..].iter().any(|option| TimeForm::of_option(option).is_some()),
+            name => matches!(name, "setex" | "psetex"),
+        };
+        let mut created = BTreeSet::new();
+        for key in keys {
+            if !self.slots.get(key).existed && created.insert(key) {
+                self.notify(Class::New, "new", key);
+            }
+            self.notify(Class::String, "set", key);
+            if has_ttl {
+                self.notify(Class::Generic, "expire", key);
+            }
+            if self.slots.get(key).entry().is_none() {
+                self.notify(Class::Expired, "expired", key);
+            }
+        }
+    }
+
+    /// The usual case: one event for each written key.
+    fn announce_each(&mut self, command: &Command, keys: Vec<&Bytes>) {
+        let class = class_of(command);
+        let mut seen = BTreeSet::new();
+        for key in keys.into_iter().filter(|key| seen.insert(*key)) {
+            let slot = self.slots.get(key);
+            let removes_elements = class != Class::Generic && !command.needs_space();
+            if slot.entry().is_some() || removes_elements {
+                let event = slot.event.unwrap_or_else(|| event_of(command));
+                self.changed(class, event, key);
+            } else {
+                self.notify(Class::Generic, "del", key);
+            }
+        }
+    }
+
+    /// Publishes an event after `new` if it has created the key, and before `del` if it has
+    /// emptied it.
+    fn changed(&mut self, class: Class, event: &str, key: &[u8]) {
+        if !self.slots.get(key).existed {
+            self.notify(Class::New, "new", key);
+        }
+        if self.slots.get(key).is_touched {
+            self.notify(class, event, key);
+        }
+        if self.slots.get(key).entry().is_none() {
+            self.notify(Class::Generic, "del", key);
+        }
+    }
+
+    fn notify(&mut self, class: Class, event: &str, key: &[u8]) {
+        let settings = self.settings;
+        for message in settings.notifications.messages(class, event, settings.number, key) {
+            self.publish(message);
+        }
+    }
+}
+
+/// Whether each absent key is a miss. Commands that combine keys note their misses themselves.
+fn reports_misses(command: &Command, args: &[Bytes]) -> bool {
+    match command.name {
+        "getset" | "getdel" | "getex" => true,
+        "set" => args[3..].iter().any(|option| is(option, "get")),
+        "bitfield" => !args[2..].iter().any(|word| is(word, "set") || is(word, "incrby")),
+        "memory|usage" => false,
+        _ => command.is_read() && matches!(command.action, Action::OneKey(_) | Action::Split(..)),
+    }
+}
+
+fn class_of(command: &Command) -> Class {
+    match (command.name, command.group()) {
+        ("getdel" | "getex", _) => Class::Generic,
+        ("sort", _) | (_, Group::List) => Class::List,
+        (_, Group::String | Group::Bitmap) => Class::String,
+        (_, Group::Hash) => Class::Hash,
+        (_, Group::Set) => Class::Set,
+        (_, Group::SortedSet) => Class::SortedSet,
+        _ => Class::Generic,
+    }
+}
+
+fn event_of(command: &Command) -> &'static str {
+    match command.name {
+        "incr" | "decr" | "decrby" => "incrby",
+        "bitfield" => "setbit",
+        "bitop" => "set",
+        "hmset" | "hsetnx" => "hset",
+        "lpushx" => "lpush",
+        "rpushx" => "rpush",
+        "sort" => "sortstore",
+        name => name,
+    }
+}

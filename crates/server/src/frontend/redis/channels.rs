@@ -1,0 +1,259 @@
+//! The subscribers of a node, on all its threads, and the delivery of messages to them.
+//! `docs/internals/pubsub.md` has the rules.
+
+pub(super) mod format;
+mod queue;
+mod subscription;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use kvorum_node::broadcast::Audience;
+use kvorum_redis::resp::Protocol;
+use kvorum_redis::{Budget, Message, glob};
+use prost::Message as _;
+use slab::Slab;
+
+use super::memory::lock;
+use crate::api::ServerAccess;
+pub(crate) use format::encode;
+use format::{Answer, Kind, MAX_LIST_BYTES, Published, Question};
+use queue::Block;
+pub(super) use queue::Queue;
+pub(super) use subscription::Subscriptions;
+
+/// A subscriber with more unsent output is disconnected, as by default in Redis.
+const MAX_QUEUE_BYTES: usize = 32 << 20;
+/// For the pattern of `PUBSUB CHANNELS`: some 20 ms.
+const LIST_BUDGET: Budget = Budget::new(10_000_000);
+
+pub(crate) struct Channels {
+    state: Mutex<State>,
+    /// The memory of all queues and subscriptions, and its limit.
+    pub(super) used: Arc<AtomicUsize>,
+    limit: usize,
+}
+
+#[derive(Default)]
+struct State {
+    subscribers: Slab<Subscriber>,
+    /// The subscribers of each name, by [`Kind`].
+    names: [BTreeMap<Bytes, BTreeSet<usize>>; 3],
+    name_bytes: usize,
+    pattern_cost: usize,
+    /// No subscriber's rights are older than these.
+    oldest_access: Option<ServerAccess>,
+    /// The number of losses, now and when the live nodes last confirmed that they know this one.
+    losses: u64,
+    known_at: Option<u64>,
+    dropped_slow: u64,
+    dropped_after_loss: u64,
+}
+
+struct Subscriber {
+    queue: Arc<Queue>,
+    protocol: Protocol,
+    access: Option<ServerAccess>,
+    /// A bit for each database that it may read.
+    readable: u16,
+    /// `None` while it has no subscription.
+    since: Option<Instant>,
+}
+
+pub(crate) struct Figures {
+    pub(crate) subscribers: usize,
+    /// The names with subscribers, by [`Kind`].
+    pub(super) names: [usize; 3],
+    pub(crate) dropped_slow: u64,
+    pub(crate) dropped_after_loss: u64,
+}
+
+impl Channels {
+    pub(crate) fn new(limit: usize) -> Arc<Self> {
+        Arc::new(Self { state: Mutex::default(), used: Arc::default(), limit })
+    }
+
+    /// The number of receivers that a message would have on this node.
+    /// It is void once the budget is exhausted.
+    pub(crate) fn subscribers(
+        &self,
+        database: u8,
+        message: &Message,
+        budget: &mut Budget,
+    ) -> usize {
+        let state = self.current();
+        if budget.spend_bytes(state.pattern_cost * (4 + message.channel.len() / 8)).is_err() {
+            return 0;
+        }
+        let matches = state
+            .matches(Kind::of(message), &message.channel)
+            .take_while(|(_, all)| budget.spend(all.len() as u64).is_ok());
+        matches.map(|(_, all)| state.readers(all, database).count()).sum()
+    }
+
+    pub(super) fn figures(&self) -> Figures {
+        let state = lock(&self.state);
+        Figures {
+            subscribers: state
+                .subscribers
+                .iter()
+                .filter_map(|(_, subscriber)| subscriber.since)
+                .count(),
+            names: state.names.each_ref().map(BTreeMap::len),
+            dropped_slow: state.dropped_slow,
+            dropped_after_loss: state.dropped_after_loss,
+        }
+    }
+
+    /// If other nodes may not be sending to this one: the argument for [`Self::set_known`].
+    pub(super) fn unknown_since(&self) -> Option<u64> {
+        let state = lock(&self.state);
+        (state.known_at != Some(state.losses)).then_some(state.losses)
+    }
+
+    pub(super) fn set_known(&self, losses: u64) {
+        lock(&self.state).known_at = Some(losses);
+    }
+
+    /// The state, with the present rights.
+    fn current(&self) -> MutexGuard<'_, State> {
+        let mut state = lock(&self.state);
+        if state.oldest_access.as_mut().is_some_and(ServerAccess::refresh) {
+            state.subscribers.iter_mut().for_each(|(_, subscriber)| subscriber.refresh());
+        }
+        state
+    }
+
+    /// Disconnects the longest queues while memory is short, and returns their number.
+    fn make_room(&self, state: &State) -> u64 {
+        let is_short = || self.used.load(Ordering::Relaxed) > self.limit;
+        if !is_short() {
+            return 0;
+        }
+        let mut queues: Vec<_> =
+            state.subscribers.iter().map(|(_, subscriber)| &subscriber.queue).collect();
+        queues.sort_by_cached_key(|queue| queue.bytes());
+        let longest = queues.iter().rev().take_while(|queue| is_short() && queue.bytes() > 0);
+        longest.map(|queue| u64::from(queue.close())).sum()
+    }
+
+    /// Queues consecutive messages of one channel, and returns the number of their receivers.
+    fn send(&self, state: &mut State, run: &[Published<'_>]) -> u64 {
+        let Published { database, kind, channel, .. } = run[0];
+        let matches: Vec<_> = state.matches(kind, channel).collect();
+        let mut dropped = 0;
+        let mut receivers = 0;
+        // A client with several matches gets all forms of a message before the next one.
+        for messages in run.chunks(if matches.len() > 1 { 1 } else { run.len() }) {
+            receivers = 0;
+            for (pattern, all) in &matches {
+                dropped += self.make_room(state);
+                let mut blocks = [None, None];
+                for Subscriber { queue, protocol, .. } in state.readers(all, database) {
+                    let block = blocks[usize::from(*protocol == Protocol::Resp3)]
+                        .get_or_insert_with(|| {
+                            Block::new(format::pushes(messages, *pattern, *protocol), &self.used)
+                        });
+                    let Some(bytes) = queue.push(block) else { continue };
+                    receivers += 1;
+                    dropped += u64::from(bytes > MAX_QUEUE_BYTES && queue.close());
+                }
+            }
+        }
+        state.dropped_slow += dropped;
+        receivers
+    }
+}
+
+impl Audience for Channels {
+    fn deliver(&self, messages: &[Bytes]) -> Vec<u64> {
+        let mut state = self.current();
+        if state.name_bytes == 0 {
+            return vec![0; messages.len()];
+        }
+        let messages: Vec<_> =
+            messages.iter().filter_map(|bytes| Published::decode(bytes)).collect();
+        let runs = messages.chunk_by(Published::has_same_receivers);
+        runs.flat_map(|run| std::iter::repeat_n(self.send(&mut state, run), run.len())).collect()
+    }
+
+    fn answer(&self, question: &Bytes) -> Bytes {
+        let answer = Question::decode(question.clone())
+            .ok()
+            .and_then(|question| self.current().answer(&question));
+        answer.unwrap_or_default().encode_to_vec().into()
+    }
+
+    fn lost(&self, ago: Duration) {
+        let state = &mut *lock(&self.state);
+        state.losses += 1;
+        for (_, Subscriber { since, queue, .. }) in &state.subscribers {
+            let has_missed = since.is_some_and(|since| since.elapsed() >= ago);
+            state.dropped_after_loss += u64::from(has_missed && queue.close());
+        }
+    }
+}
+
+impl std::fmt::Debug for Channels {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Channels")
+    }
+}
+
+impl State {
+    /// The subscribers of a channel, and then each pattern that matches it with its own.
+    fn matches(
+        &self,
+        kind: Kind,
+        channel: &[u8],
+    ) -> impl Iterator<Item = (Option<&[u8]>, &BTreeSet<usize>)> {
+        let patterns = self.names[Kind::Pattern as usize]
+            .iter()
+            .filter(move |(pattern, _)| kind == Kind::Channel && glob::matches(pattern, channel));
+        let exact = self.names[kind as usize].get(channel).map(|all| (None, all));
+        exact.into_iter().chain(patterns.map(|(pattern, all)| (Some(&pattern[..]), all)))
+    }
+
+    fn readers(&self, all: &BTreeSet<usize>, database: u8) -> impl Iterator<Item = &Subscriber> {
+        let bit = 1_u16.unbounded_shl(database.into());
+        all.iter()
+            .map(|id| &self.subscribers[*id])
+            .filter(move |subscriber| subscriber.readable & bit != 0)
+    }
+
+    /// Returns `None` if it would exceed a limit.
+    fn answer(&self, question: &Question) -> Option<Answer> {
+        let names = &self.names[question.kind() as usize];
+        let readers = |all| self.readers(all, question.database as u8);
+        let count = |name| names.get(name).map_or(0, |all| readers(all).count() as u64);
+        let mut answer = Answer {
+            counts: question.counted.iter().map(count).collect(),
+            names: Vec::new(),
+            is_complete: true,
+        };
+        let Some(pattern) = &question.listed else { return Some(answer) };
+        let mut budget = LIST_BUDGET;
+        let mut room = MAX_LIST_BYTES;
+        for (name, all) in names {
+            if glob::matches_within(pattern, name, &mut budget).ok()?
+                && readers(all).next().is_some()
+            {
+                room = room.checked_sub(name.len())?;
+                answer.names.push(name.clone());
+            }
+        }
+        Some(answer)
+    }
+}
+
+impl Subscriber {
+    fn refresh(&mut self) {
+        self.readable = self.access.as_mut().map_or(0, |access| {
+            access.refresh();
+            access.readable_databases()
+        });
+    }
+}

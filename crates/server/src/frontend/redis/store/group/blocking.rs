@@ -1,0 +1,117 @@
+//! A blocking command tries, and tries again whenever its turn comes among the
+//! [waiters](super::waiters).
+//!
+//! Only a client's own request takes an element, so none goes to a client whose node has died. A
+//! timeout waits for the request in flight.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvorum_journal::Range;
+use kvorum_redis::{Blocking, Reply};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::call::Mode;
+use super::request::ANY_KEY;
+use super::unit::kind_of;
+use super::{Step, declared_keys, feed_of, run_step};
+use crate::api::database::Database;
+use crate::api::watch::feed::{Feed, WAIT_MS};
+use crate::frontend::redis::store::db::Db;
+use crate::frontend::redis::store::fault::Fault;
+use crate::frontend::redis::store::{Shared, lock, several};
+
+/// So many keys count as a part of their connection.
+const FEW_KEYS: usize = 16;
+/// How often a poll checks that it still has waiters.
+const LINGER: Duration = Duration::from_secs(1);
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(10);
+
+/// A place among the waiters, until this is dropped.
+struct Place<'a> {
+    shared: &'a Shared,
+    number: u64,
+    is_served: bool,
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        lock(&self.shared.waiters).leave(self.number, self.is_served);
+    }
+}
+
+pub(super) async fn run(mut db: Db<'_>, step: &Step, blocking: Blocking) -> Result<Reply, Fault> {
+    db.is_blocking = true;
+    let link = db.link;
+    let _memory = match blocking.keys.len() {
+        0..=FEW_KEYS => None,
+        keys => Some(Box::pin(several::reserve(db, keys)).await?),
+    };
+    let waiters = || lock(&link.shared.waiters);
+    let deadline = blocking.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+    let key = declared_keys(std::slice::from_ref(step)).next().cloned().unwrap_or(ANY_KEY);
+    // Before the first attempt, because a push can follow it within the same entry.
+    let number =
+        waiters().join(link.account.connection(), db.database, blocking, Arc::clone(&link.wake));
+    let mut place = Place { shared: &link.shared, number, is_served: false };
+    let mut reply = run_step(db, step, Mode::Pipeline).await?;
+    while matches!(reply, Reply::Null | Reply::NullArray) {
+        let feed = feed_of(db.database, &key);
+        let is_new = waiters().sleep(number, feed);
+        if let Some(feed) = feed.filter(|_| is_new) {
+            tokio::spawn(follow(Arc::clone(&link.shared), db.database, feed));
+        }
+        loop {
+            if let Some(error) = link.ending.get() {
+                return Err(error.clone().into());
+            }
+            if let Some(reply) = waiters().take_interruption(number) {
+                return Ok(reply);
+            }
+            if deadline.is_some_and(|deadline| deadline <= Instant::now()) {
+                return Ok(Reply::NullArray);
+            }
+            if waiters().begin_attempt(number) {
+                break;
+            }
+            match deadline {
+                Some(deadline) => drop(timeout_at(deadline, link.wake.notified()).await),
+                None => link.wake.notified().await,
+            }
+        }
+        // The connection submits the request before its task runs again.
+        let submitted = async {
+            tokio::task::yield_now().await;
+            waiters().pass_turn(number);
+        };
+        reply = tokio::join!(run_step(db.patient(), step, Mode::Resumed), submitted).0?;
+    }
+    place.is_served = !matches!(reply, Reply::Error(_));
+    Ok(reply)
+}
+
+/// Polls a journal for all waiters of this node.
+async fn follow(shared: Arc<Shared>, database: Database, feed: Feed) {
+    let mut from = None;
+    let mut checked_at = Instant::now();
+    while let Ok(changes) = feed.poll(from, &Range::default(), WAIT_MS, true).await {
+        let mut waiters = lock(&shared.waiters);
+        if from.replace(changes.next).is_none() {
+            waiters.wake_all(feed);
+        }
+        waiters.on_changes(
+            changes
+                .events
+                .into_iter()
+                .map(|event| ((database, event.key), event.row.as_ref().and_then(kind_of))),
+        );
+        if checked_at.elapsed() >= LINGER {
+            if waiters.end_poll_if_unused(feed) {
+                return;
+            }
+            checked_at = Instant::now();
+        }
+    }
+    sleep(PAUSE_AFTER_FAILURE).await;
+    lock(&shared.waiters).end_poll(feed);
+}

@@ -1,0 +1,198 @@
+//! Sends a call to its group's leader, and repeats it while it has certainly not run.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kvorum_node::strong::Invocation;
+use kvorum_node::{Attempt, ClientOperation};
+use kvorum_redis::database::Settings;
+use kvorum_redis::{Error, Exhausted, Outcome, Reason, Reply};
+use kvorum_ring::Placement;
+use prost::Message;
+
+use super::call::{Call, Mode, Output, Stamp, Verdict, Words};
+use super::unit::{self, Empty, Scope, Stop};
+use super::{Step, declared_keys, feed_of};
+use crate::api::Right;
+use crate::api::data::{ApiRequest, RequestKind};
+use crate::frontend::redis::memory::Cost;
+use crate::frontend::redis::store::db::Db;
+use crate::frontend::redis::store::evaluator::{Tier, escalate};
+use crate::frontend::redis::store::fault::{Fault, Retry};
+use crate::frontend::redis::store::program::malformed;
+use crate::frontend::redis::store::several::FEWER_KEYS;
+use crate::frontend::redis::store::{lock, random, workers};
+
+/// Stands for the group of a call that declares no key.
+pub(super) const ANY_KEY: Bytes = Bytes::from_static(b"-");
+
+pub(super) fn cross_slot() -> Fault {
+    Error::fixed(
+        "CROSSSLOT Keys in request don't hash to the same slot; give them the same {tag}, or \
+         use a database with placement `single`",
+    )
+    .with_reason(Reason::MultiKeyTransaction)
+    .into()
+}
+
+/// Returns `None` if a watched key has changed. [`Mode::Watch`] updates `watched`.
+pub(super) async fn run(
+    db: Db<'_>,
+    steps: &[Step],
+    mode: Mode,
+    watched: &mut Vec<Stamp>,
+) -> Result<Option<Vec<Reply>>, Fault> {
+    let mut key = group_key(db, steps, watched)?;
+    let words = |Step { args, script, .. }: &Step| {
+        let mut args = args.clone();
+        if let Some(script) = script {
+            args[1] = script.digest.clone();
+        }
+        Words { args }
+    };
+    let mut call = Call {
+        database: db.database.number().into(),
+        mode: mode.into(),
+        commands: steps.iter().map(words).collect(),
+        watched: watched.clone(),
+        ..Call::default()
+    };
+    // A value is copied into the call, the entry, the record, the log and the messages.
+    let copies = 5 * call.encoded_len();
+    let mut cost = Cost::Request(copies + steps.len() * size_of::<Reply>());
+    let mut retry = db.retry();
+    let mut charged = steps.len().max(1) as u32;
+    loop {
+        let permit = db.acquire(cost).await?;
+        call.key = key.clone().unwrap_or(ANY_KEY);
+        call.reply_bytes = (permit.bytes.saturating_sub(copies) + permit.slack) as u64;
+        let result = send(db, steps, &call, charged, &retry).await;
+        drop(permit);
+        let output = match result {
+            Ok(Some(output)) => output,
+            Ok(None) if watched.iter().any(|stamp| stamp.exists) => return Ok(None),
+            Ok(None) => return Box::pin(run_on_nothing(db, steps, mode)).await.map(Some),
+            Err(fault) if !db.has_journals() => return Err(fault),
+            Err(fault) => {
+                retry.after(fault).await?;
+                continue;
+            }
+        };
+        // The commands have passed the rate limit.
+        charged = 1;
+        retry.waits_for_rate_limit = true;
+        let needed = output.reply_bytes as usize;
+        db.link.account.expect(needed);
+        match output.verdict {
+            Some(Verdict::Replies(replies)) => {
+                if output.has_messages
+                    && let Some(feed) = feed_of(db.database, &call.key)
+                {
+                    lock(&db.link.unannounced).insert(feed);
+                }
+                *watched = output.stamps;
+                return decode(&replies).map(Some);
+            }
+            Some(Verdict::Refused(error)) if mode != Mode::Transaction => {
+                return decode(&error).map(Some);
+            }
+            Some(Verdict::Refused(error)) => {
+                let Some(Reply::Error(error)) = decode(&error)?.pop() else {
+                    return Err(malformed());
+                };
+                return Err(error.into());
+            }
+            Some(Verdict::WatchBroken(())) => return Ok(None),
+            Some(Verdict::UnknownScript(())) if !call.sources.is_empty() => return Err(malformed()),
+            Some(Verdict::UnknownScript(())) => {
+                let mut digests = BTreeSet::new();
+                let scripts = steps
+                    .iter()
+                    .flat_map(|step| &step.script)
+                    .filter(|script| digests.insert(&script.digest));
+                call.sources = scripts.map(|script| script.source.clone()).collect();
+            }
+            Some(Verdict::OtherGroup(other)) if key.is_none() => key = Some(other),
+            Some(Verdict::OtherGroup(_)) => return Err(cross_slot()),
+            Some(Verdict::NoWorker(())) => retry.after(workers::busy()).await?,
+            None if needed > db.link.account.limits().command => {
+                return Err(db.link.account.limits().too_large(FEWER_KEYS).into());
+            }
+            None => cost = Cost::Known(copies + needed + needed / 4),
+        }
+    }
+}
+
+/// One of the declared keys, which must be in one group.
+fn group_key(db: Db<'_>, steps: &[Step], watched: &[Stamp]) -> Result<Option<Bytes>, Fault> {
+    let mut keys = declared_keys(steps).chain(watched.iter().map(|stamp| &stamp.key));
+    let Some(first) = keys.next() else { return Ok(None) };
+    let slot = |key| Placement::Tag.token_of(key);
+    if db.shared().placement(db.database) == Placement::Tag
+        && keys.any(|key| slot(key) != slot(first))
+    {
+        return Err(cross_slot());
+    }
+    Ok(Some(first.clone()))
+}
+
+/// Makes one request; `None` if the database does not exist.
+async fn send(
+    db: Db<'_>,
+    steps: &[Step],
+    call: &Call,
+    charged: u32,
+    retry: &Retry,
+) -> Result<Option<Output>, Fault> {
+    let writes = steps.iter().any(|step| step.command.is_write());
+    if writes {
+        db.open_for_writing(retry).await?;
+    } else if !db.exists(retry).await? {
+        return db.admit(Right::Read).map(|()| None);
+    }
+    // A client that has gone must not take a job.
+    if let Some(error) = db.link.ending.get().filter(|_| db.is_blocking) {
+        return Err(error.clone().into());
+    }
+    let mut invocation = Invocation::default();
+    invocation.input = call.encode_to_vec().into();
+    invocation.needs_space = steps.iter().any(|step| step.command.needs_space());
+    let bytes = invocation.input.len();
+    let attempt =
+        writes.then(|| Attempt { id: random(), retried_after_ms: None, first_asked: None });
+    let operation = ClientOperation::procedure(call.key.clone(), invocation, attempt);
+    let right = if writes { Right::Write } else { Right::Read };
+    let mut request =
+        ApiRequest::procedure(db.database.keyspace().to_owned(), retry.timeout(), operation, right);
+    request.bytes = Some(bytes);
+    request.commands = charged;
+    let answer = db.link.send(RequestKind::Transact, bytes, usize::MAX, request).await?;
+    let (response, _) = answer.expect("the leader has kept the reply within its permit");
+    let updated = response.into_updated()?;
+    if !updated.is_applied {
+        return Err(db.link.account.limits().too_large(FEWER_KEYS).into());
+    }
+    Output::decode(updated.output).map(Some).map_err(|_| malformed())
+}
+
+async fn run_on_nothing(db: Db<'_>, steps: &[Step], mode: Mode) -> Result<Vec<Reply>, Fault> {
+    let scope =
+        Scope { settings: Settings::new(db.database.number(), db.context(&[])), slot: None };
+    let runtime = Arc::clone(&db.shared().runtime);
+    let steps = if mode == Mode::Pipeline { &steps[..1] } else { steps }.to_vec();
+    let task =
+        move |tier: &mut Tier| match unit::evaluate(&steps, &mut Empty, scope, tier, &runtime) {
+            Ok(evaluated) => Ok(evaluated.replies),
+            Err(Stop::Refused(error)) => Err(error),
+            Err(Stop::Interrupted(_)) => Err(Exhausted.into()),
+        };
+    Ok(escalate(db, task).await?.0)
+}
+
+fn decode(replies: &Bytes) -> Result<Vec<Reply>, Fault> {
+    match Outcome::decode(replies) {
+        Ok(Outcome::Replies(replies)) => Ok(replies),
+        _ => Err(malformed()),
+    }
+}

@@ -1,0 +1,142 @@
+//! The oracle for broadcasts and announcements. Each message tells its place among those of its
+//! shard or journal, so it can be checked as it arrives.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::{Buf, Bytes};
+
+use crate::environment::event::HostIndex;
+use crate::verdict::watch::Place;
+
+/// A message. Ids are unique within a run.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Post {
+    /// The id of the first message of its shard or journal.
+    stream: u64,
+    number: u64,
+    pub(crate) id: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct Messages {
+    pub(crate) violations: Vec<String>,
+    last_id: u64,
+    /// The ids of the messages that were acknowledged or received, by stream and number.
+    known: BTreeMap<(u64, u64), u64>,
+    known_ids: BTreeSet<u64>,
+    /// By stream: the id and the time of each broadcast.
+    broadcasts: BTreeMap<u64, Vec<(u64, Duration)>>,
+    rejected: BTreeSet<u64>,
+    /// The last broadcast of each running shard.
+    senders: BTreeMap<Place, Post>,
+    inboxes: BTreeMap<HostIndex, Inbox>,
+}
+
+/// What one process has heard.
+#[derive(Default)]
+struct Inbox {
+    received: usize,
+    /// The expected number in each stream.
+    next: BTreeMap<u64, u64>,
+    /// The streams with a message since the last loss signal.
+    unbroken: BTreeSet<u64>,
+    /// It has no subscribers from this time or earlier.
+    lost_until: Duration,
+}
+
+impl Post {
+    pub(super) fn after(last: Option<Self>, id: u64) -> Self {
+        last.map_or(Self { stream: id, number: 0, id }, |last| Self {
+            number: last.number + 1,
+            id,
+            ..last
+        })
+    }
+
+    pub(crate) fn encode(self) -> Bytes {
+        [self.stream, self.number, self.id].map(u64::to_be_bytes).concat().into()
+    }
+
+    pub(crate) fn decode(mut bytes: &[u8]) -> Self {
+        Self { stream: bytes.get_u64(), number: bytes.get_u64(), id: bytes.get_u64() }
+    }
+}
+
+impl Messages {
+    pub(super) fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    pub(crate) fn start_process(&mut self, host: HostIndex, now: Duration) {
+        self.senders.retain(|place, _| place.host != host);
+        self.inboxes.insert(host, Inbox { lost_until: now, ..Inbox::default() });
+    }
+
+    pub(crate) fn next_broadcast(&mut self, from: Place, now: Duration) -> Post {
+        let post = Post::after(self.senders.get(&from).copied(), self.next_id());
+        self.senders.insert(from, post);
+        self.broadcasts.entry(post.stream).or_default().push((post.id, now));
+        post
+    }
+
+    pub(crate) fn reject(&mut self, id: u64) {
+        self.rejected.insert(id);
+    }
+
+    /// Takes a message that must be committed. If it is not, a later one claims its number.
+    pub(super) fn observe(&mut self, post: Post) {
+        let is_new = self.known_ids.insert(post.id);
+        let earlier = self.known.insert((post.stream, post.number), post.id);
+        if earlier != (!is_new).then_some(post.id) || self.rejected.contains(&post.id) {
+            self.violations.push(format!("{post:?} was rejected, or shares its id or number"));
+        }
+    }
+
+    pub(crate) fn receive(&mut self, host: HostIndex, post: Post) {
+        self.observe(post);
+        self.check_skipped(host, post.stream, post.number);
+        let inbox = self.inboxes.entry(host).or_default();
+        inbox.received += 1;
+        let expected = inbox.next.insert(post.stream, post.number + 1).unwrap_or(0);
+        let may_skip =
+            inbox.unbroken.insert(post.stream) || self.broadcasts.contains_key(&post.stream);
+        if post.number < expected || post.number > expected && !may_skip {
+            self.violations.push(format!("n{host} gets {post:?} instead of number {expected}"));
+        }
+    }
+
+    pub(crate) fn signal_loss(&mut self, host: HostIndex, until: Duration) {
+        let inbox = self.inboxes.entry(host).or_default();
+        inbox.lost_until = inbox.lost_until.max(until);
+        inbox.unbroken.clear();
+    }
+
+    /// Checks that no running shard owes a node a broadcast or a loss signal.
+    pub(crate) fn expect_settled(&mut self, host: HostIndex) {
+        for last in self.senders.clone().into_values() {
+            self.check_skipped(host, last.stream, last.number + 1);
+        }
+    }
+
+    /// Checks that a node has missed nothing, with or without a signal.
+    pub(crate) fn expect_all(&mut self, host: HostIndex) {
+        if self.inboxes[&host].received < self.known.len() {
+            self.violations.push(format!("n{host} has missed a message"));
+        }
+    }
+
+    /// Checks that a loss signal covers the broadcasts before number `end` that have not arrived.
+    fn check_skipped(&mut self, host: HostIndex, stream: u64, end: u64) {
+        let Some(sent) = self.broadcasts.get(&stream) else { return };
+        let inbox = &self.inboxes[&host];
+        let mut skipped = (inbox.next.get(&stream).copied().unwrap_or(0)..end)
+            .map(|number| sent[number as usize]);
+        if let Some((id, at)) =
+            skipped.find(|(id, at)| *at > inbox.lost_until && !self.rejected.contains(id))
+        {
+            self.violations.push(format!("n{host} silently misses broadcast {id} of {at:?}"));
+        }
+    }
+}

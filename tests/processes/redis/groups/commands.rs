@@ -1,0 +1,127 @@
+//! What each placement allows, and calls that are too slow or too large for a shard's turn.
+
+use super::{SHARED, SINGLE, array, block, connect, subscribe};
+use crate::harness::wait_for;
+use crate::placement::run;
+use crate::redis::harness::{Value, start};
+use crate::redis::server::fields;
+
+#[test]
+fn a_refusal_names_the_conversion_that_allows_the_command() {
+    const CONVERT: &str = "keyspace convert db3 --placement single";
+    let cluster = start(1, &["--redis-placement", "key"]);
+    let mut client = connect(cluster.node("n1"), 3);
+    assert_eq!(client.run("RPUSH a 1 2 3"), Value::Integer(3));
+    let commands = [
+        ("BLPOP a 0", array("a 1")),
+        ("LMOVE a b LEFT LEFT", Value::bulk("2")),
+        ("SORT a", array("3")),
+        ("EVAL return(redis.call('llen','a')+redis.call('llen','b')) 2 a b", Value::Integer(2)),
+        ("CONFIG SET notify-keyspace-events Ex", Value::ok()),
+        ("WATCH a b", Value::ok()),
+    ];
+    for (command, _) in &commands {
+        client.run(command).assert_error(&format!("`kvctl {CONVERT}`"));
+    }
+    client.run("UNWATCH");
+    run(&cluster, &format!("{CONVERT} --yes"));
+    for (command, reply) in commands {
+        assert_eq!(client.run(command), reply, "{command}");
+    }
+}
+
+#[test]
+fn plain_commands_split_by_slot_and_atomic_ones_write_nothing_across_slots() {
+    let cluster = SHARED.get();
+    run(&cluster, "keyspace create db3 --mode strong --placement tag");
+    let mut client = connect(cluster.node("n1"), 3);
+    assert_eq!(client.run("MSET a 1 b 2 {a}c 3"), Value::ok());
+    for commands in [
+        &["RENAME a b"][..],
+        &["BLPOP x y 0"],
+        &["MULTI", "INCR a", "INCR b", "EXEC"],
+        &["WATCH a", "MULTI", "INCR b", "EXEC"],
+        &["EVAL redis.call('incr','a');redis.pcall('incr','b') 1 a"],
+    ] {
+        client.pipeline(commands).last().unwrap().assert_error("CROSSSLOT");
+    }
+    assert_eq!(client.run("MGET a b {a}c b"), array("1 2 3 2"));
+    let replies = client.pipeline(&["DBSIZE", "DEL a b none", "DBSIZE"]);
+    assert_eq!(replies, [3, 2, 1].map(Value::Integer));
+}
+
+#[test]
+fn every_node_counts_keys_and_announces_the_expiry_of_an_unread_one() {
+    let cluster = SHARED.get();
+    let mut client = connect(cluster.node("n1"), 4);
+    assert_eq!(client.run("CONFIG SET notify-keyspace-events Ex"), Value::ok());
+    let channel = "__keyevent@4__:expired";
+    let subscribers = Vec::from_iter(cluster.nodes.iter().map(|node| subscribe(node, channel)));
+    client.pipeline(&["MULTI", "SET extended 1 PX 50", "EXPIRE extended 999", "EXEC"]);
+    client.pipeline(&["SET kept 1", "SET session 1 PX 100"]);
+    for (node, mut subscriber) in cluster.nodes.iter().zip(subscribers) {
+        assert_eq!(subscriber.read(), Value::bulks(&["message", channel, "session"]));
+        let replies = connect(node, 4).pipeline(&["DBSIZE", "INFO keyspace"]);
+        assert_eq!(replies[0], Value::Integer(2));
+        assert_eq!(fields(&replies[1], ':')["db4"], "keys=2,expires=1,avg_ttl=0");
+    }
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn slow_scripts_are_atomic_and_an_endless_one_has_no_effect() {
+    let cluster = SHARED.get();
+    let mut clients = Vec::from_iter(cluster.nodes.iter().map(|node| connect(node, 5)));
+    let slow = "local count = #redis.call('keys', 'k*') for i = 1, 1e6 do end \
+        redis.call('set', 'k' .. count, 1) return redis.call('dbsize')";
+    clients.iter_mut().for_each(|client| client.send(&["EVAL", slow, "0"]));
+    let mut counts = Vec::from_iter(clients.iter_mut().map(|client| client.read().integer()));
+    counts.sort_unstable();
+    assert_eq!(counts, [1, 2, 3]);
+
+    clients[0].send(&["EVAL", "redis.call('del', 'k0', 'k1') while true do end", "0"]);
+    assert_eq!(clients[1].run("INCR k0"), Value::Integer(2));
+    clients[0].read().assert_error("nothing was written");
+    assert_eq!(clients[0].run("MGET k0 k1"), array("2 1"));
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_call_and_a_reply_of_12_mib_pass_through_a_follower() {
+    let cluster = SHARED.get();
+    let keys = Vec::from_iter((10..34).map(|key| key.to_string()));
+    // At most one of the two is the leader.
+    for node in &cluster.nodes[..2] {
+        let value = |key: &String| format!("{}{key}", node.name).repeat(128 << 10);
+        let mut write = vec!["MSET".to_owned()];
+        write.extend(keys.iter().flat_map(|key| [key.clone(), value(key)]));
+        let mut client = connect(node, 6);
+        assert_eq!(client.call(&write), Value::ok());
+        let read = client.run(&format!("MGET {}", keys.join(" ")));
+        assert!(read.items().iter().map(Value::text).eq(keys.iter().map(value)));
+    }
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_stop_ends_a_wait_and_a_script_then_loads_hundreds_of_undeclared_keys() {
+    let mut cluster = start(1, &SINGLE);
+    let node = cluster.node_mut("n1");
+    let mut client = connect(node, 0);
+    // Each key names the next, and fills a block of its table.
+    let link = "for i = 1, 300 do redis.call('rpush', i, i + 1, ARGV[1]) end return 1";
+    assert_eq!(client.call(&["EVAL", link, "0", &"x".repeat(4096)]), Value::Integer(1));
+    wait_for("the journal is flushed", || {
+        (node.metric("kvorum_journal_unflushed_bytes") == 0.0).then_some(())
+    });
+    let (mut waiter, _) = block(node, 0, "BLPOP jobs 0");
+    node.stop();
+    waiter.read().assert_error("stopping");
+    assert!(waiter.is_closed());
+
+    node.restart();
+    cluster.wait_until_up(1);
+    let follow = "local key, runs = 1, redis.call('incr', 'runs') \
+        for i = 1, 300 do key = redis.call('lpop', key) end return {key, tostring(runs)}";
+    assert_eq!(connect(cluster.node("n1"), 0).call(&["EVAL", follow, "0"]), array("301 1"));
+}
