@@ -2,3 +2,5 @@
 
 mod api;
 mod browser;
+
+pub(crate) use api::visitor::Visitor;

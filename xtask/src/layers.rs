@@ -30,11 +30,13 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-checkpoint", &[]),
     ("kvorum-register", &[]),
     ("kvorum-journal", &[]),
-    ("kvorum-redis", &[]),
+    ("kvorum-btree", &[]),
     ("kvorum-auth", &[]),
     ("kvorum-tls", &[]),
     ("kvorum-history", &[]),
     ("kvorum-lsm", &[]),
+    // Redis commands, which keep large values in trees.
+    ("kvorum-redis", &["kvorum-btree"]),
     // Lua scripts, which call Redis commands.
     ("kvorum-script", &["kvorum-redis"]),
     // Text file encodings and compression.

@@ -112,7 +112,7 @@ const STANDALONE: [&str; 17] = [
     "kvorum-checkpoint",
     "kvorum-register",
     "kvorum-journal",
-    "kvorum-redis",
+    "kvorum-btree",
     "kvorum-auth",
     "kvorum-tls",
     "kvorum-textfile",

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-const PURE: [&str; 16] = [
+const PURE: [&str; 17] = [
     "ring",
     "vclock",
     "quorum",
@@ -17,6 +17,7 @@ const PURE: [&str; 16] = [
     "checkpoint",
     "register",
     "journal",
+    "btree",
     "redis",
     "auth",
     "history",

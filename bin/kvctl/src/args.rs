@@ -157,8 +157,9 @@ once. If the nodes cannot determine the outcome, it is still an error.")]
 Siblings (concurrent values in a causal keyspace) are printed one per line. A
 put with the context of this get replaces them. In a strong keyspace, JSON
 output has the `version` for cas --if-version. Exits with 1 if the key does not
-exist. A Redis hash, list, set or sorted set is shown on one line, with its type
-and elements; in JSON it has a `type`, and its `value` is an object or an array.
+exist. A Redis collection or stream is shown on one line, with its type and
+elements; in JSON it has a `type`, and its `value` is an object or an array.
+Above 1 MiB, use export or the Redis port.
 
 --sloppy (the default, unless the keyspace is strict) uses a sloppy quorum: if
 too few replicas are reachable, fallback nodes respond with the data they have,
@@ -261,9 +262,9 @@ stored, or on Ctrl-C or SIGTERM, the import stops and prints how to resume. In a
 causal keyspace, it adds the values that are not present yet.
 
 redis://[USER:PASSWORD@]HOST[:PORT][/DB] (rediss:// for TLS) copies strings,
-hashes, lists, sets and sorted sets with their TTLs. The default keyspace is dbN
-for database N, and is created if it is missing. Keys of other types, and keys
-or values above the limits, are listed and skipped, and the exit code is 4.
+collections and streams with their TTLs. The default keyspace is dbN for
+database N, and is created if it is missing. Keys of other types, and keys or
+values above the limits, are listed and skipped, and the exit code is 4.
 Existing keys are overwritten, and none is deleted. The copy is not a snapshot:
 stop the writers first. Of the flags for files, only --ttl and --no-ttl apply,
 and -w in an lww keyspace. Without --ttl, a key that has no TTL gets none.")]
@@ -277,8 +278,9 @@ and -w in an lww keyspace. Without --ttl, a key that has no TTL gets none.")]
 The output is written to FILE.partial, and renamed to FILE when it is complete.
 Keys are ordered by partition, then by key. An export is not a snapshot:
 concurrent writes may or may not be included. tsv omits expiry times and
-siblings; jsonl includes both, and import restores them. Redis hashes, lists,
-sets and sorted sets need jsonl: an export as tsv stops at the first one.")]
+siblings; jsonl includes both, and import restores them. Redis collections and
+streams need jsonl: an export as tsv stops at the first one. One above 1 MiB
+passes through a file in TMPDIR, and takes several lines.")]
     Export(ExportArgs),
     /// Create, list, verify, prune and export backups, in a directory or an S3 bucket
     #[command(after_help = "Examples:

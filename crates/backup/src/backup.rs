@@ -1,5 +1,6 @@
 //! Reading one complete backup: its description, and the keys of its partitions.
 
+pub(crate) mod paged;
 mod sort;
 
 use std::sync::Arc;
@@ -99,7 +100,8 @@ pub struct Entries(Merged);
 pub struct Entry {
     /// The key.
     pub key: Bytes,
-    /// The type of its values.
+    /// The type of its values. Of a paged value, [`Entries::values`] has only the
+    /// [root](ValueType::is_root); [`Backup::export`] has the elements.
     pub value_type: ValueType,
     /// At least one value, newest first. Several are siblings. They may have expired since.
     pub values: Vec<ValueInfo>,
@@ -108,8 +110,8 @@ pub struct Entry {
 
 impl Entry {
     /// Whether these are the very versions that were backed up. Restored copies have other dots.
-    pub(crate) fn is_original(&self, versions: &[Version]) -> bool {
-        !versions.is_empty() && digest(versions) == self.digest
+    pub(crate) fn is_original(&self, value_type: ValueType, versions: &[Version]) -> bool {
+        !versions.is_empty() && digest(value_type, versions) == self.digest
     }
 }
 
@@ -162,7 +164,11 @@ impl Backup {
     /// The most runs that a partition of the keyspace has. [`Entries`] holds blocks of each.
     pub(crate) fn most_runs(&self, keyspace: &str) -> usize {
         let keyspaces = self.manifest.keyspaces.iter().filter(|it| it.name == keyspace);
-        keyspaces.flat_map(|it| it.partitions.values()).map(|it| it.runs.len()).max().unwrap_or(0)
+        let partitions = keyspaces.flat_map(|keyspace| keyspace.partitions.values());
+        partitions
+            .map(|partition| partition.runs.len().max(partition.pages().runs.len()))
+            .max()
+            .unwrap_or(0)
     }
 
     pub(crate) fn manifest(&self) -> &Manifest {
@@ -179,7 +185,7 @@ impl Entries {
         self.0.advance_to_live().await?;
         Ok(self.0.entry().map(|entry| Entry {
             key: entry.key.clone(),
-            value_type: ValueType::from_tag(u8::try_from(entry.value_type).unwrap_or(u8::MAX)),
+            value_type: entry.type_of_values(),
             values: entry.values.clone(),
             digest: entry.digest,
         }))
@@ -216,7 +222,10 @@ impl BackupInfo {
 impl KeyspaceInfo {
     fn of(keyspace: &Keyspace) -> KeyspaceInfo {
         let mut totals = Totals::default();
-        keyspace.partitions.values().for_each(|partition| totals.add(partition.live));
+        for partition in keyspace.partitions.values() {
+            totals.add(partition.live);
+            totals.bytes = totals.bytes.saturating_add(partition.pages().live.bytes);
+        }
         let level = |text: &Option<String>| text.as_ref().and_then(|text| text.parse().ok());
         KeyspaceInfo {
             name: keyspace.name.clone(),

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
+use bytes::Bytes;
+
 use crate::{BackupId, StorageError};
 
 /// Why an operation on backups failed.
@@ -110,6 +112,15 @@ pub enum Error {
         /// Whether it does not exist.
         is_missing: bool,
     },
+    /// A page of a collection or stream is missing or corrupt, or its temporary file failed.
+    #[error("cannot read the value of the key `{}` from the backup", key.escape_ascii())]
+    #[non_exhaustive]
+    Value {
+        /// Its key.
+        key: Bytes,
+        /// The failure.
+        source: io::Error,
+    },
     /// No complete backup matches.
     #[error("{location} has no complete backup{wanted}; see `kvctl backup list`")]
     NoBackup {
@@ -155,6 +166,10 @@ pub enum Error {
 impl Error {
     pub(crate) fn cluster(action: impl Into<String>, source: kvorum_client::Error) -> Error {
         Error::Cluster { action: action.into(), source: Box::new(source) }
+    }
+
+    pub(crate) fn value(key: &Bytes, source: io::Error) -> Error {
+        Error::Value { key: key.clone(), source }
     }
 
     pub(crate) fn is_not_found(&self) -> bool {

@@ -6,7 +6,8 @@ use kvorum_bulk::{Destination, DumpWriter, StopSignal};
 use kvorum_client::{Bytes, ValueType};
 use kvorum_dump::{Expiry, OutputFormat, Record, Value};
 
-use crate::{Backup, Entries, Entry, KeyspaceInfo, Progress, unix_ms};
+use crate::backup::paged::PagedValue;
+use crate::{Backup, Entries, Entry, Error, KeyspaceInfo, Progress, unix_ms};
 
 /// Lines are collected up to this size before they are written.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -37,7 +38,7 @@ pub enum ExportError {
     },
     /// The backup cannot be read.
     #[error(transparent)]
-    Backup(#[from] crate::Error),
+    Backup(#[from] Error),
     /// The destination cannot be opened or written.
     #[error("cannot write the dump")]
     Write(#[source] io::Error),
@@ -59,7 +60,8 @@ pub enum ExportError {
 
 impl Backup {
     /// Writes the keys of one keyspace that start with `prefix` as JSON Lines, partition by
-    /// partition. Values that have expired by now are omitted. An export is never resumed.
+    /// partition, paged values first. Values that have expired by now are omitted. An export is
+    /// never resumed.
     ///
     /// # Errors
     /// If the backup has no such keyspace or cannot be read, the destination cannot be written, or
@@ -97,10 +99,19 @@ struct Export<'a, F> {
 
 impl<F: FnMut(Progress)> Export<'_, F> {
     async fn run(mut self, backup: &Backup, prefix: &[u8]) -> Result<Exported, ExportError> {
+        for partition in backup.paged_partitions(&self.keyspace.name) {
+            let mut values = backup.paged_values(partition, prefix).await?;
+            while let Some(value) = values.next().await? {
+                self.add_paged(&value).await?;
+            }
+        }
         let partitions = backup.info().partitions;
         for partition in 0..partitions {
             let mut entries = backup.entries(&self.keyspace.name, partition);
             while let Some(entry) = entries.next().await? {
+                if entry.value_type.is_root() {
+                    continue;
+                }
                 if entry.key.starts_with(prefix) {
                     self.add(entry, &mut entries).await?;
                 } else if entry.key[..] > *prefix {
@@ -125,19 +136,46 @@ impl<F: FnMut(Progress)> Export<'_, F> {
             self.exported.expired += 1;
             return Ok(());
         }
-        // The mark keeps an import from applying the keyspace's default TTL.
-        let permanent = self.keyspace.ttl.map_or(Expiry::Unspecified, |_| Expiry::Never);
         let value_type = entry.value_type;
         let expiries = entry.values.iter().map(|info| info.expires_at_ms);
         let values = entries.values().await?.into_iter().zip(expiries);
-        let values = values.filter(|(_, at)| is_live(*at)).map(|(bytes, at)| {
-            Value::typed(value_type.tag(), bytes, at.map_or(permanent, Expiry::At))
-        });
+        let values = values
+            .filter(|(_, at)| is_live(*at))
+            .map(|(bytes, at)| Value::typed(value_type.tag(), bytes, self.expiry(at)));
         let record = Record::new(entry.key.clone(), values.collect());
+        self.exported.keys += 1;
+        self.write(record, value_type)
+    }
+
+    async fn add_paged(&mut self, value: &PagedValue) -> Result<(), ExportError> {
+        let expires_at_ms = value.entry.values[0].expires_at_ms;
+        if expires_at_ms.is_some_and(|at| at <= unix_ms()) {
+            self.exported.expired += 1;
+            return Ok(());
+        }
+        let expiry = self.expiry(expires_at_ms);
+        for record in value.records(expiry).await? {
+            let record = record.map_err(|error| Error::value(&value.entry.key, error))?;
+            self.write(record, value.pages.root.value_type)?;
+            if self.lines.len() >= CHUNK_BYTES {
+                self.flush().await?;
+                self.report(0.0);
+            }
+        }
+        self.exported.keys += 1;
+        Ok(())
+    }
+
+    fn expiry(&self, expires_at_ms: Option<u64>) -> Expiry {
+        // The mark keeps an import from applying the keyspace's default TTL.
+        let permanent = self.keyspace.ttl.map_or(Expiry::Unspecified, |_| Expiry::Never);
+        expires_at_ms.map_or(permanent, Expiry::At)
+    }
+
+    fn write(&mut self, record: Record, value_type: ValueType) -> Result<(), ExportError> {
         if OutputFormat::Jsonl.write(&record, &mut self.lines).record {
             return Err(ExportError::Unrepresentable { key: record.key, value_type });
         }
-        self.exported.keys += 1;
         self.exported.bytes += record.size() as u64;
         Ok(())
     }

@@ -8,6 +8,7 @@ mod error;
 mod floor;
 mod job;
 mod join;
+mod paged;
 mod plan;
 mod rights;
 mod run;

@@ -3,5 +3,6 @@
 pub(crate) mod merged;
 pub(crate) mod packs;
 mod reader;
+pub(crate) mod sorter;
 pub(crate) mod spill;
 pub(crate) mod writer;

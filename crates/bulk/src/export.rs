@@ -1,34 +1,41 @@
 //! Scans a keyspace page by page into a dump, with checkpoints from which it can resume.
 
+mod error;
+pub(crate) mod roots;
 mod sink;
 mod writer;
 
+use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-use std::{fmt, io};
+use std::{fmt, io, mem};
 
 use kvorum_client::{
-    Bytes, Client, Error, Keyspace, Level, Row, Scan, ScanOptions, TypedPage, TypedRow, ValueType,
-    Version,
+    Bytes, Client, Cursor, Error, Keyspace, Level, Placement, Row, Scan, ScanOptions, TypedPage,
+    TypedRow, ValueType, Version,
 };
 use kvorum_dump::{Checkpoint, Expiry, OutputFormat, Record, Value, add_bom_if_ambiguous};
 
-use crate::keyspace::is_transient;
+use crate::keyspace::{describe, is_transient};
+use crate::retries::{ATTEMPTS, RETRY_DELAY};
 use crate::{StopSignal, Totals, rate_limit};
+pub use error::ExportError;
+use roots::{Fault, Snapshot, flatten_next, root_of};
 pub use sink::Destination;
-use sink::{Sink, write_stream};
+use sink::Sink;
 pub use writer::DumpWriter;
 
-/// Attempts for each page but the first: an export that cannot start fails immediately.
-const PAGE_ATTEMPTS: u32 = 5;
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Bytes of output between checkpoints, and thus the most that is read again after a crash.
 const CHECKPOINT_BYTES: u64 = 8 * 1024 * 1024;
 
-/// An export whose destination is open. It is not a snapshot.
+/// An export whose destination is open. Each value is from one instant, but the whole is not.
 pub struct Export {
+    client: Client,
     scan: Scan,
     sink: Sink,
+    /// Encoded, but not yet written.
+    lines: Vec<u8>,
+    /// Whether the sink has no lines yet.
+    is_empty: bool,
     format: OutputFormat,
     keyspace: Keyspace,
     /// The ids of the cluster and the keyspace.
@@ -46,50 +53,6 @@ pub struct ExportSummary {
     pub expiries_lost: u64,
     /// The number of keys in this run whose older siblings the format dropped.
     pub siblings_lost: u64,
-}
-
-/// Why an export failed. Where `partial` names a file, the export can be resumed.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum ExportError {
-    /// The cluster's id could not be read.
-    #[error("cannot identify the cluster")]
-    Status(#[source] Box<Error>),
-    /// The file to resume belongs to another cluster, keyspace or format.
-    #[error("the unfinished export has another cluster, keyspace or format; do not resume it")]
-    CheckpointMismatch,
-    /// A page could not be read.
-    #[error("cannot scan the keyspace")]
-    Scan {
-        /// The last failure.
-        source: Box<Error>,
-        /// The unfinished file.
-        partial: Option<PathBuf>,
-    },
-    /// The destination could not be written.
-    #[error("cannot write the dump")]
-    Write {
-        /// The failure.
-        source: io::Error,
-        /// The unfinished file.
-        partial: Option<PathBuf>,
-    },
-    /// A key holds a collection that the format cannot represent. An unfinished file is removed.
-    #[error("{format} cannot represent a {value_type}")]
-    Unrepresentable {
-        /// The first such key.
-        key: Bytes,
-        /// The type of its value.
-        value_type: ValueType,
-        /// The format. TSV holds no collections, and JSON Lines those of known types.
-        format: OutputFormat,
-    },
-    /// A stop was requested.
-    #[error("stopped before the end of the keyspace")]
-    Stopped {
-        /// The unfinished file.
-        partial: Option<PathBuf>,
-    },
 }
 
 /// Converts a scanned string to a dump record. If the keyspace has a default TTL, values without an
@@ -121,7 +84,7 @@ impl Export {
         let (sink, checkpoint) = Sink::open(destination)
             .map_err(|source| ExportError::Write { source, partial: None })?;
         let mut summary = ExportSummary::default();
-        let mut options = ScanOptions::new().level(level);
+        let mut options = ScanOptions::new().level(level).roots();
         if let Some(checkpoint) = checkpoint {
             if !checkpoint.matches(&keyspace.name, &origin, format) {
                 return Err(ExportError::CheckpointMismatch);
@@ -129,7 +92,17 @@ impl Export {
             summary.totals = Totals { records: checkpoint.records, bytes: checkpoint.record_bytes };
             options = options.from(checkpoint.cursor.parse().ok());
         }
-        Ok(Export { scan: client.scan(options), sink, format, keyspace, origin, summary })
+        Ok(Export {
+            client: client.clone(),
+            scan: client.scan(options),
+            sink,
+            lines: Vec::new(),
+            is_empty: summary.totals.records == 0,
+            format,
+            keyspace,
+            origin,
+            summary,
+        })
     }
 
     /// Whether the destination is a regular file, not a stream.
@@ -148,20 +121,20 @@ impl Export {
         mut stop: StopSignal,
         mut progress: impl FnMut(Totals),
     ) -> Result<ExportSummary, ExportError> {
+        // An export that cannot start fails immediately.
         let mut attempts = 1;
+        let mut start = self.scan.cursor().cloned();
         while let Some(page) = self.next_page(attempts, &mut stop).await? {
-            attempts = PAGE_ATTEMPTS;
-            let lines = self.encode(&page, &mut progress).inspect_err(|_| self.sink.discard())?;
-            let written = match &mut self.sink {
-                Sink::Stream(_) if lines.is_empty() => Ok(()),
-                Sink::Stream(stream) => tokio::select! {
-                    written = write_stream(stream, lines) => written,
-                    () = stop.requested() => return Err(ExportError::Stopped { partial: None }),
-                },
-                Sink::File { partial, .. } => partial.write(&lines),
-            };
-            written.map_err(|error| self.write_failed(error))?;
-            self.checkpoint(CHECKPOINT_BYTES)?;
+            attempts = ATTEMPTS;
+            tokio::select! {
+                biased;
+                written = self.write_rows(page.rows.into(), start, &mut progress) => written?,
+                () = stop.requested() => {
+                    return Err(ExportError::Stopped { partial: self.partial() });
+                }
+            }
+            start = self.scan.cursor().cloned();
+            self.checkpoint(start.clone(), CHECKPOINT_BYTES)?;
         }
         self.sink.finish().map_err(|source| ExportError::Write { source, partial: None })?;
         Ok(self.summary)
@@ -186,55 +159,117 @@ impl Export {
                     attempt += 1;
                     tokio::time::sleep(RETRY_DELAY).await;
                 }
-                // A conversion has invalidated the cursor, so resuming would fail too.
-                Err(error @ Error::Precondition { .. }) => {
-                    return Err(ExportError::Scan { source: Box::new(error), partial: None });
-                }
                 Err(error) => {
-                    return Err(ExportError::Scan {
-                        source: Box::new(error),
-                        partial: self.suspend()?,
-                    });
+                    self.suspend()?;
+                    return Err(self.scan_failed(error));
                 }
             }
         }
+    }
+
+    /// Writes the rows of the page that began at `start`.
+    async fn write_rows(
+        &mut self,
+        mut rows: VecDeque<TypedRow>,
+        start: Option<Cursor>,
+        progress: &mut impl FnMut(Totals),
+    ) -> Result<(), ExportError> {
+        while !rows.is_empty() {
+            let next = flatten_next(&self.client, &mut rows).await;
+            let next = next.map_err(|error| self.scan_failed(error))?;
+            for typed in next.into_iter().filter(|typed| !typed.row.versions.is_empty()) {
+                match root_of(&typed) {
+                    None => self.encode(&self.record(&typed), progress)?,
+                    Some(root) if self.format == OutputFormat::Tsv => {
+                        return Err(self.unrepresentable(typed.row.key, root.value_type));
+                    }
+                    Some(_) => self.write_large(typed.row.key, start.as_ref(), progress).await?,
+                }
+            }
+            self.flush().await?;
+        }
+        Ok(())
+    }
+
+    async fn write_large(
+        &mut self,
+        key: Bytes,
+        start: Option<&Cursor>,
+        progress: &mut impl FnMut(Totals),
+    ) -> Result<(), ExportError> {
+        let partition = match start {
+            Some(start) => Cursor { partition: start.partition, after: None },
+            None => first_cursor(&self.client).await.map_err(|error| self.scan_failed(error))?,
+        };
+        let partial = self.partial();
+        let failed =
+            |source| ExportError::LargeValue { key: key.clone(), source, partial: partial.clone() };
+        let Snapshot { typed, pages } = match Snapshot::take(&self.client, &partition, &key).await {
+            Ok(Some(snapshot)) => snapshot,
+            Ok(None) => return Ok(()),
+            Err(Fault::Cluster(error)) => return Err(self.scan_failed(error)),
+            Err(fault) => return Err(failed(io::Error::other(fault))),
+        };
+        let record = self.record(&typed);
+        let Some(root) = root_of(&typed) else { return self.encode(&record, progress) };
+        for part in
+            pages.into_records(record.key, &root, record.values[0].expiry).map_err(failed)?
+        {
+            self.encode(&part.map_err(failed)?, progress)?;
+            self.flush().await?;
+            // Lets a stop request through.
+            tokio::task::yield_now().await;
+        }
+        self.checkpoint(Some(Cursor { after: Some(key), ..partition }), CHECKPOINT_BYTES)
+    }
+
+    fn record(&self, typed: &TypedRow) -> Record {
+        let mut record = to_record(&typed.row, self.keyspace.ttl.is_some());
+        record.values.iter_mut().for_each(|value| value.tag = typed.value_type.tag());
+        record
     }
 
     fn encode(
         &mut self,
-        page: &TypedPage,
+        record: &Record,
         progress: &mut impl FnMut(Totals),
-    ) -> Result<Vec<u8>, ExportError> {
-        let is_first = self.summary.totals.records == 0;
-        let mut lines = Vec::new();
-        let rows = page.rows.iter().filter(|it| !it.row.versions.is_empty());
-        for &TypedRow { ref row, value_type, .. } in rows {
-            let mut record = to_record(row, self.keyspace.ttl.is_some());
-            record.values.iter_mut().for_each(|value| value.tag = value_type.tag());
-            let loss = self.format.write(&record, &mut lines);
-            if loss.record {
-                let (key, format) = (record.key, self.format);
-                return Err(ExportError::Unrepresentable { key, value_type, format });
-            }
-            self.summary.expiries_lost += u64::from(loss.expiry);
-            self.summary.siblings_lost += u64::from(loss.siblings);
-            self.summary.totals.count(record.size());
-            progress(self.summary.totals);
+    ) -> Result<(), ExportError> {
+        let Some(value) = record.values.first() else { return Ok(()) };
+        let loss = self.format.write(record, &mut self.lines);
+        if loss.record {
+            return Err(self.unrepresentable(record.key.clone(), ValueType::from_tag(value.tag)));
         }
-        if is_first {
+        self.summary.expiries_lost += u64::from(loss.expiry);
+        self.summary.siblings_lost += u64::from(loss.siblings);
+        if value.part.is_none_or(|part| part.is_last) {
+            self.summary.totals.count(record.size());
+        } else {
+            self.summary.totals.bytes += value.bytes.len() as u64;
+        }
+        progress(self.summary.totals);
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> Result<(), ExportError> {
+        let mut lines = mem::take(&mut self.lines);
+        if !lines.is_empty() && mem::take(&mut self.is_empty) {
             add_bom_if_ambiguous(&mut lines);
         }
-        Ok(lines)
+        self.sink.write(lines).await.map_err(|error| self.write_failed(error))
+    }
+
+    fn partial(&self) -> Option<PathBuf> {
+        self.sink.partial_path().map(Path::to_owned)
     }
 
     /// Stores any unsaved progress, and returns the file to resume.
     fn suspend(&mut self) -> Result<Option<PathBuf>, ExportError> {
-        self.checkpoint(1)?;
-        Ok(self.sink.partial_path().map(Path::to_owned))
+        self.checkpoint(self.scan.cursor().cloned(), 1)?;
+        Ok(self.partial())
     }
 
-    fn checkpoint(&mut self, min_bytes: u64) -> Result<(), ExportError> {
-        let Some(cursor) = self.scan.cursor() else { return Ok(()) };
+    fn checkpoint(&mut self, cursor: Option<Cursor>, min_bytes: u64) -> Result<(), ExportError> {
+        let Some(cursor) = cursor else { return Ok(()) };
         let mut progress = Checkpoint::default();
         progress.cursor = cursor.to_string();
         progress.records = self.summary.totals.records;
@@ -243,6 +278,17 @@ impl Export {
         progress.format = self.format.to_string();
         progress.origin = Some(self.origin.clone());
         self.sink.checkpoint(progress, min_bytes).map_err(|error| self.write_failed(error))
+    }
+
+    fn scan_failed(&self, error: Error) -> ExportError {
+        // If a conversion has invalidated the cursor, resuming would fail too.
+        let partial = self.partial().filter(|_| !matches!(error, Error::Precondition { .. }));
+        ExportError::Scan { source: Box::new(error), partial }
+    }
+
+    fn unrepresentable(&mut self, key: Bytes, value_type: ValueType) -> ExportError {
+        self.sink.discard();
+        ExportError::Unrepresentable { key, value_type, format: self.format }
     }
 
     fn write_failed(&mut self, source: io::Error) -> ExportError {
@@ -254,6 +300,13 @@ impl fmt::Debug for Export {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Export").field("summary", &self.summary).finish_non_exhaustive()
     }
+}
+
+/// Where a scan without a cursor begins.
+async fn first_cursor(client: &Client) -> Result<Cursor, Error> {
+    let placement = describe(client).await?.map(|found| found.placement).unwrap_or_default();
+    let partition = if let Placement::Single(only) = placement { only.0.into() } else { 0 };
+    Ok(Cursor::new(placement, partition, None))
 }
 
 #[cfg(test)]

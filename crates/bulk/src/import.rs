@@ -1,5 +1,6 @@
 //! The interface of an import: its options, events and result.
 
+mod builder;
 mod input;
 mod pipeline;
 pub(crate) mod redis;

@@ -41,7 +41,7 @@ pub async fn find_or_create_database(
     }
 }
 
-async fn describe(client: &Client) -> Result<Option<KeyspaceDescription>, Error> {
+pub(crate) async fn describe(client: &Client) -> Result<Option<KeyspaceDescription>, Error> {
     let start = Instant::now();
     loop {
         match client.admin().keyspaces().await {

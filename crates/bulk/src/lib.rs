@@ -6,11 +6,14 @@ mod import;
 mod in_flight;
 mod keys;
 mod keyspace;
+mod pages;
 mod rate_limit;
+mod retries;
 mod stop;
 mod totals;
 mod window;
 
+pub use export::roots::flatten_next;
 pub use export::{Destination, DumpWriter, Export, ExportError, ExportSummary, to_record};
 pub use import::redis::{
     BadRedisUrl, RedisError, RedisImportError, RedisImportEvent, RedisImportSummary, RedisInfo,
@@ -20,6 +23,7 @@ pub use import::{ImportError, ImportEvent, ImportOptions, ImportSummary, Ttl, im
 pub use in_flight::InFlight;
 pub use keys::{DeleteError, count_keys, delete_keys};
 pub use keyspace::{find_keyspace, find_or_create_database, is_database};
+pub use pages::PageFile;
 pub use stop::{StopHandle, StopSignal};
 pub use totals::Totals;
 pub use window::WriteWindow;

@@ -4,6 +4,7 @@ pub(crate) mod batch;
 pub(crate) mod consistency;
 pub(crate) mod level;
 pub(crate) mod options;
+pub(crate) mod paged;
 pub(crate) mod range;
 pub(crate) mod result;
 pub(crate) mod rows;

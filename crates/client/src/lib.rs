@@ -56,6 +56,7 @@ pub use config::{Config, Retry, Route};
 pub use credentials::{AuthToken, Credentials};
 pub use data::consistency::Consistency;
 pub use data::options::{DeleteOptions, GetOptions, PutOptions, ScanOptions};
+pub use data::paged::{Root, Upload};
 pub use data::range::{Range, RangeOptions, RangePage};
 pub use data::result::{Got, Replicas, Timestamp, Version, Written};
 pub use data::rows::Rows;

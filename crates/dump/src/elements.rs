@@ -7,17 +7,20 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kvorum_redis::Kind;
-use kvorum_redis::collections::Collection;
-use serde::ser::SerializeMap as _;
+use kvorum_redis::collections::{Collection, StreamPart};
+use serde::ser::{Error as _, SerializeMap as _};
 use serde::{Serialize, Serializer};
 
-/// A decoded hash, list, set or sorted set.
+use crate::stream::Element;
+
+/// A decoded hash, list, set, sorted set or stream.
 ///
 /// It serialises as an object with `type`, `value` and `encoding`, which loses nothing. If one
 /// element is not UTF-8, all are base64; the field names of a hash have their own `field_encoding`.
 /// Scores are strings, because JSON has no infinity and many parsers round numbers.
 ///
 /// It is displayed as one line without tabs, such as `(hash) {"name": "Ada", "pin": "\xff"}`.
+/// For a stream, that line has only the entries.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Elements {
     kind: Kind,
@@ -25,6 +28,8 @@ pub struct Elements {
     names: Vec<Bytes>,
     /// The values of a hash, or the scores of a sorted set as text.
     values: Option<Vec<Bytes>>,
+    /// A stream has these instead.
+    stream: Vec<StreamPart>,
 }
 
 impl Elements {
@@ -39,9 +44,36 @@ impl Elements {
             Collection::SortedSet(members) => {
                 paired(members.into_iter().map(|(name, it)| (name, score(it))).unzip())
             }
+            Collection::Stream(stream) => {
+                return Some(Elements { kind, names: Vec::new(), values: None, stream });
+            }
             _ => return None,
         };
-        Some(Elements { kind, names, values })
+        Some(Elements { kind, names, values, stream: Vec::new() })
+    }
+
+    /// The elements of a stream, and their encoding.
+    fn stream_as_json(&self) -> Option<(Vec<Element>, &'static str)> {
+        let all = |text: fn(&[u8]) -> Option<String>| -> Option<Vec<_>> {
+            self.stream.iter().map(|part| Element::of(part, text)).collect()
+        };
+        match all(|bytes| String::from_utf8(bytes.to_vec()).ok()) {
+            Some(elements) => Some((elements, "utf8")),
+            None => Some((all(|bytes| Some(STANDARD.encode(bytes)))?, "base64")),
+        }
+    }
+
+    fn show_stream(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(stream) {")?;
+        let mut separator = "";
+        for part in &self.stream {
+            let StreamPart::Entry { id, fields } = part else { continue };
+            let fields =
+                fields.iter().map(|(name, value)| format!("{}: {}", Quoted(name), Quoted(value)));
+            write!(f, "{separator}{id}: {{{}}}", fields.collect::<Vec<_>>().join(", "))?;
+            separator = ", ";
+        }
+        f.write_char('}')
     }
 }
 
@@ -51,6 +83,13 @@ impl Serialize for Elements {
         let values = self.values.as_deref().map(Texts::of);
         let mut object = serializer.serialize_map(None)?;
         object.serialize_entry("type", self.kind.name())?;
+        if self.kind == Kind::Stream {
+            let unknown = || S::Error::custom("the stream has an element of an unknown kind");
+            let (elements, encoding) = self.stream_as_json().ok_or_else(unknown)?;
+            object.serialize_entry("value", &elements)?;
+            object.serialize_entry("encoding", encoding)?;
+            return object.end();
+        }
         object.serialize_entry("value", &Content { names, values })?;
         let hash_values = values.filter(|_| self.kind == Kind::Hash);
         object.serialize_entry("encoding", hash_values.unwrap_or(names).encoding())?;
@@ -63,6 +102,9 @@ impl Serialize for Elements {
 
 impl fmt::Display for Elements {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.kind == Kind::Stream {
+            return self.show_stream(f);
+        }
         let (open, close) = if self.values.is_some() { ('{', '}') } else { ('[', ']') };
         write!(f, "({}) {open}", self.kind.name())?;
         for (index, name) in self.names.iter().enumerate() {

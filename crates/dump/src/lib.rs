@@ -15,6 +15,7 @@ mod lines;
 mod partial;
 mod read;
 mod record;
+mod stream;
 #[cfg(test)]
 mod testing;
 mod tsv;
@@ -26,5 +27,5 @@ pub use format::{Format, OutputFormat};
 pub use kvorum_textfile::{Encoding, Position};
 pub use partial::{Checkpoint, PartialFile};
 pub use read::{BadLine, Entry, ReadOptions, Reader};
-pub use record::{Expiry, Record, Value};
+pub use record::{Expiry, Part, Record, Value};
 pub use write::{Loss, add_bom_if_ambiguous, write_tsv_key};

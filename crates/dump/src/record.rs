@@ -24,6 +24,18 @@ pub struct Value {
     pub tag: u8,
     /// When it expires.
     pub expiry: Expiry,
+    /// Set if `bytes` has only some of a collection's elements, and must not be stored alone.
+    pub part: Option<Part>,
+}
+
+/// The place of a record among the consecutive ones that make up a large collection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Part {
+    /// Its number, from 1.
+    pub number: u64,
+    /// Whether it completes the collection, and decides its expiry.
+    pub is_last: bool,
 }
 
 /// When a value expires, according to a dump.
@@ -62,7 +74,13 @@ impl Value {
     /// A value of the type with this tag.
     #[must_use]
     pub fn typed(tag: u8, bytes: Bytes, expiry: Expiry) -> Value {
-        Value { bytes, tag, expiry }
+        Value { bytes, tag, expiry, part: None }
+    }
+
+    /// Marks the elements as a [`Part`] of their collection.
+    #[must_use]
+    pub fn into_part(self, number: u64, is_last: bool) -> Value {
+        Value { part: Some(Part { number, is_last }), ..self }
     }
 
     /// Whether the value is plain bytes, and not a collection.

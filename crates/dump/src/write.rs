@@ -1,4 +1,4 @@
-//! Writes records, one line for each key.
+//! Writes records, one line for each.
 
 use kvorum_textfile::{MARK, needs_mark};
 

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 
+use crate::format::Kind;
 use crate::log::Logged;
 use crate::table::weight;
 use crate::{Range, Row};
@@ -43,6 +44,9 @@ pub struct Watch {
     /// Whether the rows of the events have empty values.
     #[prost(bool, tag = "4")]
     pub keys_only: bool,
+    /// Also the changes of the pages whose keys have this prefix, except for their deletion.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub pages: Option<Bytes>,
 }
 
 /// Committed changes in order, up to the end of a transaction.
@@ -76,6 +80,9 @@ pub struct Event {
     /// The place after this change.
     #[prost(message, required, tag = "5")]
     pub cursor: Cursor,
+    /// Whether it concerns a page. Those come after the rows of their transaction.
+    #[prost(bool, tag = "6")]
+    pub is_page: bool,
 }
 
 impl Changes {
@@ -83,7 +90,7 @@ impl Changes {
     pub(crate) fn collect<'a>(
         commits: impl Iterator<Item = &'a Logged>,
         from: Cursor,
-        Watch { keys, keys_only, .. }: &Watch,
+        Watch { keys, keys_only, pages, .. }: &Watch,
         limit_bytes: usize,
     ) -> Self {
         let mut events = Vec::new();
@@ -93,12 +100,21 @@ impl Changes {
             let skipped = if *first == from.position { from.offset as usize } else { 0 };
             for (change, offset) in commit.changes.iter().zip(1..).skip(skipped) {
                 let cursor = Cursor::new(*first, offset);
-                let is_wanted =
-                    keys.contains(&change.key) && !(change.is_expiry && change.row.is_some());
+                let key = change.key.get(1..).unwrap_or_default();
+                let is_page = Kind::Page.holds(&change.key);
+                let is_wanted = if is_page {
+                    change.row.is_some()
+                        && pages.as_ref().is_some_and(|prefix| key.starts_with(prefix))
+                } else {
+                    Kind::Row.holds(&change.key)
+                        && keys.contains(key)
+                        && !(change.is_expiry && change.row.is_some())
+                };
                 bytes +=
                     weight(&change.key, change.row.as_ref().filter(|_| is_wanted && !keys_only));
                 events.extend(is_wanted.then(|| Event {
-                    key: change.key.clone(),
+                    key: change.key.slice(1..),
+                    is_page,
                     row: change.row.clone().map(|row| {
                         if *keys_only { Row { value: Bytes::new(), ..row } } else { row }
                     }),
@@ -106,11 +122,14 @@ impl Changes {
                     is_expiry: change.is_expiry,
                     cursor,
                 }));
-                if bytes >= limit_bytes && !change.has_more {
+                if bytes >= limit_bytes && !change.has_more && pages.is_none() {
                     return Self { events, next: cursor };
                 }
             }
             next = Cursor::new(last + 1, 0);
+            if bytes >= limit_bytes {
+                break;
+            }
         }
         Self { events, next }
     }

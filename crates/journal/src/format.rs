@@ -1,14 +1,18 @@
 //! The keys and values of a journal's registers. The values are protobuf.
 //!
 //! ```text
-//! row     0 | key                  a `Row`
-//! due     1 | time (8) | key       empty: the expiry index
-//! entry   2 | inverted slot (4)    an `Entry`: a `Commit`, or a part of one
-//! head    3                        the `Head`
+//! row      0 | key                      a `Row`
+//! due      1 | time (8) | register      empty: the expiry index
+//! entry    2 | inverted slot (4)        an `Entry`: a `Commit`, or a part of one
+//! head     3                            the `Head`
+//! page     4 | extent (16) | number (4) a `Row` with only a value and a version
+//! unowned  5 | extent (16)              a `Row` that holds an extent until it is freed
 //! ```
 
 use bytes::Bytes;
 use prost::Message;
+
+use crate::Extent;
 
 /// A register holds something that no journal has written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,9 +25,15 @@ pub(crate) enum Kind {
     Due = 1,
     Entry = 2,
     Head = 3,
+    Page = 4,
+    Unowned = 5,
 }
 
 impl Kind {
+    pub(crate) fn holds(self, register: &[u8]) -> bool {
+        register.first() == Some(&(self as u8))
+    }
+
     pub(crate) fn key(self, rest: &[u8]) -> Bytes {
         [&[self as u8], rest].concat().into()
     }
@@ -69,6 +79,9 @@ pub struct Row {
     /// Its time in the expiry index. An extended expiry moves there only when that is due.
     #[prost(uint64, optional, tag = "5")]
     pub(crate) due_ms: Option<u64>,
+    /// The pages that it owns.
+    #[prost(message, optional, tag = "6")]
+    pub extent: Option<Extent>,
 }
 
 impl Row {
@@ -81,6 +94,11 @@ impl Row {
     #[must_use]
     pub fn register(key: &[u8]) -> Bytes {
         Kind::Row.key(key)
+    }
+
+    /// Its extent, unless there is nothing to adopt or to free.
+    pub(crate) fn pages(&self) -> Option<Extent> {
+        self.extent.filter(|extent| extent.count > 0)
     }
 
     pub(crate) fn is_expired(&self, expired_ms: Option<u64>) -> bool {
@@ -128,6 +146,7 @@ pub struct Notice {
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Change {
+    /// The register; empty if a later change of the commit has replaced this one.
     #[prost(bytes = "bytes", tag = "1")]
     pub(crate) key: Bytes,
     #[prost(message, optional, tag = "2")]
@@ -181,6 +200,9 @@ pub(crate) struct State {
     /// The number of commits with notices.
     #[prost(uint64, tag = "6")]
     pub(crate) announcements: u64,
+    /// The number of extents that no row owns.
+    #[prost(uint64, tag = "7")]
+    pub(crate) unowned: u64,
 }
 
 /// The end of a commit.

@@ -93,6 +93,12 @@ pub struct Usage {
     pub retained_bytes: u64,
 }
 
+/// The registers that can be read at once. That saves evaluating a transaction again.
+pub trait Cache: core::fmt::Debug + Send + Sync + core::panic::RefUnwindSafe {
+    /// What an [`Io::Get`] would find, if that is known without waiting.
+    fn get(&self, register: &[u8]) -> Option<Option<Bytes>>;
+}
+
 /// Identifies an [`Io`] of one journal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(pub(crate) u64);

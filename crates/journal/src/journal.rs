@@ -6,6 +6,7 @@ mod evaluate;
 mod flush;
 mod history;
 mod recovery;
+mod sweep;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -18,14 +19,14 @@ use crate::log::{Logged, Reader, Tail};
 use crate::receipts::Receipts;
 use crate::table::{Scan, Table, insert_found};
 use crate::{
-    Attempt, Conditions, Config, Corrupt, Effect, Found, Io, Miss, Mutant, Range, Reply, Request,
-    Ticket, Transaction, Usage, Watch,
+    Attempt, Cache, Conditions, Config, Corrupt, Effect, Found, Io, Miss, Mutant, Range, Reply,
+    Request, Row, Ticket, Transaction, Usage, Watch,
 };
 use announce::Announcer;
 use batch::Batch;
-use evaluate::Sweep;
 use flush::Flush;
 use history::Watcher;
+use sweep::Sweep;
 
 /// The most pages that are being read, or wait for a batch.
 const MAX_PAGES: usize = 32;
@@ -37,6 +38,7 @@ const MAX_PAGES: usize = 32;
 pub struct Journal<C> {
     config: Config,
     conditions: Conditions,
+    cache: Option<Box<dyn Cache>>,
     stage: Stage,
     /// The last committed head.
     head: Head,
@@ -166,6 +168,7 @@ impl<C> Journal<C> {
         let mut journal = Self {
             config,
             conditions: Conditions::new(Duration::ZERO, 0),
+            cache: None,
             stage: Stage::Recovering,
             head: Head::default(),
             position: 0,
@@ -191,10 +194,16 @@ impl<C> Journal<C> {
         journal
     }
 
+    /// The cache, which the caller may change between inputs.
+    pub fn cache(&mut self) -> &mut Option<Box<dyn Cache>> {
+        &mut self.cache
+    }
+
     /// Queues a transaction. The caller bounds their number.
     pub fn submit(&mut self, Request { call, mut keys, range, attempt, limit_bytes }: Request<C>) {
         keys.sort_unstable();
         keys.dedup();
+        keys.iter_mut().for_each(|key| *key = Row::register(key));
         let job = Job { keys, attempt, limit_bytes, ..Job::new(Some(call)) };
         match range {
             Some(range) => self.ranges.push_back((job, range)),
@@ -242,8 +251,7 @@ impl<C> Journal<C> {
             Some(Pending::Load(keys)) => {
                 self.batch.is_waiting = false;
                 let last = found.resume_after.as_deref();
-                let read =
-                    keys.into_iter().filter(|key| last.is_none_or(|last| key[..] <= last[1..]));
+                let read = keys.into_iter().filter(|key| last.is_none_or(|last| key[..] <= *last));
                 self.batch.loaded.extend(read.map(|key| (key, None)));
                 self.batch.loaded_bytes += insert_found(&mut self.batch.loaded, found.records)?;
             }
@@ -342,7 +350,7 @@ impl<C> Journal<C> {
     pub fn is_idle(&self) -> bool {
         self.outstanding() == 0
             && self.head.deleted == self.applied.position
-            && self.state.expiring == 0
+            && self.state.expiring + self.state.unowned == 0
     }
 
     fn outstanding(&self) -> usize {
@@ -373,7 +381,7 @@ impl<C> Journal<C> {
         let read = self.queue.iter().filter(|job| job.scan.is_some());
         for _ in reading.count() + read.count()..MAX_PAGES {
             let Some((job, range)) = self.ranges.pop_front() else { return };
-            self.start_scan(job, Scan::new(Kind::Row, range));
+            self.start_scan(job, Scan::new(range.kind(), range));
         }
     }
 
@@ -408,7 +416,7 @@ impl<C> Journal<C> {
     fn apply(&mut self, logged: Logged) {
         let skips = self.stage == Stage::Recovering && self.config.omits(Mutant::NoReplay);
         if logged.last > self.head.flushed.position && !skips {
-            for change in &logged.commit.changes {
+            for change in logged.commit.changes.iter().filter(|change| !change.key.is_empty()) {
                 if self.config.omits(Mutant::SkipEqualRow)
                     && change.row.is_none()
                     && self.dirty.rows.remove(&change.key).is_some()

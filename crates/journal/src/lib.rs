@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+mod extent;
 mod feed;
 mod format;
 mod io;
@@ -13,9 +14,10 @@ mod request;
 mod table;
 mod transaction;
 
+pub use extent::Extent;
 pub use feed::{Changes, Cursor, Event, Watch};
 pub use format::{Corrupt, Notice, Row};
-pub use io::{Conditions, Config, Effect, Found, Io, Ticket, Usage};
+pub use io::{Cache, Conditions, Config, Effect, Found, Io, Ticket, Usage};
 pub use journal::Journal;
 pub use mutant::Mutant;
 pub use range::{Page, PageRow, Range};

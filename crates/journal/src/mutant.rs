@@ -63,6 +63,10 @@ pub enum Mutant {
     ForgetNotices,
     /// An evaluator is not told that another transaction has run since its last evaluation.
     KeepTurn,
+    /// The pages of a replaced or deleted row are not freed.
+    LeakPages,
+    /// Pages are freed although another row has taken them over.
+    FreeOwnedPages,
     /// The caller continues its writes under a later term.
     ForwardWrite,
     /// The caller reads its own replica before that has caught up.
@@ -105,6 +109,8 @@ impl Mutant {
         Self::FlushUnannounced,
         Self::ForgetNotices,
         Self::KeepTurn,
+        Self::LeakPages,
+        Self::FreeOwnedPages,
         Self::ForwardWrite,
         Self::ReadBeforeCatchUp,
         Self::NoReserve,

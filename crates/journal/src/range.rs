@@ -24,6 +24,9 @@ pub struct Range {
     /// The most rows in a page.
     #[prost(uint32, optional, tag = "4")]
     pub limit: Option<u32>,
+    /// Whether it covers the pages of [extents](crate::Extent) instead of the rows.
+    #[prost(bool, tag = "5")]
+    pub of_pages: bool,
 }
 
 impl Range {
@@ -59,6 +62,10 @@ impl Range {
         } else {
             self.end = Some(successor(key));
         }
+    }
+
+    pub(crate) fn kind(&self) -> Kind {
+        if self.of_pages { Kind::Page } else { Kind::Row }
     }
 
     /// The range of the registers that hold these keys.

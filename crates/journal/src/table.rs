@@ -13,7 +13,7 @@ const ROW_BYTES: usize = 64;
 /// How far a scan looks for the deletes that it has to read past.
 const MAX_SKIPPED: usize = 1024;
 
-/// `None` is a delete, or an absent row.
+/// By register. `None` is a delete, or an absent row.
 pub(crate) type Rows = BTreeMap<Bytes, Option<Row>>;
 
 pub(crate) fn weight(key: &[u8], row: Option<&Row>) -> usize {
@@ -23,8 +23,8 @@ pub(crate) fn weight(key: &[u8], row: Option<&Row>) -> usize {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table {
     pub(crate) rows: Rows,
-    due: Rows,
-    /// The items of `due` that no register can have, and that so need no tombstone.
+
+    /// The items of the expiry index that no register can have, and that so need no tombstone.
     pub(crate) unwritten: BTreeSet<Bytes>,
 }
 
@@ -32,25 +32,17 @@ impl Table {
     pub(crate) fn apply(&mut self, Change { key, row, old_due_ms, .. }: &Change) {
         let due_ms = row.as_ref().and_then(|row| row.due_ms);
         if due_ms != *old_due_ms {
-            match old_due_ms.map(|time| due_item(time, key)) {
-                Some(item) if self.unwritten.remove(&item) => drop(self.due.remove(&item)),
-                item => self.due.extend(item.map(|item| (item, None))),
+            match old_due_ms.map(|time| Kind::Due.key(&due_item(time, key))) {
+                Some(item) if self.unwritten.remove(&item) => drop(self.rows.remove(&item)),
+                item => self.rows.extend(item.map(|item| (item, None))),
             }
-            if let Some(item) = due_ms.map(|time| due_item(time, key))
-                && self.due.insert(item.clone(), Some(Row::default())).is_none()
+            if let Some(item) = due_ms.map(|time| Kind::Due.key(&due_item(time, key)))
+                && self.rows.insert(item.clone(), Some(Row::default())).is_none()
             {
                 self.unwritten.insert(item);
             }
         }
         self.rows.insert(key.clone(), row.clone());
-    }
-
-    pub(crate) fn range(
-        &self,
-        kind: Kind,
-        range: &Range,
-    ) -> impl Iterator<Item = (&Bytes, &Option<Row>)> + use<'_> {
-        in_order(if kind == Kind::Row { &self.rows } else { &self.due }, range)
     }
 }
 
@@ -66,8 +58,8 @@ fn in_order<'a>(
 /// A scan of the registers, which does not hold up commits or flushes.
 #[derive(Debug)]
 pub(crate) struct Scan {
-    kind: Kind,
     pub(crate) range: Range,
+    registers: Range,
     stored: Rows,
     resume_after: Option<Bytes>,
     /// The tables that were flushed since it began, oldest first. It may have missed their rows.
@@ -76,37 +68,46 @@ pub(crate) struct Scan {
 
 impl Scan {
     pub(crate) fn new(kind: Kind, range: Range) -> Self {
-        Self { kind, range, stored: Rows::new(), resume_after: None, evicted: Vec::new() }
+        Self {
+            registers: range.registers(kind),
+            range,
+            stored: Rows::new(),
+            resume_after: None,
+            evicted: Vec::new(),
+        }
     }
 
     /// The registers to read, given the tables that hide some of them.
     pub(crate) fn registers(&self, tables: [&Table; 2]) -> Range {
-        let first =
-            tables.iter().flat_map(|table| table.range(self.kind, &self.range).take(MAX_SKIPPED));
+        let first = tables
+            .iter()
+            .flat_map(|table| in_order(&table.rows, &self.registers).take(MAX_SKIPPED));
         let deletes = first.filter(|(_, row)| row.is_none());
         let limit = self.range.limit.map(|limit| limit.saturating_add(deletes.count() as u32));
-        Range { limit, ..self.range.registers(self.kind) }
+        Range { limit, ..self.registers.clone() }
     }
 
     pub(crate) fn fill(&mut self, found: Found) -> Result<(), Corrupt> {
-        self.resume_after = found.resume_after.map(|key| key.slice(1..));
+        self.resume_after = found.resume_after;
         insert_found(&mut self.stored, found.records).map(drop)
     }
 
     /// Merges the tables, oldest first, as far as the scan and a page of each reach.
     pub(crate) fn page(&self, tables: [&Table; 3], limit_bytes: usize) -> Page {
         let mut cut =
-            Cut { range: self.range.clone(), last: self.resume_after.clone(), limit_bytes };
+            Cut { range: self.registers.clone(), last: self.resume_after.clone(), limit_bytes };
         if let Some(last) = &cut.last {
             cut.range.stop_after(last);
         }
         let mut merged = self.stored.clone();
         for table in self.evicted.iter().map(Arc::as_ref).chain(tables) {
-            merged.extend(cut.take(table.range(self.kind, &cut.range)));
+            merged.extend(cut.take(in_order(&table.rows, &cut.range)));
         }
         let rows = cut.take(in_order(&merged, &cut.range)).into_iter();
-        let rows = rows.filter_map(|(key, row)| Some(PageRow { key, row: row? })).collect();
-        Page { rows, resume_after: cut.last, ..Page::default() }
+        let rows = rows
+            .filter_map(|(key, row)| Some(PageRow { key: key.slice(1..), row: row? }))
+            .collect();
+        Page { rows, resume_after: cut.last.map(|key| key.slice(1..)), ..Page::default() }
     }
 }
 
@@ -149,7 +150,7 @@ pub(crate) fn insert_found(
     let mut bytes = 0;
     for (key, value) in records {
         bytes += value.len();
-        rows.insert(key.slice(1..), Some(decode(value)?));
+        rows.insert(key, Some(decode(value)?));
     }
     Ok(bytes)
 }

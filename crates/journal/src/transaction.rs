@@ -1,11 +1,16 @@
 //! What an evaluator sees.
 
+use std::collections::btree_map::Entry;
+
 use bytes::Bytes;
 
-use crate::format::{Commit, State};
+use crate::format::{Commit, Kind, State, decode};
 use crate::log::Tail;
 use crate::table::{Rows, weight};
-use crate::{Cursor, Page, Range, Row};
+use crate::{Cache, Cursor, Page, Range, Row};
+
+/// The commands of a batch read the same pages again and again, and return little of them.
+const PAGE_READ_DIVISOR: usize = 16;
 
 /// The evaluator cannot go on yet. It returns this, and is called again, without its writes so far.
 #[derive(Debug, thiserror::Error)]
@@ -14,8 +19,8 @@ pub struct Miss(pub(crate) Need);
 
 #[derive(Debug)]
 pub(crate) enum Need {
-    /// This row has to be loaded or expired.
-    Row(Bytes),
+    /// These registers have to be loaded or expired.
+    Rows(Vec<Bytes>),
     Page(Box<Range>),
     Caller,
 }
@@ -43,6 +48,11 @@ pub struct Counts {
 pub struct Transaction<'a> {
     /// Newest first.
     pub(crate) layers: [&'a Rows; 4],
+    pub(crate) cache: Option<&'a dyn Cache>,
+    /// What it has read from there.
+    pub(crate) cached: Rows,
+    /// How much more it may read from there.
+    pub(crate) cache_bytes: usize,
     pub(crate) expired_ms: Option<u64>,
     pub(crate) version: u64,
     pub(crate) page: Page,
@@ -59,33 +69,39 @@ pub struct Transaction<'a> {
     pub(crate) read_bytes: usize,
 }
 
-impl<'a> Transaction<'a> {
+impl Transaction<'_> {
     /// The row of a key.
     ///
     /// # Errors
     /// It is not loaded.
     pub fn get(&mut self, key: &[u8]) -> Result<Option<&Row>, Miss> {
-        let row = match self.writes.get(key) {
-            Some(written) => written.as_ref(),
-            None => self.before(key)?,
-        };
-        self.read_bytes += weight(key, row);
+        self.read(Row::register(key))
+    }
+
+    pub(crate) fn read(&mut self, register: Bytes) -> Result<Option<&Row>, Miss> {
+        if !self.writes.contains_key(&register) {
+            self.before(&register)?;
+        }
+        let own = self.writes.get(&register).or_else(|| self.cached.get(&register));
+        let row = own.map(Option::as_ref).or_else(|| lookup(self.layers, &register)).flatten();
+        self.read_bytes += weight(&register, row)
+            / if Kind::Page.holds(&register) { PAGE_READ_DIVISOR } else { 1 };
         self.has_expiry |= row.is_some_and(|row| row.expires_at_ms.is_some());
         Ok(row)
     }
 
     /// Stores a row. It gets the transaction's version, unless it has one, as a copy does.
-    pub fn put(&mut self, key: Bytes, mut row: Row) {
+    pub fn put(&mut self, key: impl AsRef<[u8]>, mut row: Row) {
         if row.version == 0 {
             row.version = self.version;
         }
         self.has_expiry |= row.expires_at_ms.is_some();
-        self.writes.insert(key, Some(row));
+        self.writes.insert(Row::register(key.as_ref()), Some(row));
     }
 
     /// Deletes a row, if there is one.
-    pub fn delete(&mut self, key: Bytes) {
-        self.writes.insert(key, None);
+    pub fn delete(&mut self, key: impl AsRef<[u8]>) {
+        self.writes.insert(Row::register(key.as_ref()), None);
     }
 
     /// The version of this transaction's writes. It is above all earlier ones.
@@ -136,8 +152,8 @@ impl<'a> Transaction<'a> {
             self.tail.newest_first().take_while(move |commit| commit.state.version > version);
         let changes = commits.chain([self.batch]).flat_map(|commit| &commit.changes);
         changes
-            .filter(move |change| change.version > version)
-            .map(|change| (&change.key[..], change.version))
+            .filter(move |change| change.version > version && Kind::Row.holds(&change.key))
+            .map(|change| (&change.key[1..], change.version))
     }
 
     /// While this stays the same, so does all that earlier evaluations of the request have read.
@@ -174,11 +190,33 @@ impl<'a> Transaction<'a> {
         self.output = None;
     }
 
-    pub(crate) fn before(&self, key: &[u8]) -> Result<Option<&'a Row>, Miss> {
-        let found = lookup(self.layers, key)
-            .filter(|row| !row.is_some_and(|row| row.is_expired(self.expired_ms)));
-        found.ok_or_else(|| Miss(Need::Row(Bytes::copy_from_slice(key))))
+    pub(crate) fn before(&mut self, register: &Bytes) -> Result<Option<&Row>, Miss> {
+        let miss = || Miss(Need::Rows(vec![register.clone()]));
+        let row = match lookup(self.layers, register) {
+            Some(row) => row,
+            None => match self.cached.entry(register.clone()) {
+                Entry::Occupied(known) => known.into_mut().as_ref(),
+                Entry::Vacant(unknown) => {
+                    let row = cached(self.cache, register).ok_or_else(miss)?;
+                    self.cache_bytes = self
+                        .cache_bytes
+                        .checked_sub(weight(register, row.as_ref()))
+                        .ok_or_else(miss)?;
+                    unknown.insert(row).as_ref()
+                }
+            },
+        };
+        if Kind::Row.holds(register) && row.is_some_and(|row| row.is_expired(self.expired_ms)) {
+            Err(miss())
+        } else {
+            Ok(row)
+        }
     }
+}
+
+/// `None` also for a corrupt register, which a load then reports.
+pub(crate) fn cached(cache: Option<&dyn Cache>, register: &[u8]) -> Option<Option<Row>> {
+    cache?.get(register)?.map(decode).transpose().ok()
 }
 
 /// `None` if the key is not loaded.

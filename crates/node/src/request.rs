@@ -191,6 +191,10 @@ pub struct RangeRead {
     pub level: Option<Level>,
     /// For a scan: reads all groups of this partition, if the keyspace still has this placement.
     pub partition: Option<(Placement, PartitionId)>,
+    /// Whether a value with pages is returned as its [root](crate::strong::ROOT_TAG).
+    pub with_roots: bool,
+    /// Whether to read a journal's pages instead of its keys.
+    pub of_pages: bool,
 }
 
 /// A page of keys, in key order within one partition.

@@ -9,6 +9,7 @@ pub(crate) mod anchor;
 mod call;
 pub(crate) mod command;
 pub(crate) mod journal;
+pub(crate) mod paged;
 mod procedure;
 mod quorums;
 #[cfg(test)]
@@ -27,6 +28,7 @@ pub use journal::{FeedPosition, JournalStats};
 pub use kvorum_register::Ballot;
 #[doc(hidden)]
 pub use kvorum_register::Mutant as StrongMutant;
+pub use paged::{ROOT_TAG, Staging};
 pub use procedure::{Interpreter, Invocation, Procedure, ProcedureInput};
 pub use transaction::{
     MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, Step, Test, Transacted, Transaction,

@@ -12,6 +12,7 @@ pub struct Budget {
     memory_bytes: usize,
     is_exhausted: bool,
     lacks_memory: bool,
+    pub(crate) remedy: Option<&'static str>,
 }
 
 /// More work was asked for than the [`Budget`] allows.
@@ -29,7 +30,13 @@ impl Budget {
     #[must_use]
     pub const fn new(steps: u64) -> Self {
         let memory_bytes = usize::MAX;
-        Self { remaining: steps, memory_bytes, is_exhausted: false, lacks_memory: false }
+        Self {
+            remaining: steps,
+            memory_bytes,
+            is_exhausted: false,
+            lacks_memory: false,
+            remedy: None,
+        }
     }
 
     /// The same budget, with a limit on the memory of replies and intermediate results.
@@ -48,6 +55,12 @@ impl Budget {
     #[must_use]
     pub fn lacks_memory(&self) -> bool {
         self.lacks_memory
+    }
+
+    /// What a client can do instead of the command that has exhausted it, such as `use HSCAN`.
+    #[must_use]
+    pub fn remedy(&self) -> Option<&'static str> {
+        self.remedy
     }
 
     /// Takes memory for a result.

@@ -1,4 +1,5 @@
-//! Hashes, lists, sets and sorted sets, each of which is stored as one value.
+//! Hashes, lists, sets, sorted sets and streams. Each is stored as one value, unless it is
+//! [paged](crate::paged).
 //!
 //! # Encoding
 //!
@@ -12,6 +13,7 @@
 //! | list | string | head to tail |
 //! | set | member string | see below; members are distinct |
 //! | sorted set | member string, score | by score, then by member bytes; members are distinct |
+//! | stream | key string, value string of a [`StreamPart`] | by key; keys are distinct |
 //!
 //! A score is a little-endian IEEE 754 double other than NaN and negative zero.
 //!
@@ -29,15 +31,21 @@ mod scan;
 mod set;
 mod sort;
 mod sorted_set;
+mod splice;
 mod stored;
+pub(crate) mod streams;
 #[cfg(test)]
 mod tests;
+pub(crate) mod trees;
 
 pub(crate) use arguments::{is, timeout};
 pub use convert::{Collection, EncodingError, validate};
+pub(crate) use convert::{append, encode_records};
 pub(crate) use hash::HASHES;
 pub(crate) use list::LISTS;
-pub(crate) use scan::check_cursor;
+pub(crate) use scan::parse_cursor;
 pub(crate) use set::SETS;
 pub(crate) use sort::{SORTING, Sort};
 pub(crate) use sorted_set::SORTED_SETS;
+pub(crate) use stored::Stored;
+pub use streams::{StreamId, StreamPart};

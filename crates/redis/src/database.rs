@@ -6,6 +6,7 @@ mod evaluate;
 mod events;
 mod keys;
 pub(crate) mod notifications;
+mod store;
 #[cfg(test)]
 mod tests;
 
@@ -14,14 +15,16 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use self::notifications::Class;
+use self::store::Store;
+use crate::collections::{self, Collection};
 use crate::run::{self, Failure, MAX_REPLY_BYTES, reply_too_large, size_of_reply};
 use crate::{Budget, Command, Context, Entry, Interruption, Kind, Message};
-use crate::{Notifications, Reply, Slots};
+use crate::{Error, Notifications, Reply, Slots};
 
 /// The cost of looking up a key.
 const STEPS_PER_KEY: u64 = 20;
 /// What a write or a message needs besides its contents.
-const MEMORY_PER_EFFECT: usize = 128;
+pub(crate) const MEMORY_PER_EFFECT: usize = 128;
 /// How many times its own size a reply may keep in memory. Without a limit, a transaction of pops
 /// would hold every version of its list.
 const MAX_SHARING: usize = 4;
@@ -32,6 +35,12 @@ const MAX_SHARING: usize = 4;
 pub trait Rows {
     /// The entry of a key. It is asked for before the key is written, too.
     fn get(&mut self, key: &Bytes) -> Result<Option<Entry>, Interruption>;
+
+    /// A page of the extent `id`.
+    fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption>;
+
+    /// A random id for a new extent.
+    fn new_id(&mut self) -> u128;
 
     /// Some of the keys that have this prefix, and come after `after`.
     fn keys(&mut self, prefix: &Bytes, after: Option<&Bytes>) -> Result<KeyPage, Interruption>;
@@ -89,11 +98,15 @@ pub struct Effects {
     pub writes: Vec<(Bytes, Option<Entry>)>,
     /// Published messages and notifications, in order.
     pub messages: Vec<Message>,
+    /// The extent, number and last image of each changed page. A written entry owns the extent.
+    pub pages: Vec<(u128, u32, Bytes)>,
+    /// The arguments for later attempts of a blocking `XREAD` that found nothing, without `$`.
+    pub resolved: Option<Vec<Bytes>>,
 }
 
 /// A working copy of a database. A command that fails writes nothing.
 pub struct Database<'a> {
-    rows: &'a mut dyn Rows,
+    store: Store<'a>,
     settings: Settings,
     writes: BTreeMap<Bytes, Option<Entry>>,
     messages: Vec<Message>,
@@ -102,21 +115,22 @@ pub struct Database<'a> {
     memory_bytes: usize,
     /// The keys of the running command.
     slots: Slots,
-    is_in_script: bool,
 }
 
 impl<'a> Database<'a> {
     /// A copy without changes.
     pub fn new(rows: &'a mut dyn Rows, settings: Settings) -> Self {
+        let mut slots =
+            Slots::in_database(settings.number, settings.notifications.has(Class::Miss));
+        slots.is_resumed = settings.is_resumed;
         Self {
-            rows,
+            store: Store::new(rows),
             settings,
             writes: BTreeMap::new(),
             messages: Vec::new(),
             added_keys: 0,
             memory_bytes: 0,
-            slots: Slots::in_database(settings.number, settings.notifications.has(Class::Miss)),
-            is_in_script: false,
+            slots,
         }
     }
 
@@ -133,14 +147,92 @@ impl<'a> Database<'a> {
         args: &[Bytes],
         budget: &mut Budget,
     ) -> Result<Reply, Interruption> {
+        let result = self.execute(command, args, budget);
+        if budget.is_exhausted() {
+            budget.remedy = command.remedy();
+        }
+        result
+    }
+
+    /// Adds a [chunk](crate::paged::Chunks) to the collection of a key, which may be absent. It
+    /// publishes nothing. The inner error means another type, or an element that is not valid.
+    ///
+    /// # Errors
+    /// As for [`run`](Self::run).
+    pub fn append(
+        &mut self,
+        key: &Bytes,
+        chunk: &Collection,
+        budget: &mut Budget,
+    ) -> Result<Result<(), Error>, Interruption> {
+        let memory_before = self.memory_bytes();
+        let slot = self.load(key, budget)?;
+        self.slots.push(key.clone(), slot);
+        let result = self.check_key(key).and_then(|()| {
+            self.call(budget, |slots| collections::append(&mut slots.open(key), chunk))
+        });
+        self.check_interruption(budget)?;
+        self.commit(result.is_ok());
+        budget.resize(memory_before, self.memory_bytes())?;
+        Ok(result.map(drop))
+    }
+
+    /// Runs the command of a `redis.call`.
+    ///
+    /// # Errors
+    /// As for [`run`](Self::run).
+    pub fn call_from_script(
+        &mut self,
+        args: &[Bytes],
+        is_read_only: bool,
+        budget: &mut Budget,
+    ) -> Result<Reply, Interruption> {
+        self.slots.is_in_script = true;
+        let result = match run::script_command(args, is_read_only) {
+            Ok(command) => self.run(command, args, budget),
+            Err(error) => Ok(error.into()),
+        };
+        self.slots.is_in_script = false;
+        result
+    }
+
+    /// The context, with another seed each time.
+    pub fn next_context(&mut self) -> Context {
+        let context = &mut self.settings.context;
+        Context { seed: context.random(), ..*context }
+    }
+
+    /// The memory that the effects need so far.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes + self.store.memory_bytes
+    }
+
+    /// Returns what the caller must store and publish.
+    #[must_use]
+    pub fn into_effects(self) -> Effects {
+        Effects {
+            writes: self.writes.into_iter().collect(),
+            messages: self.messages,
+            pages: self.store.into_pages(),
+            resolved: self.slots.resolved,
+        }
+    }
+
+    fn execute(
+        &mut self,
+        command: &'static Command,
+        args: &[Bytes],
+        budget: &mut Budget,
+    ) -> Result<Reply, Interruption> {
         run::pay_for_arguments(args, budget)?;
-        let memory_before = self.memory_bytes;
+        let memory_before = self.memory_bytes();
         let mut reply = match self.evaluate(command, args, budget) {
             Ok(reply) => reply,
             Err(Failure::Error(error)) => error.into(),
             Err(Failure::Interrupted(interruption)) => return Err(interruption),
         };
-        budget.spend(0)?;
+        self.check_interruption(budget)?;
         let size = size_of_reply(&reply);
         budget.settle_bytes(size);
         if size > MAX_REPLY_BYTES {
@@ -154,54 +246,38 @@ impl<'a> Database<'a> {
         }
         if is_done && self.settings.notifications.is_on() {
             self.announce(command, args);
+        } else if let Reply::Error(error) = &reply {
+            self.announce_failure(command, args, error);
         }
-        for (key, slot) in self.slots.drain().filter(|(_, slot)| is_done && slot.is_written()) {
+        self.commit(is_done);
+        budget.resize(memory_before, self.memory_bytes())?;
+        Ok(reply)
+    }
+
+    fn check_interruption(&mut self, budget: &mut Budget) -> Result<(), Interruption> {
+        self.store.interruption.take().map_or_else(|| Ok(budget.spend(0)?), Err)
+    }
+
+    /// Empties the slots, and keeps their changes if the command is done.
+    fn commit(&mut self, is_done: bool) {
+        let mut owned = Vec::new();
+        let mut replaced = Vec::new();
+        for (key, mut slot) in self.slots.drain().filter(|(_, slot)| is_done && slot.is_written()) {
+            if let Some(extent) = slot.entry().and_then(|entry| entry.extent) {
+                owned.push(extent.id);
+                self.store.write(extent.id, std::mem::take(&mut slot.draft.pages));
+            }
             self.added_keys += i64::from(slot.entry().is_some()) - i64::from(slot.existed);
             let overhead = MEMORY_PER_EFFECT + key.len();
             self.memory_bytes += overhead + slot.size();
             if let Some(old) = self.writes.insert(key, slot.into_entry()) {
+                replaced.extend(old.as_ref().and_then(|entry| entry.extent));
                 self.memory_bytes -= overhead + old.map_or(0, |entry| entry.bytes.len());
             }
         }
-        budget.resize(memory_before, self.memory_bytes)?;
-        Ok(reply)
-    }
-
-    /// Runs the command of a `redis.call`.
-    ///
-    /// # Errors
-    /// As for [`run`](Self::run).
-    pub fn call_from_script(
-        &mut self,
-        args: &[Bytes],
-        is_read_only: bool,
-        budget: &mut Budget,
-    ) -> Result<Reply, Interruption> {
-        self.is_in_script = true;
-        let result = match run::script_command(args, is_read_only) {
-            Ok(command) => self.run(command, args, budget),
-            Err(error) => Ok(error.into()),
-        };
-        self.is_in_script = false;
-        result
-    }
-
-    /// The context, with another seed each time.
-    pub fn next_context(&mut self) -> Context {
-        let context = &mut self.settings.context;
-        Context { seed: context.random(), ..*context }
-    }
-
-    /// The memory that the effects need so far.
-    #[must_use]
-    pub fn memory_bytes(&self) -> usize {
-        self.memory_bytes
-    }
-
-    /// Returns what the caller must store and publish.
-    #[must_use]
-    pub fn into_effects(self) -> Effects {
-        Effects { writes: self.writes.into_iter().collect(), messages: self.messages }
+        for extent in replaced.iter().filter(|extent| !owned.contains(&extent.id)) {
+            self.store.discard(extent.id);
+        }
     }
 
     fn publish(&mut self, message: Message) {

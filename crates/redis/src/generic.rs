@@ -7,8 +7,9 @@ mod tests;
 use bytes::Bytes;
 
 use crate::number::parse_integer;
+use crate::paged::{Root, flat_bytes};
 use crate::table::{Combine, Command, Keys};
-use crate::{Error, Reply, Slot, Slots};
+use crate::{Error, Key, KeySet, Reply};
 
 const DATABASES: u8 = 16;
 const EACH_KEY: &str =
@@ -55,20 +56,20 @@ pub(crate) const COMMANDS: &[Command] = &[
         .differs("The bytes of the key and its encoded value, without overhead or replicas."),
 ];
 
-fn del(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+fn del(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::Integer(slot.delete().into()))
 }
 
 /// A key counts as often as it is named.
-fn exists(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn exists(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::count(slot.entry().map_or(0, |_| args.len() - 1)))
 }
 
-fn type_of(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+fn type_of(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::Status(slot.entry().map_or("none", |entry| entry.kind.name()).into()))
 }
 
-fn rename(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn rename(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let entry = slots.get(&args[1]).entry().cloned().ok_or(Error::NO_SUCH_KEY)?;
     if args[1] != args[2] {
         slots.get(&args[2]).set(entry)?;
@@ -77,7 +78,7 @@ fn rename(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::OK)
 }
 
-fn renamenx(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn renamenx(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     if args[1..].iter().all(|key| slots.get(key).entry().is_some()) {
         return Ok(Reply::Integer(0));
     }
@@ -120,7 +121,7 @@ fn parse_database(text: &[u8]) -> Result<u8, Error> {
     database.ok_or(Error::fixed("ERR DB index is out of range"))
 }
 
-fn copy(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn copy(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     if slots.database.is_none() && args[3..].iter().any(|arg| arg.eq_ignore_ascii_case(b"db")) {
         return Err(Error::fixed("ERR a script cannot use COPY with DB; it has only one key"));
     }
@@ -133,13 +134,17 @@ fn copy(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
     }
     let entry = slots.source(&args[1]).entry().cloned();
     let destination = slots.get(&args[2]);
-    match entry.filter(|_| options.replaces || destination.entry().is_none()) {
-        Some(entry) => destination.set(entry).map(|()| Reply::Integer(1)),
-        None => Ok(Reply::Integer(0)),
+    let Some(entry) = entry.filter(|_| options.replaces || destination.entry().is_none()) else {
+        return Ok(Reply::Integer(0));
+    };
+    destination.set(entry)?;
+    if destination.entry().is_some() {
+        Root::copy(slots, &args[1], &args[2])?;
     }
+    Ok(Reply::Integer(1))
 }
 
-fn memory_usage(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn memory_usage(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     for option in args[3..].chunks(2) {
         match option {
             [name, count]
@@ -147,5 +152,6 @@ fn memory_usage(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
             _ => return Err(Error::SYNTAX),
         }
     }
-    Ok(slot.entry().map_or(Reply::Null, |entry| Reply::count(args[2].len() + entry.bytes.len())))
+    let size = |entry| Reply::count(args[2].len() + flat_bytes(entry) as usize);
+    Ok(slot.entry().map_or(Reply::Null, size))
 }

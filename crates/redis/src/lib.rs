@@ -1,14 +1,14 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
-mod bitmaps;
 mod budget;
 pub mod collections;
 pub mod database;
-mod decimal;
 mod generic;
 pub mod glob;
+mod hyperloglog;
 pub mod number;
+pub mod paged;
 pub mod pipeline;
 mod program;
 mod reply;
@@ -24,6 +24,7 @@ mod value;
 
 pub use budget::{Budget, Exhausted};
 pub use database::notifications::{Message, Notifications};
+use paged::{Key, KeySet, Open};
 pub use program::{DecodeError, MAX_REPLY_DEPTH, Outcome, Program, Script, Step};
 pub use reply::{Error, Reason, Reply};
 pub use route::{Gather, Route, Split};
@@ -31,4 +32,4 @@ pub use run::{Interruption, call_from_script};
 use slot::Slots;
 pub use slot::{Context, Slot};
 pub use table::{Blocking, Command, Group, NO_PUB_SUB};
-pub use value::{Entry, Kind};
+pub use value::{Entry, Extent, Kind};

@@ -1,5 +1,7 @@
 //! Numbers as Redis reads and writes them.
 
+pub(crate) mod decimal;
+
 use bytes::Bytes;
 
 use crate::Error;

@@ -384,7 +384,7 @@ pub fn reply_bytes(reply: &Reply) -> usize {
         Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
             items.iter().map(reply_bytes).sum()
         }
-        Reply::Map(pairs) | Reply::Pairs(pairs) => {
+        Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::NestedMap(pairs) => {
             pairs.iter().map(|(first, second)| reply_bytes(first) + reply_bytes(second)).sum()
         }
         Reply::Integer(_) | Reply::Null | Reply::NullArray | Reply::Double(_) | Reply::Bool(_) => 0,

@@ -1,6 +1,6 @@
 //! An atomic list of steps on one key, and its result.
 
-mod codec;
+pub(crate) mod codec;
 mod outcome;
 #[cfg(test)]
 mod tests;

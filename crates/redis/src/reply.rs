@@ -43,6 +43,8 @@ pub enum Reply {
     Pairs(Vec<(Reply, Reply)>),
     /// A message outside the order of requests; an array in RESP2.
     Push(Vec<Reply>),
+    /// A map that is an array of pairs in RESP2, such as the streams of `XREAD`.
+    NestedMap(Vec<(Reply, Reply)>),
 }
 
 impl Reply {
@@ -65,7 +67,7 @@ impl Reply {
         match self {
             Self::Bulk(bytes) => *bytes = Bytes::copy_from_slice(bytes),
             Self::Array(items) | Self::Set(items) => items.iter_mut().for_each(Self::unshare),
-            Self::Map(pairs) | Self::Pairs(pairs) => {
+            Self::Map(pairs) | Self::Pairs(pairs) | Self::NestedMap(pairs) => {
                 pairs
                     .iter_mut()
                     .flat_map(|(first, second)| [first, second])

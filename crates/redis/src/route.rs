@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::run::{MAX_REPLY_BYTES, reply_too_large, size_of_reply};
 use crate::table::{Action, Combine, GatheredHandler};
-use crate::{Budget, Command, Error, Reply, Slot, Slots, Step};
+use crate::{Budget, Command, Error, Open, Reply, Slot, Slots, Step};
 
 /// Where a command runs.
 #[derive(Clone, Debug)]
@@ -50,10 +50,12 @@ impl Command {
                 Route::Gather(Gather::new(self, handler, args))
             }
             Action::OneKeyOnly(_) if has_keys => Route::Refused(self.refusal_without_journal()),
-            Action::Blocking(_) | Action::Sort => Route::Refused(self.refusal_without_journal()),
+            Action::Blocking(_) | Action::Sort | Action::Stream(_) => {
+                Route::Refused(self.refusal_without_journal())
+            }
             // The arguments are malformed, and the handler knows how to say so.
             Action::Gathered(handler) | Action::OneKeyOnly(handler) => {
-                Route::Reply(handler(&mut Slots::new(Vec::new()), args).into())
+                Route::Reply(handler(&mut Open::flat(&mut Slots::new(Vec::new())), args).into())
             }
             Action::OneKey(_) | Action::Split(..) => Route::Reply(Error::arity(self.name).into()),
             Action::Constant(handler) => Route::Reply(handler(args).into()),
@@ -164,7 +166,7 @@ impl Gather {
         // A key is read once, but processed as often as it is named.
         let mut keys = self.command.keys(&self.args);
         let paid = keys.try_for_each(|key| budget.spend_bytes(slots.get(key).size()));
-        let handler = |slots: &mut Slots| (self.handler)(slots, &self.args);
+        let handler = |slots: &mut Slots| (self.handler)(&mut Open::flat(slots), &self.args);
         let result = paid.map_err(Error::from).and_then(|()| slots.within(budget, handler));
         let Ok(reply) = result else { return (result.into(), Vec::new()) };
         let slots = slots.drain().map(|(_, slot)| slot);

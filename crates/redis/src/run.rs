@@ -6,7 +6,7 @@ mod tests;
 use bytes::Bytes;
 
 use crate::table::{Action, GatheredHandler};
-use crate::{Budget, Command, Error, Exhausted, Reason, Reply, Route, Slot, Slots};
+use crate::{Budget, Command, Error, Exhausted, Open, Reason, Reply, Route, Slot, Slots};
 
 /// The size at which a reply is refused. Its strings share memory until it is encoded.
 pub(crate) const MAX_REPLY_BYTES: usize = 256 << 20;
@@ -130,7 +130,7 @@ pub(crate) fn run(
     *slot.budget() = *budget;
     let reply = match (command.action, command.only_key(args)) {
         (Action::OneKey(handler) | Action::Split(handler, _), Some(_)) => {
-            handler(slot, args).into()
+            handler(&mut Open::flat(slot), args).into()
         }
         (Action::Gathered(handler) | Action::OneKeyOnly(handler), Some(key)) => {
             run_gathered(handler, key, slot, args)
@@ -161,7 +161,7 @@ pub(crate) fn without_keys(command: &'static Command, args: &[Bytes]) -> Reply {
 
 fn run_gathered(handler: GatheredHandler, key: &Bytes, slot: &mut Slot, args: &[Bytes]) -> Reply {
     let mut slots = Slots::new(vec![(key.clone(), slot.clone())]);
-    let result = handler(&mut slots, args);
+    let result = handler(&mut Open::flat(&mut slots), args);
     match result {
         Ok(_) => std::mem::swap(slot, slots.get(key)),
         Err(_) => *slot.budget() = *slots.get(key).budget(),
@@ -178,7 +178,7 @@ pub(crate) fn size_of_reply(reply: &Reply) -> usize {
         Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
             items.iter().map(size_of_reply).fold(0, usize::saturating_add)
         }
-        Reply::Map(pairs) | Reply::Pairs(pairs) => {
+        Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::NestedMap(pairs) => {
             let items = pairs.iter().flat_map(|(first, second)| [first, second]);
             items.map(size_of_reply).fold(0, usize::saturating_add)
         }

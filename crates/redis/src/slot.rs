@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::paged::Draft;
 use crate::{Budget, Entry, Error, Kind, Reason, Reply};
 
 /// The inputs of a command besides its key and arguments.
@@ -12,7 +13,7 @@ pub struct Context {
     pub now_ms: u64,
     /// The seed for commands that choose at random.
     pub seed: u64,
-    /// The maximum size of the key's value.
+    /// The maximum size of the key's value, or of an element if the value can be paged.
     pub max_value_bytes: usize,
     /// The TTL of a key that is created or replaced without one.
     pub default_ttl_ms: Option<u64>,
@@ -46,8 +47,10 @@ pub struct Slot {
     pub(crate) existed: bool,
     /// Whether Redis would tell watchers and subscribers of a write, even one that changes nothing.
     pub(crate) is_touched: bool,
-    /// The keyspace event of the write, if it depends on the command's arguments.
+    /// The keyspace event of the write, if it depends on the command's arguments. A stream's may
+    /// be several, with spaces between them.
     pub(crate) event: Option<&'static str>,
+    pub(crate) draft: Draft,
 }
 
 impl Slot {
@@ -62,6 +65,7 @@ impl Slot {
             budget: Budget::FULL,
             is_touched: false,
             event: None,
+            draft: Draft::default(),
         }
     }
 
@@ -105,8 +109,7 @@ impl Slot {
     /// # Errors
     /// The value is too large.
     pub fn update(&mut self, kind: Kind, bytes: Bytes) -> Result<(), Error> {
-        let kept = self.entry.as_ref().map(|entry| entry.expires_at_ms);
-        self.set(Entry::new(kind, bytes, kept.unwrap_or_else(|| self.default_expiry())))
+        self.set(Entry::new(kind, bytes, self.kept_expiry()))
     }
 
     /// Replaces the value and the expiry. An empty collection deletes the key, as does an expiry
@@ -121,7 +124,9 @@ impl Slot {
             self.is_touched |= !is_empty;
             return Ok(());
         }
-        self.check_size(entry.bytes.len())?;
+        if entry.extent.is_none() {
+            self.check_size(entry.bytes.len())?;
+        }
         self.entry = Some(entry);
         self.is_changed = true;
         self.is_touched = true;
@@ -155,6 +160,25 @@ impl Slot {
         self.context.default_ttl_ms.map(|ttl_ms| self.context.now_ms.saturating_add(ttl_ms))
     }
 
+    /// The expiry of the key after its value has changed.
+    pub(crate) fn kept_expiry(&self) -> Option<u64> {
+        self.entry.as_ref().map_or_else(|| self.default_expiry(), |entry| entry.expires_at_ms)
+    }
+
+    /// Checks the size of an element, in a value that can be paged.
+    pub(crate) fn check_element(&self, bytes: usize) -> Result<(), Error> {
+        let limit = self.context.max_value_bytes;
+        if bytes <= limit {
+            return Ok(());
+        }
+        Err(Error::new(format!(
+            "ERR the element would have {bytes} bytes, but one of this key can have at most \
+             {limit} (the database's max-pair, which is 1 MiB at most and includes the key); \
+             split it into several"
+        ))
+        .with_reason(Reason::ValueSize))
+    }
+
     /// Checks the size of a value, which may be done before it is built.
     pub(crate) fn check_size(&self, bytes: usize) -> Result<(), Error> {
         let limit = self.context.max_value_bytes;
@@ -184,13 +208,26 @@ pub(crate) struct Slots {
     pub(crate) database: Option<u8>,
     /// The absent keys that the command has read, if they are to be announced.
     misses: Option<Vec<Bytes>>,
+    /// Whether a blocking command has waited.
+    pub(crate) is_resumed: bool,
+    pub(crate) is_in_script: bool,
+    /// The arguments with which a blocking command must try again, if they differ.
+    pub(crate) resolved: Option<Vec<Bytes>>,
 }
 
 impl Slots {
     /// `slots` must be sorted by key.
     pub(crate) fn new(slots: Vec<(Bytes, Slot)>) -> Self {
         let context = slots.first().map_or(Context::new(0, 0), |(_, slot)| slot.context);
-        Self { slots, absent: Slot::new(None, context), database: None, misses: None }
+        Self {
+            slots,
+            absent: Slot::new(None, context),
+            database: None,
+            misses: None,
+            is_resumed: false,
+            is_in_script: false,
+            resolved: None,
+        }
     }
 
     pub(crate) fn in_database(number: u8, notes_misses: bool) -> Self {
@@ -234,9 +271,9 @@ impl Slots {
         self.misses.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    /// The size of all values in bytes.
+    /// The size of all values in bytes, with the pages that were read.
     pub(crate) fn size(&self) -> usize {
-        self.slots.iter().map(|(_, slot)| slot.size()).sum()
+        self.slots.iter().map(|(_, slot)| slot.size() + slot.draft.read_bytes).sum()
     }
 
     /// The written keys that did not exist.

@@ -1,5 +1,6 @@
 //! Strings and counters.
 
+pub(crate) mod bitmaps;
 mod lcs;
 mod set;
 #[cfg(test)]
@@ -7,10 +8,10 @@ mod tests;
 
 use bytes::Bytes;
 
-use crate::decimal::Decimal;
+use crate::number::decimal::Decimal;
 use crate::number::{format_integer, parse_integer};
 use crate::table::{Combine, Command, Keys};
-use crate::{Error, Kind, Reply, Slot};
+use crate::{Error, Key, Kind, Reply, Slot};
 
 /// Redis refuses longer strings whatever its memory, with an error of its own.
 pub(crate) const REDIS_MAX_BYTES: u64 = 512 << 20;
@@ -68,22 +69,22 @@ pub(crate) const COMMANDS: &[Command] = &[
     ),
 ];
 
-fn get(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+fn get(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
     Ok(slot.get(Kind::String)?.into())
 }
 
-fn getdel(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+fn getdel(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
     let value = slot.get(Kind::String)?;
     slot.delete();
     Ok(value.into())
 }
 
-fn mget(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn mget(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let value = Reply::from(slot.get(Kind::String).unwrap_or(None));
     Ok(Reply::Array(vec![value; args.len() - 1]))
 }
 
-fn append(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn append(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let old = slot.get(Kind::String)?.unwrap_or_default();
     let length = old.len() + args[2].len();
     slot.check_size(length)?;
@@ -91,11 +92,11 @@ fn append(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::count(length))
 }
 
-fn strlen(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+fn strlen(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::count(slot.get(Kind::String)?.map_or(0, |value| value.len())))
 }
 
-fn getrange(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn getrange(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let (start, end) = (parse_integer(&args[2])?, parse_integer(&args[3])?);
     let value = slot.get(Kind::String)?.unwrap_or_default();
     let is_reversed = end < start && start < 0;
@@ -112,7 +113,7 @@ pub(crate) fn clamp_range(start: i64, end: i64, length: u64) -> Option<(u64, u64
     (first <= last).then_some((first, last))
 }
 
-fn setrange(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn setrange(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let offset = u64::try_from(parse_integer(&args[2])?)
         .map_err(|_| Error::fixed("ERR offset is out of range"))?;
     let (old, part) = (slot.get(Kind::String)?.unwrap_or_default(), &args[3]);
@@ -140,19 +141,19 @@ pub(crate) fn padded(slot: &mut Slot, old: &[u8], length: usize) -> Result<Vec<u
     Ok(value)
 }
 
-fn incr(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+fn incr(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
     add(slot, 1)
 }
 
-fn decr(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+fn decr(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
     add(slot, -1)
 }
 
-fn incrby(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn incrby(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     add(slot, parse_integer(&args[2])?)
 }
 
-fn decrby(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn decrby(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let negated = parse_integer(&args[2])?.checked_neg();
     add(slot, negated.ok_or(Error::fixed("ERR decrement would overflow"))?)
 }
@@ -165,7 +166,7 @@ fn add(slot: &mut Slot, increment: i64) -> Result<Reply, Error> {
     Ok(Reply::Integer(sum))
 }
 
-fn incrbyfloat(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn incrbyfloat(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let old = slot.get(Kind::String)?;
     slot.budget().spend(old.iter().chain([&args[2]]).map(|text| Decimal::steps(text)).sum())?;
     let old = old.map_or(Some(Decimal::ZERO), |value| Decimal::parse(&value));

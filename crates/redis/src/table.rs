@@ -18,16 +18,18 @@ use bytes::Bytes;
 
 pub(crate) use command::{Action, Combine, GatheredHandler, Handler};
 pub use command::{Command, Group};
+pub(crate) use front_end::help;
+pub(crate) use introspection::map;
 pub use journal::Blocking;
 pub(crate) use keys::Keys;
 pub use unsupported::NO_PUB_SUB;
 
-use crate::{Error, Reason, bitmaps, collections, generic, strings};
+use crate::{Error, Reason, collections, generic, hyperloglog, strings};
 
 /// The supported commands.
 const GROUPS: &[(Group, &[Command])] = &[
     (Group::String, strings::COMMANDS),
-    (Group::Bitmap, bitmaps::COMMANDS),
+    (Group::Bitmap, strings::bitmaps::COMMANDS),
     (Group::Generic, generic::COMMANDS),
     (Group::Generic, generic::expiry::COMMANDS),
     (Group::Generic, front_end::KEYSPACE),
@@ -42,6 +44,8 @@ const GROUPS: &[(Group, &[Command])] = &[
     (Group::Server, front_end::SERVER),
     (Group::Server, introspection::COMMANDS),
     (Group::PubSub, front_end::PUB_SUB),
+    (Group::Stream, collections::streams::COMMANDS),
+    (Group::HyperLogLog, hyperloglog::COMMANDS),
 ];
 
 /// About three buckets per command, so that most lookups probe once.

@@ -16,10 +16,13 @@ pub enum Kind {
     Set = 3,
     /// A set of strings that are ordered by their scores.
     SortedSet = 4,
+    /// A log of entries, with its consumer groups.
+    Stream = 5,
 }
 
 impl Kind {
-    const ALL: [Self; 5] = [Self::String, Self::Hash, Self::List, Self::Set, Self::SortedSet];
+    const ALL: [Self; 6] =
+        [Self::String, Self::Hash, Self::List, Self::Set, Self::SortedSet, Self::Stream];
 
     /// The number that is stored with a value. It never changes.
     #[must_use]
@@ -42,6 +45,7 @@ impl Kind {
             Self::List => "list",
             Self::Set => "set",
             Self::SortedSet => "zset",
+            Self::Stream => "stream",
         }
     }
 
@@ -58,16 +62,36 @@ impl Kind {
 pub struct Entry {
     /// The type of the value.
     pub kind: Kind,
-    /// The string, or the encoded collection.
+    /// The string, the encoded collection, or the root of a paged value.
     pub bytes: Bytes,
     /// When the key expires, in milliseconds since the Unix epoch.
     pub expires_at_ms: Option<u64>,
+    /// The pages of a [paged](crate::paged) value.
+    pub extent: Option<Extent>,
 }
 
 impl Entry {
-    /// Creates an entry.
+    /// Creates an entry without pages.
     #[must_use]
     pub fn new(kind: Kind, bytes: Bytes, expires_at_ms: Option<u64>) -> Self {
-        Self { kind, bytes, expires_at_ms }
+        Self { kind, bytes, expires_at_ms, extent: None }
+    }
+}
+
+/// The pages that a value owns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Extent {
+    /// A random number that no other value has.
+    pub id: u128,
+    /// The number of pages, which are numbered from 0. It never falls.
+    pub count: u32,
+}
+
+impl Extent {
+    /// Creates an extent.
+    #[must_use]
+    pub fn new(id: u128, count: u32) -> Self {
+        Self { id, count }
     }
 }

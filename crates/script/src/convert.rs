@@ -57,21 +57,21 @@ pub(crate) fn to_lua(
             }
             field(lua, "set", set)?
         }
-        Reply::Map(pairs) if is_resp3 => {
+        Reply::Map(pairs) | Reply::NestedMap(pairs) if is_resp3 => {
             let map = lua.create_table()?;
             for (key, value) in pairs {
                 map.raw_set(convert(key)?, convert(value)?)?;
             }
             field(lua, "map", map)?
         }
-        Reply::Pairs(pairs) if is_resp3 => {
+        Reply::Map(pairs) | Reply::Pairs(pairs) if !is_resp3 => {
+            array(lua, pairs.iter().flat_map(|(first, second)| [first, second]).map(convert))?
+        }
+        Reply::Pairs(pairs) | Reply::NestedMap(pairs) => {
             let pair = |(first, second): &'_ (Reply, Reply)| {
                 array(lua, [first, second].into_iter().map(|it| to_lua(lua, meter, protocol, it)))
             };
             array(lua, pairs.iter().map(pair))?
-        }
-        Reply::Map(pairs) | Reply::Pairs(pairs) => {
-            array(lua, pairs.iter().flat_map(|(first, second)| [first, second]).map(convert))?
         }
         Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
             array(lua, items.iter().map(convert))?

@@ -10,7 +10,7 @@ const FORMS = [["text", "Text"], ["hex", "Hex"]];
 
 /** Shows the sibling at `index` of a lookup. */
 export function valueView(lookup, entry, index) {
-  const { type, value, collection, expires_at_ms: expiresAt } = entry;
+  const { type, value, collection, expires_at_ms: expiresAt, too_large: tooLarge } = entry;
   const form = value.text == null ? "hex" : lookup.forms[index] ?? "text";
   const chooseForm = (chosen) => {
     lookup.forms[index] = chosen;
@@ -18,7 +18,7 @@ export function valueView(lookup, entry, index) {
   };
   const about = [
     collection && plural(collection.count, "element"),
-    bytes(value.bytes),
+    `${tooLarge ? "about " : ""}${bytes(value.bytes)}`,
     !collection && value.text == null && "binary",
     expiresAt != null && `expires ${dateTime(expiresAt)}`,
   ];
@@ -27,8 +27,10 @@ export function valueView(lookup, entry, index) {
       h("span.tag", null, type),
       h("span.muted.grow", null, about.filter(Boolean).join(" · ")),
       !collection && value.text != null && choice("Show as", FORMS, form, chooseForm),
-      h("button.download", { onclick: () => download(lookup, index) }, "Download")),
-    collection ? elements(type, collection) : plain(value, form));
+      !tooLarge && h("button.download", { onclick: () => download(lookup, index) }, "Download")),
+    collection ? elements(type, collection) : plain(value, form),
+    tooLarge && note("idle", "This value is too large to download here. Export its keyspace with " +
+      `kvctl -k ${lookup.data.keyspace} export dump.jsonl`));
 }
 
 function plain(value, form) {
@@ -57,7 +59,8 @@ function elements(type, { items, cut, count: total }) {
   const short = (blob) => blob && h("span.key", null, printable(blob), blob.cut && "…");
   const columns = [
     type === "list" && { title: "Index", cell: (it) => items.indexOf(it) },
-    items.some((it) => it.name) && { title: "Field", cell: (it) => short(it.name) },
+    items.some((it) => it.name) &&
+      { title: type === "stream" ? "ID" : "Field", cell: (it) => short(it.name) },
     { title: "Value", cell: (it) => short(it.value) },
     items.some((it) => it.score != null) &&
       { title: "Score", class: "number", cell: (it) => it.score },

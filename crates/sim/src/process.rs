@@ -107,7 +107,7 @@ pub(crate) struct Process {
     /// The latency of a message between threads.
     hop: Duration,
     observer: Observer,
-    worker: Worker,
+    worker: Arc<Worker>,
     heard: mpsc::Receiver<Heard>,
     /// The current turn's newest report, and its range delete. They leave when the turn ends.
     gc_report: Option<GcReport>,
@@ -200,7 +200,7 @@ impl Process {
         let saved = disk.store.saved_states();
         env.coverage.saved_states_loaded += u64::from(saved.is_some());
         let mut saved = saved.into_iter().flatten();
-        let worker = Worker::default();
+        let worker = Arc::new(Worker::new(disk.store.reader()));
         let (listener, heard) = mpsc::channel();
         env.messages.start_process(settings.host, env.now);
         let shards: Vec<Shard> = configs
@@ -629,14 +629,14 @@ fn new_shard(
     config: ShardConfig,
     saved: Option<Bytes>,
     view: &Arc<View>,
-    worker: &Worker,
+    worker: &Arc<Worker>,
     subscribers: Subscribers,
     disk: &Disk,
     env: &Environment,
 ) -> Shard {
     let mut options = ShardOptions::new(config);
     options.evaluator = Some(crate::strong::calls::evaluate);
-    options.interpreter = Some(Arc::new(worker.clone()));
+    options.interpreter = Some(worker.clone());
     options.version_cache_bytes = env.version_cache_bytes;
     options.batches = !env.sabotage.is_some_and(Sabotage::needs_single_frames);
     options.range_deletes &= env.gc.is_some();

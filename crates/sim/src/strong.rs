@@ -9,6 +9,7 @@ pub(crate) mod clients;
 pub(crate) mod history;
 mod journal;
 pub(crate) mod messages;
+mod pages;
 pub(crate) mod procedure;
 pub(crate) mod script;
 pub(crate) mod violation;

@@ -4,11 +4,13 @@
 //! |---|---|---|
 //! | `BACKUP_PAIRS` | 1000000 | the pairs of the five nodes |
 //! | `BACKUP_MIB` | 1024 | the size of the store that is larger than the memory of `kvctl` |
+//! | `BACKUP_JOBS` | 2000000 | the length of the list that is larger than the nodes' memory |
 
 mod failover;
 mod history;
 mod load;
 mod memory;
+mod queue;
 
 use std::fs::File;
 use std::io::{Read, Seek};

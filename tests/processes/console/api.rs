@@ -3,7 +3,7 @@
 
 mod acceptance;
 mod data;
-mod visitor;
+pub(super) mod visitor;
 
 use std::process::Command;
 

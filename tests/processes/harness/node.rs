@@ -271,17 +271,19 @@ impl Node {
         io::read_to_string(stream)
     }
 
-    /// The value of a metric, summed over all its series.
+    /// The value of a metric, summed over all its series. Some appear only with their first
+    /// measurement, shortly after the node is ready.
     pub(crate) fn metric(&self, name: &str) -> f64 {
-        let text = self.http("/metrics");
-        let of_name = |line: &&str| line.split(['{', ' ']).next() == Some(name);
-        let numbers: Vec<f64> = text
-            .lines()
-            .filter(of_name)
-            .map(|line| line.rsplit(' ').next().unwrap().parse().unwrap())
-            .collect();
-        assert!(!numbers.is_empty(), "there is no {name} in:\n{text}");
-        numbers.iter().sum()
+        wait_for(&format!("{} has the metric {name}", self.name), || {
+            let text = self.http("/metrics");
+            let of_name = |line: &&str| line.split(['{', ' ']).next() == Some(name);
+            let numbers: Vec<f64> = text
+                .lines()
+                .filter(of_name)
+                .map(|line| line.rsplit(' ').next().unwrap().parse().unwrap())
+                .collect();
+            (!numbers.is_empty()).then(|| numbers.iter().sum())
+        })
     }
 
     /// The first series of a metric whose labels contain `label`. Returns `None` if there is none

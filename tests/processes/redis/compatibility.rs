@@ -33,8 +33,14 @@ impl Case {
         if since[..2] > [7, 0][..] || case["tags"] == "cluster" || case["skipped"] == true {
             return None;
         }
-        // Only the cases of unsupported commands use quotes or escapes.
-        let split = |line| text(line).split(' ').map(|word| word.to_owned().into()).collect();
+        // Only the cases of unsupported commands use escapes.
+        let split = |line| {
+            let line = text(line);
+            let words = line.split('"').enumerate().flat_map(|(index, part)| {
+                if index % 2 == 1 { vec![part] } else { part.split_whitespace().collect() }
+            });
+            words.map(|word| word.to_owned().into()).collect()
+        };
         let commands = case["command"].as_array().unwrap().iter().map(split);
         Some(Self {
             name: text(&case["name"]),

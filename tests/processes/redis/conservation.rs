@@ -15,6 +15,7 @@ const INCR: &str = "INCR src";
 const SADD: &str = "SADD src #";
 const ZADD: &str = "ZADD src 1 #";
 const RPUSH: &str = "RPUSH src #";
+const PFADD: &str = "PFADD src #";
 const APPEND: &str = "APPEND src x";
 
 /// How a writer adds the unit `#` to `src`, and commands that move units elsewhere: to a new key
@@ -41,6 +42,8 @@ const MOVES: &[(&str, &str)] = &[
     (ZADD, "ZRANGESTORE dst src 0 -1; DEL src"),
     (ZADD, "=ZUNION 2 src none; ZINTER 2 src none; ZINTERCARD 2 src none; DEL src"),
     (ZADD, "=ZDIFF 2 src none; DEL src"),
+    (PFADD, "=PFCOUNT src none; DEL src"),
+    (PFADD, "PFMERGE all src; DEL src"),
 ];
 
 /// The same for commands that must fail, and move nothing. `BIG` exceeds the size limit.
@@ -148,7 +151,10 @@ fn units(reply: &Value) -> i64 {
 fn take(client: &mut Raw, key: &str) -> i64 {
     let count = match &*client.call(&["TYPE", key]).text() {
         "none" => return 0,
-        "string" => units(&client.call(&["GET", key])),
+        "string" => match client.call(&["PFCOUNT", key]) {
+            Value::Integer(count) => count,
+            _ => units(&client.call(&["GET", key])),
+        },
         "list" => units(&client.call(&["LLEN", key])),
         "set" => units(&client.call(&["SCARD", key])),
         _ => {

@@ -12,6 +12,7 @@ mod compare;
 mod generator;
 mod grammar;
 mod limits;
+mod trees;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -215,8 +216,10 @@ fn data_commands(placement: Placement) -> impl Iterator<Item = &'static str> {
         command.unsupported().is_none() && (has_data || command.group() == Group::Transactions)
     };
     let groups = placement.groups().concat();
-    let has =
-        |groups: &str, name: &str| groups.split(' ').any(|word| word.eq_ignore_ascii_case(name));
+    let has = |groups: &str, name: &str| {
+        let parent = name.split('|').next().unwrap();
+        groups.split(' ').any(|word| word.eq_ignore_ascii_case(parent))
+    };
     let names = Command::all().iter().filter(is_covered).map(Command::name);
     names.filter(move |name| has(&groups, name) || !has(&JOURNAL_GROUPS.concat(), name))
 }

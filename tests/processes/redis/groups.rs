@@ -3,6 +3,7 @@
 
 mod acceptance;
 mod blocking;
+mod collections;
 mod commands;
 mod messages;
 

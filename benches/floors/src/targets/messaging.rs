@@ -2,6 +2,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -14,6 +15,7 @@ use super::table::Sample;
 use crate::args::Load;
 use crate::cpu;
 use crate::drive::{Dialogue, drive};
+use crate::processes::output;
 use crate::redis::ask;
 
 const SUBSCRIBERS: usize = 100;
@@ -39,6 +41,16 @@ pub(super) fn queue(
     let client = |number: usize| Cycle { requests: roles[number % 2].to_vec(), waits };
     let measured = drive(load, None, &[server], servers, client)?;
     sample(measured.latencies.len() / 2, measured.time, measured.server_cpu)
+}
+
+/// Measures jobs that BullMQ adds, runs and removes.
+pub(super) fn bullmq(server: SocketAddr, servers: &[u32], load: &Load) -> Result<Sample> {
+    let mut node = Command::new("node");
+    node.args(["-e", include_str!("bullmq.js")]);
+    node.args([server.port().to_string(), load.duration.as_millis().to_string()]);
+    let cpu_before = cpu::of(servers)?;
+    let [jobs, ms]: [u64; 2] = serde_json::from_str(&output(&mut node)?)?;
+    sample(jobs, Duration::from_millis(ms), cpu::of(servers)? - cpu_before)
 }
 
 /// Measures deliveries, from the first `PUBLISH` until every subscriber has the last message.

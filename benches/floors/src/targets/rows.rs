@@ -2,8 +2,12 @@
 
 use anyhow::{Result, ensure};
 
+use super::valkey::{HSET, LPOP, ZADD, ZRANK};
+
 /// The size of the values that every store is loaded with.
 pub(super) const VALUE_SIZE: u16 = 100;
+pub(super) const FEW: u64 = 1000;
+pub(super) const MANY: u64 = 1_000_000;
 
 /// A set of three servers with its records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,6 +23,8 @@ pub(super) enum Store {
     RedisPort,
     /// The same with placement `single`.
     RedisSingle,
+    /// The same with collections of [`FEW`] and of [`MANY`] elements.
+    Collections,
     /// Kvorum with a strong keyspace beside the default one.
     Strong,
     /// Kvorum with two strong keyspaces, whose placements are `key` and `single`.
@@ -48,6 +54,9 @@ pub(super) enum Operation {
     Queue,
     /// Deliveries to 100 subscribers.
     Publish,
+    BullMq,
+    /// A command of `valkey-benchmark` on a collection with this many elements.
+    Collection(&'static str, u64),
 }
 
 /// How requests are kept in flight.
@@ -122,6 +131,7 @@ pub(super) fn all() -> Vec<Row> {
         let job = |(store, operation)| Job { store, operation, clients };
         Row { group, name, label, subject: job(subject), reference: job(reference), target }
     };
+    let sizes = |command| [MANY, FEW].map(|size| (Collections, Collection(command, size)));
     vec![
         row("valkey", "put-256", "put, 256 in flight / Valkey", 1.5,
             Pipelined, [(Kvorum, Put), (Valkey, Put)]),
@@ -157,6 +167,12 @@ pub(super) fn all() -> Vec<Row> {
             Pipelined, [(RedisSingle, Put), (ValkeyForSingle, Put)]),
         row("single", "single-publish", "single: messages to 100 subscribers / Valkey", 0.7,
             Own, [(RedisSingle, Publish), (ValkeyForSingle, Publish)]),
+        row("single", "bullmq", "single: BullMQ jobs / Valkey without WAIT", 0.7,
+            Own, [(RedisSingle, BullMq), (ValkeyForSingle, BullMq)]),
+        row("trees", "zadd", "ZADD, 1,000,000 elements / 1,000", 0.5, Own, sizes(ZADD)),
+        row("trees", "zrank", "ZRANK, 1,000,000 elements / 1,000", 0.5, Own, sizes(ZRANK)),
+        row("trees", "hset", "HSET, 1,000,000 elements / 1,000", 0.5, Own, sizes(HSET)),
+        row("trees", "lpop", "LPOP with RPUSH, 1,000,000 elements / 1,000", 0.5, Own, sizes(LPOP)),
         row("strong", "strong-get", "strong get / quorum get", 0.9,
             Shared, [(Strong, StrongGet), (Strong, Get)]),
         row("strong", "strong-put", "strong put / quorum put", 0.8,
@@ -211,9 +227,9 @@ pub(super) mod tests {
     #[test]
     fn rows_are_selected_by_name_or_group() {
         let names = |rows: Vec<Row>| rows.iter().map(|row| row.name).collect::<Vec<_>>();
-        assert_eq!(selected("", "").unwrap().len(), 25);
+        assert_eq!(selected("", "").unwrap().len(), 30);
         assert_eq!(names(selected("memory put", "memory-get").unwrap()), ["put", "memory-put"]);
-        assert_eq!(selected("", "valkey redis single journal cas-etcd").unwrap().len(), 6);
+        assert_eq!(selected("", "valkey redis single trees journal cas-etcd").unwrap().len(), 6);
         assert!(selected("", "puts").unwrap_err().to_string().contains("no row or group puts"));
         assert!(selected("put", "valkey").is_err());
     }

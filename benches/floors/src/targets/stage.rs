@@ -148,16 +148,20 @@ impl Setup<'_> {
         let Programs { kvnode, kvctl, .. } = self.tools.programs(build)?;
         let settings: &[&str] = match store {
             Store::WithinMemory | Store::BeyondMemory => &["--memory", "64MiB"],
-            Store::RedisSingle => &["--redis-placement", "single"],
+            Store::RedisSingle | Store::Collections => &["--redis-placement", "single"],
             _ => &[],
         };
         let cluster = Cluster::start_with(Command::new(kvnode), NODES, settings)?;
-        if matches!(store, Store::RedisPort | Store::RedisSingle) {
+        if matches!(store, Store::RedisPort | Store::RedisSingle | Store::Collections) {
             let port = cluster.redis.context("the nodes have no Redis port")?;
             wait_until("the Redis port accepts writes", || {
                 ask(port, b"SET ready 1\r\n").ok().filter(|answer| answer == b"+OK\r\n")
             })?;
-            self.benchmark(port).load()?;
+            if store == Store::Collections {
+                self.benchmark(port).load_collections()?;
+            } else {
+                self.benchmark(port).load()?;
+            }
             return Ok(Servers::RedisPort(cluster, port));
         }
         kvbench.load(&cluster.endpoints, VALUE_SIZE)?;
@@ -189,6 +193,9 @@ impl Setup<'_> {
         let benchmark = |port| match job.operation {
             Operation::Queue => messaging::queue(port, &processes, &load, job.store.is_valkey()),
             Operation::Publish => messaging::publish(port, &processes, &load),
+            Operation::BullMq => messaging::bullmq(port, &processes, &load),
+            Operation::Collection(_, records) => Benchmark { records, ..self.benchmark(port) }
+                .measure(job, &processes, duration, warm_up),
             _ => self.benchmark(port).measure(job, &processes, duration, warm_up),
         };
         let endpoints = match servers {
@@ -204,7 +211,10 @@ impl Setup<'_> {
             Operation::Increment | Operation::HotIncrement => "incr",
             Operation::Transact => "txn",
             Operation::Watch => "watch",
-            Operation::Queue | Operation::Publish => unreachable!("only Redis ports have them"),
+            Operation::Queue
+            | Operation::Publish
+            | Operation::BullMq
+            | Operation::Collection(..) => unreachable!("only Redis ports have them"),
         };
         let keyspace = match job.operation {
             Operation::Put | Operation::Get => "default",

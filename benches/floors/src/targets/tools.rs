@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use super::TargetsArgs;
 use super::plan::Build;
-use super::rows::{Row, Store};
+use super::rows::{Operation, Row, Store};
 use crate::cluster::Programs;
 use crate::processes::{is_installed, output};
 
@@ -35,12 +35,12 @@ impl Tools {
         };
         let needs = |store: fn(Store) -> bool| rows.iter().any(|row| store(row.reference.store));
         ensure!(
-            !needs(Store::is_valkey)
+            !needs(|store| store.is_valkey() || store == Store::Collections)
                 || is_installed(&tools.valkey_server)
                     && help_mentions(&mut Command::new(&tools.valkey_benchmark), "--duration"),
             "{} and {} are missing or too old: install Valkey 9.1 or later (`micromamba create -p \
              DIR -c conda-forge valkey-server`) and pass `--valkey DIR/bin`, or leave out its rows \
-             with `--skip valkey,redis,single`",
+             with `--skip valkey,redis,single,trees`",
             tools.valkey_server.display(),
             tools.valkey_benchmark.display()
         );
@@ -51,6 +51,12 @@ impl Tools {
              cas-etcd,txn-etcd,watch-etcd`",
             tools.etcd.display()
         );
+        if rows.iter().any(|row| row.subject.operation == Operation::BullMq) {
+            output(Command::new("node").args(["-e", "require('bullmq')"])).context(
+                "cannot load BullMQ: run `npm install --prefix DIR bullmq ioredis` and set \
+                 NODE_PATH to DIR/node_modules, or pass `--skip bullmq`",
+            )?;
+        }
         if let Some(row) = rows.iter().find(|it| !tools.supports(Build::Current, it.subject.store))
         {
             let (kvnode, group) = (tools.current.kvnode.display(), row.group);
@@ -63,7 +69,7 @@ impl Tools {
     pub(super) fn supports(&self, build: Build, store: Store) -> bool {
         self.programs(build).is_ok_and(|Programs { kvnode, kvbench, .. }| match store {
             Store::RedisPort => help_mentions(Command::new(kvnode).arg("run"), "--redis-listen"),
-            Store::RedisSingle => {
+            Store::RedisSingle | Store::Collections => {
                 help_mentions(Command::new(kvnode).arg("run"), "--redis-placement")
             }
             Store::Strong => help_mentions(Command::new(kvbench).arg("run"), "compare-and-set"),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use super::rows::{Clients, Job, Operation, VALUE_SIZE};
+use super::rows::{Clients, FEW, Job, MANY, Operation, VALUE_SIZE};
 use super::table::Sample;
 use crate::cpu;
 use crate::processes::output;
@@ -15,6 +15,11 @@ use crate::processes::output;
 const SET: &str = "set key:__rand_int__ __data__";
 const INCR: &str = "incr counter:__rand_int__";
 const GET: &str = "get key:__rand_int__";
+// These keep the size of their collection, for which `#` stands.
+pub(super) const ZADD: &str = "zadd zset:# __rand_1st__ __rand_int__";
+pub(super) const ZRANK: &str = "zrank zset:# __rand_int__";
+pub(super) const HSET: &str = "hset hash:# __rand_int__ __rand_1st__";
+pub(super) const LPOP: &str = "lpop list:# ; rpush list:# __data__";
 
 /// `valkey-benchmark`, and the server that it drives.
 #[derive(Debug)]
@@ -27,7 +32,18 @@ pub(super) struct Benchmark<'a> {
 impl Benchmark<'_> {
     /// Writes every key and every counter once, so that reads and increments find them.
     pub(super) fn load(&self) -> Result<()> {
-        for command in [SET, INCR] {
+        self.fill(&[SET, INCR])
+    }
+
+    pub(super) fn load_collections(&self) -> Result<()> {
+        for records in [FEW, MANY] {
+            Self { records, ..*self }.fill(&[ZADD, HSET, "rpush list:# __data__"])?;
+        }
+        Ok(())
+    }
+
+    fn fill(&self, commands: &[&str]) -> Result<()> {
+        for command in commands {
             let words = format!("-c 16 -P 16 -n {} --sequential -- {command}", self.records);
             output(&mut self.command(VALUE_SIZE, &words)).context("cannot load the records")?;
         }
@@ -72,7 +88,7 @@ impl Benchmark<'_> {
         let (host, port, records) = (self.server.ip(), self.server.port(), self.records);
         let words = format!("-h {host} -p {port} -r {records} -d {value_size} --csv {words}");
         let mut command = Command::new(self.program);
-        command.args(words.split_whitespace());
+        command.args(words.replace('#', &records.to_string()).split_whitespace());
         command
     }
 }
@@ -88,6 +104,7 @@ fn requests(job: Job) -> (String, f64) {
         Operation::Get | Operation::StrongGet => GET,
         Operation::Increment => INCR,
         Operation::HotIncrement => "incr counter",
+        Operation::Collection(command, _) => command,
         _ => SET,
     };
     if job.store.is_valkey() && command != GET {

@@ -151,6 +151,7 @@ fn explain(error: RestoreError) -> Failure {
         RestoreError::NotEmpty { .. }
         | RestoreError::Denied { .. }
         | RestoreError::PairTooLarge { .. }
+        | RestoreError::NeedsJournal { .. }
         | RestoreError::Mode { .. } => Exit::Refused,
         _ => Exit::Other,
     };

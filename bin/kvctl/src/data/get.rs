@@ -2,11 +2,11 @@
 
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Bytes, GetOptions, Got, TypedGot, json};
-use kvorum_dump::{Elements, Expiry, OutputFormat, Record, Value};
+use kvorum_dump::{Expiry, OutputFormat, Record, Value};
 
 use crate::KVCTL;
 use crate::args::{self, GetArgs};
-use crate::data::collection;
+use crate::data::collection::{self, Shown};
 use crate::data::several::MissingKeys;
 use crate::output::terminal::print_data;
 use crate::output::{note_fallback, print, print_json, quoted, unix_ms};
@@ -106,7 +106,7 @@ async fn one(
     Err(Failure::new(Exit::Nothing, format!("there is no key {}{keyspace}", quoted(&key))))
 }
 
-fn shown_collection(key: &[u8], elements: &Elements, style: Style) -> Option<Vec<u8>> {
+fn shown_collection(key: &[u8], elements: &Shown, style: Style) -> Option<Vec<u8>> {
     let mut text = Vec::new();
     match style {
         Style::Raw => return None,

@@ -1,14 +1,16 @@
 //! `kvctl scan` and `kvctl range`: stream keys and values page by page. Text output is the TSV of
 //! `export`, except for collections; JSON output is one document.
 
-use kvorum_bulk::to_record;
+use std::collections::VecDeque;
+
+use kvorum_bulk::{flatten_next, to_record};
 use kvorum_cli::Failure;
 use kvorum_client::{Error, RangeOptions, Replicas, Row, ScanOptions, TypedRow, WatchCursor, json};
-use kvorum_dump::{Elements, OutputFormat, add_bom_if_ambiguous, write_tsv_key};
+use kvorum_dump::{OutputFormat, add_bom_if_ambiguous, write_tsv_key};
 
 use crate::KVCTL;
 use crate::args::{self, RangeArgs, ScanArgs};
-use crate::data::collection;
+use crate::data::collection::{self, Shown};
 use crate::output::terminal::{print_data, print_json_text};
 use crate::output::{advice, number_of_keys, print, unix_ms};
 use crate::target::Target;
@@ -37,9 +39,9 @@ pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> 
     if args.keys_only {
         options = options.keys_only();
     }
-    let mut scan = target.client.scan(options);
+    let mut scan = target.client.scan(options.roots());
     let printer = ScanOutput::new(target.wants_json(), args.keys_only);
-    print_pages(printer, "scan the keys", async || {
+    print_pages(target, printer, "scan the keys", async || {
         let page = scan.next_typed_page().await?;
         Ok(page.map(|page| (page.rows, page.replicas, page.snapshot)))
     })
@@ -67,9 +69,9 @@ pub(crate) async fn range(target: &Target, args: RangeArgs) -> Result<(), Failur
     if args.scan.keys_only {
         options = options.keys_only();
     }
-    let mut range = target.client.range(options);
+    let mut range = target.client.range(options.roots());
     let printer = ScanOutput::new(target.wants_json(), args.scan.keys_only);
-    print_pages(printer, "read the range", async || {
+    print_pages(target, printer, "read the range", async || {
         let page = range.next_page().await?;
         Ok(page.map(|page| (page.rows, page.replicas, page.snapshot)))
     })
@@ -77,6 +79,7 @@ pub(crate) async fn range(target: &Target, args: RangeArgs) -> Result<(), Failur
 }
 
 async fn print_pages(
+    target: &Target,
     mut printer: ScanOutput,
     action: &str,
     mut next_page: impl AsyncFnMut() -> Result<Option<PageParts>, Error>,
@@ -88,18 +91,15 @@ async fn print_pages(
         if let Some(snapshot) = snapshot {
             printer.cursor.get_or_insert_with(|| snapshot.clone()).merge(&snapshot);
         }
-        let is_first = printer.rows == 0;
-        let mut rows = printer.page(&rows, replicas)?;
-        // As in `export`: keep a first key that resembles a byte-order mark or magic number from
-        // being misread on import.
-        if is_first && !printer.json && !printer.keys_only {
-            add_bom_if_ambiguous(&mut rows);
+        let mut rows = VecDeque::from(rows);
+        loop {
+            let next = flatten_next(&target.client, &mut rows).await;
+            let next = next.map_err(|error| failure(action, printer.rows, &error))?;
+            printer.print(&next, replicas)?;
+            if rows.is_empty() {
+                break;
+            }
         }
-        if printer.json {
-            print_json_text(&String::from_utf8_lossy(&rows))
-        } else {
-            print_data(&rows)
-        }?;
         page = next_page().await.map_err(|error| failure(action, printer.rows, &error))?;
     }
     print(printer.end())?;
@@ -145,6 +145,17 @@ impl ScanOutput {
         if self.json { br#"{"rows":["# } else { b"" }
     }
 
+    fn print(&mut self, rows: &[TypedRow], replicas: Replicas) -> Result<(), Failure> {
+        let is_first = self.rows == 0;
+        let mut text = self.page(rows, replicas)?;
+        // As in `export`: keep a first key that resembles a byte-order mark or magic number from
+        // being misread on import.
+        if is_first && !self.json && !self.keys_only {
+            add_bom_if_ambiguous(&mut text);
+        }
+        if self.json { print_json_text(&String::from_utf8_lossy(&text)) } else { print_data(&text) }
+    }
+
     fn page(&mut self, rows: &[TypedRow], replicas: Replicas) -> Result<Vec<u8>, Failure> {
         let mut out = Vec::new();
         let rows = rows.iter().filter(|typed| !typed.row.versions.is_empty());
@@ -173,7 +184,7 @@ impl ScanOutput {
         Ok(out)
     }
 
-    fn json_row(&self, row: &Row, elements: Option<&Elements>, out: &mut Vec<u8>) {
+    fn json_row(&self, row: &Row, elements: Option<&Shown>, out: &mut Vec<u8>) {
         out.extend_from_slice(if self.rows > 0 { b",\n" } else { b"\n" });
         let written = if self.keys_only {
             serde_json::to_writer(out, &json::key(&row.key))

@@ -130,6 +130,10 @@ fn failure(target: &Target, name: &str, error: ExportError) -> Failure {
             let message = format!("cannot export to {name}: {key} is a {value_type}, {why}");
             Failure::new(Exit::Refused, message)
         }
+        ExportError::LargeValue { key, source, partial, .. } => {
+            let advice = partial.map(|path| format!("; {}", resume(&path))).unwrap_or_default();
+            Failure::other(format!("cannot export {} to {name}: {source}{advice}", quoted(&key)))
+        }
         ExportError::Stopped { partial: Some(path) } => {
             Failure::other(format!("stopped; {}", resume(&path)))
         }

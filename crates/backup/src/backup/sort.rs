@@ -18,7 +18,7 @@ use crate::{Error, Storage};
 
 impl Backup {
     /// A temporary backup with only the keys of `keyspace` that start with `prefix`, in the
-    /// partitions that `placement` gives them.
+    /// partitions that `placement` gives them. It has no pages.
     pub(crate) async fn sorted(
         &self,
         keyspace: &str,
@@ -89,7 +89,7 @@ async fn split(mut merged: Merged, packs: &PackWriter) -> Result<BTreeMap<u32, P
             merged.advance().await?;
         }
         let runs = writer.finish().await?.into_iter().collect();
-        partitions.insert(u32::from(number), Partition { live, runs });
+        partitions.insert(u32::from(number), Partition::new(live, runs));
     }
     packs.flush().await?;
     Ok(partitions)

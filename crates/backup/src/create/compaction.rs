@@ -1,12 +1,45 @@
-//! Decides which runs of a partition to merge before another is added.
+//! Merges some runs of a partition before another is added.
 
-use crate::format::manifest::Partition;
+use super::partition::Context;
+use crate::Error;
+use crate::format::manifest::{Partition, Run};
+use crate::run::merged::Merged;
+use crate::run::writer::RunWriter;
 
 /// Limit on the runs of a partition, and thus on the blocks that a reader holds.
 pub(super) const MAX_RUNS: usize = 8;
 
+/// Returns the base's runs and then `increment`. `older` caches the former, once compacted.
+pub(super) async fn stacked<S>(
+    context: &Context<'_, S>,
+    base: &Partition,
+    older: &mut Option<Vec<Run>>,
+    increment: Run,
+) -> Result<Vec<Run>, Error> {
+    if older.is_none() {
+        *older = Some(compacted(context, base).await?);
+    }
+    Ok(older.iter().flatten().cloned().chain([increment]).collect())
+}
+
+/// Returns the base's runs, with some merged if there are too many or they are mostly dead.
+async fn compacted<S>(context: &Context<'_, S>, base: &Partition) -> Result<Vec<Run>, Error> {
+    let Some(from) = merge_from(base) else { return Ok(base.runs.clone()) };
+    let mut merged = Merged::new(context.repository, &base.runs[from..]);
+    let mut writer = RunWriter::new(context.packs);
+    merged.advance().await?;
+    while let Some(entry) = merged.entry().cloned() {
+        // A deletion is needed only while an older run may have its key.
+        if from > 0 || !entry.is_deletion() {
+            writer.push(&entry, &merged.values().await?).await?;
+        }
+        merged.advance().await?;
+    }
+    Ok(base.runs[..from].iter().cloned().chain(writer.finish().await?).collect())
+}
+
 /// Returns the index from which on the runs should be merged into one.
-pub(super) fn merge_from(partition: &Partition) -> Option<usize> {
+fn merge_from(partition: &Partition) -> Option<usize> {
     let runs = &partition.runs;
     let stored: u64 = runs.iter().map(|run| run.bytes).sum();
     if runs.len() > 1 && stored / 2 > partition.live.bytes {
@@ -28,11 +61,11 @@ pub(super) fn merge_from(partition: &Partition) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::manifest::{Run, Totals};
+    use crate::format::manifest::Totals;
 
     fn partition(live: u64, sizes: &[u64]) -> Partition {
         let runs = sizes.iter().map(|&bytes| Run { bytes, ..Run::default() }).collect();
-        Partition { live: Totals { bytes: live, ..Totals::default() }, runs }
+        Partition::new(Totals { bytes: live, ..Totals::default() }, runs)
     }
 
     #[test]

@@ -3,23 +3,18 @@
 //! The feed covers every instant at which the scan has read. So a key is either in the feed, or was
 //! the same throughout, and the result is the partition at the feed's last position.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use super::partition::{Context, Finished, stacked};
+use super::compaction::stacked;
+use super::partition::{Context, Finished};
 use super::source::{Row, Source};
+use crate::Error;
 use crate::format::index::IndexEntry;
 use crate::format::manifest::{Partition, Totals};
 use crate::run::merged::Merged;
-use crate::run::packs::Content;
-use crate::run::spill::{Spill, VALUE_OVERHEAD_BYTES};
+use crate::run::sorter::Sorter;
 use crate::run::writer::RunWriter;
-use crate::{Error, Storage, StorageError};
-
-/// Changes are spilled once they take the memory of this many blocks.
-const BUFFERED_BLOCKS: usize = 4;
 
 /// The snapshots that a scan has seen so far.
 pub(super) struct Span<P> {
@@ -27,12 +22,10 @@ pub(super) struct Span<P> {
     pub(super) last: P,
 }
 
-/// The latest change of each key.
-#[derive(Default)]
+/// The latest change of each row and each page.
 pub(super) struct Feed {
-    buffer: BTreeMap<Bytes, (IndexEntry, Bytes)>,
-    buffered_bytes: usize,
-    spill: Option<Spill>,
+    rows: Sorter,
+    pages: Sorter,
     highest_version: u64,
 }
 
@@ -46,7 +39,8 @@ impl Feed {
         mut span: watch::Receiver<Option<Span<S::Position>>>,
         is_busy: bool,
     ) -> Result<Feed, Error> {
-        let mut feed = Feed::default();
+        let sorter = || Sorter::new(context.repository, context.packs.backup);
+        let mut feed = Feed { rows: sorter(), pages: sorter(), highest_version: 0 };
         let mut position = loop {
             if span.changed().await.is_err() {
                 return Ok(feed);
@@ -71,88 +65,82 @@ impl Feed {
             };
             position = changes.next;
             feed.highest_version = feed.highest_version.max(changes.highest_version);
-            changes.rows.into_iter().for_each(|row| feed.insert(row));
-            if feed.buffered_bytes >= BUFFERED_BLOCKS * Content::Values.block_bytes() {
-                let spill = feed.drain(context, Storage::temporary).await?;
-                feed.spill = Some(spill);
-            }
+            insert(&mut feed.rows, changes.rows).await?;
+            insert(&mut feed.pages, changes.pages).await?;
         }
     }
 
-    /// Adds a run with the changes that the scan has missed, and corrects the scan's counts.
+    /// Brings the scanned rows and pages to the feed's last position.
     pub(super) async fn apply<S>(
-        mut self,
+        self,
         context: &Context<'_, S>,
         base: &Partition,
-        mut finished: Finished,
+        [rows, pages]: [Finished; 2],
     ) -> Result<Finished, Error> {
-        let _merging = match self.spill {
-            Some(_) => Some(context.merging.lock().await),
-            None if self.buffer.is_empty() => return Ok(finished),
-            None => None,
-        };
-        let spill = self.drain(context, || Ok(Storage::in_memory())).await?;
-        let mut changes = spill.into_merged().await?;
-        context.packs.sync().await?;
-        let mut scanned = Lookup::new(context, &finished.partition).await?;
-        let mut base = Lookup::new(context, base).await?;
-        let mut writer = RunWriter::new(context.packs);
-        let mut live = Totals::default();
+        let rows = add_missed(context, self.rows, base, rows).await?;
+        let pages = add_missed(context, self.pages, &base.pages(), pages).await?;
+        Ok(Finished {
+            partition: rows.partition.with_pages(pages.partition),
+            highest_timestamp: rows.highest_timestamp.max(self.highest_version),
+            ..rows
+        })
+    }
+}
+
+async fn insert(sorter: &mut Sorter, rows: Vec<Row>) -> Result<(), Error> {
+    for Row { key, value_type, mut versions } in rows {
+        let entry = IndexEntry::of(key, value_type, &versions);
+        // A strong key has one value.
+        let value = versions.pop().map(|version| version.value).unwrap_or_default();
+        sorter.insert(entry, &value).await?;
+    }
+    Ok(())
+}
+
+/// Adds a run with the changes that the scan has missed, and corrects the scan's counts.
+async fn add_missed<S>(
+    context: &Context<'_, S>,
+    changes: Sorter,
+    base: &Partition,
+    mut finished: Finished,
+) -> Result<Finished, Error> {
+    if changes.is_empty() {
+        return Ok(finished);
+    }
+    let _merging = if changes.has_spilled() { Some(context.merging.lock().await) } else { None };
+    let mut changes = changes.into_merged().await?;
+    context.packs.sync().await?;
+    let mut scanned = Lookup::new(context, &finished.partition).await?;
+    let mut base = Lookup::new(context, base).await?;
+    let mut writer = RunWriter::new(context.packs);
+    let mut live = Totals::default();
+    changes.advance().await?;
+    while let Some(entry) = changes.entry().cloned() {
+        let latest = (!entry.is_deletion()).then_some(entry.digest);
+        let seen = scanned.digest(&entry.key).await?;
+        if latest.is_some() {
+            live.count(&entry);
+        }
+        if latest != seen {
+            writer.push(&entry, &changes.values().await?).await?;
+            let original = base.digest(&entry.key).await?;
+            if seen != original {
+                *counter(&mut finished, seen) -= 1;
+            }
+            if latest != original {
+                *counter(&mut finished, latest) += 1;
+            }
+        }
         changes.advance().await?;
-        while let Some(entry) = changes.entry().cloned() {
-            let latest = (!entry.is_deletion()).then_some(entry.digest);
-            let seen = scanned.digest(&entry.key).await?;
-            if latest.is_some() {
-                live.count(&entry);
-            }
-            if latest != seen {
-                writer.push(&entry, &changes.values().await?).await?;
-                let original = base.digest(&entry.key).await?;
-                if seen != original {
-                    *counter(&mut finished, seen) -= 1;
-                }
-                if latest != original {
-                    *counter(&mut finished, latest) += 1;
-                }
-            }
-            changes.advance().await?;
-        }
-        finished.highest_timestamp = finished.highest_timestamp.max(self.highest_version);
-        let Some(run) = writer.finish().await? else { return Ok(finished) };
-        scanned.skip_before(None).await?;
-        live.add(scanned.skipped);
-        let runs = match live.keys {
-            0 => Vec::new(),
-            _ => stacked(context, &finished.partition, &mut None, run).await?,
-        };
-        Ok(Finished { partition: Partition { live, runs }, ..finished })
     }
-
-    fn insert(&mut self, row: Row) {
-        // Copies, so that they do not keep their response in memory. A strong key has one value.
-        let key = Bytes::copy_from_slice(&row.key);
-        let value = row.versions.first().map(|version| Bytes::copy_from_slice(&version.value));
-        let entry = IndexEntry::of(key.clone(), row.value_type, &row.versions);
-        self.buffered_bytes += entry.bytes() as usize + VALUE_OVERHEAD_BYTES;
-        if let Some((replaced, _)) = self.buffer.insert(key, (entry, value.unwrap_or_default())) {
-            self.buffered_bytes -= replaced.bytes() as usize + VALUE_OVERHEAD_BYTES;
-        }
-    }
-
-    /// Takes the spill, or starts one in `storage`, and moves the buffer into it.
-    async fn drain<S>(
-        &mut self,
-        context: &Context<'_, S>,
-        storage: fn() -> Result<Storage, StorageError>,
-    ) -> Result<Spill, Error> {
-        let mut spill = match self.spill.take() {
-            Some(spill) => spill,
-            None => Spill::new(storage()?, context.repository, context.packs.backup),
-        };
-        self.buffered_bytes = 0;
-        spill.add_sorted(std::mem::take(&mut self.buffer).into_values().collect()).await?;
-        Ok(spill)
-    }
+    let Some(run) = writer.finish().await? else { return Ok(finished) };
+    scanned.skip_before(None).await?;
+    live.add(scanned.skipped);
+    let runs = match live.keys {
+        0 => Vec::new(),
+        _ => stacked(context, &finished.partition, &mut None, run).await?,
+    };
+    Ok(Finished { partition: Partition::new(live, runs), ..finished })
 }
 
 /// Finds ascending keys in the index of a partition.

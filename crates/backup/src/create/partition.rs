@@ -8,12 +8,12 @@ use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::sync::watch;
 
-use super::compaction;
+use super::compaction::stacked;
 use super::feed::{Feed, Span};
-use super::source::{Row, Source};
+use super::source::{Part, Row, Source};
 use super::state::State;
 use crate::format::index::{IndexEntry, digest};
-use crate::format::manifest::{Partition, Run, Totals};
+use crate::format::manifest::{Partition, Totals};
 use crate::pace::Pacer;
 use crate::run::merged::Merged;
 use crate::run::packs::{Content, PackWriter};
@@ -66,12 +66,14 @@ enum Pending {
 
 struct Walk<'a, S: Source> {
     context: &'a Context<'a, S>,
-    keyspace: u32,
+    part: Part,
     base: Merged,
+    /// The digest of a root covers its bytes, and no get may follow the last snapshot.
+    needs_values: bool,
     pending: Vec<Pending>,
     increment: RunWriter<'a>,
     finished: Finished,
-    span: watch::Sender<Option<Span<S::Position>>>,
+    span: &'a watch::Sender<Option<Span<S::Position>>>,
 }
 
 /// # Errors
@@ -86,7 +88,19 @@ pub(super) async fn back_up<S: Source>(
     loop {
         let (sender, receiver) = watch::channel(None);
         let feed = Feed::follow(context, keyspace, number, receiver, restarts > 0);
-        let scanned = Box::pin(scan(context, keyspace, number, base, sender));
+        let scanned = Box::pin(async move {
+            let part = Part { keyspace, partition: number, is_pages: false };
+            let base_pages = base.pages();
+            let rows = scan(context, part, base, &base_pages, &sender).await?;
+            // Only a journal has pages. Their scan needs no gets, so its snapshots cover all reads.
+            let has_pages = sender.borrow().is_some() && !sender.is_closed();
+            if !has_pages {
+                return Ok([rows, Finished::default()]);
+            }
+            let part = Part { is_pages: true, ..part };
+            let pages = scan(context, part, &base_pages, &rows.partition, &sender).await?;
+            Ok::<_, Error>([rows, pages])
+        });
         // A failed feed must not cancel the scan, which may be uploading a shared pack.
         match tokio::try_join!(scanned, Box::pin(feed).map(Ok::<_, Error>))? {
             (_, Err(Error::FellBehind { .. })) if restarts < MAX_RESTARTS => restarts += 1,
@@ -96,16 +110,18 @@ pub(super) async fn back_up<S: Source>(
 }
 
 /// Reports its snapshots to `span`. If the receiver has failed, it gives up and returns nothing.
+/// A checkpoint also gets `other`, the other part of the partition.
 async fn scan<S: Source>(
     context: &Context<'_, S>,
-    keyspace: u32,
-    number: u32,
+    part: Part,
     base: &Partition,
-    span: watch::Sender<Option<Span<S::Position>>>,
+    other: &Partition,
+    span: &watch::Sender<Option<Span<S::Position>>>,
 ) -> Result<Finished, Error> {
     let mut walk = Walk {
         context,
-        keyspace,
+        part,
+        needs_values: part.is_pages || base.live.roots > 0,
         base: Merged::new(context.repository, &base.runs),
         pending: Vec::new(),
         increment: RunWriter::new(context.packs),
@@ -118,8 +134,8 @@ async fn scan<S: Source>(
     let mut saved_bytes = 0;
     loop {
         let before = walk.finished.partition.live;
-        after = walk.page(number, after).await?;
-        context.charge(before, walk.finished.partition.live).await;
+        after = walk.page(after).await?;
+        context.charge(part, before, walk.finished.partition.live).await;
         if walk.span.is_closed() {
             return Ok(Finished::default());
         }
@@ -133,10 +149,15 @@ async fn scan<S: Source>(
             // An estimate, which only decides when runs are merged.
             let live =
                 std::cmp::max_by_key(base.live, walk.finished.partition.live, |live| live.bytes);
-            lock(context.state).offer(keyspace, number, Partition { live, runs });
+            let partial = Partition::new(live, runs);
+            let whole = if part.is_pages {
+                other.clone().with_pages(partial)
+            } else {
+                partial.with_pages(other.clone())
+            };
+            lock(context.state).offer(part.keyspace, part.partition, whole);
         }
     }
-    drop(walk.span);
     let mut finished = walk.finished;
     let increment = walk.increment.finish().await?;
     let live_keys = finished.partition.live.keys;
@@ -151,27 +172,22 @@ async fn scan<S: Source>(
 
 impl<S: Source> Walk<'_, S> {
     /// Compares and stores one page. Returns where the next one starts.
-    async fn page(&mut self, partition: u32, after: Option<Bytes>) -> Result<Option<Bytes>, Error> {
+    async fn page(&mut self, after: Option<Bytes>) -> Result<Option<Bytes>, Error> {
         let Context { source, is_dense, .. } = self.context;
-        let with_values = self.base.entry().is_none() || is_dense.load(Relaxed);
-        let page = source.page(self.keyspace, partition, after, with_values).await?;
+        let with_values =
+            self.needs_values || self.base.entry().is_none() || is_dense.load(Relaxed);
+        let page = source.page(self.part, after, with_values).await?;
         let (rows, changed_before) = (page.rows.len(), self.finished.changed);
-        let last_key = page.rows.last().map(|row| row.key.clone());
-        let is_journal_end = page.snapshot.is_some() && page.next.is_none();
-        let mut has_gets = false;
         self.extend_span(page.snapshot);
         for row in page.rows {
             self.delete_before(Some(&row.key)).await?;
             self.finished.note_versions(&row);
             let known = self.base.entry().filter(|entry| entry.key == row.key);
             let is_known = known.is_some();
-            match known.filter(|entry| entry.digest == digest(&row.versions)) {
+            match known.filter(|entry| entry.digest == digest(row.value_type, &row.versions)) {
                 Some(unchanged) => self.finished.partition.live.count(unchanged),
                 None if with_values => self.add(Pending::Read(row)).await?,
-                None => {
-                    has_gets = true;
-                    self.add(Pending::Unread(row.key)).await?;
-                }
+                None => self.add(Pending::Unread(row.key)).await?,
             }
             if is_known {
                 self.base.advance_to_live().await?;
@@ -181,12 +197,7 @@ impl<S: Source> Walk<'_, S> {
             self.delete_before(None).await?;
         }
         self.write_pending().await?;
-        if is_journal_end && has_gets {
-            // The gets may have seen transactions after the last page.
-            let later = source.page(self.keyspace, partition, last_key, false).await?;
-            self.extend_span(later.snapshot);
-        }
-        if rows > 0 {
+        if rows > 0 && !self.part.is_pages {
             let changed = (self.finished.changed - changed_before) as usize;
             is_dense.store(changed * DENSE_CHANGES > rows, Relaxed);
         }
@@ -206,8 +217,7 @@ impl<S: Source> Walk<'_, S> {
         while let Some(entry) = self.base.entry().filter(|it| end.is_none_or(|end| it.key < end)) {
             // A copy, so that the key does not keep its block in memory.
             let key = Bytes::copy_from_slice(&entry.key);
-            let deleted = Row { key, value_type: Default::default(), versions: Vec::new() };
-            self.add(Pending::Read(deleted)).await?;
+            self.add(Pending::Read(Row::absent(key))).await?;
             self.base.advance_to_live().await?;
         }
         Ok(())
@@ -223,7 +233,8 @@ impl<S: Source> Walk<'_, S> {
 
     /// Reads the values that are missing, and appends the differences to the run.
     async fn write_pending(&mut self) -> Result<(), Error> {
-        let (source, keyspace) = (self.context.source, self.keyspace);
+        let source = self.context.source;
+        let part = self.part;
         let unread = self.pending.iter().filter_map(|pending| match pending {
             Pending::Unread(key) => Some(key.clone()),
             Pending::Read(_) => None,
@@ -231,7 +242,7 @@ impl<S: Source> Walk<'_, S> {
         let unread: Vec<_> = unread.collect();
         // All gets finish before an upload can delay them past their timeouts. Their size is about
         // that of a page, because nodes limit a keys-only page by the values too.
-        let gets = stream::iter(unread).map(|key| source.get(keyspace, key));
+        let gets = stream::iter(unread).map(|key| source.get(part, key));
         let mut read = gets.buffered(CONCURRENT_GETS).try_collect::<Vec<_>>().await?.into_iter();
         for pending in self.pending.drain(..) {
             let row = match pending {
@@ -262,39 +273,10 @@ impl Finished {
 
 impl<S> Context<'_, S> {
     /// Accounts for a page, and waits as long as the rate limit requires.
-    async fn charge(&self, before: Totals, after: Totals) {
+    async fn charge(&self, part: Part, before: Totals, after: Totals) {
         let (keys, bytes) = (after.keys - before.keys, after.bytes - before.bytes);
-        self.scanned_keys.fetch_add(keys, Relaxed);
+        self.scanned_keys.fetch_add(if part.is_pages { 0 } else { keys }, Relaxed);
         self.scanned_bytes.fetch_add(bytes, Relaxed);
         self.pacer.charge(bytes + keys * KEY_OVERHEAD_BYTES).await;
     }
-}
-
-/// Returns the base's runs and then `increment`. `older` caches the former, once compacted.
-pub(super) async fn stacked<S>(
-    context: &Context<'_, S>,
-    base: &Partition,
-    older: &mut Option<Vec<Run>>,
-    increment: Run,
-) -> Result<Vec<Run>, Error> {
-    if older.is_none() {
-        *older = Some(compacted(context, base).await?);
-    }
-    Ok(older.iter().flatten().cloned().chain([increment]).collect())
-}
-
-/// Returns the base's runs, with some merged if there are too many or they are mostly dead.
-async fn compacted<S>(context: &Context<'_, S>, base: &Partition) -> Result<Vec<Run>, Error> {
-    let Some(from) = compaction::merge_from(base) else { return Ok(base.runs.clone()) };
-    let mut merged = Merged::new(context.repository, &base.runs[from..]);
-    let mut writer = RunWriter::new(context.packs);
-    merged.advance().await?;
-    while let Some(entry) = merged.entry().cloned() {
-        // A deletion is needed only while an older run may have its key.
-        if from > 0 || !entry.is_deletion() {
-            writer.push(&entry, &merged.values().await?).await?;
-        }
-        merged.advance().await?;
-    }
-    Ok(base.runs[..from].iter().cloned().chain(writer.finish().await?).collect())
 }

@@ -30,7 +30,8 @@ pub(super) async fn moved(
     mut partition: Partition,
     sparse: &BTreeSet<PackId>,
 ) -> Result<Partition, Error> {
-    for run in &mut partition.runs {
+    let of_pages = partition.pages.as_mut().map(|pages| &mut pages.runs[..]).unwrap_or_default();
+    for run in partition.runs.iter_mut().chain(of_pages) {
         for (content, blocks) in
             [(Content::Index, &mut run.index), (Content::Values, &mut run.values)]
         {

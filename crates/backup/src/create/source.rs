@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use kvorum_client::{
     Client, Consistency, Cursor, GetOptions, Level, ScanOptions, TypedRow, ValueType, Version,
-    Watch, WatchCursor, WatchError, WatchEvent, WatchOptions,
+    Watch, WatchCursor, WatchError, WatchEvent, WatchEventKind, WatchOptions,
 };
 use kvorum_ring::Placement;
 
@@ -32,14 +32,13 @@ pub(super) trait Source {
     /// Reads the keys that follow `after`.
     async fn page(
         &self,
-        keyspace: u32,
-        partition: u32,
+        part: Part,
         after: Option<Bytes>,
         with_values: bool,
     ) -> Result<Page<Self::Position>, Error>;
 
     /// Reads one key with its values. It has no versions if it does not exist.
-    async fn get(&self, keyspace: u32, key: Bytes) -> Result<Row, Error>;
+    async fn get(&self, part: Part, key: Bytes) -> Result<Row, Error>;
 
     /// Waits for the changes after `from`. `watch` stays open for the call that continues them.
     async fn changes(
@@ -57,6 +56,14 @@ pub(super) trait Source {
     async fn diagnose(&self, keyspace: u32, partitions: u32, error: Error) -> Error;
 }
 
+/// The rows of a partition, or the pages of its paged values, which are read like rows.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Part {
+    pub(super) keyspace: u32,
+    pub(super) partition: u32,
+    pub(super) is_pages: bool,
+}
+
 #[derive(Debug)]
 pub(super) struct Page<P> {
     /// In ascending order of their keys.
@@ -67,10 +74,11 @@ pub(super) struct Page<P> {
     pub(super) snapshot: Option<P>,
 }
 
-/// Whole transactions, oldest first; possibly none.
+/// Whole commits, oldest first; possibly none.
 #[derive(Debug)]
 pub(super) struct Changes<P> {
     pub(super) rows: Vec<Row>,
+    pub(super) pages: Vec<Row>,
     /// Deletions have versions too, which their rows do not show.
     pub(super) highest_version: u64,
     pub(super) next: P,
@@ -81,6 +89,12 @@ pub(super) struct Row {
     pub(super) key: Bytes,
     pub(super) value_type: ValueType,
     pub(super) versions: Vec<Version>,
+}
+
+impl Row {
+    pub(super) fn absent(key: Bytes) -> Row {
+        Row { key, value_type: ValueType::STRING, versions: Vec::new() }
+    }
 }
 
 #[derive(Debug)]
@@ -103,6 +117,44 @@ impl Cluster {
         let keyspaces = described.keyspaces.iter().map(reader).collect();
         Cluster { client: client.clone(), version: described.version, keyspaces }
     }
+
+    async fn scan(
+        &self,
+        Part { keyspace, partition, is_pages }: Part,
+        after: Option<Bytes>,
+        options: ScanOptions,
+    ) -> Result<Page<WatchCursor>, Error> {
+        let (client, level, placement) = &self.keyspaces[&keyspace];
+        let cursor = Cursor::new(*placement, partition, after);
+        let options = options.level(*level).from(cursor.clone());
+        let options = match placement {
+            // After a conversion, the backup would have roots without their pages.
+            Placement::Key => options,
+            _ if is_pages => options.pages(),
+            _ => options.roots(),
+        };
+        let page = retrying(|| async { client.scan(options.clone()).next_typed_page().await });
+        let page = page.await.map_err(|error| {
+            let name = client.keyspace_name();
+            Error::cluster(format!("scan partition {partition} of keyspace `{name}`"), error)
+        })?;
+        let page = page.expect("a new scan has a first page");
+        let row = |TypedRow { row, value_type, .. }| Row {
+            key: row.key,
+            value_type,
+            versions: row.versions,
+        };
+        let rows = page.rows.into_iter().map(row).filter(|row| !row.versions.is_empty());
+        Ok(Page {
+            rows: rows.collect(),
+            next: page
+                .next
+                .filter(|next| next.partition == cursor.partition)
+                .and_then(|next| next.after),
+            // After a conversion from `key`, the journal also has the keys of other partitions.
+            snapshot: page.snapshot.filter(|_| *placement != Placement::Key),
+        })
+    }
 }
 
 impl Source for Cluster {
@@ -115,39 +167,23 @@ impl Source for Cluster {
 
     async fn page(
         &self,
-        keyspace: u32,
-        partition: u32,
+        part: Part,
         after: Option<Bytes>,
         with_values: bool,
     ) -> Result<Page<Self::Position>, Error> {
-        let (client, level, placement) = &self.keyspaces[&keyspace];
-        let cursor = Cursor::new(*placement, partition, after);
-        let options = ScanOptions::new().level(*level).from(cursor.clone());
-        let options = if with_values { options } else { options.keys_only() };
-        let page = retrying(|| async { client.scan(options.clone()).next_typed_page().await });
-        let page = page.await.map_err(|error| {
-            let name = client.keyspace_name();
-            Error::cluster(format!("scan partition {partition} of keyspace `{name}`"), error)
-        })?;
-        let page = page.expect("a new scan without a limit has a first page");
-        let row = |TypedRow { row, value_type, .. }| Row {
-            key: row.key,
-            value_type,
-            versions: row.versions,
-        };
-        Ok(Page {
-            rows: page.rows.into_iter().map(row).filter(|it| !it.versions.is_empty()).collect(),
-            next: page
-                .next
-                .filter(|next| next.partition == cursor.partition)
-                .and_then(|next| next.after),
-            // After a conversion from `key`, the journal also has the keys of other partitions.
-            snapshot: page.snapshot.filter(|_| *placement != Placement::Key),
-        })
+        let options = ScanOptions::new();
+        self.scan(part, after, if with_values { options } else { options.keys_only() }).await
     }
 
-    async fn get(&self, keyspace: u32, key: Bytes) -> Result<Row, Error> {
-        let (client, level, _) = &self.keyspaces[&keyspace];
+    async fn get(&self, part: Part, key: Bytes) -> Result<Row, Error> {
+        let (client, level, placement) = &self.keyspaces[&part.keyspace];
+        if level.is_none() && *placement != Placement::Key {
+            // Only a scan returns a root.
+            let page =
+                self.scan(part, None, ScanOptions::new().prefix(key.clone()).limit(1)).await?;
+            let found = page.rows.into_iter().find(|row| row.key == key);
+            return Ok(found.unwrap_or_else(|| Row::absent(key)));
+        }
         // A strict read would also need a write quorum, which may be all replicas.
         let options =
             GetOptions::new().level(*level).consistency(level.map(|_| Consistency::Sloppy));
@@ -178,7 +214,7 @@ impl Source for Cluster {
         let batch = retrying(|| next_batch(client, from, watch.take())).await.map_err(|error| {
             Error::cluster(format!("watch partition {partition} of keyspace `{name}`"), error)
         })?;
-        let Some((open, events)) = batch else {
+        let Some((open, mut events)) = batch else {
             return Err(Error::FellBehind { keyspace: name.into(), partition });
         };
         let row = |WatchEvent { key, value_type, value, .. }| Row {
@@ -186,11 +222,11 @@ impl Source for Cluster {
             value_type,
             versions: value.into_iter().collect(),
         };
-        Ok(Changes {
-            highest_version: events.iter().map(|event| event.version).max().unwrap_or(0),
-            rows: events.into_iter().map(row).collect(),
-            next: watch.insert(open).cursor().clone(),
-        })
+        let highest_version = events.iter().map(|event| event.version).max().unwrap_or(0);
+        let pages = events.extract_if(.., |event| event.kind == WatchEventKind::Page);
+        let pages = pages.map(row).collect();
+        let rows = events.into_iter().map(row).collect();
+        Ok(Changes { rows, pages, highest_version, next: watch.insert(open).cursor().clone() })
     }
 
     async fn changed_keyspaces(&self) -> Result<Option<BTreeMap<u32, String>>, Error> {
@@ -234,7 +270,9 @@ async fn next_batch(
     let batch = async {
         let mut watch = match open {
             Some(watch) => watch,
-            None => client.watch(WatchOptions::new().from(from.clone()).partial()).await?,
+            None => {
+                client.watch(WatchOptions::new().from(from.clone()).partial().pages("")).await?
+            }
         };
         let events = watch.next_batch().await?;
         Ok::<_, WatchError>((watch, events))

@@ -40,10 +40,14 @@ impl IndexEntry {
         };
         IndexEntry {
             key,
-            digest: if versions.is_empty() { 0 } else { digest(versions) },
+            digest: if versions.is_empty() { 0 } else { digest(value_type, versions) },
             values: versions.iter().map(info).collect(),
             value_type: value_type.tag().into(),
         }
+    }
+
+    pub(crate) fn type_of_values(&self) -> ValueType {
+        ValueType::from_tag(u8::try_from(self.value_type).unwrap_or(u8::MAX))
     }
 
     pub(crate) fn is_deletion(&self) -> bool {
@@ -68,11 +72,16 @@ impl IndexEntry {
 
 /// A digest of the dots of a key's versions, which a keys-only scan also returns. It is compared
 /// only with the previous digest of the same key, so 64 bits suffice.
-pub(crate) fn digest(versions: &[Version]) -> u64 {
+///
+/// It also covers the bytes of a root: a conversion keeps versions, but need not keep extents.
+pub(crate) fn digest(value_type: ValueType, versions: &[Version]) -> u64 {
     let mut hasher = blake3::Hasher::new();
     for version in versions {
         let fields = [version.actor, version.timestamp.0, version.expires_at_ms.unwrap_or(0)];
         hasher.update(fields.map(u64::to_le_bytes).as_flattened());
+        if value_type.is_root() {
+            hasher.update(&version.value);
+        }
     }
     let mut digest = [0; 8];
     digest.copy_from_slice(&hasher.finalize().as_bytes()[..8]);

@@ -63,6 +63,9 @@ pub(crate) struct Partition {
     pub(crate) live: Totals,
     /// Oldest first. A key's entry in a later run replaces those in earlier ones.
     pub(crate) runs: Vec<Run>,
+    /// The pages of its paged values, whose keys are the id of an extent and a number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) pages: Option<Box<Partition>>,
 }
 
 /// Keys in ascending order.
@@ -80,6 +83,9 @@ pub(crate) struct Totals {
     pub(crate) keys: u64,
     pub(crate) bytes: u64,
     pub(crate) largest_pair: u32,
+    /// The number of keys with paged values.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) roots: u64,
 }
 
 impl Manifest {
@@ -112,19 +118,42 @@ impl Keyspace {
 }
 
 impl Partition {
+    pub(crate) fn new(live: Totals, runs: Vec<Run>) -> Partition {
+        Partition { live, runs, pages: None }
+    }
+
+    pub(crate) fn pages(&self) -> Partition {
+        self.pages.as_deref().cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn with_pages(self, pages: Partition) -> Partition {
+        Partition { pages: (!pages.runs.is_empty()).then(|| Box::new(pages)), ..self }
+    }
+
     pub(crate) fn blocks(&self) -> impl Iterator<Item = &Block> {
-        self.runs.iter().flat_map(|run| run.index.iter().chain(&run.values))
+        let of_pages = self.pages.iter().flat_map(|pages| &pages.runs);
+        self.runs.iter().chain(of_pages).flat_map(|run| run.index.iter().chain(&run.values))
     }
 }
 
 impl Totals {
     pub(crate) fn count(&mut self, entry: &IndexEntry) {
-        self.add(Totals { keys: 1, bytes: entry.bytes(), largest_pair: entry.largest_pair() });
+        self.add(Totals {
+            keys: 1,
+            bytes: entry.bytes(),
+            largest_pair: entry.largest_pair(),
+            roots: entry.type_of_values().is_root().into(),
+        });
     }
 
     pub(crate) fn add(&mut self, other: Totals) {
         self.keys = self.keys.saturating_add(other.keys);
         self.bytes = self.bytes.saturating_add(other.bytes);
         self.largest_pair = self.largest_pair.max(other.largest_pair);
+        self.roots = self.roots.saturating_add(other.roots);
     }
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }

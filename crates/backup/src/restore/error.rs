@@ -67,6 +67,21 @@ pub enum RestoreError {
         /// What is special about the key, such as `has 2 siblings`.
         reason: String,
     },
+    /// An existing keyspace has placement `key`, and the backup has a stream or a collection above
+    /// 1 MiB. Planning finds this, before anything is written.
+    #[error(
+        "keyspace `{keyspace}` has placement key, and cannot hold the key `{}`, which is a stream \
+         or exceeds 1 MiB; run `kvctl keyspace convert {keyspace} --placement single` first, or \
+         restore into a new keyspace with --into",
+        key.escape_ascii()
+    )]
+    #[non_exhaustive]
+    NeedsJournal {
+        /// The target keyspace.
+        keyspace: String,
+        /// One such key.
+        key: Bytes,
+    },
     /// The user lacks a right that the restore needs. Nothing was written.
     #[error(
         "user `{user}` may not {action} keyspace `{keyspace}`; nothing was written. Run \

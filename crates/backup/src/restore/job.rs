@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kvorum_client::{Bytes, Client, Cursor, Level, ScanOptions, TypedRow};
+use kvorum_client::{Bytes, Client, Cursor, Level, ScanOptions, TypedRow, ValueType};
 use kvorum_ring::{Partitions, Placement};
 
 use super::slices::Slices;
@@ -18,6 +18,8 @@ const CONCURRENT_PROBES: usize = 32;
 #[derive(Debug, Clone)]
 pub(super) struct Job {
     pub(super) backup: Backup,
+    /// `backup` before any sort, which leaves out the pages.
+    pub(super) unsorted: Backup,
     /// The keyspace in the backup.
     pub(super) source: String,
     pub(super) source_placement: Placement,
@@ -47,6 +49,10 @@ impl Job {
 
     pub(super) fn is_strong(&self) -> bool {
         self.keyspace_mode == "strong"
+    }
+
+    pub(super) fn has_journal(&self) -> bool {
+        self.is_strong() && self.target_placement != Placement::Key
     }
 
     /// Whether both sides group their keys alike.
@@ -88,9 +94,25 @@ impl Job {
         Err(RestoreError::Mode { keyspace, mode, key: entry.key.clone(), reason })
     }
 
+    /// Fails unless the target's placement can hold a value of this type.
+    pub(super) fn check_placement(
+        &self,
+        key: &Bytes,
+        value_type: ValueType,
+    ) -> Result<(), RestoreError> {
+        if !self.has_journal() && (value_type.is_root() || value_type == ValueType::STREAM) {
+            return Err(RestoreError::NeedsJournal {
+                keyspace: self.target().to_owned(),
+                key: key.clone(),
+            });
+        }
+        Ok(())
+    }
+
     /// A scan of the restored range. Scans never use fallback nodes.
     pub(super) fn scan(&self) -> ScanOptions {
-        ScanOptions::new().prefix(self.prefix.clone()).level(self.read)
+        let options = ScanOptions::new().prefix(self.prefix.clone()).level(self.read);
+        if self.has_journal() { options.roots() } else { options }
     }
 
     /// The start of one of the target's partitions. After a conversion, a cursor either yields the

@@ -23,8 +23,8 @@ use crate::{Backup, KeyspaceInfo, Progress, placement, unix_ms};
 
 impl Restore {
     /// Compares the backup with the cluster, and changes nothing. `progress` counts the backup's
-    /// keys. For an empty target this reads only the backup's index. For a target with keys and
-    /// another placement, it sorts the backup in [`std::env::temp_dir`].
+    /// keys. For an empty target this reads only the backup's index and roots. For a target with
+    /// keys and another placement, it sorts the backup in [`std::env::temp_dir`].
     ///
     /// # Errors
     /// If the restore is refused for any of its keyspaces, or the backup or the cluster cannot be
@@ -186,6 +186,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         let targets = placement::count(target_placement, *partitions);
         Ok(Arc::new(Job {
             backup: self.backup.clone(),
+            unsorted: self.backup.clone(),
             source: source.name.clone(),
             source_placement: source.placement,
             source_partitions: Partitions::new(sources)

@@ -77,7 +77,7 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
             jobs.push(Arc::new(Job { target_placement, ..Job::clone(&step.job) }));
             warnings.extend(step.raise_version_floor().await?);
         }
-        let pacer = Pacer::new(options.rate);
+        let pacer = Arc::new(Pacer::new(options.rate));
         let window = Arc::default();
         let mut keyspaces = self.restore.keyspaces.clone();
         for ((step, job), report) in steps.iter().zip(jobs).zip(&mut keyspaces) {
@@ -104,15 +104,22 @@ impl<F: FnMut(Progress)> Runner<'_, F> {
         step: &Step,
         job: Arc<Job>,
         window: &Arc<WriteWindow>,
-        pacer: &Pacer,
+        pacer: &Arc<Pacer>,
     ) -> Result<RestoreCounts, RestoreError> {
         let is_new = step.current.is_none();
-        let writer = Arc::new(Writer::new(Arc::clone(&step.job), Arc::clone(window), is_new));
+        let writer = Arc::new(Writer::new(
+            Arc::clone(&step.job),
+            Arc::clone(window),
+            Arc::clone(pacer),
+            is_new,
+        ));
         let mut walk = step.walk(job).await?;
         while let Some(batch) = walk.next().await? {
             self.count(batch.counts);
             for change in batch.changes {
-                pacer.charge(change.size as u64).await;
+                // The writer paces the pages.
+                let page_bytes = change.pages.as_ref().map_or(0, |pages| pages.bytes);
+                pacer.charge((change.size - page_bytes) as u64).await;
                 self.make_room(change.size).await?;
                 let writer = Arc::clone(&writer);
                 self.in_flight.start(change.size, async move { writer.apply(change).await });

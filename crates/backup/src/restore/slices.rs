@@ -23,7 +23,7 @@ pub(super) struct Slices {
     /// The number of fine partitions in a slice.
     width: u32,
     open_sources: u32,
-    reads_target: bool,
+    pub(super) reads_target: bool,
 }
 
 #[derive(Debug)]

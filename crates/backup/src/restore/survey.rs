@@ -6,7 +6,7 @@ use super::write::MAX_SIBLINGS;
 
 /// The siblings of a key may total this much under any size limit, and otherwise twice the limit.
 const SIBLING_BYTES: usize = 128 << 10;
-const MAX_PAIR_BYTES: usize = 1 << 20;
+pub(super) const MAX_PAIR_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Survey {
@@ -54,6 +54,7 @@ mod tests {
                 size,
                 pair_size,
                 is_revived: false,
+                pages: None,
             });
             (survey.pair_bytes, survey.crowded_keys)
         };

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use futures_util::future::try_join_all;
 use kvorum_client::Bytes;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -11,14 +12,18 @@ use tokio::task::JoinSet;
 use super::decide::{Decision, Value, Wanted, decide, drop_expired, is_live, revive};
 use super::job::Job;
 use super::join::{Join, Pair};
+use super::paged::{self, Prepared};
 use super::slices::Slices;
 use super::{RestoreCounts, RestoreError, RestoreMode};
+use crate::backup::paged::Pages;
+use crate::format::manifest::Partition;
 use crate::unix_ms;
 
 /// A batch is sent once it reaches one of these. With few changes in each, the writes in flight
 /// come from many partitions.
 const BATCH_CHANGES: usize = 32;
 const BATCH_BYTES: usize = 64 << 10;
+const BATCH_PAGE_BYTES: usize = 512 << 10;
 const BATCH_ENTRIES: u64 = 1024;
 const QUEUED_BATCHES: usize = 4;
 
@@ -53,7 +58,9 @@ pub(super) struct Change {
     pub(super) key: Bytes,
     pub(super) decision: Decision,
     pub(super) wanted: Wanted,
-    /// The size of the key and all values.
+    /// The pages to stage, if `wanted` is a root.
+    pub(super) pages: Option<Pages>,
+    /// The size of the key, and all values and pages.
     pub(super) size: usize,
     /// The size of the key and its largest value.
     pub(super) pair_size: usize,
@@ -97,13 +104,19 @@ impl Walk {
 }
 
 impl Worker {
+    /// Takes slices, and then the partitions with paged values.
     async fn run(self) {
+        let paged = self.job.unsorted.paged_partitions(&self.job.source);
         loop {
             let index = self.next_slice.fetch_add(1, Ordering::Relaxed);
-            if index >= self.slices.count() {
+            let compared = if index < self.slices.count() {
+                self.compare_slice(index).await
+            } else if let Some(partition) = paged.get((index - self.slices.count()) as usize) {
+                Box::pin(self.compare_paged(partition)).await
+            } else {
                 return;
-            }
-            if let Err(error) = self.compare_slice(index).await {
+            };
+            if let Err(error) = compared {
                 return self.send(Err(error)).await;
             }
         }
@@ -118,7 +131,11 @@ impl Worker {
         let mut join = Join::new(&self.job, self.slices.get(index));
         let mut batch = Batch::default();
         while let Some(pair) = join.next().await? {
-            self.compare(&mut join, pair, &mut batch).await?;
+            if pair.entry.as_ref().is_some_and(|entry| entry.value_type.is_root()) {
+                // `compare_paged` has this key.
+                continue;
+            }
+            self.compare(pair, join.values(), None, &mut batch).await?;
             if batch.is_full() {
                 self.send(Ok(std::mem::take(&mut batch))).await;
             }
@@ -127,10 +144,40 @@ impl Worker {
         Ok(())
     }
 
+    async fn compare_paged(&self, partition: &Partition) -> Result<(), RestoreError> {
+        let job = &*self.job;
+        let reads_target = self.slices.reads_target;
+        let mut values = job.unsorted.paged_values(partition, &job.prefix).await?;
+        if self.pass == Pass::Plan && !reads_target && job.has_journal() {
+            values.disable_prefetch();
+        }
+        loop {
+            let mut preparing = Vec::new();
+            let mut bytes = 0;
+            while preparing.len() < BATCH_CHANGES
+                && bytes < BATCH_PAGE_BYTES
+                && let Some(value) = values.next().await?
+            {
+                bytes += value.pages.bytes;
+                preparing.push(paged::prepare(job, value, reads_target));
+            }
+            if preparing.is_empty() {
+                return Ok(());
+            }
+            let mut batch = Batch::default();
+            for Prepared { pair, value, pages } in try_join_all(preparing).await? {
+                self.compare(pair, std::future::ready(Ok(vec![value])), pages, &mut batch).await?;
+            }
+            self.send(Ok(batch)).await;
+        }
+    }
+
+    /// Awaits `load`, the values of the entry, only if they are needed.
     async fn compare(
         &self,
-        join: &mut Join<'_>,
         Pair { key, entry, mut held }: Pair,
+        load: impl Future<Output = Result<Vec<Bytes>, RestoreError>>,
+        mut pages: Option<Pages>,
         batch: &mut Batch,
     ) -> Result<(), RestoreError> {
         let now_ms = unix_ms();
@@ -138,7 +185,9 @@ impl Worker {
         // The keyspace that was backed up must not pass as an interrupted restore, or the keys that
         // were deleted from it would return.
         let is_refused_original = self.job.mode == RestoreMode::Empty
-            && entry.as_ref().is_some_and(|entry| entry.is_original(&held.versions));
+            && entry
+                .as_ref()
+                .is_some_and(|entry| entry.is_original(held.value_type, &held.versions));
         let mut wanted = Wanted::default();
         let (mut size, mut pair_size) = (key.len(), key.len());
         if let Some(entry) = entry {
@@ -152,8 +201,7 @@ impl Worker {
             batch.entries += 1;
             batch.counts.expired += u64::from(live == 0);
             let needs_values = !held.versions.is_empty() || (self.pass == Pass::Run && live > 0);
-            let mut loaded =
-                if needs_values { join.values().await? } else { Vec::new() }.into_iter();
+            let mut loaded = if needs_values { load.await? } else { Vec::new() }.into_iter();
             let values = entry.values.iter().map(|info| Value {
                 bytes: loaded.next().unwrap_or_default(),
                 expires_at_ms: info.expires_at_ms,
@@ -176,6 +224,12 @@ impl Worker {
                 batch.conflict.get_or_insert(key);
             }
             decision => {
+                if decision == Decision::Delete {
+                    pages = None;
+                } else {
+                    self.job.check_placement(&key, wanted.value_type)?;
+                }
+                size += pages.as_ref().map_or(0, |pages| pages.bytes);
                 // Slices of a block or a page would keep all of it in memory.
                 for value in &mut wanted.values {
                     value.bytes = match self.pass {
@@ -184,7 +238,15 @@ impl Worker {
                     };
                 }
                 let key = Bytes::copy_from_slice(&key);
-                batch.changes.push(Change { key, decision, wanted, size, pair_size, is_revived });
+                batch.changes.push(Change {
+                    key,
+                    decision,
+                    wanted,
+                    pages,
+                    size,
+                    pair_size,
+                    is_revived,
+                });
             }
         }
         Ok(())

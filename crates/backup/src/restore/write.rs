@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvorum_bulk::WriteWindow;
-use kvorum_client::{Bytes, Consistency, DeleteOptions, Error, GetOptions, PutOptions};
+use kvorum_client::{Bytes, Consistency, DeleteOptions, Error, Expected, GetOptions, PutOptions};
+use tokio::sync::Mutex;
 
 use super::decide::{
     Decision, Held, Value, Wanted, absent_siblings, decide, drop_expired, has_foreign_write,
@@ -12,6 +13,8 @@ use super::decide::{
 use super::job::Job;
 use super::walk::Change;
 use super::{RestoreCounts, RestoreError, RestoreMode};
+use crate::backup::paged::Pages;
+use crate::pace::Pacer;
 use crate::retry::retrying;
 use crate::unix_ms;
 
@@ -24,6 +27,7 @@ const ROUNDS: u32 = 8;
 pub(super) struct Writer {
     job: Arc<Job>,
     window: Arc<WriteWindow>,
+    pacer: Arc<Pacer>,
     /// Whether this restore created the keyspace, so that none of its keys has a history.
     is_new: bool,
 }
@@ -35,30 +39,68 @@ enum Outcome {
 }
 
 impl Writer {
-    pub(super) fn new(job: Arc<Job>, window: Arc<WriteWindow>, is_new: bool) -> Writer {
-        Writer { job, window, is_new }
+    pub(super) fn new(
+        job: Arc<Job>,
+        window: Arc<WriteWindow>,
+        pacer: Arc<Pacer>,
+        is_new: bool,
+    ) -> Writer {
+        Writer { job, window, pacer, is_new }
     }
 
-    pub(super) async fn apply(&self, change: Change) -> Result<RestoreCounts, RestoreError> {
+    pub(super) async fn apply(&self, mut change: Change) -> Result<RestoreCounts, RestoreError> {
+        let outcome = match change.pages.take() {
+            Some(pages) => Box::pin(self.upload(&change, pages)).await?,
+            None => self.set(&change).await.map_err(|error| self.failed(&change, error))?,
+        };
+        Ok(match outcome {
+            Outcome::Applied => change.counts(),
+            Outcome::Kept => RestoreCounts { kept: 1, ..RestoreCounts::default() },
+        })
+    }
+
+    fn failed(&self, change: &Change, error: Error) -> RestoreError {
+        let verb = if change.decision == Decision::Delete { "delete" } else { "write" };
+        let key = change.key.escape_ascii();
+        let action = format!("{verb} the key `{key}` in keyspace `{}`", self.job.target());
+        RestoreError::cluster(action, error)
+    }
+
+    /// Stages the pages under a new id, and then stores the root. Each step is retried on its own.
+    async fn upload(&self, change: &Change, mut pages: Pages) -> Result<Outcome, RestoreError> {
+        let failed = |error| self.failed(change, error);
+        // The lock only lends it to one attempt after the other.
+        let upload = Mutex::new(self.job.client.upload(change.key.clone()).map_err(failed)?);
+        while let Some(page) = pages.next().await? {
+            self.pacer.charge(page.len() as u64).await;
+            let push = || async { upload.lock().await.push(page.clone()).await };
+            retrying(push).await.map_err(failed)?;
+        }
+        let root = &pages.root;
+        let options = self.put_options(&change.wanted.values[0]);
+        let finish = |_| async {
+            let expected = (self.job.mode != RestoreMode::Replace).then_some(Expected::Absent);
+            upload
+                .lock()
+                .await
+                .finish(root.value_type, root.bytes.clone(), expected, &options)
+                .await
+        };
+        let stored = retrying(|| self.window.write(self.job.client.timeout(), finish)).await;
+        Ok(if stored.map_err(failed)?.is_applied { Outcome::Applied } else { Outcome::Kept })
+    }
+
+    async fn set(&self, change: &Change) -> Result<Outcome, Error> {
         let is_untouched = AtomicBool::new(change.decision == Decision::Create);
         let attempt = |_| async {
             if self.job.is_causal() {
-                self.set_siblings(&change, is_untouched.swap(false, Ordering::Relaxed)).await
+                self.set_siblings(change, is_untouched.swap(false, Ordering::Relaxed)).await
             } else {
-                self.set_value(&change).await
+                self.set_value(change).await
             }
         };
         // The window retries for one timeout, which may end before a dead node is noticed.
-        match retrying(|| self.window.write(self.job.client.timeout(), attempt)).await {
-            Ok(Outcome::Applied) => Ok(change.counts()),
-            Ok(Outcome::Kept) => Ok(RestoreCounts { kept: 1, ..RestoreCounts::default() }),
-            Err(error) => {
-                let verb = if change.decision == Decision::Delete { "delete" } else { "write" };
-                let (key, keyspace) = (change.key.escape_ascii(), self.job.target());
-                let action = format!("{verb} the key `{key}` in keyspace `{keyspace}`");
-                Err(RestoreError::cluster(action, error))
-            }
-        }
+        retrying(|| self.window.write(self.job.client.timeout(), attempt)).await
     }
 
     /// For `lww` and `strong` keyspaces.

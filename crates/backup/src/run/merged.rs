@@ -8,7 +8,7 @@ use crate::format::index::IndexEntry;
 use crate::format::manifest::Run;
 use crate::{Error, Repository};
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Merged {
     repository: Repository,
     /// Newest first.

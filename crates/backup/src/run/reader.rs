@@ -10,7 +10,7 @@ use crate::format::manifest::Run;
 use crate::format::pack::Block;
 use crate::{Error, Repository};
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct RunReader {
     /// The current entry; `None` before the first and after the last.
     pub(super) head: Option<IndexEntry>,

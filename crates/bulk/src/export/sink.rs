@@ -70,6 +70,14 @@ impl Sink {
         }
     }
 
+    pub(super) async fn write(&mut self, lines: Vec<u8>) -> io::Result<()> {
+        match self {
+            _ if lines.is_empty() => Ok(()),
+            Sink::Stream(stream) => write_stream(stream, lines).await,
+            Sink::File { partial, .. } => partial.write(&lines),
+        }
+    }
+
     /// Records the progress, and persists it if at least `min_bytes` were written since the last
     /// time.
     pub(super) fn checkpoint(
@@ -91,8 +99,10 @@ impl Sink {
     /// the partial file if there is progress to resume from.
     pub(super) fn salvage(&mut self) -> Option<&Path> {
         let Sink::File { partial, last: Some(last), .. } = self else { return None };
-        // If this fails too, an earlier checkpoint stays valid.
-        let _ = partial.discard_failed_write().and_then(|()| partial.checkpoint(last));
+        // If this fails too, or a value is unfinished, an earlier checkpoint stays valid.
+        if partial.discard_failed_write().is_ok() && last.length == partial.written() {
+            let _ = partial.checkpoint(last);
+        }
         Some(partial.path())
     }
 
@@ -113,10 +123,7 @@ impl Sink {
 }
 
 /// Writes on another thread, so that a stop request is noticed while a full pipe blocks.
-pub(super) async fn write_stream(
-    stream: &mut Box<dyn Write + Send>,
-    lines: Vec<u8>,
-) -> io::Result<()> {
+async fn write_stream(stream: &mut Box<dyn Write + Send>, lines: Vec<u8>) -> io::Result<()> {
     let mut taken = std::mem::replace(stream, Box::new(io::sink()));
     let writing = tokio::task::spawn_blocking(move || taken.write_all(&lines).map(|()| taken));
     *stream = writing.await??;

@@ -2,7 +2,7 @@
 
 use std::{fmt, io};
 
-use super::sink::{Destination, Sink, write_stream};
+use super::sink::{Destination, Sink};
 
 /// An open [`Destination`]. A file gets its name when it is finished, and is removed if this is
 /// dropped before.
@@ -28,10 +28,7 @@ impl DumpWriter {
     /// # Errors
     /// If the destination cannot be written.
     pub async fn write(&mut self, lines: Vec<u8>) -> io::Result<()> {
-        match self.sink.as_mut().expect("finishing consumes the writer") {
-            Sink::Stream(stream) => write_stream(stream, lines).await,
-            Sink::File { partial, .. } => partial.write(&lines),
-        }
+        self.sink.as_mut().expect("finishing consumes the writer").write(lines).await
     }
 
     /// Flushes a stream, or makes a file durable under its name.

@@ -3,18 +3,20 @@
 use std::collections::BTreeMap;
 
 use kvorum_client::{Bytes, Client, Error, Keyspace};
-use kvorum_dump::{Entry, Expiry, Reader, Record};
+use kvorum_dump::{Entry, Expiry, Reader, Record, Value};
 
+use super::builder::{Builder, Capacity};
 use super::store::unix_ms;
-use super::writes::{Done, Writes};
+use super::writes::{Done, Write, Writes};
 use super::{ImportError, ImportEvent, ImportOptions, ImportSummary, Ttl, input};
 use crate::StopSignal;
+use crate::keyspace::describe;
 
 /// Writes the records of a dump to the client's keyspace, whose settings are `keyspace`.
 ///
 /// Records of one key are written in order, so the last one wins. In a causal keyspace, only values
 /// that are not already present are added. Failed and indeterminate writes are retried within the
-/// client's timeout.
+/// client's timeout. A collection in [parts](kvorum_dump::Part) is stored whole or not at all.
 ///
 /// # Errors
 /// If a record cannot be stored, the input cannot be read, or a stop is requested. Bad lines are
@@ -40,6 +42,8 @@ pub async fn import(
         lines: BTreeMap::new(),
         next_line: reader.start_line(),
         failed: None,
+        capacity: None,
+        building: None,
     };
     let position = reader.input_position();
     let mut batches = input::read(reader);
@@ -54,6 +58,9 @@ pub async fn import(
             Some(Err(error)) => read_error = Some(error),
             None => break,
         }
+    }
+    if !pipeline.is_finished() && read_error.is_none() {
+        pipeline.abandon_parts();
     }
     // The reading thread ends when it sends its next batch.
     drop(batches);
@@ -74,6 +81,10 @@ struct Pipeline<F> {
     next_line: u64,
     /// The first line that could not be stored, with its key and error.
     failed: Option<(u64, Bytes, Error)>,
+    /// Looked up for the first collection.
+    capacity: Option<Capacity>,
+    /// The value whose last part is still to come, with its first line.
+    building: Option<(u64, Builder)>,
 }
 
 impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
@@ -94,15 +105,52 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
             if self.is_finished() {
                 return;
             }
-            self.next_line = next_line;
+            if self.building.is_none() {
+                self.next_line = next_line;
+            }
+        }
+    }
+
+    async fn accept(&mut self, line: u64, record: Record) {
+        if self.building.as_ref().is_some_and(|(_, builder)| !builder.expects(&record)) {
+            self.abandon_parts();
+        }
+        if let Some(reason) = self.writes.store.objection(&record) {
+            return self.bad_line(line, &reason);
+        }
+        let client = &self.writes.store.client;
+        if self.capacity.is_none() && !record.values.iter().all(Value::is_string) {
+            match describe(client).await {
+                Ok(found) => self.capacity = found.as_ref().map(Capacity::of),
+                Err(error) => return self.fail(line, record.key, error),
+            }
+        }
+        let capacity = self.capacity.unwrap_or_default();
+        if !capacity.needs_builder(&record) {
+            return self.write(line, record.into()).await;
+        }
+        let new = || (line, Builder::new(record.key.clone(), client.keyspace_name(), capacity));
+        let (first_line, mut builder) = self.building.take().unwrap_or_else(new);
+        if !builder.add(&record.values[0]).await {
+            self.building = Some((first_line, builder));
+            return;
+        }
+        match builder.finish(&record.values[0]) {
+            Ok(write) => self.write(first_line, write).await,
+            Err(reason) => self.bad_line(first_line, &reason),
+        }
+    }
+
+    fn abandon_parts(&mut self) {
+        if let Some((line, _)) = self.building.take() {
+            self.bad_line(line, "a later part of this value is missing, so none of it is stored");
         }
     }
 
     /// Starts to write the values of a record that have not expired.
-    async fn accept(&mut self, line: u64, mut record: Record) {
-        if let Some(reason) = self.writes.store.objection(&record) {
-            return self.bad_line(line, &reason);
-        }
+    async fn write(&mut self, line: u64, mut write: Write) {
+        let record = &mut write.record;
+        let full_size = record.size();
         let now_ms = unix_ms();
         record.values.retain(|value| !matches!(value.expiry, Expiry::At(at) if at <= now_ms));
         if record.values.is_empty() {
@@ -111,7 +159,14 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
         }
         let unspecified = record.values.iter().filter(|it| it.expiry == Expiry::Unspecified);
         self.summary.unspecified_expiries += unspecified.count() as u64;
-        self.start_write(line, record, now_ms).await;
+        write.size -= full_size - record.size();
+        self.start_write(line, write, now_ms).await;
+    }
+
+    fn fail(&mut self, line: u64, key: Bytes, error: Error) {
+        if self.failed.as_ref().is_none_or(|&(earlier, ..)| line < earlier) {
+            self.failed = Some((line, key, error));
+        }
     }
 
     fn bad_line(&mut self, line: u64, reason: &str) {
@@ -120,15 +175,15 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
     }
 
     /// Starts a write as soon as there is capacity and none of the same key is in flight.
-    async fn start_write(&mut self, line: u64, record: Record, now_ms: u64) {
-        while !self.writes.can_start(&record) {
+    async fn start_write(&mut self, line: u64, write: Write, now_ms: u64) {
+        while !self.writes.can_start(&write) {
             self.settle_one().await;
             if self.is_finished() {
                 return;
             }
         }
         *self.lines.entry(line).or_default() += 1;
-        self.writes.start(line, record, now_ms);
+        self.writes.start(line, write, now_ms);
     }
 
     /// Waits for one write. Returns false if none is in flight, or after a second stop request.
@@ -155,11 +210,7 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
             Err(Error::Invalid { message, .. } | Error::Precondition { message, .. }) => {
                 self.bad_line(line, &message);
             }
-            Err(error) => {
-                if self.failed.as_ref().is_none_or(|&(earlier, ..)| line < earlier) {
-                    self.failed = Some((line, key, error));
-                }
-            }
+            Err(error) => self.fail(line, key, error),
         }
         true
     }

@@ -3,6 +3,8 @@
 
 mod connection;
 mod error;
+mod large;
+mod nested;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -14,8 +16,9 @@ use kvorum_client::{Client, Error, KeyspaceDescription};
 use kvorum_dump::{Expiry, Record};
 use tokio::sync::mpsc;
 
+use super::builder::{Builder, Capacity};
 use super::store::unix_ms;
-use super::writes::{Done, Writes};
+use super::writes::{Done, Write, Writes};
 use super::{ImportOptions, Ttl};
 use crate::{StopSignal, Totals};
 pub use error::{RedisError, RedisImportError, SkipReason};
@@ -23,8 +26,6 @@ pub use source::{RedisInfo, RedisSource};
 pub use url::{BadRedisUrl, RedisUrl};
 use walk::Found;
 
-/// The largest entry of any keyspace.
-const MAX_PAIR_BYTES: u32 = 1 << 20;
 /// The number of keys that have been read, and wait for their writes to start.
 const QUEUE: usize = 16;
 
@@ -81,10 +82,16 @@ pub async fn import_redis(
     }
     let ttl = if options.ttl == Ttl::Auto { Ttl::Never } else { options.ttl };
     let writes = Writes::new(client, &keyspace.keyspace, options.level, ttl);
-    let mut copy = Copying { writes, on_event, summary: RedisImportSummary::default() };
-    let limit = keyspace.max_pair_bytes.unwrap_or(MAX_PAIR_BYTES) as usize;
+    let capacity = Capacity::of(keyspace);
+    let mut copy = Copying {
+        writes,
+        capacity,
+        building: None,
+        on_event,
+        summary: RedisImportSummary::default(),
+    };
     let (sender, receiver) = mpsc::channel(QUEUE);
-    let reading = async { source.read(limit, sender).await.map_err(RedisImportError::Source) };
+    let reading = async { source.read(capacity, sender).await.map_err(RedisImportError::Source) };
     tokio::select! {
         done = async { tokio::try_join!(reading, copy.run(receiver)) } => done?,
         () = stop.requested() => return Err(RedisImportError::Stopped),
@@ -95,6 +102,9 @@ pub async fn import_redis(
 /// The writing side of an import.
 struct Copying<F> {
     writes: Writes<()>,
+    capacity: Capacity,
+    /// The value whose last part is still to come.
+    building: Option<Builder>,
     on_event: F,
     summary: RedisImportSummary,
 }
@@ -103,31 +113,57 @@ impl<F: FnMut(RedisImportEvent<'_>)> Copying<F> {
     async fn run(&mut self, mut keys: mpsc::Receiver<Found>) -> Result<(), RedisImportError> {
         let mut read = 0;
         while let Some(found) = keys.recv().await {
-            read += 1;
-            (self.on_event)(RedisImportEvent::Read(read));
+            let building = self.building.take();
             match found {
-                Found::Record(record) => self.write(record).await?,
+                Found::Record(record) if self.capacity.needs_builder(&record) => {
+                    self.build(building, record).await?;
+                }
+                Found::Record(record) => self.write(record.into()).await?,
                 Found::Skipped(key, reason) => self.skip(&key, &reason),
                 Found::Vanished => self.summary.vanished += 1,
             }
+            read += u64::from(self.building.is_none());
+            (self.on_event)(RedisImportEvent::Read(read));
         }
         while self.settle_one().await? {}
         Ok(())
     }
 
-    async fn write(&mut self, record: Record) -> Result<(), RedisImportError> {
-        if let Some(objection) = self.writes.store.objection(&record) {
+    /// Adds a part. The parts of a key that has changed just stop, and are dropped.
+    async fn build(
+        &mut self,
+        building: Option<Builder>,
+        record: Record,
+    ) -> Result<(), RedisImportError> {
+        let keyspace = self.writes.store.client.keyspace_name();
+        let mut builder = building
+            .filter(|builder| builder.expects(&record))
+            .unwrap_or_else(|| Builder::new(record.key.clone(), keyspace, self.capacity));
+        if !builder.add(&record.values[0]).await {
+            self.building = Some(builder);
+            return Ok(());
+        }
+        match builder.finish(&record.values[0]) {
+            Ok(write) => self.write(write).await?,
+            Err(reason) => self.skip(&record.key, &SkipReason::Rejected(reason)),
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, write: Write) -> Result<(), RedisImportError> {
+        let record = &write.record;
+        if let Some(objection) = self.writes.store.objection(record) {
             self.skip(&record.key, &SkipReason::Rejected(objection));
             return Ok(());
         }
-        while !self.writes.can_start(&record) {
+        while !self.writes.can_start(&write) {
             self.settle_one().await?;
         }
         let now_ms = unix_ms();
         if record.values.iter().any(|it| matches!(it.expiry, Expiry::At(at) if at <= now_ms)) {
             self.summary.vanished += 1;
         } else {
-            self.writes.start((), record, now_ms);
+            self.writes.start((), write, now_ms);
         }
         Ok(())
     }

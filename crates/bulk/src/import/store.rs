@@ -13,7 +13,8 @@ use kvorum_client::{
 use kvorum_dump::{Expiry, Record, Value};
 
 use super::Ttl;
-use crate::WriteWindow;
+use crate::retries::Retries;
+use crate::{PageFile, WriteWindow};
 
 /// Settings for writing records.
 #[derive(Debug, Clone)]
@@ -60,15 +61,40 @@ impl Store {
         let [value] = &record.values[..] else {
             unreachable!("only a record for a causal keyspace has several values")
         };
-        let options = PutOptions::new().level(self.level).timeout(left);
-        let options = match (value.expiry, self.ttl) {
+        let options = self.options(value.expiry).timeout(left);
+        let (key, value_type) = (record.key.clone(), ValueType::from_tag(value.tag));
+        self.client.put_typed(key, value_type, value.bytes.clone(), &options).await.map(drop)
+    }
+
+    /// Stages the pages, and then stores their root, which is the record's value.
+    pub(super) async fn upload(&self, record: &Record, mut pages: PageFile) -> Result<(), Error> {
+        let mut upload = self.client.upload(record.key.clone())?;
+        for number in 0..pages.count() {
+            let page = pages.get(number).map_err(|error| Error::Config(error.to_string()))?;
+            let page = page.expect("a database writes every page of an extent");
+            let mut retries = Retries::default();
+            while let Err(error) = upload.push(page.clone()).await {
+                retries.wait(error).await?;
+            }
+        }
+        let root = &record.values[0];
+        let value_type = ValueType::from_tag(root.tag);
+        let options = self.options(root.expiry);
+        let mut retries = Retries::default();
+        while let Err(error) = upload.finish(value_type, root.bytes.clone(), None, &options).await {
+            retries.wait(error).await?;
+        }
+        Ok(())
+    }
+
+    fn options(&self, expiry: Expiry) -> PutOptions {
+        let options = PutOptions::new().level(self.level);
+        match (expiry, self.ttl) {
             (Expiry::At(unix_ms), _) => options.expires_at_ms(unix_ms),
             (Expiry::Never, _) | (_, Ttl::Never) => options.forever(),
             (_, Ttl::After(ttl)) => options.ttl(ttl),
             (_, Ttl::Auto) => options,
-        };
-        let (key, value_type) = (record.key.clone(), ValueType::from_tag(value.tag));
-        self.client.put_typed(key, value_type, value.bytes.clone(), &options).await.map(drop)
+        }
     }
 
     /// Writes the values that the key does not have yet.

@@ -8,13 +8,27 @@ use kvorum_dump::Record;
 
 use super::Ttl;
 use super::store::Store;
-use crate::InFlight;
+use crate::{InFlight, PageFile};
 
 /// Concurrent writes, each with a label of type `L`. Dropping this cancels them.
 pub(super) struct Writes<L> {
     pub(super) store: Store,
     in_flight: InFlight<Done<L>>,
     keys: HashSet<Bytes>,
+}
+
+/// A whole value.
+pub(super) struct Write {
+    /// With `pages`, its value is their root.
+    pub(super) record: Record,
+    pub(super) pages: Option<PageFile>,
+    pub(super) size: usize,
+}
+
+impl From<Record> for Write {
+    fn from(record: Record) -> Write {
+        Write { size: record.size(), record, pages: None }
+    }
 }
 
 /// The result of one write.
@@ -45,16 +59,18 @@ impl<L: Send + 'static> Writes<L> {
     }
 
     /// Whether there is capacity for the record, and no write of its key is in flight.
-    pub(super) fn can_start(&self, record: &Record) -> bool {
-        self.in_flight.has_capacity(record.size()) && !self.keys.contains(&record.key)
+    pub(super) fn can_start(&self, write: &Write) -> bool {
+        self.in_flight.has_capacity(write.size) && !self.keys.contains(&write.record.key)
     }
 
-    pub(super) fn start(&mut self, label: L, record: Record, now_ms: u64) {
-        let size = record.size();
+    pub(super) fn start(&mut self, label: L, Write { record, pages, size }: Write, now_ms: u64) {
         self.keys.insert(record.key.clone());
         let store = self.store.clone();
         self.in_flight.start(size, async move {
-            let result = store.store(&record, now_ms).await;
+            let result = match pages {
+                Some(pages) => store.upload(&record, pages).await,
+                None => store.store(&record, now_ms).await,
+            };
             Done { label, key: record.key, size, result }
         });
     }

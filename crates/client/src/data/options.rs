@@ -74,6 +74,8 @@ pub struct ScanOptions {
     pub(crate) from: Option<Cursor>,
     pub(crate) limit: Option<u64>,
     pub(crate) keys_only: bool,
+    pub(crate) roots: bool,
+    pub(crate) pages: bool,
     pub(crate) level: Option<Level>,
     pub(crate) timeout: Option<Duration>,
 }
@@ -254,6 +256,22 @@ impl ScanOptions {
     #[must_use]
     pub fn keys_only(mut self) -> ScanOptions {
         self.keys_only = true;
+        self
+    }
+
+    /// Returns a collection with pages as its [`Root`](crate::Root). Without this, one above 1 MiB
+    /// fails the scan. A cursor must name the keyspace's placement.
+    #[must_use]
+    pub fn roots(mut self) -> ScanOptions {
+        self.roots = true;
+        self
+    }
+
+    /// Reads the [pages](crate::Root::page_prefix) in the cursor's partition instead of keys, and
+    /// ends with that partition. Some of them may have no root.
+    #[must_use]
+    pub fn pages(mut self) -> ScanOptions {
+        self.pages = true;
         self
     }
 

@@ -95,6 +95,12 @@ impl RangeOptions {
         self
     }
 
+    /// As [`ScanOptions::roots`](crate::ScanOptions::roots).
+    pub fn roots(mut self) -> RangeOptions {
+        self.request.roots = true;
+        self
+    }
+
     /// Sets the read consistency level (R).
     pub fn level(mut self, level: impl Into<Option<Level>>) -> RangeOptions {
         self.request.level = level.into().map(level::to_wire);

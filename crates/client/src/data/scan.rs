@@ -116,8 +116,11 @@ impl Scan {
             timeout_ms: timeout_ms(timeout),
             asked_ms: None,
             any_placement: true,
+            roots: options.roots,
+            pages: options.pages,
         };
-        let page = self.client.page(target, request, timeout).await?;
+        let mut page = self.client.page(target, request, timeout).await?;
+        page.next.take_if(|next| options.pages && next.after.is_none());
         if let Some(limit) = &mut self.options.limit {
             *limit = limit.saturating_sub(page.rows.len() as u64);
         }

@@ -18,6 +18,8 @@ use crate::{
     UpdateOptions, WatchCursor, Written,
 };
 
+pub(super) const ROOT_BIT: u8 = v1::ValueType::Root as u8;
+
 /// The type of a value. It is a number, so that a program can copy values of types that are newer
 /// than itself. Displayed by its name in Redis.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -69,6 +71,8 @@ impl ValueType {
     pub const SET: ValueType = ValueType(3);
     /// A Redis sorted set.
     pub const SORTED_SET: ValueType = ValueType(4);
+    /// A Redis stream. It needs placement `tag` or `single`.
+    pub const STREAM: ValueType = ValueType(5);
 
     /// The type with this [`tag`](Self::tag).
     #[must_use]
@@ -88,6 +92,12 @@ impl ValueType {
         self == ValueType::STRING
     }
 
+    /// Whether the value is a [`Root`](crate::Root).
+    #[must_use]
+    pub fn is_root(self) -> bool {
+        self.0 & ROOT_BIT != 0
+    }
+
     /// Nodes send tags, which are bytes. Any other number must still not pass for a known type.
     pub(crate) fn from_wire(number: i32) -> ValueType {
         ValueType(u8::try_from(number).unwrap_or(u8::MAX))
@@ -100,7 +110,9 @@ impl ValueType {
 
 impl fmt::Display for ValueType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match ["string", "hash", "list", "set", "zset"].get(usize::from(self.0)) {
+        match ["string", "hash", "list", "set", "zset", "stream"]
+            .get(usize::from(self.0 & !ROOT_BIT))
+        {
             Some(name) => f.write_str(name),
             None => write!(f, "value of type {}", self.0),
         }
@@ -168,7 +180,7 @@ impl Client {
         compared.map(Compared::from_wire)
     }
 
-    async fn set_typed(
+    pub(super) async fn set_typed(
         &self,
         key: Bytes,
         condition: Condition,

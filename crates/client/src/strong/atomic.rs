@@ -48,7 +48,7 @@ pub struct Compared {
     /// change of a key has a higher version, also across deletes, so it is a fencing token.
     pub version: u64,
     /// If the comparison failed: the current value, unless the key does not exist. After a retry,
-    /// it can be later than the value that was compared.
+    /// it can be later than the value that was compared. Empty for a collection above 1 MiB.
     pub current: Option<Bytes>,
     /// The type of `current`. A collection never equals an expected value.
     pub current_type: ValueType,
@@ -70,6 +70,16 @@ pub struct Incremented {
     pub expires_at_ms: Option<u64>,
     /// The replica counts of the request.
     pub replicas: Replicas,
+}
+
+impl Expected {
+    pub(crate) fn into_wire(self) -> Condition {
+        match self {
+            Expected::Absent => Condition::IfAbsent(true),
+            Expected::Value(value) => Condition::IfValue(value),
+            Expected::Version(version) => Condition::IfVersion(version),
+        }
+    }
 }
 
 impl Compared {
@@ -244,11 +254,7 @@ impl Client {
         let request = v1::CompareAndSetRequest {
             keyspace: self.keyspace(),
             key: key.clone(),
-            condition: Some(match expected {
-                Expected::Absent => Condition::IfAbsent(true),
-                Expected::Value(value) => Condition::IfValue(value),
-                Expected::Version(version) => Condition::IfVersion(version),
-            }),
+            condition: Some(expected.into_wire()),
             change: Some(value.map_or(Change::Delete(true), Change::Set)),
             ttl_ms: ttl.map(Ttl::millis),
             expires_at: ttl.and_then(Ttl::expires_at),

@@ -41,7 +41,8 @@ pub struct WatchEvent {
     pub key: Bytes,
     /// The same for all changes of a transaction, which come in key order.
     pub version: u64,
-    /// The new value of a put.
+    /// The new value of a put. Without [`WatchOptions::pages`], it is empty for a collection
+    /// with pages.
     pub value: Option<Version>,
     /// The type of `value`.
     pub value_type: ValueType,
@@ -57,6 +58,8 @@ pub enum WatchEventKind {
     Delete,
     /// The key's TTL ended.
     Expire,
+    /// A page was written; see [`WatchOptions::pages`].
+    Page,
 }
 
 /// The reason why a watch failed.
@@ -111,6 +114,13 @@ impl WatchOptions {
     /// Follows only the partitions in which the cursor has a position.
     pub fn partial(mut self) -> WatchOptions {
         self.0.partial = true;
+        self
+    }
+
+    /// Returns a collection with pages as its [`Root`](crate::Root), and adds the writes of the
+    /// pages with this prefix. They are consistent only after a whole [batch](Watch::next_batch).
+    pub fn pages(mut self, prefix: impl Into<Bytes>) -> WatchOptions {
+        self.0.pages = Some(prefix.into());
         self
     }
 
@@ -203,6 +213,7 @@ impl Watch {
                 Type::Put | Type::Unspecified => WatchEventKind::Put,
                 Type::Delete => WatchEventKind::Delete,
                 Type::Expire => WatchEventKind::Expire,
+                Type::Page => WatchEventKind::Page,
             },
             key: event.key,
             version: event.version,

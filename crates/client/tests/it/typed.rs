@@ -1,7 +1,10 @@
 //! Typed values: types in responses, and a put that no node can mistake for one of a string.
 
-use kvorum_client::{Client, Config, Error, GetOptions, PutOptions, Route, ScanOptions, ValueType};
+use kvorum_client::{
+    Client, Config, Error, GetOptions, PutOptions, Root, Route, ScanOptions, ValueType,
+};
 use kvorum_wire::v1;
+use kvorum_wire::v1::compare_and_set_request::Change;
 use kvorum_wire::v1::error::Kind;
 use kvorum_wire::v1::request::Operation;
 use kvorum_wire::v1::response::Result as Answer;
@@ -29,6 +32,25 @@ async fn gets_and_scans_report_types_and_keep_unknown_ones() {
     let page = client.scan(ScanOptions::new()).next_typed_page().await.unwrap().unwrap();
     let types: Vec<_> = page.rows.iter().map(|row| row.value_type).collect();
     assert_eq!(types, [ValueType::STRING, ValueType::SORTED_SET, ValueType::from_tag(9)]);
+}
+
+#[tokio::test]
+async fn an_upload_stages_batches_and_then_stores_a_root_that_counts_them() {
+    for (pages, batches) in [(0, 1), (5, 3)] {
+        let node = Fake::start(|_| Reply::Answer(Answer::CompareAndSet(Default::default()))).await;
+        let mut upload = client(&node).upload("k").unwrap();
+        for _ in 0..pages {
+            upload.push(vec![0; 400_000].into()).await.unwrap();
+        }
+        let options = PutOptions::new();
+        let _ = upload.finish(ValueType::LIST, "root".into(), None, &options).await.unwrap();
+        let last = node.log().operations().nth(batches).cloned();
+        let Some(Operation::CompareAndSet(last)) = last else { panic!("too few requests") };
+        let Some(Change::SetTyped(typed)) = last.change else { panic!("too many batches") };
+        let root = Root::parse(ValueType::from_tag(typed.value_type as u8), &typed.value).unwrap();
+        assert_eq!((root.value_type, root.count), (ValueType::LIST, pages));
+        assert_eq!(root.bytes, "root");
+    }
 }
 
 #[tokio::test]

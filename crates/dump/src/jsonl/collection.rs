@@ -1,6 +1,6 @@
 //! The lines of Redis collections: a `type`, and a `value` that is an array or an object. No other
 //! line has such a value, so a `type` next to a string stays an unknown field, and a reader that
-//! predates collections rejects these lines.
+//! predates collections rejects these lines. One that predates `part` rejects it as unknown.
 //!
 //! A collection can have far more elements than `check_json` allows, so it is parsed without a
 //! tree.
@@ -11,11 +11,12 @@ use bytes::Bytes;
 use kvorum_redis::Kind;
 use kvorum_redis::collections::Collection;
 use kvorum_redis::number::parse_float;
-use serde::de::{self, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{self, DeserializeOwned, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{Encoding, bytes, expires_at, explicit_null, text};
 use crate::limits::MAX_COLLECTION;
+use crate::stream::Element;
 use crate::{BadLine, Elements, Expiry, Record, Value, expiry};
 
 #[derive(Serialize)]
@@ -23,6 +24,10 @@ struct Written {
     key: String,
     #[serde(skip_serializing_if = "Encoding::is_utf8")]
     key_encoding: Encoding,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    part: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last: Option<bool>,
     #[serde(flatten)]
     elements: Elements,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -31,13 +36,15 @@ struct Written {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Line {
+struct Line<V> {
     key: String,
     #[serde(default)]
     key_encoding: Encoding,
     #[serde(rename = "type")]
-    kind: String,
-    value: Content,
+    _kind: IgnoredAny,
+    part: Option<u64>,
+    last: Option<bool>,
+    value: V,
     #[serde(default)]
     encoding: Encoding,
     field_encoding: Option<Encoding>,
@@ -60,7 +67,10 @@ pub(crate) fn write(record: &Record, out: &mut Vec<u8>) -> bool {
     let [value] = &record.values[..] else { return false };
     let Some(elements) = Elements::decode(value.tag, &value.bytes) else { return false };
     let (key, key_encoding) = text(&record.key);
-    let line = Written { key, key_encoding, elements, expires_at: expires_at(value.expiry) };
+    let part = value.part.map(|part| part.number);
+    let last = value.part.map(|part| part.is_last);
+    let line =
+        Written { key, key_encoding, part, last, elements, expires_at: expires_at(value.expiry) };
     serde_json::to_writer(&mut *out, &line).expect("strings and numbers always serialise");
     out.push(b'\n');
     true
@@ -79,21 +89,45 @@ pub(super) fn is_collection(text: &[u8]) -> bool {
 }
 
 pub(super) fn parse(text: &[u8]) -> Result<Record, BadLine> {
-    let line: Line = serde_json::from_slice(text).map_err(|error| {
+    #[derive(Deserialize)]
+    struct Named {
+        r#type: String,
+    }
+    let Named { r#type: name } = from_json(text)?;
+    match Kind::from_name(name.as_bytes()) {
+        None | Some(Kind::String) => {
+            Err(BadLine(format!("\"type\" is \"{name}\"; use hash, list, set, zset or stream")))
+        }
+        Some(Kind::Stream) => to_record(Kind::Stream, text, |all: Vec<Element>, encoding, _| {
+            let decode = |text| bytes("element", text, encoding);
+            each(all, |element| element.into_part(decode)).map(Collection::Stream)
+        }),
+        Some(kind) => to_record(kind, text, |content, encoding, field_encoding| {
+            collection(kind, content, encoding, field_encoding)
+        }),
+    }
+}
+
+fn from_json<T: DeserializeOwned>(text: &[u8]) -> Result<T, BadLine> {
+    serde_json::from_slice(text).map_err(|error| {
         // The parser counts lines from the start of this object.
         let message = error.to_string();
         let why = message.rsplit_once(" at line ").map_or(&*message, |(why, _)| why);
         BadLine(format!("the collection is malformed: {why}"))
-    })?;
-    let kind = Kind::from_name(line.kind.as_bytes()).filter(|kind| *kind != Kind::String);
-    let kind = kind.ok_or_else(|| {
-        BadLine(format!("\"type\" is \"{}\"; use hash, list, set or zset", line.kind))
-    })?;
+    })
+}
+
+fn to_record<V: DeserializeOwned>(
+    kind: Kind,
+    text: &[u8],
+    convert: impl Fn(V, Encoding, Encoding) -> Result<Collection, BadLine>,
+) -> Result<Record, BadLine> {
+    let line: Line<V> = from_json(text)?;
     if line.field_encoding.is_some() && kind != Kind::Hash {
         return Err(BadLine("only a hash has a \"field_encoding\"; use \"encoding\"".into()));
     }
     let field_encoding = line.field_encoding.unwrap_or_default();
-    let encoded = collection(kind, line.value, line.encoding, field_encoding)?.encode();
+    let encoded = convert(line.value, line.encoding, field_encoding)?.encode();
     let encoded = encoded.map_err(|error| BadLine(error.to_string()))?;
     if encoded.is_empty() {
         return Err(BadLine(format!("the {} is empty, so it cannot be stored", kind.name())));
@@ -104,7 +138,13 @@ pub(super) fn parse(text: &[u8]) -> Result<Record, BadLine> {
         Some(Some(Scalar::Text(time) | Scalar::Number(time))) => expiry::parse(&time)?,
     };
     let key = bytes("key", line.key, line.key_encoding)?;
-    Ok(Record::new(key, vec![Value::typed(kind.tag(), encoded, expiry)]))
+    let value = Value::typed(kind.tag(), encoded, expiry);
+    let value = match (line.part, line.last) {
+        (Some(number), Some(is_last)) => value.into_part(number, is_last),
+        (None, None) => value,
+        _ => return Err(BadLine("\"part\" and \"last\" need each other".into())),
+    };
+    Ok(Record::new(key, vec![value]))
 }
 
 fn collection(

@@ -6,11 +6,11 @@ use bytes::Bytes;
 
 use super::evaluate::Evaluator;
 use super::{Job, Journal, Pending, Stage};
-use crate::format::{Commit, Entry, Kind, encode, entry_key};
+use crate::format::{Change, Commit, Entry, Kind, encode, entry_key};
 use crate::log::Logged;
 use crate::table::{Rows, Scan, Table};
 use crate::transaction::{Need, lookup};
-use crate::{Config, Effect, Io, Mutant, Range, Reply, Row};
+use crate::{Config, Effect, Io, Mutant, Range, Reply};
 
 /// A batch with results waits for no more loads than this.
 const MAX_LOADS: usize = 4;
@@ -103,7 +103,7 @@ impl<C> Journal<C> {
                         self.next_turn();
                         self.batch.has_jobs = self.batch.bytes > 0;
                     }
-                    Some((job, Need::Row(_))) => self.load(job),
+                    Some((job, Need::Rows(_))) => self.load(job),
                     Some((job, Need::Page(range))) => self.load_page(job, *range),
                     Some((job, Need::Caller)) => {
                         self.queue.push_front(job);
@@ -134,7 +134,7 @@ impl<C> Journal<C> {
         let declared = self.queue.iter().take(jobs).flat_map(|job| &job.keys).skip(ready);
         let missing = declared.filter(|key| lookup(self.layers(), key).is_none());
         let keys: BTreeSet<_> = missing.take(self.config.load_keys).cloned().collect();
-        let get = Io::Get(keys.iter().map(|key| Row::register(key)).collect());
+        let get = Io::Get(keys.iter().cloned().collect());
         self.start(get, Pending::Load(keys.into_iter().collect()));
         self.batch.is_waiting = true;
         self.batch.loads += 1;
@@ -146,7 +146,7 @@ impl<C> Journal<C> {
             return self.close_batch();
         }
         self.batch.loads += 1;
-        let scan = Scan::new(Kind::Row, range);
+        let scan = Scan::new(range.kind(), range);
         self.start(Io::Scan(scan.registers([&self.flushing, &self.dirty])), Pending::PageOfQueued);
         self.queue.push_front(Job {
             scan: Some(Box::new(scan)),
@@ -171,10 +171,22 @@ impl<C> Journal<C> {
     }
 
     fn seal(&mut self) {
+        self.drop_overwritten_pages();
         self.state.unix_ms = self.conditions.unix_ms;
         self.state.announcements += u64::from(!self.batch.commit.notices.is_empty());
         self.batch.commit.state = self.state;
         self.batch.encoded = Some(encode(&self.batch.commit));
+    }
+
+    /// Keeps each page's last image. A feed with pages therefore ends only between commits.
+    fn drop_overwritten_pages(&mut self) {
+        let mut later = BTreeSet::new();
+        // The changes keep their places, which cursors count.
+        for change in self.batch.commit.changes.iter_mut().rev() {
+            if Kind::Page.holds(&change.key) && !later.insert(change.key.clone()) {
+                *change = Change { has_more: change.has_more, ..Change::default() };
+            }
+        }
     }
 
     /// Writes the next entry, if there is room for the rest and for a successor's opening entry.

@@ -1,34 +1,25 @@
-//! Runs one job within a batch: a transaction, or a sweep of the expiry index.
-//!
-//! Expiry is a write, so that a successor with a slower clock cannot undo it.
+//! Runs one job within a batch.
 
-use core::time::Duration;
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
 use super::{Job, Journal, Ready};
-use crate::format::{Change, Kind, Receipt, due_item, due_time};
-use crate::range::successor;
-use crate::table::{Rows, Scan, Table, weight};
-use crate::transaction::{Need, lookup};
-use crate::{Changes, Cursor, Miss, Mutant, Notice, Page, PageRow, Range, Reply, Row, Transaction};
+use crate::extent::{id_of_page, unowned_key};
+use crate::format::{Change, Kind, Receipt};
+use crate::table::{Rows, Table, weight};
+use crate::transaction::{Need, cached, lookup};
+use crate::{
+    Cache, Changes, Config, Cursor, Extent, Miss, Mutant, Notice, Page, PageRow, Reply, Row,
+    Transaction,
+};
 
-const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
-/// How many loads a sweep covers once it has fallen behind.
-const CATCH_UP_LOADS: u32 = 16;
 /// What any job counts towards its batch.
 const JOB_BYTES: usize = 64;
+/// A page's earlier images in a batch take memory, but no room in its entry.
+const REWRITE_DIVISOR: usize = 16;
 
 pub(super) type Evaluator<'a, C> = dyn FnMut(&mut C, &mut Transaction<'_>) -> Result<(), Miss> + 'a;
-
-#[derive(Debug, Default)]
-pub(super) struct Sweep {
-    /// Before this item, the index has only tombstones.
-    pub(super) start: Bytes,
-    /// No item is due earlier.
-    due_ms: u64,
-    not_before: Duration,
-}
 
 impl<C> Journal<C> {
     pub(super) fn layers(&self) -> [&Rows; 4] {
@@ -51,7 +42,7 @@ impl<C> Journal<C> {
             return self.answer(job, reply);
         }
         if job.call.is_none() {
-            return self.run_sweep(job).map(|job| (job, Need::Row(Bytes::new())));
+            return self.run_sweep(job).map(|job| (job, Need::Rows(Vec::new())));
         }
         let mut job = self.admit(job)?;
         if job.expired_ms.is_none() && self.conditions.expired_ms.is_some() {
@@ -65,9 +56,15 @@ impl<C> Journal<C> {
         loop {
             while let Some(key) = job.keys.get(job.ready.keys).cloned() {
                 match lookup(self.layers(), &key) {
-                    None => return Some((job, Need::Row(key))),
-                    Some(Some(row)) if row.is_expired(job.expired_ms) => {
-                        self.expire(key, row.due_ms, None);
+                    None => {
+                        let Some(row) = cached(self.usable_cache(), &key) else {
+                            return Some((job, Need::Rows(Vec::new())));
+                        };
+                        self.keep_loaded([(key, row)]);
+                        continue;
+                    }
+                    Some(Some(row)) if Kind::Row.holds(&key) && row.is_expired(job.expired_ms) => {
+                        self.expire(key, row.clone());
                     }
                     Some(row) => job.ready.bytes += row.map_or(0, |row| row.value.len()),
                 }
@@ -82,7 +79,7 @@ impl<C> Journal<C> {
             }
             match result {
                 Ok(reply) => return self.answer(job, reply),
-                Err(Miss(Need::Row(key))) => job.keys.push(key),
+                Err(Miss(Need::Rows(keys))) => job.keys.extend(keys),
                 Err(Miss(need)) => return Some((job, need)),
             }
         }
@@ -90,6 +87,20 @@ impl<C> Journal<C> {
 
     pub(super) fn next_turn(&mut self) {
         self.turn += u64::from(!self.config.omits(Mutant::KeepTurn));
+    }
+
+    /// What comes from the cache counts towards no transaction's limit, so a batch takes little.
+    fn usable_cache(&self) -> Option<&dyn Cache> {
+        self.cache
+            .as_deref()
+            .filter(|_| self.batch.loaded_bytes < self.config.transaction_bytes / 4)
+    }
+
+    fn keep_loaded(&mut self, rows: impl IntoIterator<Item = (Bytes, Option<Row>)>) {
+        for (key, row) in rows {
+            self.batch.loaded_bytes += weight(&key, row.as_ref());
+            self.batch.loaded.insert(key, row);
+        }
     }
 
     fn limit_bytes(&self, job: &Job<C>) -> usize {
@@ -112,7 +123,7 @@ impl<C> Journal<C> {
         Cursor::new(self.position + 1, offset)
     }
 
-    fn page(&self, job: &Job<C>) -> Page {
+    pub(super) fn page(&self, job: &Job<C>) -> Page {
         let Some(scan) = &job.scan else { return Page::default() };
         if self.config.omits(Mutant::BypassJournal) {
             return scan.page([&Table::default(); 3], self.config.entry_bytes);
@@ -120,7 +131,7 @@ impl<C> Journal<C> {
         scan.page([&self.flushing, &self.dirty, &self.batch.written], self.config.entry_bytes)
     }
 
-    fn next_version(&self) -> u64 {
+    pub(super) fn next_version(&self) -> u64 {
         self.state.version.saturating_add(1).max(self.conditions.min_version)
     }
 
@@ -134,7 +145,7 @@ impl<C> Journal<C> {
         for PageRow { key, row } in
             page.rows.extract_if(.., |found| found.row.is_expired(expired_ms))
         {
-            self.expire(key, row.due_ms, None);
+            self.expire(Row::register(&key), row);
         }
         page.cursor = self.cursor();
         let anchor = job.attempt.and_then(|attempt| attempt.anchor).unwrap_or(0);
@@ -142,6 +153,9 @@ impl<C> Journal<C> {
         let read_bytes = page.rows.iter().map(|found| weight(&found.key, Some(&found.row))).sum();
         let mut transaction = Transaction {
             layers: self.layers(),
+            cache: self.usable_cache(),
+            cached: Rows::new(),
+            cache_bytes: self.config.transaction_bytes / 4,
             expired_ms,
             version,
             has_expiry: page.rows.iter().any(|found| found.row.expires_at_ms.is_some()),
@@ -158,40 +172,24 @@ impl<C> Journal<C> {
         };
         let result =
             evaluate(job.call.as_mut().expect("only a sweep has no call"), &mut transaction);
-        if result.is_err() && !self.config.omits(Mutant::KeepAbortedWrites) {
-            return result.map(|()| Reply::Done);
-        }
-
-        // The first of these ends the evaluation below, and all are loaded before the next.
-        job.keys.extend(
-            transaction
-                .writes
-                .keys()
-                .filter(|key| transaction.before(key).is_err())
-                .skip(1)
-                .cloned(),
-        );
         let has_written = !transaction.writes.is_empty() || !transaction.messages.is_empty();
-        let message_bytes: usize =
-            transaction.messages.iter().map(|message| weight(message, None)).sum();
-        let result_bytes = message_bytes + transaction.output.as_ref().map_or(0, Bytes::len);
-        let mut bytes = result_bytes;
-        let mut changes = Vec::with_capacity(transaction.writes.len());
-        for (key, row) in core::mem::take(&mut transaction.writes) {
-            let old = transaction.before(&key)?;
-            bytes += weight(&key, row.as_ref());
-            if old.is_some() || row.is_some() {
-                let old_due_ms = old.and_then(|old| old.due_ms);
-                changes.push((
-                    old.is_some(),
-                    Change { key, row, old_due_ms, has_more: true, ..Change::default() },
-                ));
-            }
-        }
-        if bytes > self.limit_bytes(job) {
+        let (result, changes) = match result {
+            Err(miss) if !self.config.omits(Mutant::KeepAbortedWrites) => (Ok(()), Err(miss)),
+            result => (result, changes(&mut transaction, &self.config)),
+        };
+        let Transaction { output, read_bytes, messages, cached, .. } = transaction;
+        self.keep_loaded(cached);
+        let changes = changes?;
+        let result_bytes = messages
+            .iter()
+            .map(|message| weight(message, None))
+            .chain(output.as_ref().map(Bytes::len))
+            .sum::<usize>();
+        let written_bytes: usize =
+            changes.iter().map(|(_, change)| weight(&change.key, change.row.as_ref())).sum();
+        if result_bytes + written_bytes > self.limit_bytes(job) {
             return Ok(Reply::TooLarge);
         }
-        let Transaction { output, read_bytes, messages, .. } = transaction;
         self.batch.bytes += read_bytes + result_bytes;
         self.batch
             .commit
@@ -214,103 +212,90 @@ impl<C> Journal<C> {
                 self.batch.commit.receipts.push(receipt);
             }
         }
-        if let Some((_, last)) = changes.last_mut() {
-            last.has_more = false;
-        }
+
         changes.into_iter().for_each(|(existed, change)| self.record(existed, change));
         result.map(|()| Reply::Done)
     }
 
-    /// Deletes an expired row, or moves an `extended` one in the index.
-    fn expire(&mut self, key: Bytes, old_due_ms: Option<u64>, extended: Option<Row>) {
-        self.state.version = self.next_version();
-        if self.conditions.announces_expiry && extended.is_none() {
-            self.batch.commit.notices.push(Notice { bytes: key.clone(), is_expiry: true });
-        }
-        self.record(
-            true,
-            Change { key, row: extended, old_due_ms, is_expiry: true, ..Change::default() },
-        );
-    }
-
-    fn record(&mut self, existed: bool, mut change: Change) {
+    pub(super) fn record(&mut self, existed: bool, mut change: Change) {
         let state = &mut self.state;
-        state.keys = state.keys.saturating_sub(existed.into());
-        state.expiring = state.expiring.saturating_sub(change.old_due_ms.is_some().into());
+        let recount = |count: &mut u64, before: bool, after: bool| {
+            *count = (*count + u64::from(after)).saturating_sub(before.into());
+        };
+        if Kind::Row.holds(&change.key) {
+            recount(&mut state.keys, existed, change.row.is_some());
+            recount(
+                &mut state.expiring,
+                change.old_due_ms.is_some(),
+                change.row.as_ref().is_some_and(|row| row.expires_at_ms.is_some()),
+            );
+        } else if Kind::Unowned.holds(&change.key) {
+            recount(&mut state.unowned, existed, change.row.is_some());
+        }
         if let Some(row) = &mut change.row {
             let earliest_ms =
                 if self.config.omits(Mutant::DueBehindSweep) { 0 } else { state.swept_ms + 1 };
             let kept_ms = change.old_due_ms.filter(|_| !change.is_expiry).unwrap_or(u64::MAX);
             row.due_ms = row.expires_at_ms.map(|at_ms| at_ms.max(earliest_ms).min(kept_ms));
             self.sweep.due_ms = self.sweep.due_ms.min(row.due_ms.unwrap_or(u64::MAX));
-            state.keys += 1;
-            state.expiring += u64::from(row.due_ms.is_some());
+
             state.version = state.version.max(row.version);
         } else {
             change.version = state.version;
         }
-        self.batch.bytes += weight(&change.key, change.row.as_ref());
+        let is_replaced =
+            Kind::Page.holds(&change.key) && self.batch.written.rows.contains_key(&change.key);
+        self.batch.bytes += weight(&change.key, change.row.as_ref())
+            / if is_replaced { REWRITE_DIVISOR } else { 1 };
         self.batch.written.apply(&change);
         self.batch.commit.changes.push(change);
     }
+}
 
-    pub(super) fn start_sweep(&mut self) {
-        if self.state.expiring > 0
-            && Some(self.sweep.due_ms) <= self.conditions.expired_ms
-            && self.sweep.not_before <= self.conditions.now
-        {
-            let loads = if self.sweep.not_before.is_zero() { CATCH_UP_LOADS } else { 1 };
-            self.sweep.not_before = Duration::MAX;
-            let range = Range {
-                start: self.sweep.start.clone(),
-                limit: Some(loads * self.config.load_keys as u32),
-                ..Range::default()
-            };
-            self.start_scan(Job::new(None), Scan::new(Kind::Due, range));
-        }
-    }
-
-    fn run_sweep(&mut self, mut job: Job<C>) -> Option<Job<C>> {
-        let expired_ms = self.conditions.expired_ms;
-        let is_due = |item: &Bytes| Some(due_time(item)) <= expired_ms;
-        let Page { rows, resume_after, .. } = self.page(&job);
-        let (due, later) = rows.split_at(rows.partition_point(|item| is_due(&item.key)));
-        job.keys = due.iter().map(|item| item.key.slice(item.key.len().min(8)..)).collect();
-        let loaded = job.keys.iter().filter(|key| lookup(self.layers(), key).is_some()).count();
-        if loaded < job.keys.len() {
-            if loaded == 0 || self.batch.loaded_bytes < self.config.entry_bytes {
-                return Some(job);
+/// What a transaction has written, each with whether it existed.
+fn changes(
+    transaction: &mut Transaction<'_>,
+    config: &Config,
+) -> Result<Vec<(bool, Change)>, Miss> {
+    let writes = core::mem::take(&mut transaction.writes);
+    let owned: BTreeSet<_> =
+        writes.values().filter_map(|row| Some(row.as_ref()?.extent?.id())).collect();
+    let mut changes = Vec::with_capacity(writes.len());
+    let mut missing = Vec::new();
+    let mut garbage = Vec::new();
+    for (key, row) in writes {
+        let mut change = Change { key, row, has_more: true, ..Change::default() };
+        if Kind::Page.holds(&change.key) {
+            if id_of_page(&change.key).is_some_and(|id| owned.contains(&id)) {
+                changes.push((false, change));
             }
-            // The next sweep starts at the same item, and finds the others.
-            self.sweep.not_before = Duration::ZERO;
-            self.expire_loaded(job.keys);
-            return None;
+            continue;
         }
-        let next = later.first().map(|item| &item.key).or(resume_after.as_ref());
-        self.sweep.due_ms = next.map_or(u64::MAX, |item| due_time(item));
-        let unfinished = next.filter(|item| is_due(item));
-        self.sweep.not_before = if unfinished.is_some() {
-            Duration::ZERO
-        } else {
-            self.conditions.now + SWEEP_INTERVAL
+        let Ok(old) = transaction.before(&change.key) else {
+            missing.push(change.key);
+            continue;
         };
-        if let Some(last) = unfinished.or(due.last().map(|item| &item.key)) {
-            self.sweep.start = successor(last);
-            self.state.swept_ms = due_time(last);
-        } else if let Some(now_ms) = expired_ms.filter(|now_ms| *now_ms > self.state.swept_ms) {
-            self.sweep.start = due_item(now_ms, &[]);
-            self.state.swept_ms = now_ms;
+        let is_moved = change.row.is_none() && config.omits(Mutant::FreeOwnedPages);
+        garbage.extend(
+            old.and_then(Row::pages).filter(|extent| is_moved || !owned.contains(&extent.id())),
+        );
+        change.old_due_ms = old.and_then(|old| old.due_ms);
+        if old.is_some() || change.row.is_some() {
+            changes.push((old.is_some(), change));
         }
-        self.expire_loaded(job.keys);
-        None
     }
+    if !missing.is_empty() {
+        return Err(Miss(Need::Rows(missing)));
+    }
+    if let Some((_, last)) = changes.last_mut() {
+        last.has_more = false;
+    }
+    if !config.omits(Mutant::LeakPages) {
+        changes.extend(garbage.into_iter().map(|extent| (false, disown(extent))));
+    }
+    Ok(changes)
+}
 
-    fn expire_loaded(&mut self, keys: Vec<Bytes>) {
-        let expired_ms = self.conditions.expired_ms;
-        for key in keys {
-            if let Some(row) = lookup(self.layers(), &key).flatten().cloned() {
-                self.expire(key, row.due_ms, Some(row).filter(|row| !row.is_expired(expired_ms)));
-            }
-        }
-    }
+pub(super) fn disown(extent: Extent) -> Change {
+    Change { key: unowned_key(extent.id()), row: Some(extent.into_garbage()), ..Change::default() }
 }

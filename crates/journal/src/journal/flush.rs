@@ -9,7 +9,7 @@ use super::{Journal, Pending};
 use crate::format::{Head, Kind, Mark, encode, entry_key};
 use crate::range::successor;
 use crate::table::weight;
-use crate::{Effect, Mutant, Range, Reply};
+use crate::{Effect, Mutant, Reply};
 
 /// The retained entries are trimmed in about this many steps.
 const TRIM_STEPS: u64 = 16;
@@ -35,8 +35,8 @@ pub(super) struct Flush<C> {
 /// What follows the write in flight.
 #[derive(Debug)]
 enum Step {
-    /// The rows of a kind from a key on.
-    Rows(Kind, Bytes),
+    /// The rows from a register on.
+    Rows(Bytes),
     WriteHead,
     AdoptHead,
     Deletes,
@@ -87,7 +87,7 @@ impl<C> Journal<C> {
             self.write_blindly(self.head_record());
         }
         self.flushing = Arc::new(core::mem::take(&mut self.dirty));
-        self.flush.step = Some(Step::Rows(Kind::Row, Bytes::new()));
+        self.flush.step = Some(Step::Rows(Bytes::new()));
         self.continue_flush();
     }
 
@@ -132,11 +132,10 @@ impl<C> Journal<C> {
             && let Some(step) = self.flush.step.take()
         {
             self.flush.step = match step {
-                Step::Rows(kind, start) => {
-                    records = self.rows_from(kind, start);
+                Step::Rows(start) => {
+                    records = self.rows_from(start);
                     Some(match records.last() {
-                        Some((last, _)) => Step::Rows(kind, successor(&last[1..])),
-                        None if kind == Kind::Row => Step::Rows(Kind::Due, Bytes::new()),
+                        Some((last, _)) => Step::Rows(successor(last)),
                         None => {
                             self.evict();
                             Step::WriteHead
@@ -181,12 +180,12 @@ impl<C> Journal<C> {
     }
 
     /// Every changed row is written: only a higher ballot defeats an earlier leader's write.
-    fn rows_from(&self, kind: Kind, start: Bytes) -> Records {
+    fn rows_from(&self, start: Bytes) -> Records {
         let mut records = Records::new();
         let limit_bytes = self.step_bytes();
         let mut bytes = 0;
-        for (key, row) in self.flushing.range(kind, &Range { start, ..Range::default() }) {
-            records.push((kind.key(key), row.as_ref().map(encode)));
+        for (key, row) in self.flushing.rows.range(start..) {
+            records.push((key.clone(), row.as_ref().map(encode)));
             bytes += weight(key, row.as_ref());
             if bytes >= limit_bytes {
                 break;

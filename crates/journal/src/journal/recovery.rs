@@ -7,7 +7,7 @@ use super::{Journal, Pending, Stage};
 use crate::format::{Head, Kind, Mark, decode, due_item, encode};
 use crate::log::{Reader, Tail};
 use crate::receipts::Receipts;
-use crate::{Corrupt, Found, Mutant, Row};
+use crate::{Corrupt, Found, Mutant};
 
 impl<C> Journal<C> {
     pub(super) fn on_head(&mut self, mut found: Found) -> Result<(), Corrupt> {
@@ -52,7 +52,7 @@ impl<C> Journal<C> {
                     .dirty
                     .rows
                     .iter()
-                    .map(|(key, row)| (Row::register(key), row.as_ref().map(encode)));
+                    .map(|(key, row)| (key.clone(), row.as_ref().map(encode)));
                 self.write_blindly(rows.collect());
             }
         }

@@ -4,8 +4,8 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use kvorum_journal::{
-    Conditions, Config, Effect, Found, Io, Journal, Miss, Mutant, Range, Reply, Request, Row,
-    Transaction,
+    Conditions, Config, Effect, Extent, Found, Io, Journal, Miss, Mutant, Range, Reply, Request,
+    Row, Transaction,
 };
 use prost::Message;
 
@@ -89,9 +89,9 @@ fn a_short_lived_lock_leaves_no_tombstone_in_the_expiry_index() {
         let mut row = Row::new("holder");
         row.expires_at_ms = Some(*time_ms);
         if *time_ms % 2 == 1 {
-            rows.put("lock".into(), row);
+            rows.put("lock", row);
         } else {
-            rows.delete("lock".into());
+            rows.delete("lock");
         }
         Ok(())
     });
@@ -109,8 +109,8 @@ fn counts_and_deletes_include_earlier_commits_and_the_batch() {
         batch.iter().for_each(|command| journal.submit(Request::new(*command)));
         io_of(&mut journal, |command, rows| {
             match command.split_at(1) {
-                ("+", key) => rows.put(key.into(), Row::new("")),
-                ("-", key) => rows.delete(key.into()),
+                ("+", key) => rows.put(key, Row::new("")),
+                ("-", key) => rows.delete(key),
                 _ => {
                     assert_eq!(rows.counts().keys, 2);
                     assert!(
@@ -123,6 +123,29 @@ fn counts_and_deletes_include_earlier_commits_and_the_batch() {
             Ok(())
         });
     }
+    assert_eq!(journal.close().count(), 0);
+}
+
+#[test]
+fn staging_can_be_repeated_and_only_one_row_adopts_all_pages() {
+    let mut journal = Journal::new(Config::default());
+    journal.submit(Request::new(()));
+    io_of(&mut journal, |(), rows| {
+        let pages = [Bytes::new(), Bytes::new()];
+        for (before, succeeds) in [(2, false), (0, true), (2, true), (0, true), (5, false)] {
+            assert_eq!(rows.stage(Extent::new(7, before), &pages, 1)?, succeeds);
+        }
+        let mut root = Row::default();
+        for (key, count, succeeds) in
+            [(b"a", 2, false), (b"a", 4, true), (b"a", 4, true), (b"b", 4, false)]
+        {
+            root.extent = Some(Extent::new(7, count));
+            assert_eq!(rows.adopt(key, root.clone())?, succeeds);
+        }
+        root.extent = Some(Extent::new(8, 0));
+        assert!(rows.adopt(b"b", root)?);
+        Ok(())
+    });
     assert_eq!(journal.close().count(), 0);
 }
 

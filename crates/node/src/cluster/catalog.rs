@@ -127,6 +127,7 @@ pub struct Catalog {
     by_name: Vec<u16>,
     storage: StorageIds,
     conversion: Option<Conversion>,
+    failed_conversion: Option<KeyspaceId>,
     security: Arc<Security>,
     last_backup: Option<BackupRecord>,
 }
@@ -333,6 +334,7 @@ impl Default for Catalog {
             by_name: vec![0],
             storage: StorageIds::default(),
             conversion: None,
+            failed_conversion: None,
             security: Arc::default(),
             last_backup: None,
         }

@@ -85,7 +85,13 @@ impl ConversionStatus {
 pub(super) fn next_state(topo: Topology<'_>, current: &Cluster) -> Option<Cluster> {
     let running = current.catalog.conversion()?;
     let status = ConversionStatus::of(topo, current)?;
-    if running.is_outdated(current.layout.as_ref()?) {
+    let has_failed = participants(current.layout.as_ref()?)
+        .filter_map(|member| topo.members.conversion_progress(member.id, running))
+        .any(|progress| progress.has_failed);
+    if has_failed && running.phase == ConversionPhase::Copying {
+        let catalog = current.catalog.without_attempt(running.keyspace);
+        Some(current.with_catalog(catalog.with_failed_conversion(Some(running.keyspace))))
+    } else if running.is_outdated(current.layout.as_ref()?) {
         current.layout.as_deref().filter(|layout| is_stable(layout))?;
         let catalog = current.catalog.with_attempt(running.keyspace, running.placement);
         Some(current.with_catalog(catalog).with_new_replica_set_versions())

@@ -158,6 +158,7 @@ impl ShardReports {
         let done = all.clone().filter(|other| other.of == report.of && other.progress.is_done);
         Progress {
             is_done: done.count() == self.shards,
+            has_failed: all.clone().any(|other| other.progress.has_failed),
             keys: all.clone().map(|other| other.progress.keys).sum(),
             version: all.clone().map(|other| other.progress.version).fold(0, u64::max),
             expired_ms: all.clone().map(|other| other.progress.expired_ms).fold(0, u64::max),

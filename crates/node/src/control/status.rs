@@ -409,6 +409,9 @@ impl Inspector<'_> {
         let conversion =
             self.topo.current().and_then(|state| ConversionStatus::of(self.topo, state));
         warnings.extend(conversion.map(|status| status.warning()));
+        warnings.extend(self.topo.current().and_then(|state| {
+            state.catalog.conversion_failure(state.catalog.failed_conversion()?)
+        }));
         match self.topo.layout() {
             None => {
                 let why = self.not_ready_because();

@@ -174,8 +174,9 @@ impl Sender {
         if view.layout.is_none() || view.fitness().bar.is_some() {
             fail(FailureKind::Rejected, &view.not_ready_because())
         } else if !is_enabled(cx) {
+            // A new cluster is about to switch to it.
             fail(
-                FailureKind::Precondition,
+                FailureKind::Rejected,
                 "pub/sub needs peer protocol 14; finish the upgrade of all nodes",
             )
         } else if !has_majority(view) {

@@ -190,7 +190,7 @@ impl Command {
 
     pub(crate) fn needs_space(&self) -> bool {
         self.update().is_some_and(Update::needs_space)
-            || matches!(self.action(), Some(Action::Copy(_)))
+            || matches!(self.action(), Some(Action::Copy(_) | Action::Stage(_)))
     }
 
     /// The size of what it carries.

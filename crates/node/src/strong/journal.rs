@@ -10,6 +10,7 @@ use kvorum_vclock::Timestamp;
 use prost::{Message, Oneof};
 
 use super::command::{Command, KeyCommand, Outcome};
+use super::paged::{ROOT_TAG, Staging, join_root, take_extent};
 use super::update::{Entry, Status};
 use crate::data::record::History;
 use crate::{ClientOperation, ClientResponse, FailureKind, KeyspaceId, Record, RequestError};
@@ -59,7 +60,7 @@ pub(crate) struct PartitionCommand {
     #[prost(uint32, tag = "2")]
     pub(crate) partition: u32,
     /// Without one, the command waits for a flush.
-    #[prost(oneof = "Action", tags = "3, 4, 5, 6, 7")]
+    #[prost(oneof = "Action", tags = "3, 4, 5, 6, 7, 8")]
     pub(crate) action: Option<Action>,
 }
 
@@ -76,6 +77,9 @@ pub(crate) enum Action {
     Count(()),
     #[prost(message, tag = "7")]
     AwaitMessages(()),
+    /// The pages for a later `Copy`.
+    #[prost(message, tag = "8")]
+    Stage(Staging),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -90,6 +94,11 @@ pub(crate) struct PageRequest {
     /// The most of those keys.
     #[prost(uint32, optional, tag = "4")]
     pub(crate) limit: Option<u32>,
+    #[prost(bool, tag = "5")]
+    pub(crate) with_roots: bool,
+    /// For a conversion: the condition is unmet if placement `key` cannot hold a value.
+    #[prost(bool, tag = "6")]
+    pub(crate) for_key_placement: bool,
 }
 
 #[derive(Message)]
@@ -200,12 +209,20 @@ pub(crate) fn decode_output<T: Message + Default>(output: Bytes) -> Result<T, Re
 }
 
 pub(crate) fn entry_of(row: &Row) -> Entry {
-    Entry::new(row.value.clone(), row.tag as u8, row.expires_at_ms)
+    match row.extent {
+        Some(extent) => {
+            Entry::new(join_root(extent, &row.value), row.tag as u8 | ROOT_TAG, row.expires_at_ms)
+        }
+        None => Entry::new(row.value.clone(), row.tag as u8, row.expires_at_ms),
+    }
 }
 
 pub(crate) fn row_of(entry: Entry) -> Row {
     let mut row = Row::new(entry.value);
-    row.tag = entry.tag.into();
+    if entry.tag & ROOT_TAG != 0 {
+        row.extent = take_extent(&mut row.value);
+    }
+    row.tag = (entry.tag & !ROOT_TAG).into();
     row.expires_at_ms = entry.expires_at_ms;
     row
 }

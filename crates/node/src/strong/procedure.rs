@@ -5,13 +5,13 @@ use core::panic::RefUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_journal::Miss;
+use kvorum_journal::{Miss, Row};
 use kvorum_ring::Placement;
 use prost::Message;
 
 use super::command::{Command, KeyCommand};
 use super::{Transaction, Update};
-use crate::{Attempt, ClientOperation};
+use crate::{Attempt, ClientOperation, Record, StoredKey};
 
 /// Gives procedures their meaning on a journal's leader. All nodes must use the same one.
 pub trait Interpreter: Debug + Send + Sync + RefUnwindSafe {
@@ -24,6 +24,24 @@ pub trait Interpreter: Debug + Send + Sync + RefUnwindSafe {
 
     /// The messages for an expired key, given its keyspace's name and notification settings.
     fn expired(&self, keyspace: &str, notifications: u32, key: &[u8]) -> Vec<Bytes>;
+
+    /// A value with pages in one piece; `None` if it is damaged, or larger than `limit_bytes`.
+    ///
+    /// # Errors
+    /// It is called again once the pages are loaded.
+    fn flatten(
+        &self,
+        root: &Row,
+        rows: &mut kvorum_journal::Transaction<'_>,
+        limit_bytes: usize,
+    ) -> Result<Option<Bytes>, Miss>;
+
+    /// Whether a value is of a type that placement `key` cannot hold.
+    fn needs_journal(&self, row: &Row) -> bool;
+
+    /// What a [`ShardEffect::Load`](crate::ShardEffect::Load) would find, if that is in memory. A
+    /// procedure cannot pause, so any other row makes it start again.
+    fn try_load(&self, key: &StoredKey) -> Option<Option<Record>>;
 }
 
 /// One attempt at an [`Invocation`]. It may be dropped at any time.

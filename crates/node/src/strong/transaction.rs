@@ -31,6 +31,8 @@ pub struct Transaction {
     /// What runs instead of the conditions and steps.
     #[prost(message, optional, tag = "4")]
     pub(crate) invocation: Option<super::Invocation>,
+    #[prost(message, optional, tag = "5")]
+    pub(crate) staging: Option<super::Staging>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -128,7 +130,8 @@ impl Transaction {
     }
 
     pub(crate) fn needs_space(&self) -> bool {
-        self.invocation.as_ref().is_some_and(|invocation| invocation.needs_space)
+        self.staging.is_some()
+            || self.invocation.as_ref().is_some_and(|invocation| invocation.needs_space)
             || self
                 .steps()
                 .any(|step| matches!(step.write, Some(Write::Put(_) | Write::Increment(_))))

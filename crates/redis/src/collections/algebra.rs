@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::encoding::member_order;
 use super::stored::Stored;
-use crate::{Error, Kind, Reason, Reply, Slots};
+use crate::{Error, KeySet, Kind, Reason, Reply};
 
 /// The most members that a command may read again because it names a key more than once. Without a
 /// limit, a short command could multiply a large set by its number of arguments.
@@ -14,6 +14,9 @@ const MAX_REPEATED_MEMBERS: usize = 1_000_000;
 
 /// The cost of sorting one member, in steps of the budget.
 const STEPS_PER_MEMBER: u64 = 8;
+
+/// How many members can be read in order for the cost of finding one.
+const MEMBERS_PER_LOOKUP: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
@@ -41,11 +44,17 @@ pub(super) struct Member<'a> {
 }
 
 /// Reads keys of this type. A set is accepted in place of a sorted set, with scores of 1.
-pub(super) fn read(slots: &mut Slots, keys: &[Bytes], kind: Kind) -> Result<Vec<Input>, Error> {
-    let (mut seen, mut repeated, mut inputs) = (BTreeSet::new(), 0, Vec::new());
-    let mut members = 0;
+pub(super) fn read(
+    slots: &mut KeySet<'_>,
+    keys: &[Bytes],
+    kind: Kind,
+    operation: Operation,
+) -> Result<Vec<Input>, Error> {
+    let mut seen = BTreeSet::new();
+    let mut repeated = 0;
+    let mut inputs = Vec::new();
     for key in keys {
-        let slot = slots.source(key);
+        let slot = &mut slots.open_source(key);
         let is_set = slot.entry().is_some_and(|entry| entry.kind == Kind::Set);
         let set = Stored::read(slot, if is_set { Kind::Set } else { kind })?;
         repeated += if seen.insert(key) { 0 } else { set.len() };
@@ -56,12 +65,42 @@ pub(super) fn read(slots: &mut Slots, keys: &[Bytes], kind: Kind) -> Result<Vec<
             ))
             .with_reason(Reason::WorkLimit));
         }
-        slot.budget().spend(set.len() as u64 * STEPS_PER_MEMBER)?;
-        members += set.len();
-        slot.budget().fit::<(Member<'_>, Reply, Reply)>(members)?;
         inputs.push(Input { set, weight: 1.0, has_scores: !is_set });
     }
+    load(slots, keys, &mut inputs, operation)?;
     Ok(inputs)
+}
+
+/// Loads the members that can matter. If one input bounds the result, its members are looked up in
+/// those that are far larger.
+fn load(
+    slots: &mut KeySet<'_>,
+    keys: &[Bytes],
+    inputs: &mut [Input],
+    operation: Operation,
+) -> Result<(), Error> {
+    let bound = match operation {
+        Operation::Union => None,
+        Operation::Intersection => (0..inputs.len()).min_by_key(|index| inputs[*index].set.len()),
+        Operation::Difference => Some(0),
+    };
+    let mut bytes = 0;
+    for index in bound.into_iter().chain((0..inputs.len()).filter(|index| Some(*index) != bound)) {
+        let slot = &mut slots.open(&keys[index]);
+        let set = &inputs[index].set;
+        let set = match bound.map(|bound| &inputs[bound].set) {
+            Some(bound) if bound.len() < set.len() / MEMBERS_PER_LOOKUP => {
+                Stored::named(slot, set.kind, bound.items().map(|item| item.name))?
+            }
+            _ => Stored::whole(slot, set.kind)?,
+        };
+        slot.budget().spend(set.loaded_len() as u64 * STEPS_PER_MEMBER)?;
+        bytes += set.loaded_len() * size_of::<(Member<'_>, Reply, Reply)>();
+        bytes += if set.root.is_some() { set.bytes.len() } else { 0 };
+        slot.budget().fit::<u8>(bytes)?;
+        inputs[index].set = set;
+    }
+    Ok(())
 }
 
 /// The resulting members, in the order of a set. `aggregate` folds the weighted scores of a member
@@ -74,7 +113,7 @@ pub(super) fn combine(
     if operation == Operation::Intersection && inputs.iter().any(|input| input.set.is_empty()) {
         return Vec::new();
     }
-    let mut all = Vec::with_capacity(inputs.iter().map(|input| input.set.len()).sum());
+    let mut all = Vec::with_capacity(inputs.iter().map(|input| input.set.loaded_len()).sum());
     for (index, input) in inputs.iter().enumerate() {
         all.extend(input.set.items().map(|item| {
             let score = input.weight * if input.has_scores { item.score } else { 1.0 };

@@ -50,7 +50,7 @@ pub(super) fn magnitude(number: i64) -> usize {
 }
 
 /// The position for an index, which counts from the end if it is negative.
-pub(super) fn position(index: i64, len: usize) -> Option<usize> {
+fn position(index: i64, len: usize) -> Option<usize> {
     if index < 0 { len.checked_sub(magnitude(index)) } else { Some(magnitude(index)) }
 }
 

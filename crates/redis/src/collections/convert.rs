@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::arguments::End;
 use super::encoding::{self, Elements, Item, stored_score};
-use crate::Kind;
+use super::{hash, list, set, sorted_set};
+use crate::collections::streams::{Stream, StreamPart};
+use crate::{Error, Key, Kind, Reply};
 
-/// The elements of a hash, a list, a set or a sorted set.
+/// The elements of a hash, a list, a set, a sorted set or a stream.
 ///
 /// ```
 /// use kvorum_redis::Kind;
@@ -29,6 +32,8 @@ pub enum Collection {
     Set(Vec<Bytes>),
     /// Members and their scores.
     SortedSet(Vec<(Bytes, f64)>),
+    /// The metadata, entries, groups, consumers and pending entries of a stream.
+    Stream(Vec<StreamPart>),
 }
 
 /// Why bytes or elements are not a valid collection.
@@ -61,6 +66,7 @@ impl Collection {
             Self::List(_) => Kind::List,
             Self::Set(_) => Kind::Set,
             Self::SortedSet(_) => Kind::SortedSet,
+            Self::Stream(_) => Kind::Stream,
         }
     }
 
@@ -71,6 +77,9 @@ impl Collection {
     pub fn decode(kind: Kind, bytes: &Bytes) -> Result<Self, EncodingError> {
         if kind == Kind::String {
             return Err(EncodingError::NotACollection);
+        }
+        if kind == Kind::Stream {
+            return decode_stream(bytes).map(Self::Stream);
         }
         validate(kind, bytes)?;
         let (_, elements) = Elements::open(kind, bytes).ok_or(EncodingError::Malformed)?;
@@ -93,6 +102,9 @@ impl Collection {
     pub fn encode(&self) -> Result<Bytes, EncodingError> {
         let kind = self.kind();
         let mut items = match self {
+            Self::Stream(parts) => {
+                return Ok(encode_records(&parts.iter().map(StreamPart::record).collect()));
+            }
             Self::List(elements) => elements.iter().map(|it| Item::plain(it)).collect(),
             Self::Set(members) => distinct(members.iter().map(|it| Item::plain(it))),
             Self::Hash(fields) => distinct(fields.iter().map(|it| Item::field(&it.0, &it.1))),
@@ -119,6 +131,9 @@ pub fn validate(kind: Kind, bytes: &[u8]) -> Result<(), EncodingError> {
     if kind == Kind::String {
         return Ok(());
     }
+    if kind == Kind::Stream {
+        return decode_stream(bytes).map(drop);
+    }
     let (count, elements) = Elements::open(kind, bytes).ok_or(EncodingError::Malformed)?;
     let mut rest = elements.clone();
     if rest.by_ref().count() != count || rest.offset() != bytes.len() {
@@ -142,6 +157,44 @@ pub fn validate(kind: Kind, bytes: &[u8]) -> Result<(), EncodingError> {
         }
     }
     Ok(())
+}
+
+/// Encodes the records of a stream, as those of a hash.
+pub(crate) fn encode_records(records: &BTreeMap<Vec<u8>, Vec<u8>>) -> Bytes {
+    let items: Vec<_> = records.iter().map(|(key, value)| Item::field(key, value)).collect();
+    encoding::encode(Kind::Hash, &items)
+}
+
+fn decode_stream(bytes: &[u8]) -> Result<Vec<StreamPart>, EncodingError> {
+    validate(Kind::Hash, bytes)?;
+    let items = super::trees::items(Kind::Hash, bytes);
+    if !items.clone().is_sorted_by_key(|item| item.name) {
+        return Err(EncodingError::Unordered);
+    }
+    let parts = items.map(|item| StreamPart::from_record(item.name, item.value));
+    parts.collect::<Result<_, _>>().map_err(|_| EncodingError::Malformed)
+}
+
+/// Adds elements to the collection of a key.
+pub(crate) fn append(slot: &mut Key<'_>, chunk: &Collection) -> Result<Reply, Error> {
+    match chunk {
+        Collection::List(elements) => list::push(slot, elements, End::Tail),
+        Collection::Set(members) => set::add(slot, members),
+        Collection::Hash(fields) => {
+            let items = fields.iter().map(|(name, value)| Item::field(name, value));
+            hash::set_items(slot, items).map(Reply::count)
+        }
+        Collection::SortedSet(members) => {
+            let items = members.iter().map(|(name, score)| Item::scored(name, *score));
+            sorted_set::set_scores(slot, items.collect())
+        }
+        Collection::Stream(parts) => {
+            parts.iter().try_for_each(|part| slot.check_element(part.size()))?;
+            let mut stream = Stream::open(slot)?;
+            stream.add_parts(parts)?;
+            stream.finish(Reply::OK)
+        }
+    }
 }
 
 /// The last item of each name, at the position of the first.

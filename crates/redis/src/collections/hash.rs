@@ -6,10 +6,10 @@ use super::convert::distinct;
 use super::encoding::{Element, Item};
 use super::stored::Stored;
 use super::{sample, scan};
-use crate::decimal::Decimal;
+use crate::number::decimal::Decimal;
 use crate::number::{format_integer, parse_integer};
 use crate::table::Command;
-use crate::{Error, Kind, Reply, Slot};
+use crate::{Error, Key, Kind, Reply};
 
 pub(crate) const HASHES: &[Command] = &[
     Command::write("hdel", -3, hdel, "Removes fields.").frees_space(),
@@ -21,7 +21,7 @@ pub(crate) const HASHES: &[Command] = &[
     Command::read("hkeys", 2, hkeys, "Returns all fields."),
     Command::read("hlen", 2, hlen, "Counts the fields.").fast(),
     Command::read("hmget", -3, hmget, "Returns the values of several fields.")
-        .differs("A reply of more than 16 MiB, which takes repeated fields, is an error."),
+        .differs("A reply of more than 16 MiB is an error."),
     Command::write("hmset", -4, hmset, "Sets fields, and replies OK.").blind(),
     Command::read("hrandfield", -2, hrandfield, "Returns random fields.")
         .differs(sample::DIFFERENCE),
@@ -33,28 +33,28 @@ pub(crate) const HASHES: &[Command] = &[
     Command::read("hvals", 2, hvals, "Returns all values."),
 ];
 
-fn hdel(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    read(slot)?.remove_all(slot, &args[2..])
+fn hdel(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    read(slot, &args[2..])?.remove_all(slot, &args[2..])
 }
 
-fn hexists(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    Ok(Reply::Integer(read(slot)?.find(&args[2]).is_some().into()))
+fn hexists(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::Integer(read(slot, &args[2..3])?.find(&args[2]).is_some().into()))
 }
 
-fn hget(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    let hash = read(slot)?;
+fn hget(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    let hash = read(slot, &args[2..3])?;
     Ok(hash.find(&args[2]).map_or(Reply::Null, |field| hash.bulk(field.item.value)))
 }
 
-fn hgetall(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
-    let hash = read(slot)?;
+fn hgetall(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
+    let hash = Stored::whole(slot, Kind::Hash)?;
     slot.budget().fit::<(Reply, Reply)>(hash.len())?;
     Ok(Reply::Map(hash.items().map(|item| hash.pair(item)).collect()))
 }
 
-fn hincrby(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn hincrby(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let increment = parse_integer(&args[3])?;
-    let hash = read(slot)?;
+    let hash = read(slot, &args[2..3])?;
     let field = hash.find(&args[2]);
     let current = field.map_or(Ok(0), |field| parse_integer(field.item.value));
     let sum = current
@@ -65,13 +65,13 @@ fn hincrby(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::Integer(sum))
 }
 
-fn hincrbyfloat(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn hincrbyfloat(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     slot.budget().spend(Decimal::steps(&args[3]))?;
     let increment = Decimal::parse(&args[3]).ok_or(Error::NOT_A_FLOAT)?;
     if !increment.is_finite() {
         return Err(Error::fixed("ERR value is NaN or Infinity"));
     }
-    let hash = read(slot)?;
+    let hash = read(slot, &args[2..3])?;
     let field = hash.find(&args[2]);
     slot.budget().spend(field.map_or(0, |field| Decimal::steps(field.item.value)))?;
     let current = field.map_or(Some(Decimal::ZERO), |field| Decimal::parse(field.item.value));
@@ -83,42 +83,42 @@ fn hincrbyfloat(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::Bulk(sum))
 }
 
-fn hkeys(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
-    let hash = read(slot)?;
+fn hkeys(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
+    let hash = Stored::whole(slot, Kind::Hash)?;
     slot.budget().fit::<Reply>(hash.len())?;
     Ok(hash.list(hash.items(), false))
 }
 
-fn hlen(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
-    Ok(Reply::count(read(slot)?.len()))
+fn hlen(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::count(read(slot, &[])?.len()))
 }
 
-fn hmget(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    let (hash, names) = (read(slot)?, args[2..].iter().map(AsRef::as_ref));
+fn hmget(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    let (hash, names) = (read(slot, &args[2..])?, args[2..].iter().map(AsRef::as_ref));
     let found = hash.find_all(names.clone());
     let values = names.map(|name| found.get(name).map(|field| field.item.value));
     sample::check_reply_size(values.clone().flatten().map(<[u8]>::len))?;
     Ok(Reply::Array(values.map(|value| value.map_or(Reply::Null, |it| hash.bulk(it))).collect()))
 }
 
-fn hmset(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn hmset(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     set_fields(slot, &args[2..], "hmset").map(|_| Reply::OK)
 }
 
-fn hrandfield(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn hrandfield(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     sample::random(slot, args, Kind::Hash)
 }
 
-fn hscan(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn hscan(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     scan::scan(slot, args, Kind::Hash)
 }
 
-fn hset(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn hset(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     set_fields(slot, &args[2..], "hset").map(Reply::count)
 }
 
-fn hsetnx(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    let hash = read(slot)?;
+fn hsetnx(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    let hash = read(slot, &args[2..3])?;
     let is_new = hash.find(&args[2]).is_none();
     if is_new {
         set_field(slot, &hash, None, Item::field(&args[2], &args[3]))?;
@@ -126,22 +126,24 @@ fn hsetnx(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::Integer(is_new.into()))
 }
 
-fn hstrlen(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    Ok(Reply::count(read(slot)?.find(&args[2]).map_or(0, |field| field.item.value.len())))
+fn hstrlen(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::count(
+        read(slot, &args[2..3])?.find(&args[2]).map_or(0, |field| field.item.value.len()),
+    ))
 }
 
-fn hvals(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
-    let hash = read(slot)?;
+fn hvals(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
+    let hash = Stored::whole(slot, Kind::Hash)?;
     slot.budget().fit::<Reply>(hash.len())?;
     Ok(Reply::Array(hash.items().map(|item| hash.bulk(item.value)).collect()))
 }
 
-fn read(slot: &Slot) -> Result<Stored, Error> {
-    Stored::read(slot, Kind::Hash)
+fn read(slot: &mut Key<'_>, names: &[Bytes]) -> Result<Stored, Error> {
+    Stored::named(slot, Kind::Hash, names)
 }
 
 fn set_field(
-    slot: &mut Slot,
+    slot: &mut Key<'_>,
     hash: &Stored,
     old: Option<Element<'_>>,
     new: Item<'_>,
@@ -155,10 +157,17 @@ fn set_field(
 }
 
 /// Sets alternating fields and values, and returns the number of new fields.
-fn set_fields(slot: &mut Slot, pairs: &[Bytes], command: &str) -> Result<usize, Error> {
+fn set_fields(slot: &mut Key<'_>, pairs: &[Bytes], command: &str) -> Result<usize, Error> {
     let (pairs, []) = pairs.as_chunks() else { return Err(Error::arity(command)) };
-    let hash = read(slot)?;
-    let items = distinct(pairs.iter().map(|[name, value]| Item::field(name, value)));
+    set_items(slot, pairs.iter().map(|[name, value]| Item::field(name, value)))
+}
+
+pub(super) fn set_items<'a>(
+    slot: &mut Key<'_>,
+    items: impl Iterator<Item = Item<'a>>,
+) -> Result<usize, Error> {
+    let items = distinct(items);
+    let hash = Stored::named(slot, Kind::Hash, items.iter().map(|item| item.name))?;
     let found = hash.find_all(items.iter().map(|item| item.name));
     let mut splice = hash.splice();
     for item in items {

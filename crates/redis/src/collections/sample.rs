@@ -1,11 +1,14 @@
 //! Random elements: `HRANDFIELD`, `SRANDMEMBER`, `ZRANDMEMBER`, and the choice of `SPOP`.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use super::arguments::{is, magnitude, negatable};
 use super::encoding::Element;
 use super::stored::Stored;
-use crate::{Error, Kind, Reason, Reply, Slot};
+use super::trees;
+use crate::{Error, Key, Kind, Reason, Reply};
 
 /// The largest negative count. Unlike a positive one, it is not bounded by the collection.
 const MAX_REPEATED_ELEMENTS: usize = 100_000;
@@ -14,19 +17,22 @@ const MAX_REPEATED_ELEMENTS: usize = 100_000;
 const MAX_REPEATED_BYTES: usize = 16 << 20;
 
 pub(super) const DIFFERENCE: &str =
-    "A negative count returns at most 100,000 elements and 16 MiB; more is an error.";
+    "Returns at most 16 MiB, and with a negative count 100,000 elements; more is an error.";
 
 /// Runs `HRANDFIELD`, `SRANDMEMBER` or `ZRANDMEMBER`.
-pub(super) fn random(slot: &mut Slot, args: &[Bytes], kind: Kind) -> Result<Reply, Error> {
+pub(super) fn random(slot: &mut Key<'_>, args: &[Bytes], kind: Kind) -> Result<Reply, Error> {
     let Some((count, is_paired)) = parse(&args[2..], kind)? else {
-        let stored = Stored::read(slot, kind)?;
-        let chosen = distinct(slot, &stored, 1)?;
+        let stored = read_distinct(slot, kind, 1)?;
+        let chosen = distinct(slot, &stored, 1);
         return Ok(chosen.first().map_or(Reply::Null, |it| stored.bulk(it.item.name)));
     };
-    let stored = Stored::read(slot, kind)?;
+    let mut stored = read_distinct(slot, kind, magnitude(count.max(0)))?;
     let chosen = match count {
-        0.. => distinct(slot, &stored, magnitude(count))?,
-        _ => repeated(slot, &stored, magnitude(count))?,
+        0.. => distinct(slot, &stored, magnitude(count)),
+        _ => {
+            load_repeated(slot, &mut stored, magnitude(count))?;
+            repeated(slot, &stored, magnitude(count))
+        }
     };
     let items = chosen.iter().map(|element| element.item);
     check_reply_size(
@@ -47,18 +53,38 @@ pub(super) fn check_reply_size(sizes: impl Iterator<Item = usize>) -> Result<(),
     }
 }
 
+/// Loads the elements for [`distinct`]. For a paged collection, that makes the choice.
+pub(super) fn read_distinct(slot: &mut Key<'_>, kind: Kind, count: usize) -> Result<Stored, Error> {
+    let mut stored = Stored::read(slot, kind)?;
+    let len = stored.len();
+    slot.budget().fit::<(Element<'_>, Reply, Reply)>(count.min(len))?;
+    stored.load(|root| {
+        if count >= len {
+            return trees::whole(root, slot);
+        }
+        // The start of a Fisher-Yates shuffle, which keeps only the ranks that it has moved.
+        let mut moved = BTreeMap::new();
+        let ranks = Vec::from_iter((0..count).map(|index| {
+            let other = index + slot.random_below(len - index);
+            let displaced = moved.get(&index).copied().unwrap_or(index);
+            moved.insert(other, displaced).unwrap_or(other)
+        }));
+        trees::by_rank(root, slot, ranks.into_iter().map(|rank| rank..rank + 1))
+    })?;
+    Ok(stored)
+}
+
 /// Up to `count` distinct elements. They are in random order, unless they are all of them.
 pub(super) fn distinct<'a>(
-    slot: &mut Slot,
+    slot: &mut Key<'_>,
     stored: &'a Stored,
     count: usize,
-) -> Result<Vec<Element<'a>>, Error> {
-    slot.budget().fit::<(Element<'_>, Reply, Reply)>(count.min(stored.len()))?;
-    if count >= stored.len() {
-        return Ok(stored.elements().collect());
+) -> Vec<Element<'a>> {
+    if count >= stored.loaded_len() {
+        return stored.elements().collect();
     }
     if count == 1 {
-        return Ok(Vec::from_iter(stored.elements().nth(slot.random_below(stored.len()))));
+        return Vec::from_iter(stored.elements().nth(slot.random_below(stored.len())));
     }
     // Selection sampling (Knuth, TAOCP volume 2, algorithm S), with an inside-out shuffle.
     let mut chosen = Vec::with_capacity(count);
@@ -69,17 +95,14 @@ pub(super) fn distinct<'a>(
             chosen.swap(last, slot.random_below(last + 1));
         }
     }
-    Ok(chosen)
+    chosen
 }
 
-/// `count` elements that are chosen independently.
-fn repeated<'a>(
-    slot: &mut Slot,
-    stored: &'a Stored,
-    count: usize,
-) -> Result<Vec<Element<'a>>, Error> {
-    if stored.is_empty() {
-        return Ok(Vec::new());
+/// Loads the elements for [`repeated`]. For a paged collection, that makes the choice.
+fn load_repeated(slot: &mut Key<'_>, stored: &mut Stored, count: usize) -> Result<(), Error> {
+    let len = stored.len();
+    if len == 0 {
+        return Ok(());
     }
     if count > MAX_REPEATED_ELEMENTS {
         return Err(Error::new(format!(
@@ -89,9 +112,20 @@ fn repeated<'a>(
         .with_reason(Reason::ReplySize));
     }
     slot.budget().spend(count as u64)?;
-    slot.budget().fit::<Element<'_>>(stored.len() + 3 * count)?;
+    slot.budget().fit::<Element<'_>>(stored.loaded_len() + 3 * count)?;
+    stored.load(|root| {
+        let ranks: Vec<_> = (0..count).map(|_| slot.random_below(len)).collect();
+        trees::by_rank(root, slot, ranks.into_iter().map(|rank| rank..rank + 1))
+    })
+}
+
+/// `count` elements that are chosen independently.
+fn repeated<'a>(slot: &mut Key<'_>, stored: &'a Stored, count: usize) -> Vec<Element<'a>> {
     let all: Vec<_> = stored.elements().collect();
-    Ok((0..count).filter_map(|_| all.get(slot.random_below(stored.len())).copied()).collect())
+    if stored.root.is_some() || stored.is_empty() {
+        return all;
+    }
+    (0..count).filter_map(|_| all.get(slot.random_below(stored.len())).copied()).collect()
 }
 
 /// Parses the count, and whether values or scores are wanted.

@@ -1,20 +1,41 @@
-//! `HSCAN`, `SSCAN` and `ZSCAN`. The value is read whole anyway, so one call returns everything.
+//! `HSCAN`, `SSCAN` and `ZSCAN`. A cursor is the digest of the next name, so it needs no state.
 
 use bytes::Bytes;
 
-use super::arguments::is;
+use super::arguments::{is, magnitude};
 use super::stored::Stored;
+use super::trees;
 use crate::number::{format_float, format_integer, parse_integer};
-use crate::{Error, Kind, Reply, Slot, glob};
+use crate::{Error, Key, Kind, Reply, glob};
 
 pub(super) const DIFFERENCE: &str =
-    "Returns all matches and the cursor 0, as Redis does for a small collection.";
+    "Up to 1 MiB, returns all matches and the cursor 0, as Redis does for a small collection.";
 
-pub(super) fn scan(slot: &mut Slot, args: &[Bytes], kind: Kind) -> Result<Reply, Error> {
-    check_cursor(&args[2])?;
-    let stored = Stored::read(slot, kind)?;
+const DEFAULT_COUNT: usize = 10;
+
+pub(super) fn scan(slot: &mut Key<'_>, args: &[Bytes], kind: Kind) -> Result<Reply, Error> {
+    let start = parse_cursor(&args[2])?;
+    let mut stored = Stored::read(slot, kind)?;
+    let mut pattern = None;
+    let mut count = DEFAULT_COUNT;
     // Redis does not look at the options if the key is missing.
-    let pattern = if stored.is_empty() { None } else { parse_pattern(&args[3..])? };
+    for option in args[3..].chunks(2).filter(|_| !stored.is_empty()) {
+        match option {
+            [name, text] if is(name, "count") && parse_integer(text)? > 0 => {
+                count = magnitude(parse_integer(text)?);
+            }
+            [name, text] if is(name, "match") => pattern = Some(text).filter(|text| *text != "*"),
+            _ => return Err(Error::SYNTAX),
+        }
+    }
+    let mut cursor = 0;
+    stored.load(|root| {
+        if trees::flat_bytes(root) <= trees::WHOLE_BYTES {
+            return trees::whole(root, slot);
+        }
+        cursor = start;
+        trees::by_cursor(root, slot, &mut cursor, count)
+    })?;
     let mut found = Vec::new();
     for item in stored.items() {
         if let Some(pattern) = pattern
@@ -30,31 +51,18 @@ pub(super) fn scan(slot: &mut Slot, args: &[Bytes], kind: Kind) -> Result<Reply,
             _ => {}
         }
     }
-    Ok(Reply::Array(vec![Reply::bulk("0"), Reply::Array(found)]))
+    Ok(Reply::Array(vec![Reply::bulk(cursor.to_string()), Reply::Array(found)]))
 }
 
 /// Accepts what C's `strtoul` consumes entirely.
-pub(crate) fn check_cursor(cursor: &[u8]) -> Result<(), Error> {
+pub(crate) fn parse_cursor(cursor: &[u8]) -> Result<u64, Error> {
     let digits = match cursor {
-        [] => return Ok(()),
+        [] => return Ok(0),
         [b'-', digits @ ..] if !digits.starts_with(b"+") => digits,
         digits => digits,
     };
     let number = str::from_utf8(digits).ok().and_then(|text| text.parse::<u64>().ok());
-    number.map(drop).ok_or(Error::fixed("ERR invalid cursor"))
-}
-
-/// Checks the options, and returns the pattern unless it matches everything.
-fn parse_pattern(options: &[Bytes]) -> Result<Option<&Bytes>, Error> {
-    let mut pattern = None;
-    for option in options.chunks(2) {
-        match option {
-            [name, count] if is(name, "count") && parse_integer(count)? > 0 => {}
-            [name, text] if is(name, "match") => pattern = Some(text),
-            _ => return Err(Error::SYNTAX),
-        }
-    }
-    Ok(pattern.filter(|pattern| *pattern != "*"))
+    number.ok_or(Error::fixed("ERR invalid cursor"))
 }
 
 /// A score as `ZSCAN` shows it: always a string, and without an exponent for integers up to 2^62.

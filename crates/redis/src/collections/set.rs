@@ -6,10 +6,11 @@ use super::algebra::{self, Operation};
 use super::arguments::{NEGATIVE_LIMIT, NO_KEYS, at_least, is, pop_count};
 use super::convert::distinct;
 use super::encoding::Item;
-use super::stored::{Stored, store};
+use super::splice::store;
+use super::stored::Stored;
 use super::{sample, scan};
 use crate::table::{Command, Keys};
-use crate::{Error, Kind, Reply, Slot, Slots};
+use crate::{Error, Key, KeySet, Kind, Reply};
 
 pub(crate) const SETS: &[Command] = &[
     Command::write("sadd", -3, sadd, "Adds members.").blind(),
@@ -34,31 +35,35 @@ pub(crate) const SETS: &[Command] = &[
     Command::gathered_write("sunionstore", -3, Keys::ALL, sunionstore, "Stores a union."),
 ];
 
-fn sadd(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    let set = read(slot)?;
+fn sadd(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    add(slot, &args[2..])
+}
+
+pub(super) fn add(slot: &mut Key<'_>, members: &[Bytes]) -> Result<Reply, Error> {
+    let set = read(slot, members)?;
     let mut splice = set.splice();
-    let added = splice.insert_in_order(distinct(args[2..].iter().map(|it| Item::plain(it))));
+    let added = splice.insert_in_order(distinct(members.iter().map(|name| Item::plain(name))));
     splice.apply(slot)?;
     Ok(Reply::count(added))
 }
 
-fn scard(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
-    Ok(Reply::count(read(slot)?.len()))
+fn scard(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::count(read(slot, &[])?.len()))
 }
 
-fn sdiff(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn sdiff(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     combine(slots, args, Operation::Difference)
 }
 
-fn sdiffstore(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn sdiffstore(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     combine_and_store(slots, args, Operation::Difference)
 }
 
-fn sinter(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn sinter(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     combine(slots, args, Operation::Intersection)
 }
 
-fn sintercard(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn sintercard(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let (keys, options) = args[2..]
         .split_at_checked(at_least(1, &args[1], NO_KEYS)?)
         .ok_or(Error::fixed("ERR Number of keys can't be greater than number of args"))?;
@@ -69,49 +74,52 @@ fn sintercard(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
             _ => return Err(Error::SYNTAX),
         }
     }
-    Ok(algebra::count_common(&algebra::read(slots, keys, Kind::Set)?, limit))
+    Ok(algebra::count_common(
+        &algebra::read(slots, keys, Kind::Set, Operation::Intersection)?,
+        limit,
+    ))
 }
 
-fn sinterstore(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn sinterstore(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     combine_and_store(slots, args, Operation::Intersection)
 }
 
-fn sismember(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    Ok(Reply::Integer(read(slot)?.find(&args[2]).is_some().into()))
+fn sismember(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::Integer(read(slot, &args[2..])?.find(&args[2]).is_some().into()))
 }
 
-fn smembers(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
-    let set = read(slot)?;
+fn smembers(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
+    let set = Stored::whole(slot, Kind::Set)?;
     slot.budget().fit::<Reply>(set.len())?;
     Ok(Reply::Set(set.items().map(|item| set.bulk(item.name)).collect()))
 }
 
-fn smismember(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    let (set, names) = (read(slot)?, args[2..].iter().map(AsRef::as_ref));
+fn smismember(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    let (set, names) = (read(slot, &args[2..])?, args[2..].iter().map(AsRef::as_ref));
     let found = set.find_all(names.clone());
     Ok(Reply::Array(names.map(|name| Reply::Integer(found.contains_key(name).into())).collect()))
 }
 
-fn smove(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
-    let source = read(slots.get(&args[1]))?;
+fn smove(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    let source = read(&mut slots.open(&args[1]), &args[3..])?;
     if !source.is_empty() {
-        read(slots.get(&args[2]))?;
+        read(&mut slots.open(&args[2]), &[])?;
     }
     let member = source.find(&args[3]);
     if member.is_some() && args[1] != args[2] {
-        source.remove(slots.get(&args[1]), member)?;
-        sadd(slots.get(&args[2]), &args[1..])?;
+        source.remove(&mut slots.open(&args[1]), member)?;
+        sadd(&mut slots.open(&args[2]), &args[1..])?;
     }
     Ok(Reply::Integer(member.is_some().into()))
 }
 
-fn spop(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn spop(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     if args.len() > 3 {
         return Err(Error::SYNTAX);
     }
     let count = pop_count(args.get(2))?;
-    let set = read(slot)?;
-    let chosen = sample::distinct(slot, &set, count.unwrap_or(1))?;
+    let set = sample::read_distinct(slot, Kind::Set, count.unwrap_or(1))?;
+    let chosen = sample::distinct(slot, &set, count.unwrap_or(1));
     set.remove(slot, chosen.iter().copied())?;
     let mut members = chosen.iter().map(|element| set.bulk(element.item.name));
     Ok(match count {
@@ -120,43 +128,43 @@ fn spop(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     })
 }
 
-fn srandmember(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn srandmember(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     sample::random(slot, args, Kind::Set)
 }
 
-fn srem(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    read(slot)?.remove_all(slot, &args[2..])
+fn srem(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    read(slot, &args[2..])?.remove_all(slot, &args[2..])
 }
 
-fn sscan(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn sscan(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     scan::scan(slot, args, Kind::Set)
 }
 
-fn sunion(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn sunion(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     combine(slots, args, Operation::Union)
 }
 
-fn sunionstore(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn sunionstore(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     combine_and_store(slots, args, Operation::Union)
 }
 
-fn read(slot: &Slot) -> Result<Stored, Error> {
-    Stored::read(slot, Kind::Set)
+fn read(slot: &mut Key<'_>, names: &[Bytes]) -> Result<Stored, Error> {
+    Stored::named(slot, Kind::Set, names)
 }
 
-fn combine(slots: &mut Slots, args: &[Bytes], operation: Operation) -> Result<Reply, Error> {
-    let inputs = algebra::read(slots, &args[1..], Kind::Set)?;
+fn combine(slots: &mut KeySet<'_>, args: &[Bytes], operation: Operation) -> Result<Reply, Error> {
+    let inputs = algebra::read(slots, &args[1..], Kind::Set, operation)?;
     let members = algebra::combine(&inputs, operation, |score, _| score);
     Ok(Reply::Set(members.iter().map(|it| inputs[it.input].set.bulk(it.name)).collect()))
 }
 
 fn combine_and_store(
-    slots: &mut Slots,
+    slots: &mut KeySet<'_>,
     args: &[Bytes],
     operation: Operation,
 ) -> Result<Reply, Error> {
-    let inputs = algebra::read(slots, &args[2..], Kind::Set)?;
+    let inputs = algebra::read(slots, &args[2..], Kind::Set, operation)?;
     let members = algebra::combine(&inputs, operation, |score, _| score);
     let items: Vec<_> = members.iter().map(|member| Item::plain(member.name)).collect();
-    store(slots.get(&args[1]), Kind::Set, &items)
+    store(&mut slots.open(&args[1]), Kind::Set, &items)
 }

@@ -6,11 +6,12 @@ use bytes::Bytes;
 
 use super::arguments::{is, magnitude};
 use super::encoding::Item;
-use super::stored::{Stored, store};
+use super::splice::store;
+use super::stored::Stored;
 use crate::number::{parse_float, parse_integer};
 use crate::run::Failure;
 use crate::table::{Action, Command, Keys};
-use crate::{Budget, Error, Kind, Reply, Slot, Slots};
+use crate::{Budget, Error, Key, KeySet, Kind, Reply};
 
 const DIFFERENCE: &str =
     "`ALPHA` compares bytes, as in the C locale. Refused with placement `key`.";
@@ -29,8 +30,9 @@ pub(crate) const SORTING: &[Command] = &[
 /// About how often sorting compares each element.
 const COMPARISONS: usize = 16;
 
-/// Reads any key of the database.
-type Load<'a> = dyn FnMut(&Bytes, &mut Budget) -> Result<Slot, Failure> + 'a;
+/// Shows any key of the database to a reader.
+type Load<'a> = dyn FnMut(&Bytes, &mut Budget, &mut Reader<'_>) -> Result<(), Failure> + 'a;
+type Reader<'a> = dyn FnMut(&mut Key<'_>) -> Result<(), Error> + 'a;
 
 #[derive(Default)]
 pub(crate) struct Sort<'a> {
@@ -87,15 +89,21 @@ impl<'a> Sort<'a> {
         budget: &mut Budget,
         load: &mut Load<'_>,
     ) -> Result<Vec<Option<Bytes>>, Failure> {
-        let source = load(&self.source, budget)?;
-        let kind = match source.entry().map(|entry| entry.kind) {
-            Some(kind @ (Kind::Set | Kind::SortedSet)) => kind,
-            _ => Kind::List,
-        };
-        let stored = Stored::read(&source, kind)?;
-        budget.spend((stored.len() * COMPARISONS) as u64)?;
-        budget.fit::<[Weighted; 2]>(stored.len())?;
-        let mut elements: Vec<_> = stored.items().map(|item| stored.share(item.name)).collect();
+        let mut kind = Kind::List;
+        let mut elements = Vec::new();
+        load(&self.source, budget, &mut |source| {
+            if let Some(set @ (Kind::Set | Kind::SortedSet)) =
+                source.entry().map(|entry| entry.kind)
+            {
+                kind = set;
+            }
+            let len = Stored::read(source, kind)?.len();
+            source.budget().fit::<[Weighted; 2]>(len)?;
+            source.budget().spend((len * COMPARISONS) as u64)?;
+            let stored = Stored::whole(source, kind)?;
+            elements.extend(stored.items().map(|item| stored.share(item.name)));
+            Ok(())
+        })?;
         if self.keeps_order {
             // A set has no order to keep. Redis gives it one if the result may be stored.
             let needs_order = kind == Kind::Set && (is_in_script || self.destination.is_some());
@@ -128,14 +136,14 @@ impl<'a> Sort<'a> {
     /// Stores or returns the [selected](Self::select) values.
     pub(crate) fn finish(
         &self,
-        slots: &mut Slots,
+        slots: &mut KeySet<'_>,
         values: Vec<Option<Bytes>>,
     ) -> Result<Reply, Error> {
         let Some(destination) = self.destination else {
             return Ok(Reply::Array(values.into_iter().map(Reply::from).collect()));
         };
         let items = values.iter().map(|value| Item::plain(value.as_deref().unwrap_or_default()));
-        store(slots.get(destination), Kind::List, &items.collect::<Vec<_>>())
+        store(&mut slots.open(destination), Kind::List, &items.collect::<Vec<_>>())
     }
 
     fn order(
@@ -187,10 +195,19 @@ fn look_up(
     let rest = &pattern[star + 1..];
     let arrow = memchr::memmem::find(rest, b"->").filter(|arrow| arrow + 2 < rest.len());
     let key = [&pattern[..star], element, &rest[..arrow.unwrap_or(rest.len())]].concat();
-    let slot = load(&key.into(), budget)?;
-    let Some(arrow) = arrow else { return Ok(slot.get(Kind::String).unwrap_or(None)) };
-    let Ok(hash) = Stored::read(&slot, Kind::Hash) else { return Ok(None) };
-    budget.spend_bytes(slot.size())?;
-    // A copy, so that the result does not keep every hash in memory.
-    Ok(hash.find(&rest[arrow + 2..]).map(|field| Bytes::copy_from_slice(field.item.value)))
+    let mut value = None;
+    load(&key.into(), budget, &mut |slot| {
+        match arrow.map(|arrow| &rest[arrow + 2..]) {
+            None => value = slot.get(Kind::String).unwrap_or(None),
+            Some(name) if slot.get(Kind::Hash).is_ok() => {
+                let hash = Stored::named(slot, Kind::Hash, [name])?;
+                slot.budget().spend_bytes(hash.bytes.len())?;
+                // A copy, so that the result does not keep every hash in memory.
+                value = hash.find(name).map(|field| Bytes::copy_from_slice(field.item.value));
+            }
+            Some(_) => {}
+        }
+        Ok(())
+    })?;
+    Ok(value)
 }

@@ -7,6 +7,7 @@ mod range;
 
 use bytes::Bytes;
 
+pub(super) use self::add::set_scores;
 use self::add::{zadd, zincrby};
 use self::combine::{zdiff, zdiffstore, zinter, zintercard, zinterstore, zunion, zunionstore};
 use self::range::{zcount, zlexcount, zrange, zrangebylex, zrangebyscore, zrangestore};
@@ -16,7 +17,7 @@ use super::arguments::{End, first_existing, multi_pop, pop_count, timeout};
 use super::stored::Stored;
 use super::{sample, scan};
 use crate::table::{Command, Keys};
-use crate::{Error, Kind, Reply, Slot, Slots};
+use crate::{Error, Key, KeySet, Kind, Reply};
 
 const ENDS: [&str; 2] = ["min", "max"];
 const STORE: Keys = Keys::DESTINATION_AND_COUNTED;
@@ -86,29 +87,29 @@ pub(crate) const SORTED_SETS: &[Command] = &[
     Command::gathered_write("zunionstore", -4, STORE, zunionstore, "Stores a union."),
 ];
 
-fn bzmpop(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn bzmpop(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     multi_pop(&args[1..], ENDS)?;
     timeout(&args[1])?;
     zmpop(slots, &args[1..])
 }
 
-fn bzpopmax(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn bzpopmax(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     blocking_pop(slots, args, End::Tail)
 }
 
-fn bzpopmin(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn bzpopmin(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     blocking_pop(slots, args, End::Head)
 }
 
-fn zcard(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
-    Ok(Reply::count(read(slot)?.len()))
+fn zcard(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
+    Ok(Reply::count(read(slot, &[])?.len()))
 }
 
-fn zmpop(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn zmpop(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let (keys, end, count) = multi_pop(args, ENDS)?;
     let key = first_existing(slots, keys);
-    let slot = slots.get(key);
-    let set = read(slot)?;
+    let slot = &mut slots.open(key);
+    let set = Stored::at_end(slot, Kind::SortedSet, end, count)?;
     if set.is_empty() {
         return Ok(Reply::NullArray);
     }
@@ -117,57 +118,58 @@ fn zmpop(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::Array(vec![Reply::Bulk(key.clone()), Reply::Array(pairs.collect())]))
 }
 
-fn zmscore(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    let (set, names) = (read(slot)?, args[2..].iter().map(AsRef::as_ref));
+fn zmscore(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    let (set, names) = (read(slot, &args[2..])?, args[2..].iter().map(AsRef::as_ref));
     let found = set.find_all(names.clone());
     let score = |name| found.get(name).map_or(Reply::Null, |it| Reply::Double(it.item.score));
     Ok(Reply::Array(names.map(score).collect()))
 }
 
-fn zpopmax(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn zpopmax(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     pop(slot, args, End::Tail)
 }
 
-fn zpopmin(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn zpopmin(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     pop(slot, args, End::Head)
 }
 
-fn zrandmember(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn zrandmember(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     sample::random(slot, args, Kind::SortedSet)
 }
 
-fn zrank(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    Ok(read(slot)?.items().position(|item| item.name == args[2]).map_or(Reply::Null, Reply::count))
+fn zrank(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    Ok(read(slot, &args[2..])?.rank(slot, &args[2])?.map_or(Reply::Null, Reply::count))
 }
 
-fn zrem(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    read(slot)?.remove_all(slot, &args[2..])
+fn zrem(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    read(slot, &args[2..])?.remove_all(slot, &args[2..])
 }
 
-fn zrevrank(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    let set = read(slot)?;
-    let found = set.items().zip((0..set.len()).rev()).find(|(item, _)| item.name == args[2]);
-    Ok(found.map_or(Reply::Null, |(_, rank)| Reply::count(rank)))
+fn zrevrank(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    let set = read(slot, &args[2..])?;
+    Ok(set.rank(slot, &args[2])?.map_or(Reply::Null, |rank| Reply::count(set.len() - 1 - rank)))
 }
 
-fn zscan(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn zscan(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     scan::scan(slot, args, Kind::SortedSet)
 }
 
-fn zscore(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
-    Ok(read(slot)?.find(&args[2]).map_or(Reply::Null, |member| Reply::Double(member.item.score)))
+fn zscore(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
+    Ok(read(slot, &args[2..])?
+        .find(&args[2])
+        .map_or(Reply::Null, |member| Reply::Double(member.item.score)))
 }
 
-fn read(slot: &Slot) -> Result<Stored, Error> {
-    Stored::read(slot, Kind::SortedSet)
+fn read(slot: &mut Key<'_>, names: &[Bytes]) -> Result<Stored, Error> {
+    Stored::named(slot, Kind::SortedSet, names)
 }
 
-fn pop(slot: &mut Slot, args: &[Bytes], end: End) -> Result<Reply, Error> {
+fn pop(slot: &mut Key<'_>, args: &[Bytes], end: End) -> Result<Reply, Error> {
     if args.len() > 3 {
         return Err(Error::SYNTAX);
     }
     let count = pop_count(args.get(2))?;
-    let set = read(slot)?;
+    let set = Stored::at_end(slot, Kind::SortedSet, end, count.unwrap_or(1))?;
     let pairs = set.take(slot, end, count.unwrap_or(1))?.into_iter().map(|item| set.pair(item));
     Ok(match count {
         Some(_) => Reply::Pairs(pairs.collect()),
@@ -175,11 +177,11 @@ fn pop(slot: &mut Slot, args: &[Bytes], end: End) -> Result<Reply, Error> {
     })
 }
 
-fn blocking_pop(slots: &mut Slots, args: &[Bytes], end: End) -> Result<Reply, Error> {
+fn blocking_pop(slots: &mut KeySet<'_>, args: &[Bytes], end: End) -> Result<Reply, Error> {
     timeout(&args[args.len() - 1])?;
     let key = first_existing(slots, &args[1..args.len() - 1]);
-    let slot = slots.get(key);
-    let set = read(slot)?;
+    let slot = &mut slots.open(key);
+    let set = Stored::at_end(slot, Kind::SortedSet, end, 1)?;
     let Some(item) = set.take(slot, end, 1)?.pop() else { return Ok(Reply::NullArray) };
     Ok(Reply::Array(vec![Reply::Bulk(key.clone()), set.bulk(item.name), Reply::Double(item.score)]))
 }

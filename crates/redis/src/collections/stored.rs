@@ -4,34 +4,124 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
+use kvorum_btree::Edit;
 
 use super::arguments::End;
-use super::encoding::{Element, Elements, Item, encode, header_size, write_header};
-use crate::{Entry, Error, Kind, Reply, Slot};
+use super::encoding::{Element, Elements, Item, member_order};
+use super::splice::{self, Splice};
+use super::trees::{self, wide};
+use crate::paged::{MALFORMED, Root};
+use crate::{Error, Key, Kind, Reply};
 
-const MALFORMED: Error =
-    Error::fixed("ERR the value of this key is not a valid collection; delete or replace the key");
+/// If a removal leaves less than this fraction, copying the rest is cheaper than freeing pages.
+const REBUILD_RATIO: usize = 16;
 
 /// An encoded collection. That of a missing key is empty.
+///
+/// A command first *loads* the elements that it needs, by name or by rank, and then sees at least
+/// those: an excerpt of a paged collection, or all of any other.
 ///
 /// Values are validated before they are stored, and not again here. Malformed bytes give
 /// meaningless replies, but no panic.
 #[derive(Debug)]
-pub(super) struct Stored {
-    kind: Kind,
-    bytes: Bytes,
+pub(crate) struct Stored {
+    pub(super) kind: Kind,
+    pub(super) root: Option<Box<Root>>,
+    /// The loaded elements.
+    pub(super) bytes: Bytes,
+    /// The rank of the first of them, if they were loaded by rank.
+    pub(super) first: usize,
     len: usize,
     header_size: usize,
 }
 
 impl Stored {
-    pub(super) fn read(slot: &Slot, kind: Kind) -> Result<Self, Error> {
+    /// Loads no elements.
+    pub(super) fn read(slot: &mut Key<'_>, kind: Kind) -> Result<Self, Error> {
         let bytes = slot.get(kind)?.unwrap_or_default();
-        let (len, elements) = Elements::open(kind, &bytes).ok_or(MALFORMED)?;
-        let header_size = elements.offset();
-        Ok(Self { kind, bytes, len, header_size })
+        let root = Root::read(slot)?.map(Box::new);
+        let mut stored = Self { kind, root, bytes: Bytes::new(), first: 0, len: 0, header_size: 0 };
+        stored.len = match &stored.root {
+            Some(root) => root.trees[0].len() as usize,
+            None => stored.show(bytes)?,
+        };
+        Ok(stored)
     }
 
+    pub(crate) fn whole(slot: &mut Key<'_>, kind: Kind) -> Result<Self, Error> {
+        let mut stored = Self::read(slot, kind)?;
+        stored.load(|root| trees::whole(root, slot))?;
+        Ok(stored)
+    }
+
+    /// Loads the elements with these names.
+    pub(super) fn named<'a>(
+        slot: &mut Key<'_>,
+        kind: Kind,
+        names: impl IntoIterator<Item = &'a (impl AsRef<[u8]> + ?Sized + 'a)>,
+    ) -> Result<Self, Error> {
+        let mut stored = Self::read(slot, kind)?;
+        stored.load(|root| {
+            let mut names: Vec<_> = names.into_iter().map(AsRef::as_ref).collect();
+            names.sort_unstable_by(|left, right| member_order(left, right));
+            names.dedup();
+            trees::by_name(root, slot, &names)
+        })?;
+        Ok(stored)
+    }
+
+    /// Loads up to `count` elements at one end.
+    pub(super) fn at_end(
+        slot: &mut Key<'_>,
+        kind: Kind,
+        end: End,
+        count: usize,
+    ) -> Result<Self, Error> {
+        let mut stored = Self::read(slot, kind)?;
+        slot.budget().fit::<(Item<'_>, Reply)>(count.min(stored.len))?;
+        stored.load_ranks(slot, end.positions(count, stored.len))?;
+        Ok(stored)
+    }
+
+    pub(super) fn load_ranks(
+        &mut self,
+        slot: &mut Key<'_>,
+        ranks: Range<usize>,
+    ) -> Result<(), Error> {
+        self.first = if self.root.is_some() { ranks.start } else { 0 };
+        self.load(|root| trees::by_rank(root, slot, [ranks]))
+    }
+
+    /// Replaces the loaded elements, if the collection is paged.
+    pub(super) fn load(
+        &mut self,
+        excerpt: impl FnOnce(&Root) -> Result<Bytes, Error>,
+    ) -> Result<(), Error> {
+        if let Some(root) = &self.root {
+            self.show(excerpt(root)?)?;
+        }
+        Ok(())
+    }
+
+    /// Sets the loaded elements, and returns their number.
+    fn show(&mut self, bytes: Bytes) -> Result<usize, Error> {
+        let Some((len, elements)) = Elements::open(self.kind, &bytes) else {
+            return Err(MALFORMED);
+        };
+        self.header_size = elements.offset();
+        self.bytes = bytes;
+        Ok(len)
+    }
+
+    pub(crate) fn into_bytes(self) -> Bytes {
+        self.bytes
+    }
+
+    pub(super) fn loaded_len(&self) -> usize {
+        Elements::open(self.kind, &self.bytes).map_or(0, |(len, _)| len)
+    }
+
+    /// The number of all elements, loaded or not.
     pub(super) fn len(&self) -> usize {
         self.len
     }
@@ -55,7 +145,7 @@ impl Stored {
 
     /// The elements with these indexes.
     pub(super) fn range(&self, indexes: Range<usize>) -> impl Iterator<Item = Element<'_>> {
-        self.elements().skip(indexes.start).take(indexes.len())
+        self.elements().skip(indexes.start - self.first).take(indexes.len())
     }
 
     /// The first element with this name.
@@ -106,11 +196,11 @@ impl Stored {
     }
 
     pub(super) fn splice(&self) -> Splice<'_> {
-        Splice { stored: self, edits: Vec::new(), len: self.len }
+        Splice::new(self)
     }
 
     /// Removes the elements with these names, and returns their number.
-    pub(super) fn remove_all(&self, slot: &mut Slot, names: &[Bytes]) -> Result<Reply, Error> {
+    pub(super) fn remove_all(&self, slot: &mut Key<'_>, names: &[Bytes]) -> Result<Reply, Error> {
         let found = self.find_all(names.iter().map(AsRef::as_ref));
         self.remove(slot, found.into_values()).map(Reply::count)
     }
@@ -118,7 +208,7 @@ impl Stored {
     /// Removes distinct elements, and returns their number.
     pub(super) fn remove<'a>(
         &self,
-        slot: &mut Slot,
+        slot: &mut Key<'_>,
         elements: impl IntoIterator<Item = Element<'a>>,
     ) -> Result<usize, Error> {
         let mut splice = self.splice();
@@ -134,14 +224,13 @@ impl Stored {
         Ok(self.len - splice.apply(slot)?)
     }
 
-    /// Removes up to `count` elements at one end, and returns them outermost first.
+    /// Removes the elements [at one end](Self::at_end), and returns them outermost first.
     pub(super) fn take(
         &self,
-        slot: &mut Slot,
+        slot: &mut Key<'_>,
         end: End,
         count: usize,
     ) -> Result<Vec<Item<'_>>, Error> {
-        slot.budget().fit::<(Item<'_>, Reply)>(count.min(self.len))?;
         let events =
             if self.kind == Kind::List { ["lpop", "rpop"] } else { ["zpopmin", "zpopmax"] };
         slot.event = Some(events[end as usize]);
@@ -154,94 +243,86 @@ impl Stored {
         Ok(taken)
     }
 
-    /// Writes the value unchanged, for a command that `WATCH` must notice anyway.
-    pub(super) fn touch(&self, slot: &mut Slot) -> Result<(), Error> {
-        slot.update(self.kind, self.bytes.clone())
-    }
-}
-
-/// Changes to a collection, in any order, which are applied in one copy.
-#[derive(Debug)]
-pub(super) struct Splice<'a> {
-    stored: &'a Stored,
-    /// Disjoint ranges of bytes, and what replaces each.
-    edits: Vec<(Range<usize>, Option<Item<'a>>)>,
-    len: usize,
-}
-
-impl<'a> Splice<'a> {
-    /// Inserts an item at an element's offset or at the end, after those inserted there before.
-    pub(super) fn insert(&mut self, offset: usize, item: Item<'a>) {
-        self.edits.push((offset..offset, Some(item)));
-        self.len += 1;
-    }
-
-    /// Inserts distinct items at their places in a set or a sorted set, except those that it has.
-    /// Returns the number inserted.
-    pub(super) fn insert_in_order(&mut self, mut items: Vec<Item<'a>>) -> usize {
-        let (stored, before) = (self.stored, self.len);
-        items.sort_unstable_by(|left, right| left.order(right, stored.kind));
-        let mut elements = stored.elements();
-        let mut next = elements.next();
-        for item in items {
-            while next.is_some_and(|it| it.item.order(&item, stored.kind).is_lt()) {
-                next = elements.next();
+    /// Removes disjoint, ascending ranges, which need not be loaded. Returns their total length.
+    pub(super) fn remove_ranks(
+        mut self,
+        slot: &mut Key<'_>,
+        ranges: impl Iterator<Item = Range<usize>> + Clone,
+    ) -> Result<usize, Error> {
+        let ranges = ranges.filter(|ranks| !ranks.is_empty());
+        let count = ranges.clone().map(|ranks| ranks.len()).sum();
+        match self.root.as_deref_mut() {
+            _ if count == 0 => {}
+            None => {
+                let mut elements = self.elements().enumerate();
+                let removed =
+                    ranges.flatten().map_while(|rank| elements.find(|(at, _)| *at == rank));
+                self.remove(slot, removed.map(|(_, element)| element))?;
             }
-            if next.is_none_or(|it| it.item.order(&item, stored.kind).is_gt()) {
-                self.insert(next.map_or(stored.bytes.len(), |it| it.start), item);
+            Some(root) if self.len - count <= count / REBUILD_RATIO => {
+                let starts = [0].into_iter().chain(ranges.clone().map(|ranks| ranks.end));
+                let ends = ranges.map(|ranks| ranks.start).chain([self.len]);
+                let kept =
+                    trees::by_rank(root, slot, starts.zip(ends).map(|(start, end)| start..end))?;
+                splice::write(slot, self.kind, kept)?;
+            }
+            Some(root) if self.kind == Kind::List => {
+                root.trees[0].edit(slot, ranges.map(|ranks| Edit::remove(wide(&ranks))))?;
+                root.save(slot)?;
+            }
+            Some(_) => {
+                slot.budget().fit::<[Edit<'_>; 4]>(count)?;
+                self.load(|root| trees::by_rank(root, slot, ranges))?;
+                self.remove(slot, self.elements())?;
             }
         }
-        self.len - before
+        Ok(count)
     }
 
-    pub(super) fn replace(&mut self, element: &Element<'_>, item: Item<'a>) {
-        self.edits.push((element.start..element.end, Some(item)));
-    }
-
-    pub(super) fn remove(&mut self, element: &Element<'_>) {
-        self.cut(element.start..element.end, 1);
-    }
-
-    fn cut(&mut self, offsets: Range<usize>, count: usize) {
-        self.edits.push((offsets, None));
-        self.len = self.len.saturating_sub(count);
-    }
-
-    /// Stores the changed collection, and returns its length. Without edits, nothing is written.
-    pub(super) fn apply(mut self, slot: &mut Slot) -> Result<usize, Error> {
-        let Stored { kind, bytes, .. } = self.stored;
-        if self.edits.is_empty() {
-            return Ok(self.len);
-        }
-        if self.len == 0 {
-            slot.delete();
-            return Ok(0);
-        }
-        self.edits.sort_by_key(|(range, _)| (range.start, range.end));
-        let mut size = header_size(self.len) + self.stored.span().len();
-        for (range, item) in &self.edits {
-            size = size + item.map_or(0, |item| item.size(*kind)) - range.len();
-        }
-        slot.check_size(size)?;
-        let (mut out, mut copied) = (Vec::with_capacity(size), self.stored.header_size);
-        write_header(self.len, &mut out);
-        for (range, item) in &self.edits {
-            out.extend_from_slice(&bytes[copied..range.start]);
-            if let Some(item) = item {
-                item.write(*kind, &mut out);
+    /// The first `limit` ranks of an element of a list, among `depth` elements from one end.
+    pub(super) fn occurrences(
+        &self,
+        slot: &mut Key<'_>,
+        wanted: &[u8],
+        from: End,
+        depth: usize,
+        limit: usize,
+    ) -> Result<Vec<usize>, Error> {
+        let mut ranks = from.positions(depth, self.len);
+        let mut found = Vec::new();
+        let enough = limit.min(slot.budget().memory_bytes() / size_of::<usize>() + 1);
+        if let Some(root) = &self.root {
+            let searched = wide(&ranks);
+            let visit = |_: &[u8], element: &[u8]| {
+                let rank = if from == End::Head { ranks.next() } else { ranks.next_back() };
+                found.extend(rank.filter(|_| element == wanted));
+                found.len() < enough
+            };
+            match from {
+                End::Head => root.trees[0].scan(slot, searched, visit)?,
+                End::Tail => root.trees[0].scan_back(slot, searched, visit)?,
             }
-            copied = range.end;
+        } else {
+            let ranked = self.range(ranks.clone()).zip(ranks);
+            let equal =
+                ranked.filter_map(|(element, rank)| (element.item.name == wanted).then_some(rank));
+            found = match from {
+                End::Head => equal.take(enough).collect(),
+                End::Tail => Vec::from_iter(equal).into_iter().rev().take(enough).collect(),
+            };
         }
-        out.extend_from_slice(&bytes[copied..]);
-        slot.update(*kind, out.into())?;
-        Ok(self.len)
+        slot.budget().fit::<usize>(found.len())?;
+        Ok(found)
     }
-}
 
-/// Replaces a key of any type, and its expiry, by ordered items. Returns their number.
-pub(super) fn store(slot: &mut Slot, kind: Kind, items: &[Item<'_>]) -> Result<Reply, Error> {
-    let bytes: usize = items.iter().map(|item| item.size(kind)).sum();
-    slot.check_size(header_size(items.len()) + bytes)?;
-    slot.set(Entry::new(kind, encode(kind, items), slot.default_expiry()))?;
-    Ok(Reply::count(items.len()))
+    /// The rank of a loaded member of a sorted set.
+    pub(super) fn rank(&self, slot: &mut Key<'_>, name: &[u8]) -> Result<Option<usize>, Error> {
+        if let Some(root) = &self.root
+            && let Some(member) = self.find(name)
+        {
+            let found = root.trees[0].search(slot, &trees::score_key(member.item))?;
+            return found.value.map(|_| Some(found.rank as usize)).ok_or(MALFORMED);
+        }
+        Ok(self.items().take(self.len).position(|item| item.name == name))
+    }
 }

@@ -6,7 +6,7 @@ use super::{Database, STEPS_PER_KEY};
 use crate::collections::Sort;
 use crate::run::{self, Failure};
 use crate::table::{Action, Combine, Handler};
-use crate::{Budget, Command, Error, Interruption, Message, Reason, Reply, Slot, Slots};
+use crate::{Budget, Command, Error, Interruption, KeySet, Message, Open, Reason, Reply, Slot};
 
 impl Database<'_> {
     /// Computes the reply, and leaves the changes in the slots.
@@ -21,17 +21,17 @@ impl Database<'_> {
         }
         self.load_keys(command, args, budget)?;
         let reply = match (command.action, command.keys(args).next()) {
-            (Action::OneKey(handler), Some(key)) => {
-                self.slots.within(budget, |slots| handler(slots.get(key), args))?
+            (Action::OneKey(handler) | Action::Stream(handler), Some(key)) => {
+                self.call(budget, |slots| handler(&mut slots.open(key), args))?
             }
             (Action::Split(handler, combine), Some(_)) => {
                 let step = command.key_positions.step.into();
-                self.slots.within(budget, |slots| run_split(slots, handler, combine, step, args))?
+                self.call(budget, |slots| run_split(slots, handler, combine, step, args))?
             }
             (
                 Action::Gathered(handler) | Action::OneKeyOnly(handler) | Action::Blocking(handler),
                 _,
-            ) => self.slots.within(budget, |slots| handler(slots, args))?,
+            ) => self.call(budget, |slots| handler(slots, args))?,
             (Action::Sort, _) => self.sort(command, args, budget)?,
             _ => self.run_without_keys(command, args, budget)?,
         };
@@ -39,6 +39,15 @@ impl Database<'_> {
             self.check_key(key)?;
         }
         Ok(reply)
+    }
+
+    /// Runs a handler on the slots.
+    pub(super) fn call(
+        &mut self,
+        budget: &mut Budget,
+        handler: impl FnOnce(&mut KeySet<'_>) -> Result<Reply, Error>,
+    ) -> Result<Reply, Error> {
+        self.slots.within(budget, |slots| handler(&mut Open::paged(slots, &mut self.store)))
     }
 
     fn run_without_keys(
@@ -51,7 +60,7 @@ impl Database<'_> {
             "publish" | "spublish" => {
                 let is_sharded = command.name == "spublish";
                 let message = Message::new(args[1].clone(), args[2].clone(), is_sharded);
-                let subscribers = self.rows.subscribers(&message);
+                let subscribers = self.store.rows.subscribers(&message);
                 self.publish(message);
                 Ok(Reply::count(subscribers))
             }
@@ -70,15 +79,18 @@ impl Database<'_> {
     ) -> Result<Reply, Failure> {
         let sort = Sort::parse(args, command.is_write())?;
         let memory_before = self.memory_bytes;
-        let values = sort.select(self.is_in_script, budget, &mut |key, budget| {
-            let slot = self.load(key, budget)?;
+        let values = sort.select(self.slots.is_in_script, budget, &mut |key, budget, read| {
+            let mut slot = self.load(key, budget)?;
             if slot.entry().is_none() {
                 self.announce_miss(key);
                 budget.fit::<u8>(self.memory_bytes - memory_before)?;
             }
-            Ok(slot)
+            *slot.budget() = *budget;
+            let result = read(&mut Open::paged(&mut slot, &mut self.store));
+            *budget = *slot.budget();
+            Ok(result?)
         })?;
-        Ok(sort.finish(&mut self.slots, values)?)
+        Ok(self.call(budget, |slots| sort.finish(slots, values))?)
     }
 
     fn load_keys(
@@ -102,19 +114,19 @@ impl Database<'_> {
     }
 
     /// Every key that a command sees comes from here.
-    fn load(&mut self, key: &Bytes, budget: &mut Budget) -> Result<Slot, Interruption> {
+    pub(super) fn load(&mut self, key: &Bytes, budget: &mut Budget) -> Result<Slot, Interruption> {
         budget.spend(STEPS_PER_KEY)?;
         let entry = match self.writes.get(key) {
             Some(entry) => entry.clone(),
             None if self.check_key(key).is_err() => None,
-            None => self.rows.get(key)?,
+            None => self.store.rows.get(key)?,
         };
         let mut context = self.next_context();
         context.max_value_bytes = context.max_value_bytes.saturating_sub(key.len());
         Ok(Slot::new(entry, context))
     }
 
-    fn check_key(&self, key: &[u8]) -> Result<(), Error> {
+    pub(super) fn check_key(&self, key: &[u8]) -> Result<(), Error> {
         let limit = self.settings.max_key_bytes;
         let error = match key.len() {
             0 => Error::fixed("ERR the key is empty; a key must have at least one byte"),
@@ -130,7 +142,7 @@ impl Database<'_> {
 
 /// Runs a command such as `MSET` on each key in turn. A key has `step` arguments.
 fn run_split(
-    slots: &mut Slots,
+    slots: &mut KeySet<'_>,
     handler: Handler,
     combine: Combine,
     step: usize,
@@ -140,7 +152,7 @@ fn run_split(
     let mut elements = Vec::new();
     // The argument before a key takes the place of the name, which these handlers ignore.
     for part in args.windows(1 + step).step_by(step) {
-        match handler(slots.get(&part[1]), part)? {
+        match handler(&mut slots.open(&part[1]), part)? {
             Reply::Integer(count) => sum += count,
             Reply::Array(items) => elements.extend(items),
             _ => {}

@@ -10,15 +10,13 @@ use super::notifications::Class;
 use crate::collections::is;
 use crate::generic::expiry::TimeForm;
 use crate::table::Action;
-use crate::{Command, Group};
+use crate::{Command, Error, Group};
 
 impl Database<'_> {
     /// Publishes the events of a command that has succeeded.
     pub(super) fn announce(&mut self, command: &Command, args: &[Bytes]) {
-        for key in command.keys(args).filter(|_| reports_misses(command, args)) {
-            if !self.slots.get(key).existed {
-                self.announce_miss(key);
-            }
+        if reports_misses(command, args) {
+            self.announce_misses(command, args);
         }
         let mut keys: Vec<_> = command.keys(args).collect();
         keys.retain(|key| self.slots.get(key).is_written());
@@ -46,7 +44,26 @@ impl Database<'_> {
             ("set" | "setex" | "psetex" | "setnx" | "getset" | "mset" | "msetnx", _) => {
                 self.announce_sets(command, args, keys);
             }
+            _ if command.group() == Group::Stream => self.announce_streams(keys),
             _ => self.announce_each(command, keys),
+        }
+    }
+
+    /// Some commands on streams fail only after they have missed their key.
+    pub(super) fn announce_failure(&mut self, command: &Command, args: &[Bytes], error: &Error) {
+        let name = command.base_name();
+        if matches!(name, "xautoclaim" | "xclaim" | "xinfo")
+            || (name == "xpending" && error.code() == "NOGROUP")
+        {
+            self.announce_misses(command, args);
+        }
+    }
+
+    fn announce_misses(&mut self, command: &Command, args: &[Bytes]) {
+        for key in command.keys(args) {
+            if !self.slots.get(key).existed {
+                self.announce_miss(key);
+            }
         }
     }
 
@@ -70,6 +87,18 @@ impl Database<'_> {
             }
             if self.slots.get(key).entry().is_none() {
                 self.notify(Class::Expired, "expired", key);
+            }
+        }
+    }
+
+    /// Many writes to a stream have no event, so its commands name theirs.
+    fn announce_streams(&mut self, keys: Vec<&Bytes>) {
+        for key in keys {
+            if !self.slots.get(key).existed {
+                self.notify(Class::New, "new", key);
+            }
+            for event in self.slots.get(key).event.take().unwrap_or_default().split_whitespace() {
+                self.notify(Class::Stream, event, key);
             }
         }
     }
@@ -115,11 +144,17 @@ impl Database<'_> {
 /// Whether each absent key is a miss. Commands that combine keys note their misses themselves.
 fn reports_misses(command: &Command, args: &[Bytes]) -> bool {
     match command.name {
-        "getset" | "getdel" | "getex" => true,
+        "getset" | "getdel" | "getex" | "xack" => true,
         "set" => args[3..].iter().any(|option| is(option, "get")),
         "bitfield" => !args[2..].iter().any(|word| is(word, "set") || is(word, "incrby")),
         "memory|usage" => false,
-        _ => command.is_read() && matches!(command.action, Action::OneKey(_) | Action::Split(..)),
+        _ => {
+            command.is_read()
+                && matches!(
+                    command.action,
+                    Action::OneKey(_) | Action::Split(..) | Action::Stream(_)
+                )
+        }
     }
 }
 
@@ -127,7 +162,7 @@ fn class_of(command: &Command) -> Class {
     match (command.name, command.group()) {
         ("getdel" | "getex", _) => Class::Generic,
         ("sort", _) | (_, Group::List) => Class::List,
-        (_, Group::String | Group::Bitmap) => Class::String,
+        (_, Group::String | Group::Bitmap | Group::HyperLogLog) => Class::String,
         (_, Group::Hash) => Class::Hash,
         (_, Group::Set) => Class::Set,
         (_, Group::SortedSet) => Class::SortedSet,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{Database, STEPS_PER_KEY};
-use crate::collections::{check_cursor, is};
+use crate::collections::{is, parse_cursor};
 use crate::number::parse_integer;
 use crate::run::Failure;
 use crate::{Budget, Command, Error, Kind, Reply, Slot, glob};
@@ -20,7 +20,9 @@ impl Database<'_> {
     ) -> Result<Reply, Failure> {
         Ok(match command.name {
             _ if !self.settings.is_whole => command.refusal(NOT_WHOLE).into(),
-            "dbsize" => Reply::Integer(self.added_keys.saturating_add_unsigned(self.rows.count()?)),
+            "dbsize" => {
+                Reply::Integer(self.added_keys.saturating_add_unsigned(self.store.rows.count()?))
+            }
             "keys" => Reply::Array(self.find(&args[1], None, usize::MAX, budget)?),
             "scan" => self.scan(args, budget)?,
             _ => {
@@ -32,7 +34,7 @@ impl Database<'_> {
     }
 
     fn scan(&mut self, args: &[Bytes], budget: &mut Budget) -> Result<Reply, Failure> {
-        check_cursor(&args[1])?;
+        parse_cursor(&args[1])?;
         let mut pattern = &b"*"[..];
         let mut kind = None;
         for option in args[2..].chunks(2) {
@@ -74,7 +76,7 @@ impl Database<'_> {
         }
         let mut after = None;
         loop {
-            let (page, next) = self.rows.keys(&prefix, after.as_ref())?;
+            let (page, next) = self.store.rows.keys(&prefix, after.as_ref())?;
             for (key, kind) in page.iter().filter(|(key, _)| !self.writes.contains_key(key)) {
                 consider(key, Some(*kind), &mut found)?;
             }

@@ -43,6 +43,7 @@ pub(crate) enum Class {
     Hash = 4,
     SortedSet = 5,
     Expired = 6,
+    Stream = 8,
     New = 10,
     Miss = 13,
 }
@@ -83,6 +84,20 @@ impl Notifications {
     #[must_use]
     pub fn expired(self, number: u8, key: &[u8]) -> Vec<Message> {
         self.messages(Class::Expired, "expired", number, key).collect()
+    }
+
+    /// The same for the destination of a `COPY` from another database.
+    #[must_use]
+    pub fn copied(self, number: u8, key: &[u8]) -> Vec<Message> {
+        self.messages(Class::New, "new", number, key)
+            .chain(self.messages(Class::Generic, "copy_to", number, key))
+            .collect()
+    }
+
+    /// The same for its source, if that is absent.
+    #[must_use]
+    pub fn missed(self, number: u8, key: &[u8]) -> Vec<Message> {
+        self.messages(Class::Miss, "keymiss", number, key).collect()
     }
 
     /// Whether events have a channel to go to.

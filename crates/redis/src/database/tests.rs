@@ -9,6 +9,14 @@ impl Rows for BTreeMap<Bytes, Entry> {
         Ok(BTreeMap::get(self, key).cloned())
     }
 
+    fn page(&mut self, _: u128, _: u32) -> Result<Option<Bytes>, Interruption> {
+        Ok(None)
+    }
+
+    fn new_id(&mut self) -> u128 {
+        1
+    }
+
     fn keys(&mut self, prefix: &Bytes, after: Option<&Bytes>) -> Result<KeyPage, Interruption> {
         let next = self.iter().find(|(key, _)| key.starts_with(prefix) && Some(*key) > after);
         let page = next.map(|(key, entry)| (vec![(key.clone(), entry.kind)], Some(key.clone())));
@@ -53,10 +61,10 @@ fn check(settings: Settings, transcript: &str) -> Vec<Bytes> {
 
 #[test]
 fn a_command_that_fails_on_its_second_key_changes_nothing() {
-    let transcript = "RPUSH l a => 1
-        RPUSH full 0123456789 => 1
+    let transcript = "RPUSH l 0123456789abc => 1
+        RPUSH full a => 1
         LMOVE l s1 LEFT LEFT => WRONGTYPE
-        RPOPLPUSH l full => ERR the value would have 14 bytes, but this key can hold at most 12
+        RPOPLPUSH l full => ERR the element would have 13 bytes
         MSET s1 x b 0123456789abcdef => ERR the value
         RENAME l \"\" => ERR the key is empty
         MSETNX a 1 s2 x => 0

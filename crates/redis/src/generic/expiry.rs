@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::number::parse_integer;
 use crate::table::{Command, quoted};
-use crate::{Entry, Error, Reply, Slot};
+use crate::{Entry, Error, Key, Reply, Slot};
 
 pub(crate) const COMMANDS: &[Command] = &[
     Command::write(
@@ -147,7 +147,7 @@ fn expire(slot: &mut Slot, args: &[Bytes], form: TimeForm) -> Result<Reply, Erro
     Ok(Reply::Integer((!is_refused).into()))
 }
 
-fn persist(slot: &mut Slot, _: &[Bytes]) -> Result<Reply, Error> {
+fn persist(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
     let had_expiry = slot.entry().is_some_and(|entry| entry.expires_at_ms.is_some());
     set_expiry(slot, None).map(|()| Reply::Integer(had_expiry.into()))
 }

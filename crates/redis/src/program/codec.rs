@@ -118,7 +118,7 @@ fn read_step(reader: &mut Reader) -> Result<Step, DecodeError> {
     })
 }
 
-pub(super) fn put_number(out: &mut Vec<u8>, mut number: u64) {
+pub(crate) fn put_number(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -126,7 +126,7 @@ pub(super) fn put_number(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-pub(super) fn put_string(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(crate) fn put_string(out: &mut Vec<u8>, bytes: &[u8]) {
     put_number(out, bytes.len() as u64);
     out.put_slice(bytes);
 }
@@ -138,7 +138,7 @@ fn put_strings(out: &mut Vec<u8>, strings: &[Bytes]) {
     }
 }
 
-fn put_optional(out: &mut Vec<u8>, number: Option<u64>) {
+pub(crate) fn put_optional(out: &mut Vec<u8>, number: Option<u64>) {
     out.push(number.is_some().into());
     if let Some(number) = number {
         put_number(out, number);
@@ -146,7 +146,7 @@ fn put_optional(out: &mut Vec<u8>, number: Option<u64>) {
 }
 
 /// The bytes that are still to be decoded.
-pub(super) struct Reader(Bytes);
+pub(crate) struct Reader(pub(crate) Bytes);
 
 impl Reader {
     pub(super) fn open(bytes: &Bytes) -> Result<Self, DecodeError> {
@@ -157,11 +157,11 @@ impl Reader {
         }
     }
 
-    pub(super) fn finish<T>(self, decoded: T) -> Result<T, DecodeError> {
+    pub(crate) fn finish<T>(self, decoded: T) -> Result<T, DecodeError> {
         if self.0.is_empty() { Ok(decoded) } else { Err(DecodeError::Malformed) }
     }
 
-    pub(super) fn byte(&mut self) -> Result<u8, DecodeError> {
+    pub(crate) fn byte(&mut self) -> Result<u8, DecodeError> {
         self.0.try_get_u8().map_err(|_| DecodeError::Malformed)
     }
 
@@ -169,7 +169,7 @@ impl Reader {
         Some(self.byte()?).filter(|&byte| byte <= 1).map(|it| it == 1).ok_or(DecodeError::Malformed)
     }
 
-    pub(super) fn number(&mut self) -> Result<u64, DecodeError> {
+    pub(crate) fn number(&mut self) -> Result<u64, DecodeError> {
         let mut number = 0;
         for shift in (0..u64::BITS).step_by(7) {
             let byte = self.byte()?;
@@ -181,12 +181,12 @@ impl Reader {
         Err(DecodeError::Malformed)
     }
 
-    pub(super) fn string(&mut self) -> Result<Bytes, DecodeError> {
+    pub(crate) fn string(&mut self) -> Result<Bytes, DecodeError> {
         let length = self.length()?;
         Ok(self.0.split_to(length))
     }
 
-    pub(super) fn list<T>(
+    pub(crate) fn list<T>(
         &mut self,
         mut read: impl FnMut(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Vec<T>, DecodeError> {
@@ -198,7 +198,7 @@ impl Reader {
         Ok(items)
     }
 
-    fn optional(&mut self) -> Result<Option<u64>, DecodeError> {
+    pub(crate) fn optional(&mut self) -> Result<Option<u64>, DecodeError> {
         self.flag()?.then(|| self.number()).transpose()
     }
 

@@ -28,6 +28,7 @@ const MAP: u8 = 12;
 const PAIRS: u8 = 13;
 const PUSH: u8 = 14;
 const ERROR_WITH_REASON: u8 = 15;
+const NESTED_MAP: u8 = 16;
 
 /// The result of a [`Program`](crate::Program).
 #[derive(Clone, Debug, PartialEq)]
@@ -111,6 +112,7 @@ impl Writer {
             Reply::Push(items) => self.list(PUSH, items)?,
             Reply::Map(pairs) => self.pairs(MAP, pairs)?,
             Reply::Pairs(pairs) => self.pairs(PAIRS, pairs)?,
+            Reply::NestedMap(pairs) => self.pairs(NESTED_MAP, pairs)?,
         }
         (self.out.len() <= self.max_bytes).then_some(())
     }
@@ -175,6 +177,7 @@ fn read_reply(reader: &mut Reader, depth: usize) -> Result<Reply, DecodeError> {
         SET => Reply::Set(reader.list(item)?),
         PUSH => Reply::Push(reader.list(item)?),
         MAP => Reply::Map(reader.list(pair)?),
+        NESTED_MAP => Reply::NestedMap(reader.list(pair)?),
         PAIRS => Reply::Pairs(reader.list(pair)?),
         _ => return Err(DecodeError::Malformed),
     })

@@ -34,14 +34,13 @@ pub fn encode(reply: &Reply, protocol: Protocol, out: &mut impl BufMut) {
                 encode(item, protocol, out);
             }
         }
-        Reply::Map(pairs) | Reply::Pairs(pairs) => {
-            let is_map = matches!(reply, Reply::Map(_));
-            match is_resp3 {
-                true => header(if is_map { b'%' } else { b'*' }, pairs.len(), out),
-                false => header(b'*', 2 * pairs.len(), out),
-            }
+        Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::NestedMap(pairs) => {
+            let is_map = is_resp3 && !matches!(reply, Reply::Pairs(_));
+            let is_flat = !is_resp3 && !matches!(reply, Reply::NestedMap(_));
+            let len = if is_flat { 2 * pairs.len() } else { pairs.len() };
+            header(if is_map { b'%' } else { b'*' }, len, out);
             for (first, second) in pairs {
-                if is_resp3 && !is_map {
+                if !is_flat && !is_map {
                     header(b'*', 2, out);
                 }
                 encode(first, protocol, out);

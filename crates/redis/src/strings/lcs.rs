@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::number::parse_integer;
-use crate::{Error, Kind, Reason, Reply, Slots};
+use crate::{Error, KeySet, Kind, Reason, Reply};
 
 /// The limit on the product of the lengths: some 50 ms, and a table of 2 MiB.
 const MAX_CELLS: usize = 1 << 24;
@@ -15,7 +15,7 @@ struct Run {
     length: usize,
 }
 
-pub(super) fn lcs(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn lcs(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let mut string = |key: &Bytes| {
         let value = slots.source(key).get(Kind::String).map(Option::unwrap_or_default);
         value.map_err(|_| Error::fixed("ERR The specified keys must contain string values"))

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::generic::expiry::{TimeForm, invalid_time, set_expiry};
 use crate::number::parse_integer;
-use crate::{Entry, Error, Kind, Reply, Slot, Slots};
+use crate::{Entry, Error, Key, KeySet, Kind, Reply, Slot};
 
 /// What a command does to the expiry.
 #[derive(Clone, Copy)]
@@ -59,7 +59,7 @@ pub(super) fn is_blind(args: &[Bytes]) -> bool {
     Options::parse(args.get(3..).unwrap_or_default(), b"keepttl").is_ok_and(|it| it.is_blind())
 }
 
-pub(super) fn set(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn set(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let options = Options::parse(&args[3..], b"keepttl")?;
     let expires_at_ms = match (options.expiry, slot.entry()) {
         (Some(Expiry::At(form, time)), _) => Some(deadline(slot, form, time, "set")?),
@@ -74,35 +74,36 @@ pub(super) fn set(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     Ok(old.map_or(Reply::OK, Reply::from))
 }
 
-pub(super) fn setex(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn setex(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let at_ms = deadline(slot, TimeForm::SECONDS, &args[2], "setex")?;
     slot.set(Entry::new(Kind::String, args[3].clone(), Some(at_ms))).map(|()| Reply::OK)
 }
 
-pub(super) fn psetex(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn psetex(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let at_ms = deadline(slot, TimeForm::MILLISECONDS, &args[2], "psetex")?;
     slot.set(Entry::new(Kind::String, args[3].clone(), Some(at_ms))).map(|()| Reply::OK)
 }
 
-pub(super) fn setnx(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn setnx(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     if slot.entry().is_some() {
         return Ok(Reply::Integer(0));
     }
     mset(slot, args).map(|_| Reply::Integer(1))
 }
 
-pub(super) fn getset(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn getset(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let old = slot.get(Kind::String)?;
     mset(slot, args).map(|_| old.into())
 }
 
 /// All keys are the same, so the last value wins.
-pub(super) fn mset(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn mset(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let value = args[args.len() - 1].clone();
-    slot.set(Entry::new(Kind::String, value, slot.default_expiry())).map(|()| Reply::OK)
+    let expiry = slot.default_expiry();
+    slot.set(Entry::new(Kind::String, value, expiry)).map(|()| Reply::OK)
 }
 
-pub(super) fn msetnx(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn msetnx(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     if args.len().is_multiple_of(2) {
         return Err(Error::arity("msetnx"));
     }
@@ -111,12 +112,12 @@ pub(super) fn msetnx(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> 
     }
     // Backwards, because the last value of a key wins.
     for pair in args[1..].rchunks(2) {
-        setnx(slots.get(&pair[0]), pair)?;
+        setnx(&mut slots.open(&pair[0]), pair)?;
     }
     Ok(Reply::Integer(1))
 }
 
-pub(super) fn getex(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn getex(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let options = Options::parse(&args[2..], b"persist")?;
     if !options.is_blind() {
         return Err(Error::SYNTAX);
@@ -124,7 +125,8 @@ pub(super) fn getex(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     let Some(value) = slot.get(Kind::String)? else { return Ok(Reply::Null) };
     match options.expiry {
         Some(Expiry::At(form, time)) => {
-            set_expiry(slot, Some(deadline(slot, form, time, "getex")?))?;
+            let at_ms = deadline(slot, form, time, "getex")?;
+            set_expiry(slot, Some(at_ms))?;
         }
         Some(Expiry::Keyword) => set_expiry(slot, None)?,
         None => {}

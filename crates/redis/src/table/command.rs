@@ -3,12 +3,12 @@
 use bytes::Bytes;
 
 use super::Keys;
-use crate::{Error, Reason, Reply, Slot, Slots};
+use crate::{Error, Key, KeySet, Reason, Reply};
 
 /// Runs a command on its only key. `args[0]` is the command's name, and the arity is checked.
-pub(crate) type Handler = fn(&mut Slot, &[Bytes]) -> Result<Reply, Error>;
+pub(crate) type Handler = fn(&mut Key<'_>, &[Bytes]) -> Result<Reply, Error>;
 /// The same for several keys.
-pub(crate) type GatheredHandler = fn(&mut Slots, &[Bytes]) -> Result<Reply, Error>;
+pub(crate) type GatheredHandler = fn(&mut KeySet<'_>, &[Bytes]) -> Result<Reply, Error>;
 
 /// A family of commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,6 +60,8 @@ pub(crate) enum Action {
     /// The handler tries once, and replies null if the client has to wait.
     Blocking(GatheredHandler),
     Sort,
+    /// Has one key, but needs a journal.
+    Stream(Handler),
     /// The reply depends on the arguments alone.
     Constant(fn(&[Bytes]) -> Result<Reply, Error>),
     Help,
@@ -168,7 +170,9 @@ impl Command {
     pub fn is_allowed_in_script(&self) -> bool {
         match self.action {
             // As in Redis 7.0, whose other blocking commands are refused.
-            Action::Blocking(_) => matches!(self.name, "blmpop" | "bzmpop"),
+            Action::Blocking(_) => {
+                matches!(self.name, "blmpop" | "bzmpop" | "xread" | "xreadgroup")
+            }
             _ if self.is_data_command() || self.is_database_command() => true,
             _ => matches!(self.name, "ping" | "echo" | "time"),
         }

@@ -163,7 +163,7 @@ const fn command(name: &'static str, arity: i8, summary: &'static str) -> Comman
     Command::new(name, arity, Action::FrontEnd, summary)
 }
 
-pub(super) const fn help(name: &'static str) -> Command {
+pub(crate) const fn help(name: &'static str) -> Command {
     Command::new(name, 2, Action::Help, "Lists the subcommands.")
 }
 

@@ -73,7 +73,7 @@ fn info_of(command: &Command) -> Reply {
         ("blocking", matches!(command.action, Action::Blocking(_))),
         ("fast", command.is_fast),
         ("no_auth", command.is_allowed_before_auth()),
-        ("movablekeys", keys.count_at.is_some() || keys.has_store),
+        ("movablekeys", keys.count_at.is_some() || keys.has_store || keys.has_streams),
     ];
     let subcommands: Vec<_> = children(command).map(info_of).collect();
     Reply::Array(vec![
@@ -103,7 +103,9 @@ fn categories(command: &Command) -> impl Iterator<Item = &'static str> {
         Group::Scripting => Some("@scripting"),
         Group::Connection => Some("@connection"),
         Group::PubSub => Some("@pubsub"),
-        Group::Server | Group::Stream | Group::Geo | Group::HyperLogLog | Group::Cluster => None,
+        Group::Stream => Some("@stream"),
+        Group::HyperLogLog => Some("@hyperloglog"),
+        Group::Server | Group::Geo | Group::Cluster => None,
     };
     let access = command.is_write().then_some("@write").or(command.is_read().then_some("@read"));
     let speed = if command.is_fast { "@fast" } else { "@slow" };
@@ -128,7 +130,14 @@ fn key_specifications(command: &Command) -> Vec<Reply> {
     let counted = count_at.map(|index| {
         specification(index, search("keynum", &[("keynumidx", 0), ("firstkey", 1), ("keystep", 1)]))
     });
-    fixed.into_iter().chain(counted).collect()
+    let streams = command.key_positions.has_streams.then(|| {
+        let start = Reply::Integer(if command.is_write() { 4 } else { 1 });
+        let keyword = map([("keyword", Reply::bulk("STREAMS")), ("startfrom", start)]);
+        let begin = map([("type", Reply::bulk("keyword")), ("spec", keyword)]);
+        let half = search("range", &[("lastkey", -1), ("keystep", 1), ("limit", 2)]);
+        map([("flags", key_flags(command)), ("begin_search", begin), ("find_keys", half)])
+    });
+    fixed.into_iter().chain(counted).chain(streams).collect()
 }
 
 fn key_flags(command: &Command) -> Reply {
@@ -224,6 +233,6 @@ fn statuses(names: impl IntoIterator<Item = &'static str>) -> Reply {
     Reply::Set(names.into_iter().map(|name| Reply::Status(name.into())).collect())
 }
 
-fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
+pub(crate) fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
     Reply::Map(fields.into_iter().map(|(name, value)| (Reply::bulk(name), value)).collect())
 }

@@ -5,9 +5,10 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{Action, Command, Group, Keys};
+use crate::collections::streams::Read;
 use crate::collections::timeout;
 use crate::generic::CopyOptions;
-use crate::{Error, Kind, Slots};
+use crate::{Error, Kind, Open, Slots};
 
 /// What a blocking command waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +38,7 @@ impl Command {
     pub fn needs_journal(&self, args: &[Bytes]) -> bool {
         let needs_journal = match self.action {
             Action::OneKeyOnly(_) => self.keys(args).count() > 1 && self.only_key(args).is_none(),
-            action => matches!(action, Action::Blocking(_) | Action::Sort),
+            action => matches!(action, Action::Blocking(_) | Action::Sort | Action::Stream(_)),
         };
         needs_journal && self.accepts(args.len())
     }
@@ -46,7 +47,12 @@ impl Command {
     #[must_use]
     pub fn blocking(&self, args: &[Bytes]) -> Option<Blocking> {
         let Action::Blocking(handler) = self.action else { return None };
-        if !self.accepts(args.len()) || handler(&mut Slots::new(Vec::new()), args).is_err() {
+        if self.group == Group::Stream {
+            return Read::parse(args).ok()?.blocking();
+        }
+        if !self.accepts(args.len())
+            || handler(&mut Open::flat(&mut Slots::new(Vec::new())), args).is_err()
+        {
             return None;
         }
         let position = if self.key_positions.count_at.is_some() { 1 } else { args.len() - 1 };
@@ -67,12 +73,36 @@ impl Command {
     }
 
     pub(crate) fn source_kind(&self) -> Kind {
-        if self.group == Group::List { Kind::List } else { Kind::SortedSet }
+        match self.group {
+            Group::List => Kind::List,
+            Group::Stream => Kind::Stream,
+            _ => Kind::SortedSet,
+        }
+    }
+
+    /// What to do if a value is too large for it.
+    pub(crate) fn remedy(&self) -> Option<&'static str> {
+        Some(match (self.name, self.group) {
+            ("hgetall" | "hkeys" | "hvals", _) => "read the hash in parts, with HSCAN",
+            ("lrange", _) => "read the list in parts, with LRANGE on shorter ranges",
+            ("copy", _) => "use RENAME, or copy the value in parts",
+            ("sort" | "sort_ro", _) => "keep the elements in a sorted set, and use ZRANGE",
+            ("xtrim" | "xadd", _) => "trim the stream in parts, with ~ and LIMIT",
+            ("xreadgroup", _) => "read the stream in parts, with COUNT",
+            (name, _) if name.ends_with("store") => "build it in parts, with SSCAN or ZSCAN",
+            (_, Group::Set) if self.is_read() => "read the set in parts, with SSCAN",
+            (_, Group::SortedSet) if self.is_read() => "read it in parts, with ZSCAN or LIMIT",
+            (_, Group::Stream) if self.is_read() => "read the stream in parts, with COUNT",
+            (_, Group::Hash | Group::List | Group::Set | Group::SortedSet) => {
+                "work on fewer elements at a time"
+            }
+            _ => return None,
+        })
     }
 
     /// Whether it runs in a database, but never on one key.
     pub(crate) fn is_database_command(&self) -> bool {
-        matches!(self.action, Action::Blocking(_) | Action::Sort)
+        matches!(self.action, Action::Blocking(_) | Action::Sort | Action::Stream(_))
             || matches!(self.name, "publish" | "spublish")
             || matches!(self.name, "keys" | "scan" | "dbsize" | "randomkey")
     }

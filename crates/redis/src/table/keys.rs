@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::collections::Sort;
+use crate::collections::streams::Read;
 use crate::number::parse_integer;
 
 /// The positions of keys. The command's name is at 0.
@@ -17,6 +18,8 @@ pub(crate) struct Keys {
     pub(crate) count_at: Option<u8>,
     /// Whether the option `STORE` of `SORT` names one more key.
     pub(crate) has_store: bool,
+    /// Whether the keys follow the option `STREAMS`.
+    pub(crate) has_streams: bool,
 }
 
 impl Keys {
@@ -30,10 +33,11 @@ impl Keys {
     pub(crate) const BEFORE_TIMEOUT: Self = Self::range(1, -2, 1);
     pub(crate) const AFTER_TIMEOUT: Self = Self { count_at: Some(2), ..Self::NONE };
     pub(crate) const SORT: Self = Self { has_store: true, ..Self::ONE };
+    pub(crate) const STREAMS: Self = Self { has_streams: true, ..Self::NONE };
     pub(crate) const SCRIPT: Self = Self { count_at: Some(2), ..Self::NONE };
 
     pub(crate) const fn range(first: u8, last: i8, step: u8) -> Self {
-        Self { first, last, step, count_at: None, has_store: false }
+        Self { first, last, step, count_at: None, has_store: false, has_streams: false }
     }
 
     pub(crate) fn of(self, args: &[Bytes]) -> impl Iterator<Item = &Bytes> {
@@ -53,6 +57,9 @@ impl Keys {
     }
 
     fn movable(self, args: &[Bytes]) -> Option<&[Bytes]> {
+        if self.has_streams {
+            return Read::parse(args).ok().map(|read| read.keys);
+        }
         if self.has_store {
             let destination = Sort::parse(args, true).ok().and_then(|sort| sort.destination);
             return Some(destination.map_or(&[], std::slice::from_ref));

@@ -17,7 +17,8 @@ describes what applies to all commands: the limits on keys and values, the order
 and failures.
 
 With placement `single`, commands, transactions and scripts are atomic over any keys. With `tag`,
-their keys must share a slot; only `MGET`, `MSET`, `DEL` and the like are split by slot.
+their keys must share a slot; only `MGET`, `MSET`, `DEL` and the like are split by slot. With both,
+a collection can have any size. Streams need one of them.
 
 With placement `key`, a command marked † can run concurrently with the connection's commands on
 other keys, if it names one key. With ‡, it can unless an option makes it conditional or returns the
@@ -46,7 +47,9 @@ fn heading(group: Group) -> &'static str {
         Group::Connection => "Connection",
         Group::Server => "Server",
         Group::PubSub => "Channels",
-        Group::Stream | Group::Geo | Group::HyperLogLog | Group::Cluster => {
+        Group::Stream => "Streams",
+        Group::HyperLogLog => "HyperLogLog",
+        Group::Geo | Group::Cluster => {
             panic!("{group:?} has no supported command")
         }
     }

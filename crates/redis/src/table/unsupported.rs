@@ -11,22 +11,12 @@ const DATABASES: &str = "each database is a separate keyspace; read the keys and
 /// A group, the reason, and the names.
 const UNSUPPORTED: &[(Group, &str, &str)] = &[
     (
-        Group::Stream,
-        "Kvorum has no streams; use a message broker, or a list for a short log",
-        "xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup \
-         xrevrange xsetid xtrim",
-    ),
-    (
         Group::Geo,
         "Kvorum has no geospatial indexes; keep geohashes in a sorted set",
         "geoadd geodist geohash geopos georadius georadius_ro georadiusbymember \
          georadiusbymember_ro geosearch geosearchstore",
     ),
-    (
-        Group::HyperLogLog,
-        "Kvorum has no HyperLogLog; count with a set or a bitmap",
-        "pfadd pfcount pfdebug pfmerge pfselftest",
-    ),
+    (Group::HyperLogLog, "it tests the internals of Redis; use PFCOUNT", "pfdebug pfselftest"),
     (Group::Scripting, "Kvorum has no functions; use EVAL", "fcall fcall_ro function"),
     (Group::Scripting, "Kvorum has no script debugger; debug the script on Redis", "script|debug"),
     (Group::Generic, DUMP, "dump migrate restore restore-asking"),

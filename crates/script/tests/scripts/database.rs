@@ -13,6 +13,14 @@ impl Rows for Empty {
         if key == "cold" { Err(Interruption::Unavailable) } else { Ok(None) }
     }
 
+    fn page(&mut self, _: u128, _: u32) -> Result<Option<Bytes>, Interruption> {
+        Ok(None)
+    }
+
+    fn new_id(&mut self) -> u128 {
+        1
+    }
+
     fn keys(&mut self, _: &Bytes, _: Option<&Bytes>) -> Result<KeyPage, Interruption> {
         Ok(KeyPage::default())
     }

@@ -9,6 +9,7 @@ mod databases;
 mod inspect;
 mod layout;
 mod monitor;
+mod paged;
 mod security;
 #[cfg(test)]
 mod tests;
@@ -36,6 +37,7 @@ use crate::storage::compaction::Compactor;
 pub(crate) use backup::Imported;
 pub(crate) use databases::Databases;
 pub(crate) use layout::LayoutReport;
+pub(crate) use paged::PagedValue;
 pub(crate) use security::{IssuedToken, SecurityChanged, SecurityStatus, WhoAmI};
 pub(crate) use verify::VerifyProgress;
 pub(crate) use viewer::{KeyPage, Reader, Viewer};

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use kvorum_node::broadcast::Broadcast;
 use kvorum_node::strong::{ClientAnchor, Transaction, Update};
 use kvorum_node::{
-    Attempt, ClientOperation, ClientRequest, ClientResponse, DEFAULT_KEYSPACE, FailureKind,
+    Attempt, Cause, ClientOperation, ClientRequest, ClientResponse, DEFAULT_KEYSPACE, FailureKind,
     Keyspace, KeyspaceId, Now, Placement, RangeRead, RequestError, View, request,
 };
 use tokio::sync::oneshot;
@@ -44,6 +44,11 @@ pub(crate) struct ApiRequest {
     pub(crate) anchor: Option<ClientAnchor>,
     /// For the first page of a scan: follow the keyspace's placement instead of the keys' hashes.
     pub(crate) any_placement: bool,
+    /// For a scan that follows the placement: as in [`RangeRead`].
+    pub(crate) with_roots: bool,
+    pub(crate) of_pages: bool,
+    /// Whether it concerns a stream, a root or pages.
+    pub(crate) needs_journals: bool,
     /// The keyspace that holds the data, if it is not the one whose rights apply.
     pub(super) stored_in: Option<&'static str>,
     /// The name and the right of the action, if the operation only stands in for it.
@@ -62,6 +67,9 @@ impl ApiRequest {
             operation,
             anchor: None,
             any_placement: false,
+            with_roots: false,
+            of_pages: false,
+            needs_journals: false,
             stored_in: None,
             acts_as: None,
             bytes: None,
@@ -147,7 +155,14 @@ impl ApiRequest {
                 return invalid("the causal context is malformed; pass one that a get returned");
             }
         }
-        let operation = match self.operation {
+        if self.needs_journals && !view.catalog.has_journals(keyspace) {
+            let why = "streams and large collections need a strong keyspace with placement \
+                       `single` or `tag`; see `kvctl keyspace convert --help`";
+            let mut error = RequestError::new(FailureKind::Precondition, why);
+            error.cause = Some(Cause::WrongMode);
+            return Err(error);
+        }
+        let mut operation = match self.operation {
             ClientOperation::Scan(mut page) if self.any_placement => {
                 let placement = view.catalog.placement(keyspace);
                 if let Placement::Single(only) = placement {
@@ -157,6 +172,10 @@ impl ApiRequest {
             }
             operation => operation,
         };
+        if let ClientOperation::Range(range) = &mut operation {
+            range.with_roots |= self.with_roots;
+            range.of_pages |= self.of_pages;
+        }
         let mut request = ClientRequest::new(keyspace, self.timeout, operation);
         if let Some(anchor) = self.anchor {
             anchor.attach(&mut request, view);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_node::strong::{Outcome, Update};
 use kvorum_node::{Attempt, ClientOperation, Now};
+use kvorum_redis::Notifications;
 
 use super::data::ApiRequest;
 use super::{Action, Principal, Refusal, Right};
@@ -56,6 +57,13 @@ impl Database {
 
     pub(crate) fn number(self) -> u8 {
         self.number
+    }
+
+    pub(crate) fn notifications(self) -> Notifications {
+        let bits = super::data::with_view(|view| {
+            Some(view.catalog.notifications(view.catalog.by_name(self.keyspace())?.id))
+        });
+        Notifications::from_bits(bits.unwrap_or(0))
     }
 
     /// The scripts, which all databases share, under the rights of this one.

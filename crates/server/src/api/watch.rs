@@ -46,6 +46,8 @@ pub(crate) struct WatchRequest {
     /// Whether to follow only the partitions that `from` names.
     pub(crate) is_partial: bool,
     pub(crate) keys_only: bool,
+    /// Asks for roots, and for the pages with this prefix.
+    pub(crate) pages: Option<Bytes>,
 }
 
 pub(crate) enum Keys {
@@ -188,6 +190,7 @@ struct Watch {
     principal: Principal,
     keys: Range,
     keys_only: bool,
+    pages: Option<Bytes>,
     cursor: WatchCursor,
     /// Yields the subscriptions that have changes after the cursor, in turns.
     waiting: FuturesUnordered<BoxFuture<'static, Subscription>>,
@@ -212,6 +215,7 @@ impl Watch {
                 Keys::Prefix(prefix) => Range::of_prefix(prefix),
             },
             keys_only: request.keys_only,
+            pages: request.pages,
             cursor: WatchCursor { storage_id: feeds[0].0.storage_id, positions: BTreeMap::new() },
             waiting: FuturesUnordered::new(),
             partitions: feeds.len(),
@@ -262,7 +266,7 @@ impl Watch {
             while !Unread::has_room(address) {
                 sleep(UNREAD_PAUSE).await;
             }
-            let (mut events, next) = subscription.read(&self.keys).await?;
+            let (mut events, next) = subscription.read(&self.keys, self.pages.as_ref()).await?;
             // Other watches of the connection may have used up the room during a poll.
             let has_room = Unread::has_room(address);
             if has_room {
@@ -270,9 +274,11 @@ impl Watch {
             }
             self.follow(subscription);
             if has_room && !events.is_empty() {
-                if self.keys_only {
-                    let rows = events.iter_mut().filter_map(|event| event.row.as_mut());
-                    rows.for_each(|row| row.value = Bytes::new());
+                for row in events.iter_mut().filter_map(|event| event.row.as_mut()) {
+                    if self.keys_only || (row.extent.is_some() && self.pages.is_none()) {
+                        row.value = Bytes::new();
+                        row.extent = None;
+                    }
                 }
                 return Ok(events.into_iter().map(|event| (partition, event)).collect());
             }

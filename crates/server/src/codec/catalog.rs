@@ -187,6 +187,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         storage_counter: catalog.storage_counter(),
         security: security_to_wire(catalog.security()),
         last_backup: catalog.last_backup().map(backup_to_wire),
+        failed_conversion: catalog.failed_conversion().map(|id| id.0),
         conversion: catalog.conversion().map(|conversion| v1::Conversion {
             keyspace: conversion.keyspace.0,
             placement: conversion.placement.to_number(),
@@ -232,7 +233,7 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     for keyspace in &catalog.keyspaces {
         decoded = decoded.with_notifications(&keyspace.name, keyspace.notifications)?;
     }
-    Ok(decoded)
+    Ok(decoded.with_failed_conversion(catalog.failed_conversion.map(KeyspaceId)))
 }
 
 fn conversion_from_wire(conversion: &v1::Conversion) -> Result<Conversion, CatalogError> {

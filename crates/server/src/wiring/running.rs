@@ -273,8 +273,11 @@ impl Running {
         let mut options = shard_options(config, &process, limits, verify, &mut store)?;
         for (options, mailbox) in options.iter_mut().zip(mailboxes.iter().cloned()) {
             options.audience = Some(Arc::clone(&runtime.channels) as _);
-            options.interpreter =
-                Some(Arc::new(Interpreter { runtime: Arc::clone(&runtime), mailbox }));
+            options.interpreter = Some(Arc::new(Interpreter {
+                engine: Arc::clone(&store.engine),
+                runtime: Arc::clone(&runtime),
+                mailbox,
+            }));
         }
         let threads = start_threads(options, &unpublished, shared, services)?;
 

@@ -3,8 +3,8 @@
 
 use core::ops::Bound;
 use std::io::ErrorKind;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use kvorum_lsm::disk::sim::{Operation, SimDisk};
@@ -54,7 +54,7 @@ pub(crate) struct Store {
     medium: SimDisk,
     pub(crate) clock: ExpiryClock,
     /// Open while a process runs.
-    db: Option<Db>,
+    db: Option<Arc<Db>>,
     /// `None` until a process that supports repair cursors has opened the store.
     pub(crate) openings: Option<Openings>,
     /// The file of the last clean stop. It outlives crashes and restores, and is stale then.
@@ -115,7 +115,7 @@ impl Store {
         }
         self.has_failed = false;
         let opened = self.start().map_err(|error| self.failure(&error));
-        opened.map(|db| self.db = Some(db))
+        opened.map(|db| self.db = Some(Arc::new(db)))
     }
 
     /// Whether the engine has reported lost writes since the last call.
@@ -240,8 +240,13 @@ impl Store {
         }
     }
 
+    /// The open engine, until the process ends.
+    pub(crate) fn reader(&self) -> Weak<Db> {
+        self.db.as_ref().map(Arc::downgrade).unwrap_or_default()
+    }
+
     fn db(&self) -> &Db {
-        self.db.as_ref().expect("a running process has an open store")
+        self.db.as_deref().expect("a running process has an open store")
     }
 
     /// Converts an engine error for the node. Corruption, and errors without an injected fault, are
@@ -271,7 +276,7 @@ impl Store {
 
     /// Takes the engine counters.
     pub(crate) fn done(&mut self) -> Work {
-        if let Some(metrics) = self.db.as_ref().map(Db::metrics) {
+        if let Some(metrics) = self.db.as_deref().map(Db::metrics) {
             self.count(&metrics);
         }
         core::mem::take(&mut self.work)

@@ -18,6 +18,7 @@ use kvorum_ring::{PartitionId, Partitions};
 use super::bank::{self, Bank};
 use super::history::History;
 use super::messages::Post;
+use super::pages::Edit;
 use super::procedure::publish;
 use super::script::step::Action;
 use super::violation::StrongViolationKind;
@@ -42,6 +43,8 @@ const SLOW_RECONNECTS: u16 = 300;
 const TRANSFER_RETRIES: u8 = 4;
 /// Per-mille share of procedures among the requests of the bank's clients.
 const PROCEDURES: u16 = 150;
+/// The same for edits of values with pages.
+const EDITS: u16 = 200;
 
 pub(crate) struct StrongClients {
     pub(crate) history: History,
@@ -67,6 +70,7 @@ pub(crate) struct StrongClients {
     offers: Vec<Offer>,
     /// The highest version that an update has got.
     newest_version: u64,
+    edits: u64,
     is_running: bool,
 }
 
@@ -125,11 +129,15 @@ enum Query {
     Bank(bank::Request),
     /// A procedure, with the id of its message.
     Publish(u64),
+    Edit(Edit),
 }
 
 impl Query {
     fn is_writing_transaction(&self) -> bool {
-        matches!(self, Self::Publish(_) | Self::Bank(bank::Request { transfer: Some(_), .. }))
+        matches!(
+            self,
+            Self::Publish(_) | Self::Edit(_) | Self::Bank(bank::Request { transfer: Some(_), .. })
+        )
     }
 }
 
@@ -158,6 +166,7 @@ impl StrongClients {
             max_offset: config.clocks.max_offset(),
             habits,
             newest_version: 0,
+            edits: 0,
             offers: vec![Offer::default(); config.nodes],
             is_running: false,
         }
@@ -305,6 +314,10 @@ impl StrongClients {
             if !env.strong.is_some_and(StrongConfig::converts) && self.random.permille(PROCEDURES) {
                 return Some(Query::Publish(env.messages.next_id()));
             }
+            if self.random.permille(EDITS) {
+                self.edits += 1;
+                return Some(Query::Edit(Edit { serial: self.edits, seed: self.random.next() }));
+            }
             return bank.draw(client).map(Query::Bank);
         }
         let key = self.workload.key(now);
@@ -384,6 +397,7 @@ impl StrongClients {
             Query::Page(scan, _) => ClientOperation::Scan(scan.clone()),
             Query::Bank(request) => request.operation.clone(),
             Query::Publish(id) => publish(*id),
+            Query::Edit(edit) => edit.operation(),
         };
         if let Some(Some(attempt)) = attempt_of(&mut operation) {
             let age_ms = (env.now - pending.invoked).as_millis() as u64;
@@ -463,6 +477,14 @@ impl StrongClients {
             (Some(response), Query::Publish(_)) => {
                 let updated = response.into_updated().expect("it has not failed");
                 env.messages.observe(Post::decode(&updated.output));
+                return self.finish(session, true, env);
+            }
+            (Some(response), Query::Edit(_)) => {
+                let output = response.into_updated().expect("it has not failed").output;
+                if !output.is_empty() {
+                    let account = format!("at {:?}, {}", env.now, String::from_utf8_lossy(&output));
+                    self.history.report(StrongViolationKind::WrongRows, 0, account);
+                }
                 return self.finish(session, true, env);
             }
             (Some(response), Query::Page(scan, placement)) => {

@@ -1,43 +1,59 @@
-//! The one procedure of simulated nodes: it announces a message, and numbers it by a row that it
-//! has not declared. Most are busy between the read and the write, as if on another thread.
+//! The interpreter of simulated nodes, and a procedure that announces a message. It numbers that by
+//! an undeclared row, and is mostly busy between the read and the write, as if on another thread.
 
-use core::sync::atomic::{AtomicBool, Ordering};
-use std::sync::Arc;
+use core::panic::AssertUnwindSafe;
+use core::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use bytes::{Buf, Bytes};
 use kvorum_journal::{Miss, Row, Transaction};
+use kvorum_lsm::{Db, TryGet};
 use kvorum_node::strong::{Interpreter, Invocation, Procedure, ProcedureInput};
-use kvorum_node::{Attempt, ClientOperation};
+use kvorum_node::{Attempt, ClientOperation, Record, StoredKey};
 
 use super::messages::Post;
+use super::pages::{self, Edit};
 
 /// Holds the last message. It is in the bank's group, but outside its range.
 const KEY: &[u8] = b"post{bank}";
 
 /// The interpreter of one process.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Worker {
     is_busy: Arc<AtomicBool>,
+    engine: AssertUnwindSafe<Weak<Db>>,
+    loads: AtomicU64,
 }
 
 #[derive(Debug)]
 struct Publish {
     id: u64,
-    worker: Worker,
+    is_busy: Arc<AtomicBool>,
     busy_runs: u64,
     /// Its message, and the turn in which that was numbered.
     prepared: Option<(Post, u64)>,
 }
 
 pub(super) fn publish(id: u64) -> ClientOperation {
+    invoke(id, id.to_be_bytes().to_vec())
+}
+
+pub(super) fn invoke(id: u64, input: Vec<u8>) -> ClientOperation {
     let mut invocation = Invocation::default();
-    invocation.input = Bytes::copy_from_slice(&id.to_be_bytes());
+    invocation.input = input.into();
     invocation.needs_space = true;
-    let attempt = Attempt { id, retried_after_ms: None, first_asked: None };
-    ClientOperation::procedure(KEY.into(), invocation, Some(attempt))
+    ClientOperation::procedure(KEY.into(), invocation, Some(attempt(id)))
+}
+
+pub(super) fn attempt(id: u64) -> Attempt {
+    Attempt { id, retried_after_ms: None, first_asked: None }
 }
 
 impl Worker {
+    pub(crate) fn new(engine: Weak<Db>) -> Self {
+        Self { is_busy: Arc::default(), engine: AssertUnwindSafe(engine), loads: AtomicU64::new(0) }
+    }
+
     /// Whether a procedure was busy since the last call.
     pub(crate) fn take_busy(&self) -> bool {
         self.is_busy.swap(false, Ordering::Relaxed)
@@ -46,17 +62,44 @@ impl Worker {
 
 impl Interpreter for Worker {
     fn start(&self, input: &Bytes) -> Option<(Box<dyn Procedure>, Vec<Bytes>)> {
+        if let Some(edit) = Edit::decode(input) {
+            return Some((Box::new(edit), Vec::new()));
+        }
         let id = input.clone().get_u64();
-        let publish = Publish { id, worker: self.clone(), busy_runs: id % 4, prepared: None };
+        let publish =
+            Publish { id, is_busy: Arc::clone(&self.is_busy), busy_runs: id % 4, prepared: None };
         Some((Box::new(publish), Vec::new()))
     }
 
     fn limit_bytes(&self) -> usize {
-        1024
+        2048
     }
 
     fn expired(&self, _: &str, _: u32, _: &[u8]) -> Vec<Bytes> {
         Vec::new()
+    }
+
+    fn flatten(
+        &self,
+        root: &Row,
+        rows: &mut Transaction<'_>,
+        _: usize,
+    ) -> Result<Option<Bytes>, Miss> {
+        pages::flatten(root, rows)
+    }
+
+    fn needs_journal(&self, row: &Row) -> bool {
+        row.tag == pages::STREAM
+    }
+
+    /// Misses more often than the engine does with so little data.
+    fn try_load(&self, key: &StoredKey) -> Option<Option<Record>> {
+        match self.engine.upgrade()?.try_get(key.as_bytes()).ok()? {
+            _ if self.loads.fetch_add(1, Ordering::Relaxed).is_multiple_of(3) => None,
+            TryGet::Found(value) => Record::parse(Bytes::copy_from_slice(&value)).ok().map(Some),
+            TryGet::Absent => Some(None),
+            TryGet::WouldRead => None,
+        }
     }
 }
 
@@ -70,10 +113,10 @@ impl Procedure for Publish {
         rows.announce(post.encode());
         if self.busy_runs > 0 {
             self.busy_runs -= 1;
-            self.worker.is_busy.store(true, Ordering::Relaxed);
+            self.is_busy.store(true, Ordering::Relaxed);
             return Err(Miss::BUSY);
         }
-        rows.put(KEY.into(), Row::new(post.encode()));
+        rows.put(KEY, Row::new(post.encode()));
         Ok(post.encode())
     }
 }

@@ -31,7 +31,8 @@ pub enum StrongViolationKind {
     NoProgress,
     /// A transaction, a page, a feed or a backup contradicts the history of the transfers.
     NotSerializable,
-    /// The rows that a journal has flushed differ between replicas, or are stale or expired.
+    /// The rows that a journal has flushed differ between replicas, or are stale or expired. Or
+    /// a page is leaked, missing or shared.
     WrongRows,
     /// A message came twice, out of order or uncommitted, or was lost without a signal.
     WrongMessages,

@@ -1,7 +1,7 @@
 //! Checks the rows that journals have flushed, and simulates disks that are almost full.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use kvorum_journal::Row;
@@ -21,6 +21,12 @@ const EXPIRY_HORIZON: Duration = Duration::from_secs(90);
 /// The time allowed for those TTLs, an election, a flush and a checkpoint.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(240);
 
+/// The first bytes of the registers that hold a [`Row`].
+const ROW: u8 = 0;
+const PAGE: u8 = 4;
+const UNOWNED: u8 = 5;
+
+/// By register.
 type Rows = BTreeMap<Bytes, Row>;
 
 impl World {
@@ -37,13 +43,14 @@ impl World {
         }
     }
 
-    /// Checks that expired rows leave all replicas without any request.
+    /// Checks that expired rows and their pages leave all replicas without any request.
     pub(super) fn expect_rows_expired(&mut self) {
         let horizon_ms = exact_unix_ms(self.env.now + EXPIRY_HORIZON);
         self.await_rows(|_, _, rows| {
             let is_due = |row: &Row| row.expires_at_ms.is_some_and(|at_ms| at_ms < horizon_ms);
             let due = rows.iter().find(|(_, row)| is_due(row));
-            due.map_or(Ok(()), |found| Err(format!("{found:?} has expired")))
+            due.map_or(Ok(()), |found| Err(format!("{found:?} has expired")))?;
+            check_pages(rows)
         });
     }
 
@@ -54,7 +61,7 @@ impl World {
             let now = world.env.now;
             let clients = &mut world.strong_run().clients;
             for (key, seen) in clients.last_seen(partition) {
-                let stored = rows.get(&key).map(|row| (row.version, &row.value));
+                let stored = rows.get(&Row::register(&key)).map(|row| (row.version, &row.value));
                 if stored != seen {
                     return Err(format!("{key:?} is stored as {stored:?}, but read as {seen:?}"));
                 }
@@ -62,8 +69,9 @@ impl World {
             let has_bank = clients.partition_of(PREFIX) == partition;
             let Some(bank) = clients.bank.as_mut().filter(|_| has_bank) else { return Ok(()) };
             let mut accounts = Snapshot::default();
-            for (key, row) in rows.iter().filter(|(key, _)| key.starts_with(PREFIX)) {
-                accounts.set(key, Some(row));
+            for (key, row) in rows.iter().filter(|(key, _)| key.starts_with(&Row::register(PREFIX)))
+            {
+                accounts.set(&key[1..], Some(row));
             }
             // The ledger reports a contradiction only once, so this cannot wait for a retry.
             let verdict = bank.ledger.observe(storage_id, accounts, now, now);
@@ -103,14 +111,27 @@ impl World {
     }
 
     fn flushed_rows(&mut self, host: HostIndex, partition: PartitionId) -> Rows {
-        let kind = Row::register(&[]);
         let records = self.rows(host, partition).into_iter();
         records
-            .filter(|(key, _)| key.key().starts_with(&kind))
+            .filter(|(key, _)| matches!(key.key()[..], [ROW | PAGE | UNOWNED, ..]))
             .filter_map(|(key, record)| {
                 let row = Row::decode(value(&record)?).expect("a stored row must decode");
-                Some((key.key().slice(kind.len()..), row))
+                Some((key.key(), row))
             })
             .collect()
     }
+}
+
+/// Each page must belong to exactly one row or unowned extent.
+fn check_pages(rows: &Rows) -> Result<(), String> {
+    let mut unclaimed: BTreeSet<_> = rows.keys().filter(|key| key[0] == PAGE).cloned().collect();
+    for extent in rows.values().filter_map(|row| row.extent) {
+        for number in 0..extent.count {
+            let page = [&[PAGE][..], &extent.id().to_be_bytes(), &number.to_be_bytes()].concat();
+            if !unclaimed.remove(&page[..]) {
+                return Err(format!("page {number} of {extent:?} is missing or shared"));
+            }
+        }
+    }
+    unclaimed.first().map_or(Ok(()), |page| Err(format!("the page {page:?} is leaked")))
 }

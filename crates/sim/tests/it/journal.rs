@@ -45,6 +45,8 @@ fn each_mutant_is_detected_in_a_run_that_is_clean_without_it() {
         (Journal(Mutant::NoReplay), None, "transactions"),
         (Journal(Mutant::BypassJournal), None, "transactions"),
         (Journal(Mutant::FeedSkipsGap), None, "transactions"),
+        (Journal(Mutant::LeakPages), None, "rows"),
+        (Journal(Mutant::FreeOwnedPages), None, "rows"),
         (Journal(Mutant::NoTermCheck), Some(DeposedReader), "linearizability"),
         (Journal(Mutant::ForwardWrite), Some(InterruptedFlush), "linearizability"),
         (Journal(Mutant::ReadBeforeCatchUp), Some(LaggingReplica), "linearizability"),
@@ -103,8 +105,8 @@ mod acceptance {
             FlushUnannounced,
             ForgetNotices,
         ];
-        // These need the tiny caches, or the overtaken attempts, of the model in `kvorum-journal`.
-        let modelled = [KeepTurn, UnloggedRetry];
+        // These need the tiny caches, or the late messages, of the model in `kvorum-journal`.
+        let modelled = [KeepTurn, UnloggedRetry, NoOpeningEntry, FlushDuringReplay, TrimBeforeHead];
         let mut unnoticed = Mutant::ALL.to_vec();
         unnoticed.retain(|mutant| !scripted.contains(mutant) && !modelled.contains(mutant));
         unnoticed.retain(|&mutant| {

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use crate::harness::{WAIT_TIMEOUT, block_on, wait_for};
 
 #[derive(Clone)]
-pub(super) struct Visitor {
+pub(crate) struct Visitor {
     address: String,
     host: String,
     headers: String,
@@ -24,7 +24,7 @@ pub(super) struct Answer {
 }
 
 impl Visitor {
-    pub(super) fn of(address: &str) -> Self {
+    pub(crate) fn of(address: &str) -> Self {
         Self { address: address.into(), host: address.into(), headers: String::new(), tls: None }
     }
 
@@ -72,7 +72,7 @@ impl Visitor {
     }
 
     /// Polls until the document satisfies `condition`.
-    pub(super) fn json_when(&self, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
+    pub(crate) fn json_when(&self, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
         wait_for(path, || Some(self.json(path)).filter(&condition))
     }
 }

@@ -19,6 +19,8 @@ enum Freedom {
     Time(u64),
     /// The size of a value in memory.
     Size,
+    /// See [`Value::masked`].
+    StreamDetails,
 }
 
 fn freedom(args: &[Bytes]) -> Freedom {
@@ -28,6 +30,7 @@ fn freedom(args: &[Bytes]) -> Freedom {
         "ttl" | "expiretime" => Freedom::Time(1000),
         "pttl" | "pexpiretime" => Freedom::Time(1),
         "memory|usage" => Freedom::Size,
+        "xpending" | "xinfo|stream" | "xinfo|consumers" => Freedom::StreamDetails,
         _ => Freedom::Nothing,
     }
 }
@@ -64,6 +67,7 @@ fn agree(freedom: Freedom, ours: &Value, redis: &Value) -> bool {
             ours.abs_diff(*redis) <= TOLERANCE_MS / unit_ms
         }
         (Freedom::Size, Value::Integer(1..), Value::Integer(1..)) => true,
+        (Freedom::StreamDetails, ..) => ours.masked() == redis.masked(),
         _ => ours == redis,
     }
 }
@@ -90,6 +94,8 @@ fn shape(reply: &Value) -> Value {
 fn only_what_is_unspecified_may_differ() {
     let (ab, ba) = (Value::bulks(&["a", "b"]), Value::bulks(&["b", "a"]));
     let error = |text: &str| Value::Error(text.to_owned());
+    let pending =
+        |idle_ms, deliveries| Value::Array([idle_ms, deliveries].map(Value::Integer).into());
     for (command, ours, redis, is_equal) in [
         ("smembers k", ab.clone(), ba.clone(), true),
         ("smembers k", ab.clone(), Value::Set(ab.items().to_vec()), false),
@@ -100,6 +106,8 @@ fn only_what_is_unspecified_may_differ() {
         ("ttl k", Value::Integer(5000), Value::Integer(4990), true),
         ("ttl k", Value::Integer(5000), Value::Integer(4000), false),
         ("ttl k", Value::Integer(-1), Value::Integer(-2), false),
+        ("xpending k g", pending(5, 1), pending(6, 1), true),
+        ("xpending k g", pending(5, 1), pending(5, 2), false),
         ("lpop k 1", Value::NullBulk, Value::NullArray, false),
         ("get k", error("ERR one"), error("ERR other"), false),
     ] {

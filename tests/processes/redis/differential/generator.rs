@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use kvorum_redis::{Command, Group, Route};
 
-use super::grammar::{JUNK, KEY_NAMES, RARE, RULES, SETUP, TAG};
+use super::grammar::{
+    HYPERLOGLOG_KEYS, JOURNAL_SETUP, JUNK, KEY_NAMES, RARE, RULES, SETUP, STREAM_KEYS, TAG,
+};
 use super::{Args, Placement, compare, is_keyword, limits, name_of};
 
 /// Commands that together show all there is to a key.
@@ -41,6 +43,9 @@ impl Generator {
         // Too rare among the random commands to be sure of its turn.
         let mut setup = vec![vec!["FLUSHDB".into()]];
         setup.extend(SETUP.split('|').map(|template| self.expand(template)));
+        if self.placement != Placement::Key {
+            setup.extend(JOURNAL_SETUP.split('|').map(|template| self.expand(template)));
+        }
         setup
     }
 
@@ -57,7 +62,8 @@ impl Generator {
             200..225 => self.script_with_undeclared_keys(),
             225.. => {
                 round.push(vec![self.expand("WATCH $key+"), self.expand("WATCH $key")]);
-                round.push((0..2).flat_map(|_| self.commands(is_pipelined)).collect());
+                let is_wanted = |args: &Args| is_pipelined(args) && !limits::escapes_watch(args);
+                round.push((0..2).flat_map(|_| self.commands(is_wanted)).collect());
                 self.transaction(|args| {
                     limits::is_atomic(args, placement) || name_of(args) == "eval"
                 })
@@ -75,7 +81,19 @@ impl Generator {
             Some(command.keys(args).cloned())
         });
         let keys: BTreeSet<_> = written.flatten().collect();
-        keys.iter().flat_map(|key| INSPECTION.map(|template| self.on_key(template, key))).collect()
+        keys.iter().flat_map(|key| self.inspect(key)).collect()
+    }
+
+    fn inspect(&mut self, key: &Bytes) -> Vec<Args> {
+        if limits::is_among(key, HYPERLOGLOG_KEYS) {
+            vec![self.on_key("PFCOUNT", key)]
+        } else if limits::is_among(key, STREAM_KEYS) {
+            let mut info = self.expand("XINFO STREAM FULL COUNT 0");
+            info.insert(2, key.clone());
+            vec![info]
+        } else {
+            INSPECTION.map(|template| self.on_key(template, key)).into()
+        }
     }
 
     fn transaction(&mut self, is_wanted: impl Fn(&Args) -> bool) -> Vec<Args> {
@@ -202,8 +220,8 @@ impl Generator {
         let mut args = Vec::new();
         for word in alternatives[self.below(alternatives.len())].split_whitespace() {
             let Some(rule) = word.strip_prefix('$') else {
-                let has_tag =
-                    self.placement == Placement::Tag && KEY_NAMES.split(' ').any(|key| key == word);
+                let mut keys = KEY_NAMES.split(' ').chain(STREAM_KEYS).chain(HYPERLOGLOG_KEYS);
+                let has_tag = self.placement == Placement::Tag && keys.any(|key| key == word);
                 args.push(unescape(&[if has_tag { TAG } else { "" }, word].concat()));
                 continue;
             };

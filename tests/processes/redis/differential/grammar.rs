@@ -8,12 +8,15 @@ pub(super) const GROUPS: [&str; 8] =
     [STRINGS, BITMAPS, KEYS, HASHES, LISTS, SETS, SORTED_SETS, SCRIPTS];
 
 /// Further groups, for databases with a journal.
-pub(super) const JOURNAL_GROUPS: &[&str] = &[SEVERAL_KEYS];
+pub(super) const JOURNAL_GROUPS: &[&str] = &[SEVERAL_KEYS, STREAMS, CONSUMERS, HYPERLOGLOGS];
 
-/// With placement `tag`, all [`KEY_NAMES`] get this prefix.
+/// With placement `tag`, all the keys below get this prefix.
 pub(super) const TAG: &str = "{t}";
 pub(super) const KEY_NAMES: &str =
     "s1 | s2 | h1 | h2 | l1 | l2 | t1 | t2 | z1 | z2 | other | k%00%ff%0d%0a";
+pub(super) const STREAM_KEYS: [&str; 2] = ["x1", "x2"];
+/// No other commands name these, because the bytes of a HyperLogLog may differ.
+pub(super) const HYPERLOGLOG_KEYS: [&str; 2] = ["p1", "p2"];
 
 /// The commands with which every seed starts.
 pub(super) const SETUP: &str = "
@@ -21,6 +24,9 @@ pub(super) const SETUP: &str = "
   | SET s1 $value | SET s2 $integer | HSET h1 $fields $fields | HSET h2 $fields
   | RPUSH l1 $member+ $member+ $member+ | RPUSH l2 $member+ | SADD t1 $member+ $member+ $member+
   | SADD t2 $member+ $member+ | ZADD z1 $scored+ $scored+ $scored+ | ZADD z2 $scored+ $scored+";
+pub(super) const JOURNAL_SETUP: &str = "
+    XADD x1 1-1 $fields | XADD x1 1-2 $fields | XGROUP CREATE x1 g 0
+  | XGROUP CREATE x2 g 0 MKSTREAM";
 
 const STRINGS: &str = "
     GET $s | SET $s $value | SET $s $value $set_option+ | SET $s $value $set_option+
@@ -97,6 +103,28 @@ const SEVERAL_KEYS: &str = "
   | SORT $sorted | SORT $sorted STORE $l | SORT_RO $sorted | PUBLISH news $value
   | SPUBLISH news $value | RPUSH $l 2 1 $member+ | ZADD $z $scored+ | SADD $t $member+
   | SCAN 0 $scan_option* | SSCAN $t 0";
+
+/// The id `*` depends on the clock, and trimming with `~` on the layout.
+const STREAMS: &str = "
+    XADD $x 1-* $fields | XADD $x 1-* $fields | XADD $x $xadd_option+ 1-* $fields
+  | XADD $x $id $fields | XLEN $x | XDEL $x $id+ | XTRIM $x $trim | XSETID $x $id $xsetid_option*
+  | XSETID $x 1-99 | XRANGE $x $from $to $count_option? | XREVRANGE $x $to $from $count_option?
+  | XREAD $xread_option* STREAMS $x $after | XREAD $xread_option? STREAMS x1 x2 $after $after
+  | XINFO STREAM $x | COPY $x $x REPLACE | DEL $x";
+
+const CONSUMERS: &str = "
+    XADD $x 1-* $fields | XADD $x 1-* $fields | XDEL $x $id | XGROUP CREATE $x $group 0 MKSTREAM
+  | XGROUP CREATE $x $group $after $entries_read? | XGROUP SETID $x $group $after $entries_read?
+  | XGROUP DESTROY $x h | XGROUP CREATECONSUMER $x $reader | XGROUP DELCONSUMER $x $reader
+  | XREADGROUP GROUP $reader $xread_option* STREAMS $x > | XREADGROUP GROUP $reader STREAMS $x $id
+  | XREADGROUP GROUP $reader COUNT 2 STREAMS x1 x2 > > | XACK $x $group $id+ | XPENDING $x $group
+  | XPENDING $x $group $from $to $count $consumer? | XPENDING $x $group IDLE $idle - + 9
+  | XCLAIM $x $reader $idle $id+ $xclaim_option* | XAUTOCLAIM $x $reader $idle $from $count_option?
+  | XAUTOCLAIM $x $reader 0 - JUSTID | XINFO GROUPS $x | XINFO CONSUMERS $x $group";
+
+const HYPERLOGLOGS: &str = "
+    PFADD $p $member* | PFADD $p $distant+ $distant+ | PFCOUNT $p+ | PFCOUNT $p? $key
+  | PFMERGE $p $p* | PFMERGE $p $key | DEL $p";
 
 /// Commands that wipe the state that others need.
 pub(super) const RARE: &str = "FLUSHDB $flush_option? | FLUSHALL $flush_option? | SCRIPT FLUSH";
@@ -190,6 +218,23 @@ pub(super) const RULES: &[(&str, &str)] = &[
     ("wait", "0.002"),
     ("sorted", "$l $sort_option* | $l ALPHA $sort_option* | $input $sort_option+"),
     ("sort_option", "ALPHA | DESC | $window | BY s* | BY h*->a | GET # | GET s* | GET h*->b"),
+    // Streams and HyperLogLogs. `%24` is `$`.
+    ("x", "x1 | x1 | x1 | x1 | x2 | x2 | x2 | $key"),
+    ("p", "p1 | p2"),
+    ("id", "0 | 0-1 | 1 | 1-1 | 1-2 | 1-3 | 1-4 | 1-5 | 1-7 | 1-9 | 1-12 | 1-100"),
+    ("from", "- | - | (1-1 | $id"),
+    ("to", "+ | + | (1-5 | $id"),
+    ("after", "0 | %24 | $id"),
+    ("trim", "MAXLEN $count | MAXLEN = 5 | MINID $id"),
+    ("xadd_option", "NOMKSTREAM | $trim"),
+    ("xsetid_option", "ENTRIESADDED $count | MAXDELETEDID $id"),
+    ("xread_option", "$count_option | $count_option | BLOCK 2 | NOACK"),
+    ("group", "g | g | g | h"),
+    ("consumer", "ada | bob"),
+    ("reader", "$group $consumer"),
+    ("entries_read", "ENTRIESREAD $count"),
+    ("idle", "0 | 0 | 0 | $distant"),
+    ("xclaim_option", "FORCE | JUSTID | RETRYCOUNT 7 | LASTID $id | IDLE 3000000000"),
     // Scripts. The first digest is that of `return ARGV`.
     (
         "digest",

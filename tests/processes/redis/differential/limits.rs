@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use kvorum_redis::{Command, Route};
 
-use super::grammar::TAG;
+use super::grammar::{HYPERLOGLOG_KEYS, TAG};
 use super::{Placement, is_keyword, name_of};
 
 /// TTLs that outlast the test, even as milliseconds.
@@ -56,6 +56,9 @@ pub(super) fn is_comparable(args: &[Bytes], placement: Placement) -> bool {
             let cursor = &args[cursor_position(args).unwrap()];
             cursor == "0" || cursor.iter().any(u8::is_ascii_alphabetic)
         }
+        "xclaim" | "xautoclaim" => !is_short_ttl(&args[4]),
+        "xpending" => !has("idle") || !args.get(4).is_some_and(|idle| is_short_ttl(idle)),
+        "pfadd" | "pfmerge" => is_among(&args[1], HYPERLOGLOG_KEYS),
         // Without a journal, a script has one key.
         "eval" | "eval_ro" | "evalsha" | "evalsha_ro" => {
             placement != Placement::Key || command.keys(args).count() <= 1
@@ -69,6 +72,17 @@ pub(super) fn is_atomic(args: &[Bytes], placement: Placement) -> bool {
     let spans_slots =
         placement == Placement::Tag && matches!(name_of(args), "keys" | "dbsize" | "randomkey");
     !spans_slots && Command::resolve(args).is_ok_and(|command| command.runs_in_database(args, 0))
+}
+
+/// Whether Redis may change a stream without ending a `WATCH` of it.
+pub(super) fn escapes_watch(args: &[Bytes]) -> bool {
+    let name = name_of(args);
+    name.starts_with('x') && !matches!(name, "xadd" | "xdel" | "xtrim")
+}
+
+/// Whether a key has one of these names, after any tag.
+pub(super) fn is_among(key: &[u8], names: [&str; 2]) -> bool {
+    names.iter().any(|name| key.ends_with(name.as_bytes()))
 }
 
 /// Where the cursor is, if Kvorum and Redis may return different parts of a scan.

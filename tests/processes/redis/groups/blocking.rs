@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::{SHARED, array, block, client_flags, connect};
 use crate::harness::wait_for;
-use crate::redis::harness::Value;
+use crate::redis::harness::{Raw, Value};
 
 #[test]
 fn the_clients_of_a_node_are_served_in_the_order_in_which_they_blocked() {
@@ -66,4 +66,34 @@ fn a_client_pops_nothing_after_its_timeout_an_unblock_or_a_disconnection() {
     client.run("RPUSH jobs first second");
     assert_eq!(last.read(), array("jobs first"));
     assert_eq!(client.run("LRANGE jobs 0 -1"), array("second"));
+}
+
+#[test]
+fn a_new_entry_reaches_every_reader_and_one_consumer_of_a_group() {
+    let cluster = SHARED.get();
+    let mut producer = connect(cluster.node("n1"), 9);
+    producer.pipeline(&["XADD log 1 job old", "XGROUP CREATE log workers $"]);
+    let on_all =
+        |command: &str| ["n1", "n2", "n3"].map(|node| block(cluster.node(node), 9, command).0);
+    let first_id = |mut client: Raw| {
+        let streams = client.read();
+        let entries = &streams.items()[0].items()[1];
+        entries.items()[0].items()[0].text()
+    };
+    let consume = "XREADGROUP GROUP workers ada COUNT 1 BLOCK 0 STREAMS log >";
+    let readers = on_all("XREAD BLOCK 0 STREAMS none log $ $");
+    let consumers = on_all(consume);
+    producer.pipeline(&["XDEL log 1", "XADD log 2 job a"]);
+    assert_eq!(readers.map(first_id), ["2-0"; 3]);
+    producer.pipeline(&["XADD log 3 job b", "XADD log 4 job c"]);
+    let mut delivered = consumers.map(first_id);
+    delivered.sort();
+    assert_eq!(delivered, ["2-0", "3-0", "4-0"]);
+    assert_eq!(producer.run("XACK log workers 2 3 4"), Value::Integer(3));
+
+    let consumers = on_all(consume);
+    producer.run("DEL log");
+    for mut consumer in consumers {
+        consumer.read().assert_error("UNBLOCKED");
+    }
 }

@@ -15,6 +15,7 @@ fn a_refusal_names_the_conversion_that_allows_the_command() {
     let commands = [
         ("BLPOP a 0", array("a 1")),
         ("LMOVE a b LEFT LEFT", Value::bulk("2")),
+        ("XADD log 1 a b", Value::bulk("1-0")),
         ("SORT a", array("3")),
         ("EVAL return(redis.call('llen','a')+redis.call('llen','b')) 2 a b", Value::Integer(2)),
         ("CONFIG SET notify-keyspace-events Ex", Value::ok()),

@@ -91,6 +91,31 @@ impl Value {
         assert!(self.error().contains(part), "{self:?} does not contain {part:?}");
     }
 
+    /// A reply of `XINFO` or `XPENDING` without its times and the sizes of the radix tree.
+    pub(crate) fn masked(&self) -> Self {
+        const LABELS: [&[u8]; 4] = [b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes"];
+        let field = |label: &Self, value: &Self| match label {
+            Self::Bulk(label) if LABELS.contains(&&label[..]) => Self::Null,
+            _ => value.masked(),
+        };
+        match self {
+            Self::Map(pairs) => Self::Map(
+                pairs.iter().map(|(label, value)| (label.clone(), field(label, value))).collect(),
+            ),
+            Self::Array(items) => {
+                let labels = [&Self::Null].into_iter().chain(items);
+                let mut items =
+                    Vec::from_iter(labels.zip(items).map(|(label, value)| field(label, value)));
+                // A pending entry ends with its time and its number of deliveries.
+                if let [.., Self::Integer(time), Self::Integer(_)] = &mut items[..] {
+                    *time = 0;
+                }
+                Self::Array(items)
+            }
+            other => other.clone(),
+        }
+    }
+
     /// Reads one reply. Panics if it is malformed.
     pub(super) fn read(input: &mut impl BufRead) -> io::Result<Self> {
         let mut line = Vec::new();

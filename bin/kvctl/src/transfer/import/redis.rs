@@ -9,7 +9,7 @@ use kvorum_bulk::{
     is_database,
 };
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{ClientTls, IdentityFiles, KeyspaceDescription};
+use kvorum_client::{ClientTls, IdentityFiles, KeyspaceDescription, Placement};
 use kvorum_dump::Encoding;
 
 use crate::args::{self, ImportArgs};
@@ -46,6 +46,9 @@ pub(super) async fn run(target: &Target, url: RedisUrl, args: &ImportArgs) -> Re
         import_redis(&target.client, &keyspace, source, &options, stop, |it| report.event(it))
             .await;
     report.progress.clear();
+    if keyspace.keyspace.is_strong() && keyspace.placement == Placement::Key {
+        report.suggest_conversion();
+    }
     report.finish(&result.map_err(|error| failure(target, &url, error))?, target.wants_json())
 }
 

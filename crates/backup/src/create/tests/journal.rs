@@ -6,12 +6,13 @@ use kvorum_ring::{PartitionId, Placement};
 
 use super::model::{Content, Model};
 use super::{content, create, keep_last};
-use crate::{Error, Repository, Storage, VerifyOptions};
+use crate::{Error, Repository, Selector, Storage, VerifyOptions};
 
-fn bank() -> Model {
+fn bank(is_paged: bool) -> Model {
     let model = Model::new();
     model.placement.set(Placement::Single(PartitionId(2)));
     model.journal.borrow_mut().is_busy = true;
+    model.journal.borrow_mut().is_paged = is_paged;
     (0..100).for_each(|_| model.transfer(None));
     model
 }
@@ -19,7 +20,7 @@ fn bank() -> Model {
 #[tokio::test(start_paused = true)]
 async fn every_backup_is_one_instant_despite_transfers_restarts_and_kills() {
     let repository = Repository::new(Storage::in_memory(), None);
-    let model = bank();
+    let model = bank(false);
     let mut previous = Content::new();
     for round in 0..40 {
         if round % 10 == 9 {
@@ -43,9 +44,42 @@ async fn every_backup_is_one_instant_despite_transfers_restarts_and_kills() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn roots_and_pages_are_of_one_instant_and_pages_are_no_keys() {
+    let repository = Repository::new(Storage::in_memory(), None);
+    let model = bank(true);
+    for round in 0..10 {
+        let created = create(&repository, &model).await.unwrap();
+        assert_eq!(created.warnings, []);
+        repository.prune(&keep_last(1)).await.unwrap();
+        let mut expected = model.content();
+        assert_eq!(created.info.keys, expected.len() as u64);
+        let backup = repository.open(&Selector::Latest).await.unwrap();
+        let mut values =
+            backup.paged_values(backup.paged_partitions("first")[0], b"").await.unwrap();
+        while let Some(mut value) = values.next().await.unwrap() {
+            let versions = expected.remove(&("first".into(), value.entry.key)).unwrap().1;
+            assert_eq!(value.stored, versions[0].0, "round {round}");
+            for _ in 0..value.pages.root.count {
+                assert_eq!(
+                    value.pages.next().await.unwrap().unwrap(),
+                    value.stored,
+                    "round {round}"
+                );
+            }
+            assert_eq!(value.pages.next().await.unwrap(), None);
+        }
+        assert!(expected.is_empty());
+    }
+    model.journal.borrow_mut().is_busy = false;
+    // This one drops the pages that were freed during the last.
+    create(&repository, &model).await.unwrap();
+    assert_eq!(create(&repository, &model).await.unwrap().info.written_bytes, 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_fourth_expired_cursor_fails_the_backup_and_an_idle_partition_is_not_watched() {
     let repository = Repository::new(Storage::in_memory(), None);
-    let model = bank();
+    let model = bank(false);
     model.journal.borrow_mut().expiries = 5;
     let failed = create(&repository, &model).await;
     assert!(matches!(failed, Err(Error::FellBehind { partition: 2, .. })), "{failed:?}");

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_client::{Timestamp, ValueType, Version};
+use kvorum_client::{Root, Timestamp, ValueType, Version};
 use kvorum_ring::{Partitions, Placement};
 
 use crate::create::cluster::Described;
-use crate::create::source::{Changes, Page, Row, Source};
+use crate::create::source::{Changes, Page, Part, Row, Source};
 use crate::format::manifest::Keyspace;
 use crate::{Error, unix_ms};
 
@@ -41,6 +41,8 @@ pub(super) struct Model {
 pub(super) struct Journal {
     /// The rows of each transfer. Their versions count from 1.
     pub(super) commits: Vec<[Row; 2]>,
+    /// Whether the accounts are paged values, whose pages follow from their roots.
+    pub(super) is_paged: bool,
     /// Whether a transfer precedes every page and every get.
     pub(super) is_busy: bool,
     /// The number of polls for changes that will find their cursor expired.
@@ -101,23 +103,31 @@ impl Model {
     /// Moves a part of a balance to another account, if the journal is busy. A balance is the
     /// length of a value, or 10 for an absent key, so transfers also create and delete keys.
     pub(super) fn transfer(&self, from: Option<&Bytes>) {
-        let Journal { commits, random, is_busy: true, .. } = &mut *self.journal.borrow_mut() else {
+        let Journal { commits, random, is_paged, is_busy: true, .. } =
+            &mut *self.journal.borrow_mut()
+        else {
             return;
         };
         let mut account = || Bytes::from(random.below(ACCOUNTS).to_string());
         let from = from.cloned().unwrap_or_else(&mut account);
         let to = std::iter::repeat_with(account).find(|to| *to != from).unwrap();
         let rows = &mut self.keyspaces.borrow_mut()[0].1;
-        let mut withdraw =
-            |key: &Bytes| rows.remove(key).map_or(10, |row| row.versions[0].value.len());
+        let extent_bytes = if *is_paged { 20 } else { 0 };
+        let mut withdraw = |key: &Bytes| {
+            rows.remove(key).map_or(10, |row| row.versions[0].value.len() - extent_bytes)
+        };
         let total = withdraw(&from) + withdraw(&to);
         let kept = random.below(total as u64 / 5 + 1) as usize * 5;
         let timestamp = Timestamp(commits.len() as u64 + 1);
         let written = [(from, kept), (to, total - kept)].map(|(key, balance)| {
-            let value = vec![timestamp.0 as u8; balance].into();
+            let id = blake3::hash(&key);
+            let extent = [&id.as_bytes()[..16], &(balance as u32 / 5).to_be_bytes()].concat();
+            let value =
+                [&extent[..extent_bytes], &vec![timestamp.0 as u8; balance][..]].concat().into();
+            let value_type = ValueType::from_tag(if *is_paged { 0x81 } else { 1 });
             // This makes every version differ in `Content`.
             let expires_at_ms = Some(timestamp.0);
-            let mut row = Row { key, value_type: ValueType::from_tag(1), versions: Vec::new() };
+            let mut row = Row { key, value_type, versions: Vec::new() };
             if balance != 10 {
                 row.versions.push(Version { value, actor: 0, timestamp, expires_at_ms });
                 rows.insert(row.key.clone(), row.clone());
@@ -191,6 +201,18 @@ impl Model {
     }
 }
 
+/// Each page repeats its root, so a page from another instant differs.
+fn pages_of(row: &Row) -> Vec<Row> {
+    let Some(version) = row.versions.first() else { return Vec::new() };
+    let Some(root) = Root::parse(row.value_type, &version.value) else { return Vec::new() };
+    let page = |number: u32| Row {
+        key: [&root.page_prefix()[..], &number.to_be_bytes()].concat().into(),
+        value_type: ValueType::STRING,
+        versions: vec![Version { expires_at_ms: None, ..version.clone() }],
+    };
+    (0..root.count).map(page).collect()
+}
+
 /// Like requests to a cluster, these find a keyspace by its name, even if it has a new id.
 impl Source for Model {
     type Position = usize;
@@ -202,8 +224,7 @@ impl Source for Model {
 
     async fn page(
         &self,
-        keyspace: u32,
-        partition: u32,
+        Part { keyspace, partition, is_pages }: Part,
         after: Option<Bytes>,
         with_values: bool,
     ) -> Result<Page<usize>, Error> {
@@ -211,6 +232,9 @@ impl Source for Model {
         self.transfer(None);
         let snapshot = self.has_journal(keyspace).then(|| self.journal.borrow().commits.len());
         let (_, rows) = &self.keyspaces.borrow()[usize::from(keyspace > 1)];
+        let pages: BTreeMap<_, _> =
+            rows.values().flat_map(pages_of).map(|page| (page.key.clone(), page)).collect();
+        let rows = if is_pages { &pages } else { rows };
         let partitions = Partitions::new(PARTITIONS).unwrap();
         let is_wanted = |row: &&Row| {
             let home = match self.placement.get() {
@@ -226,10 +250,10 @@ impl Source for Model {
         Ok(Page { next: rows.get(PAGE_ROWS - 1).map(|row| row.key.clone()), rows, snapshot })
     }
 
-    async fn get(&self, keyspace: u32, key: Bytes) -> Result<Row, Error> {
+    async fn get(&self, Part { keyspace, .. }: Part, key: Bytes) -> Result<Row, Error> {
         self.transfer(Some(&key));
         let row = self.keyspaces.borrow()[usize::from(keyspace > 1)].1.get(&key).cloned();
-        Ok(row.unwrap_or(Row { key, value_type: ValueType::STRING, versions: Vec::new() }))
+        Ok(row.unwrap_or(Row::absent(key)))
     }
 
     async fn changes(
@@ -247,7 +271,12 @@ impl Source for Model {
             tokio::time::sleep(self.latency / 3).await;
             if let Some(rows) = self.journal.borrow().commits.get(*from) {
                 let next = from + 1;
-                return Ok(Changes { rows: rows.to_vec(), highest_version: next as u64, next });
+                return Ok(Changes {
+                    rows: rows.to_vec(),
+                    pages: rows.iter().flat_map(pages_of).collect(),
+                    highest_version: next as u64,
+                    next,
+                });
             }
         }
     }

@@ -78,8 +78,8 @@ pub enum RedisImportError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SkipReason {
-    /// The key is a stream, or has a module's type of this name.
-    #[error("Kvorum does not have its type, {0}")]
+    /// The key is a stream and the keyspace has no journals, or it has a module's type.
+    #[error("Kvorum does not have its type, {0}, in this keyspace")]
     UnsupportedType(String),
     /// The key has no bytes.
     #[error("the key is empty")]
@@ -90,8 +90,8 @@ pub enum SkipReason {
     /// The key and its value exceed the keyspace's size limit, which is this many bytes.
     #[error("the key and its value exceed the keyspace's limit of {0} bytes")]
     TooLarge(usize),
-    /// The key had another type each time that it was read.
-    #[error("its type keeps changing")]
+    /// The key changed each time that it was read: its type, or if it is read in parts, its value.
+    #[error("it keeps changing while it is read; stop its writers")]
     Unstable,
     /// The source's user may not read the key.
     #[error("the Redis user may not read it")]

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use super::connection::{Commands, Connection, Header, Reply, silence};
 use super::walk::{Found, walk};
 use super::{RedisError, RedisUrl};
+use crate::import::builder::Capacity;
 
 const MAX_INFO_BYTES: usize = 1 << 20;
 const MAX_HELLO_ELEMENTS: usize = 1 << 16;
@@ -94,10 +95,10 @@ impl RedisSource {
     /// Sends an outcome for each key. Fails if a replica has lost its primary meanwhile.
     pub(super) async fn read(
         mut self,
-        limit: usize,
+        capacity: Capacity,
         found: mpsc::Sender<Found>,
     ) -> Result<(), RedisError> {
-        walk(&mut self.connection, limit, found).await?;
+        walk(&mut self.connection, capacity, found).await?;
         read_info(&mut self.connection, self.database).await.map(drop)
     }
 }

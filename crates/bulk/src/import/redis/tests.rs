@@ -10,6 +10,7 @@ use super::connection::Connection;
 use super::*;
 
 const LIMIT: usize = 32;
+const FLAT: Capacity = Capacity { pair_bytes: LIMIT, has_journals: false };
 /// The replies to `MULTI` and the three commands in it, and the start of that to `EXEC`.
 const EXEC: &str = "+OK|+QUEUED|+QUEUED|+QUEUED|*3";
 const ONE_KEY: &str = "*2|$1|0|*1|$1|k";
@@ -23,7 +24,7 @@ fn scripted(lines: &[&str]) -> Connection {
 
 async fn walked(lines: &[&str]) -> Result<Vec<Found>, RedisError> {
     let (sender, mut receiver) = mpsc::channel(QUEUE);
-    walk::walk(&mut scripted(lines), LIMIT, sender).await?;
+    walk::walk(&mut scripted(lines), FLAT, sender).await?;
     Ok(std::iter::from_fn(|| receiver.try_recv().ok()).collect())
 }
 
@@ -90,6 +91,30 @@ async fn a_key_that_has_grown_is_discarded_and_the_next_one_is_read() {
 }
 
 #[tokio::test]
+async fn a_value_in_parts_is_completed_only_if_it_has_not_changed() {
+    let set = "+set|:99|+OK|*2|$1|0|*1|$1|a|:-1|+OK";
+    let metadata = "*2|+last-generated-id|+1-0";
+    let group = |owner: &str| {
+        format!("*1|*4|+name|+g|+last-delivered-id|+1-0|*0|*1|*4|+1-0|+{owner}|:5|:1|*0")
+    };
+    let stream = format!("+stream|+OK|{metadata}|*0|{}", group("ada"));
+    for (steps, is_complete) in [
+        (format!("{set}|*0"), true),
+        (format!("{set}|*-1|+OK|+none"), false),
+        (format!("{stream}|{}|{metadata}|:-1|+OK|*0", group("ada")), true),
+        (format!("{stream}|{}|+OK|+none", group("bob")), false),
+    ] {
+        let (sender, mut receiver) = mpsc::channel(QUEUE);
+        let capacity = Capacity { has_journals: true, ..FLAT };
+        walk::walk(&mut scripted(&[ONE_KEY, &steps]), capacity, sender).await.unwrap();
+        let has_last = std::iter::from_fn(|| receiver.try_recv().ok()).any(|found| {
+            matches!(found, Found::Record(record) if record.values[0].part.unwrap().is_last)
+        });
+        assert_eq!(has_last, is_complete, "{steps}");
+    }
+}
+
+#[tokio::test]
 async fn a_denied_key_is_skipped_but_a_denied_command_ends_the_import() {
     let key = "-NOPERM No permissions to access a key";
     for steps in [&[key][..], &["+string|:1|+OK|+QUEUED|+QUEUED", key, "-EXECABORT"]] {
@@ -150,7 +175,7 @@ async fn a_replica_needs_its_primary_at_the_start_and_at_the_end() {
     assert!(matches!(opened(&["+PONG", &down]).await, Err(RedisError::StaleReplica)));
     let read = async |end: &str| {
         let source = opened(&["+PONG", &up, "*2|$1|0|*0", end]).await.unwrap();
-        source.read(LIMIT, mpsc::channel(QUEUE).0).await
+        source.read(FLAT, mpsc::channel(QUEUE).0).await
     };
     read(&up).await.unwrap();
     assert!(matches!(read(&down).await, Err(RedisError::StaleReplica)));
@@ -169,7 +194,7 @@ async fn without_info_the_mode_comes_from_hello() {
     let hello = "*6|$2|id|:7|$4|mode|$7|cluster|$7|modules|*1|*2|$4|args|*0";
     let node = opened(&["+PONG|-NOPERM", hello, "*2|$1|0|*0|-NOPERM"]).await.unwrap();
     assert!(node.info().is_cluster_node);
-    node.read(LIMIT, mpsc::channel(QUEUE).0).await.unwrap();
+    node.read(FLAT, mpsc::channel(QUEUE).0).await.unwrap();
     let sentinel = opened(&["+PONG|-NOPERM|*2|$4|mode|$8|sentinel"]).await;
     assert!(matches!(sentinel, Err(RedisError::Sentinel)));
 }

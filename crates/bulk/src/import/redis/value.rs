@@ -65,23 +65,28 @@ impl Access {
 
     /// Converts the reply to [`Access::read`].
     pub(super) fn encode(&self, reply: Reply) -> Result<Bytes, RedisError> {
-        let collection = match (self.kind, reply) {
-            (Kind::String, Reply::String(bytes)) => return Ok(bytes),
-            (Kind::List, Reply::Strings(all)) => Collection::List(all),
-            (Kind::Set, Reply::Strings(all)) => Collection::Set(all),
-            (Kind::Hash, Reply::Strings(all)) => {
-                Collection::Hash(pairs(&all, |it| Some(it.clone()))?)
+        match (self.kind, reply) {
+            (Kind::String, Reply::String(bytes)) => Ok(bytes),
+            (kind, Reply::Strings(all)) => {
+                collection(kind, all)?.encode().map_err(|_| RedisError::Protocol)
             }
-            (Kind::SortedSet, Reply::Strings(all)) => {
-                Collection::SortedSet(pairs(&all, |it| parse_float(it).ok())?)
-            }
-            (_, other) => return Err(other.unexpected(self.read)),
-        };
-        collection.encode().map_err(|_| RedisError::Protocol)
+            (_, other) => Err(other.unexpected(self.read)),
+        }
     }
 }
 
-fn pairs<T>(
+/// Converts elements, each followed by its value or score if the type has those.
+pub(super) fn collection(kind: Kind, all: Vec<Bytes>) -> Result<Collection, RedisError> {
+    Ok(match kind {
+        Kind::List => Collection::List(all),
+        Kind::Set => Collection::Set(all),
+        Kind::Hash => Collection::Hash(pairs(&all, |value| Some(value.clone()))?),
+        Kind::SortedSet => Collection::SortedSet(pairs(&all, |score| parse_float(score).ok())?),
+        _ => return Err(RedisError::Protocol),
+    })
+}
+
+pub(super) fn pairs<T>(
     all: &[Bytes],
     second: impl Fn(&Bytes) -> Option<T>,
 ) -> Result<Vec<(Bytes, T)>, RedisError> {

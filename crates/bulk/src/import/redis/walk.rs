@@ -1,6 +1,7 @@
 //! Reads every key of a database. Each page of `SCAN` takes four pipelined steps: the types, the
 //! lengths, the memory use of collections, and then each key that may fit in a transaction of its
-//! own. A key that has changed its type in between starts again.
+//! own. A key that has changed its type in between starts again. Streams and large collections
+//! come last, from `large.rs`.
 
 use std::mem;
 
@@ -11,8 +12,10 @@ use tokio::sync::mpsc;
 
 use super::connection::{Commands, Connection, Header, Replies, Reply};
 use super::error::MAX_KEY_BYTES;
+use super::large::{self, Fault};
 use super::value::Access;
 use super::{RedisError, SkipReason};
+use crate::import::builder::Capacity;
 use crate::import::store::unix_ms;
 
 /// The number of keys to ask `SCAN` for, and the most that a page may have.
@@ -24,7 +27,7 @@ const GROUP_BYTES: usize = 4 << 20;
 /// How often a key is read before it counts as unstable.
 const ROUNDS: usize = 4;
 
-/// The outcome of reading one key.
+/// The outcome of reading one key, or a part of its value.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Found {
     Record(Record),
@@ -46,17 +49,18 @@ struct Candidate {
 struct Output {
     found: mpsc::Sender<Found>,
     changed: Vec<Bytes>,
-    /// The size limit of a key and its value.
-    limit: usize,
+    /// The keys to read in parts.
+    large: Vec<(Bytes, Kind)>,
+    capacity: Capacity,
 }
 
 /// Sends an outcome for each key, and waits while the channel is full.
 pub(super) async fn walk(
     connection: &mut Connection,
-    limit: usize,
+    capacity: Capacity,
     found: mpsc::Sender<Found>,
 ) -> Result<(), RedisError> {
-    let mut output = Output { found, changed: Vec::new(), limit };
+    let mut output = Output { found, changed: Vec::new(), large: Vec::new(), capacity };
     let mut cursor = Bytes::from_static(b"0");
     loop {
         let mut keys;
@@ -64,9 +68,18 @@ pub(super) async fn walk(
         for _ in 0..ROUNDS {
             let candidates = read_types(connection, keys, &mut output).await?;
             let candidates = read_lengths(connection, candidates, &mut output).await?;
-            let candidates = read_memory(connection, candidates, &output).await?;
+            let candidates = read_memory(connection, candidates, &mut output).await?;
             for group in groups(&candidates) {
                 read_values(connection, group, &mut output).await?;
+            }
+            for (key, kind) in mem::take(&mut output.large) {
+                match large::read(connection, &key, kind, capacity.pair_bytes, &output.found).await
+                {
+                    Ok(()) => {}
+                    Err(Fault::Changed) => output.changed.push(key),
+                    Err(Fault::Skipped(reason)) => output.skip(key, reason).await,
+                    Err(Fault::Source(error)) => return Err(error),
+                }
             }
             keys = mem::take(&mut output.changed);
         }
@@ -120,6 +133,9 @@ async fn read_types(
     for (key, reply) in keys.into_iter().zip(replies) {
         match reply {
             Reply::Status(name) if name == "none" => output.send(Found::Vanished).await,
+            Reply::Status(name) if name == "stream" && output.capacity.has_journals => {
+                output.large.push((key, Kind::Stream));
+            }
             Reply::Status(name) => match Access::of(&name) {
                 Some(access) => candidates.push(Candidate { key, access, length: 0, memory: 0 }),
                 None => output.skip(key, SkipReason::UnsupportedType(name)).await,
@@ -153,7 +169,7 @@ async fn read_lengths(
 async fn read_memory(
     connection: &mut Connection,
     candidates: Vec<Candidate>,
-    output: &Output,
+    output: &mut Output,
 ) -> Result<Vec<Candidate>, RedisError> {
     let (mut measured, collections): (Vec<_>, Vec<_>) =
         candidates.into_iter().partition(|it| it.access.kind == Kind::String);
@@ -232,25 +248,26 @@ async fn read_value(
     else {
         return Err(RedisError::Protocol);
     };
-    let reply = replies.next(output.limit * access.expansion).await?;
+    let reply = replies.next(output.capacity.pair_bytes * access.expansion).await?;
     // Before Redis 7, a key can also expire between the commands of a transaction.
     let is_gone = reply == Reply::Nil || reply == Reply::Strings(Vec::new());
-    let too_large = || Found::Skipped(key.clone(), SkipReason::TooLarge(output.limit));
-    let found = if name == "none" || is_gone {
-        Found::Vanished
+    if name == "none" || is_gone {
+        output.send(Found::Vanished).await;
     } else if name != access.kind.name() {
         output.changed.push(key.clone());
-        return Ok(());
     } else if reply == Reply::TooLarge {
-        too_large()
+        output.too_large(key.clone(), access.kind).await;
     } else {
         let expiry = u64::try_from(ttl_ms)
             .map_or(Expiry::Unspecified, |ttl_ms| Expiry::At(asked_ms.saturating_add(ttl_ms)));
         let value = Value::typed(access.kind.tag(), access.encode(reply)?, expiry);
         let record = Record::new(key.clone(), vec![value]);
-        if record.size() > output.limit { too_large() } else { Found::Record(record) }
-    };
-    output.send(found).await;
+        if record.size() > output.capacity.pair_bytes && !output.capacity.needs_builder(&record) {
+            output.too_large(record.key, access.kind).await;
+        } else {
+            output.send(Found::Record(record)).await;
+        }
+    }
     Ok(())
 }
 
@@ -271,7 +288,7 @@ fn size(reply: &Reply) -> Option<usize> {
 }
 
 /// Whether an ACL denies the key, as opposed to the command.
-fn is_forbidden(reply: &Reply) -> bool {
+pub(super) fn is_forbidden(reply: &Reply) -> bool {
     matches!(reply, Reply::Error(it) if it.starts_with("NOPERM") && it.contains("to access"))
 }
 
@@ -285,13 +302,21 @@ impl Output {
         self.send(Found::Skipped(key, reason)).await;
     }
 
-    /// Returns the candidate, or skips it if it is certainly too large.
-    async fn admit(&self, candidate: Candidate) -> Option<Candidate> {
-        let room = self.limit.saturating_sub(candidate.key.len());
+    async fn too_large(&mut self, key: Bytes, kind: Kind) {
+        if self.capacity.has_journals && kind != Kind::String {
+            self.large.push((key, kind));
+        } else {
+            self.skip(key, SkipReason::TooLarge(self.capacity.pair_bytes)).await;
+        }
+    }
+
+    /// Returns the candidate, unless it is certainly too large for one reply.
+    async fn admit(&mut self, candidate: Candidate) -> Option<Candidate> {
+        let room = self.capacity.pair_bytes.saturating_sub(candidate.key.len());
         if candidate.access.may_fit(candidate.length, candidate.memory, room) {
             return Some(candidate);
         }
-        self.skip(candidate.key, SkipReason::TooLarge(self.limit)).await;
+        self.too_large(candidate.key, candidate.access.kind).await;
         None
     }
 

@@ -32,6 +32,7 @@ pub struct Conversion {
     /// An estimate of how long a conversion rejects writes.
     pub duration: Duration,
     catalog_version: u64,
+    failure: Option<String>,
 }
 
 /// The progress of a conversion.
@@ -86,8 +87,8 @@ impl Admin<'_> {
     /// progress several times a second. Cancelling the wait does not affect the conversion.
     ///
     /// # Errors
-    /// [`Error::Precondition`] if it was aborted, and [`Error::NotFound`] if the keyspace was
-    /// dropped. As [`Admin::status`] after a minute without an answer from any node.
+    /// [`Error::Precondition`] if it failed or was aborted, and [`Error::NotFound`] if the keyspace
+    /// was dropped. As [`Admin::status`] after a minute without an answer from any node.
     pub async fn wait_for_conversion(
         self,
         started: &Conversion,
@@ -111,7 +112,10 @@ impl Admin<'_> {
                         self.client.core().routes.request_refresh();
                         return Ok(now.keyspace);
                     }
-                    _ => break endpoint,
+                    _ => match now.failure {
+                        Some(message) => return Err(Error::Precondition { endpoint, message }),
+                        None => break endpoint,
+                    },
                 },
                 // A conversion that is in progress or complete is never refused.
                 Err(Error::Invalid { endpoint, .. }) => break endpoint,
@@ -168,6 +172,7 @@ impl Conversion {
             bytes: response.bytes,
             duration: Duration::from_millis(response.duration_ms),
             catalog_version: response.version,
+            failure: response.failure,
         }
     }
 }

@@ -111,7 +111,7 @@ fn stamp_start_time(
 /// Upper bound on a request's encoding overhead: tags, lengths, ids, options and the cursor's
 /// partition.
 pub(super) const FRAME_BYTES: usize = 116;
-/// The same for each condition and step of a transaction.
+/// The same for each condition and step of a transaction, and for each staged page.
 const STEP_BYTES: usize = 32;
 
 /// Returns an upper bound on a request's size on the wire.
@@ -139,6 +139,11 @@ pub(super) fn weight(operation: &Operation) -> usize {
             let new = match &update.change {
                 Some(Change::Set(value)) => value.len(),
                 Some(Change::SetTyped(typed)) => typed.value.len(),
+                Some(Change::Stage(staged)) => {
+                    let pages: usize =
+                        staged.pages.iter().map(|page| page.len() + STEP_BYTES).sum();
+                    staged.id.len() + pages
+                }
                 _ => 0,
             };
             update.keyspace.len() + update.key.len() + old + new

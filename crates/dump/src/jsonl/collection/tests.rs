@@ -60,6 +60,23 @@ fn the_lines_of_collections_are_stable() {
 }
 
 #[test]
+fn a_part_of_a_stream_is_written_as_it_is_read() {
+    let line = concat!(
+        r#"{"key":"k","part":2,"last":false,"type":"stream","value":["#,
+        r#"{"metadata":{"last_id":"9-0","max_deleted_id":"8-0","entries_added":3}},"#,
+        r#"{"entry":{"id":"5-1","fields":[["YQ==","/w=="],["YQ==",""]]}},"#,
+        r#"{"group":{"name":"Zw==","last_delivered_id":"5-1","entries_read":null}},"#,
+        r#"{"consumer":{"group":"Zw==","name":"Yw==","seen_at":7}},"#,
+        r#"{"pending":{"group":"Zw==","id":"5-1","consumer":"Yw==","delivered_at":6,"#,
+        r#""deliveries":2}}],"encoding":"base64"}"#,
+    );
+    let record = read(line).unwrap();
+    assert_eq!(written(&record).trim_end(), line);
+    let shown = Elements::decode(Kind::Stream.tag(), &record.values[0].bytes).unwrap();
+    assert_eq!(shown.to_string(), r#"(stream) {5-1: {"a": "\xff", "a": ""}}"#);
+}
+
+#[test]
 fn scores_may_be_numbers_and_the_expiry_a_date() {
     let line = r#"{"value":{"a":-2,"b":0.5},"expires_at":"2100-01-01T00:00:00Z","type":"ZSET",
                    "key":"k"}"#;
@@ -77,8 +94,9 @@ fn a_type_next_to_a_string_is_an_unknown_field() {
 #[test]
 fn a_malformed_collection_is_a_bad_line() {
     for (fields, why) in [
-        (r#""stream","value":["a"]"#, "use hash, list, set or zset"),
-        (r#""string","value":["a"]"#, "use hash, list, set or zset"),
+        (r#""stream","value":[{"entry":{"id":"x","fields":[]}}]"#, "not a stream id"),
+        (r#""list","value":["a"],"last":true"#, "need each other"),
+        (r#""string","value":["a"]"#, "use hash, list, set, zset or stream"),
         (r#""list","value":[]"#, "the list is empty"),
         (r#""list","value":{"a":"b"}"#, "must be an array"),
         (r#""hash","value":["a","b"]"#, "must be an object"),

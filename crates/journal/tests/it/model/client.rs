@@ -2,11 +2,13 @@
 
 use bytes::Bytes;
 use kvorum_journal::{
-    Attempt, Cursor, Journal, Miss, Page, Range, Reply, Request, Row, Transaction, Watch,
+    Attempt, Cursor, Extent, Journal, Miss, Page, Range, Reply, Request, Row, Transaction, Watch,
 };
 
-use super::oracle::{Op, Oracle, State, Value, apply, value_of};
-use super::{Bug, Random, Verdict, check};
+use super::backup::Backup;
+use super::oracle::{Op, Oracle, REFUSED, Value, value_of};
+use super::pages;
+use super::{Bug, Random, Verdict};
 
 #[derive(Clone, Debug)]
 pub(super) struct Call {
@@ -35,7 +37,7 @@ impl Call {
             Op::Page(_) if self.has_worker() => {}
             Op::Page(range) => request.range = Some(range),
             Op::Get(key) => request.keys.push(key),
-            Op::Put(..) | Op::Move(..) => request.attempt = Some(self.attempt),
+            _ => request.attempt = Some(self.attempt),
         }
         journal.submit(request);
     }
@@ -52,7 +54,10 @@ impl Call {
         let expired_ms = expired_ms.and(Some(self.sent_ms));
         let is_live = |row: &Row| row.expires_at_ms.is_none() || row.expires_at_ms > expired_ms;
         assert!(self.page.rows.iter().all(|found| is_live(&found.row)));
-        let (Op::Get(key) | Op::Put(key, _) | Op::Move(key, _)) = &self.op else { return Ok(()) };
+        if let Op::Stage(staged, page) = &self.op {
+            rows.stage(*staged, core::slice::from_ref(page), self.sent_ms + 300)?;
+        }
+        let Some(key) = self.op.key() else { return Ok(()) };
         let mut old = rows.get(key)?.inspect(|row| assert!(is_live(row))).map(value_of);
         match &self.remembered {
             Some((turn, read)) if *turn == rows.turn() => old.clone_from(read),
@@ -62,26 +67,41 @@ impl Call {
             }
             _ => {}
         }
+        self.output = old.clone().unwrap_or_default().bytes;
         match (&self.op, &old) {
-            (Op::Put(_, Some(new)), _) => rows.put(key.clone(), row_of(new)),
-            (Op::Put(_, None), _) => rows.delete(key.clone()),
+            (Op::Get(_), Some(old)) if !pages::has_last_page(rows, old)? => self.output.clear(),
+            (Op::Put(_, Some(new)), _) => put(rows, key, new),
+            (Op::Put(_, None), _) => {
+                // No row comes to own these pages.
+                old.iter().for_each(|old| put(rows, key, &old.grown(key)));
+                rows.delete(key);
+            }
+            (Op::Grow(_, bytes), Some(old)) => put(rows, key, &old.grown(bytes)),
+            (Op::Adopt(_, new), _) if !rows.adopt(key, row_of(new))? => {
+                self.output = REFUSED.into();
+            }
             (Op::Move(_, to), Some(old)) => {
-                rows.delete(key.clone());
+                rows.delete(key);
                 rows.announce(to.clone());
                 rows.get(to)?; // A miss after a write.
-                rows.put(to.clone(), row_of(old));
+                rows.put(to, row_of(old));
             }
             _ => {}
         }
-        self.output = old.unwrap_or_default().0;
         rows.set_output(self.output.clone());
         Ok(())
     }
 }
 
-fn row_of((value, expires_at_ms): &Value) -> Row {
-    let mut row = Row::new(value.clone());
-    row.expires_at_ms = *expires_at_ms;
+fn put(rows: &mut Transaction<'_>, key: &[u8], value: &Value) {
+    pages::write(rows, value);
+    rows.put(key, row_of(value));
+}
+
+fn row_of(value: &Value) -> Row {
+    let mut row = Row::new(value.bytes.clone());
+    row.expires_at_ms = value.expires_at_ms;
+    row.extent = value.extent;
     row
 }
 
@@ -91,62 +111,21 @@ pub(super) enum Role {
     Backup(Backup),
 }
 
-/// Reads all pages, and then the feed from the first page's cursor to the last one's.
-#[derive(Default)]
-pub(super) struct Backup {
-    image: State,
-    rest: Range,
-    from: Option<Cursor>,
-    end: Option<Cursor>,
-}
-
-impl Backup {
-    fn on_reply(&mut self, page: Page, reply: Reply, oracle: &Oracle, bug: Option<Bug>) -> Verdict {
-        match (reply, self.end) {
-            (Reply::Done, _) => {
-                self.from.get_or_insert(page.cursor);
-                page.rows
-                    .iter()
-                    .for_each(|found| apply(&mut self.image, &found.key, Some(&found.row)));
-                match page.resume_after {
-                    Some(last) => self.rest.start = [&last[..], &[0]].concat().into(),
-                    None => self.end = Some(page.cursor),
-                }
-            }
-            (Reply::Changes(changes), Some(mut end)) => {
-                if bug == Some(Bug::BackupStopsEarly) {
-                    end.offset = 0;
-                }
-                for event in changes.events {
-                    if event.cursor <= end && bug != Some(Bug::BackupScanOnly) {
-                        apply(&mut self.image, &event.key, event.row.as_ref());
-                    }
-                }
-                self.from = Some(changes.next);
-                if changes.next >= end {
-                    let image = core::mem::take(self).image;
-                    check(image == *oracle.state_at(end), "a torn backup")?;
-                }
-            }
-            _ => *self = Self::default(),
-        }
-        Ok(())
-    }
-}
-
 pub(super) struct Client {
     role: Role,
     anchor: u64,
+    /// The rest of an upload, in reverse order.
+    planned: Vec<Op>,
     pub(super) serial: u64,
     pub(super) call: Option<Call>,
 }
 
 impl Client {
     pub(super) fn new(role: Role) -> Self {
-        Self { role, anchor: 0, serial: 0, call: None }
+        Self { role, anchor: 0, planned: Vec::new(), serial: 0, call: None }
     }
 
-    fn choose(&self, random: &mut Random, now: u64) -> Op {
+    fn choose(&mut self, random: &mut Random, now: u64) -> Op {
         let mut key = || Bytes::from(random.pick(&["a", "b", "c", "d", "e"]));
         let first = key();
         let second = key();
@@ -158,18 +137,32 @@ impl Client {
         watch.wait_ms = 20;
         match &self.role {
             Role::Worker => {
-                let value = now.to_string().repeat(random.pick(&[1, 1, 40])).into();
-                let expiry = random.percent(30).then(|| now + random.below(300));
-                return match random.below(10) {
+                let id = random.below(u64::MAX).into();
+                let mut value = Value {
+                    bytes: now.to_string().repeat(random.pick(&[1, 1, 40])).into(),
+                    expires_at_ms: random.percent(30).then(|| now + random.below(300)),
+                    extent: random.percent(25).then(|| Extent::new(id, random.pick(&[0, 1, 3]))),
+                };
+                return match random.below(12) {
                     0 => Op::Page(range),
                     1 => Op::Put(first, None),
-                    2..5 => Op::Put(first, Some((value, expiry))),
+                    2..5 => Op::Put(first, Some(value)),
                     5..9 if first != second => Op::Move(first, second),
+                    9 => Op::Grow(first, value.bytes),
+                    10 if random.percent(50) => {
+                        value.extent = Some(Extent::new(id, 2));
+                        let stage = |number| {
+                            Op::Stage(Extent::new(id, number), pages::page_of(&value, number))
+                        };
+                        self.planned
+                            .extend(random.percent(70).then(|| Op::Adopt(first, value.clone())));
+                        self.planned.push(stage(1));
+                        stage(0)
+                    }
                     _ => Op::Get(first),
                 };
             }
-            Role::Backup(Backup { rest, end: None, .. }) => return Op::Page(rest.clone()),
-            Role::Backup(backup) => watch.from = backup.from,
+            Role::Backup(backup) => return backup.next(watch),
             Role::Watcher(from) => {
                 watch.from = *from;
                 watch.keys = range;
@@ -187,7 +180,7 @@ impl Client {
         now: u64,
     ) -> Call {
         let mut call = self.call.take().unwrap_or_else(|| {
-            let op = self.choose(random, now);
+            let op = self.planned.pop().unwrap_or_else(|| self.choose(random, now));
             let anchor = random.percent(90).then_some(self.anchor);
             let attempt = Attempt::new(oracle.begin(op.clone()) as u128, anchor);
             Call {

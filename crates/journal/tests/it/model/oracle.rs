@@ -3,21 +3,38 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use kvorum_journal::{Changes, Cursor, Notice, Page, Range, Row, Watch};
+use kvorum_journal::{Changes, Cursor, Extent, Notice, Page, Range, Row, Watch};
 use prost::Message;
 
+use super::pages::{self, Hidden, MAX_PAGES};
+use super::replicas::ROW;
 use super::{Verdict, check};
 
 /// A version has its leader's term above this many bits.
 pub(super) const TERM_SHIFT: u32 = 32;
 
-/// A value and its expiry.
-pub(super) type Value = (Bytes, Option<u64>);
+/// The output of an adoption whose pages are not staged.
+pub(super) const REFUSED: &[u8] = b"refused";
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Value {
+    pub(super) bytes: Bytes,
+    pub(super) expires_at_ms: Option<u64>,
+    pub(super) extent: Option<Extent>,
+}
+
+impl Value {
+    pub(super) fn grown(&self, bytes: &Bytes) -> Self {
+        let extent = self.extent.map(|old| Extent::new(old.id(), MAX_PAGES.min(old.count + 2)));
+        Self { bytes: bytes.clone(), extent, ..*self }
+    }
+}
+
 pub(super) type State = BTreeMap<Bytes, Value>;
 type Writes = BTreeMap<Bytes, Option<Value>>;
 
 pub(super) fn value_of(row: &Row) -> Value {
-    (row.value.clone(), row.expires_at_ms)
+    Value { bytes: row.value.clone(), expires_at_ms: row.expires_at_ms, extent: row.extent }
 }
 
 pub(super) fn apply(state: &mut State, key: &Bytes, row: Option<&Row>) {
@@ -32,16 +49,31 @@ pub(super) enum Op {
     Put(Bytes, Option<Value>),
     /// Returns the value. Without one, it changes nothing, like a pop from an empty queue.
     Move(Bytes, Bytes),
+    /// Replaces the bytes and the pages of a value, within its extent.
+    Grow(Bytes, Bytes),
+    /// Adds a page to those before it.
+    Stage(Extent, Bytes),
+    /// A put of a value whose pages were staged.
+    Adopt(Bytes, Value),
     Page(Range),
     Watch(Watch),
 }
 
 impl Op {
-    /// The output and the writes.
-    fn run(&self, state: &State) -> (Bytes, Writes) {
-        let (Self::Get(key) | Self::Put(key, _) | Self::Move(key, _)) = self else {
-            return Default::default();
-        };
+    pub(super) fn key(&self) -> Option<&Bytes> {
+        match self {
+            Self::Get(key)
+            | Self::Put(key, _)
+            | Self::Move(key, _)
+            | Self::Grow(key, _)
+            | Self::Adopt(key, _) => Some(key),
+            _ => None,
+        }
+    }
+
+    /// The output and the writes. Staged pages may be freed at any time, which `observed` tells.
+    fn run(&self, state: &State, observed: &Bytes) -> (Bytes, Writes) {
+        let Some(key) = self.key() else { return Default::default() };
         let old = state.get(key).cloned();
         let writes = match self {
             Self::Put(_, new) if new.is_some() || old.is_some() => {
@@ -50,9 +82,14 @@ impl Op {
             Self::Move(_, to) if old.is_some() => {
                 [(key.clone(), None), (to.clone(), old.clone())].into()
             }
+            Self::Grow(_, bytes) => {
+                old.iter().map(|old| (key.clone(), Some(old.grown(bytes)))).collect()
+            }
+            Self::Adopt(..) if observed == REFUSED => return (observed.clone(), Writes::new()),
+            Self::Adopt(_, new) => [(key.clone(), Some(new.clone()))].into(),
             _ => Writes::new(),
         };
-        (old.unwrap_or_default().0, writes)
+        (old.unwrap_or_default().bytes, writes)
     }
 }
 
@@ -115,6 +152,7 @@ struct Step {
 pub(super) struct Oracle {
     entries: Vec<Entry>,
     steps: Vec<Step>,
+    pub(super) hidden: Hidden,
     /// By id: each operation, and the number of steps when it began.
     calls: Vec<(Op, usize)>,
     outputs: BTreeMap<usize, Bytes>,
@@ -171,7 +209,13 @@ impl Oracle {
 
     fn commit(&mut self, position: u64, commit: Commit, latest_ms: u64) -> Verdict {
         let mut notices = BTreeMap::new();
-        for (change, offset) in commit.changes.into_iter().zip(1..) {
+        for (mut change, offset) in commit.changes.into_iter().zip(1..) {
+            if change.key.first() != Some(&ROW) {
+                self.hidden.remove(&change.key);
+                self.hidden.extend(change.row.map(|row| (change.key, row)));
+                continue;
+            }
+            change.key = change.key.slice(1..);
             let mut state = self.state().clone();
             apply(&mut state, &change.key, change.row.as_ref());
             let version = change.version();
@@ -182,7 +226,7 @@ impl Oracle {
                 check(state == *self.state(), "a move in the expiry index changes a row")?;
                 continue;
             } else {
-                let expiry = self.state().get(&change.key).and_then(|value| value.1);
+                let expiry = self.state().get(&change.key).and_then(|value| value.expires_at_ms);
                 check(expiry.is_some_and(|at_ms| at_ms <= latest_ms), "an early expiry")?;
                 notices.insert(version, (change.key.clone(), true));
             }
@@ -202,7 +246,7 @@ impl Oracle {
                 .collect();
             check(writes.is_empty() || !self.ended.contains(&id), "applied after its reply")?;
             check(self.outputs.insert(id, output.clone()).is_none(), "applied twice")?;
-            let expected = self.calls[id].0.run(self.state_after(before));
+            let expected = self.calls[id].0.run(self.state_after(before), &output);
             if let Op::Move(_, to) = &self.calls[id].0
                 && !writes.is_empty()
             {
@@ -213,7 +257,8 @@ impl Oracle {
         if !notices.is_empty() {
             self.announcements.push(notices.into_values().collect());
         }
-        Ok(())
+        pages::check_contents(self.state(), &self.hidden)?;
+        pages::check_owners(self.state(), &self.hidden)
     }
 
     pub(super) fn announced(&mut self, number: u64, notices: Vec<Notice>) -> Verdict {
@@ -238,7 +283,9 @@ impl Oracle {
         check(self.steps_before(page.cursor) >= self.calls[id].1, "a stale read")?;
         let op = &self.calls[id].0;
         let state = self.state_at(page.cursor);
-        if let Op::Page(range) = op {
+        if let Op::Page(range) = op
+            && !range.of_pages
+        {
             let mut rows: Vec<_> = state.clone().into_iter().collect();
             let is_covered = |key: &Bytes| {
                 page.resume_after
@@ -252,7 +299,7 @@ impl Oracle {
             let found = page.rows.iter().map(|found| (found.key.clone(), value_of(&found.row)));
             return check(found.eq(rows), "a page differs from the state at its cursor");
         }
-        match op.run(state) {
+        match op.run(state, output) {
             (expected, _) if expected != output => {
                 Err("a reply differs from the state at its cursor")
             }
@@ -277,7 +324,7 @@ impl Oracle {
             .map(|Step { change, cursor, .. }| {
                 (*cursor, &change.key, &change.row, change.version())
             });
-        let events = changes.events.iter();
+        let events = changes.events.iter().filter(|event| !event.is_page || watch.pages.is_none());
         let found = events.map(|event| (event.cursor, &event.key, &event.row, event.version));
         check(found.eq(expected), "a feed differs from the history")
     }

@@ -1,22 +1,24 @@
 //! Paxos acceptors, whose registers share a promise.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use kvorum_journal::{Found, Io};
+use kvorum_journal::{Cache, Found, Io};
 
 /// The first bytes of the registers' keys.
 pub(super) const ROW: u8 = 0;
 pub(super) const ENTRY: u8 = 2;
 pub(super) const HEAD: u8 = 3;
+pub(super) const PAGE: u8 = 4;
 
 /// A term and a serial number.
 pub(super) type Ballot = (usize, usize);
 
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Replica {
     promised: usize,
-    pub(super) records: BTreeMap<Bytes, (Ballot, Option<Bytes>)>,
+    pub(super) records: Arc<BTreeMap<Bytes, (Ballot, Option<Bytes>)>>,
 }
 
 impl Replica {
@@ -27,10 +29,17 @@ impl Replica {
     }
 
     pub(super) fn store(&mut self, key: &Bytes, ballot: Ballot, value: Option<&Bytes>) {
-        let stored = self.records.entry(key.clone()).or_default();
+        let stored = Arc::make_mut(&mut self.records).entry(key.clone()).or_default();
         if stored.0 < ballot {
             *stored = (ballot, value.cloned());
         }
+    }
+}
+
+/// A third of the registers are not in memory.
+impl Cache for Replica {
+    fn get(&self, register: &[u8]) -> Option<Option<Bytes>> {
+        (!register.last()?.is_multiple_of(3)).then(|| get([self; 2], register))
     }
 }
 

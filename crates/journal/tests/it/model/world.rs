@@ -9,9 +9,11 @@ use kvorum_journal::{
 };
 use prost::Message;
 
-use super::client::{Backup, Call, Client, Role};
+use super::backup::Backup;
+use super::client::{Call, Client, Role};
 use super::oracle::{Oracle, State, TERM_SHIFT, apply};
-use super::replicas::{ENTRY, HEAD, ROW, Replica, get, read};
+use super::pages::Hidden;
+use super::replicas::{ENTRY, HEAD, PAGE, ROW, Replica, get, read};
 use super::{Bug, Random, Verdict, check};
 
 const FAULTS_END: u64 = 1000;
@@ -141,19 +143,24 @@ impl World {
         for place in 0..3 {
             let quorum = [&self.replicas[place], &self.replicas[(place + 1) % 3]];
             let mut rows = State::new();
+            let mut pages = Hidden::new();
             for key in quorum.iter().flat_map(|replica| replica.records.keys()) {
                 match (key[0], get(quorum, key)) {
                     (ROW, Some(row)) => {
                         apply(&mut rows, &key.slice(1..), Row::decode(row).ok().as_ref());
                     }
+                    (PAGE, Some(page)) => {
+                        pages.extend(Row::decode(page).map(|page| (key.clone(), page)));
+                    }
                     // A minority may keep an entry that was never committed.
                     (HEAD | ENTRY, _) | (_, None) => {}
-                    _ => return Err("the expiry index is not empty"),
+                    _ => return Err("the sweep has left something"),
                 }
             }
             check(rows == *expected, "the rows differ from the history")?;
+            check(pages == self.oracle.hidden, "the pages differ from the history")?;
         }
-        check(expected.values().all(|value| value.1.is_none()), "a row never expires")
+        check(expected.values().all(|value| value.expires_at_ms.is_none()), "a row never expires")
     }
 
     fn handle(&mut self, event: Event) -> Verdict {
@@ -259,9 +266,9 @@ impl World {
     }
 
     fn copy(&mut self, from: usize, to: usize, chance: u64) {
-        for (key, (ballot, value)) in self.replicas[from].records.clone() {
+        for (key, (ballot, value)) in self.replicas[from].records.clone().iter() {
             if self.random.percent(chance) {
-                self.replicas[to].store(&key, ballot, value.as_ref());
+                self.replicas[to].store(key, *ballot, value.as_ref());
             }
         }
     }
@@ -302,13 +309,20 @@ impl World {
         conditions.min_version = (term as u64) << TERM_SHIFT;
         conditions.limits = self.limits;
         conditions.announces_expiry = true;
-        let Some(journal) = &mut self.leaders[term].journal else { return };
+        let Leader { journal: Some(journal), place, reads_locally, .. } = &mut self.leaders[term]
+        else {
+            return;
+        };
+        if *reads_locally && term.is_multiple_of(2) {
+            *journal.cache() = Some(Box::new(self.replicas[*place].clone()));
+        }
         let mut effects = Vec::new();
         journal.advance(
             conditions,
             |call, rows| call.evaluate(rows, conditions.expired_ms),
             &mut effects,
         );
+        *journal.cache() = None;
         for effect in effects {
             match effect {
                 Effect::Io(ticket, io) => self.start(term, ticket, io),
@@ -335,7 +349,8 @@ impl World {
             if !self.fault(40) {
                 self.soon(Event::Arrive { operation, place: 3 - own - other });
             }
-            let kind = records.first().map_or(ROW, |(key, _)| key[0]);
+            let kind =
+                records.first().map_or(ROW, |(key, _)| if key[0] < PAGE { key[0] } else { ROW });
             if term == self.term() && self.fault(self.faults.aimed[usize::from(kind)]) {
                 self.after(2, Event::Elect);
             }
@@ -371,7 +386,7 @@ impl World {
                 None
             }
             Io::Confirm if self.bug == Some(Bug::CheckByVotes) && term < self.term() => {
-                let next = [ENTRY, 0, 0, 0, (last_slot + 1) % self.config.slots as u8];
+                let next = [ENTRY, !0, !0, !0, !((last_slot + 1) % self.config.slots as u8)];
                 get([&self.replicas[own], &self.replicas[place]], &next)
                     .is_none()
                     .then(Found::default)
@@ -408,7 +423,7 @@ impl World {
         for (key, value) in records {
             self.replicas[place].store(key, (*term, operation), value.as_ref());
             if let (&[ENTRY, .., slot], Some(entry), 2) = (&key[..], value, agreed.len()) {
-                self.leaders[*term].last_slot = slot;
+                self.leaders[*term].last_slot = !slot;
                 self.oracle.chosen(entry.clone(), self.now + MAX_SKEW)?;
             }
         }

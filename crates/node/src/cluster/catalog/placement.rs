@@ -163,6 +163,30 @@ impl Catalog {
         self.conversion.as_ref()
     }
 
+    /// The last keyspace whose conversion has failed, until an abort, a truncation or a new one.
+    #[must_use]
+    pub fn failed_conversion(&self) -> Option<KeyspaceId> {
+        self.failed_conversion
+    }
+
+    /// Sets [`Self::failed_conversion`], within this version.
+    #[must_use]
+    pub fn with_failed_conversion(self, failed_conversion: Option<KeyspaceId>) -> Self {
+        Self { failed_conversion, ..self }
+    }
+
+    /// Why this keyspace's conversion has failed, with the remedy.
+    #[must_use]
+    pub fn conversion_failure(&self, keyspace: KeyspaceId) -> Option<String> {
+        let name = &self.by_id(self.failed_conversion.filter(|id| *id == keyspace)?)?.name;
+        Some(format!(
+            "keyspace `{name}` was not converted, and takes writes as before: it has a stream or a \
+             collection above `--max-pair`, which placement `key` cannot hold, or a corrupt \
+             collection; delete those (see `redis-cli --bigkeys`) and convert it again, or \
+             dismiss this with `kvctl keyspace convert {name} --abort`"
+        ))
+    }
+
     /// Adds received or stored placements, each with its [context id](Self::context_id), to a
     /// catalog from [`Self::with_storage_ids`].
     ///
@@ -260,12 +284,18 @@ impl Catalog {
 
     /// The next version, in which a conversion starts with an empty storage id.
     pub(crate) fn with_attempt(&self, keyspace: KeyspaceId, placement: Placement) -> Self {
-        let mut next = self.at(self.version + 1);
-        next.end_copy(keyspace);
+        let mut next = self.without_attempt(keyspace);
         let storage_id = next.storage.stage(keyspace);
         let phase = ConversionPhase::Draining;
         next.conversion =
             Some(Conversion::new(keyspace, placement, storage_id, phase, next.version));
+        next
+    }
+
+    /// The next version, in which the keyspace keeps its placement.
+    pub(crate) fn without_attempt(&self, keyspace: KeyspaceId) -> Self {
+        let mut next = self.at(self.version + 1);
+        next.end_copy(keyspace);
         next
     }
 
@@ -296,21 +326,21 @@ impl Catalog {
 
     pub(super) fn abort_conversion(&self, name: &str) -> Result<(Self, Keyspace), CatalogError> {
         let keyspace = self.keyspaces[self.index_of(name)?].clone();
-        let Some(running) = self.conversion_of(keyspace.id) else {
+        let running = self.conversion_of(keyspace.id);
+        if running.is_none() && self.failed_conversion != Some(keyspace.id) {
             return Ok((self.clone(), keyspace));
-        };
-        if running.has_switched() {
+        }
+        if running.is_some_and(Conversion::has_switched) {
             let why = "it has switched already, and takes writes once all members know that; start \
                        or remove those that `kvctl status` names";
             return Err(refusal(name, why));
         }
-        let mut next = self.at(self.version + 1);
-        next.end_copy(keyspace.id);
-        Ok((next, keyspace))
+        Ok((self.without_attempt(keyspace.id), keyspace))
     }
 
     /// Ends a keyspace's conversion and retires its copies, unless it has switched.
     pub(super) fn end_copy(&mut self, keyspace: KeyspaceId) {
+        self.failed_conversion.take_if(|failed| *failed == keyspace);
         let ended = self
             .conversion
             .take_if(|running| running.keyspace == keyspace && !running.has_switched());

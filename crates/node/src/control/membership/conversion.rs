@@ -19,6 +19,7 @@ impl Membership {
             progress.bytes,
             progress.version,
             progress.expired_ms,
+            progress.has_failed.into(),
         ] {
             number.encode(&mut value);
         }
@@ -41,6 +42,7 @@ impl Membership {
             bytes: next()?,
             version: next()?,
             expired_ms: next()?,
+            has_failed: next()? == 1,
         })
     }
 }

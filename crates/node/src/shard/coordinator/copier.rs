@@ -8,6 +8,9 @@
 //! value    the conversion's `since` (8) | 1 if finished | keys (8) | bytes (8) | last key
 //! ```
 
+mod record;
+mod row;
+
 use core::time::Duration;
 use std::sync::Arc;
 
@@ -25,17 +28,22 @@ use crate::shard::operation::InFlight;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::write::Before;
 use crate::strong::journal::{Action, PageRequest, range_after, row_of};
+use crate::strong::update::Status;
 use crate::strong::{KeyCommand, Outcome};
 use crate::{
     ActorId, Body, ClientOperation, ClientRequest, ClientResponse, Conversion, HINTS_KEYSPACE,
     KeyspaceId, NodeId, Op, Page, PlacementMutant, RangeRead, Record, RowVersion, Rows, ScanPage,
     ShardEffect, StoreError, StoredKey,
 };
+use record::RecordCopy;
+use row::RowCopy;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The records in flight in the whole cluster, because they may all go to one shard.
 const WINDOW: usize = 768;
+/// The same for values with pages, of which each holds a scan's response.
+const PAGED_WINDOW: usize = 24;
 /// The position is saved after this many bytes.
 const SAVE_BYTES: u64 = 1 << 20;
 
@@ -143,6 +151,7 @@ impl Copier {
         let Some(partition) = self.partitions.last().copied() else { return };
         if !is_current(env.cx, &self.conversion)
             || is_outdated(env.cx, &self.conversion)
+            || env.state.converted.has_failed
             || env.store.log().failure().is_some()
         {
             return env.cx.end();
@@ -160,7 +169,13 @@ impl Copier {
         let catalog = &env.cx.view().catalog;
         if let Some(id) = catalog.storage_id(keyspace).filter(|id| catalog.has_journals(*id)) {
             let range = range_after(&Bytes::new(), Some(&self.position.after), false);
-            let page = Action::Page(PageRequest { range, ..PageRequest::default() });
+            let for_key_placement = self.conversion.placement == Placement::Key;
+            let page = Action::Page(PageRequest {
+                range,
+                with_roots: true,
+                for_key_placement,
+                ..PageRequest::default()
+            });
             return command(
                 env.cx,
                 self.op,
@@ -219,23 +234,27 @@ impl Copier {
             Placement::Single(_) => 1,
             _ => layout.members().len() * env.cx.options().config.shards,
         };
-        let copies =
-            if env.cx.omits_placement(PlacementMutant::CopyToOneReplica) { 1 } else { usize::MAX };
-        while self.in_flight <= WINDOW / copiers
-            && let Some((key, record)) = self.rows.pop()
-        {
-            let name = key.key();
+        while let Some((old, record)) = self.rows.last() {
+            let row = record.is_strong().then(|| record.entry()).flatten().map(row_of);
+            let has_pages = row.as_ref().is_some_and(|row| row.extent.is_some());
+            let window = if has_pages { PAGED_WINDOW } else { WINDOW };
+            if self.in_flight > window / copiers {
+                break;
+            }
+            if has_pages {
+                self.unsaved_bytes = SAVE_BYTES;
+            }
+            let name = old.key();
             let partition = conversion.placement.partition_of(layout.partitions(), &name);
+            let key = StoredKey::new(conversion.storage_id, partition, &name);
+            if let Some(mut row) = row {
+                row.version = record.version();
+                env.spawn(RowCopy::new(parent, conversion, old.partition(), key, row));
+            } else {
+                env.spawn(RecordCopy::new(env.cx, parent, conversion, key, record.clone()));
+            }
+            self.rows.pop();
             self.in_flight += 1;
-            env.spawn(RecordCopy {
-                op: Op::UNNAMED,
-                parent,
-                conversion,
-                key: StoredKey::new(conversion.storage_id, partition, &name),
-                record,
-                waiting: view.replicas(partition).map(|replica| replica.id).take(copies).collect(),
-                resend_at: Duration::ZERO,
-            });
         }
         if self.in_flight == 0 {
             self.read(env);
@@ -264,8 +283,13 @@ impl InFlight<Coordinator> for Copier {
 
     /// Takes a journal's page.
     fn on_response(&mut self, env: &mut Env<'_>, _: NodeId, response: Body) {
+        let outcome = outcome(response);
+        if outcome.as_ref().is_some_and(|outcome| outcome.status == Status::ConditionUnmet) {
+            env.state.converted.has_failed |= is_current(env.cx, &self.conversion);
+            return env.cx.end();
+        }
         let Some(ClientResponse::Page { partition, rows, next, .. }) =
-            outcome(response).map(Outcome::into_page)
+            outcome.map(Outcome::into_page)
         else {
             return self.retry(env.cx);
         };
@@ -295,88 +319,5 @@ impl InFlight<Coordinator> for Copier {
         } else if let Some(at) = self.retry_at {
             env.cx.wake_at(at, self.op);
         }
-    }
-}
-
-/// Writes one record until all replicas have it. Repair would not spread it below their floor.
-/// A strong one is committed by its new leader instead.
-#[derive(Debug)]
-struct RecordCopy {
-    op: Op,
-    parent: Op,
-    conversion: Conversion,
-    key: StoredKey,
-    record: Record,
-    waiting: Vec<NodeId>,
-    resend_at: Duration,
-}
-
-impl RecordCopy {
-    fn end(&self, env: &mut Env<'_>) {
-        env.notify(self.parent, ChildResult::Copied);
-        env.cx.end();
-    }
-}
-
-impl InFlight<Coordinator> for RecordCopy {
-    fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
-        self.op = op;
-        self.on_timeout(env);
-    }
-
-    fn is_background(&self) -> bool {
-        true
-    }
-
-    fn waits_for(&self, node: NodeId) -> bool {
-        self.waiting.contains(&node)
-    }
-
-    fn on_response(&mut self, env: &mut Env<'_>, from: NodeId, response: Body) {
-        if self.record.is_strong() {
-            self.resend_at = Duration::ZERO;
-            return outcome(response).into_iter().for_each(|_| self.end(env));
-        }
-        self.waiting.retain(|node| *node != from || !matches!(response, Body::WriteReply { .. }));
-        if self.waiting.is_empty() {
-            self.end(env);
-        }
-    }
-
-    fn on_no_response(&mut self, _: &mut Env<'_>, _: NodeId, _: NoResponse) {
-        self.resend_at = Duration::ZERO;
-    }
-
-    fn on_timeout(&mut self, env: &mut Env<'_>) {
-        let now = env.cx.now().elapsed;
-        let partition = self.key.partition();
-        let row = RowVersion(self.conversion.since);
-        if !is_current(env.cx, &self.conversion) || env.cx.view().row_version(partition) != row {
-            return self.end(env);
-        }
-        if self.resend_at <= now && self.waiting.iter().all(|node| env.cx.view().is_up(*node)) {
-            self.resend_at = now.saturating_add(TIMEOUT);
-            if let Some(entry) = self.record.entry().filter(|_| self.record.is_strong()) {
-                let mut copy = row_of(entry);
-                copy.version = self.record.version();
-                let copy = KeyCommand::on_partition(
-                    self.key.keyspace(),
-                    partition,
-                    Some(Action::Copy(copy)),
-                );
-                command(
-                    env.cx,
-                    self.op,
-                    self.conversion.keyspace,
-                    KeyCommand { key: self.key.key(), ..copy },
-                );
-                self.waiting.clear();
-            }
-            for node in &self.waiting {
-                let write = Body::repeated_write(self.op, self.key.clone(), self.record.clone());
-                env.cx.ask_batched((*node, row), partition, Duration::MAX, write);
-            }
-        }
-        env.cx.wake_at(now.saturating_add(RETRY_DELAY), self.op);
     }
 }

@@ -113,6 +113,8 @@ pub struct ConversionReport {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Progress {
     pub(crate) is_done: bool,
+    /// Whether the copy has met a value that the new placement cannot hold.
+    pub(crate) has_failed: bool,
     pub(crate) keys: u64,
     pub(crate) bytes: u64,
     /// Once a strong keyspace is sealed: its highest version, and the time that it has reached.

@@ -5,7 +5,8 @@ use prost::Message;
 use crate::shard::context::Context;
 use crate::strong::command::Command;
 use crate::strong::journal::{Action, PageRequest, range_after};
-use crate::strong::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, Transaction};
+use crate::strong::paged::take_extent;
+use crate::strong::{MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, ROOT_TAG, Transaction, Update};
 use crate::{Cause, ClientOperation, ClientRequest, FailureKind, KeyspaceId, RequestError};
 
 pub(super) fn admit(cx: &Context, request: &ClientRequest) -> Result<(), RequestError> {
@@ -19,14 +20,27 @@ pub(super) fn admit(cx: &Context, request: &ClientRequest) -> Result<(), Request
             RequestError::new(FailureKind::Invalid, "the cursor is not from this cluster")
         });
     }
-    let Some(transaction) = command.command.transaction() else { return Ok(()) };
+    let transaction = command.command.transaction();
+    let root = match command.update() {
+        Some(Update::SetTyped { tag: ROOT_TAG.., value, .. }) => Some(value),
+        _ => None,
+    };
+    if root.is_some_and(|root| take_extent(&mut root.clone()).is_none()) {
+        let why = "a root must begin with the id and the number of its pages";
+        return Err(RequestError::new(FailureKind::Invalid, why));
+    }
+    if transaction.is_none() && root.is_none() {
+        return Ok(());
+    }
     cx.view().catalog.require_journals(request.keyspace).map_err(|why| {
         RequestError::new(FailureKind::Precondition, why).with_cause(Cause::WrongMode)
     })?;
-    if transaction.invocation.is_some() {
-        return Ok(());
+    match transaction {
+        Some(steps @ Transaction { invocation: None, staging: None, .. }) => {
+            check(cx, request.keyspace, steps)
+        }
+        _ => Ok(()),
     }
-    check(cx, request.keyspace, transaction)
 }
 
 fn check(
@@ -74,13 +88,20 @@ pub(super) fn page_request(operation: &ClientOperation) -> Option<Action> {
             keys_only: scan.keys_only,
             hashed: Some(scan.partition.0.into()),
             limit: scan.limit_rows,
+            ..PageRequest::default()
         },
         ClientOperation::Range(read) => {
             let mut range = range_after(&read.prefix, read.after.as_ref(), read.reverse);
             range.start = range.start.max(read.start.clone());
             range.end = range.end.into_iter().chain(read.end.clone()).min();
             range.limit = read.limit_rows;
-            PageRequest { range, keys_only: read.keys_only, hashed: None, limit: None }
+            range.of_pages = read.of_pages;
+            PageRequest {
+                range,
+                keys_only: read.keys_only,
+                with_roots: read.with_roots,
+                ..PageRequest::default()
+            }
         }
         _ => return None,
     };

@@ -2,6 +2,8 @@
 //! `kvorum-journal` has the rules, and `docs/internals/journal.md` explains them.
 
 mod announce;
+mod cache;
+mod call;
 mod evaluate;
 mod quorum;
 
@@ -23,7 +25,8 @@ use crate::shard::store::registers::places;
 use crate::strong::JournalStats;
 use crate::{FailureKind, KeyspaceId, Mode, Op, Replicas, RequestError, StoredKey};
 use announce::Announce;
-use evaluate::{Call, Evaluator};
+use call::Call;
+use evaluate::Evaluator;
 use quorum::Quorum;
 
 const TICK: Duration = Duration::from_millis(100);
@@ -110,14 +113,14 @@ impl Leader {
 /// Queues a command on the leader.
 pub(super) fn enqueue(env: &mut Env<'_>, key: &StoredKey, term: Term, job: Job) {
     let name = (key.partition(), key.keyspace());
-    if let Some(result) = evaluate::refuse_anchor(env, name, &job) {
+    if let Some(result) = call::refuse_anchor(env, name, &job) {
         return env.notify(job.op, ChildResult::Job(JobResult::Done(result)));
     }
     let now = env.cx.now().elapsed;
     let interpreter = env.cx.options().interpreter.clone();
     let led = open(env, name, term);
     led.used_at = now;
-    evaluate::submit(&mut led.journal, key.key(), job, now, interpreter.as_deref());
+    call::submit(&mut led.journal, key.key(), job, now, interpreter.as_deref());
     schedule(env, name);
 }
 
@@ -260,6 +263,13 @@ fn advance(env: &mut Env<'_>, name @ (partition, storage_id): Name) {
     conditions.announces_expiry = evaluator.input.notifications != 0;
     let Journals { open, stats, unfinished, .. } = &mut env.state.journals;
     let Some(led) = open.get_mut(&name) else { return };
+    let has_caught_up =
+        env.store.register(partition).is_some_and(|register| register.is_up_to_date(None));
+    if has_caught_up != led.journal.cache().is_some() {
+        let interpreter = env.cx.options().interpreter.clone().filter(|_| has_caught_up);
+        *led.journal.cache() =
+            interpreter.map(|interpreter| Box::new(cache::LocalRows { name, interpreter }) as _);
+    }
     let mut effects = Vec::new();
     led.journal.advance(
         conditions,

@@ -116,6 +116,10 @@ impl Route {
             _ if matches!(command.action(), Some(Action::Copy(_))) => {
                 return cx.admit_copy(storage_id);
             }
+            _ if matches!(command.action(), Some(Action::Stage(_))) => {
+                cx.admit_copy(storage_id)?;
+                catalog.has_journals(storage_id)
+            }
             Command::Partition(_) => {
                 catalog.storage_id(*keyspace) == Some(storage_id)
                     && catalog.has_journals(storage_id)

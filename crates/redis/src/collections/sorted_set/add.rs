@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::read;
 use crate::collections::arguments::keyword;
 use crate::collections::encoding::Item;
+use crate::collections::stored::Stored;
 use crate::number::parse_float;
-use crate::{Error, Reply, Slot};
+use crate::{Error, Key, Kind, Reply};
 
 /// The options of `ZADD`, named after its keywords.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Options {
     nx: bool,
     xx: bool,
@@ -64,22 +64,35 @@ pub(super) fn is_unconditional(args: &[Bytes]) -> bool {
     !(options.nx || options.xx || options.gt || options.lt)
 }
 
-pub(super) fn zadd(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zadd(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let (options, pairs) = Options::parse(args);
     add(slot, options, pairs)
 }
 
-pub(super) fn zincrby(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zincrby(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let (options, pairs) = Options::parse(args);
     add(slot, Options { incr: true, ..options }, pairs)
 }
 
-fn add(slot: &mut Slot, options: Options, pairs: &[Bytes]) -> Result<Reply, Error> {
+fn add(slot: &mut Key<'_>, options: Options, pairs: &[Bytes]) -> Result<Reply, Error> {
     let (pairs @ [_, ..], []) = pairs.as_chunks() else { return Err(Error::SYNTAX) };
     options.check(pairs.len())?;
     let items = pairs.iter().map(|[score, name]| Ok(Item::scored(name, parse_float(score)?)));
-    let items = items.collect::<Result<Vec<_>, Error>>()?;
-    let set = read(slot)?;
+    add_items(slot, options, items.collect::<Result<_, Error>>()?)
+}
+
+pub(in crate::collections) fn set_scores(
+    slot: &mut Key<'_>,
+    items: Vec<Item<'_>>,
+) -> Result<Reply, Error> {
+    if items.iter().any(|item| item.score.is_nan()) {
+        return Err(Error::NOT_A_FLOAT);
+    }
+    add_items(slot, Options::default(), items)
+}
+
+fn add_items(slot: &mut Key<'_>, options: Options, items: Vec<Item<'_>>) -> Result<Reply, Error> {
+    let set = Stored::named(slot, Kind::SortedSet, items.iter().map(|item| item.name))?;
     let found = set.find_all(items.iter().map(|item| item.name));
 
     // A member may be named twice, and then sees its earlier change.

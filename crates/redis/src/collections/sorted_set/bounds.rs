@@ -3,11 +3,14 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use crate::Error;
+use kvorum_btree::Tree;
+
 use crate::collections::arguments::positions;
 use crate::collections::encoding::Item;
 use crate::collections::stored::Stored;
+use crate::collections::trees::{SCORE_BYTES, sortable};
 use crate::number::parse_integer;
+use crate::{Error, Key};
 
 /// What the two ends of a range are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,16 +53,21 @@ impl<'a> Bounds<'a> {
 
     /// The ranks of the members in the range. For strings, this is meaningful only if all scores
     /// are equal.
-    pub(super) fn ranks(self, set: &Stored) -> Range<usize> {
+    pub(super) fn ranks(self, slot: &mut Key<'_>, set: &Stored) -> Result<Range<usize>, Error> {
         let (min, max) = match self {
-            Self::Ranks(first, last) => return positions(first, last, set.len()),
+            Self::Ranks(first, last) => return Ok(positions(first, last, set.len())),
             Self::Values(min, max) => (min, max),
         };
+        if let Some(root) = &set.root {
+            let start = min.rank(slot, &root.trees[0], min.is_exclusive)?;
+            let end = max.rank(slot, &root.trees[0], !max.is_exclusive)?;
+            return Ok(start as usize..end.max(start) as usize);
+        }
         let (mut items, mut start) = (set.items().take(set.len()).peekable(), 0);
         while items.next_if(|item| min.excludes(item, Ordering::Less)).is_some() {
             start += 1;
         }
-        start..start + items.take_while(|item| !max.excludes(item, Ordering::Greater)).count()
+        Ok(start..start + items.take_while(|item| !max.excludes(item, Ordering::Greater)).count())
     }
 }
 
@@ -84,6 +92,21 @@ impl<'a> Bound<'a> {
             _ => return None,
         };
         Some(Self { value, is_exclusive: text.starts_with(b"(") })
+    }
+
+    /// The number of members below this bound, with or without those that equal it.
+    fn rank(&self, slot: &mut Key<'_>, tree: &Tree, counts_equal: bool) -> Result<u64, Error> {
+        Ok(match self.value {
+            Value::Score(score) => {
+                tree.search(slot, &(sortable(score) + u64::from(counts_equal)).to_be_bytes())?.rank
+            }
+            Value::String(string) => {
+                let found = tree.search_suffix(slot, SCORE_BYTES, string)?;
+                found.rank + u64::from(counts_equal && found.value.is_some())
+            }
+            Value::BelowAllStrings => 0,
+            Value::AboveAllStrings => tree.len(),
+        })
     }
 
     /// Whether an item is beyond this bound, on the given side.

@@ -5,9 +5,9 @@ use bytes::Bytes;
 use crate::collections::algebra::{self, Input, Member, Operation};
 use crate::collections::arguments::{NEGATIVE_LIMIT, at_least, is, keyword, magnitude};
 use crate::collections::encoding::Item;
-use crate::collections::stored::store;
+use crate::collections::splice::store;
 use crate::number::{parse_float, parse_integer};
-use crate::{Error, Kind, Reply, Slots};
+use crate::{Error, KeySet, Kind, Reply};
 
 /// `SUM`, `MIN` and `MAX`. The last two ignore a NaN on the right.
 const AGGREGATES: [fn(f64, f64) -> f64; 3] = [
@@ -16,31 +16,31 @@ const AGGREGATES: [fn(f64, f64) -> f64; 3] = [
     |max, score| if score > max { score } else { max },
 ];
 
-pub(super) fn zdiff(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zdiff(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     run(slots, args, Operation::Difference, Output::Members)
 }
 
-pub(super) fn zdiffstore(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zdiffstore(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     run(slots, args, Operation::Difference, Output::Store)
 }
 
-pub(super) fn zinter(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zinter(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     run(slots, args, Operation::Intersection, Output::Members)
 }
 
-pub(super) fn zintercard(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zintercard(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     run(slots, args, Operation::Intersection, Output::Count)
 }
 
-pub(super) fn zinterstore(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zinterstore(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     run(slots, args, Operation::Intersection, Output::Store)
 }
 
-pub(super) fn zunion(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zunion(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     run(slots, args, Operation::Union, Output::Members)
 }
 
-pub(super) fn zunionstore(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zunionstore(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     run(slots, args, Operation::Union, Output::Store)
 }
 
@@ -59,7 +59,7 @@ struct Options {
 }
 
 fn run(
-    slots: &mut Slots,
+    slots: &mut KeySet<'_>,
     args: &[Bytes],
     operation: Operation,
     output: Output,
@@ -73,7 +73,7 @@ fn run(
         )));
     }
     let (keys, options) = counted[1..].split_at_checked(magnitude(count)).ok_or(Error::SYNTAX)?;
-    let mut inputs = algebra::read(slots, keys, Kind::SortedSet)?;
+    let mut inputs = algebra::read(slots, keys, Kind::SortedSet, operation)?;
     let options = parse_options(options, &mut inputs, operation, output)?;
     if output == Output::Count {
         return Ok(algebra::count_common(&inputs, options.limit));
@@ -86,7 +86,7 @@ fn run(
     members.sort_unstable_by(|left, right| item(left).order(&item(right), Kind::SortedSet));
     if output == Output::Store {
         let items: Vec<_> = members.iter().map(item).collect();
-        return store(slots.get(&args[1]), Kind::SortedSet, &items);
+        return store(&mut slots.open(&args[1]), Kind::SortedSet, &items);
     }
     let pairs = members.iter().map(|it| (inputs[it.input].set.bulk(it.name), it.score));
     Ok(match options.has_scores {

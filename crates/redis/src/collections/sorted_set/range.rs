@@ -7,58 +7,61 @@ use bytes::Bytes;
 use super::bounds::{Bounds, By};
 use super::read;
 use crate::collections::arguments::{End, is};
-use crate::collections::stored::{Stored, store};
+use crate::collections::splice::store;
+use crate::collections::stored::Stored;
 use crate::number::parse_integer;
-use crate::{Error, Kind, Reply, Slot, Slots};
+use crate::{Error, Key, KeySet, Kind, Reply};
 
-pub(super) fn zcount(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zcount(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     count(slot, args, By::Score)
 }
 
-pub(super) fn zlexcount(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zlexcount(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     count(slot, args, By::Lex)
 }
 
-pub(super) fn zrange(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zrange(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     list(slot, &Query::parse(&args[2..], Syntax::Range)?)
 }
 
-pub(super) fn zrangebylex(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zrangebylex(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     list(slot, &Query::parse(&args[2..], Syntax::Fixed(By::Lex, End::Head))?)
 }
 
-pub(super) fn zrangebyscore(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zrangebyscore(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     list(slot, &Query::parse(&args[2..], Syntax::Fixed(By::Score, End::Head))?)
 }
 
-pub(super) fn zrangestore(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zrangestore(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let query = Query::parse(&args[3..], Syntax::Store)?;
-    let set = read(slots.source(&args[2]))?;
-    let items: Vec<_> = set.range(query.ranks(&set)).map(|element| element.item).collect();
-    store(slots.get(&args[1]), Kind::SortedSet, &items)
+    let source = &mut slots.open_source(&args[2]);
+    let mut set = read(source, &[])?;
+    let ranks = query.load(source, &mut set)?;
+    let items: Vec<_> = set.range(ranks).map(|element| element.item).collect();
+    store(&mut slots.open(&args[1]), Kind::SortedSet, &items)
 }
 
-pub(super) fn zremrangebylex(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zremrangebylex(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     remove(slot, args, By::Lex)
 }
 
-pub(super) fn zremrangebyrank(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zremrangebyrank(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     remove(slot, args, By::Rank)
 }
 
-pub(super) fn zremrangebyscore(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zremrangebyscore(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     remove(slot, args, By::Score)
 }
 
-pub(super) fn zrevrange(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zrevrange(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     list(slot, &Query::parse(&args[2..], Syntax::Fixed(By::Rank, End::Tail))?)
 }
 
-pub(super) fn zrevrangebylex(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zrevrangebylex(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     list(slot, &Query::parse(&args[2..], Syntax::Fixed(By::Lex, End::Tail))?)
 }
 
-pub(super) fn zrevrangebyscore(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn zrevrangebyscore(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     list(slot, &Query::parse(&args[2..], Syntax::Fixed(By::Score, End::Tail))?)
 }
 
@@ -125,30 +128,33 @@ impl<'a> Query<'a> {
         Ok(Self { bounds, from, offset, limit, has_scores })
     }
 
-    /// The ranks of the selected members, counted from the lowest.
-    fn ranks(&self, set: &Stored) -> Range<usize> {
-        let Range { start, end } = self.bounds.ranks(set);
+    /// Loads the selected members, and returns their ranks, counted from the lowest.
+    fn load(&self, slot: &mut Key<'_>, set: &mut Stored) -> Result<Range<usize>, Error> {
+        let Range { start, end } = self.bounds.ranks(slot, set)?;
         // A negative offset skips everything, and a negative limit takes everything.
         let offset = usize::try_from(self.offset).unwrap_or(usize::MAX).min(end - start);
         let count = usize::try_from(self.limit).unwrap_or(usize::MAX).min(end - start - offset);
-        match (self.bounds, self.from) {
+        let ranks = match (self.bounds, self.from) {
             (Bounds::Ranks(..), End::Head) => start..end,
             (Bounds::Ranks(..), End::Tail) => set.len() - end..set.len() - start,
             (Bounds::Values(..), End::Head) => start + offset..start + offset + count,
             (Bounds::Values(..), End::Tail) => end - offset - count..end - offset,
-        }
+        };
+        slot.budget().fit::<[Reply; 3]>(ranks.len())?;
+        set.load_ranks(slot, ranks.clone())?;
+        Ok(ranks)
     }
 }
 
-fn count(slot: &Slot, args: &[Bytes], by: By) -> Result<Reply, Error> {
+fn count(slot: &mut Key<'_>, args: &[Bytes], by: By) -> Result<Reply, Error> {
     let bounds = Bounds::parse(by, &args[2], &args[3])?;
-    Ok(Reply::count(bounds.ranks(&read(slot)?).len()))
+    let set = read(slot, &[])?;
+    Ok(Reply::count(bounds.ranks(slot, &set)?.len()))
 }
 
-fn list(slot: &mut Slot, query: &Query<'_>) -> Result<Reply, Error> {
-    let set = read(slot)?;
-    let ranks = query.ranks(&set);
-    slot.budget().fit::<[Reply; 3]>(ranks.len())?;
+fn list(slot: &mut Key<'_>, query: &Query<'_>) -> Result<Reply, Error> {
+    let mut set = read(slot, &[])?;
+    let ranks = query.load(slot, &mut set)?;
     let items = set.range(ranks).map(|element| element.item);
     Ok(match query.from {
         End::Head => set.list(items, query.has_scores),
@@ -156,8 +162,9 @@ fn list(slot: &mut Slot, query: &Query<'_>) -> Result<Reply, Error> {
     })
 }
 
-fn remove(slot: &mut Slot, args: &[Bytes], by: By) -> Result<Reply, Error> {
+fn remove(slot: &mut Key<'_>, args: &[Bytes], by: By) -> Result<Reply, Error> {
     let bounds = Bounds::parse(by, &args[2], &args[3])?;
-    let set = read(slot)?;
-    set.remove(slot, set.range(bounds.ranks(&set))).map(Reply::count)
+    let set = read(slot, &[])?;
+    let ranks = bounds.ranks(slot, &set)?;
+    set.remove_ranks(slot, std::iter::once(ranks)).map(Reply::count)
 }

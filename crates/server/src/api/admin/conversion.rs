@@ -59,7 +59,11 @@ impl Admin {
             };
             let placement = cluster.catalog.placement(keyspace.id);
             if status.is_none() && goal.is_some_and(|goal| goal.name() != placement.name()) {
-                let message = "the conversion was aborted at once, or the keyspace was truncated";
+                let aborted = "the conversion was aborted at once, or the keyspace was truncated";
+                let message = cluster
+                    .catalog
+                    .conversion_failure(keyspace.id)
+                    .unwrap_or_else(|| aborted.to_owned());
                 return Err(AdminError::change(ChangeErrorKind::Refused, message));
             }
             Ok(ConversionReport { cluster, keyspace, status, bytes })

@@ -48,9 +48,10 @@ impl Databases {
         }
     }
 
-    /// The placement that a database would get now. The partition of a `single` one is arbitrary.
+    /// The placement that a database gets, unless a member is too old.
+    /// The partition of a `single` one is arbitrary.
     pub(crate) fn default_placement(&self) -> Placement {
-        supported(self.placement, &self.node.view())
+        self.placement
     }
 
     /// Whether [`Self::create`] has completed for the keyspace with this id.

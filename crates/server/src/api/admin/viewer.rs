@@ -128,7 +128,7 @@ impl Reader {
         self.admin.trace(ApiRequest::new(self.keyspace.clone(), timeout, get(key))).await
     }
 
-    async fn call(
+    pub(super) async fn call(
         &self,
         kind: RequestKind,
         operation: ClientOperation,

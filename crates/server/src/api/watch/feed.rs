@@ -99,10 +99,28 @@ impl Feed {
         request.keys = keys.clone();
         request.wait_ms = wait_ms;
         request.keys_only = keys_only;
+        self.send(request).await
+    }
+
+    /// The next changes of some keys, and of the pages with a prefix.
+    pub(crate) async fn poll_pages(
+        self,
+        from: Cursor,
+        keys: &Range,
+        prefix: &Bytes,
+    ) -> Result<Changes, WatchError> {
+        let mut request = Watch::default();
+        request.from = Some(from);
+        request.keys = keys.clone();
+        request.pages = Some(prefix.clone());
+        self.send(request).await
+    }
+
+    async fn send(self, request: Watch) -> Result<Changes, WatchError> {
         let own_polls = OWN_POLLS.with(Arc::clone);
         let give_up = Instant::now() + RETRY_TIME;
         loop {
-            let permit = if wait_ms == 0 { own_polls.acquire().await.ok() } else { None };
+            let permit = if request.wait_ms == 0 { own_polls.acquire().await.ok() } else { None };
             let operation =
                 ClientOperation::watch(self.storage_id, self.partition, request.clone());
             let response = data::call_internal(self.keyspace, POLL_TIMEOUT, operation).await;
@@ -134,12 +152,18 @@ impl Subscription {
     }
 
     /// The next events, and the cursor after them.
-    pub(super) async fn read(&self, keys: &Range) -> Result<(Vec<Event>, Cursor), WatchError> {
+    pub(super) async fn read(
+        &self,
+        keys: &Range,
+        pages: Option<&Bytes>,
+    ) -> Result<(Vec<Event>, Cursor), WatchError> {
         let buffered = self.buffer.borrow().read(self.cursor, keys)?;
-        if let Some(buffered) = buffered {
-            return Ok(buffered);
-        }
-        let changes = self.feed.poll(Some(self.cursor), keys, 0, false).await?;
+        let changes = match (pages, buffered) {
+            // The buffer has no pages.
+            (Some(prefix), _) => self.feed.poll_pages(self.cursor, keys, prefix).await?,
+            (None, Some(buffered)) => return Ok(buffered),
+            (None, None) => self.feed.poll(Some(self.cursor), keys, 0, false).await?,
+        };
         Ok((changes.events, changes.next))
     }
 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kvorum_node::strong::ClientAnchor;
-use kvorum_node::{ClientOperation, ClientResponse, RangeRead, Record, RequestError, request};
+use kvorum_node::{
+    ClientOperation, ClientResponse, FailureKind, RangeRead, Record, RequestError, request,
+};
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_wire::internal::v1;
 
@@ -156,6 +158,10 @@ fn scan_from_wire(scan: v1::ScanRequest) -> Result<ApiRequest, RequestError> {
         .ok_or_else(|| {
             invalid("the cursor is malformed; pass one that a scan returned".to_owned())
         })?;
+    if scan.pages && placement == Placement::Key && !any_placement {
+        let why = "a scan of pages needs `any_placement`, or a cursor of `tag` or `single`";
+        return Err(RequestError::new(FailureKind::Precondition, why));
+    }
     let page = request::Scan {
         partition: PartitionId(partition),
         prefix: scan.prefix,
@@ -168,6 +174,9 @@ fn scan_from_wire(scan: v1::ScanRequest) -> Result<ApiRequest, RequestError> {
     let mut request =
         ApiRequest::new(scan.keyspace, timeout(scan.timeout_ms), data::scan_in(placement, page));
     request.any_placement = any_placement;
+    request.with_roots = scan.roots;
+    request.of_pages = scan.pages;
+    request.needs_journals = scan.pages;
     Ok(request)
 }
 
@@ -188,6 +197,7 @@ fn range_from_wire(range: v1::RangeRequest) -> Result<ApiRequest, RequestError> 
     read.after = range.after.filter(|key| !key.is_empty());
     read.limit_rows = limit_rows(range.limit);
     read.keys_only = range.keys_only;
+    read.with_roots = range.roots;
     read.level = level_from_wire(range.level)?;
     let operation = ClientOperation::Range(Box::new(read));
     Ok(ApiRequest::new(range.keyspace, timeout(range.timeout_ms), operation))

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kvorum_journal::{Cursor, Event, Row};
-use kvorum_node::strong::{FeedPosition, MAX_TRANSACTION_BYTES, Step, Test, Transaction};
+use kvorum_node::strong::{FeedPosition, MAX_TRANSACTION_BYTES, ROOT_TAG, Step, Test, Transaction};
 use kvorum_node::{ClientResponse, KeyspaceId, RequestError};
 use kvorum_ring::PartitionId;
 use kvorum_wire::internal::v1;
@@ -103,12 +103,16 @@ pub(super) fn watch_from_wire(request: v1::WatchRequest) -> Result<WatchRequest,
         Some(WireKeys::Prefix(prefix)) => Keys::Prefix(prefix),
         None => Keys::Prefix(Bytes::new()),
     };
+    if request.pages.as_ref().is_some_and(|prefix| prefix.len() > MAX_SCAN_BOUND) {
+        return Err(invalid(format!("`pages` may have at most {MAX_SCAN_BOUND} bytes")));
+    }
     Ok(WatchRequest {
         keyspace: request.keyspace,
         keys,
         from: request.cursor.map(cursor_from_wire).transpose()?,
         is_partial: request.partial,
         keys_only: request.keys_only,
+        pages: request.pages,
     })
 }
 
@@ -134,6 +138,7 @@ pub(super) fn batch_to_wire(Batch { events, cursor, .. }: Batch) -> v1::WatchRes
 
 fn event_to_wire((partition, event): (PartitionId, Event)) -> v1::WatchEvent {
     let kind = match event.row {
+        Some(_) if event.is_page => Type::Page,
         Some(_) => Type::Put,
         None if event.is_expiry => Type::Expire,
         None => Type::Delete,
@@ -155,7 +160,12 @@ fn position_to_wire((partition, cursor): (PartitionId, Cursor)) -> v1::WatchPosi
     }
 }
 
-fn row_to_wire(row: Row) -> v1::Version {
+fn row_to_wire(mut row: Row) -> v1::Version {
+    if let Some(extent) = row.extent {
+        let id = extent.id().to_be_bytes();
+        row.value = [&id[..], &extent.count.to_be_bytes(), &row.value[..]].concat().into();
+        row.tag |= u32::from(ROOT_TAG);
+    }
     v1::Version {
         value: row.value,
         actor: 0,

@@ -1,7 +1,9 @@
-//! Compare-and-set and increment in protobuf.
+//! Compare-and-set, staged pages and increment in protobuf.
 
-use kvorum_node::strong::{Condition, Expiry, Update};
-use kvorum_node::{ClientResponse, FailureKind, PAIR_BYTES_RANGE, RequestError};
+use bytes::Bytes;
+use kvorum_journal::Extent;
+use kvorum_node::strong::{Condition, Expiry, MAX_TRANSACTION_BYTES, ROOT_TAG, Staging, Update};
+use kvorum_node::{ClientOperation, ClientResponse, FailureKind, PAIR_BYTES_RANGE, RequestError};
 use kvorum_redis::{Kind, collections};
 use kvorum_wire::internal::v1;
 use v1::compare_and_set_request::{Change, Condition as WireCondition};
@@ -14,6 +16,8 @@ use crate::codec::client::{attempt_from_wire, error_to_wire, invalid, replicas_t
 /// The largest entry of any keyspace. A keyspace's own limit does not apply to an expected value,
 /// which may have been stored before that limit was lowered.
 const MAX_EXPECTED_BYTES: usize = *PAIR_BYTES_RANGE.end() as usize;
+/// The id and the count with which a root starts.
+const EXTENT_BYTES: usize = 20;
 
 /// The size of the key, the expected value and the new value.
 pub(super) fn bytes(request: &v1::CompareAndSetRequest) -> usize {
@@ -23,6 +27,9 @@ pub(super) fn bytes(request: &v1::CompareAndSetRequest) -> usize {
     };
     let new = match &request.change {
         Some(Change::Set(value) | Change::SetTyped(v1::TypedValue { value, .. })) => value.len(),
+        Some(Change::Stage(staged)) => {
+            staged.pages.iter().map(|page| size_of::<Bytes>() + page.len()).sum()
+        }
         _ => 0,
     };
     request.key.len() + expected + new
@@ -39,12 +46,25 @@ pub(super) fn comparison_from_wire(
     let v1::CompareAndSetRequest { keyspace, key, ttl_ms, expires_at, timeout_ms, .. } = request;
     let condition = condition_from_wire(request.condition)?;
     let expiry = expires_at.map_or(Expiry::Ttl(ttl_ms), Expiry::At);
+    let attempt = request.attempt.map(attempt_from_wire);
     let update = match request.change {
         Some(Change::Set(value)) => Update::Set { condition, value, expiry },
         Some(Change::SetTyped(typed)) => match checked_kind(&typed)? {
             Kind::String => Update::Set { condition, value: typed.value, expiry },
-            kind => Update::SetTyped { condition, value: typed.value, tag: kind.tag(), expiry },
+            _ => {
+                let tag = typed.value_type as u8;
+                Update::SetTyped { condition, value: typed.value, tag, expiry }
+            }
         },
+        Some(Change::Stage(staged)) => {
+            if !matches!(condition, Condition::Always) || ttl_ms.or(expires_at).is_some() {
+                return Err(invalid("`stage` needs the condition `always`, and no expiry".into()));
+            }
+            let operation = ClientOperation::stage(key, staging_from_wire(staged)?, attempt);
+            let mut decoded = ApiRequest::new(keyspace, timeout(timeout_ms), operation);
+            decoded.needs_journals = true;
+            return Ok(decoded);
+        }
         Some(Change::Delete(true)) if ttl_ms.or(expires_at).is_some() => {
             return Err(invalid("a delete takes no `ttl_ms` or `expires_at`; omit them".into()));
         }
@@ -54,16 +74,40 @@ pub(super) fn comparison_from_wire(
             return Err(invalid(why.into()));
         }
     };
-    let attempt = request.attempt.map(attempt_from_wire);
-    Ok(ApiRequest::update(keyspace, timeout(timeout_ms), key, update, attempt))
+    let needs_journals =
+        matches!(update, Update::SetTyped { tag, .. } if tag >= Kind::Stream.tag());
+    let mut decoded = ApiRequest::update(keyspace, timeout(timeout_ms), key, update, attempt);
+    decoded.needs_journals = needs_journals;
+    Ok(decoded)
+}
+
+fn staging_from_wire(staged: v1::StagedPages) -> Result<Staging, RequestError> {
+    let Ok(id) = <[u8; 16]>::try_from(&staged.id[..]) else {
+        return Err(invalid("the id of staged pages must be 16 random bytes".into()));
+    };
+    if staged.pages.iter().map(Bytes::len).sum::<usize>() > MAX_TRANSACTION_BYTES {
+        return Err(invalid("the staged pages exceed 2 MiB; send fewer at a time".into()));
+    }
+    let mut staging = Staging::default();
+    staging.staged = Extent::new(u128::from_be_bytes(id), staged.first);
+    staging.pages = staged.pages;
+    Ok(staging)
 }
 
 /// Checks that a value is what its type says, because the Redis commands rely on that.
+/// They check roots and pages themselves.
 fn checked_kind(typed: &v1::TypedValue) -> Result<Kind, RequestError> {
     let v1::TypedValue { value_type, value } = typed;
-    let kind = u8::try_from(*value_type).ok().and_then(Kind::from_tag).ok_or_else(|| {
+    let tag = u8::try_from(*value_type).ok();
+    let kind = tag.and_then(|tag| Kind::from_tag(tag & !ROOT_TAG)).ok_or_else(|| {
         invalid(format!("this node does not know the value type {value_type}; upgrade all nodes"))
     })?;
+    if matches!(tag, Some(ROOT_TAG..)) {
+        if kind == Kind::String || value.len() <= EXTENT_BYTES {
+            return Err(invalid("the value is not a root; pass one that a scan returned".into()));
+        }
+        return Ok(kind);
+    }
     let name = kind.name();
     if kind != Kind::String && value.is_empty() {
         return Err(invalid(format!("an empty {name} cannot be stored; delete the key instead")));
@@ -141,10 +185,12 @@ mod tests {
 
     #[test]
     fn the_numbers_of_value_types_are_the_stored_tags() {
-        use v1::ValueType::{Hash, List, Set, SortedSet, String};
-        let kinds = [Kind::String, Kind::Hash, Kind::List, Kind::Set, Kind::SortedSet];
-        let numbers = [String, Hash, List, Set, SortedSet].map(i32::from);
+        use v1::ValueType::{Hash, List, Set, SortedSet, Stream, String};
+        let kinds =
+            [Kind::String, Kind::Hash, Kind::List, Kind::Set, Kind::SortedSet, Kind::Stream];
+        let numbers = [String, Hash, List, Set, SortedSet, Stream].map(i32::from);
         assert_eq!(kinds.map(|kind| i32::from(kind.tag())), numbers);
+        assert_eq!(v1::ValueType::Root as u8, ROOT_TAG);
     }
 
     #[test]
@@ -159,6 +205,8 @@ mod tests {
             (2, list.slice(..list.len() - 1), "not an encoded list"),
             (1, list.clone(), "not an encoded hash"),
             (3, "".into(), "an empty set"),
+            (128, vec![0; 30].into(), "not a root"),
+            (128 + 2, vec![0; 19].into(), "not a root"),
             (256 + 2, list, "value type 258"),
         ] {
             let message = check(value_type, value).unwrap_err();

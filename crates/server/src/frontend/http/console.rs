@@ -10,6 +10,7 @@ mod guard;
 mod hosts;
 mod key;
 mod keys;
+mod large;
 mod partitions;
 mod query;
 mod shards;

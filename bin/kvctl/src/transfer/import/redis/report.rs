@@ -93,6 +93,17 @@ impl<'a> Report<'a> {
         }
     }
 
+    /// Names the remedy, if keys were skipped that a keyspace with journals might hold.
+    pub(super) fn suggest_conversion(&self) {
+        if ["too_large", "unsupported_type"].iter().any(|name| self.reasons.contains_key(name)) {
+            self.progress.complain(&format!(
+                "note: for streams and large collections, run `kvctl keyspace convert {} \
+                 --placement single`, and import again",
+                self.keyspace
+            ));
+        }
+    }
+
     pub(super) fn finish(self, done: &RedisImportSummary, wants_json: bool) -> Result<(), Failure> {
         let RedisImportSummary { totals, skipped, vanished, .. } = *done;
         let Report { url, keyspace, .. } = self;

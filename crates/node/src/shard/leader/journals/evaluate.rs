@@ -1,61 +1,33 @@
-//! Turns commands into a journal's requests, runs them, and turns the replies into outcomes.
+//! Runs a command on the rows of a journal.
 
-use core::time::Duration;
 use std::sync::Mutex;
 
 use bytes::Bytes;
-use kvorum_journal::{self as journal, Attempt, Journal, Miss, Reply, Request, Row};
-use kvorum_register::Ballot;
-use kvorum_ring::Token;
-use kvorum_vclock::Timestamp;
+use kvorum_journal::{self as journal, Miss, PageRow, Row};
 use prost::Message;
 
+use super::call::{Call, Receipt};
 use super::{Name, has_space};
 use crate::shard::context::Context;
-use crate::shard::leader::Env;
-use crate::shard::leader::batch::{below_floor, decide, highest_unacknowledged, indeterminate};
-use crate::shard::leader::retries::{NO_ANCHOR, TOO_OLD, latest_anchor};
-use crate::shard::leader::round::{Job, JobResult, highest_version};
+use crate::shard::io::PAGE_BYTES;
+use crate::shard::leader::batch::{decide, indeterminate};
+use crate::shard::leader::round::JobResult;
 use crate::shard::replica::clocks::{
     earliest_clock_ms, expired_ms, is_clock_confirmed, unconfirmed_clock,
 };
 use crate::shard::store::Store;
-use crate::strong::command::{Command, Outcome};
-use crate::strong::journal::{
-    Action, PageOutput, PageRequest, decode_output, entry_of, record_of, row_of,
-};
+use crate::strong::command::Command;
+use crate::strong::journal::{Action, PageOutput, PageRequest, entry_of, row_of};
 use crate::strong::transaction::Results;
 use crate::strong::update::{Decision, Environment, Status};
-use crate::strong::{
-    Interpreter, MAX_TRANSACTION_BYTES, Procedure, ProcedureInput, Transaction, Update,
-};
-use crate::{Cause, DISK_LOW, FailureKind, KeyspaceId, Replicas, RequestError};
+use crate::strong::{MAX_TRANSACTION_BYTES, ProcedureInput, Staging, Transaction, Update};
+use crate::{Cause, DISK_LOW, FailureKind, RequestError};
 
 /// The steps of a call that count like one byte of a batch.
 const STEPS_PER_BYTE: u64 = 4;
-
-#[derive(Debug)]
-pub(super) struct Call {
-    pub(super) job: Job,
-    key: Bytes,
-    /// That of the last evaluation.
-    result: JobResult,
-    /// The lock only makes it `Sync` and unwind safe, as a shard is.
-    procedure: Option<Mutex<Box<dyn Procedure>>>,
-}
-
-/// What a retry needs of an outcome, besides the version.
-#[derive(Message)]
-struct Receipt {
-    #[prost(uint32, tag = "1")]
-    status: u32,
-    #[prost(uint64, optional, tag = "2")]
-    expires_at_ms: Option<u64>,
-    #[prost(bytes = "bytes", tag = "3")]
-    output: Bytes,
-    #[prost(message, optional, tag = "4")]
-    found: Option<Row>,
-}
+const MAX_FLAT_BYTES: usize = 1 << 20;
+/// For how long staged pages wait for more, or for their root.
+const STAGED_MS: u64 = 3_600_000;
 
 /// Why an evaluation has no receipt.
 enum Stop {
@@ -72,127 +44,6 @@ impl From<Miss> for Stop {
 impl From<RequestError> for Stop {
     fn from(error: RequestError) -> Self {
         Self::Ended(Box::new(JobResult::Done(Err(error))))
-    }
-}
-
-impl Receipt {
-    fn new(status: Status, output: impl Into<Bytes>) -> Self {
-        Self { status: status as u32, output: output.into(), ..Self::default() }
-    }
-
-    fn into_outcome(self, version: u64) -> Outcome {
-        let status = Status::from_number(self.status as u8).unwrap_or(Status::ConditionUnmet);
-        let found = self.found.map(|row| record_of(Ballot::ZERO, &row));
-        Outcome {
-            version: Timestamp::from_bits(version),
-            expires_at_ms: self.expires_at_ms,
-            output: self.output,
-            ..Outcome::unchanged(status, found)
-        }
-    }
-}
-
-/// The result of an update whose anchor would raise the versions too far.
-pub(super) fn refuse_anchor(
-    env: &Env<'_>,
-    (partition, storage_id): Name,
-    job: &Job,
-) -> Option<Result<Outcome, RequestError>> {
-    let current = highest_version(env, (storage_id, partition));
-    job.command
-        .anchor()
-        .filter(|anchor| anchor.version > current.max(latest_anchor(env.cx, storage_id)))?;
-    let is_retry = job.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some());
-    Some(if is_retry { Err(indeterminate(TOO_OLD)) } else { Ok(Outcome::stale_anchor(current)) })
-}
-
-pub(super) fn submit(
-    journal: &mut Journal<Call>,
-    key: Bytes,
-    job: Job,
-    now: Duration,
-    interpreter: Option<&dyn Interpreter>,
-) {
-    let result = JobResult::Done(Ok(Outcome::unchanged(Status::Applied, None)));
-    let mut request = Request::new(Call { job, key, result, procedure: None });
-    let Call { job, key, procedure, .. } = &mut request.call;
-    match (job.command.action(), job.command.transaction()) {
-        (Some(Action::Watch(watch)), _) => {
-            let mut watch = watch.clone();
-            watch.wait_ms = u128::from(watch.wait_ms)
-                .min(job.deadline.saturating_sub(now).as_millis() / 2)
-                as u32;
-            return journal.watch(request.call, watch);
-        }
-        (None, _) if matches!(job.command, Command::Partition(_)) => {
-            return journal.flush(request.call);
-        }
-        (Some(Action::AwaitMessages(())), _) => return journal.await_announcements(request.call),
-        (Some(Action::Count(())), _) => {}
-        (_, Some(Transaction { invocation: Some(invocation), .. })) => {
-            if let Some(interpreter) = interpreter
-                && let Some((started, keys)) = interpreter.start(&invocation.input)
-            {
-                *procedure = Some(Mutex::new(started));
-                request.keys = keys;
-                request.limit_bytes = Some(interpreter.limit_bytes());
-            }
-        }
-        (Some(Action::Page(page)), _) => request.range = Some(page.range.clone()),
-        (_, Some(transaction)) => request.keys.extend(transaction.keys().cloned()),
-        _ => request.keys.push(key.clone()),
-    }
-    request.attempt = job.attempt.map(|sent| {
-        // Clients' ids are unique only for a key.
-        let id = u128::from(sent.id) << 64 | u128::from(Token::of_whole(key).0);
-        let mut attempt =
-            Attempt::new(id, job.command.anchor().map(|anchor| anchor.version.to_bits()));
-        attempt.is_retry = sent.retried_after_ms.is_some();
-        attempt
-    });
-    journal.submit(request);
-}
-
-impl Call {
-    pub(super) fn finish(
-        self,
-        cx: &Context,
-        storage_id: KeyspaceId,
-        reply: Reply,
-        replicas: Replicas,
-    ) -> JobResult {
-        let result = match (reply, self.result) {
-            (Reply::Done, JobResult::Done(result)) => result,
-            (Reply::Done, other) => return other,
-            (Reply::Repeated { version, .. }, _)
-                if version <= highest_unacknowledged(cx, storage_id).to_bits() =>
-            {
-                Err(below_floor())
-            }
-            (Reply::Repeated { version, output, .. }, _) => {
-                decode_output(output).map(|receipt: Receipt| receipt.into_outcome(version))
-            }
-            (Reply::StaleAnchor(version), _) => {
-                Ok(Outcome::stale_anchor(Timestamp::from_bits(version)))
-            }
-            (Reply::Unknown, _) => {
-                Err(indeterminate(self.job.command.anchor().map_or(NO_ANCHOR, |_| TOO_OLD)))
-            }
-            (Reply::TooLarge, _) if self.procedure.is_some() => {
-                Ok(Outcome::unchanged(Status::ConditionUnmet, None))
-            }
-            (Reply::TooLarge, _) => Err(RequestError::new(
-                FailureKind::Invalid,
-                "the stored values of the transaction's keys exceed 16 MiB; split it",
-            )),
-            (Reply::Changes(changes), _) => {
-                Ok(Receipt::new(Status::Applied, changes.encode_to_vec()).into_outcome(0))
-            }
-            (Reply::CursorExpired, _) => Ok(Outcome::unchanged(Status::ConditionUnmet, None)),
-            (Reply::NotRun, _) => return JobResult::NotRun,
-            _ => return JobResult::InDoubt,
-        };
-        JobResult::Done(result.map(|outcome| Outcome { replicas, ..outcome }))
     }
 }
 
@@ -279,6 +130,9 @@ impl<'a> Evaluator<'a> {
                 .into());
         }
         if let Some(transaction) = job.command.transaction() {
+            if let Some(staging) = &transaction.staging {
+                return self.stage(staging, rows);
+            }
             if transaction.invocation.is_none() {
                 return self.transact(transaction, rows);
             }
@@ -290,20 +144,65 @@ impl<'a> Evaluator<'a> {
         }
         match (job.command.update(), job.command.action()) {
             (Some(update), _) => self.update(key, update, rows),
-            (_, Some(Action::Page(request))) => Ok(self.page(request, rows)),
+            (_, Some(Action::Page(request))) => self.page(request, rows),
             (_, Some(Action::Count(()))) => {
                 Ok(Receipt::new(Status::Applied, rows.counts().encode_to_vec()))
             }
             (_, Some(Action::Copy(row))) => {
                 self.cx.admit_copy(self.name.1)?;
-                rows.put(key.clone(), row.clone());
+                require_pages(rows.adopt(key, row.clone())?)?;
                 Ok(Receipt::default())
+            }
+            (_, Some(Action::Stage(staging))) => {
+                self.cx.admit_copy(self.name.1)?;
+                self.stage(staging, rows)
             }
             _ if matches!(job.command, Command::Resolve { .. }) => {
                 Err(indeterminate("the keyspace was converted meanwhile").into())
             }
-            _ => Ok(Receipt { found: rows.get(key)?.cloned(), ..Receipt::default() }),
+            _ => Ok(Receipt { found: self.get(key, rows)?, ..Receipt::default() }),
         }
+    }
+
+    /// Puts a value with pages together. Returns false, and empties it, if it is too large.
+    fn flatten(&self, row: &mut Row, rows: &mut journal::Transaction<'_>) -> Result<bool, Miss> {
+        if row.extent.is_none() {
+            return Ok(true);
+        }
+        let interpreter = self.cx.options().interpreter.as_ref();
+        let flat = interpreter
+            .map_or(Ok(None), |interpreter| interpreter.flatten(row, rows, MAX_FLAT_BYTES))?;
+        row.extent = None;
+        row.value = flat.clone().unwrap_or_default();
+        Ok(flat.is_some())
+    }
+
+    /// The same for placement `key`. Returns false if that cannot hold the value.
+    fn flatten_for_key(
+        &self,
+        PageRow { key, row, .. }: &mut PageRow,
+        rows: &mut journal::Transaction<'_>,
+    ) -> Result<bool, Miss> {
+        let interpreter = self.cx.options().interpreter.as_ref();
+        if interpreter.is_some_and(|interpreter| interpreter.needs_journal(row)) {
+            return Ok(false);
+        }
+        Ok(row.extent.is_none()
+            || self.flatten(row, rows)? && key.len() + row.value.len() <= self.input.pair_bytes)
+    }
+
+    fn get(&self, key: &[u8], rows: &mut journal::Transaction<'_>) -> Result<Option<Row>, Stop> {
+        let Some(mut row) = rows.get(key)?.cloned() else { return Ok(None) };
+        if self.flatten(&mut row, rows)? { Ok(Some(row)) } else { Err(too_large(key).into()) }
+    }
+
+    fn stage(
+        &self,
+        Staging { staged, pages }: &Staging,
+        rows: &mut journal::Transaction<'_>,
+    ) -> Result<Receipt, Stop> {
+        require_pages(rows.stage(*staged, pages, self.given.unix_ms + STAGED_MS)?)?;
+        Ok(Receipt::default())
     }
 
     fn update(
@@ -312,7 +211,11 @@ impl<'a> Evaluator<'a> {
         update: &Update,
         rows: &mut journal::Transaction<'_>,
     ) -> Result<Receipt, Stop> {
-        let found = rows.get(key)?.cloned();
+        let found = if matches!(update, Update::Call { .. }) {
+            self.get(key, rows)?
+        } else {
+            rows.get(key)?.cloned()
+        };
         let entry = found.as_ref().map(entry_of);
         let current = entry.as_ref().zip(found.as_ref().map(|row| row.version));
         let (decision, steps) =
@@ -320,12 +223,18 @@ impl<'a> Evaluator<'a> {
         rows.charge((steps / STEPS_PER_BYTE) as usize);
         Ok(match decision {
             Decision::Return(output) => Receipt::new(Status::ConditionUnmet, output),
-            Decision::Keep(status) => Receipt { found, ..Receipt::new(status, Bytes::new()) },
+            Decision::Keep(status) => {
+                let mut found = found;
+                if let Some(row) = &mut found {
+                    self.flatten(row, rows)?;
+                }
+                Receipt { found, ..Receipt::new(status, Bytes::new()) }
+            }
             Decision::Change { next, output } => {
                 let expires_at_ms = next.as_ref().and_then(|entry| entry.expires_at_ms);
                 match next.map(row_of) {
-                    Some(row) => rows.put(key.clone(), row),
-                    None => rows.delete(key.clone()),
+                    Some(row) => require_pages(rows.adopt(key, row)?)?,
+                    None => rows.delete(key),
                 }
                 Receipt { expires_at_ms, ..Receipt::new(Status::Applied, output) }
             }
@@ -351,6 +260,7 @@ impl<'a> Evaluator<'a> {
                 check.holds(found.as_ref().map(|(entry, version)| (entry, *version)));
         }
         let mut status = Status::ConditionUnmet;
+        let mut returned_bytes = 0;
         for step in if results.succeeded { &transaction.then } else { &transaction.otherwise } {
             let update = step.update();
             if let Some(update) = &update {
@@ -362,41 +272,69 @@ impl<'a> Evaluator<'a> {
                 }
             }
             let is_returned = matches!(update, None | Some(Update::Increment { .. }));
-            results.rows.push(if is_returned {
-                rows.get(&step.key)?.cloned().unwrap_or_default()
+            let row = if is_returned {
+                self.get(&step.key, rows)?.unwrap_or_default()
             } else {
                 Row::default()
-            });
-        }
-        if results.rows.iter().map(|row| row.value.len()).sum::<usize>() > MAX_TRANSACTION_BYTES {
-            let why = "the values that the transaction returns exceed 2 MiB, so it has \
-                       written nothing; read fewer keys";
-            return Err(RequestError::new(FailureKind::Invalid, why).into());
+            };
+            returned_bytes += row.value.len();
+            if returned_bytes > MAX_TRANSACTION_BYTES {
+                let why = "the values that the transaction returns exceed 2 MiB, so it has \
+                           written nothing; read fewer keys";
+                return Err(RequestError::new(FailureKind::Invalid, why).into());
+            }
+            results.rows.push(row);
         }
         Ok(Receipt::new(status, results.encode_to_vec()))
     }
 
-    fn page(&self, request: &PageRequest, rows: &journal::Transaction<'_>) -> Receipt {
-        let PageRequest { keys_only, hashed, .. } = *request;
+    fn page(
+        &self,
+        request: &PageRequest,
+        rows: &mut journal::Transaction<'_>,
+    ) -> Result<Receipt, Stop> {
+        let PageRequest { keys_only, hashed, with_roots, for_key_placement, .. } = *request;
         let mut page = rows.page().clone();
         page.rows.retain(|found| {
             hashed.is_none()
                 || self.cx.view().partition_of(&found.key).map(|id| id.0.into()) == hashed
         });
-        if let Some(limit) = request
-            .limit
-            .map(|limit| limit.max(1) as usize)
-            .filter(|limit| *limit < page.rows.len())
-        {
-            page.rows.truncate(limit);
-            page.resume_after = page.rows.last().map(|found| found.key.clone());
-        }
-        if keys_only {
-            page.rows.iter_mut().for_each(|found| found.row.value.clear());
+        let limit = request.limit.map_or(usize::MAX, |limit| limit.max(1) as usize);
+        let mut bytes = 0;
+        for index in 0..page.rows.len() {
+            if index >= limit || bytes >= PAGE_BYTES as usize {
+                page.rows.truncate(index);
+                page.resume_after = page.rows.last().map(|found| found.key.clone());
+                break;
+            }
+            let found = &mut page.rows[index];
+            if keys_only {
+                found.row.value.clear();
+                found.row.extent = None;
+            } else if for_key_placement && !self.flatten_for_key(found, rows)? {
+                return Ok(Receipt::new(Status::ConditionUnmet, Bytes::new()));
+            } else if !with_roots && !self.flatten(&mut found.row, rows)? {
+                return Err(too_large(&found.key).into());
+            }
+            bytes += found.row.value.len();
         }
         let (partition, storage_id) = self.name;
         let output =
             PageOutput { page, storage_id: storage_id.0, partition: partition.0.into(), hashed };
-        Receipt::new(Status::Applied, output.encode_to_vec())
+        Ok(Receipt::new(Status::Applied, output.encode_to_vec()))
     }
+}
+
+fn too_large(key: &[u8]) -> RequestError {
+    let why = format!(
+        "the collection `{}` cannot be read as one value of at most 1 MiB; read it in parts, \
+         or with `kvctl export`",
+        key.escape_ascii()
+    );
+    RequestError::new(FailureKind::Precondition, why)
+}
+
+fn require_pages(are_staged: bool) -> Result<(), RequestError> {
+    let why = "the value's earlier pages are not staged, or have been freed; send it again";
+    are_staged.then_some(()).ok_or_else(|| RequestError::new(FailureKind::Precondition, why))
 }

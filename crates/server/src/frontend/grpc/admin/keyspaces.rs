@@ -80,6 +80,7 @@ async fn convert(
     let catalog = &report.cluster.catalog;
     Ok(v1::ConvertKeyspaceResponse {
         keyspace: Some(to_wire(report.cluster.layout.as_deref(), catalog, &report.keyspace)),
+        failure: catalog.conversion_failure(report.keyspace.id),
         bytes: report.bytes,
         duration_ms: report.duration_ms(),
         conversion: report.status.map(conversion_to_wire),

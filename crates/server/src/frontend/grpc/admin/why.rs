@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kvorum_node::strong::Ballot;
+use kvorum_node::strong::{Ballot, ROOT_TAG};
 use kvorum_node::{ActorId, Explanation, Holding, KeptHint, NodeId, Outline, View};
 use kvorum_ring::PartitionId;
 use kvorum_wire::internal::v1;
@@ -114,7 +114,7 @@ impl Names<'_> {
         });
         let versions = record.versions().map(|version| self.version(version.into()));
         let size = record.as_bytes().len() as u64;
-        let value_type = record.tag().into();
+        let value_type = (record.tag() & !ROOT_TAG).into();
         let replica = v1::WhyReplica { found: true, bytes: size, value_type, ..replica };
         match record.ballot() {
             Some(ballot) => v1::WhyReplica {

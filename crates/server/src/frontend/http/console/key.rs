@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{ClientResponse, TraceEvent};
+use kvorum_node::{ClientResponse, FailureKind, Record, TraceEvent};
 use kvorum_vclock::Timestamp;
 use kvorum_wire::internal::v1;
 use serde_json::{Value, json};
@@ -12,10 +12,15 @@ use super::encode::{self, non_empty};
 use super::error::{ApiError, ErrorKind};
 use super::query::Query;
 use super::shards::Shards;
-use super::{STORE_TIMEOUT, cluster, render, value};
-use crate::api::admin::Viewer;
+use super::{STORE_TIMEOUT, cluster, large, render, value};
+use crate::api::admin::{AdminError, Reader, Viewer};
 use crate::frontend::grpc;
 use crate::runtime::mailbox::Traced;
+
+enum Found {
+    Whole(Option<Record>, u64),
+    Large(Value),
+}
 
 /// The read and the report on the replicas fail separately: without a quorum, the second explains
 /// the failure of the first.
@@ -30,8 +35,7 @@ pub(super) async fn describe(
     let mut document = json!({ "keyspace": keyspace, "mode": mode, "key": encode::key(&key) });
     let timeout_ms = u32::try_from(STORE_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
     let why = v1::WhyRequest { keyspace: keyspace.to_owned(), key: key.clone(), timeout_ms };
-    let both =
-        async move { tokio::join!(reader.get(key, STORE_TIMEOUT), grpc::why(reader.admin(), why)) };
+    let both = async move { tokio::join!(look_up(&reader, key), grpc::why(reader.admin(), why)) };
     let ((read, why), permit) = shards.run(both).await?;
     let read = match read.map_err(ApiError::from) {
         Err(error) if error.kind != ErrorKind::Unavailable => return Err(error),
@@ -40,7 +44,8 @@ pub(super) async fn describe(
     document["now_ms"] = viewer.admin().unix_ms().into();
     render(move || {
         document["read"] = match read {
-            Ok((record, as_of_ms)) => value::preview(record.as_ref(), as_of_ms),
+            Ok(Found::Whole(record, as_of_ms)) => value::preview(record.as_ref(), as_of_ms),
+            Ok(Found::Large(preview)) => preview,
             Err(error) => json!({
                 "error": error.to_json(), "found": null, "sibling_count": null, "values": [],
             }),
@@ -56,6 +61,15 @@ pub(super) async fn describe(
         document
     })
     .await
+}
+
+async fn look_up(reader: &Reader, key: Bytes) -> Result<Found, AdminError> {
+    match reader.get(key.clone(), STORE_TIMEOUT).await {
+        Err(AdminError::Request(error)) if error.kind == FailureKind::Precondition => {
+            large::preview(reader, key).await.map(Found::Large).ok_or(AdminError::Request(error))
+        }
+        read => read.map(|(record, as_of_ms)| Found::Whole(record, as_of_ms)),
+    }
 }
 
 pub(super) async fn trace(

@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use kvorum_node::Record;
 use kvorum_redis::Kind;
-use kvorum_redis::collections::Collection;
+use kvorum_redis::collections::{Collection, StreamPart};
 use serde_json::{Value, json};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -22,7 +22,7 @@ use crate::frontend::http::lease::Lease;
 /// How much of a key's content is shown.
 const MAX_SIBLINGS: usize = 16;
 const MAX_VALUE_BYTES: usize = 4 << 10;
-const MAX_ITEMS: usize = 100;
+pub(super) const MAX_ITEMS: usize = 100;
 const MAX_ITEM_BYTES: usize = 256;
 /// Enough for the largest value at 10 KiB/s.
 const DOWNLOAD_TIME: Duration = Duration::from_secs(120);
@@ -90,14 +90,29 @@ pub(super) fn type_name(tag: u8) -> &'static str {
 
 /// `None` for a string, and for a value that this version cannot decode.
 fn collection(tag: u8, value: &Bytes) -> Option<Value> {
-    Some(match Collection::decode(Kind::from_tag(tag)?, value).ok()? {
+    elements(&Collection::decode(Kind::from_tag(tag)?, value).ok()?)
+}
+
+pub(super) fn elements(collection: &Collection) -> Option<Value> {
+    Some(match collection {
         Collection::Hash(fields) => items(fields.iter().map(|it| (Some(&it.0), &it.1, None))),
         Collection::List(elements) | Collection::Set(elements) => {
             items(elements.iter().map(|it| (None, it, None)))
         }
         Collection::SortedSet(members) => items(members.iter().map(|it| (None, &it.0, Some(it.1)))),
+        Collection::Stream(parts) => {
+            let entries: Vec<_> = parts.iter().filter_map(stream_entry).collect();
+            items(entries.iter().map(|(id, fields)| (Some(id), fields, None)))
+        }
         _ => return None,
     })
+}
+
+/// The id of an entry, and its fields as `a=1 b=2`.
+fn stream_entry(part: &StreamPart) -> Option<(Bytes, Bytes)> {
+    let StreamPart::Entry { id, fields } = part else { return None };
+    let fields = fields.iter().map(|(name, value)| [&name[..], b"=", &value[..]].concat());
+    Some((id.to_string().into(), fields.collect::<Vec<_>>().join(&b' ').into()))
 }
 
 /// Each item is a field name, a value and a score. Scores are strings, as they can be infinite.

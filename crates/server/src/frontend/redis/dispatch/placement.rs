@@ -57,7 +57,10 @@ impl Dispatcher {
         let mut text =
             format!("{error}. To allow it, run `kvctl keyspace convert {name} --placement single`");
         if data::with_view(|view| view.catalog.by_name(name).is_none()) {
-            text += " after the first write, or start the nodes with `--redis-placement single`";
+            text += &format!(
+                " or, while it does not exist, `kvctl keyspace create {name} --mode strong \
+                 --placement single --max-pair 1MiB`"
+            );
         }
         error.reworded(text).into()
     }

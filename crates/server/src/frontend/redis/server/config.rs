@@ -2,10 +2,9 @@
 //! node.
 
 use bytes::Bytes;
-use kvorum_redis::{Budget, Error, Notifications, Reply, glob};
+use kvorum_redis::{Budget, Error, Reply, glob};
 
 use super::{MAX_CONNECTIONS, Server};
-use crate::api::data;
 use crate::api::database::Database;
 use crate::engine::Durability;
 use crate::frontend::redis::store::DATABASES;
@@ -34,10 +33,7 @@ pub(super) fn get(server: &Server, database: Database, patterns: &[Bytes]) -> Re
 }
 
 fn parameters(server: &Server, database: Database) -> Vec<(&'static str, String)> {
-    let bits = data::with_view(|view| {
-        Some(view.catalog.notifications(view.catalog.by_name(database.keyspace())?.id))
-    });
-    let notifications = Notifications::from_bits(bits.unwrap_or(0)).to_string();
+    let notifications = database.notifications().to_string();
     let sync = match server.durability {
         Some(Durability::Always) => "always",
         Some(Durability::Interval) => "everysec",

@@ -53,12 +53,6 @@ impl Runtime {
     }
 }
 
-impl std::fmt::Debug for Runtime {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("Runtime")
-    }
-}
-
 /// A command for a leader.
 #[derive(Clone, Debug)]
 pub(super) struct Step {
@@ -68,14 +62,15 @@ pub(super) struct Step {
 }
 
 impl Step {
-    pub(super) async fn prepare(db: Db<'_>, args: Args) -> Result<Self, Fault> {
-        let command = Command::resolve(&args)?;
+    /// Takes the arguments, unless it fails.
+    pub(super) async fn prepare(db: Db<'_>, args: &mut Args) -> Result<Self, Fault> {
+        let command = Command::resolve(args)?;
         let script = if scripts::is_eval(command) {
-            Some(Box::pin(scripts::resolve(db, command, &args)).await?)
+            Some(Box::pin(scripts::resolve(db, command, args)).await?)
         } else {
             None
         };
-        Ok(Self { command, args, script })
+        Ok(Self { command, args: std::mem::take(args), script })
     }
 }
 
@@ -101,13 +96,16 @@ pub(crate) fn runs_in_group(
 /// Runs the first of a pipeline's consecutive commands in one group, and as many more as it can.
 pub(super) async fn run_pipelined(db: Db<'_>, mut commands: Vec<Args>) -> Outcome {
     let mut steps = Vec::with_capacity(commands.len());
-    for args in &commands {
-        let Ok(step) = Step::prepare(db, args.clone()).await else { break };
+    for args in &mut commands {
+        let Ok(step) = Step::prepare(db, args).await else { break };
         steps.push(step);
     }
     let mut result = Ok(None);
     if !steps.is_empty() && db.has_journals() {
-        result = request::run(db, &steps, Mode::Pipeline, &mut Vec::new()).await;
+        result = request::run(db, &mut steps, Mode::Pipeline, &mut Vec::new()).await;
+    }
+    for (args, step) in commands.iter_mut().zip(&mut steps) {
+        *args = std::mem::take(&mut step.args);
     }
     let replies = match result {
         Ok(Some(replies)) if replies.len() <= steps.len() => replies,
@@ -136,20 +134,20 @@ pub(super) async fn run_pipelined(db: Db<'_>, mut commands: Vec<Args>) -> Outcom
 }
 
 /// Runs any command outside a transaction.
-pub(super) async fn run(db: Db<'_>, args: Args) -> Result<Reply, Fault> {
-    let step = Step::prepare(db, args).await?;
+pub(super) async fn run(db: Db<'_>, mut args: Args) -> Result<Reply, Fault> {
+    let mut step = Step::prepare(db, &mut args).await?;
     if let Some(blocking) = step.command.blocking(&step.args) {
-        return blocking::run(db, &step, blocking).await;
+        return blocking::run(db, &mut step, blocking).await;
     }
     if db.shared().placement(db.database) == Placement::Tag && split::is_split(&step) {
         return Box::pin(split::run(db, &step)).await;
     }
-    run_step(db, &step, Mode::Pipeline).await
+    run_step(db, &mut step, Mode::Pipeline).await
 }
 
-async fn run_step(db: Db<'_>, step: &Step, mode: Mode) -> Result<Reply, Fault> {
+async fn run_step(db: Db<'_>, step: &mut Step, mode: Mode) -> Result<Reply, Fault> {
     let replies =
-        Box::pin(request::run(db, std::slice::from_ref(step), mode, &mut Vec::new())).await?;
+        Box::pin(request::run(db, std::slice::from_mut(step), mode, &mut Vec::new())).await?;
     replies.and_then(|mut replies| replies.pop()).ok_or_else(malformed)
 }
 

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::{StreamExt, stream};
-use kvorum_redis::{Entry, Reason, Reply};
+use kvorum_redis::{Entry, Kind, Reason, Reply};
 
 use super::db::{Db, check_key};
 use super::evaluator::{Tier, escalate};
@@ -83,16 +83,36 @@ impl Run<'_> {
         let tasks = Arc::clone(&self.tasks);
         let evaluate = move |tier: &mut Tier| {
             tasks.iter().try_for_each(|task| draft.run(task, tier))?;
-            Ok((draft.writes, draft.replies))
+            Ok((draft.writes, draft.replies, draft.events))
         };
-        let ((writes, replies), results) = escalate(self.db, evaluate).await?;
-        for Write { key, .. } in &writes {
+        let ((writes, replies, events), results) = escalate(self.db, evaluate).await?;
+        for Write { key, after, .. } in &writes {
             check_key(&key.1)?;
+            if after.as_ref().is_some_and(|entry| entry.kind == Kind::Stream)
+                && !self.db.with(key.0).has_journals()
+            {
+                return Err(
+                    Fault::refused("a database with placement `key` cannot hold a stream").into()
+                );
+            }
             if self.earlier.get(key).is_some_and(|version| *version != versions[key]) {
                 return Err(contended().into());
             }
         }
-        self.apply(&writes, versions, detach(replies, values.bytes() + results.bytes())).await
+        let replies = self
+            .apply(&writes, versions, detach(replies, values.bytes() + results.bytes()))
+            .await?;
+        if replies.is_some() {
+            for ((database, key), event) in events {
+                for message in event(database.notifications(), database.number(), &key) {
+                    let command = vec!["publish".into(), message.channel, message.payload];
+                    // The copy stands in any case.
+                    let _ =
+                        super::command::pubsub::publish(self.db.with(database), &[command]).await;
+                }
+            }
+        }
+        Ok(replies)
     }
 
     async fn read(&self) -> Result<(Draft, Versions, Reservation), Fault> {

@@ -168,7 +168,7 @@ async fn plan(link: &Link, commands: Vec<(u8, Args)>) -> Result<(Vec<Task>, Rese
     }
     let mut memory = several::reserve(Db::new(link, 0), keys).await?;
     let mut tasks = Vec::with_capacity(commands.len());
-    for (number, args) in commands {
+    for (number, mut args) in commands {
         let db = Db::new(link, number).patient();
         let command = Command::resolve(&args)?;
         // A later command of the transaction may need the script, and neither should divide it.
@@ -180,7 +180,7 @@ async fn plan(link: &Link, commands: Vec<(u8, Args)>) -> Result<(Vec<Task>, Rese
             link.shared.placement(db.database),
             true,
         ) {
-            group::Step::prepare(db, args).await.map(|step| Task::InGroup(db.database, step))
+            group::Step::prepare(db, &mut args).await.map(|step| Task::InGroup(db.database, step))
         } else {
             Task::of(db, command, args).await
         };

@@ -53,7 +53,10 @@ pub(in crate::frontend::redis::store) async fn run_pipelined(
 }
 
 /// Returns a reply for each command.
-pub(super) async fn publish(db: Db<'_>, commands: &[Args]) -> Result<Vec<Reply>, Fault> {
+pub(in crate::frontend::redis::store) async fn publish(
+    db: Db<'_>,
+    commands: &[Args],
+) -> Result<Vec<Reply>, Fault> {
     group::await_messages(db).await.map_err(Fault::in_preparation)?;
     let bytes = commands.iter().map(size).sum();
     let _permit = db.acquire(Cost::UpTo(COPIES * bytes)).await?;

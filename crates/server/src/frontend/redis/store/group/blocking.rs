@@ -25,6 +25,7 @@ use crate::frontend::redis::store::{Shared, lock, several};
 const FEW_KEYS: usize = 16;
 /// How often a poll checks that it still has waiters.
 const LINGER: Duration = Duration::from_secs(1);
+const WITHOUT_DATABASE: Duration = Duration::from_millis(100);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(10);
 
 /// A place among the waiters, until this is dropped.
@@ -40,7 +41,11 @@ impl Drop for Place<'_> {
     }
 }
 
-pub(super) async fn run(mut db: Db<'_>, step: &Step, blocking: Blocking) -> Result<Reply, Fault> {
+pub(super) async fn run(
+    mut db: Db<'_>,
+    step: &mut Step,
+    blocking: Blocking,
+) -> Result<Reply, Fault> {
     db.is_blocking = true;
     let link = db.link;
     let _memory = match blocking.keys.len() {
@@ -48,6 +53,7 @@ pub(super) async fn run(mut db: Db<'_>, step: &Step, blocking: Blocking) -> Resu
         keys => Some(Box::pin(several::reserve(db, keys)).await?),
     };
     let waiters = || lock(&link.shared.waiters);
+    let blocking_time = blocking.timeout.unwrap_or(Duration::MAX);
     let deadline = blocking.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
     let key = declared_keys(std::slice::from_ref(step)).next().cloned().unwrap_or(ANY_KEY);
     // Before the first attempt, because a push can follow it within the same entry.
@@ -57,6 +63,10 @@ pub(super) async fn run(mut db: Db<'_>, step: &Step, blocking: Blocking) -> Resu
     let mut reply = run_step(db, step, Mode::Pipeline).await?;
     while matches!(reply, Reply::Null | Reply::NullArray) {
         let feed = feed_of(db.database, &key);
+        // A reader does not create its database.
+        if feed.is_none() {
+            sleep(blocking_time.min(WITHOUT_DATABASE)).await;
+        }
         let is_new = waiters().sleep(number, feed);
         if let Some(feed) = feed.filter(|_| is_new) {
             tokio::spawn(follow(Arc::clone(&link.shared), db.database, feed));

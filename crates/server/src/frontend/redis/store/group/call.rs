@@ -66,6 +66,9 @@ pub(super) struct Output {
     pub(super) has_messages: bool,
     #[prost(message, repeated, tag = "9")]
     pub(super) stamps: Vec<Stamp>,
+    /// The arguments for the later attempts of a blocking command, if they differ.
+    #[prost(bytes = "bytes", repeated, tag = "10")]
+    pub(super) resolved: Vec<Bytes>,
 }
 
 /// Only the first comes with effects. Replies are encoded as a [`kvorum_redis::Outcome`].

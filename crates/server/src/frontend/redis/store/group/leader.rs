@@ -9,9 +9,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kvorum_journal::{Miss, Page, Range, Row, Transaction};
 use kvorum_node::strong::{self, Procedure, ProcedureInput};
+use kvorum_node::{Record, StoredKey};
 use kvorum_redis::database::Settings;
 use kvorum_redis::{
-    Budget, Command, Context, Error, Exhausted, Interruption, Notifications, Outcome, Reply,
+    Budget, Command, Context, Error, Exhausted, Interruption, Notifications, Outcome, Reply, paged,
 };
 use prost::Message;
 
@@ -20,6 +21,7 @@ use super::unit::{self, Evaluated, Scope, Source, Stop};
 use super::worker::Worker;
 use super::{Runtime, Step, declared_keys};
 use crate::api::database::Database;
+use crate::engine::{Engine, TryGet};
 use crate::frontend::redis::channels;
 use crate::frontend::redis::store::evaluator::Tier;
 use crate::frontend::redis::store::program::weight;
@@ -31,14 +33,23 @@ use crate::runtime::mailbox::Mailbox;
 /// What a call may use of the shard thread, with all its repeated work: some 10 ms.
 const INLINE: Budget = Budget::new(1_000_000).with_memory(4 << 20);
 const MAX_MISSES: usize = 16;
+/// A value that has shrunk may have far more pages, which are free.
+const BYTES_PER_PREFETCH: usize = 512;
 /// The steps that count like one byte of a journal's batch.
 const STEPS_PER_BYTE: u64 = 8;
 
 /// One for each shard.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Interpreter {
+    pub(crate) engine: Arc<dyn Engine>,
     pub(crate) runtime: Arc<Runtime>,
     pub(crate) mailbox: Arc<Mailbox>,
+}
+
+impl std::fmt::Debug for Interpreter {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Interpreter")
+    }
 }
 
 // Its shared state is a cache, queues and subscriptions, which are valid at any point.
@@ -69,6 +80,42 @@ impl strong::Interpreter for Interpreter {
             .cloned()
             .collect();
         Some((Box::new(Run { interpreter: self.clone(), call, steps, progress: None }), keys))
+    }
+
+    fn flatten(
+        &self,
+        root: &Row,
+        rows: &mut Transaction<'_>,
+        limit_bytes: usize,
+    ) -> Result<Option<Bytes>, Miss> {
+        let Some((kind, extent)) = unit::kind_of(root).zip(root.extent) else { return Ok(None) };
+        let entry = unit::entry_of(kind, root.clone());
+        let bytes = paged::flat_bytes(&entry) as usize;
+        if bytes > 2 * limit_bytes {
+            return Ok(None);
+        }
+        rows.load_pages(extent.id(), (0..extent.count).take(bytes.div_ceil(BYTES_PER_PREFETCH)))?;
+        let mut source = Inline { rows, is_first: true, miss: None };
+        // An uploaded root can understate its size.
+        let mut room = 16 * limit_bytes;
+        let flat = paged::flatten(&entry, &mut |number| {
+            let page = source.page(extent.id(), number)??;
+            room = room.checked_sub(page.len())?;
+            Some(page)
+        });
+        source.miss.map_or(Ok(flat.ok().filter(|flat| flat.len() <= limit_bytes)), Err)
+    }
+
+    fn needs_journal(&self, row: &Row) -> bool {
+        unit::kind_of(row) == Some(kvorum_redis::Kind::Stream)
+    }
+
+    fn try_load(&self, key: &StoredKey) -> Option<Option<Record>> {
+        match self.engine.try_get(key) {
+            TryGet::Hit(record) => Some(Some(record)),
+            TryGet::Absent => Some(None),
+            TryGet::Failed(_) | TryGet::WouldBlock => None,
+        }
     }
 
     fn limit_bytes(&self) -> usize {
@@ -263,13 +310,24 @@ impl Run {
 }
 
 impl Progress {
-    fn add(&mut self, Evaluated { replies, writes, messages }: Evaluated) {
+    fn add(&mut self, Evaluated { replies, writes, messages, pages, resolved }: Evaluated) {
+        self.output.resolved = resolved.unwrap_or_default();
+        self.done.pages.extend(pages);
         self.output.has_messages |= !messages.is_empty();
-        self.done.replies.extend(replies);
-        self.done.writes.extend(writes);
+        append(&mut self.done.replies, replies);
+        append(&mut self.done.writes, writes);
         self.done.messages.extend(messages);
         self.misses = 0;
         self.scope.settings.context.seed = random();
+    }
+}
+
+/// Most calls have one unit, which then needs no allocation.
+fn append<T>(all: &mut Vec<T>, more: Vec<T>) {
+    if all.is_empty() {
+        *all = more;
+    } else {
+        all.extend(more);
     }
 }
 
@@ -279,6 +337,9 @@ fn apply(evaluated: &Evaluated, rows: &mut Transaction<'_>) {
             Some(row) => rows.put(key, row),
             None => rows.delete(key),
         }
+    }
+    for ((id, number), page) in &evaluated.pages {
+        rows.put_page(*id, *number, page.clone());
     }
     evaluated.messages.iter().for_each(|message| rows.announce(message.clone()));
 }
@@ -299,8 +360,12 @@ impl Source for Inline<'_, '_> {
         self.rows.get(key).map(Option::<&Row>::cloned).map_err(|miss| self.miss = Some(miss)).ok()
     }
 
-    fn page(&mut self, _: Range) -> Option<Page> {
+    fn scan(&mut self, _: Range) -> Option<Page> {
         None
+    }
+
+    fn page(&mut self, id: u128, number: u32) -> Option<Option<Bytes>> {
+        self.rows.get_page(id, number).map_err(|miss| self.miss = Some(miss)).ok()
     }
 
     fn count(&mut self) -> Option<u64> {

@@ -36,10 +36,11 @@ pub(super) fn cross_slot() -> Fault {
     .into()
 }
 
-/// Returns `None` if a watched key has changed. [`Mode::Watch`] updates `watched`.
+/// Returns `None` if a watched key has changed. [`Mode::Watch`] updates `watched`, and a blocking
+/// command its step.
 pub(super) async fn run(
     db: Db<'_>,
-    steps: &[Step],
+    steps: &mut [Step],
     mode: Mode,
     watched: &mut Vec<Stamp>,
 ) -> Result<Option<Vec<Reply>>, Fault> {
@@ -92,6 +93,9 @@ pub(super) async fn run(
                     lock(&db.link.unannounced).insert(feed);
                 }
                 *watched = output.stamps;
+                if db.is_blocking && !output.resolved.is_empty() {
+                    steps[0].args = output.resolved;
+                }
                 return decode(&replies).map(Some);
             }
             Some(Verdict::Refused(error)) if mode != Mode::Transaction => {
@@ -176,18 +180,22 @@ async fn send(
     Output::decode(updated.output).map(Some).map_err(|_| malformed())
 }
 
-async fn run_on_nothing(db: Db<'_>, steps: &[Step], mode: Mode) -> Result<Vec<Reply>, Fault> {
+async fn run_on_nothing(db: Db<'_>, steps: &mut [Step], mode: Mode) -> Result<Vec<Reply>, Fault> {
     let scope =
         Scope { settings: Settings::new(db.database.number(), db.context(&[])), slot: None };
     let runtime = Arc::clone(&db.shared().runtime);
-    let steps = if mode == Mode::Pipeline { &steps[..1] } else { steps }.to_vec();
-    let task =
-        move |tier: &mut Tier| match unit::evaluate(&steps, &mut Empty, scope, tier, &runtime) {
-            Ok(evaluated) => Ok(evaluated.replies),
-            Err(Stop::Refused(error)) => Err(error),
-            Err(Stop::Interrupted(_)) => Err(Exhausted.into()),
-        };
-    Ok(escalate(db, task).await?.0)
+    let unit = if mode == Mode::Pipeline { &steps[..1] } else { &*steps }.to_vec();
+    let task = move |tier: &mut Tier| match unit::evaluate(&unit, &mut Empty, scope, tier, &runtime)
+    {
+        Ok(evaluated) => Ok(evaluated),
+        Err(Stop::Refused(error)) => Err(error),
+        Err(Stop::Interrupted(_)) => Err(Exhausted.into()),
+    };
+    let (evaluated, _) = escalate(db, task).await?;
+    if let Some(args) = evaluated.resolved.filter(|_| db.is_blocking) {
+        steps[0].args = args;
+    }
+    Ok(evaluated.replies)
 }
 
 fn decode(replies: &Bytes) -> Result<Vec<Reply>, Fault> {

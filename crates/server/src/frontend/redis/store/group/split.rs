@@ -32,7 +32,7 @@ pub(super) async fn run(db: Db<'_>, Step { command, args, .. }: &Step) -> Result
     let run = |indexes: Vec<usize>| async move {
         let mut step = Step { command, args: args[..1].to_vec(), script: None };
         indexes.iter().for_each(|index| step.args.extend_from_slice(&args[*index..][..width]));
-        (indexes, run_step(db.patient(), &step, Mode::Pipeline).await)
+        (indexes, run_step(db.patient(), &mut step, Mode::Pipeline).await)
     };
     let mut results = stream::iter(slots.into_values()).map(run).buffer_unordered(CONCURRENT_KEYS);
     let mut combined = match command.name() {

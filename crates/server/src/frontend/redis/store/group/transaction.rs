@@ -72,7 +72,7 @@ impl Watched {
             ));
         }
         let mut stamps = new.map(|key| Stamp { key: key.clone(), ..Stamp::default() }).collect();
-        request::run(db, &[], Mode::Watch, &mut stamps).await?;
+        request::run(db, &mut [], Mode::Watch, &mut stamps).await?;
         self.memory.add(bytes);
         for stamp in stamps {
             let key = Bytes::copy_from_slice(&stamp.key);
@@ -122,9 +122,13 @@ impl Stage {
         mut self,
         db: Db<'_>,
     ) -> Result<Option<Vec<Reply>>, Fault> {
-        let Some(replies) =
-            request::run(db.with(self.database), &self.steps, Mode::Transaction, &mut self.watched)
-                .await?
+        let Some(replies) = request::run(
+            db.with(self.database),
+            &mut self.steps,
+            Mode::Transaction,
+            &mut self.watched,
+        )
+        .await?
         else {
             return Ok(None);
         };

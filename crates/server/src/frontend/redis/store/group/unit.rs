@@ -1,7 +1,9 @@
 //! Evaluates a *unit*: one command, or all of a transaction. It stores nothing.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
-use kvorum_journal::{Page, Range, Row};
+use kvorum_journal::{Extent, Page, Range, Row};
 use kvorum_redis::database::{Database, KeyPage, Rows, Settings};
 use kvorum_redis::pipeline::reply_bytes;
 use kvorum_redis::{Budget, Entry, Error, Interruption, Kind, Message, Reply};
@@ -11,13 +13,14 @@ use super::{Runtime, Step};
 use crate::frontend::redis::channels;
 use crate::frontend::redis::store::db::check_key;
 use crate::frontend::redis::store::evaluator::{Tier, UNKNOWN_TYPE, within_limits};
-use crate::frontend::redis::store::scripts;
+use crate::frontend::redis::store::{random, scripts};
 
 /// The rows of a journal. `None` means that the unit has to start again.
 pub(super) trait Source {
     fn row(&mut self, key: &Bytes) -> Option<Option<Row>>;
-    fn page(&mut self, range: Range) -> Option<Page>;
+    fn scan(&mut self, range: Range) -> Option<Page>;
     fn count(&mut self) -> Option<u64>;
+    fn page(&mut self, id: u128, number: u32) -> Option<Option<Bytes>>;
 }
 
 /// A database that does not exist.
@@ -28,12 +31,16 @@ impl Source for Empty {
         Some(None)
     }
 
-    fn page(&mut self, _: Range) -> Option<Page> {
+    fn scan(&mut self, _: Range) -> Option<Page> {
         Some(Page::default())
     }
 
     fn count(&mut self) -> Option<u64> {
         Some(0)
+    }
+
+    fn page(&mut self, _: u128, _: u32) -> Option<Option<Bytes>> {
+        Some(None)
     }
 }
 
@@ -50,6 +57,9 @@ pub(super) struct Evaluated {
     pub(super) replies: Vec<Reply>,
     pub(super) writes: Vec<(Bytes, Option<Row>)>,
     pub(super) messages: Vec<Bytes>,
+    pub(super) pages: BTreeMap<(u128, u32), Bytes>,
+    /// The arguments for the later attempts of a blocking command.
+    pub(super) resolved: Option<Vec<Bytes>>,
 }
 
 /// Why a unit has no effect.
@@ -101,6 +111,8 @@ pub(super) fn evaluate(
         effects.messages.iter().map(|message| channels::encode(scope.settings.number, message));
     Ok(Evaluated {
         replies,
+        resolved: effects.resolved,
+        pages: effects.pages.into_iter().map(|(id, number, page)| ((id, number), page)).collect(),
         messages: messages.collect::<Result<_, _>>().map_err(Stop::Refused)?,
         writes: effects.writes.into_iter().map(|(key, entry)| (key, entry.map(row_of))).collect(),
     })
@@ -110,7 +122,14 @@ fn row_of(entry: Entry) -> Row {
     let mut row = Row::new(entry.bytes);
     row.tag = entry.kind.tag().into();
     row.expires_at_ms = entry.expires_at_ms;
+    row.extent = entry.extent.map(|extent| Extent::new(extent.id, extent.count));
     row
+}
+
+pub(super) fn entry_of(kind: Kind, row: Row) -> Entry {
+    let mut entry = Entry::new(kind, row.value, row.expires_at_ms);
+    entry.extent = row.extent.map(|extent| kvorum_redis::Extent::new(extent.id(), extent.count));
+    entry
 }
 
 pub(super) fn kind_of(row: &Row) -> Option<Kind> {
@@ -140,7 +159,7 @@ impl Rows for Group<'_> {
             return Err(Interruption::OtherKey(key.clone()));
         }
         let row = self.source.row(key).ok_or(Interruption::Unavailable)?;
-        Ok(row.map(|row| Entry::new(self.kind(&row), row.value, row.expires_at_ms)))
+        Ok(row.map(|row| entry_of(self.kind(&row), row)))
     }
 
     fn keys(&mut self, prefix: &Bytes, after: Option<&Bytes>) -> Result<KeyPage, Interruption> {
@@ -151,7 +170,7 @@ impl Rows for Group<'_> {
         if let Some(after) = after {
             range.start = [after, &[0][..]].concat().into();
         }
-        let page = self.source.page(range).ok_or(Interruption::Unavailable)?;
+        let page = self.source.scan(range).ok_or(Interruption::Unavailable)?;
         // A key may share its buffer with the values of its page.
         let keys = page
             .rows
@@ -162,6 +181,14 @@ impl Rows for Group<'_> {
 
     fn count(&mut self) -> Result<u64, Interruption> {
         self.source.count().ok_or(Interruption::Unavailable)
+    }
+
+    fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {
+        self.source.page(id, number).ok_or(Interruption::Unavailable)
+    }
+
+    fn new_id(&mut self) -> u128 {
+        u128::from(random()) << 64 | u128::from(random())
     }
 
     fn subscribers(&mut self, message: &Message) -> usize {

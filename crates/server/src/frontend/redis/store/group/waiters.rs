@@ -44,6 +44,8 @@ struct Waiter {
 #[derive(Default)]
 struct Queue {
     waiters: BTreeSet<u64>,
+    /// Those that wait for a stream, and so for any change.
+    readers: BTreeSet<u64>,
     /// Whether the last change has left elements.
     is_filled: bool,
 }
@@ -79,7 +81,9 @@ impl Waiters {
     ) -> u64 {
         self.arrivals += 1;
         for key in &keys {
-            self.queues.entry((database, key.clone())).or_default().waiters.insert(self.arrivals);
+            let queue = self.queues.entry((database, key.clone())).or_default();
+            if kind == Kind::Stream { &mut queue.readers } else { &mut queue.waiters }
+                .insert(self.arrivals);
         }
         self.all.insert(
             self.arrivals,
@@ -108,7 +112,8 @@ impl Waiters {
             let key = (waiter.database, key);
             let Some(queue) = self.queues.get_mut(&key) else { continue };
             queue.waiters.remove(&number);
-            if queue.waiters.is_empty() {
+            queue.readers.remove(&number);
+            if queue.waiters.is_empty() && queue.readers.is_empty() {
                 self.queues.remove(&key);
             } else if owes && queue.is_filled {
                 self.wake_next(&key, waiter.kind, 1);
@@ -158,6 +163,7 @@ impl Waiters {
             *count = if was_filled { *count + 2 } else { 1 };
         }
         for (key, (kind, count)) in due {
+            self.queues[&key].readers.clone().into_iter().for_each(|reader| self.wake(reader));
             kind.into_iter().for_each(|kind| self.wake_next(&key, kind, count));
         }
     }

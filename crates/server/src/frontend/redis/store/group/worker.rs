@@ -24,7 +24,8 @@ pub(super) struct Worker {
 #[derive(Debug)]
 enum Request {
     Row(Bytes, Sender<Option<Row>>),
-    Page(Range, Sender<Page>),
+    Scan(Range, Sender<Page>),
+    Page(u128, u32, Sender<Option<Bytes>>),
     Finish(Result<Evaluated, Stop>),
 }
 
@@ -47,14 +48,16 @@ impl Worker {
             .map(|key| Ok((key.clone(), rows.get(key)?.cloned())))
             .collect::<Result<_, Miss>>()?;
         let (sender, requests) = channel();
-        let Interpreter { runtime, mailbox } = interpreter.clone();
+        let Interpreter { runtime, mailbox, .. } = interpreter.clone();
         let mut remote = Remote { declared, count: rows.counts().keys, requests: sender, mailbox };
         let steps = steps.to_vec();
         interpreter.runtime.workers.spawn_now(move || {
             let mut tier = Tier::worker(runtime.limits.command);
             let mut result = unit::evaluate(&steps, &mut remote, scope, &mut tier, &runtime);
             if tier.budget.lacks_memory() {
-                result = Err(Stop::Refused(runtime.limits.too_large(SMALLER)));
+                result = Err(Stop::Refused(
+                    runtime.limits.too_large(tier.budget.remedy().unwrap_or(SMALLER)),
+                ));
             }
             remote.send(Request::Finish(result));
         });
@@ -73,7 +76,10 @@ impl Worker {
         }
         match &self.unanswered {
             Some(Request::Row(key, answer)) => drop(answer.send(rows.get(key)?.cloned())),
-            Some(Request::Page(range, answer)) => drop(answer.send(rows.scan(range)?.clone())),
+            Some(Request::Scan(range, answer)) => drop(answer.send(rows.scan(range)?.clone())),
+            Some(Request::Page(id, number, answer)) => {
+                drop(answer.send(rows.get_page(*id, *number)?));
+            }
             _ => {}
         }
         self.unanswered = None;
@@ -102,11 +108,15 @@ impl Source for Remote {
             .or_else(|| self.ask(|answer| Request::Row(key.clone(), answer)))
     }
 
-    fn page(&mut self, range: Range) -> Option<Page> {
-        self.ask(|answer| Request::Page(range, answer))
+    fn scan(&mut self, range: Range) -> Option<Page> {
+        self.ask(|answer| Request::Scan(range, answer))
     }
 
     fn count(&mut self) -> Option<u64> {
         Some(self.count)
+    }
+
+    fn page(&mut self, id: u128, number: u32) -> Option<Option<Bytes>> {
+        self.ask(|answer| Request::Page(id, number, answer))
     }
 }

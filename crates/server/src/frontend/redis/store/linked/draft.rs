@@ -4,10 +4,12 @@
 use std::collections::BTreeMap;
 
 use kvorum_redis::pipeline::reply_bytes;
-use kvorum_redis::{Entry, Error, Program, Reply, Slot, Step};
+use kvorum_redis::{Entry, Error, Message, Notifications, Program, Reply, Slot, Step};
 
 use crate::frontend::redis::store::evaluator::{Tier, within_limits};
 use crate::frontend::redis::store::task::{Key, Task};
+
+pub(super) type Event = fn(Notifications, u8, &[u8]) -> Vec<Message>;
 
 /// Copies of keys, and what the commands have done to them.
 #[derive(Clone, Default)]
@@ -17,6 +19,8 @@ pub(super) struct Draft {
     /// The writes since the last removal or copy, by key. Their order does not matter.
     unordered: BTreeMap<Key, usize>,
     pub(super) replies: Vec<Reply>,
+    /// What the copies between databases have to announce.
+    pub(super) events: Vec<(Key, Event)>,
 }
 
 #[derive(Clone)]
@@ -53,9 +57,14 @@ impl Draft {
             Task::Copy { from, to, replaces } => match self.slots[from].entry() {
                 Some(entry) if *replaces || self.slots[to].entry().is_none() => {
                     self.step(to, Step::Store(entry.clone()), tier)?;
+                    self.events.push((to.clone(), Notifications::copied));
                     Reply::Integer(1)
                 }
-                _ => Reply::Integer(0),
+                Some(_) => Reply::Integer(0),
+                None => {
+                    self.events.push((from.clone(), Notifications::missed));
+                    Reply::Integer(0)
+                }
             },
             Task::Other(..) | Task::InGroup(..) => unreachable!("these have their own stages"),
         };

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{bit_at, parse_offset, put_bit};
 use crate::number::parse_integer;
 use crate::strings::padded;
-use crate::{Error, Kind, Reply, Slot};
+use crate::{Error, Key, Kind, Reply, Slot};
 
 /// An operation handles up to 64 bits one by one, and may do so twice.
 const STEPS_PER_OPERATION: u64 = 16;
@@ -36,11 +36,11 @@ pub(super) fn is_blind(args: &[Bytes]) -> bool {
     !args.iter().skip(2).any(|arg| arg.eq_ignore_ascii_case(b"fail"))
 }
 
-pub(super) fn bitfield(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn bitfield(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     run(slot, &parse(&args[2..])?)
 }
 
-pub(super) fn bitfield_ro(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+pub(super) fn bitfield_ro(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let operations = parse(&args[2..])?;
     match end_of_writes(&operations) {
         Some(_) => Err(Error::fixed("ERR BITFIELD_RO only supports the GET subcommand")),

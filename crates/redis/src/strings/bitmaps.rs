@@ -11,7 +11,7 @@ use bytes::Bytes;
 use crate::number::parse_integer;
 use crate::strings::{REDIS_MAX_BYTES, clamp_range, padded};
 use crate::table::{Command, Keys};
-use crate::{Entry, Error, Kind, Reply, Slot, Slots};
+use crate::{Entry, Error, Key, KeySet, Kind, Reply};
 
 pub(crate) const COMMANDS: &[Command] = &[
     Command::write("setbit", 4, setbit, "Sets or clears a bit, and returns its old value.")
@@ -51,7 +51,7 @@ fn put_bit(value: &mut [u8], offset: u64, is_set: bool) {
     *byte = if is_set { *byte | mask } else { *byte & !mask };
 }
 
-fn setbit(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn setbit(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let offset = parse_offset(&args[2], 1)?;
     let (b"0" | b"1") = &args[3][..] else {
         return Err(Error::fixed("ERR bit is not an integer or out of range"));
@@ -65,12 +65,12 @@ fn setbit(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::Integer(bit_at(&old, offset).into()))
 }
 
-fn getbit(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn getbit(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let offset = parse_offset(&args[2], 1)?;
     Ok(Reply::Integer(bit_at(&slot.get(Kind::String)?.unwrap_or_default(), offset).into()))
 }
 
-fn bitcount(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn bitcount(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let Some(value) = slot.get(Kind::String)? else { return Ok(Reply::Integer(0)) };
     let (start, end) = match &args[2..] {
         [] => (0, -1),
@@ -92,7 +92,7 @@ fn bitcount(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
     Ok(Reply::count(in_bytes - outside.filter(|&offset| bit_at(&value, offset)).count()))
 }
 
-fn bitpos(slot: &mut Slot, args: &[Bytes]) -> Result<Reply, Error> {
+fn bitpos(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let wanted = match parse_integer(&args[2])? {
         bit @ (0 | 1) => bit == 1,
         _ => return Err(Error::fixed("ERR The bit argument must be 1 or 0.")),
@@ -138,7 +138,7 @@ fn bit_range(value: &[u8], start: i64, end: i64, unit: u64) -> Option<(u64, u64)
 /// Combines a source into the result, which is at least as long.
 type Operation = fn(&mut [u8], &[u8]);
 
-fn bitop(slots: &mut Slots, args: &[Bytes]) -> Result<Reply, Error> {
+fn bitop(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
     let (initial, combine): (u8, Operation) = match &args[1].to_ascii_lowercase()[..] {
         b"and" => (0xff, |result, source| apply(result, source, u8::bitand)),
         b"or" => (0, |result, source| apply(result, source, u8::bitor)),

@@ -1,0 +1,159 @@
+//! The tree against naive models, the cost of its operations, and corrupt pages.
+#![cfg(test)]
+
+mod corruption;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::slice;
+
+use bytes::Bytes;
+use kvorum_btree::{Edit, Error, Memory, Pages, Space, Tree, verify};
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::Index;
+
+#[derive(Default)]
+struct Counted {
+    memory: Memory,
+    reads: usize,
+    writes: usize,
+    written_bytes: usize,
+}
+
+impl Pages for Counted {
+    fn read(&mut self, number: u32) -> Result<Bytes, Error> {
+        self.reads += 1;
+        self.memory.read(number)
+    }
+
+    fn write(&mut self, number: u32, image: Bytes) -> Result<(), Error> {
+        self.writes += 1;
+        self.written_bytes += image.len();
+        self.memory.write(number, image)
+    }
+
+    fn space(&mut self) -> &mut Space {
+        self.memory.space()
+    }
+}
+
+/// A key that shares a prefix of up to 3,000 bytes with its neighbours.
+fn key(number: usize) -> Vec<u8> {
+    let padding = if number < 20 { 3000 } else { number / 500 * 40 };
+    format!("{}{number}", "k".repeat(padding)).into()
+}
+
+fn wide(ranks: &Range<usize>) -> Range<u64> {
+    ranks.start as u64..ranks.end as u64
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(24))]
+
+    #[test]
+    fn a_tree_agrees_with_a_sorted_map(
+        steps in vec((0..3000usize, 0..10u32, 1..9usize, 0..16u32, any::<[Index; 2]>()), 30),
+    ) {
+        let pages = &mut Memory::default();
+        let mut tree = Tree::default();
+        let mut model = BTreeMap::new();
+        for (first, count, stride, size, ends) in steps {
+            let value = (size < 13).then(|| vec![first as u8; (1 << size) - 1]);
+            let keys = (first..).step_by(stride).take(1 << count).map(|number| key(number % 3000));
+            let changes: BTreeMap<_, _> = keys.map(|key| (key, value.clone())).collect();
+            tree.update(pages, &changes)?;
+            model.extend(changes);
+            model.retain(|_, value| value.is_some());
+            let found = tree.search(pages, &key(first + 1))?;
+            assert_eq!(found.rank, model.range(..key(first + 1)).count() as u64);
+            assert_eq!(found.value.map(Vec::from), model.get(&key(first + 1)).cloned().flatten());
+
+            let ends = ends.map(|end| end.index(model.len() + 1));
+            let ranks = ends[0].min(ends[1])..ends[0].max(ends[1]);
+            let mut expected = model.iter().skip(ranks.start).take(ranks.len());
+            let mut bytes = 0;
+            tree.scan_back(pages, wide(&ranks), |key, value| {
+                assert_eq!(expected.next_back(), Some((&key.to_vec(), &Some(value.to_vec()))));
+                bytes += (key.len() + value.len()) as u64;
+                true
+            })?;
+            assert_eq!((expected.next(), tree.bytes_in(pages, wide(&ranks))?), (None, bytes));
+            if stride == 1 {
+                tree.edit(pages, [Edit::remove(wide(&ranks))])?;
+                let mut rank = 0..;
+                model.retain(|_, _| !ranks.contains(&rank.next().unwrap()));
+            }
+            tree = Tree::from_bytes(&tree.to_bytes())?;
+            verify(pages, slice::from_ref(&tree))?;
+            assert_eq!(tree.len(), model.len() as u64);
+        }
+        tree.edit(pages, [Edit::remove(0..tree.len())])?;
+        assert_eq!((tree, verify(pages, &[])?.len()), (Tree::default(), 0));
+    }
+
+    #[test]
+    fn corrupt_pages_cause_no_panic(inputs in vec([any::<u8>(), any::<u8>(), any::<u8>()], 200)) {
+        let inputs =
+            inputs.iter().map(|&[page, offset, byte]| [page, offset % 64, byte >> (page % 7)]);
+        assert!(inputs.filter(|input| corruption::exercise(input).is_err()).count() > 50);
+    }
+}
+
+#[test]
+fn cycles_false_counts_and_leaks_are_errors() {
+    let pages = &mut Memory::default();
+    pages.space().count = 2;
+    pages.images = vec![vec![0, 0, 0].into(), vec![1, 0, 1, 0, 0].into()];
+    // The totals, the height, and a link to an empty record, or to a page that links to itself.
+    let mut scan =
+        |root: [u8; 7]| Tree::from_bytes(&root.to_vec().into())?.scan(pages, 0..9, |_, _| true);
+    assert_eq!(scan([1, 0, 1, 0, 0, 0, 0]), Ok(()));
+    assert_eq!(scan([2, 0, 1, 0, 0, 0, 0]), Err(Error::Corrupt));
+    assert_eq!(scan([1, 0, 2, 0, 1, 0, 0]), Err(Error::Corrupt));
+    assert_eq!(verify(pages, &[]), Err(Error::Corrupt));
+    let tree = Tree::from_bytes(&vec![1, 0, 1, 0, 0, 0, 0].into()).unwrap();
+    pages.space().count = 1;
+    assert_eq!(verify(pages, &[tree.clone(), tree]), Err(Error::Corrupt));
+}
+
+#[test]
+fn the_ends_of_a_queue_are_dense_and_cheap() -> Result<(), Error> {
+    let pages = &mut Counted::default();
+    let mut tree = Tree::default();
+    for turn in 0..8000 {
+        tree.edit(pages, [Edit::insert(turn % 2 * turn, &[], &[0; 200])])?;
+    }
+    assert!(pages.space().count < 815 && pages.writes < 9000);
+    pages.reads = 0;
+    tree.edit(pages, [Edit::remove(5..7000)])?;
+    assert!(pages.reads < 20, "removed leaves are not read");
+    tree.edit(pages, (0..6000).map(|_| Edit::insert(0, &[], &[0; 200])))?;
+    assert!(pages.space().count < 815, "numbers are reused");
+    for rank in 0..700 {
+        tree.edit(pages, [Edit::remove(rank..rank + 9)])?;
+    }
+    assert!(verify(pages, &[tree])?.len() < 200, "sparse pages merge");
+    Ok(())
+}
+
+#[test]
+fn an_insertion_among_a_million_writes_less_than_twice_as_much_as_among_a_thousand() {
+    let written = |len: u64| {
+        let pages = &mut Counted::default();
+        let mut tree = Tree::default();
+        let keys: Vec<_> = (0..len).map(u64::to_be_bytes).collect();
+        tree.edit(pages, keys.iter().map(|key| Edit::insert(0, key, &[0; 12]))).unwrap();
+        // The first round splits the full pages.
+        for _ in 0..2 {
+            pages.written_bytes = 0;
+            for rank in (0..len).step_by(len as usize / 100) {
+                tree.edit(pages, [Edit::insert(rank, &keys[rank as usize], &[])]).unwrap();
+                pages.written_bytes += tree.to_bytes().len();
+            }
+        }
+        pages.written_bytes
+    };
+    let [small, large] = [1000, 1_000_000].map(written);
+    assert!(large < 2 * small, "{large} and {small} bytes");
+}

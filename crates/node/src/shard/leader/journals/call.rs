@@ -1,0 +1,167 @@
+//! Turns commands into a journal's requests, and its replies into outcomes.
+
+use core::time::Duration;
+use std::sync::Mutex;
+
+use bytes::Bytes;
+use kvorum_journal::{Attempt, Journal, Reply, Request, Row};
+use kvorum_register::Ballot;
+use kvorum_ring::Token;
+use kvorum_vclock::Timestamp;
+use prost::Message;
+
+use super::Name;
+use crate::shard::context::Context;
+use crate::shard::leader::Env;
+use crate::shard::leader::batch::{below_floor, highest_unacknowledged, indeterminate};
+use crate::shard::leader::retries::{NO_ANCHOR, TOO_OLD, latest_anchor};
+use crate::shard::leader::round::{Job, JobResult, highest_version};
+use crate::strong::command::{Command, Outcome};
+use crate::strong::journal::{Action, decode_output, record_of};
+use crate::strong::update::Status;
+use crate::strong::{Interpreter, Procedure, Transaction};
+use crate::{FailureKind, KeyspaceId, Replicas, RequestError};
+
+#[derive(Debug)]
+pub(super) struct Call {
+    pub(super) job: Job,
+    pub(super) key: Bytes,
+    /// That of the last evaluation.
+    pub(super) result: JobResult,
+    /// The lock only makes it `Sync` and unwind safe, as a shard is.
+    pub(super) procedure: Option<Mutex<Box<dyn Procedure>>>,
+}
+
+/// What a retry needs of an outcome, besides the version.
+#[derive(Message)]
+pub(super) struct Receipt {
+    #[prost(uint32, tag = "1")]
+    pub(super) status: u32,
+    #[prost(uint64, optional, tag = "2")]
+    pub(super) expires_at_ms: Option<u64>,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub(super) output: Bytes,
+    #[prost(message, optional, tag = "4")]
+    pub(super) found: Option<Row>,
+}
+
+impl Receipt {
+    pub(super) fn new(status: Status, output: impl Into<Bytes>) -> Self {
+        Self { status: status as u32, output: output.into(), ..Self::default() }
+    }
+
+    pub(super) fn into_outcome(self, version: u64) -> Outcome {
+        let status = Status::from_number(self.status as u8).unwrap_or(Status::ConditionUnmet);
+        let found = self.found.map(|row| record_of(Ballot::ZERO, &row));
+        Outcome {
+            version: Timestamp::from_bits(version),
+            expires_at_ms: self.expires_at_ms,
+            output: self.output,
+            ..Outcome::unchanged(status, found)
+        }
+    }
+}
+
+/// The result of an update whose anchor would raise the versions too far.
+pub(super) fn refuse_anchor(
+    env: &Env<'_>,
+    (partition, storage_id): Name,
+    job: &Job,
+) -> Option<Result<Outcome, RequestError>> {
+    let current = highest_version(env, (storage_id, partition));
+    job.command
+        .anchor()
+        .filter(|anchor| anchor.version > current.max(latest_anchor(env.cx, storage_id)))?;
+    let is_retry = job.attempt.is_some_and(|attempt| attempt.retried_after_ms.is_some());
+    Some(if is_retry { Err(indeterminate(TOO_OLD)) } else { Ok(Outcome::stale_anchor(current)) })
+}
+
+pub(super) fn submit(
+    journal: &mut Journal<Call>,
+    key: Bytes,
+    job: Job,
+    now: Duration,
+    interpreter: Option<&dyn Interpreter>,
+) {
+    let result = JobResult::Done(Ok(Outcome::unchanged(Status::Applied, None)));
+    let mut request = Request::new(Call { job, key, result, procedure: None });
+    let Call { job, key, procedure, .. } = &mut request.call;
+    match (job.command.action(), job.command.transaction()) {
+        (Some(Action::Watch(watch)), _) => {
+            let mut watch = watch.clone();
+            watch.wait_ms = u128::from(watch.wait_ms)
+                .min(job.deadline.saturating_sub(now).as_millis() / 2)
+                as u32;
+            return journal.watch(request.call, watch);
+        }
+        (None, _) if matches!(job.command, Command::Partition(_)) => {
+            return journal.flush(request.call);
+        }
+        (Some(Action::AwaitMessages(())), _) => return journal.await_announcements(request.call),
+        (Some(Action::Count(()) | Action::Stage(_)), _) => {}
+        (_, Some(Transaction { invocation: Some(invocation), .. })) => {
+            if let Some(interpreter) = interpreter
+                && let Some((started, keys)) = interpreter.start(&invocation.input)
+            {
+                *procedure = Some(Mutex::new(started));
+                request.keys = keys;
+                request.limit_bytes = Some(interpreter.limit_bytes());
+            }
+        }
+        (Some(Action::Page(page)), _) => request.range = Some(page.range.clone()),
+        (_, Some(transaction)) => request.keys.extend(transaction.keys().cloned()),
+        _ => request.keys.push(key.clone()),
+    }
+    request.attempt = job.attempt.map(|sent| {
+        // Clients' ids are unique only for a key.
+        let id = u128::from(sent.id) << 64 | u128::from(Token::of_whole(key).0);
+        let mut attempt =
+            Attempt::new(id, job.command.anchor().map(|anchor| anchor.version.to_bits()));
+        attempt.is_retry = sent.retried_after_ms.is_some();
+        attempt
+    });
+    journal.submit(request);
+}
+
+impl Call {
+    pub(super) fn finish(
+        self,
+        cx: &Context,
+        storage_id: KeyspaceId,
+        reply: Reply,
+        replicas: Replicas,
+    ) -> JobResult {
+        let result = match (reply, self.result) {
+            (Reply::Done, JobResult::Done(result)) => result,
+            (Reply::Done, other) => return other,
+            (Reply::Repeated { version, .. }, _)
+                if version <= highest_unacknowledged(cx, storage_id).to_bits() =>
+            {
+                Err(below_floor())
+            }
+            (Reply::Repeated { version, output, .. }, _) => {
+                decode_output(output).map(|receipt: Receipt| receipt.into_outcome(version))
+            }
+            (Reply::StaleAnchor(version), _) => {
+                Ok(Outcome::stale_anchor(Timestamp::from_bits(version)))
+            }
+            (Reply::Unknown, _) => {
+                Err(indeterminate(self.job.command.anchor().map_or(NO_ANCHOR, |_| TOO_OLD)))
+            }
+            (Reply::TooLarge, _) if self.procedure.is_some() => {
+                Ok(Outcome::unchanged(Status::ConditionUnmet, None))
+            }
+            (Reply::TooLarge, _) => Err(RequestError::new(
+                FailureKind::Invalid,
+                "the stored values of the transaction's keys exceed 16 MiB; split it",
+            )),
+            (Reply::Changes(changes), _) => {
+                Ok(Receipt::new(Status::Applied, changes.encode_to_vec()).into_outcome(0))
+            }
+            (Reply::CursorExpired, _) => Ok(Outcome::unchanged(Status::ConditionUnmet, None)),
+            (Reply::NotRun, _) => return JobResult::NotRun,
+            _ => return JobResult::InDoubt,
+        };
+        JobResult::Done(result.map(|outcome| Outcome { replicas, ..outcome }))
+    }
+}

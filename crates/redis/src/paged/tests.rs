@@ -1,0 +1,237 @@
+use std::collections::BTreeMap;
+
+use super::*;
+use crate::database::{Database, Effects, KeyPage, Rows, Settings};
+use crate::transcript::{self, args, render};
+use crate::{Command, Interruption, Message, Reply};
+
+#[derive(Default)]
+struct Disk {
+    entries: BTreeMap<Bytes, Entry>,
+    pages: BTreeMap<(u128, u32), Bytes>,
+    last_id: u128,
+    is_cold: bool,
+    is_resumed: bool,
+}
+
+impl Rows for Disk {
+    fn get(&mut self, key: &Bytes) -> Result<Option<Entry>, Interruption> {
+        Ok(self.entries.get(key).cloned())
+    }
+
+    fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {
+        let page = self.pages.get(&(id, number)).cloned();
+        if self.is_cold { Err(Interruption::Unavailable) } else { Ok(page) }
+    }
+
+    fn new_id(&mut self) -> u128 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    fn keys(&mut self, _: &Bytes, _: Option<&Bytes>) -> Result<KeyPage, Interruption> {
+        unreachable!()
+    }
+
+    fn count(&mut self) -> Result<u64, Interruption> {
+        unreachable!()
+    }
+
+    fn subscribers(&mut self, _: &Message) -> usize {
+        0
+    }
+}
+
+impl Disk {
+    fn transact(&mut self, work: impl FnOnce(&mut Database<'_>)) -> Effects {
+        let mut settings = Settings::new(0, Context::new(1_000_000, 0));
+        settings.is_resumed = self.is_resumed;
+        let mut database = Database::new(self, settings);
+        work(&mut database);
+        let effects = database.into_effects();
+        for (key, entry) in effects.writes.clone() {
+            self.entries.remove(&key);
+            self.entries.extend(entry.map(|entry| (key, entry)));
+        }
+        self.pages.extend(effects.pages.iter().map(|(id, at, image)| ((*id, *at), image.clone())));
+        effects
+    }
+
+    fn try_run(&mut self, line: &str, budget: &mut Budget) -> Result<Reply, Interruption> {
+        let args = args(line);
+        let mut result = Ok(Reply::Null);
+        self.transact(|database| {
+            result = database.run(Command::resolve(&args).unwrap(), &args, budget);
+        });
+        result
+    }
+
+    fn run(&mut self, line: &str) -> Reply {
+        self.try_run(line, &mut { Budget::FULL }).unwrap()
+    }
+
+    /// Runs lines of `command => start of the reply` as one transaction.
+    fn check(&mut self, transcript: &str) -> Effects {
+        self.transact(|database| {
+            for (line, expected) in transcript.lines().map(|line| line.split_once(" => ").unwrap())
+            {
+                let reply = database.call_from_script(&args(line), false, &mut { Budget::FULL });
+                let reply = render(&reply.unwrap());
+                assert!(reply.starts_with(expected), "{line}: {reply}");
+            }
+        })
+    }
+
+    fn reader(&self, entry: &Entry) -> impl FnMut(u32) -> Option<Bytes> {
+        move |number| self.pages.get(&(entry.extent?.id, number)).cloned()
+    }
+
+    /// Verifies a value, and flattens it.
+    fn flat(&self, key: &str) -> Option<Bytes> {
+        let entry = self.entries.get(key.as_bytes())?;
+        pages_in_use(entry, &mut self.reader(entry)).unwrap();
+        Some(flatten(entry, &mut self.reader(entry)).unwrap())
+    }
+}
+
+/// Each number, and a name of 1,000 bytes for it.
+fn pairs(count: usize) -> String {
+    (0..count).map(|number| format!(" {number} {number:01000}")).collect()
+}
+
+#[test]
+fn paged_and_flat_collections_behave_alike() {
+    let mut random = Slot::new(None, Context::new(0, 1));
+    for templates in [
+        "RPUSH k V V V V,LPUSH k V V V V,LPOP k,RPOP k 2,LINDEX k N,LSET k N V,LRANGE k N N,\
+         LREM k N V,LINSERT k AFTER V V,LPOS k V RANK N,RPOPLPUSH k k,LTRIM k 1 -2",
+        "HSET k V V N V V N,HDEL k V N,HINCRBY k V N,HMGET k V N,HGETALL k,HSCAN k 0",
+        "SADD k V N V,SREM k V N,SMISMEMBER k V N,SADD j N,SINTER k j,SDIFFSTORE k k j",
+        "ZADD k N V N V N V N V,ZINCRBY k N V,ZREM k V,ZREVRANK k V,ZPOPMAX k,ZCOUNT k (0 N,\
+         ZRANGE k N N BYSCORE REV LIMIT 1 5,ZREMRANGEBYRANK k 3 4,ZRANGESTORE k k 1 -1",
+    ] {
+        let templates: Vec<_> = templates.split(',').collect();
+        let mut flat = transcript::Database::new();
+        let mut disk = Disk::default();
+        for _ in 0..400 {
+            let words = templates[random.random_below(templates.len())].split(' ');
+            let words = words.map(|word| match (word, random.random_below(60)) {
+                ("N", number) => (number as i64 - 30).to_string(),
+                ("V", number) => "v".repeat(1 + number * number),
+                _ => word.to_owned(),
+            });
+            let line = Vec::from_iter(words).join(" ");
+            assert_eq!(disk.run(&line), flat.run(&args(&line)), "{line}");
+        }
+        assert_eq!(disk.flat("k"), Some(flat.entries[&b"k"[..]].bytes.clone()));
+        assert!(disk.pages.len() > 10);
+    }
+}
+
+#[test]
+fn chunks_copies_and_the_flat_form_keep_a_value() {
+    let mut disk = Disk::default();
+    for command in ["RPUSH", "HSET", "SADD", "ZADD"] {
+        disk.run(&format!("{command} {command}{}", pairs(300)));
+    }
+    for _ in 0..150 {
+        disk.run(&format!("XADD XADD *{}", pairs(2)));
+    }
+    disk.run("XGROUP CREATE XADD g 0");
+    disk.run(&format!("XREADGROUP GROUP g {:02000} STREAMS XADD >", 1));
+    for key in ["RPUSH", "HSET", "SADD", "ZADD", "XADD"] {
+        let entry = disk.entries[key.as_bytes()].clone();
+        let flat = disk.flat(key).unwrap();
+        let mut other = Disk::default();
+        let mut chunks = Chunks::new(&entry);
+        while let Some(chunk) = chunks.next(&mut disk.reader(&entry)).unwrap() {
+            other.transact(|database| {
+                database.append(&"a".into(), &chunk, &mut { Budget::FULL }).unwrap().unwrap();
+            });
+        }
+        other.run("COPY a b");
+        assert_ne!(other.entries[&b"a"[..]].extent, other.entries[&b"b"[..]].extent);
+        assert!(other.flat("b").unwrap() == flat, "{key}");
+        other.entries.insert("a".into(), Entry::new(entry.kind, flat, None));
+        for name in ["a", "b"] {
+            other.run(&format!("{key} {name} 9999999 x{}", if key == "XADD" { " y" } else { "" }));
+        }
+        assert!(other.entries[&b"a"[..]].extent.is_some() && other.flat("a") == other.flat("b"));
+    }
+}
+
+#[test]
+fn only_the_pages_of_successful_commands_and_living_values_are_written() {
+    let mut disk = Disk::default();
+    disk.run(&format!("RPUSH a{}", pairs(50)));
+    let effects =
+        disk.check("SET s x => OK\nRPOPLPUSH a s => WRONGTYPE\nCOPY a b => 1\nDEL b => 1");
+    assert!(effects.pages.is_empty());
+    assert_eq!(disk.check("LPOP a => '0'\nRENAME a b => OK").pages.len(), 1);
+    let effects = disk.check("EXPIRE b 9 => 1\nLTRIM b 1 1 => OK\nTTL b => 9\nLPOP b => '1'");
+    assert!(effects.pages.is_empty());
+}
+
+#[test]
+fn a_large_reply_is_refused_before_any_page_is_read() {
+    let mut disk = Disk::default();
+    disk.run(&format!("HSET k{}", pairs(100)));
+    disk.is_cold = true;
+    let mut budget = Budget::FULL.with_memory(50_000);
+    assert_eq!(disk.try_run("HGET k 1", &mut budget), Err(Interruption::Unavailable));
+    assert_eq!(disk.try_run("HGETALL k", &mut budget), Err(Interruption::Exhausted));
+    assert!(budget.lacks_memory() && budget.remedy().unwrap().contains("HSCAN"));
+    disk.is_cold = false;
+    disk.pages.clear();
+    assert_eq!(disk.run("HGET k 1"), MALFORMED.into());
+}
+
+#[test]
+fn a_scan_returns_each_lasting_element_while_others_go() {
+    let mut disk = Disk::default();
+    disk.run(&format!("HSET k{}", pairs(1200)));
+    let mut cursor = "0".to_owned();
+    let mut seen = Vec::new();
+    while seen.is_empty() || cursor != "0" {
+        let reply = render(&disk.run(&format!("HSCAN k {cursor} COUNT 100")));
+        let mut words = reply.split('\'').skip(1).step_by(2).map(str::to_owned);
+        cursor = words.next().unwrap();
+        assert!(cursor.parse::<u64>().unwrap() < 1 << 53 && words.clone().count() == 200);
+        seen.extend(words.step_by(2));
+        disk.run(&format!("HDEL k {}", seen[seen.len() - 1]));
+    }
+    assert_eq!(BTreeSet::from_iter(seen).len(), 1200);
+}
+
+#[test]
+fn a_group_tracks_its_pending_entries() {
+    Disk::default().check(
+        "XGROUP CREATE k g $ MKSTREAM => OK
+         XADD k 1-* a b => '1-0'
+         XADD k 1-* c d => '1-1'
+         XADD k * e f => '1000000-0'
+         XREADGROUP GROUP g ann STREAMS k > => NestedMap
+         XACK k g 1000000 1000000 => 1
+         XTRIM k MINID 1-1 => 1
+         XAUTOCLAIM k g bob 0 - => ['0-0' [['1-1' ['c' 'd']]] ['1-0']]
+         XPENDING k g - + 9 => [['1-1' 'bob' 0 2]]
+         XGROUP DELCONSUMER k g ann => 0",
+    );
+}
+
+#[test]
+fn a_waiting_reader_writes_nothing_and_keeps_its_position() {
+    let mut disk = Disk::default();
+    let read = "XREADGROUP GROUP g c STREAMS k >";
+    disk.check(&format!("XADD k 7 a b => '7-0'\nXGROUP CREATE k g $ => OK\n{read} => NullArray"));
+    assert!(disk.check(&format!("{read} => NullArray")).writes.is_empty());
+    let request = args("XREAD BLOCK 0 STREAMS k j $ $");
+    let command = Command::resolve(&request).unwrap();
+    assert_eq!(command.blocking(&request).unwrap().keys, args("k j"));
+    let effects =
+        disk.transact(|database| drop(database.run(command, &request, &mut { Budget::FULL })));
+    assert_eq!(effects.resolved, Some(args("XREAD BLOCK 0 STREAMS k j 7-0 0-0")));
+    disk.is_resumed = true;
+    disk.check(&format!("XGROUP DESTROY k g => 1\n{read} => NOGROUP the consumer group"));
+    disk.check(&format!("SET k x => OK\n{read} => UNBLOCKED"));
+}
