@@ -19,7 +19,6 @@ use tokio::time::{Instant, timeout_at};
 use super::{Admin, AdminError, NodeHandle, layout_of};
 use crate::api::database::{Database, KEYSPACES};
 use crate::api::{Principal, Right};
-use crate::config::RedisSettings;
 
 /// How long the voters' answer is trusted.
 const LEASE: Duration = Duration::from_millis(250);
@@ -27,7 +26,6 @@ const LEASE: Duration = Duration::from_millis(250);
 /// One per node.
 pub(crate) struct Databases {
     node: Arc<NodeHandle>,
-    placement: Placement,
     /// When the voters were last asked, and the catalog version that they had.
     lease: Mutex<Option<(Instant, u64)>>,
     /// For each keyspace, the id under which this node may write to it.
@@ -37,21 +35,9 @@ pub(crate) struct Databases {
 }
 
 impl Databases {
-    pub(crate) fn new(node: Arc<NodeHandle>, settings: RedisSettings) -> Self {
+    pub(crate) fn new(node: Arc<NodeHandle>) -> Self {
         let writable = std::array::from_fn(|_| AtomicU64::new(u64::MAX));
-        Self {
-            node,
-            placement: settings.placement,
-            lease: Mutex::default(),
-            writable,
-            creating: Default::default(),
-        }
-    }
-
-    /// The placement that a database gets, unless a member is too old.
-    /// The partition of a `single` one is arbitrary.
-    pub(crate) fn default_placement(&self) -> Placement {
-        self.placement
+        Self { node, lease: Mutex::default(), writable, creating: Default::default() }
     }
 
     /// Whether [`Self::create`] has completed for the keyspace with this id.
@@ -73,19 +59,13 @@ impl Databases {
         let _creating = lock(&self.creating[database.index()], deadline).await?;
         let mut view = self.node.view();
         layout_of(&view)?;
-        if view.catalog.by_name(name).is_none()
-            && supported(self.placement, &view) != self.placement
-        {
-            // A new cluster starts at an old protocol, and any proposal makes it switch at once.
-            view = self.current_view(deadline).await?;
-        }
         let (keyspace, version) = if let Some(keyspace) = view.catalog.by_name(name) {
             (Some(keyspace.clone()), view.catalog.version())
         } else {
             let pair_bytes = Some(*PAIR_BYTES_RANGE.end());
             let create =
                 KeyspaceChange::CreateStrong { name: name.into(), ttl_ms: None, pair_bytes };
-            let placement = placement_for(name, self.placement, &view);
+            let placement = admin.default_strong_placement(name, left(deadline)).await?;
             let change = KeyspaceChange::Place { create: Box::new(create), placement };
             let proposal = proposal(change, admin.requester(&[action]));
             let decided = admin
@@ -95,7 +75,7 @@ impl Databases {
                 Ok(changed) => (changed.keyspace, changed.version),
                 // A node with another placement was first.
                 Err(AdminError::Change(error)) if error.kind == ChangeErrorKind::Exists => {
-                    view = self.current_view(deadline).await?;
+                    view = current_view(&self.node, deadline).await?;
                     (Some(view.catalog.by_name(name).ok_or(error)?.clone()), view.catalog.version())
                 }
                 Err(error) => return Err(error),
@@ -127,22 +107,10 @@ impl Databases {
         if let Some((_, version)) = lease.filter(|(asked_at, _)| called_at < *asked_at + LEASE) {
             return Ok(version);
         }
-        layout_of(&self.node.view())?;
-        // A change that changes nothing is answered only after a quorum of voters has responded.
-        let (name, alteration) = (DEFAULT_KEYSPACE_NAME.into(), Alteration::default());
-        let proposal = proposal(CatalogChange::Alter { name, alteration }.into(), None);
         let asked_at = Instant::now();
-        let version = self.node.decide(proposal, left(deadline)).await?.version;
+        let version = ask_voters(&self.node, deadline).await?;
         *lease = Some((asked_at, version));
         Ok(version)
-    }
-
-    /// Asks the voters regardless of the lease, and waits briefly for their version.
-    async fn current_view(&self, deadline: Instant) -> Result<Arc<View>, AdminError> {
-        *lock(&self.lease, deadline).await? = None;
-        let version = self.current_version(deadline).await?;
-        self.node.wait_until_known(version, deadline).await;
-        Ok(self.node.view())
     }
 
     /// Sets the notification bits of a database, which must exist, and waits for the live members.
@@ -183,26 +151,46 @@ impl Databases {
 
 impl Admin {
     /// The placement of a strong keyspace whose creator, such as an import, specifies none.
-    pub(crate) fn default_strong_placement(&self, name: &str) -> Placement {
-        placement_for(name, self.node.redis_placement, &self.view())
+    ///
+    /// Only databases follow the setting. One that exists keeps its placement, so that its creation
+    /// can be repeated through any node.
+    pub(crate) async fn default_strong_placement(
+        &self,
+        name: &str,
+        timeout: Duration,
+    ) -> Result<Placement, AdminError> {
+        if Database::all().all(|database| database.keyspace() != name) {
+            return Ok(Placement::Key);
+        }
+        let setting = self.node.redis_placement;
+        let mut view = self.view();
+        if setting != Placement::Key && view.protocol() < PLACEMENT_PROTOCOL {
+            // A new cluster starts at an old protocol, and any proposal makes it switch at once.
+            view = current_view(&self.node, Instant::now() + timeout).await?;
+        }
+        Ok(match (view.catalog.by_name(name), setting) {
+            (Some(existing), _) => view.catalog.placement(existing.id),
+            _ if view.protocol() < PLACEMENT_PROTOCOL => Placement::Key,
+            (None, Placement::Single(_)) => Placement::Single(view.least_used_partition(name)),
+            (None, placement) => placement,
+        })
     }
 }
 
-/// Only databases follow the setting. One that exists keeps its placement, so that its creation can
-/// be repeated through any node.
-fn placement_for(name: &str, setting: Placement, view: &View) -> Placement {
-    if Database::all().all(|database| database.keyspace() != name) {
-        return Placement::Key;
-    }
-    match (view.catalog.by_name(name), supported(setting, view)) {
-        (Some(existing), _) => view.catalog.placement(existing.id),
-        (None, Placement::Single(_)) => Placement::Single(view.least_used_partition(name)),
-        (None, placement) => placement,
-    }
+/// The catalog version of a quorum of voters, which even a change that changes nothing needs.
+async fn ask_voters(node: &NodeHandle, deadline: Instant) -> Result<u64, AdminError> {
+    layout_of(&node.view())?;
+    let change = CatalogChange::Alter {
+        name: DEFAULT_KEYSPACE_NAME.into(),
+        alteration: Alteration::default(),
+    };
+    Ok(node.decide(proposal(change.into(), None), left(deadline)).await?.version)
 }
 
-fn supported(placement: Placement, view: &View) -> Placement {
-    if view.protocol() < PLACEMENT_PROTOCOL { Placement::Key } else { placement }
+/// Waits briefly for that version.
+async fn current_view(node: &NodeHandle, deadline: Instant) -> Result<Arc<View>, AdminError> {
+    node.wait_until_known(ask_voters(node, deadline).await?, deadline).await;
+    Ok(node.view())
 }
 
 /// A proposal for which the right `write` suffices.

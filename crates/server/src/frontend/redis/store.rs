@@ -118,7 +118,7 @@ impl Shared {
     ) -> Arc<Self> {
         let memory = Allowance::new(memory_budget, Arc::clone(&runtime.channels.used));
         Arc::new(Self {
-            databases: Databases::new(Arc::clone(&node), settings),
+            databases: Databases::new(Arc::clone(&node)),
             node,
             runtime,
             waiters: Mutex::default(),
@@ -136,7 +136,7 @@ impl Shared {
         let existing = data::with_view(|view| {
             Some(view.catalog.placement(view.catalog.by_name(database.keyspace())?.id))
         });
-        existing.unwrap_or_else(|| self.databases.default_placement())
+        existing.unwrap_or(self.node.redis_placement)
     }
 
     /// The number of scripts in this node's cache.

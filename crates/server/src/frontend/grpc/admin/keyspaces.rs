@@ -52,7 +52,7 @@ pub(super) async fn create(
         admin.check_replication(&replication.map_err(|it| AdminError::invalid(it.to_string()))?)?;
     }
     let placement = if keyspace.placement.is_empty() && keyspace.mode == "strong" {
-        admin.default_strong_placement(&keyspace.name)
+        admin.default_strong_placement(&keyspace.name, timeout(request.timeout_ms)).await?
     } else {
         new_placement(admin, &keyspace.name, &keyspace.placement)?
     };
