@@ -62,7 +62,8 @@ impl Store {
             unreachable!("only a record for a causal keyspace has several values")
         };
         let options = self.options(value.expiry).timeout(left);
-        let (key, value_type) = (record.key.clone(), ValueType::from_tag(value.tag));
+        let key = record.key.clone();
+        let value_type = ValueType::from_tag(value.tag);
         self.client.put_typed(key, value_type, value.bytes.clone(), &options).await.map(drop)
     }
 

@@ -94,7 +94,8 @@ fn hlen(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn hmget(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    let (hash, names) = (read(slot, &args[2..])?, args[2..].iter().map(AsRef::as_ref));
+    let hash = read(slot, &args[2..])?;
+    let names = args[2..].iter().map(AsRef::as_ref);
     let found = hash.find_all(names.clone());
     let values = names.map(|name| found.get(name).map(|field| field.item.value));
     sample::check_reply_size(values.clone().flatten().map(<[u8]>::len))?;

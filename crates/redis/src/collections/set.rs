@@ -95,7 +95,8 @@ fn smembers(slot: &mut Key<'_>, _: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn smismember(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    let (set, names) = (read(slot, &args[2..])?, args[2..].iter().map(AsRef::as_ref));
+    let set = read(slot, &args[2..])?;
+    let names = args[2..].iter().map(AsRef::as_ref);
     let found = set.find_all(names.clone());
     Ok(Reply::Array(names.map(|name| Reply::Integer(found.contains_key(name).into())).collect()))
 }

@@ -119,7 +119,8 @@ fn zmpop(slots: &mut KeySet<'_>, args: &[Bytes]) -> Result<Reply, Error> {
 }
 
 fn zmscore(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Error> {
-    let (set, names) = (read(slot, &args[2..])?, args[2..].iter().map(AsRef::as_ref));
+    let set = read(slot, &args[2..])?;
+    let names = args[2..].iter().map(AsRef::as_ref);
     let found = set.find_all(names.clone());
     let score = |name| found.get(name).map_or(Reply::Null, |it| Reply::Double(it.item.score));
     Ok(Reply::Array(names.map(score).collect()))

@@ -37,16 +37,17 @@ impl<'a> Splice<'a> {
     /// Inserts distinct items at their places in a set or a sorted set, except those that it has.
     /// Returns the number inserted.
     pub(super) fn insert_in_order(&mut self, mut items: Vec<Item<'a>>) -> usize {
-        let (stored, before) = (self.stored, self.len);
+        let stored = self.stored;
+        let before = self.len;
         items.sort_unstable_by(|left, right| left.order(right, stored.kind));
         let mut elements = stored.elements();
         let mut next = elements.next();
         for item in items {
-            while next.is_some_and(|it| it.item.order(&item, stored.kind).is_lt()) {
+            while next.is_some_and(|element| element.item.order(&item, stored.kind).is_lt()) {
                 next = elements.next();
             }
-            if next.is_none_or(|it| it.item.order(&item, stored.kind).is_gt()) {
-                self.insert(next.map_or(stored.bytes.len(), |it| it.start), item);
+            if next.is_none_or(|element| element.item.order(&item, stored.kind).is_gt()) {
+                self.insert(next.map_or(stored.bytes.len(), |element| element.start), item);
             }
         }
         self.len - before
@@ -87,7 +88,8 @@ impl<'a> Splice<'a> {
             size = size + item.map_or(0, |item| item.size(*kind)) - range.len();
         }
         check_size(slot, size, added)?;
-        let (mut out, mut copied) = (Vec::with_capacity(size), self.stored.span().start);
+        let mut out = Vec::with_capacity(size);
+        let mut copied = self.stored.span().start;
         write_header(self.len, &mut out);
         for (range, item) in &self.edits {
             out.extend_from_slice(&bytes[copied..range.start]);

@@ -115,7 +115,7 @@ impl Reader<'_> {
 
     async fn list(&mut self) -> Result<(), Fault> {
         let key = self.key;
-        // A fixed end, because a producer could stay ahead for ever.
+        // A fixed end, because a producer could stay ahead forever.
         let length = self.call("LLEN", &[key]).await?.number()? as usize;
         let mut start: usize = 0;
         while start < length {

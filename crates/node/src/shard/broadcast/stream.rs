@@ -15,8 +15,8 @@ use crate::{ActorId, Body, NodeId, RowVersion};
 const RESEND_AFTER: Duration = Duration::from_millis(200);
 /// A large frame gets more time, at this rate.
 const BYTES_PER_MS: usize = 32 << 10;
-/// After this many timeouts in a row, nobody waits for the peer. Unlike a time, their number does
-/// not grow while this node is paused.
+/// After this many consecutive timeouts, publishers stop waiting for the peer. Unlike a time, their
+/// number does not grow while this node is paused.
 const LATE_AFTER: u32 = 5;
 /// Beyond either of these, a late peer's items are dropped.
 const DROP_AFTER: u32 = 50;
