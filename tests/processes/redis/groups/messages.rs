@@ -40,8 +40,13 @@ fn messages_and_counts_cover_all_nodes_and_databases() {
 fn the_messages_of_a_connection_keep_their_order_around_transactions_and_scripts() {
     let cluster = SHARED.get();
     let mut subscribers = Vec::from_iter(cluster.nodes.iter().map(|node| subscribe(node, "order")));
-    let commands = "PUBLISH order 0|MULTI|INCR result|PUBLISH order 1|EXEC|PUBLISH order 2|\
-        EVAL redis.call('publish','order',3) 0|MULTI|PUBLISH order never|DISCARD|PUBLISH order 4";
+    // Message 3 waits behind several frames, so that 4 could overtake it.
+    let padding = "redis.call('publish','padding',string.rep('x',140000));".repeat(6);
+    let commands = format!(
+        "PUBLISH order 0|MULTI|INCR result|PUBLISH order 1|EXEC|PUBLISH order 2|\
+        EVAL {padding}redis.call('publish','order',3) 0|\
+        MULTI|PUBLISH order never|DISCARD|PUBLISH order 4"
+    );
     for node in &cluster.nodes {
         connect(node, 8).pipeline(&Vec::from_iter(commands.split('|')).repeat(3));
         for subscriber in &mut subscribers {
