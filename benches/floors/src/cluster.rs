@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use crate::args::Engine;
 use crate::cpu;
 use crate::processors::{Processors, confine};
+use crate::redis::ask;
 
 pub(crate) use programs::Programs;
 
@@ -84,6 +85,14 @@ impl Cluster {
         // Drain the later output about nodes that start and stop.
         std::thread::spawn(move || lines.map_while(Result::ok).count());
         Ok(cluster)
+    }
+
+    /// The Redis port that Sentinel clients of `db0` use; `None` for a build without discovery.
+    pub(crate) fn master_port(&self) -> Option<u16> {
+        let settings = std::fs::read_to_string(self.directory.path().join("n1.toml")).ok()?;
+        let sentinel = address(&settings.replace(['=', '"'], " "), "redis-sentinel-listen")?;
+        let reply = ask(sentinel, b"SENTINEL GET-MASTER-ADDR-BY-NAME db0\r\n").ok()?;
+        str::from_utf8(&reply).ok()?.lines().last()?.parse().ok()
     }
 
     /// Pins the existing nodes to one CPU. Nodes added later, and all other processes that this

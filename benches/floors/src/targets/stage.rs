@@ -153,10 +153,19 @@ impl Setup<'_> {
         };
         let cluster = Cluster::start_with(Command::new(kvnode), NODES, settings)?;
         if matches!(store, Store::RedisPort | Store::RedisSingle | Store::Collections) {
-            let port = cluster.redis.context("the nodes have no Redis port")?;
+            let mut port = cluster.redis.context("the nodes have no Redis port")?;
+            if store == Store::RedisPort {
+                // This gives it placement `key` in every version.
+                let create =
+                    ["keyspace", "create", "db0", "--mode", "strong", "-e", &cluster.endpoints];
+                output(Command::new(kvctl).args(create))?;
+            }
             wait_until("the Redis port accepts writes", || {
                 ask(port, b"SET ready 1\r\n").ok().filter(|answer| answer == b"+OK\r\n")
             })?;
+            if store != Store::RedisPort {
+                port.set_port(cluster.master_port().unwrap_or(port.port()));
+            }
             if store == Store::Collections {
                 self.benchmark(port).load_collections()?;
             } else {
