@@ -4,6 +4,7 @@ mod compatibility;
 mod connections;
 mod conservation;
 mod differential;
+mod discovery;
 mod failover;
 mod flushes;
 mod groups;

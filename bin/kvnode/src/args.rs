@@ -51,7 +51,7 @@ Examples:
              --peer-listen 0.0.0.0:7401 --peer-advertise db1.example:7401
   kvnode run --redis-listen 127.0.0.1:6379    also serve Redis clients
 
-The node prints one line when it is ready to serve, with redis=HOST:PORT added if it has that port:
+The node prints one line when it is ready to serve, with any Redis ports added at its end:
   ready name=n1 id=... client=127.0.0.1:7400 peer=127.0.0.1:7401 http=127.0.0.1:7402")]
 pub(crate) struct RunArgs {
     #[command(flatten)]
@@ -98,10 +98,10 @@ impl LayerArgs {
 #[derive(Debug, Parser)]
 #[command(after_help = "\
 Node i (counting from 0) is named n{i+1}, stores its data in DIR/n{i+1} and logs to DIR/n{i+1}.log.
-Its client port is base + 10 i; its peer, HTTP and Redis ports are the next three. A node whose
-Redis port is taken starts without one. Data is kept across runs in the same directory. Ctrl-C stops
-all nodes. Other `kvnode run` settings apply to every node. Without --memory, the nodes share the
-default memory budget of a single node.
+Its client port is base + 10 i; its peer, HTTP, Redis, Sentinel and Cluster ports are the next five.
+If one of the last three is taken, the node starts without it. Data is kept across runs in the same
+directory. Ctrl-C stops all nodes. Other `kvnode run` settings apply to every node. Without
+--memory, the nodes share the default memory budget of a single node.
 
 --secure creates a CA, a certificate, a cluster key and the user admin, and requires TLS and tokens.
 The files are in DIR/secure, and the command to connect is printed. From then on, every start in DIR

@@ -57,7 +57,7 @@ async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
     Ok(Cluster::new(kvnode, nodes).run(on_event).await?)
 }
 
-/// A line that shows how to reach the first Redis port. If the cluster is secure, it uses the
+/// Lines that show how to reach the Redis ports. If the cluster is secure, they use the
 /// variables of the printed `export` command.
 fn redis_hint(nodes: &[Node], is_secure: bool) -> Option<String> {
     let (_, port) = nodes.iter().find_map(Node::redis_address)?.rsplit_once(':')?;
@@ -65,7 +65,17 @@ fn redis_hint(nodes: &[Node], is_secure: bool) -> Option<String> {
         true => r#"REDISCLI_AUTH="$KVORUM_TOKEN" redis-cli --tls --cacert "$KVORUM_TLS_CA""#,
         false => "redis-cli",
     };
-    Some(format!("\nor with a Redis client: {redis_cli} -p {port} set hello world"))
+    let mut hint = format!("\nor with a Redis client: {redis_cli} -p {port} set hello world");
+    for (mode, wanted) in
+        [("Sentinel (master db0)", "redis-sentinel-listen"), ("Cluster", "redis-cluster-listen")]
+    {
+        let settings = nodes.iter().flat_map(Node::settings).filter(|(key, _)| *key == wanted);
+        let addresses: Vec<_> = settings.map(|(_, address)| address).collect();
+        if !addresses.is_empty() {
+            hint += &format!("\nRedis {mode}: {}", addresses.join(", "));
+        }
+    }
+    Some(hint)
 }
 
 async fn add(args: &DevArgs, directory: &Directory) -> Result<()> {

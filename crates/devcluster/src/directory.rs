@@ -3,14 +3,15 @@
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
+use crate::node::DISCOVERY;
 use crate::{Error, Node, shell_command};
 
 const MAX_NODES: u16 = 100;
 /// The distance between the client ports of consecutive nodes.
 pub(crate) const PORT_STEP: u16 = 10;
 
-/// The client, peer and HTTP port of a node, and its Redis port unless that would exceed 65535.
-type Ports = ([u16; 3], Option<u16>);
+/// The client, peer and HTTP port of a node, and those of its three Redis ports that exist.
+type Ports = ([u16; 3], Vec<u16>);
 
 /// The directory with the settings, data and logs of all nodes. Nodes are numbered from 1.
 #[derive(Debug, Clone)]
@@ -90,13 +91,16 @@ impl Directory {
         let address = |port| format!("127.0.0.1:{port}");
         let [client, peer, http] = ports.map(address);
         let settings_file = self.settings_file(number);
-        Ok(Node { name, data_dir, client, peer, http, redis: redis.map(address), settings_file })
+        let mut addresses = redis.into_iter().map(address);
+        let redis = addresses.next();
+        let discovery = DISCOVERY.into_iter().zip(addresses).collect();
+        Ok(Node { name, data_dir, client, peer, http, redis, discovery, settings_file })
     }
 }
 
 pub(crate) fn ports(base_port: u16, number: u16) -> Result<Ports, Error> {
     if base_port == 0 {
-        return Ok(free_ports(1)?[0]);
+        return Ok(free_ports(1)?.remove(0));
     }
     let last = u32::from(base_port) + u32::from(PORT_STEP) * u32::from(number - 1) + 2;
     let last = u16::try_from(last).map_err(|_| {
@@ -104,7 +108,7 @@ pub(crate) fn ports(base_port: u16, number: u16) -> Result<Ports, Error> {
             "--base-port {base_port}: {number} nodes need ports up to {last}, beyond 65535"
         ))
     })?;
-    Ok(([last - 2, last - 1, last], last.checked_add(1)))
+    Ok(([last - 2, last - 1, last], (1..=3).filter_map(|step| last.checked_add(step)).collect()))
 }
 
 /// Keeps all listeners open until the end, so that no port is returned twice.
@@ -113,9 +117,13 @@ fn free_ports(nodes: u16) -> Result<Vec<Ports>, Error> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         Ok((listener.local_addr()?.port(), listener))
     };
-    let bound: std::io::Result<Vec<_>> = (0..4 * nodes).map(bind).collect();
+    let bound: std::io::Result<Vec<_>> = (0..6 * nodes).map(bind).collect();
     let bound = bound.map_err(Error::io("no free ports"))?;
-    Ok(bound.chunks_exact(4).map(|it| ([it[0].0, it[1].0, it[2].0], Some(it[3].0))).collect())
+    let ports: Vec<u16> = bound.iter().map(|(port, _)| *port).collect();
+    Ok(ports
+        .chunks_exact(6)
+        .map(|node| ([node[0], node[1], node[2]], node[3..].to_vec()))
+        .collect())
 }
 
 #[cfg(test)]

@@ -9,6 +9,8 @@ use crate::Error;
 /// The size limit of a settings file.
 const MAX_SETTINGS_BYTES: u64 = 1 << 20;
 
+pub(crate) const DISCOVERY: [&str; 2] = ["redis-sentinel-listen", "redis-cluster-listen"];
+
 /// The name, addresses and files of a node, running or not. `Display` formats them on one line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
@@ -18,6 +20,8 @@ pub struct Node {
     pub(crate) peer: String,
     pub(crate) http: String,
     pub(crate) redis: Option<String>,
+    /// The settings of its discovery ports.
+    pub(crate) discovery: Vec<(&'static str, String)>,
     pub(crate) settings_file: PathBuf,
 }
 
@@ -33,6 +37,11 @@ impl Node {
         "seeds",
         "advertise",
         "peer-advertise",
+        "redis-sentinel-listen",
+        "redis-cluster-listen",
+        "redis-advertise",
+        "redis-sentinel-advertise",
+        "redis-cluster-advertise",
     ];
 
     /// `n1`, `n2` and so on.
@@ -63,7 +72,12 @@ impl Node {
     /// Removes the Redis address if it cannot be bound now, and then returns it. The node does not
     /// need that port, and would fail to start with it.
     pub fn drop_taken_redis_address(&mut self) -> Option<String> {
-        self.redis.take_if(|address| TcpListener::bind(address.as_str()).is_err())
+        self.redis.take_if(|address| is_taken(address)).inspect(|_| self.discovery.clear())
+    }
+
+    /// Does the same for the Sentinel and Cluster ports, and returns their settings.
+    pub fn drop_taken_discovery_addresses(&mut self) -> Vec<(&'static str, String)> {
+        self.discovery.extract_if(.., |(_, address)| is_taken(address)).collect()
     }
 
     /// The file that receives the node's standard error.
@@ -82,6 +96,7 @@ impl Node {
         ]
         .into_iter()
         .chain(self.redis.iter().map(|address| ("redis-listen", address)))
+        .chain(self.discovery.iter().map(|(key, address)| (*key, address)))
         .map(|(key, value)| (key, value.as_str()))
     }
 
@@ -114,6 +129,10 @@ impl Node {
             peer: value("peer-listen")?,
             http: value("http-listen")?,
             redis: value("redis-listen").ok(),
+            discovery: DISCOVERY
+                .into_iter()
+                .filter_map(|key| Some((key, value(key).ok()?)))
+                .collect(),
             settings_file: path.to_owned(),
         })
     }
@@ -133,4 +152,8 @@ impl fmt::Display for Node {
 /// The file whose existence asks the supervisor to start the node with these settings.
 pub(crate) fn start_request(settings_file: &Path) -> PathBuf {
     settings_file.with_extension("start")
+}
+
+fn is_taken(address: &str) -> bool {
+    TcpListener::bind(address).is_err()
 }

@@ -425,6 +425,14 @@ impl Control {
         self.members.announce_redis_placement(placement);
     }
 
+    /// Gives this node a label in every member's view, until it restarts. A text above 512 bytes is
+    /// ignored.
+    pub fn announce_label(&mut self, name: &str, text: &str) {
+        if self.members.announce_label(name, text) {
+            self.cx.invalidate_view();
+        }
+    }
+
     /// Announces that this node is leaving permanently, so that peers do not treat it as failed.
     pub fn leave(&mut self, now: Now, out: &mut impl Extend<ControlEffect>) {
         self.cx.set_now(now);

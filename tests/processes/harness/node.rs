@@ -20,6 +20,10 @@ const ACCEPT_ANY: &str = "Accept: */*";
 /// The flags of a node that serves the Redis protocol. Each node gets a free port of its own.
 pub(crate) const REDIS: [&str; 2] = ["--redis-listen", "127.0.0.1:0"];
 
+/// The further flags for both discovery ports.
+pub(crate) const DISCOVERY: [&str; 4] =
+    ["--redis-sentinel-listen", "127.0.0.1:0", "--redis-cluster-listen", "127.0.0.1:0"];
+
 /// A free port below the ephemeral range, so that no outgoing connection takes it while a node
 /// restarts.
 pub(crate) fn free_port() -> u16 {
@@ -131,6 +135,11 @@ impl Node {
             redis = format!("127.0.0.1:{}", free_port());
             flags[at + 1].clone_from(&redis);
         }
+        if let Some(at) = flags.windows(4).position(|four| four == DISCOVERY) {
+            for offset in [1, 3] {
+                flags[at + offset] = format!("127.0.0.1:{}", free_port());
+            }
+        }
         let (name, directory, advertised) = (name.to_owned(), directory.to_owned(), peer.clone());
         let (variables, process, network) = (Vec::new(), None, None);
         Self {
@@ -200,6 +209,18 @@ impl Node {
         if !self.redis.is_empty() {
             assert_eq!(field("redis"), self.redis);
         }
+    }
+
+    pub(crate) fn sentinel(&self) -> &str {
+        self.flag(DISCOVERY[0])
+    }
+
+    pub(crate) fn redis_cluster(&self) -> &str {
+        self.flag(DISCOVERY[2])
+    }
+
+    fn flag(&self, name: &str) -> &str {
+        self.flags.iter().skip_while(|flag| *flag != name).nth(1).expect("the node has the flag")
     }
 
     /// The data directory.

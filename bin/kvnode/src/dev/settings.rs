@@ -55,12 +55,13 @@ pub(super) fn has_console(directory: &Directory) -> bool {
     settings.is_ok_and(|settings| settings.get("console") != Some("off"))
 }
 
-/// Lets a node start without its Redis port if that is taken, with a warning.
+/// Lets a node start without those of its Redis ports that are taken, with a warning.
 pub(super) fn check_redis_port(node: &mut Node) {
-    if let Some(address) = node.drop_taken_redis_address() {
+    let redis = node.drop_taken_redis_address().map(|address| ("the Redis protocol", address));
+    for (what, address) in redis.into_iter().chain(node.drop_taken_discovery_addresses()) {
         KVNODE.complain(&format!(
-            "warning: {} starts without the Redis protocol, because {address} is in use; stop the \
-             process that listens there, or choose another --base-port",
+            "warning: {} starts without {what}, because {address} is in use; stop the process \
+             that listens there, or choose another --base-port",
             node.name()
         ));
     }
@@ -68,7 +69,9 @@ pub(super) fn check_redis_port(node: &mut Node) {
 
 fn file(mut settings: Settings, node: &Node) -> String {
     // An added node starts from the settings of the first, and may have no Redis port.
-    settings.unset("redis-listen");
+    for key in Node::RESERVED_SETTINGS.iter().filter(|key| key.starts_with("redis-")) {
+        settings.unset(key);
+    }
     node.settings().for_each(|(key, value)| settings.set(key, value));
     format!("# Written by `kvnode dev` at every start.\n{}", settings.to_toml())
 }

@@ -128,6 +128,7 @@ pub struct Catalog {
     storage: StorageIds,
     conversion: Option<Conversion>,
     failed_conversion: Option<KeyspaceId>,
+    redis_placement: Placement,
     security: Arc<Security>,
     last_backup: Option<BackupRecord>,
 }
@@ -335,6 +336,7 @@ impl Default for Catalog {
             storage: StorageIds::default(),
             conversion: None,
             failed_conversion: None,
+            redis_placement: Placement::Key,
             security: Arc::default(),
             last_backup: None,
         }

@@ -1,7 +1,8 @@
-//! What the control plane has measured of the members: round trips, clocks and disks.
+//! What the control plane has learned of the members: round trips, clocks, disks and labels.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::{MAX_DRIFT, NodeId, Now};
 
@@ -19,6 +20,8 @@ pub(crate) struct Conditions {
     pub(crate) stalled_disks: BTreeSet<NodeId>,
     /// Those whose disks are almost full.
     pub(crate) full_disks: BTreeSet<NodeId>,
+    /// The labels of each member, by name.
+    pub(crate) labels: BTreeMap<NodeId, BTreeMap<Arc<str>, Arc<str>>>,
 }
 
 impl Conditions {

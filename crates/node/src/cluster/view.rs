@@ -256,6 +256,12 @@ impl View {
         self.conditions.stalled_disks.contains(&member)
     }
 
+    /// The text of a member's [label](crate::Control::announce_label).
+    #[must_use]
+    pub fn label(&self, member: NodeId, name: &str) -> Option<&str> {
+        self.conditions.labels.get(&member)?.get(name).map(|text| &**text)
+    }
+
     /// The version of a partition's replica set, which messages about the partition carry.
     #[must_use]
     pub fn row_version(&self, partition: PartitionId) -> RowVersion {

@@ -323,9 +323,11 @@ impl Inspector<'_> {
     }
 
     fn redis_placement_warning(&self) -> Option<String> {
-        let own = self.topo.members.redis_placement(self.topo.me)?;
+        let default = self.topo.current()?.catalog.redis_placement();
+        let placement = |id| self.topo.members.redis_placement(id).unwrap_or(default);
+        let own = placement(self.topo.me);
         self.topo.remaining().find_map(|(member, meta)| {
-            let other = self.topo.members.redis_placement(*member.id())?;
+            let other = placement(*member.id());
             (other != own).then(|| {
                 format!(
                     "{} has --redis-placement {own}, but {} has {other}, so a new database's \

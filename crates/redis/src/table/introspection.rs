@@ -69,6 +69,7 @@ fn info_of(command: &Command) -> Reply {
         ("write", is_plain && command.is_write()),
         ("readonly", is_plain && command.is_read() && command.name != "watch"),
         ("denyoom", is_plain && command.needs_space()),
+        ("pubsub", command.group == Group::PubSub && !command.has_subcommands),
         ("noscript", !command.is_allowed_in_script()),
         ("blocking", matches!(command.action, Action::Blocking(_))),
         ("fast", command.is_fast),

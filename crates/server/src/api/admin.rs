@@ -110,7 +110,7 @@ pub(crate) struct NodeHandle {
     pub(crate) monitor: Monitor,
     pub(crate) stopped: watch::Receiver<bool>,
     /// The setting `redis-placement`, which imports follow even without a Redis port.
-    pub(crate) redis_placement: Placement,
+    pub(crate) redis_placement: Option<Placement>,
     /// `None` without a Redis port.
     pub(crate) redis: Option<Arc<RedisUsage>>,
 }

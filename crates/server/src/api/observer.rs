@@ -78,7 +78,8 @@ impl Observer {
     #[cfg(test)]
     pub(crate) fn detached() -> Self {
         let address = (std::net::Ipv4Addr::LOCALHOST, 0).into();
-        let listeners = Listeners { client: address, peer: address, http: address, redis: None };
+        let listeners =
+            Listeners { client: address, peer: address, http: address, redis: Default::default() };
         Self::new("n1", Clock::start(), listeners, None)
     }
 

@@ -188,6 +188,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
         security: security_to_wire(catalog.security()),
         last_backup: catalog.last_backup().map(backup_to_wire),
         failed_conversion: catalog.failed_conversion().map(|id| id.0),
+        redis_placement: catalog.redis_placement().to_number(),
         conversion: catalog.conversion().map(|conversion| v1::Conversion {
             keyspace: conversion.keyspace.0,
             placement: conversion.placement.to_number(),
@@ -233,6 +234,8 @@ pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCata
     for keyspace in &catalog.keyspaces {
         decoded = decoded.with_notifications(&keyspace.name, keyspace.notifications)?;
     }
+    decoded = decoded
+        .with_redis_placement(Placement::from_number(catalog.redis_placement).unwrap_or_default());
     Ok(decoded.with_failed_conversion(catalog.failed_conversion.map(KeyspaceId)))
 }
 

@@ -1,13 +1,15 @@
 //! The settings of the Redis protocol.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use kvorum_gossip::MAX_VALUE_BYTES;
 use kvorum_ring::{PartitionId, Placement};
 
 use super::Config;
 use super::error::{Result, invalid};
 use super::layers::Settings;
-use super::validate::{self, REDIS_PORT, address, switch};
+use super::validate::{self, address, switch};
 
 /// The settings of the Redis protocol. By default it is off.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,36 +21,117 @@ pub struct RedisSettings {
     pub is_ordered: bool,
     /// Whether a transaction over several keys is refused, instead of being atomic per key.
     pub has_single_key_transactions: bool,
-    /// The placement of new databases. The partition of a `single` one is chosen at its creation.
-    pub placement: Placement,
+    /// The placement of new databases, instead of the cluster's default. The partition of a
+    /// `single` one is chosen at its creation.
+    pub placement: Option<Placement>,
+    /// The listen address for Sentinel discovery. It needs `listen`.
+    pub sentinel_listen: Option<SocketAddr>,
+    /// The listen address for Redis Cluster clients. It needs `listen`.
+    pub cluster_listen: Option<SocketAddr>,
+}
+
+/// The ports that speak the Redis protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum RedisPort {
+    Standalone,
+    Sentinel,
+    Cluster,
+}
+
+impl RedisPort {
+    pub(crate) const ALL: [Self; 3] = [Self::Standalone, Self::Sentinel, Self::Cluster];
+
+    pub(crate) fn listen_key(self) -> &'static str {
+        ["redis-listen", "redis-sentinel-listen", "redis-cluster-listen"][self as usize]
+    }
+
+    /// The prefix of its settings.
+    pub(crate) fn name(self) -> &'static str {
+        self.listen_key().trim_end_matches("-listen")
+    }
+
+    /// As in `INFO` and `HELLO`.
+    pub(crate) fn mode(self) -> &'static str {
+        ["standalone", "sentinel", "cluster"][self as usize]
+    }
+
+    /// The port number that errors suggest.
+    fn usual(self) -> u16 {
+        [6379, 26379, 7000][self as usize]
+    }
+}
+
+impl RedisSettings {
+    pub(crate) fn listen_mut(&mut self, port: RedisPort) -> &mut Option<SocketAddr> {
+        match port {
+            RedisPort::Standalone => &mut self.listen,
+            RedisPort::Sentinel => &mut self.sentinel_listen,
+            RedisPort::Cluster => &mut self.cluster_listen,
+        }
+    }
+
+    /// The ports that are open.
+    pub(crate) fn ports(mut self) -> impl Iterator<Item = (RedisPort, SocketAddr)> {
+        RedisPort::ALL
+            .into_iter()
+            .filter_map(move |port| Some((port, self.listen.and(*self.listen_mut(port))?)))
+    }
+
+    /// The port that has accepted a connection to this address.
+    pub(crate) fn port_at(self, local: Option<SocketAddr>) -> RedisPort {
+        let found =
+            self.ports().find(|(_, bound)| local.is_some_and(|local| overlap(local, *bound)));
+        found.map_or(RedisPort::Standalone, |(port, _)| port)
+    }
 }
 
 pub(super) fn parse(settings: &Settings, config: &Config) -> Result<RedisSettings> {
-    let listen = settings.origin("redis-listen").map(|origin| listen(settings, config, &origin));
-    Ok(RedisSettings {
-        listen: listen.transpose()?,
+    let placement = settings.origin("redis-placement").map(|_| {
+        validate::parse(settings, "redis-placement", |text| {
+            Placement::from_name(text, PartitionId(0)).filter(|_| !text.is_empty())
+        })
+    });
+    let mut redis = RedisSettings {
         is_ordered: switch(settings, "redis-ordered")?,
         has_single_key_transactions: switch(settings, "redis-single-key-transactions")?,
-        placement: validate::parse(settings, "redis-placement", |text| {
-            Placement::from_name(text, PartitionId(0)).filter(|_| !text.is_empty())
-        })?,
-    })
-}
-
-fn listen(settings: &Settings, config: &Config, origin: &str) -> Result<SocketAddr> {
-    let address = address(settings, "redis-listen", REDIS_PORT)?;
-    let others = [
+        placement: placement.transpose()?,
+        ..RedisSettings::default()
+    };
+    let mut taken = vec![
         ("listen", config.listen),
         ("peer-listen", config.peer_listen),
         ("http-listen", config.http_listen),
     ];
-    match others.into_iter().find(|(_, other)| overlap(address, *other)) {
-        Some((key, other)) => Err(invalid!(
-            "{origin}: `{address}` has the same port as --{key} {other}; give the Redis protocol a \
-             port of its own, such as {REDIS_PORT}"
-        )),
-        None => Ok(address),
+    for port in RedisPort::ALL {
+        let Some(origin) = settings.origin(port.listen_key()) else { continue };
+        let address = address(settings, port.listen_key(), port.usual())?;
+        if let Some((key, other)) = taken.iter().find(|(_, other)| overlap(address, *other)) {
+            return Err(invalid!(
+                "{origin}: `{address}` has the same port as --{key} {other}; give the Redis \
+                 protocol a port of its own, such as {}",
+                port.usual()
+            ));
+        }
+        taken.push((port.listen_key(), address));
+        *redis.listen_mut(port) = Some(address);
+        if redis.listen.is_none() {
+            return Err(invalid!("{origin}: the Redis protocol is off; set --redis-listen too"));
+        }
     }
+    Ok(redis)
+}
+
+/// The advertised addresses that are set.
+pub(super) fn advertised(settings: &Settings) -> Result<BTreeMap<RedisPort, String>> {
+    let mut addresses = BTreeMap::new();
+    for port in RedisPort::ALL {
+        let key = format!("{}-advertise", port.name());
+        if let Some(address) = validate::advertised(settings, &key, port.usual())? {
+            validate::parse(settings, &key, |text| (text.len() <= MAX_VALUE_BYTES).then_some(()))?;
+            addresses.insert(port, address);
+        }
+    }
+    Ok(addresses)
 }
 
 /// Whether the two addresses certainly cannot both be bound.
@@ -91,8 +174,22 @@ mod tests {
     }
 
     #[test]
+    fn a_discovery_port_needs_the_redis_port_and_another_number() {
+        let sentinel = ("redis-sentinel-listen", "127.0.0.1:6379");
+        assert!(with(&[sentinel]).unwrap_err().to_string().ends_with("set --redis-listen too"));
+        let error = with(&[sentinel, ("redis-listen", "0.0.0.0:6379")]).unwrap_err().to_string();
+        assert!(
+            error.contains("same port as --redis-listen") && error.ends_with("26379"),
+            "{error}"
+        );
+    }
+
+    #[test]
     fn a_placement_is_given_by_name() {
-        assert_eq!(with(&[("redis-placement", "single")]).unwrap().placement.name(), "single");
+        assert_eq!(
+            with(&[("redis-placement", "single")]).unwrap().placement.unwrap().name(),
+            "single"
+        );
         let error = with(&[("redis-placement", "hash")]).unwrap_err().to_string();
         assert_eq!(error, "flag --redis-placement: `hash` is not one of single, tag, key");
     }

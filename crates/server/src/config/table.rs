@@ -46,7 +46,7 @@ const BOOLEAN: &str = "true or false";
 const PEM_FILE: &str = "the path of a PEM file";
 const WORD: &str = "a word of at most 255 bytes, without spaces, commas or equals signs";
 
-pub(super) static SETTINGS: [Setting; 45] = [
+pub(super) static SETTINGS: [Setting; 50] = [
     Setting {
         key: "name",
         kind: Kind::Text,
@@ -119,6 +119,47 @@ pub(super) static SETTINGS: [Setting; 45] = [
         fallback: Fallback::Open("none: the Redis protocol is off"),
     },
     Setting {
+        key: "redis-sentinel-listen",
+        kind: Kind::Text,
+        placeholder: "HOST:PORT",
+        meaning: "Listen address for Sentinel discovery; the masters are db0 to db15, and \
+                  mymaster means db0",
+        allowed: "HOST:PORT, such as 127.0.0.1:26379",
+        fallback: Fallback::Open("off"),
+    },
+    Setting {
+        key: "redis-cluster-listen",
+        kind: Kind::Text,
+        placeholder: "HOST:PORT",
+        meaning: "Listen address for Redis Cluster clients, which get db0",
+        allowed: "HOST:PORT, such as 127.0.0.1:7000",
+        fallback: Fallback::Open("off"),
+    },
+    Setting {
+        key: "redis-advertise",
+        kind: Kind::Text,
+        placeholder: "HOST:PORT",
+        meaning: "Address of the Redis port that discovery gives to clients",
+        allowed: "HOST:PORT, such as db1.example:6379",
+        fallback: Fallback::Open("its port at the host of --advertise"),
+    },
+    Setting {
+        key: "redis-sentinel-advertise",
+        kind: Kind::Text,
+        placeholder: "HOST:PORT",
+        meaning: "Address of the Sentinel port that discovery gives to clients",
+        allowed: "HOST:PORT, such as db1.example:26379",
+        fallback: Fallback::Open("its port at the host of --advertise"),
+    },
+    Setting {
+        key: "redis-cluster-advertise",
+        kind: Kind::Text,
+        placeholder: "HOST:PORT",
+        meaning: "Address of the Cluster port that discovery gives to clients",
+        allowed: "HOST:PORT, such as db1.example:7000",
+        fallback: Fallback::Open("its port at the host of --advertise"),
+    },
+    Setting {
         key: "redis-placement",
         kind: Kind::Text,
         placeholder: "PLACEMENT",
@@ -126,7 +167,7 @@ pub(super) static SETTINGS: [Setting; 45] = [
                   commands are atomic over all keys with single, per hash slot with tag, and per \
                   key with key",
         allowed: "one of single, tag, key",
-        fallback: Fallback::Value("key"),
+        fallback: Fallback::Open("single, or key in a cluster from before 0.2.0"),
     },
     Setting {
         key: "redis-ordered",

@@ -1,6 +1,7 @@
 //! Parses settings into a valid configuration. Each value is parsed once, here. An error gives the
 //! value's origin and the allowed values.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::ops::RangeInclusive;
@@ -17,7 +18,7 @@ use super::address::{self, Advice};
 use super::console::{self, ConsoleSettings};
 use super::error::{Result, invalid};
 use super::layers::{Settings, Source, Value, parse_switch};
-use super::redis::{self, RedisSettings};
+use super::redis::{self, RedisPort, RedisSettings};
 use super::security::{self, SecuritySettings};
 use super::table::Setting;
 use super::{
@@ -29,8 +30,6 @@ use super::{
 pub(super) const CLIENT_PORT: u16 = 7400;
 pub(super) const PEER_PORT: u16 = 7401;
 const HTTP_PORT: u16 = 7402;
-/// The usual port of Redis, which errors suggest.
-pub(super) const REDIS_PORT: u16 = 6379;
 /// The allowed form of a seed, for error messages.
 const SEED: &str = "HOST:PORT, such as 10.0.0.1:7401";
 
@@ -63,6 +62,7 @@ pub struct Validated {
     /// Whether to log JSON instead of text.
     pub log_json: bool,
     pub(crate) verify: VerifySettings,
+    pub(crate) redis_advertise: BTreeMap<RedisPort, String>,
     /// All settings as TOML, without secrets, for diagnostics.
     pub(crate) redacted: String,
     /// Whether the client port's address comes from the route to the seeds.
@@ -78,6 +78,7 @@ impl From<Config> for Validated {
             verify: VerifySettings::default(),
             security: SecuritySettings::default(),
             redis: RedisSettings::default(),
+            redis_advertise: BTreeMap::new(),
             console: ConsoleSettings::default(),
             slow_request: Some(DEFAULT_SLOW_REQUEST),
             log_filter: "info".into(),
@@ -104,6 +105,7 @@ impl Settings {
             redacted: self.to_redacted_toml(),
             is_listen_detected: value(self, "listen")?.source == Source::Seeds,
             redis: redis::parse(self, &config)?,
+            redis_advertise: redis::advertised(self)?,
             console: console::parse(self)?,
             config,
             tuning: tuning(self)?,
@@ -274,7 +276,7 @@ pub(super) fn address(settings: &Settings, key: &str, port: u16) -> Result<Socke
 }
 
 /// Parses an advertised address.
-fn advertised(settings: &Settings, key: &str, port: u16) -> Result<Option<String>> {
+pub(super) fn advertised(settings: &Settings, key: &str, port: u16) -> Result<Option<String>> {
     let Some(value) = settings.given(setting(key)) else { return Ok(None) };
     let address = address::parse_reachable(&value.text, port);
     address.map(Some).map_err(|Advice(advice)| invalid!("{}{advice}", value.invalid_value()))

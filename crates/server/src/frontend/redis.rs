@@ -7,12 +7,14 @@
 //! | `dispatch` | keeps a connection's login, database and transaction, and routes its commands |
 //! | `store` | runs the commands on data against the cluster |
 //! | `channels` | delivers messages to the node's subscribers |
+//! | `discovery` | tells Sentinel and Cluster clients which node to use |
 //! | `memory` | keeps all of them within the port's part of `--memory` |
 //! | `server` | runs the commands about the node and its clients |
 
 mod channels;
 mod connection;
 mod counting;
+pub(crate) mod discovery;
 mod dispatch;
 pub(crate) mod listener;
 pub(crate) mod memory;

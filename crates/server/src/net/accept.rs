@@ -10,6 +10,7 @@ mod unauthenticated;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
@@ -49,6 +50,8 @@ pub(crate) struct Accepted {
     /// The preface that the client sent, if its protocol has one.
     preface: Option<&'static Preface>,
     handed_over: Instant,
+    /// The address that the client has connected to.
+    pub(crate) local: Option<SocketAddr>,
 }
 
 /// Limits on the number and age of connections.
@@ -223,6 +226,7 @@ impl Port {
     }
 
     async fn admit(&self, stream: TcpStream, is_plaintext: bool) -> Option<Accepted> {
+        let local = stream.local_addr().ok();
         let mut opened = match is_plaintext {
             true => Opened::plaintext(stream)?,
             false => self.opener.open(stream).await?,
@@ -235,7 +239,7 @@ impl Port {
             say_last(&mut opened.socket, self.rejections.record()).await;
             return None;
         };
-        Some(Accepted { opened, permit, preface, handed_over: Instant::now() })
+        Some(Accepted { opened, permit, preface, handed_over: Instant::now(), local })
     }
 
     /// At the limit, takes the permit of the oldest connection that should have authenticated.

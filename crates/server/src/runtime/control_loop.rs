@@ -92,7 +92,10 @@ impl ControlLoop {
         loop {
             tokio::select! {
                 received = self.inbox.receive() => match received {
-                    Received::Input(input) => control.handle(self.clock.now(), input, &mut effects),
+                    Received::Input(input) => {
+                        self.publish_connection(&input);
+                        control.handle(self.clock.now(), input, &mut effects);
+                    }
                     Received::Reports(reports) => {
                         control.handle_reports(self.clock.now(), *reports, &mut effects);
                     }
@@ -141,6 +144,7 @@ impl ControlLoop {
                 let ticket = self.changes.start(reply);
                 control.propose(self.clock.now(), ticket, *proposal, timeout, effects);
             }
+            ControlEvent::Label(name, text) => control.announce_label(name, text),
             ControlEvent::Usage(unit, usage) => control.announce_usage(unit, usage),
             ControlEvent::InsecureClients(addresses) => control.offer_client_tls(&addresses),
             ControlEvent::SeedResolved { seed, addresses } => {
@@ -379,6 +383,22 @@ impl ControlLoop {
         self.snapshot.send_if_modified(|snapshot| {
             snapshot.problems = problems;
             false
+        });
+    }
+
+    fn publish_connection(&self, input: &ControlInput) {
+        let (ControlInput::LaneUp(address) | ControlInput::LaneDown(address)) = input else {
+            return;
+        };
+        self.snapshot.send_if_modified(|Snapshot { view, disconnected, .. }| {
+            let before = disconnected.len();
+            for (id, _) in view.members.iter().filter(|(_, member)| member.peer == *address) {
+                match input {
+                    ControlInput::LaneUp(_) => disconnected.remove(id),
+                    _ => disconnected.insert(*id),
+                };
+            }
+            disconnected.len() != before
         });
     }
 

@@ -67,7 +67,8 @@ impl ListenerThread {
         let clients = (loopback.into_iter().chain([clients?]).collect(), for_clients);
         let peers = (vec![peers?], for_peers);
         let probes = (probes?, for_probes);
-        let redis = ports.redis.map(|port| adopt(port.listener)).transpose().map_err(no_thread)?;
+        let redis =
+            ports.redis.into_iter().map(adopt).collect::<Result<_, _>>().map_err(no_thread)?;
 
         let stalls = StallWatch::start_at(opened);
         let descriptors = Bounds::of(descriptors::limit());
@@ -84,12 +85,10 @@ impl ListenerThread {
         let speaks = Speaks::Grpc(plain::LANE);
         let peers = accept(peers, speaks, queues, limits, peer_rejections, Arc::clone(&stalls));
         let mut tasks = vec![tokio::spawn(clients), tokio::spawn(peers)];
-        if let Some((listener, rejections)) =
-            redis.zip(sources.redis.as_ref().map(Server::rejections).cloned())
-        {
+        if let Some(rejections) = sources.redis.as_ref().map(Server::rejections).cloned() {
             let queues = shards.iter().map(|shard| shard.redis.clone()).collect();
             let limits = Limits::new(MAX_CONNECTIONS, descriptors.clients);
-            let port = (vec![listener], for_redis);
+            let port = (redis, for_redis);
             tasks.push(tokio::spawn(accept(
                 port,
                 Speaks::Redis,

@@ -13,7 +13,7 @@ pub(crate) struct Ports {
     pub(crate) loopback: Option<TcpListener>,
     pub(crate) peer: Port,
     pub(crate) http: Port,
-    pub(crate) redis: Option<Port>,
+    pub(crate) redis: Vec<TcpListener>,
 }
 
 pub(crate) struct Port {
@@ -31,11 +31,12 @@ impl Ports {
         let client = Port::open(&mut config.listen, "listen").await?;
         let peer = Port::open(&mut config.peer_listen, "peer-listen").await?;
         let http = Port::open(&mut config.http_listen, "http-listen").await?;
-        let redis = match &mut redis.listen {
-            Some(address) => Some(Port::open(address, "redis-listen").await?),
-            None => None,
-        };
-        Ok(Self { client, loopback: None, peer, http, redis })
+        let mut listeners = Vec::new();
+        for (port, mut address) in redis.ports() {
+            listeners.push(Port::open(&mut address, port.listen_key()).await?.listener);
+            *redis.listen_mut(port) = Some(address);
+        }
+        Ok(Self { client, loopback: None, peer, http, redis: listeners })
     }
 
     /// Opens the client port on loopback too, where `kvctl` looks by default.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,8 @@ use crate::api::Gate;
 use crate::api::admin::NodeHandle;
 use crate::api::{AuditLog, Listeners, Observer, RedisUsage};
 use crate::config::{
-    Config, ConsoleSettings, RedisSettings, SecuritySettings, Tuning, VerifySettings, default_hints,
+    Config, ConsoleSettings, RedisPort, RedisSettings, SecuritySettings, Tuning, VerifySettings,
+    default_hints,
 };
 use crate::engine::EngineKind;
 use crate::frontend::http::console::Console;
@@ -23,7 +25,7 @@ use crate::frontend::http::metrics::{Format, Metrics, Sources};
 use crate::frontend::peer::PeerService;
 use crate::frontend::redis::memory::store_budget;
 use crate::frontend::redis::server::Server;
-use crate::frontend::redis::{Interpreter, Runtime};
+use crate::frontend::redis::{Interpreter, Runtime, discovery};
 use crate::net::accept::Rejections;
 use crate::net::certificate::ServerCertificate;
 use crate::net::wrong_port::WrongPort;
@@ -103,11 +105,12 @@ pub(crate) struct Running {
 impl Running {
     /// Starts all components. The ports are already bound, so connections queue in the meantime.
     pub(crate) fn start(
-        (config, tuning, console, redis_settings): (
+        (config, tuning, console, redis_settings, redis_advertise): (
             &Config,
             &Tuning,
             &ConsoleSettings,
             RedisSettings,
+            &BTreeMap<RedisPort, String>,
         ),
         (security, certificate): (&SecuritySettings, Option<ServerCertificate>),
         peer_security: PeerSecurity,
@@ -135,7 +138,7 @@ impl Running {
         let mailboxes: Arc<[Arc<Mailbox>]> = (0..config.shards).map(|_| Arc::default()).collect();
         let shard_stats: Shards = (0..config.shards).map(|_| Arc::default()).collect();
         let damaged = &process.identity.damaged;
-        let budget = ports.redis.as_ref().map_or(config.memory, |_| store_budget(config.memory));
+        let budget = redis_settings.listen.map_or(config.memory, |_| store_budget(config.memory));
         let mut store =
             Store::open(config, budget, &data_dir, clock, &mailboxes, corrupt_tables, damaged)?;
         if !damaged.is_empty() {
@@ -168,7 +171,16 @@ impl Running {
         let mut first_effects = Vec::new();
         let mut control =
             Control::with_gc_grace(control_config, gc_grace, clock.now(), &mut first_effects);
-        control.announce_redis_placement(redis_settings.placement);
+        if let Some(placement) = redis_settings.placement {
+            control.announce_redis_placement(placement);
+        }
+        for (port, mut bound) in redis_settings.ports() {
+            if config.advertise.is_some() {
+                bound.set_ip(Ipv4Addr::UNSPECIFIED.into());
+            }
+            let default = reachable_address(bound, &process.client);
+            control.announce_label(port.name(), redis_advertise.get(&port).unwrap_or(&default));
+        }
         if credentials.offers_tls() {
             control.offer_peer_tls();
         }
@@ -223,8 +235,8 @@ impl Running {
         };
         let wrong_port = WrongPort { node: config.name.clone(), clients: process.client.clone() };
         let [client, peer, http] = [&ports.client, &ports.peer, &ports.http].map(|it| it.address);
-        let redis = ports.redis.as_ref().map(|port| port.address);
-        let listeners = Listeners { client, peer, http, redis };
+        let redis = redis_settings.listen;
+        let listeners = Listeners { client, peer, http, redis: redis_settings };
         let redis_usage = redis.map(|address| Arc::new(RedisUsage::new(address, config.shards)));
         let observer = Observer::new(&config.name, clock, listeners, audit_log.clone());
         let gate = Gate::new(
@@ -283,6 +295,7 @@ impl Running {
 
         let mut tasks = vec![tokio::spawn(control_loop.run(control, first_effects))];
         tasks.push(tokio::spawn(announcer));
+        tasks.extend(redis_server.clone().map(discovery::follow).map(tokio::spawn));
         let engine = Arc::downgrade(&store.engine);
         let sizes = keyspace_sizes::measure(
             engine,
@@ -377,7 +390,12 @@ impl Running {
             wrong_port,
         )?;
         Ok(Self {
-            serving: Serving { ready, redis },
+            serving: Serving {
+                ready,
+                redis,
+                redis_sentinel: redis.and(redis_settings.sentinel_listen),
+                redis_cluster: redis.and(redis_settings.cluster_listen),
+            },
             data_dir,
             saves,
             store,

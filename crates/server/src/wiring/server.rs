@@ -12,7 +12,7 @@ use futures_util::FutureExt as _;
 use kvorum_gossip::MAX_ADDRESS_BYTES;
 use kvorum_node::{NodeId, StoreError};
 
-use crate::config::{SecuritySettings, Validated};
+use crate::config::{RedisPort, SecuritySettings, Validated};
 use crate::host::cpu;
 use crate::host::reload::Reloads;
 use crate::host::systemd::{Phase, Systemd};
@@ -119,13 +119,21 @@ pub struct Serving {
     pub ready: Ready,
     /// The bound address for Redis clients.
     pub redis: Option<SocketAddr>,
+    /// The bound address for Sentinel discovery.
+    pub redis_sentinel: Option<SocketAddr>,
+    /// The bound address for Redis Cluster clients.
+    pub redis_cluster: Option<SocketAddr>,
 }
 
 impl fmt::Display for Serving {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Ready { name, id, client, peer, http } = &self.ready;
         write!(f, "ready name={name} id={id} client={client} peer={peer} http={http}")?;
-        self.redis.map_or(Ok(()), |redis| write!(f, " redis={redis}"))
+        let mut ports =
+            RedisPort::ALL.into_iter().zip([self.redis, self.redis_sentinel, self.redis_cluster]);
+        ports.try_for_each(|(port, address)| {
+            address.map_or(Ok(()), |address| write!(f, " {}={address}", port.name()))
+        })
     }
 }
 
@@ -153,6 +161,7 @@ pub fn serve(
         slow_request,
         security,
         mut redis,
+        redis_advertise,
         console,
         redacted,
         is_listen_detected,
@@ -189,7 +198,7 @@ pub fn serve(
                 let (data_dir, corrupt_tables) =
                     (Arc::clone(&data_dir), Arc::clone(&corrupt_tables));
                 let mut running = Running::start(
-                    (&config, &tuning, &console, redis),
+                    (&config, &tuning, &console, redis, &redis_advertise),
                     (&security, certificate.clone()),
                     peer_security.clone(),
                     (gc_grace, verify, slow_request),

@@ -169,6 +169,34 @@ impl Catalog {
         self.failed_conversion
     }
 
+    /// Explains how to spread a `single` keyspace, if the layout has nodes that it cannot use.
+    #[must_use]
+    pub fn scaling_warning(&self, keyspace: KeyspaceId, layout: &crate::Layout) -> Option<String> {
+        let Placement::Single(partition) = self.placement(keyspace) else { return None };
+        let name = &self.by_id(keyspace)?.name;
+        let nodes = layout.members().iter().filter(|member| member.weight > 0).count();
+        (nodes > layout.wanted(partition).len()).then(|| {
+            format!(
+                "more nodes do not help `{name}`, because placement `single` uses one replica set \
+                 and one thread; if each range or transaction fits in a {{tag}}, spread it with \
+                 `kvctl keyspace convert {name} --placement tag`"
+            )
+        })
+    }
+
+    /// The default placement of Redis databases: `single`, unless the cluster was bootstrapped by a
+    /// version without placements.
+    #[must_use]
+    pub fn redis_placement(&self) -> Placement {
+        self.redis_placement
+    }
+
+    /// Sets [`Self::redis_placement`], within this version.
+    #[must_use]
+    pub fn with_redis_placement(self, redis_placement: Placement) -> Self {
+        Self { redis_placement, ..self }
+    }
+
     /// Sets [`Self::failed_conversion`], within this version.
     #[must_use]
     pub fn with_failed_conversion(self, failed_conversion: Option<KeyspaceId>) -> Self {

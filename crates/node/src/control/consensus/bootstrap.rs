@@ -9,6 +9,7 @@
 //! waits until `--initial-nodes` nodes are in contact.
 
 use core::time::Duration;
+use kvorum_ring::{PartitionId, Placement};
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::proposer::Elector;
@@ -17,7 +18,9 @@ use crate::control::Note;
 use crate::control::context::{Context, due};
 use crate::control::membership::candidate;
 use crate::control::topology::Topology;
-use crate::{Address, Candidate, Cluster, ClusterId, ControlBody, NodeId, Plan, Secret};
+use crate::{
+    Address, Candidate, Cluster, ClusterId, ControlBody, NodeId, PLACEMENT_PROTOCOL, Plan, Secret,
+};
 
 /// How long a node listens before it bootstraps. Peers retry a broken connection within a second.
 const LISTEN_PERIOD: Duration = Duration::from_millis(1200);
@@ -348,7 +351,14 @@ impl Bootstrap {
             *if is_alone { topo.state.protocols().end() } else { topo.state.protocols().start() };
         let found = |plan| Cluster::found(cluster, secret, protocol, plan, &initial_members);
         match found(plan.clone()) {
-            Ok(cluster) => Some(cluster),
+            Ok(cluster) if *topo.state.protocols().end() < PLACEMENT_PROTOCOL => Some(cluster),
+            Ok(cluster) => {
+                // An older founder drops this, and the cluster then counts as upgraded.
+                let catalog = (*cluster.catalog)
+                    .clone()
+                    .with_redis_placement(Placement::Single(PartitionId(0)));
+                Some(Cluster { catalog: catalog.into(), ..cluster })
+            }
             Err(error) => {
                 // A retry would fail in the same way.
                 self.founding = None;

@@ -173,6 +173,7 @@ impl Membership {
         let ids = self.gossip.members().map(|member| *member.id());
         Conditions {
             round_trips: self.round_trips().collect(),
+            labels: self.labels(),
             clocks_at_zero_ms: Some(clocks.collect()),
             full_disks: self
                 .iter()

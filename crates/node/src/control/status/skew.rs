@@ -42,15 +42,10 @@ impl Inspector<'_> {
                 return None;
             }
             let name = &catalog.by_id(keyspace)?.name;
-            let convert = format!("`kvctl keyspace convert {name} --placement tag`");
             let remedy = match catalog.placement(keyspace) {
-                // It is in one partition on purpose, which matters only if it dominates a cluster.
-                Placement::Single(_) if 2.0 * sum < total || layout.members().len() == 1 => {
-                    return None;
-                }
-                Placement::Single(_) => {
-                    format!("if each range or transaction fits in a {{tag}}, run {convert}")
-                }
+                // It is in one partition on purpose, which matters only if it leaves nodes idle.
+                Placement::Single(_) if 2.0 * sum < total => return None,
+                Placement::Single(_) => catalog.scaling_warning(keyspace, layout)?,
                 Placement::Tag => "spread its keys over more tags".to_owned(),
                 _ => "spread it over more keys or more tags; see `kvctl hotkeys`".to_owned(),
             };

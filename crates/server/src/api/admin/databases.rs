@@ -13,6 +13,7 @@ use kvorum_node::{
     Alteration, CatalogChange, DEFAULT_KEYSPACE_NAME, KeyspaceChange, KeyspaceId, PAIR_BYTES_RANGE,
     PLACEMENT_PROTOCOL, Placement, View,
 };
+use kvorum_ring::PartitionId;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout_at};
 
@@ -149,6 +150,18 @@ impl Databases {
     }
 }
 
+impl NodeHandle {
+    /// The placement for a database that does not exist yet.
+    pub(crate) fn new_database_placement(&self, view: &View) -> Placement {
+        // Commands wait for a bootstrap, and must not be refused for lack of a journal meanwhile.
+        let default = match view.layout {
+            Some(_) => view.catalog.redis_placement(),
+            None => Placement::Single(PartitionId(0)),
+        };
+        self.redis_placement.unwrap_or(default)
+    }
+}
+
 impl Admin {
     /// The placement of a strong keyspace whose creator, such as an import, specifies none.
     ///
@@ -162,8 +175,8 @@ impl Admin {
         if Database::all().all(|database| database.keyspace() != name) {
             return Ok(Placement::Key);
         }
-        let setting = self.node.redis_placement;
         let mut view = self.view();
+        let setting = self.node.new_database_placement(&view);
         if setting != Placement::Key && view.protocol() < PLACEMENT_PROTOCOL {
             // A new cluster starts at an old protocol, and any proposal makes it switch at once.
             view = current_view(&self.node, Instant::now() + timeout).await?;

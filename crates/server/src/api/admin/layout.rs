@@ -33,7 +33,13 @@ impl Admin {
     ) -> Result<LayoutReport, AdminError> {
         let node = self.authorize(Action::new("layout.plan", Right::Monitor))?;
         let planned = node.ask(|reply| ControlEvent::PlanNodes { change, reply }).await??;
-        node.report_layout(planned).await
+        let mut report = node.report_layout(planned).await?;
+        let catalog = &node.view().catalog;
+        let keyspaces = catalog.keyspaces().iter();
+        report.warnings.extend(
+            keyspaces.filter_map(|keyspace| catalog.scaling_warning(keyspace.id, &report.layout)),
+        );
+        Ok(report)
     }
 
     pub(crate) async fn change_layout(

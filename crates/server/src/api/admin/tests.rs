@@ -63,7 +63,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         compactor: Compactor::new(std::sync::Weak::<crate::engine::MemoryEngine>::new()),
         monitor: crate::runtime::monitor::Monitor::new().0,
         stopped,
-        redis_placement: kvorum_node::Placement::Key,
+        redis_placement: None,
         redis: None,
     };
     (Arc::new(node), Control { events, last, stop, snapshot: publisher })

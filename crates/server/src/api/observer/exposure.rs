@@ -4,13 +4,15 @@ use std::net::SocketAddr;
 
 use kvorum_auth::Security;
 
+use crate::config::RedisSettings;
+
 /// The addresses that a node's ports are bound to.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Listeners {
     pub(crate) client: SocketAddr,
     pub(crate) peer: SocketAddr,
     pub(crate) http: SocketAddr,
-    pub(crate) redis: Option<SocketAddr>,
+    pub(crate) redis: RedisSettings,
 }
 
 impl Listeners {
@@ -24,7 +26,7 @@ impl Listeners {
         ];
         let exposed: Vec<String> = ports
             .into_iter()
-            .chain(self.redis.map(|redis| (redis, true)))
+            .chain(self.redis.ports().map(|(_, redis)| (redis, true)))
             .filter(|(address, is_open)| *is_open && !address.ip().to_canonical().is_loopback())
             .map(|(address, _)| address.to_string())
             .collect();
@@ -55,8 +57,13 @@ mod tests {
 
     fn warning([client, peer, http]: [&str; 3], security: &Security) -> Option<String> {
         let at = |host, port| SocketAddr::new(str::parse(host).unwrap(), port);
-        Listeners { client: at(client, 1), peer: at(peer, 2), http: at(http, 3), redis: None }
-            .warning("n1", security)
+        Listeners {
+            client: at(client, 1),
+            peer: at(peer, 2),
+            http: at(http, 3),
+            redis: RedisSettings::default(),
+        }
+        .warning("n1", security)
     }
 
     fn changed(security: &Security, change: &Change) -> Security {
@@ -66,7 +73,8 @@ mod tests {
     #[test]
     fn an_exposed_redis_port_is_named() {
         let [local, redis] = ["127.0.0.1:1", "0.0.0.0:6379"].map(|it| it.parse().unwrap());
-        let listeners = Listeners { client: local, peer: local, http: local, redis: Some(redis) };
+        let redis = RedisSettings { listen: Some(redis), ..RedisSettings::default() };
+        let listeners = Listeners { client: local, peer: local, http: local, redis };
         let warning = listeners.warning("n1", &Security::default()).unwrap();
         assert!(warning.contains("beyond loopback, on 0.0.0.0:6379, and"), "{warning}");
     }

@@ -24,6 +24,7 @@ use super::dispatch::{Dispatcher, Local};
 use super::memory::Grant;
 use super::server::Server;
 use super::store::{Args, Outcome};
+use crate::config::RedisPort;
 use crate::net::arrival::Backlog;
 use crate::net::remote::Remote;
 use crate::net::socket::Socket;
@@ -53,10 +54,16 @@ const ABANDONED: Error = Error::fixed(
 );
 
 /// Serves a connection until it ends.
-pub(super) async fn serve(socket: Socket, remote: Remote, backlog: Backlog, server: Arc<Server>) {
+pub(super) async fn serve(
+    socket: Socket,
+    remote: Remote,
+    backlog: Backlog,
+    server: Arc<Server>,
+    port: RedisPort,
+) {
     let mut stopped = server.node.stopped.clone();
     let mut stopped = pin!(async move { drop(stopped.wait_for(|stopped| *stopped).await) });
-    let mut connection = Connection::new(socket, Dispatcher::new(server, remote), backlog);
+    let mut connection = Connection::new(socket, Dispatcher::new(server, remote, port), backlog);
     poll_fn(|cx| {
         if connection.rejection.is_none() && stopped.as_mut().poll(cx).is_ready() {
             connection.read(cx, &connection.usage());

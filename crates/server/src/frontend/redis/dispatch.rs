@@ -4,6 +4,7 @@
 mod auth;
 mod local;
 mod placement;
+mod port;
 mod subscription;
 mod transaction;
 
@@ -21,6 +22,7 @@ use super::counting::{count_unstarted, operation, operation_of};
 use super::memory::Account;
 use super::server::{Client, Server, info};
 use super::store::{Args, DATABASES, Job, Outcome, Piece, runs_in_group};
+use crate::config::RedisPort;
 use crate::net::remote::Remote;
 use crate::runtime::usage::Operation;
 use auth::Login;
@@ -95,12 +97,18 @@ pub(super) struct Dispatcher {
     placement: Option<Placement>,
     /// Whether the running command may block.
     is_blocking: bool,
+    /// On the Cluster port: whether the client has sent `READONLY`, and when it has connected or was
+    /// told of new owners.
+    reads_anywhere: bool,
+    slots_known_at: Duration,
 }
 
 impl Dispatcher {
-    pub(super) fn new(server: Arc<Server>, remote: Remote) -> Self {
-        let client = server.connect(&remote);
+    pub(super) fn new(server: Arc<Server>, remote: Remote, port: RedisPort) -> Self {
+        let client = server.connect(&remote, port);
         Self {
+            reads_anywhere: false,
+            slots_known_at: server.node.clock.elapsed(),
             account: Account::open(&server.store.memory, client.id()),
             client,
             server,
@@ -121,11 +129,14 @@ impl Dispatcher {
 
     /// Checks a request in the order that Redis does, and queues it if a transaction is open.
     pub(super) fn classify(&mut self, request: Request) -> Step {
-        let args = match request {
+        let mut args = match request {
             Request::Command(args) => args,
             Request::TooLarge(error) => return self.refuse(Some(Operation::Update), error),
             _ => return self.reject(Error::SYNTAX),
         };
+        if let Some(step) = self.discover(&mut args) {
+            return step;
+        }
         let command = match Command::resolve(&args) {
             Ok(command) => command,
             Err(error) => {
@@ -140,7 +151,9 @@ impl Dispatcher {
         {
             return self.reject_command(Some(command), error);
         }
-        if let Err(error) = self.check_subscription(command) {
+        if let Err(error) =
+            self.check_subscription(command).and_then(|()| self.check_port(command, &args))
+        {
             return self.reject_command(Some(command), error);
         }
         // The plan for many keys takes memory, which the store waits for.

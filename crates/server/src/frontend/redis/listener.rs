@@ -29,8 +29,9 @@ pub(crate) async fn serve(
         };
         let Some(accepted) = accepted else { break };
         let (server, is_open) = (Arc::clone(&server), is_open.clone());
-        accepted.metered(&meter).spawn(&stalls, |socket, remote, backlog| async move {
-            connection::serve(socket, remote, backlog, server).await;
+        let port = server.settings.port_at(accepted.local);
+        accepted.metered(&meter).spawn(&stalls, move |socket, remote, backlog| async move {
+            connection::serve(socket, remote, backlog, server, port).await;
             drop(is_open);
         });
     }

@@ -16,11 +16,12 @@ use kvorum_redis::resp::Protocol;
 use kvorum_redis::{Command, Error, Reply};
 
 use super::channels::Figures;
+use super::discovery::{Discovery, sentinel};
 use super::memory::lock;
 use super::store;
 use crate::api::admin::NodeHandle;
 use crate::api::{Principal, RedisCounters, RedisUsage, ServerAccess};
-use crate::config::{Config, RedisSettings};
+use crate::config::{Config, RedisPort, RedisSettings};
 use crate::engine::{Durability, EngineKind};
 use crate::net::accept::Rejections;
 use crate::net::remote::Remote;
@@ -39,6 +40,7 @@ pub(crate) struct Server {
     pub(super) settings: RedisSettings,
     pub(super) store: Arc<store::Shared>,
     pub(crate) usage: Arc<RedisUsage>,
+    pub(super) discovery: Arc<Discovery>,
     clients: Arc<Registry>,
     rejections: Arc<Rejections>,
     id: NodeId,
@@ -62,6 +64,7 @@ impl Server {
             node: Arc::clone(node),
             settings,
             store: store::Shared::new(Arc::clone(node), runtime, config.memory, settings),
+            discovery: Discovery::new(id),
             clients: Arc::default(),
             rejections: Arc::new(Rejections::redis()),
             id,
@@ -92,8 +95,12 @@ impl Server {
     }
 
     /// Registers a connection until the result is dropped.
-    pub(super) fn connect(self: &Arc<Self>, remote: &Remote) -> Client {
-        Client::register(Arc::clone(self), remote.clone())
+    pub(super) fn connect(self: &Arc<Self>, remote: &Remote, port: RedisPort) -> Client {
+        Client::register(Arc::clone(self), remote.clone(), port)
+    }
+
+    pub(super) fn close_connections(&self) {
+        self.clients.all().iter().for_each(|peer| peer.remote.close());
     }
 }
 
@@ -129,8 +136,8 @@ fn run_authorized(
         "client|kill" => client::kill(client, access, &args[2..])?,
         "client|unblock" => client::unblock(client, access, &args[2..])?,
         "acl|whoami" => client::who_am_i(client),
-        "info" => info::info(server, access, &args[1..]),
-        "config|get" => config::get(server, client.database(), &args[2..])?,
+        "info" => info::info(server, client.port, access, &args[1..]),
+        "config|get" => config::get(client, &args[2..])?,
         "time" => {
             let parts = [unix_ms / 1000, unix_ms % 1000 * 1000];
             Reply::Array(parts.map(|part| Reply::bulk(part.to_string())).into())
@@ -138,6 +145,7 @@ fn run_authorized(
         // There are no snapshots: a write is saved when it is acknowledged.
         "lastsave" => Reply::Integer((unix_ms / 1000).cast_signed()),
         "wait" => replication::wait(server, &args[1], &args[2])?,
+        "role" if client.port == RedisPort::Sentinel => sentinel::role(),
         "role" => replication::role(),
         "readonly" | "readwrite" => Reply::OK,
         // These reply as Redis does with the slow log and latency monitoring turned off.
@@ -160,7 +168,7 @@ pub(super) fn hello(client: &Client, protocol: Protocol) -> Reply {
         ("version", Reply::bulk(VERSION)),
         ("proto", Reply::Integer(protocol_version(protocol).into())),
         ("id", Reply::Integer(client.id().cast_signed())),
-        ("mode", Reply::bulk("standalone")),
+        ("mode", Reply::bulk(client.port.mode())),
         ("role", Reply::bulk("master")),
         ("modules", Reply::Array(Vec::new())),
     ];

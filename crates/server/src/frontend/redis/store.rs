@@ -32,6 +32,7 @@ use futures_util::stream::FuturesUnordered;
 use kvorum_redis::{Error, Reply};
 use slab::Slab;
 
+use super::discovery::Discovery;
 use super::memory::{Account, Allowance, lock};
 use crate::api::admin::{Databases, NodeHandle};
 use crate::api::data::{self, Session};
@@ -133,10 +134,10 @@ impl Shared {
 
     /// The placement that a database has, or gets with its first write.
     pub(crate) fn placement(&self, database: Database) -> Placement {
-        let existing = data::with_view(|view| {
-            Some(view.catalog.placement(view.catalog.by_name(database.keyspace())?.id))
-        });
-        existing.unwrap_or(self.node.redis_placement)
+        data::with_view(|view| match view.catalog.by_name(database.keyspace()) {
+            Some(keyspace) => view.catalog.placement(keyspace.id),
+            None => self.node.new_database_placement(view),
+        })
     }
 
     /// The number of scripts in this node's cache.
@@ -168,8 +169,13 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    pub(crate) fn open(principal: Principal, shared: Arc<Shared>, account: Account) -> Self {
-        let (link, session) = Link::open(principal, shared, account);
+    pub(crate) fn open(
+        principal: Principal,
+        shared: Arc<Shared>,
+        account: Account,
+        cluster: Option<Arc<Discovery>>,
+    ) -> Self {
+        let (link, session) = Link::open(principal, shared, account, cluster);
         Self { session, link, jobs: FuturesUnordered::new(), running: Slab::new() }
     }
 

@@ -1,5 +1,6 @@
 //! Requests to the control thread, and the snapshot that it publishes.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +26,8 @@ pub(crate) enum ControlEvent {
     SeedResolved { seed: Address, addresses: Vec<Address> },
     /// This node's largest or busiest partitions.
     Usage(UsageUnit, PartitionUsage),
+    /// The name and text of one of this node's labels.
+    Label(&'static str, &'static str),
     /// Checks a change without proposing it.
     Check(KeyspaceChange, oneshot::Sender<Result<(), ChangeError>>),
     /// Reports the status.
@@ -108,6 +111,8 @@ pub(crate) struct Snapshot {
     pub(crate) in_step: Arc<[(PartitionId, Option<u64>)]>,
     /// The kind of each of the cluster's problems. Refreshed every few seconds.
     pub(crate) problems: Arc<[ProblemKind]>,
+    /// The members whose control connection has failed. That shows a crash before gossip does.
+    pub(crate) disconnected: BTreeSet<NodeId>,
 }
 
 impl Snapshot {
@@ -135,6 +140,7 @@ impl Snapshot {
             verification: Arc::default(),
             problems: Arc::default(),
             cluster: None,
+            disconnected: BTreeSet::new(),
             duplicate_of: None,
         }
     }

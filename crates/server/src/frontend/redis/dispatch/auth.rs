@@ -11,6 +11,7 @@ use kvorum_redis::resp::Limits;
 use super::Dispatcher;
 use crate::api::data::SESSION;
 use crate::api::{Bearer, Credentials, Method, Origin, Principal, Refusal, RefusalKind};
+use crate::config::RedisPort;
 use crate::frontend::redis::store::{Store, refusal_error};
 
 /// The name that Redis clients send if they are given only a password.
@@ -111,8 +112,14 @@ impl Dispatcher {
             self.remote.mark_authenticated();
         }
         self.client.set_user(&principal);
-        let store =
-            Store::open(principal.clone(), Arc::clone(&self.server.store), self.account.clone());
+        let cluster =
+            (self.client.port == RedisPort::Cluster).then(|| Arc::clone(&self.server.discovery));
+        let store = Store::open(
+            principal.clone(),
+            Arc::clone(&self.server.store),
+            self.account.clone(),
+            cluster,
+        );
         self.login = Some(Login { principal, store, is_new: true });
     }
 

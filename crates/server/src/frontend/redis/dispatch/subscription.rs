@@ -8,6 +8,7 @@ use kvorum_redis::{Command, Error};
 use super::{Dispatcher, Local, Step};
 use crate::api::database::Database;
 use crate::api::{Right, ServerAccess};
+use crate::config::RedisPort;
 use crate::frontend::redis::channels::format::Kind;
 use crate::frontend::redis::channels::{Queue, Subscriptions};
 use crate::frontend::redis::store::{Args, await_known, refusal_error};
@@ -68,8 +69,13 @@ impl Dispatcher {
         let adds = !name.ends_with("unsubscribe");
         let access =
             ServerAccess::of(self.principal()).map_err(|refusal| refusal_error(&refusal))?;
-        let channels = Arc::clone(&self.server.store.runtime.channels);
-        if adds && args[1..] != [NEW_PRIMARY] {
+        let is_sentinel = self.client.port == RedisPort::Sentinel;
+        let channels = Arc::clone(if is_sentinel {
+            &self.server.discovery.events
+        } else {
+            &self.server.store.runtime.channels
+        });
+        if adds && !is_sentinel && args[1..] != [NEW_PRIMARY] {
             if access.readable_databases() == 0 {
                 Database::new(self.database)
                     .authorize(&mut self.principal().clone(), Right::Read)

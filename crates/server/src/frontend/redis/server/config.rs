@@ -4,13 +4,14 @@
 use bytes::Bytes;
 use kvorum_redis::{Budget, Error, Reply, glob};
 
-use super::{MAX_CONNECTIONS, Server};
-use crate::api::database::Database;
+use super::{Client, MAX_CONNECTIONS};
+
+use crate::config::RedisPort;
 use crate::engine::Durability;
 use crate::frontend::redis::store::DATABASES;
 
-pub(super) fn get(server: &Server, database: Database, patterns: &[Bytes]) -> Result<Reply, Error> {
-    let mut left = parameters(server, database);
+pub(super) fn get(client: &Client, patterns: &[Bytes]) -> Result<Reply, Error> {
+    let mut left = parameters(client);
     let mut found = Vec::new();
     let mut budget = Budget::SHARD;
     for pattern in patterns {
@@ -32,8 +33,9 @@ pub(super) fn get(server: &Server, database: Database, patterns: &[Bytes]) -> Re
     Ok(Reply::Map(found))
 }
 
-fn parameters(server: &Server, database: Database) -> Vec<(&'static str, String)> {
-    let notifications = database.notifications().to_string();
+fn parameters(client: &Client) -> Vec<(&'static str, String)> {
+    let server = client.server();
+    let notifications = client.database().notifications().to_string();
     let sync = match server.durability {
         Some(Durability::Always) => "always",
         Some(Durability::Interval) => "everysec",
@@ -48,7 +50,7 @@ fn parameters(server: &Server, database: Database) -> Vec<(&'static str, String)
         ("maxmemory-policy", "noeviction"),
         ("timeout", "0"),
         ("notify-keyspace-events", &notifications),
-        ("cluster-enabled", "no"),
+        ("cluster-enabled", if client.port == RedisPort::Cluster { "yes" } else { "no" }),
         ("replica-read-only", "yes"),
         ("slave-read-only", "yes"),
         ("slowlog-log-slower-than", "-1"),

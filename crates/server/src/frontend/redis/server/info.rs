@@ -10,6 +10,7 @@ use kvorum_redis::Reply;
 use super::{MAX_CONNECTIONS, Server, VERSION};
 use crate::api::database::Database;
 use crate::api::{CommandStats, Principal, ServerAccess};
+use crate::config::RedisPort;
 use crate::host::resident::resident_bytes;
 
 /// Writes the fields of a section.
@@ -24,22 +25,31 @@ const SECTIONS: [(&str, bool, Fields); 9] = [
     ("Stats", true, stats),
     ("Replication", true, replication),
     ("Commandstats", false, command_stats),
-    ("Cluster", true, |report| report.field("cluster_enabled", 0)),
+    ("Cluster", true, |report| {
+        report.field("cluster_enabled", u8::from(report.port == RedisPort::Cluster))
+    }),
     ("Keyspace", true, |_| {}),
 ];
 
 struct Report<'a> {
     server: &'a Server,
+    port: RedisPort,
     /// Whether to include the figures that describe the activity of other clients.
     has_figures: bool,
     text: String,
 }
 
-pub(super) fn info(server: &Server, access: &ServerAccess, sections: &[Bytes]) -> Reply {
+pub(super) fn info(
+    server: &Server,
+    port: RedisPort,
+    access: &ServerAccess,
+    sections: &[Bytes],
+) -> Reply {
     let is_named = |name: &str| sections.iter().any(|it| it.eq_ignore_ascii_case(name.as_bytes()));
     let wants_all = is_named("all") || is_named("everything");
     let wants_default = sections.is_empty() || is_named("default");
-    let mut report = Report { server, has_figures: access.may_monitor(), text: String::new() };
+    let mut report =
+        Report { server, port, has_figures: access.may_monitor(), text: String::new() };
     for (title, is_default, fields) in SECTIONS {
         if wants_all || wants_default && is_default || is_named(title) {
             let gap = if report.text.is_empty() { "" } else { "\r\n" };
@@ -83,7 +93,7 @@ fn server(report: &mut Report<'_>) {
     let now = node.clock.now();
     let uptime = now.elapsed.saturating_sub(started.elapsed).as_secs();
     report.field("redis_version", VERSION);
-    report.field("redis_mode", "standalone");
+    report.field("redis_mode", report.port.mode());
     report.field("kvorum_version", kvorum_wire::RELEASE);
     report.field("kvorum_node", &node.name);
     report.field("arch_bits", usize::BITS);

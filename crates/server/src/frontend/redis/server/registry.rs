@@ -14,6 +14,7 @@ use kvorum_redis::{Command, Error, Reason};
 use super::{Server, protocol_version};
 use crate::api::Principal;
 use crate::api::database::Database;
+use crate::config::RedisPort;
 use crate::net::remote::Remote;
 
 /// The limit on a connection's name, and on its library's name and version.
@@ -53,6 +54,7 @@ pub(in crate::frontend::redis) struct Client {
     server: Arc<Server>,
     peer: Arc<Peer>,
     is_killed: AtomicBool,
+    pub(in crate::frontend::redis) port: RedisPort,
 }
 
 impl Registry {
@@ -67,7 +69,7 @@ impl Registry {
 }
 
 impl Client {
-    pub(super) fn register(server: Arc<Server>, remote: Remote) -> Self {
+    pub(super) fn register(server: Arc<Server>, remote: Remote, port: RedisPort) -> Self {
         let now = server.node.clock.elapsed().as_secs();
         let peer = Arc::new(Peer {
             id: server.usage.on_connect(),
@@ -78,7 +80,7 @@ impl Client {
             state: Mutex::default(),
         });
         lock(&server.clients.0).insert(peer.id, Arc::clone(&peer));
-        Self { server, peer, is_killed: AtomicBool::new(false) }
+        Self { server, peer, port, is_killed: AtomicBool::new(false) }
     }
 
     pub(super) fn server(&self) -> &Server {

@@ -114,6 +114,14 @@ impl<'a> Db<'a> {
         self.shared().placement(self.database) != Placement::Key
     }
 
+    /// Whether the commands on the whole database include a partition.
+    pub(super) fn covers(self, partition: PartitionId) -> bool {
+        self.link.cluster.as_ref().is_none_or(|discovery| {
+            let directory = discovery.directory();
+            !directory.is_sharded() || directory.owns(partition)
+        })
+    }
+
     pub(super) fn was_converted(self) -> bool {
         data::with_view(|view| {
             view.catalog.context_id(view.catalog.by_name(self.database.keyspace())?.id)
@@ -218,7 +226,12 @@ impl<'a> Db<'a> {
             };
             data::scan_in(self.placement, page)
         };
-        let (response, memory) = self.fetch(RequestKind::Scan, scan).await?;
+        let (response, memory) = if self.covers(partition) {
+            self.fetch(RequestKind::Scan, scan).await?
+        } else {
+            self.authorize(Right::Read)?;
+            (None, self.link.account.hold(0))
+        };
         match response {
             Some(ClientResponse::Page { rows, next, .. }) => {
                 // A key may share its buffer with the values of its page.

@@ -35,7 +35,9 @@ pub(super) async fn keys(db: Db<'_>, glob: &Bytes) -> Result<Reply, Fault> {
 pub(super) async fn size(db: Db<'_>) -> Result<Reply, Fault> {
     if db.has_journals() {
         db.admit(Right::Read)?;
-        if let Some(counts) = super::group::counts::count(db.database).await? {
+        if let Some(counts) =
+            super::group::counts::count(db.database, |partition| db.covers(partition)).await?
+        {
             return Ok(Reply::count(counts.keys as usize));
         }
     }

@@ -19,12 +19,15 @@ use super::{Piece, Shared, lock};
 use crate::api::Principal;
 use crate::api::data::{ApiRequest, Counted, Reply, ReplySink, RequestKind, Session};
 use crate::api::watch::feed::Feed;
+use crate::frontend::redis::discovery::Discovery;
 use crate::frontend::redis::memory::{Account, Reservation};
 use crate::runtime::usage::{Outcome, Port};
 
 pub(super) struct Link {
     pub(super) shared: Arc<Shared>,
     pub(super) account: Account,
+    /// Set on the Cluster port, whose clients add up the replies of all nodes.
+    pub(super) cluster: Option<Arc<Discovery>>,
     /// Held by a program that may need a worker, and all the memory of a command.
     pub(super) slow_program: tokio::sync::Mutex<()>,
     /// The watched keys, if their database has journals.
@@ -91,10 +94,12 @@ impl Link {
         principal: Principal,
         shared: Arc<Shared>,
         account: Account,
+        cluster: Option<Arc<Discovery>>,
     ) -> (Arc<Self>, Session) {
         let link = Arc::new(Self {
             shared,
             account,
+            cluster,
             slow_program: tokio::sync::Mutex::default(),
             principal: Mutex::new(principal.clone()),
             watch: Mutex::default(),

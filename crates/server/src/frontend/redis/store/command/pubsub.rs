@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use kvorum_node::broadcast::Broadcast;
+use kvorum_node::broadcast::{Audience, Broadcast};
 use kvorum_node::{ClientOperation, ClientResponse, DEFAULT_KEYSPACE};
 use kvorum_redis::{Command, Error, Message, Reason, Reply};
 use prost::Message as _;
 
+use crate::api::Right;
 use crate::api::data::{self, ApiRequest, RequestKind};
 use crate::frontend::redis::channels::format::{Answer, Kind, MAX_LIST_BYTES, Question, encode};
 use crate::frontend::redis::memory::Cost;
@@ -106,9 +107,15 @@ pub(super) async fn inspect(db: Db<'_>, command: &Command, args: &[Bytes]) -> Re
     }
     let listed_bytes = if question.listed.is_some() { MAX_LIST_BYTES } else { 0 };
     let _permit = db.acquire(Cost::UpTo(COPIES * bytes + listed_bytes)).await?;
-    let request = || Broadcast::Ask(question.encode_to_vec().into());
-    let ClientResponse::Broadcast { answers, .. } = send(db, request, 1, bytes).await? else {
-        return Err(malformed());
+    let encoded = Bytes::from(question.encode_to_vec());
+    let answers = if db.link.cluster.is_some() {
+        db.admit(Right::Read)?;
+        vec![db.shared().runtime.channels.answer(&encoded)]
+    } else {
+        match send(db, || Broadcast::Ask(encoded.clone()), 1, bytes).await? {
+            ClientResponse::Broadcast { answers, .. } => answers,
+            _ => return Err(malformed()),
+        }
     };
     let mut names = BTreeSet::new();
     let mut counts = vec![0_i64; question.counted.len()];

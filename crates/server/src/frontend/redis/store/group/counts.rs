@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use kvorum_journal::Counts;
 use kvorum_node::ClientOperation;
-use kvorum_ring::Placement;
+use kvorum_ring::{PartitionId, Placement};
 use tokio::time::{Instant, timeout};
 
 use super::feed_of;
@@ -26,21 +26,28 @@ const MAX_WAIT: Duration = Duration::from_millis(250);
 /// Returns `None` if the database has no journals.
 pub(in crate::frontend::redis::store) async fn count(
     database: Database,
+    covers: impl Fn(PartitionId) -> bool + Copy,
 ) -> Result<Option<Counts>, Fault> {
     let mut retry = Retry::new(false);
     loop {
-        match count_once(database, retry.timeout()).await {
+        match count_once(database, covers, retry.timeout()).await {
             Err(fault) => retry.after(fault).await?,
             counts => return counts,
         }
     }
 }
 
-async fn count_once(database: Database, timeout: Duration) -> Result<Option<Counts>, Fault> {
+async fn count_once(
+    database: Database,
+    covers: impl Fn(PartitionId) -> bool,
+    timeout: Duration,
+) -> Result<Option<Counts>, Fault> {
     let Some(feed) = feed_of(database, &[]) else { return Ok(None) };
     let partitions =
         data::with_view(|view| match (view.catalog.placement(feed.keyspace), &view.layout) {
-            (Placement::Tag, Some(layout)) => layout.partitions().iter().collect(),
+            (Placement::Tag, Some(layout)) => {
+                layout.partitions().iter().filter(|partition| covers(*partition)).collect()
+            }
             _ => vec![feed.partition],
         });
     let ask = |partition| {
@@ -78,7 +85,7 @@ impl CountCache {
             is_due
         };
         let refresh = |database| async move {
-            if let Ok(counts) = count(database).await {
+            if let Ok(counts) = count(database, |_| true).await {
                 lock(&self.0).entry(database).or_default().1 = counts.unwrap_or_default();
             }
         };

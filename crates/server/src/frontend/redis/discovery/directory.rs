@@ -1,0 +1,186 @@
+//! Chooses the node that clients should use for each database and slot, without I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use kvorum_gossip::State;
+use kvorum_node::{NodeId, View};
+use kvorum_ring::{PartitionId, Placement};
+
+use super::{STATE, STOPPING};
+use crate::api::database::Database;
+use crate::config::RedisPort;
+
+pub(super) const SLOT_BITS: u32 = 14;
+
+pub(crate) struct Directory {
+    pub(super) me: NodeId,
+    pub(super) members: BTreeMap<NodeId, Member>,
+    /// Whether this node reaches most of the layout's nodes.
+    pub(super) has_majority: bool,
+    /// By database. Empty without a layout.
+    pub(super) masters: Vec<Master>,
+    /// The owners of equal ranges of slots. There is one, unless `db0` has placement `tag`.
+    pub(super) owners: Vec<NodeId>,
+    /// When the owners last changed.
+    pub(crate) since: Duration,
+}
+
+#[derive(Clone)]
+pub(super) struct Member {
+    pub(super) health: Health,
+    /// The hosts and port numbers.
+    pub(super) addresses: BTreeMap<RedisPort, (String, u16)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Health {
+    Ready,
+    /// It gets no new clients, but keeps those that it has.
+    Suspect,
+    Down,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Master {
+    pub(super) node: NodeId,
+    /// The node that clients are taken to use. It differs while that one is suspect.
+    pub(super) settled: NodeId,
+    /// Without one, this node may be cut off, and its choice is worthless.
+    pub(super) has_quorum: bool,
+    pub(super) exists: bool,
+}
+
+/// The members that may serve clients, now or after a restart.
+pub(super) fn members(view: &View, disconnected: &BTreeSet<NodeId>) -> BTreeMap<NodeId, Member> {
+    let mut members = BTreeMap::new();
+    for (&id, member) in view.members.iter().filter(|(_, member)| member.state != State::Left) {
+        let state = view.label(id, STATE).unwrap_or("");
+        let is_connected = id == view.me || !disconnected.contains(&id);
+        let health = match member.state {
+            _ if state == STOPPING => Health::Down,
+            State::Up if is_connected && state.is_empty() && !view.is_disk_stalled(id) => {
+                Health::Ready
+            }
+            State::Up => Health::Suspect,
+            State::Suspect if is_connected => Health::Suspect,
+            _ => Health::Down,
+        };
+        let address = |port: RedisPort| {
+            let (host, number) = view.label(id, port.name())?.rsplit_once(':')?;
+            Some((port, (host.trim_matches(['[', ']']).to_owned(), number.parse().ok()?)))
+        };
+        let addresses = RedisPort::ALL.into_iter().filter_map(address).collect();
+        members.insert(id, Member { health, addresses });
+    }
+    members
+}
+
+impl Directory {
+    pub(super) fn empty(me: NodeId) -> Self {
+        Self {
+            me,
+            members: BTreeMap::new(),
+            has_majority: false,
+            masters: Vec::new(),
+            owners: Vec::new(),
+            since: Duration::ZERO,
+        }
+    }
+
+    /// `default` is the placement of the databases that do not exist yet.
+    pub(super) fn next(
+        &self,
+        view: &View,
+        members: BTreeMap<NodeId, Member>,
+        default: Placement,
+        now: Duration,
+    ) -> Self {
+        let mut next = Self { members, since: now, ..Self::empty(view.me) };
+        let Some(layout) = &view.layout else { return next };
+        let placed = layout.members().iter().filter(|member| !layout.is_removed(member.id));
+        let reached = placed
+            .clone()
+            .filter(|placed| view.members.get(&placed.id).is_some_and(|member| member.is_usable()));
+        next.has_majority = 2 * reached.count() > placed.count();
+        for database in Database::all() {
+            let keyspace = view.catalog.by_name(database.keyspace());
+            let placement = match (keyspace, default) {
+                (Some(keyspace), _) => view.catalog.placement(keyspace.id),
+                (None, Placement::Single(_)) => {
+                    Placement::Single(view.least_used_partition(database.keyspace()))
+                }
+                (None, placement) => placement,
+            };
+            let partition =
+                placement.partition_of(layout.partitions(), database.keyspace().as_bytes());
+            let node = next.choose(view, partition, RedisPort::Standalone);
+            let has_quorum = match placement {
+                Placement::Single(_) => view.has_quorum(partition, |replica| replica.up),
+                _ => next.has_majority,
+            };
+            let settled = self.masters.get(next.masters.len()).map(|master| master.settled);
+            let settled = settled
+                .filter(|old| !has_quorum || next.health(*old) == Health::Suspect)
+                .unwrap_or(node);
+            next.masters.push(Master { node, settled, has_quorum, exists: keyspace.is_some() });
+            if database.number() == 0 {
+                let owner = |partition| next.choose(view, partition, RedisPort::Cluster);
+                next.owners = match placement {
+                    Placement::Tag => layout.partitions().iter().map(owner).collect(),
+                    _ => vec![owner(partition)],
+                };
+            }
+        }
+        if next.owners == self.owners {
+            next.since = self.since;
+        }
+        next
+    }
+
+    /// Whether the slots have several owners, so that each covers only its share of the keys.
+    pub(crate) fn is_sharded(&self) -> bool {
+        self.owners.iter().any(|owner| *owner != self.owners[0])
+    }
+
+    /// Whether a partition is in this node's share of a sharded database.
+    pub(crate) fn owns(&self, partition: PartitionId) -> bool {
+        self.owners.get(usize::from(partition.0)) == Some(&self.me)
+    }
+
+    pub(super) fn owner(&self, slot: u16) -> Option<NodeId> {
+        self.owners.get((usize::from(slot) * self.owners.len()) >> SLOT_BITS).copied()
+    }
+
+    pub(super) fn health(&self, id: NodeId) -> Health {
+        self.members.get(&id).map_or(Health::Down, |member| member.health)
+    }
+
+    pub(super) fn address(&self, id: NodeId, port: RedisPort) -> (&str, u16) {
+        let address = self.members.get(&id).and_then(|member| member.addresses.get(&port));
+        address.map_or(("", 0), |(host, number)| (host, *number))
+    }
+
+    /// The members that have this port.
+    pub(super) fn with(&self, port: RedisPort) -> impl Iterator<Item = NodeId> {
+        self.members
+            .iter()
+            .filter(move |(_, member)| member.addresses.contains_key(&port))
+            .map(|(id, _)| *id)
+    }
+
+    /// The healthiest node with this port, and among those the one that elections prefer.
+    fn choose(&self, view: &View, partition: PartitionId, port: RedisPort) -> NodeId {
+        let rank = |id| {
+            view.replicas(partition).position(|replica| replica.id == id && replica.is_complete())
+        };
+        self.with(port)
+            .min_by_key(|id| (self.health(*id), rank(*id).unwrap_or(usize::MAX)))
+            .unwrap_or(self.me)
+    }
+}
+
+/// A node's id in the 40 digits that clients expect.
+pub(super) fn long_id(id: NodeId) -> String {
+    format!("{:040x}", id.0)
+}

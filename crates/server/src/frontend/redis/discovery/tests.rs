@@ -1,0 +1,105 @@
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvorum_gossip::State;
+use kvorum_node::{ActorId, Layout, LayoutMember, NodeId, View, ViewMember};
+use kvorum_ring::{PartitionId, Partitions, Placement, Replication};
+
+use super::directory::Health::{self, Down, Ready, Suspect};
+use super::directory::{Directory, Member};
+use super::{cluster, sentinel};
+use crate::config::RedisPort;
+
+/// The directory of the last of three replicas, whose hosts are `a`, `b` and `c`.
+fn after(old: &Directory, health: [Health; 3], second: u64) -> Directory {
+    let member = |id: u64| LayoutMember {
+        id: NodeId(id),
+        name: id.to_string().into(),
+        dc: "dc".into(),
+        rack: "r".into(),
+        weight: 1,
+    };
+    let layout = Layout::found(
+        Partitions::new(1).unwrap(),
+        &Replication::PerCentre(3),
+        [1, 2, 3].map(member).into(),
+    );
+    let layout = Arc::new(layout.unwrap());
+    let view = |me, members| {
+        View::new(me, None, Some(Arc::clone(&layout)), Arc::default(), members, "dc", None)
+    };
+    let ids: Vec<_> =
+        view(NodeId(1), [].into()).replicas(PartitionId(0)).map(|replica| replica.id).collect();
+    let nodes = ids.iter().zip(health).zip(["a", "b", "c"]).map(|((id, health), host)| {
+        let state = if health == Down { State::Down } else { State::Up };
+        let gossiped = ViewMember {
+            name: host.into(),
+            peer: host.into(),
+            client: host.into(),
+            actor: ActorId(0),
+            dc: "dc".into(),
+            state,
+            catalog: 0,
+        };
+        let addresses = RedisPort::ALL.map(|port| (port, (host.to_owned(), 1))).into();
+        ((*id, gossiped), (*id, Member { health, addresses }))
+    });
+    let (gossiped, members) = nodes.unzip();
+    old.next(
+        &view(ids[2], gossiped),
+        members,
+        Placement::Single(PartitionId(0)),
+        Duration::from_secs(second),
+    )
+}
+
+#[test]
+fn clients_are_told_to_switch_only_from_a_node_that_is_down() {
+    let mut old = Directory::empty(NodeId(0));
+    for (health, master, switch) in [
+        ([Ready, Ready, Ready], Some("a"), None),
+        ([Suspect, Ready, Ready], Some("b"), None),
+        ([Ready, Ready, Ready], Some("a"), None),
+        ([Suspect, Ready, Ready], Some("b"), None),
+        ([Down, Ready, Ready], Some("b"), Some("a 1 b 1")),
+        ([Ready, Ready, Ready], Some("a"), None),
+        ([Ready, Down, Ready], Some("a"), None),
+        // A node that is cut off must not attract clients.
+        ([Down, Down, Ready], None, None),
+    ] {
+        let new = after(&old, health, 0);
+        let reply = sentinel::run(&new, &["", "get-master-addr-by-name", "db0"].map(Bytes::from));
+        let address =
+            |host| kvorum_redis::Reply::Array([host, "1"].map(kvorum_redis::Reply::bulk).into());
+        assert_eq!(reply.ok(), master.map(address));
+        let events = sentinel::events(&old, &new)
+            .into_iter()
+            .filter(|(_, event)| event.channel == "+switch-master");
+        let expected =
+            switch.iter().flat_map(|nodes| [format!("db0 {nodes}"), format!("mymaster {nodes}")]);
+        assert_eq!(
+            Vec::from_iter(events.map(|(_, event)| event.payload)),
+            Vec::from_iter(expected)
+        );
+        old = new;
+    }
+}
+
+#[test]
+fn a_client_is_redirected_only_to_a_stable_owner() {
+    let mut directory = Directory::empty(NodeId(0));
+    for (second, health, expected) in [
+        (0, [Ready, Ready, Ready], ""),
+        (30, [Ready, Down, Ready], "MOVED 12182 a:1"),
+        (31, [Suspect, Ready, Ready], ""),
+        (60, [Down, Ready, Ready], ""),
+        (61, [Down, Ready, Ready], "MOVED 12182 b:1"),
+        (62, [Down, Down, Ready], "CLUSTERDOWN this node does not reach a majority; try another"),
+    ] {
+        directory = after(&directory, health, second);
+        let error =
+            cluster::redirection(&directory, ["foo".into()].iter(), Duration::from_secs(second));
+        assert_eq!(error.as_ref().map_or("", |error| error.as_str()), expected);
+    }
+}

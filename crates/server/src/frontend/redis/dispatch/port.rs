@@ -1,0 +1,83 @@
+//! What the Sentinel and Cluster ports do differently from the standalone port.
+
+use bytes::Bytes;
+use kvorum_redis::{Command, Error, Reply};
+
+use super::subscription::is_subscription;
+use super::{Dispatcher, Step};
+use crate::config::RedisPort;
+use crate::frontend::redis::discovery::{cluster, sentinel};
+use crate::frontend::redis::store::parse_database;
+
+const NOT_FOR_DATA: Error = Error::fixed(
+    "ERR this is the Sentinel port; use a client in Sentinel mode, or the port of --redis-listen",
+);
+const STALE_SLOTS: Error = Error::fixed(
+    "CLUSTERDOWN slots have changed owners; read CLUSTER SLOTS, and start again on all masters",
+);
+
+impl Dispatcher {
+    /// Runs a command that only this connection's port has.
+    pub(super) fn discover(&mut self, args: &mut [Bytes]) -> Option<Step> {
+        let is = |name: &str| args[0].eq_ignore_ascii_case(name.as_bytes());
+        let run = match self.client.port {
+            RedisPort::Sentinel if is("sentinel") && !self.is_subscriber() => sentinel::run,
+            RedisPort::Cluster if is("cluster") && !self.is_subscriber() => cluster::run,
+            RedisPort::Cluster if is("asking") => |_: &_, _: &_| Ok(Reply::OK),
+            // Its clients know of no other database.
+            RedisPort::Cluster if is("flushall") => {
+                args[0] = Bytes::from_static(b"flushdb");
+                return None;
+            }
+            _ => return None,
+        };
+        if let Err(error) = self.require_login() {
+            return Some(self.reject(error));
+        }
+        if self.queueing.is_some() {
+            return Some(self.reject(Error::fixed("ERR Command not allowed inside a transaction")));
+        }
+        if self.client.port == RedisPort::Sentinel {
+            self.server.discovery.asked.notify_one();
+        }
+        Some(Step::reply(run(&self.server.discovery.directory(), args)))
+    }
+
+    /// Refuses a command that belongs on another port or node.
+    pub(super) fn check_port(&mut self, command: &Command, args: &[Bytes]) -> Result<(), Error> {
+        match self.client.port {
+            RedisPort::Standalone => Ok(()),
+            RedisPort::Sentinel => match command.base_name() {
+                "ping" | "auth" | "hello" | "quit" | "reset" => Ok(()),
+                "client" | "command" | "info" | "role" | "acl" => Ok(()),
+                _ => is_subscription(command).then_some(()).ok_or(NOT_FOR_DATA),
+            },
+            RedisPort::Cluster => self.check_slots(command, args),
+        }
+    }
+
+    fn check_slots(&mut self, command: &Command, args: &[Bytes]) -> Result<(), Error> {
+        let directory = self.server.discovery.directory();
+        let now = self.server.node.clock.elapsed();
+        match command.name() {
+            "select" if parse_database(&args[1]) != Ok(0) => {
+                return Err(Error::fixed("ERR SELECT is not allowed in cluster mode"));
+            }
+            "readonly" => self.reads_anywhere = true,
+            "readwrite" | "reset" => self.reads_anywhere = false,
+            // A client that does not know of a new owner would silently miss its keys.
+            "scan" | "keys" | "dbsize"
+                if self.slots_known_at < directory.since && directory.is_sharded() =>
+            {
+                self.slots_known_at = now;
+                return Err(STALE_SLOTS);
+            }
+            _ if self.reads_anywhere && !command.is_write() => {}
+            _ => {
+                return cluster::redirection(&directory, command.keys(args), now)
+                    .map_or(Ok(()), Err);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,150 @@
+//! The Sentinel and Cluster ports, and the placement that a database gets by default.
+
+use std::collections::BTreeSet;
+
+use super::harness::{Raw, Value, start};
+use crate::harness::{Cluster, DISCOVERY, Network, Node, REDIS, wait_for};
+
+/// The address of `db0` according to a node.
+fn master(node: &Node) -> Option<String> {
+    let Value::Array(parts) =
+        Raw::connect(node.sentinel()).run("SENTINEL GET-MASTER-ADDR-BY-NAME db0")
+    else {
+        return None;
+    };
+    Some(format!("{}:{}", parts[0].text(), parts[1].text()))
+}
+
+/// The index of the master, once all nodes list each other as ready.
+fn settled_master(cluster: &Cluster) -> usize {
+    for node in &cluster.nodes {
+        wait_for("all nodes are ready", || {
+            let others = Raw::connect(node.sentinel()).run("SENTINEL SENTINELS mymaster");
+            let ready = others
+                .items()
+                .iter()
+                .filter(|other| other.items().contains(&Value::bulk("sentinel")));
+            (ready.count() == cluster.nodes.len() - 1).then_some(())
+        });
+    }
+    wait_for("there is a master", || {
+        let address = master(&cluster.nodes[0])?;
+        cluster.nodes.iter().position(|node| node.redis == address)
+    })
+}
+
+#[test]
+fn clients_find_the_leader_and_then_its_successor() {
+    let mut cluster = start(3, &DISCOVERY);
+    let first = settled_master(&cluster);
+    let old = cluster.nodes[first].redis.clone();
+    let mut client = Raw::connect(&old);
+    assert_eq!(client.run("LPUSH jobs a"), Value::Integer(1));
+    assert_eq!(crate::journal::leader(&cluster), cluster.nodes[first].name);
+    let survivor = (first + 1) % 3;
+    let mut sentinel = Raw::connect(cluster.nodes[survivor].sentinel());
+    assert_eq!(sentinel.run("SENTINEL MASTERS").items().len(), 17);
+    sentinel.run("GET jobs").assert_error("this is the Sentinel port");
+    sentinel.run("SUBSCRIBE +switch-master");
+    assert_eq!(client.run("PUBLISH +switch-master forged"), Value::Integer(0));
+    client.run("SENTINEL MASTERS").assert_error("unknown command");
+    client.run("CLUSTER SLOTS").assert_error("cluster support disabled");
+
+    cluster.nodes[first].kill();
+    let event = sentinel.read().items()[2].text();
+    let new = master(&cluster.nodes[survivor]).unwrap();
+    assert_eq!(event, format!("db0 {old} {new}").replace(':', " "));
+    assert_eq!(Raw::connect(&new).run("BLMOVE jobs done LEFT LEFT 0"), Value::bulk("a"));
+
+    let successor = cluster.nodes.iter().find(|node| node.redis == new).unwrap();
+    let mut client = Raw::connect(cluster.nodes[survivor].redis_cluster());
+    let slots = client.run("CLUSTER SLOTS");
+    let [Value::Integer(0), Value::Integer(16383), owner, _replica] = slots.items()[0].items()
+    else {
+        panic!("{slots:?}")
+    };
+    assert!(successor.redis_cluster().ends_with(&format!(":{}", owner.items()[1].integer())));
+    assert!(client.run("INFO cluster").text().contains("cluster_enabled:1"));
+    client.run("SELECT 1").assert_error("cluster mode");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn a_master_that_is_cut_off_sends_its_clients_away() {
+    let network = Network::new();
+    let cluster =
+        Cluster::behind(&network, 3, &[&REDIS[..], &DISCOVERY, &["--partitions", "4"]].concat());
+    let first = settled_master(&cluster);
+    let [old, second, third] = [0, 1, 2].map(|step| &cluster.nodes[(first + step) % 3]);
+    let mut client = Raw::connect(&old.redis);
+    assert_eq!(client.run("SET k v"), Value::ok());
+    network.cut(&[&old.name], &[&second.name, &third.name]);
+    assert!(client.is_closed());
+    assert_eq!(master(old), None);
+    Raw::connect(old.redis_cluster()).run("GET k").assert_error("CLUSTERDOWN");
+    let new =
+        wait_for("another node is the master", || master(second).filter(|new| *new != old.redis));
+    assert_eq!(Raw::connect(&new).run("GET k"), Value::bulk("v"));
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn the_shares_of_a_spread_database_add_up() {
+    let mut cluster = start(4, &DISCOVERY);
+    let mut client = Raw::connect(&cluster.nodes[0].redis);
+    client.pipeline(&Vec::from_iter((0..100).map(|key| format!("SET {key} v"))));
+    let advice = "kvctl keyspace convert db0 --placement tag";
+    assert!(
+        cluster
+            .run("n1", &["layout", "plan", "-o", "json", "set", "n4", "--weight", "200"])
+            .contains(advice)
+    );
+    cluster.run("n1", &["keyspace", "convert", "db0", "--placement", "tag", "--yes"]);
+    settled_master(&cluster);
+    let mut clients =
+        Vec::from_iter(cluster.nodes.iter().map(|node| Raw::connect(node.redis_cluster())));
+    let mut keys = BTreeSet::new();
+    for client in &mut clients {
+        let own = client.run("KEYS *").items().to_vec();
+        assert_eq!(client.run("DBSIZE").integer() as usize, own.len());
+        assert_eq!(client.run("SCAN 0 COUNT 1000").items()[1].items().len(), own.len());
+        assert!(!own.is_empty() && own.into_iter().all(|key| keys.insert(key)));
+    }
+    assert_eq!(keys.len(), 100);
+    client.run("SUBSCRIBE news");
+    let subscribers =
+        clients.iter_mut().map(|client| client.run("PUBSUB NUMSUB news").items()[1].integer());
+    assert_eq!(Vec::from_iter(subscribers), [1, 0, 0, 0]);
+
+    cluster.nodes[3].kill();
+    wait_for("the slots move", || {
+        clients[0].run("CLUSTER INFO").text().contains("cluster_size:3").then_some(())
+    });
+    clients[0].run("DBSIZE").assert_error("slots have changed owners");
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn discovery_needs_a_token_and_gives_the_advertised_addresses() {
+    let advertised =
+        ["--redis-advertise", "[fd00::1]:1", "--redis-cluster-advertise", "db.example:2"];
+    let cluster = start(1, &[DISCOVERY, advertised].concat());
+    let token = cluster.run("n1", &["user", "create", "root", "--admin"]);
+    cluster.run("n1", &["--token", token.trim(), "user", "revoke", "anonymous", "--admin"]);
+    let node = cluster.node("n1");
+    let ask = |address, command| {
+        let mut client = Raw::connect(address);
+        client.run(command).assert_error("NOAUTH");
+        client.call(&["AUTH", token.trim()]);
+        client.run(command)
+    };
+    assert_eq!(
+        ask(node.sentinel(), "SENTINEL GET-MASTER-ADDR-BY-NAME db15"),
+        Value::bulks(&["fd00::1", "1"])
+    );
+    assert!(
+        ask(node.redis_cluster(), "CLUSTER NODES")
+            .text()
+            .ends_with(" db.example:2@0 myself,master - 0 0 0 connected 0-16383\n")
+    );
+}
