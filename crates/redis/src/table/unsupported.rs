@@ -28,7 +28,7 @@ const UNSUPPORTED: &[(Group, &str, &str)] = &[
     ),
     (
         Group::Cluster,
-        "every node serves all keys; connect in standalone mode, to any node",
+        "clients in Cluster mode need the port of --redis-cluster-listen",
         "asking cluster",
     ),
     (
