@@ -179,8 +179,7 @@ impl InFlight<Serving> for ReplicaRead {
             // Only a local read gets here, because admission rejects peers. The record will never
             // become durable.
             if let Some(error) = env.store.log().failure().cloned() {
-                env.cx.reject_request(requester, error.kind(), &error.to_string());
-                return env.cx.end();
+                return env.cx.fail_request(requester, &error);
             }
             match env.store.readable(env.cx, &self.key, record.clone()) {
                 Some(record) => {
@@ -207,7 +206,7 @@ impl InFlight<Serving> for ReplicaRead {
                 respond_to_read(env.cx, self.requester, record, self.known);
             }
             Err(StoreError::TooLate) => {}
-            Err(error) => env.cx.reject_request(self.requester, error.kind(), &error.to_string()),
+            Err(error) => return env.cx.fail_request(self.requester, &error),
         }
         env.cx.end();
     }
@@ -286,10 +285,7 @@ impl InFlight<Serving> for ReplicaScan {
     fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
         match result {
             Ok(()) => self.read(env.cx),
-            Err(error) => {
-                env.cx.reject_request(self.requester, error.kind(), &error.to_string());
-                env.cx.end();
-            }
+            Err(error) => env.cx.fail_request(self.requester, &error),
         }
     }
 
@@ -319,7 +315,7 @@ impl InFlight<Serving> for ReplicaScan {
                 env.cx.send(self.requester.shard, Body::ScanReply { op, rows, more, digest });
             }
             Err(StoreError::TooLate) => {}
-            Err(error) => env.cx.reject_request(self.requester, error.kind(), &error.to_string()),
+            Err(error) => return env.cx.fail_request(self.requester, &error),
         }
         env.cx.end();
     }

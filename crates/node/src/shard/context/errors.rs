@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::{Context, Requester};
-use crate::{Body, FailureKind, RequestError};
+use crate::{Body, FailureKind, RequestError, StoreError};
 
 /// Advice appended to the error of an indeterminate write.
 pub(crate) const READ_FIRST: &str = "Read the key before you write it again";
@@ -21,6 +21,12 @@ pub(crate) fn shorten_timeout(left: Duration) -> Duration {
 impl Context {
     pub(crate) fn reject_request(&mut self, requester: Requester, kind: FailureKind, why: &str) {
         self.refuse(requester, RequestError::new(kind, why));
+    }
+
+    /// Rejects a request because of this node's store, and ends the operation that serves it.
+    pub(crate) fn fail_request(&mut self, requester: Requester, error: &StoreError) {
+        self.reject_request(requester, error.kind(), &error.to_string());
+        self.end();
     }
 
     /// Tells a requester that nothing was executed.

@@ -65,10 +65,7 @@ impl InFlight<Serving> for FallbackRead {
                 self.found = merged;
                 self.read_next(env);
             }
-            Err(error) => {
-                env.cx.reject_request(self.requester, error.kind(), &error.to_string());
-                env.cx.end();
-            }
+            Err(error) => env.cx.fail_request(self.requester, &error),
         }
     }
 }

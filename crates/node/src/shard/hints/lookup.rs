@@ -68,10 +68,7 @@ impl InFlight<Serving> for HintLookup {
                 }
                 self.read_next(env);
             }
-            Err(error) => {
-                env.cx.reject_request(self.requester, error.kind(), &error.to_string());
-                env.cx.end();
-            }
+            Err(error) => env.cx.fail_request(self.requester, &error),
         }
     }
 }

@@ -114,10 +114,7 @@ impl InFlight<Serving> for ReplicaFetch {
     fn on_stored(&mut self, env: &mut Env<'_>, result: Result<(), StoreError>) {
         match result {
             Ok(()) => self.read(env.cx),
-            Err(error) => {
-                env.cx.reject_request(self.requester, error.kind(), &error.to_string());
-                env.cx.end();
-            }
+            Err(error) => env.cx.fail_request(self.requester, &error),
         }
     }
 
@@ -125,10 +122,7 @@ impl InFlight<Serving> for ReplicaFetch {
         let ScanPage { rows, resume_after: mut last, examined_bytes } = match page {
             Ok(page) => page,
             Err(StoreError::TooLate) => return env.cx.end(),
-            Err(error) => {
-                env.cx.reject_request(self.requester, error.kind(), &error.to_string());
-                return env.cx.end();
-            }
+            Err(error) => return env.cx.fail_request(self.requester, &error),
         };
         self.read += examined_bytes;
         for (key, record) in rows {

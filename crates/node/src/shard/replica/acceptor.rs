@@ -182,13 +182,6 @@ pub(crate) struct KeyRead {
     settled_at: Option<LogSeq>,
 }
 
-impl KeyRead {
-    fn fail(&self, cx: &mut Context, error: &StoreError) {
-        cx.reject_request(self.requester, error.kind(), &error.to_string());
-        cx.end();
-    }
-}
-
 impl InFlight<Serving> for KeyRead {
     fn on_start(&mut self, env: &mut Env<'_>, op: Op) {
         self.op = op;
@@ -213,14 +206,14 @@ impl InFlight<Serving> for KeyRead {
         if let Err(error) =
             result.and_then(|()| env.store.load(env.cx, self.op, self.key.clone(), self.until))
         {
-            self.fail(env.cx, &error);
+            env.cx.fail_request(self.requester, &error);
         }
     }
 
     fn on_loaded(&mut self, env: &mut Env<'_>, found: Result<Option<Record>, StoreError>) {
         let Requester { shard, op, .. } = self.requester;
         match found {
-            Err(error) => return self.fail(env.cx, &error),
+            Err(error) => return env.cx.fail_request(self.requester, &error),
             Ok(_) if !self.voter.is_current(env.cx) => {
                 env.cx.send(shard, Body::ReplicaSetChanged { op });
             }

@@ -133,9 +133,7 @@ impl JournalAccess {
             }
             (Ok(response), _) => env.cx.send(shard, response),
             (Err(_), Some(later)) => env.cx.reply(self.requester, Reply::Refused(later)),
-            (Err(error), None) => {
-                env.cx.reject_request(self.requester, error.kind(), &error.to_string());
-            }
+            (Err(error), None) => return env.cx.fail_request(self.requester, &error),
         }
         env.cx.end();
     }
