@@ -130,13 +130,10 @@ pub(crate) fn relay(cx: &mut Context, coordinator: Requester, write: &Write, to:
 
 /// Whether the cached versions show that a read would find the coordinator's record.
 pub(crate) fn has_same_version(env: &Env<'_>, key: &StoredKey, known: Digest) -> bool {
-    let partition = key.partition();
     let Some(CachedVersion::Lww(dot, _)) = env.store.cached_version(env.cx, key) else {
         return false;
     };
-    let mut replicas = env.cx.view().replicas(partition);
-    digest_of_dot(dot) == known
-        && replicas.any(|replica| replica.id == env.cx.me().node && replica.is_complete())
+    digest_of_dot(dot) == known && env.cx.is_complete(key.partition(), env.cx.me().node)
 }
 
 /// Responds to a read, omitting the record if it matches the coordinator's digest.

@@ -17,7 +17,7 @@ use super::write::Before;
 use super::{Store, StoreEvent};
 use crate::shard::context::Context;
 use crate::shard::context::clock::Minted;
-use crate::{HINTS_KEYSPACE, Mode, NodeId, Record, RepairMutant, RowVersion, StoredKey, View};
+use crate::{HINTS_KEYSPACE, Mode, NodeId, Record, RepairMutant, RowVersion, StoredKey};
 use format::{StoredMarks, marks_key, marks_record, parse_marks};
 
 /// The indexes of a shard get one part in this many of the memory for Merkle trees, on top of it.
@@ -99,10 +99,6 @@ impl State {
     }
 }
 
-fn is_complete(view: &View, partition: PartitionId) -> bool {
-    view.replicas(partition).any(|replica| replica.id == view.me && replica.is_complete())
-}
-
 impl Store {
     /// Applies a new view. A replica set change ends the partition's checkpoints.
     pub(crate) fn adopt_view(&mut self, cx: &mut Context) {
@@ -121,7 +117,7 @@ impl Store {
                 state.replica.reset();
                 state.is_resynced = false;
             }
-            let is_complete = is_complete(view, partition);
+            let is_complete = cx.is_complete(partition, cx.view().me);
             if core::mem::replace(&mut state.is_complete, is_complete) != is_complete {
                 state.index = Index::unknown();
             }
@@ -161,7 +157,7 @@ impl Store {
         if is_resynced {
             register.resync(strong, &mut Vec::new());
         }
-        let is_complete = is_complete(cx.view(), partition);
+        let is_complete = cx.is_complete(partition, cx.view().me);
         let index = match self.partitions.restored.remove(&partition) {
             Some((_, index)) if is_complete => index,
             _ if is_complete && stored_flag == Some(false) => Index::default(),
@@ -312,7 +308,7 @@ impl Store {
     pub(crate) fn readable(&self, cx: &Context, key: &StoredKey, record: Record) -> Option<Record> {
         let state = self.partitions.get(key.partition());
         let is_complete = state.map_or_else(
-            || cx.view().gc().is_none() || is_complete(cx.view(), key.partition()),
+            || cx.view().gc().is_none() || cx.is_complete(key.partition(), cx.view().me),
             |state| state.is_complete,
         );
         if is_complete || key.keyspace() == HINTS_KEYSPACE || record.is_strong() {
