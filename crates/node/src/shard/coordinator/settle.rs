@@ -6,15 +6,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kvorum_ring::PartitionId;
-use kvorum_vclock::Timestamp;
 
 use super::pages::PageLimits;
 use super::scan::fail;
 use super::{ChildResult, Coordinator, Env};
 use crate::shard::context::{Local, Origin};
+use crate::shard::io::oldest_tombstone;
 use crate::shard::operation::InFlight;
 use crate::shard::replica::clocks::is_surely_live;
-use crate::strong::command::dot_of;
 use crate::{
     ClientResponse, FailureKind, KeyspaceId, Op, Page, Record, Replicas, RequestError, StoredKey,
     row_weight,
@@ -122,10 +121,9 @@ impl InFlight<Coordinator> for SettlePage {
         found: Result<Option<Record>, RequestError>,
     ) {
         let key = StoredKey::new(self.place.0, self.place.1, &key);
-        let absent = || Record::lww(dot_of(Timestamp::MIN), None, None);
         match (found, self.page.rows.binary_search_by(|(other, _)| other.cmp(&key))) {
             (Err(failure), _) => return fail(env, self.origin, failure),
-            (Ok(found), Ok(at)) => self.page.rows[at].1 = found.unwrap_or_else(absent),
+            (Ok(found), Ok(at)) => self.page.rows[at].1 = found.unwrap_or_else(oldest_tombstone),
             (Ok(_), Err(_)) => {}
         }
         self.unsettled.retain(|other| *other != key);

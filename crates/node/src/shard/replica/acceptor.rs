@@ -4,12 +4,12 @@ use core::time::Duration;
 
 use kvorum_register::{Ballot, Term};
 use kvorum_ring::PartitionId;
-use kvorum_vclock::Timestamp;
 
 use super::journal::JournalAccess;
 use super::{Env, NO_REPLICA, OTHER_MODE, RECOVERING, Serving};
 use crate::message::strong::{Access, KeyRequest, Reply, Vote};
 use crate::shard::context::{Context, Requester};
+use crate::shard::io::oldest_tombstone;
 use crate::shard::operation::InFlight;
 use crate::shard::store::Store;
 use crate::shard::store::overlay::Merged;
@@ -17,7 +17,6 @@ use crate::shard::store::registers::STARTING;
 use crate::shard::store::rules::Change;
 use crate::shard::store::versions::CachedVersion;
 use crate::strong::StrongMutant;
-use crate::strong::command::dot_of;
 use crate::{
     Body, FailureKind, KeyspaceId, LogSeq, Op, Page, Record, RowVersion, StoreError, StoredKey,
 };
@@ -72,7 +71,7 @@ impl Voter {
     pub(crate) fn mask(&self, cx: &Context, store: &Store, page: &mut Page) {
         for (_, record) in &mut page.rows {
             if self.vote(cx, store, Some(record)) == Vote::Abstain {
-                *record = Record::lww(dot_of(Timestamp::MIN), None, None);
+                *record = oldest_tombstone();
             }
         }
     }
