@@ -12,8 +12,8 @@ use kvorum_vclock::Timestamp;
 use super::super::*;
 use crate::{
     ActorId, Body, ClientOperation, ClientRequest, ClientResponse, FailureKind, GcReport,
-    KeyspaceId, Lane, NodeId, Now, Op, PeerMessage, PeerShard, Record, RequestError, ShardIndex,
-    StoredKey,
+    KeyspaceId, Lane, NodeId, Now, Op, PeerMessage, PeerShard, Record, RequestError, RowVersion,
+    ShardIndex, StoredKey,
 };
 
 pub(super) use builders::*;
@@ -239,13 +239,17 @@ impl Bench {
 
     /// Delivers a message from a peer.
     pub(super) fn peer(&mut self, node: u64, message: Body) {
+        self.peer_with_version(node, self.view_spec.row, message);
+    }
+
+    pub(super) fn peer_with_version(&mut self, node: u64, row: RowVersion, message: Body) {
         let from = PeerShard { node: NodeId(node), shard: ShardIndex(3) };
-        self.handle(ShardInput::Peer {
-            from,
-            row: self.view_spec.row,
-            until: Duration::MAX,
-            message: PeerMessage::new(message),
-        });
+        let message = PeerMessage::new(message);
+        self.handle(ShardInput::Peer { from, row, until: Duration::MAX, message });
+    }
+
+    pub(super) fn acknowledge(&mut self, node: u64, op: Op, record: &Record) {
+        self.peer(node, Body::WriteReply { op, newest: record.dot() });
     }
 
     /// Delivers a peer's rejection of a request.

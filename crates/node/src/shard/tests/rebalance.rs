@@ -10,7 +10,7 @@ use super::repair::streaming::{answer_all, progress};
 use crate::shard::{ShardEffect, ShardInput, StoreError};
 use crate::{
     Body, ClientResponse, DiskSpace, FailureKind, Layout, LayoutChange, LayoutMember, NodeId, Op,
-    PeerMessage, PeerShard, Record, RequestError, RowVersion, ShardIndex, StoredKey,
+    Record, RequestError, RowVersion, StoredKey,
 };
 
 const MOVING: RowVersion = RowVersion(2);
@@ -38,12 +38,6 @@ impl Bench {
     fn move_ends(&mut self) {
         self.update_view(|view_spec| (view_spec.layout, view_spec.row) = (Some(moved()), MOVED));
     }
-
-    fn peer_under_version(&mut self, node: u64, row: RowVersion, message: Body) {
-        let from = PeerShard { node: NodeId(node), shard: ShardIndex(3) };
-        let message = PeerMessage::new(message);
-        self.handle(ShardInput::Peer { from, row, until: core::time::Duration::MAX, message });
-    }
 }
 
 /// A node while its partition moves.
@@ -64,10 +58,6 @@ fn written_to(bench: &mut Bench) -> (BTreeSet<u64>, Op) {
     (nodes.into_iter().collect(), op)
 }
 
-fn acknowledge(bench: &mut Bench, node: u64, op: Op, record: &Record) {
-    bench.peer(node, Body::WriteReply { op, newest: record.dot() });
-}
-
 #[test]
 fn a_write_needs_a_quorum_of_both_old_and_new_replicas() {
     for (second, is_enough) in [(2, true), (3, false), (4, false)] {
@@ -77,12 +67,12 @@ fn a_write_needs_a_quorum_of_both_old_and_new_replicas() {
         assert_eq!(nodes, [2, 3, 4].into());
         bench.sync();
         let record = bench.store[&key("k")].clone();
-        acknowledge(&mut bench, second, op, &record);
+        bench.acknowledge(second, op, &record);
         let is_acknowledged = !bench.replies().is_empty();
         assert_eq!(is_acknowledged, is_enough, "with node {second}");
         if !is_enough {
             // Two of 1, 2 and 3, and two of 1, 2 and 4.
-            acknowledge(&mut bench, 7 - second, op, &record);
+            bench.acknowledge(7 - second, op, &record);
             written(&bench.reply());
         }
     }
@@ -100,9 +90,9 @@ fn a_write_is_resent_when_its_partition_has_moved() {
     assert_eq!(nodes, [2, 4].into());
     bench.sync();
     let record = bench.store[&key("k")].clone();
-    acknowledge(&mut bench, 3, before, &record);
+    bench.acknowledge(3, before, &record);
     assert_eq!(bench.replies(), [], "the former replica's acknowledgement no longer counts");
-    acknowledge(&mut bench, 4, op, &record);
+    bench.acknowledge(4, op, &record);
     written(&bench.reply());
 }
 
@@ -130,9 +120,9 @@ fn a_read_queries_the_pending_replica_only_if_others_do_not_suffice() {
 fn a_former_replica_serves_no_reads() {
     let mut bench = bench_of(3);
     bench.move_ends();
-    bench.peer_under_version(2, MOVING, read(1));
+    bench.peer_with_version(2, MOVING, read(1));
     assert_eq!(bench.sent(), [(2, Body::ReplicaSetChanged { op: their_op(1) })]);
-    bench.peer_under_version(2, MOVED, read(2));
+    bench.peer_with_version(2, MOVED, read(2));
     let sent = bench.sent();
     let [(2, Body::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!(failure.kind, FailureKind::Rejected);
@@ -149,7 +139,7 @@ fn a_pending_replica_streams_from_all_replicas_and_forwards_requests() {
     let sent = bench.sent();
     assert!(matches!(sent[..], [(1..=3, Body::Forward { .. })]), "{sent:?}");
     // The pending replica still accepts writes.
-    bench.peer_under_version(1, MOVING, their_write(1, key("k"), record(0, "v")));
+    bench.peer_with_version(1, MOVING, their_write(1, key("k"), record(0, "v")));
     bench.sync();
     assert!(matches!(bench.sent()[..], [(1, Body::WriteReply { .. })]));
 }
@@ -206,7 +196,7 @@ fn a_partition_is_erased_only_after_it_has_moved_away() {
     bench.update_view(|view_spec| {
         (view_spec.layout, view_spec.row) = (Some(layout(3, false)), RowVersion(4));
     });
-    bench.peer_under_version(1, RowVersion(4), their_write(7, key("a"), record(9, "new")));
+    bench.peer_with_version(1, RowVersion(4), their_write(7, key("a"), record(9, "new")));
     bench.sync();
     bench.wait(ms(3000));
     assert_eq!(bench.pairs().len(), 1);
@@ -294,7 +284,7 @@ fn slow_cleanup_does_not_erase_writes_to_a_returned_partition() {
             (key("written"), record(9, "new")),
         ];
         for (slot, (key, record)) in (10..).zip(present.clone()) {
-            bench.peer_under_version(1, BACK, their_write(slot, key, record));
+            bench.peer_with_version(1, BACK, their_write(slot, key, record));
         }
         bench.sync();
         while !bench.held.is_empty() {
@@ -314,7 +304,7 @@ fn a_hint_for_a_former_replica_goes_to_all_current_replicas() {
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = written_to(&mut bench);
     let record = bench.log.iter().find(|(_, at, _)| *at == key("k")).unwrap().2.clone();
-    acknowledge(&mut bench, 2, op, &record);
+    bench.acknowledge(2, op, &record);
     bench.sync();
     written(&bench.reply());
     assert_eq!(bench.hint_rows(), 2);
@@ -328,7 +318,7 @@ fn a_hint_for_a_former_replica_goes_to_all_current_replicas() {
         for (node, message) in sent {
             if let Body::Write { op, .. } = message {
                 recipients.insert(node);
-                acknowledge(&mut bench, node, op, &record);
+                bench.acknowledge(node, op, &record);
             }
         }
         bench.sync();
@@ -374,7 +364,7 @@ fn a_down_replica_does_not_block_a_redirected_hint() {
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = written_to(&mut bench);
     let record = bench.log.iter().find(|(_, at, _)| *at == key("k")).unwrap().2.clone();
-    acknowledge(&mut bench, 2, op, &record);
+    bench.acknowledge(2, op, &record);
     bench.sync();
     bench.move_begins();
     bench.move_ends();
@@ -385,7 +375,7 @@ fn a_down_replica_does_not_block_a_redirected_hint() {
         for (node, message) in bench.sent() {
             if let Body::Write { op, .. } = message {
                 recipients.insert(node);
-                acknowledge(&mut bench, node, op, &record);
+                bench.acknowledge(node, op, &record);
             }
         }
         bench.sync();
@@ -403,7 +393,7 @@ fn a_redirected_hint_is_kept_if_the_local_log_fails() {
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = written_to(&mut bench);
     let record = bench.log.iter().find(|(_, at, _)| *at == key("k")).unwrap().2.clone();
-    acknowledge(&mut bench, 2, op, &record);
+    bench.acknowledge(2, op, &record);
     bench.sync();
     bench.move_begins();
     bench.move_ends();
@@ -416,7 +406,7 @@ fn a_redirected_hint_is_kept_if_the_local_log_fails() {
     while !sent.is_empty() {
         for (node, message) in sent {
             if let Body::Write { op, record, .. } = message {
-                acknowledge(&mut bench, node, op, &record);
+                bench.acknowledge(node, op, &record);
             }
         }
         sent = bench.sent();

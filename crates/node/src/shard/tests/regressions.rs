@@ -17,18 +17,6 @@ fn fallbacks(me: u64, down: &[u64]) -> Setup {
     Setup { me, fallbacks: true, down: down.to_vec(), ..Setup::default() }
 }
 
-fn fallback_write(slot: u32, name: &str, record: &Record, target: u64) -> Body {
-    let (minted, fallback_for) = (Some(record.time()), Some(NodeId(target)));
-    Body::Write {
-        op: their_op(slot),
-        key: key(name),
-        record: record.clone(),
-        minted,
-        fallback_for,
-        relay: vec![],
-    }
-}
-
 fn order_key(target: u64, seq: u64) -> StoredKey {
     let mut key = vec![0];
     key.extend(target.to_be_bytes());

@@ -5,10 +5,7 @@ use kvorum_quorum::Level;
 use super::bench::*;
 use crate::message::strong::{KeyRequest, Leadership};
 use crate::shard::{Report, ShardInput, StoreError};
-use crate::{
-    Body, Consistency, FailureKind, KeyRange, NodeId, Op, PeerMessage, PeerShard, Record,
-    RowVersion, ShardIndex,
-};
+use crate::{Body, Consistency, FailureKind, KeyRange, NodeId, Op, RowVersion};
 
 const NEWER: RowVersion = RowVersion(2);
 
@@ -18,16 +15,6 @@ impl Bench {
         self.update_view(|view_spec| {
             (view_spec.recovering, view_spec.row) = (nodes.to_vec(), NEWER);
         });
-    }
-
-    fn peer_with_version(&mut self, node: u64, row: RowVersion, message: Body) {
-        let from = PeerShard { node: NodeId(node), shard: ShardIndex(3) };
-        let message = PeerMessage::new(message);
-        self.handle(ShardInput::Peer { from, row, until: core::time::Duration::MAX, message });
-    }
-
-    fn acknowledge(&mut self, node: u64, op: Op, record: &Record) {
-        self.peer(node, Body::WriteReply { op, newest: record.dot() });
     }
 }
 

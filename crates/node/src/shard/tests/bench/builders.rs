@@ -8,7 +8,7 @@ use kvorum_vclock::{Dot, Timestamp};
 use super::super::super::*;
 use crate::{
     ActorId, Body, ClientOperation, ClientRequest, ClientResponse, Consistency, DEFAULT_KEYSPACE,
-    Op, Record, Replicas, RequestError, RowVersion, StoredKey,
+    NodeId, Op, Record, Replicas, RequestError, RowVersion, StoredKey,
 };
 
 /// The partition of every key, unless the layout has several.
@@ -107,6 +107,23 @@ pub(in super::super) fn request(operation: ClientOperation, timeout: Duration) -
 pub(in super::super) fn their_write(slot: u32, key: StoredKey, record: Record) -> Body {
     let minted = Some(record.time());
     Body::Write { op: their_op(slot), key, record, minted, fallback_for: None, relay: Vec::new() }
+}
+
+/// Another coordinator's write that uses this node as a fallback for `target`.
+pub(in super::super) fn fallback_write(
+    slot: u32,
+    name: &str,
+    record: &Record,
+    target: u64,
+) -> Body {
+    Body::Write {
+        op: their_op(slot),
+        key: key(name),
+        record: record.clone(),
+        minted: Some(record.time()),
+        fallback_for: Some(NodeId(target)),
+        relay: vec![],
+    }
 }
 
 /// The failure in a response.

@@ -17,19 +17,6 @@ fn fallback_requests(bench: &mut Bench) -> Vec<(u64, u64, Op)> {
     bench.sent().into_iter().filter_map(fallback_write).collect()
 }
 
-/// Another coordinator's write that uses this node as a fallback for `target`.
-fn fallback_write(slot: u32, record: &Record, target: u64) -> Body {
-    let (minted, fallback_for) = (Some(record.time()), Some(NodeId(target)));
-    Body::Write {
-        op: their_op(slot),
-        key: key("k"),
-        record: record.clone(),
-        minted,
-        fallback_for,
-        relay: vec![],
-    }
-}
-
 fn fallbacks(down: &[u64]) -> Setup {
     Setup { fallbacks: true, down: down.to_vec(), ..Setup::default() }
 }
@@ -192,7 +179,7 @@ fn a_fallback_stores_the_write_as_a_hint_and_reports_its_newest_version() {
     let mut bench = started(Setup { me: 4, ..fallbacks(&[3]) });
     let (old, new) = (record(-20, "old"), record(0, "new"));
     for (slot, record) in [(1, &new), (2, &old)] {
-        bench.peer(1, fallback_write(slot, record, 3));
+        bench.peer(1, fallback_write(slot, "k", record, 3));
         if slot == 1 {
             assert_eq!(bench.sent(), [], "not before it is durable");
             bench.sync();
@@ -204,7 +191,7 @@ fn a_fallback_stores_the_write_as_a_hint_and_reports_its_newest_version() {
         reported_queues(&mut bench)[..],
         [HintQueue { target: NodeId(3), count: 1, owed: 1, .. }]
     ));
-    bench.peer(1, fallback_write(3, &new, 5));
+    bench.peer(1, fallback_write(3, "k", &new, 5));
     assert!(
         matches!(bench.sent()[..], [(1, Body::Refused { .. })]),
         "node 5 holds no replica of it"
@@ -231,7 +218,7 @@ fn a_fallback_with_full_hint_storage_rejects_writes() {
     let hints = kvorum_hints::Config { bytes: 40, ..kvorum_hints::Config::default() };
     let limits = crate::Limits { hints, ..crate::Limits::default() };
     let mut bench = started(Setup { me: 4, limits, ..fallbacks(&[1, 2, 3]) });
-    bench.peer(1, fallback_write(1, &record(0, "v"), 3));
+    bench.peer(1, fallback_write(1, "k", &record(0, "v"), 3));
     assert!(matches!(bench.sent()[..], [(1, Body::Refused { .. })]));
     // Nor can it be a fallback for its own writes.
     bench.ask(put("k", "v", Level::One));
@@ -332,7 +319,7 @@ fn only_a_replica_can_confirm_that_a_key_is_absent() {
 #[test]
 fn a_non_replica_reads_its_own_hints() {
     let mut bench = started(Setup { me: 4, ..fallbacks(&[1, 2, 3]) });
-    bench.peer(5, fallback_write(1, &record(0, "v"), 1));
+    bench.peer(5, fallback_write(1, "k", &record(0, "v"), 1));
     bench.ask(get("k", Level::One));
     assert_eq!((bench.replies(), bench.sent()), (vec![], vec![]), "it is not durable");
     bench.sync();

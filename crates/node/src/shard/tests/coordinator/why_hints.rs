@@ -46,17 +46,8 @@ fn hold_nothing(bench: &mut Bench, nodes: &[u64], op: Op) {
 }
 
 /// Stores a durable write on this node as a fallback for `target`.
-fn fallback_write(bench: &mut Bench, target: u64, record: &Record) {
-    let (minted, fallback_for) = (Some(record.time()), Some(NodeId(target)));
-    let write = Body::Write {
-        op: their_op(1),
-        key: key("k"),
-        record: record.clone(),
-        minted,
-        fallback_for,
-        relay: vec![],
-    };
-    bench.peer(5, write);
+fn store_as_fallback(bench: &mut Bench, target: u64, record: &Record) {
+    bench.peer(5, fallback_write(1, "k", record, target));
     bench.sync();
     assert!(matches!(bench.sent()[..], [(5, Body::WriteReply { .. })]));
 }
@@ -110,7 +101,7 @@ fn local_hints_are_listed_for_replicas_and_fallbacks() {
     );
 
     let mut bench = started(Setup { me: 4, fallbacks: true, ..Setup::default() });
-    fallback_write(&mut bench, 2, &record(0, "v"));
+    store_as_fallback(&mut bench, 2, &record(0, "v"));
     bench.ask(why());
     let ((nodes, op), (members, hints)) = questions(&mut bench);
     assert_eq!((nodes.len(), members.len()), (3, 4));
@@ -141,7 +132,7 @@ fn a_member_lists_its_durable_hints_even_while_recovering() {
 #[test]
 fn counted_and_best_effort_hints_are_listed_separately_and_per_key() {
     let mut bench = started(Setup { fallbacks: true, down: vec![3], ..Setup::default() });
-    fallback_write(&mut bench, 3, &record(0, "owed"));
+    store_as_fallback(&mut bench, 3, &record(0, "owed"));
     bench.ask(put("k", "spare", Level::One));
     let spare = bench.log[0].2.clone();
     bench.sync();
