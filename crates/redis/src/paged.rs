@@ -18,8 +18,6 @@ mod root;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 
 pub(crate) use open::{Draft, Extents, Key, KeySet, Open};
@@ -49,26 +47,6 @@ pub fn flatten(entry: &Entry, page: &mut dyn FnMut(u32) -> Option<Bytes>) -> Res
         _ if entry.extent.is_none() => Ok(entry.bytes.clone()),
         Kind::Stream => Stream::open(slot)?.flatten(),
         kind => Ok(Stored::whole(slot, kind)?.into_bytes()),
-    })
-}
-
-/// Verifies a value, and returns the numbers of the pages that are not free.
-///
-/// # Errors
-/// A page is missing, corrupt, leaked or used twice, or the trees contradict each other.
-pub fn pages_in_use(
-    entry: &Entry,
-    page: &mut dyn FnMut(u32) -> Option<Bytes>,
-) -> Result<BTreeSet<u32>, Error> {
-    read(entry, page, |slot| {
-        let Some(root) = Root::read(slot)? else { return Ok(BTreeSet::new()) };
-        let used = kvorum_btree::verify(slot, &root.trees)?;
-        if entry.kind == Kind::Stream {
-            Stream::open(slot)?.verify()?;
-        } else {
-            trees::verify(&root, slot)?;
-        }
-        Ok(used)
     })
 }
 

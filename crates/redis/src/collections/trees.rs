@@ -160,6 +160,7 @@ pub(super) fn update<'a>(
 }
 
 /// Checks that the elements are valid, and that each is found by its name.
+#[cfg(test)]
 pub(crate) fn verify(root: &Root, slot: &mut Key<'_>) -> Result<(), Error> {
     let flat = whole(root, slot)?;
     let names: Vec<_> = items(root.kind, &flat).map(|item| item.name).collect();

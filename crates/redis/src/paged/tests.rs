@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
 use crate::database::{Database, Effects, KeyPage, Rows, Settings};
@@ -89,8 +89,19 @@ impl Disk {
     /// Verifies a value, and flattens it.
     fn flat(&self, key: &str) -> Option<Bytes> {
         let entry = self.entries.get(key.as_bytes())?;
-        pages_in_use(entry, &mut self.reader(entry)).unwrap();
+        read(entry, &mut self.reader(entry), verify).unwrap();
         Some(flatten(entry, &mut self.reader(entry)).unwrap())
+    }
+}
+
+/// Fails if a page is missing, corrupt, leaked or used twice, or the trees contradict each other.
+fn verify(slot: &mut Key<'_>) -> Result<(), Error> {
+    let Some(root) = Root::read(slot)? else { return Ok(()) };
+    kvorum_btree::verify(slot, &root.trees)?;
+    if root.kind == Kind::Stream {
+        Stream::open(slot)?.verify()
+    } else {
+        trees::verify(&root, slot)
     }
 }
 

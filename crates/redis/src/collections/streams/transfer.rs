@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::record::{CONSUMER, METADATA, OWNED, PENDING, key};
+use super::record::{CONSUMER, METADATA, OWNED, key};
 use super::record::{Consumer, Group, Metadata, Pending, Record};
 use super::{Stream, StreamPart};
-use crate::collections::{Collection, encode_records};
-use crate::paged::MALFORMED;
-use crate::{Error, Kind};
+use crate::Error;
+use crate::collections::encode_records;
 
 impl Stream<'_> {
     pub(crate) fn add_parts(&mut self, parts: &[StreamPart]) -> Result<(), Error> {
@@ -65,7 +64,13 @@ impl Stream<'_> {
     }
 
     /// Checks the records, and that consumers own exactly the pending entries of their groups.
+    #[cfg(test)]
     pub(crate) fn verify(&mut self) -> Result<(), Error> {
+        use super::record::PENDING;
+        use crate::Kind;
+        use crate::collections::Collection;
+        use crate::paged::MALFORMED;
+
         let Ok(Collection::Stream(parts)) = Collection::decode(Kind::Stream, &self.flatten()?)
         else {
             return Err(MALFORMED);
