@@ -63,8 +63,6 @@ pub struct Settings {
     pub number: u8,
     /// The time, seed and limits. Here `max_value_bytes` includes the key.
     pub context: Context,
-    /// The maximum size of a key. A longer or empty one is absent, and cannot be created.
-    pub max_key_bytes: usize,
     /// The events that commands publish.
     pub notifications: Notifications,
     /// Whether the rows are all keys of the database. If not, `KEYS`, `SCAN`, `DBSIZE` and
@@ -81,7 +79,6 @@ impl Settings {
         Self {
             number,
             context,
-            max_key_bytes: 1 << 10,
             notifications: Notifications::default(),
             is_whole: true,
             is_resumed: false,
@@ -168,7 +165,7 @@ impl<'a> Database<'a> {
         let memory_before = self.memory_bytes();
         let slot = self.load(key, budget)?;
         self.slots.push(key.clone(), slot);
-        let result = self.check_key(key).and_then(|()| {
+        let result = evaluate::check_key(key).and_then(|()| {
             self.call(budget, |slots| collections::append(&mut slots.open(key), chunk))
         });
         self.check_interruption(budget)?;

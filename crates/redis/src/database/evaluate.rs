@@ -8,6 +8,9 @@ use crate::run::{self, Failure};
 use crate::table::{Action, Combine, Handler};
 use crate::{Budget, Command, Error, Interruption, KeySet, Message, Open, Reason, Reply, Slot};
 
+/// A longer or empty key is absent, and cannot be created.
+const MAX_KEY_BYTES: usize = 1 << 10;
+
 impl Database<'_> {
     /// Computes the reply, and leaves the changes in the slots.
     pub(super) fn evaluate(
@@ -36,7 +39,7 @@ impl Database<'_> {
             _ => self.run_without_keys(command, args, budget)?,
         };
         for key in self.slots.created() {
-            self.check_key(key)?;
+            check_key(key)?;
         }
         Ok(reply)
     }
@@ -118,25 +121,12 @@ impl Database<'_> {
         budget.spend(STEPS_PER_KEY)?;
         let entry = match self.writes.get(key) {
             Some(entry) => entry.clone(),
-            None if self.check_key(key).is_err() => None,
+            None if check_key(key).is_err() => None,
             None => self.store.rows.get(key)?,
         };
         let mut context = self.next_context();
         context.max_value_bytes = context.max_value_bytes.saturating_sub(key.len());
         Ok(Slot::new(entry, context))
-    }
-
-    pub(super) fn check_key(&self, key: &[u8]) -> Result<(), Error> {
-        let limit = self.settings.max_key_bytes;
-        let error = match key.len() {
-            0 => Error::fixed("ERR the key is empty; a key must have at least one byte"),
-            bytes if bytes > limit => Error::new(format!(
-                "ERR the key has {bytes} bytes, but at most {limit} are allowed; use a shorter \
-                 key, such as a hash of this one"
-            )),
-            _ => return Ok(()),
-        };
-        Err(error.with_reason(Reason::KeySize))
     }
 }
 
@@ -163,4 +153,16 @@ fn run_split(
         Combine::Ok => Reply::OK,
         Combine::Elements => Reply::Array(elements),
     })
+}
+
+pub(super) fn check_key(key: &[u8]) -> Result<(), Error> {
+    let error = match key.len() {
+        0 => Error::fixed("ERR the key is empty; a key must have at least one byte"),
+        bytes if bytes > MAX_KEY_BYTES => Error::new(format!(
+            "ERR the key has {bytes} bytes, but at most {MAX_KEY_BYTES} are allowed; use a \
+             shorter key, such as a hash of this one"
+        )),
+        _ => return Ok(()),
+    };
+    Err(error.with_reason(Reason::KeySize))
 }
