@@ -42,14 +42,20 @@ pub trait Rows {
     /// A random id for a new extent.
     fn new_id(&mut self) -> u128;
 
-    /// Some of the keys that have this prefix, and come after `after`.
-    fn keys(&mut self, prefix: &Bytes, after: Option<&Bytes>) -> Result<KeyPage, Interruption>;
+    /// Some of the keys that have a prefix, and come after a key. Unavailable by default.
+    fn keys(&mut self, _prefix: &Bytes, _after: Option<&Bytes>) -> Result<KeyPage, Interruption> {
+        Err(Interruption::Unavailable)
+    }
 
-    /// The number of keys.
-    fn count(&mut self) -> Result<u64, Interruption>;
+    /// The number of keys. Unavailable by default.
+    fn count(&mut self) -> Result<u64, Interruption> {
+        Err(Interruption::Unavailable)
+    }
 
-    /// The number of subscriptions that a message would reach.
-    fn subscribers(&mut self, message: &Message) -> usize;
+    /// The number of subscriptions that a message would reach, by default none.
+    fn subscribers(&mut self, _message: &Message) -> usize {
+        0
+    }
 }
 
 /// Keys in order with their types, and the key after which to go on, unless these are the last.

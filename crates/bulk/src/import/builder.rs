@@ -6,8 +6,8 @@ use std::hash::{BuildHasher, RandomState};
 use kvorum_client::{Bytes, KeyspaceDescription, Placement};
 use kvorum_dump::{Record, Value};
 use kvorum_redis::collections::Collection;
-use kvorum_redis::database::{Database, KeyPage, Rows, Settings};
-use kvorum_redis::{Budget, Context, Entry, Interruption, Kind, Message};
+use kvorum_redis::database::{Database, Rows, Settings};
+use kvorum_redis::{Budget, Context, Entry, Interruption, Kind};
 
 use super::writes::Write;
 use crate::PageFile;
@@ -143,18 +143,6 @@ impl Rows for Builder {
     fn new_id(&mut self) -> u128 {
         let half = || u128::from(RandomState::new().hash_one(&self.key));
         half() << 64 | half()
-    }
-
-    fn keys(&mut self, _: &Bytes, _: Option<&Bytes>) -> Result<KeyPage, Interruption> {
-        Err(Interruption::Unavailable)
-    }
-
-    fn count(&mut self) -> Result<u64, Interruption> {
-        Err(Interruption::Unavailable)
-    }
-
-    fn subscribers(&mut self, _: &Message) -> usize {
-        0
     }
 }
 

@@ -1,9 +1,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
-use crate::database::{Database, Effects, KeyPage, Rows, Settings};
+use crate::database::{Database, Effects, Rows, Settings};
 use crate::transcript::{self, args, render};
-use crate::{Command, Interruption, Message, Reply};
+use crate::{Command, Interruption, Reply};
 
 #[derive(Default)]
 struct Disk {
@@ -27,18 +27,6 @@ impl Rows for Disk {
     fn new_id(&mut self) -> u128 {
         self.last_id += 1;
         self.last_id
-    }
-
-    fn keys(&mut self, _: &Bytes, _: Option<&Bytes>) -> Result<KeyPage, Interruption> {
-        unreachable!()
-    }
-
-    fn count(&mut self) -> Result<u64, Interruption> {
-        unreachable!()
-    }
-
-    fn subscribers(&mut self, _: &Message) -> usize {
-        0
     }
 }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kvorum_redis::database::{Database, KeyPage, Rows, Settings};
-use kvorum_redis::{Context, Entry, Interruption, Message, Reply};
+use kvorum_redis::{Context, Entry, Interruption, Reply};
 use kvorum_script::{Call, Limit, Limits, Outcome, run_in};
 
 /// No keys, except that `cold` has not been loaded.
@@ -27,10 +27,6 @@ impl Rows for Empty {
 
     fn count(&mut self) -> Result<u64, Interruption> {
         Ok(0)
-    }
-
-    fn subscribers(&mut self, _: &Message) -> usize {
-        0
     }
 }
 

@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use kvorum_redis::collections::{Collection, StreamId, StreamPart};
-use kvorum_redis::database::{Database, KeyPage, Rows, Settings};
-use kvorum_redis::{Budget, Context, Entry, Extent, Interruption, Kind, Message, Reply, paged};
+use kvorum_redis::database::{Database, Rows, Settings};
+use kvorum_redis::{Budget, Context, Entry, Extent, Interruption, Kind, Reply, paged};
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
 
@@ -138,18 +138,6 @@ impl Rows for Partial {
     }
 
     fn new_id(&mut self) -> u128 {
-        0
-    }
-
-    fn keys(&mut self, _: &Bytes, _: Option<&Bytes>) -> Result<KeyPage, Interruption> {
-        Err(Interruption::Unavailable)
-    }
-
-    fn count(&mut self) -> Result<u64, Interruption> {
-        Err(Interruption::Unavailable)
-    }
-
-    fn subscribers(&mut self, _: &Message) -> usize {
         0
     }
 }
