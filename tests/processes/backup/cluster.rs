@@ -1,6 +1,6 @@
 //! The cluster's side of backups: the record of the last one, users, and version floors.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use kvorum_client::{
     AuthToken, BackupRecord, Client, Credentials, Error, ImportUsersOptions, NewUser, Rights,
@@ -8,16 +8,12 @@ use kvorum_client::{
 use serde_json::Value;
 
 use super::harness::client_of;
-use crate::harness::{Cluster, Node, block_on, client, config, wait_for};
+use crate::harness::{Cluster, Node, block_on, client, config, now_ms, wait_for};
 
 const HOUR_MS: u64 = 3_600_000;
 const AGE: &str = "kvorum_backup_age_seconds";
 const PROTOCOLS: &str = "KVORUM_TEST_PEER_PROTOCOLS";
 const CREATE_LOCKS: [&str; 5] = ["keyspace", "create", "locks", "--mode", "strong"];
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis().try_into().unwrap()
-}
 
 fn backup(id: &str, ended_ms: u64) -> BackupRecord {
     BackupRecord::new(id, ended_ms - 1000, ended_ms)
@@ -40,10 +36,6 @@ pub(super) fn an_hour_behind() -> Cluster {
 fn restart(cluster: &mut Cluster, name: &str) {
     cluster.node_mut(name).kill();
     cluster.node_mut(name).restart();
-}
-
-fn json(cluster: &Cluster, arguments: &[&str]) -> Value {
-    serde_json::from_str(&cluster.run("n1", &[&["-o", "json"], arguments].concat())).unwrap()
 }
 
 fn rights(set: impl FnOnce(&mut Rights)) -> Rights {
@@ -93,7 +85,7 @@ fn the_last_backup_waits_for_the_upgrade_never_moves_back_and_survives_a_restart
 
     cluster.node_mut("n1").variables.clear();
     restart(&mut cluster, "n1");
-    assert_eq!(json(&cluster, &["status"])["last_backup"], Value::Null);
+    assert_eq!(cluster.json("n1", &["status"])["last_backup"], Value::Null);
     assert!(!cluster.node("n1").http("/metrics").contains(AGE));
     wait_for("the backup is recorded", || record(&cluster, "nightly", ended_ms).ok());
     record(&cluster, "late", ended_ms - HOUR_MS).unwrap();
@@ -102,7 +94,7 @@ fn the_last_backup_waits_for_the_upgrade_never_moves_back_and_survives_a_restart
     assert_invalid(record(&cluster, "a b", now_ms()), "invalid backup id");
 
     restart(&mut cluster, "n1");
-    let last = json(&cluster, &["status"])["last_backup"].take();
+    let last = cluster.json("n1", &["status"])["last_backup"].take();
     assert_eq!((&last["id"], &last["ended_ms"]), (&"nightly".into(), &ended_ms.into()));
     assert_eq!(last["age_ms"].as_u64().unwrap() / HOUR_MS, 3);
     let text = cluster.run("n1", &["status"]);
@@ -212,7 +204,7 @@ fn a_version_floor_needs_all_quorums_and_outlasts_truncations_and_restarts() {
     for key in ["a", "b", "c", "d", "e"] {
         assert!(next_token(&cluster, key) > floor);
     }
-    let shown = json(&cluster, &["keyspace", "show", "locks"]);
+    let shown = cluster.json("n1", &["keyspace", "show", "locks"]);
     assert_eq!(shown["version_floor"], floor.to_string());
 }
 
@@ -225,7 +217,7 @@ fn fencing_tokens_rise_across_a_restore_into_a_cluster_whose_clock_is_behind() {
     source.run("n1", &CREATE_LOCKS);
     next_token(&source, "saved");
     let id = super::harness::id_of(&place.create(&source, &[]));
-    assert_eq!(json(&source, &["status"])["last_backup"]["id"], *id);
+    assert_eq!(source.json("n1", &["status"])["last_backup"]["id"], *id);
     let highest = next_token(&source, "saved").max(next_token(&source, "later"));
 
     place.restore(&target, &[]);
@@ -235,7 +227,7 @@ fn fencing_tokens_rise_across_a_restore_into_a_cluster_whose_clock_is_behind() {
     assert!(next_token(&target, "later") > highest);
 
     // Only another keyspace needs a floor, which covers that of every keyspace in the backup.
-    let floor = |name| json(&source, &["keyspace", "show", name])["version_floor"].take();
+    let floor = |name| source.json("n1", &["keyspace", "show", name])["version_floor"].take();
     source.run("n1", &["keyspace", "create", "ahead", "--mode", "strong"]);
     let ahead = (now_ms() + HOUR_MS) << 16;
     block_on(async { client(&source, &["n1"]).raise_version_floor("ahead", ahead).await }).unwrap();

@@ -76,7 +76,7 @@ impl Sample {
     fn assert_settings(&self, cluster: &Cluster) {
         let expected = fs::read(self.path("expected/keyspaces.json")).unwrap();
         let expected: Value = serde_json::from_slice(&expected).unwrap();
-        let listed = report(cluster, &["keyspace", "list"]);
+        let listed = cluster.json("n1", &["keyspace", "list"]);
         for keyspace in expected["keyspaces"].as_array().unwrap() {
             let mut all = listed["keyspaces"].as_array().unwrap().iter();
             let found = all.find(|it| it["name"] == keyspace["name"]).unwrap();
@@ -89,13 +89,9 @@ impl Sample {
     /// The token from before the backup identifies its user, who has the same rights.
     fn assert_user(&self, cluster: &Cluster) {
         let token = self.path("expected/shop.token");
-        let identity = report(cluster, &["whoami", "--token-file", &token]);
+        let identity = cluster.json("n1", &["whoami", "--token-file", &token]);
         assert_eq!(identity["user"], "shop", "{identity}");
         assert_eq!(identity["rights"]["write"], json!(["carts"]), "{identity}");
         assert_eq!(identity["rights"]["read"], json!(["db*"]), "{identity}");
     }
-}
-
-fn report(cluster: &Cluster, command: &[&str]) -> Value {
-    serde_json::from_str(&cluster.run("n1", &[command, &["-o", "json"]].concat())).unwrap()
 }

@@ -4,14 +4,12 @@ mod checks;
 mod interrupted;
 mod modes;
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use kvorum_client::{Bytes, Client, KeyspaceDescription, Level, PutOptions};
 use serde_json::{Value, json};
 
 use super::cluster::an_hour_behind;
 use super::harness::{Place, assert_same, client_of, content, fill, key, stderr};
-use crate::harness::{Cluster, assert_success, block_on, finish, kvctl};
+use crate::harness::{Cluster, assert_success, block_on, finish, kvctl, now_ms};
 
 /// Keys of every Redis type, as `kvctl import` reads them.
 const COLLECTIONS: &str = r#"
@@ -21,10 +19,6 @@ const COLLECTIONS: &str = r#"
 {"key":"zset","type":"zset","value":{"ada":"1.5"}}
 {"key":"string","value":""}
 "#;
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
-}
 
 /// Runs `kvctl` with the words of `line`.
 fn run(cluster: &Cluster, line: &str) -> String {

@@ -33,8 +33,7 @@ fn a_value_put_through_one_node_is_read_and_deleted_through_the_others() {
     assert_eq!(absent.status.code(), Some(1), "a deleted key is not found");
     assert!(absent.stdout.is_empty());
 
-    let ring: serde_json::Value =
-        serde_json::from_str(&cluster.run("n2", &["-o", "json", "ring", "greeting"])).unwrap();
+    let ring = cluster.json("n2", &["ring", "greeting"]);
     let replicas: BTreeSet<&str> =
         ring["replicas"].as_array().unwrap().iter().map(|name| name.as_str().unwrap()).collect();
     assert_eq!(replicas, BTreeSet::from(["n1", "n2", "n3"]));

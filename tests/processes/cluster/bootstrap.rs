@@ -7,7 +7,7 @@ use crate::harness::{Cluster, Node, kvctl, wait_for};
 
 /// The JSON output of `kvctl cluster show` through a node.
 fn shown(cluster: &Cluster, node: &str) -> Value {
-    serde_json::from_str(&cluster.run(node, &["-o", "json", "cluster", "show"])).unwrap()
+    cluster.json(node, &["cluster", "show"])
 }
 
 fn ids(cluster: &Cluster) -> Vec<String> {

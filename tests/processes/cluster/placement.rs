@@ -12,8 +12,7 @@ const SMALL: [&str; 2] = ["--partitions", "16"];
 
 /// A node's current and target replica counts; `None` if the layout does not list it.
 fn replicas(cluster: &Cluster, name: &str) -> Option<(u64, u64)> {
-    let layout: Value =
-        serde_json::from_str(&cluster.run("n1", &["-o", "json", "layout", "show"])).unwrap();
+    let layout = cluster.json("n1", &["layout", "show"]);
     let node = layout["nodes"].as_array().unwrap().iter().find(|node| node["name"] == name)?;
     Some((node["partitions"].as_u64().unwrap(), node["wanted"].as_u64().unwrap()))
 }
@@ -21,12 +20,6 @@ fn replicas(cluster: &Cluster, name: &str) -> Option<(u64, u64)> {
 fn wait_until_it_holds(cluster: &Cluster, name: &str, partitions: u64) {
     wait_for(&format!("{name} holds {partitions} partitions"), || {
         (replicas(cluster, name)? == (partitions, partitions)).then_some(())
-    });
-}
-
-fn wait_until_healthy(cluster: &Cluster) {
-    wait_for("the cluster is healthy", || {
-        cluster.kvctl("n1", &["health"]).status.success().then_some(())
     });
 }
 
@@ -123,7 +116,7 @@ fn a_data_centre_that_strong_keyspaces_cannot_lose_is_named_beforehand() {
         assert!(warns(command), "{command}");
     }
     assert!(!warns("keyspace create carts --mode causal"));
-    wait_until_healthy(&cluster);
+    cluster.wait_until_healthy();
 }
 
 #[test]
@@ -185,7 +178,7 @@ fn a_removed_node_keeps_the_last_copy_and_brings_it_back_when_it_is_added() {
         // Longer than a node waits before it deletes partitions that it no longer replicates.
         std::thread::sleep(Duration::from_secs(7));
         assert_eq!(replicas(&cluster, "n3"), None);
-        wait_until_healthy(&cluster);
+        cluster.wait_until_healthy();
         cluster.node_mut("n3").kill();
     }
     cluster.node_mut("n3").restart();
@@ -214,7 +207,7 @@ fn a_decommissioned_node_rejoins_after_a_quick_restart_unless_it_is_kept_out() {
     wait_for_log(&cluster, "n2", "n2 was decommissioned with --keep-out");
     std::thread::sleep(Duration::from_secs(4));
     assert_eq!(replicas(&cluster, "n2").unwrap_or_default(), (0, 0));
-    wait_until_healthy(&cluster);
+    cluster.wait_until_healthy();
     cluster.run("n1", &["node", "add", "n2", "--wait"]);
     assert_eq!(replicas(&cluster, "n2"), Some((8, 8)));
 }

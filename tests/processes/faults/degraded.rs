@@ -40,10 +40,6 @@ fn problem(cluster: &Cluster, kind: &str) -> String {
     })
 }
 
-fn wait_until_healthy(cluster: &Cluster) {
-    wait_for("health passes", || cluster.kvctl("n1", &["health"]).status.success().then_some(()));
-}
-
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_whose_log_hangs_is_named_and_writes_go_on() {
@@ -62,7 +58,7 @@ fn a_node_whose_log_hangs_is_named_and_writes_go_on() {
     assert!(hung.metric("kvorum_disk_stalled") > 0.0);
     wait_for("n3 logs the stall", || hung.log().contains("n3's disk is stalled").then_some(()));
     drop(hang);
-    wait_until_healthy(&cluster);
+    cluster.wait_until_healthy();
 }
 
 #[test]
@@ -85,7 +81,7 @@ fn writes_succeed_over_slow_links() {
     cluster.run("n1", &["--timeout", "30s", "keyspace", "create", "carts"]);
     on_keys(&cluster, "n2", "carts", &["put", "full", "-w", "all"]);
     ["n1", "n2", "n3"].into_iter().for_each(set_keys);
-    wait_until_healthy(&cluster);
+    cluster.wait_until_healthy();
 }
 
 #[test]

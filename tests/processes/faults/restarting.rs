@@ -1,27 +1,23 @@
 //! Repeated restarts: once a node reports ready, its writes succeed and their timestamps match the
 //! wall clock. `KVORUM_TEST_RESTARTS` sets the number of restarts.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use kvorum_client::{Client, Written};
 use tokio::time::sleep;
 
-use crate::harness::{Cluster, block_on, client, wait_for};
+use crate::harness::{Cluster, block_on, client, now_ms, wait_for};
 
 const RESTARTS: u32 = 6;
 /// How far a write's timestamp may lie outside the wall-clock interval of its request.
 const NEAR_MS: u64 = 100;
 
-fn unix_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
-}
-
 /// Writes a key, without retrying, and checks its timestamp.
 async fn write(client: &Client, key: &str) -> Written {
-    let before = unix_ms();
+    let before = now_ms();
     let written =
         client.put(key.to_owned(), "v").await.unwrap_or_else(|error| panic!("{key}: {error}"));
-    let (minted, after) = (written.timestamp.millis(), unix_ms());
+    let (minted, after) = (written.timestamp.millis(), now_ms());
     let is_near = (before.saturating_sub(NEAR_MS)..=after + NEAR_MS).contains(&minted);
     assert!(is_near, "{key} was written between {before} and {after}, but has timestamp {minted}");
     written

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use super::{Network, Node, WAIT_TIMEOUT, assert_success, kvctl};
+use super::{Network, Node, WAIT_TIMEOUT, assert_success, kvctl, wait_for};
 
 /// A cluster of real processes.
 pub(crate) struct Cluster {
@@ -191,5 +191,18 @@ impl Cluster {
         let output = self.kvctl(node, arguments);
         assert_success(&output, arguments);
         String::from_utf8(output.stdout).unwrap()
+    }
+
+    /// Like [`run`](Self::run), with JSON output.
+    pub(crate) fn json(&self, node: &str, arguments: &[&str]) -> serde_json::Value {
+        serde_json::from_str(&self.run(node, &[&["-o", "json"], arguments].concat())).unwrap()
+    }
+
+    /// Waits until `kvctl health` passes on n1, and returns its output.
+    pub(crate) fn wait_until_healthy(&self) -> String {
+        wait_for("health passes", || {
+            let output = self.kvctl("n1", &["health"]);
+            output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+        })
     }
 }

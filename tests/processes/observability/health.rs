@@ -32,13 +32,6 @@ fn problem(cluster: &Cluster, kind: &str) -> Value {
     found
 }
 
-fn wait_until_healthy(cluster: &Cluster) -> String {
-    wait_for("health passes", || {
-        let output = cluster.kvctl("n1", &["health"]);
-        output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
-    })
-}
-
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_join_is_healthy_until_its_node_dies_and_then_reported_as_stuck() {
@@ -47,7 +40,7 @@ fn a_join_is_healthy_until_its_node_dies_and_then_reported_as_stuck() {
     wait_for("n5 joins", || {
         cluster.states("n1")?.contains(&("n5".into(), "joining".into())).then_some(())
     });
-    assert!(wait_until_healthy(&cluster).contains("rebalancing in progress"));
+    assert!(cluster.wait_until_healthy().contains("rebalancing in progress"));
 
     cluster.node_mut("n5").kill();
     let stall = problem(&cluster, "rebalance_stuck");
@@ -62,7 +55,7 @@ fn a_join_is_healthy_until_its_node_dies_and_then_reported_as_stuck() {
     assert_eq!((&layout["stuck"], &layout["estimate_ms"]), (&true.into(), &Value::Null));
 
     cluster.run("n1", &["node", "remove", "--lost", "n5", "--timeout", "60s"]);
-    wait_until_healthy(&cluster);
+    cluster.wait_until_healthy();
 }
 
 #[test]
@@ -77,7 +70,7 @@ fn wait_reports_a_stall_when_it_arises_and_keeps_waiting() {
     wait_for("n4 leaves", || {
         cluster.states("n1")?.contains(&("n4".into(), "leaving".into())).then_some(())
     });
-    wait_until_healthy(&cluster);
+    cluster.wait_until_healthy();
 
     cluster.node_mut("n4").kill();
     let stall = "rebalancing is stuck: n4 must hand off its data, but n4 is down";
@@ -86,10 +79,10 @@ fn wait_reports_a_stall_when_it_arises_and_keeps_waiting() {
     });
     assert_eq!(waiting.ended(), None);
     cluster.node_mut("n4").restart();
-    wait_until_healthy(&cluster);
+    cluster.wait_until_healthy();
     cluster.run("n1", &["layout", "rate", "auto"]);
     assert!(waiting.wait().success());
-    wait_until_healthy(&cluster);
+    cluster.wait_until_healthy();
 }
 
 #[test]
@@ -98,14 +91,14 @@ fn a_duplicate_name_is_a_problem_and_a_standby_node_is_not() {
     let mut cluster = Cluster::bootstrap(3, &["--partitions", "8"], &[]);
     cluster.join(&["--join", "manual"]);
     cluster.wait_until_up(4);
-    wait_until_healthy(&cluster);
+    cluster.wait_until_healthy();
     let temp = tempfile::tempdir().unwrap();
     let duplicate = cluster.node("n2").launch_duplicate(temp.path().join("empty"));
     let problem = problem(&cluster, "duplicate_name");
     assert_eq!(problem["node"], "n2");
     assert!(problem["message"].as_str().unwrap().contains(&duplicate.peer), "{problem}");
     drop(duplicate);
-    wait_until_healthy(&cluster);
+    cluster.wait_until_healthy();
 }
 
 #[test]
@@ -141,7 +134,7 @@ mod acceptance {
         assert_eq!(problem(&cluster, "rebalance_stuck")["node"], "n4");
         network.heal();
         cluster.run("n1", &["layout", "show", "--watch"]);
-        wait_until_healthy(&cluster);
+        cluster.wait_until_healthy();
     }
 
     /// At this rate, the pause after one page is longer than the stall timeout of 30 s.

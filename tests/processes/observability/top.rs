@@ -46,10 +46,6 @@ fn assert_restored(top: &mut Terminal) {
     assert!(top.is_cooked());
 }
 
-fn json_of(cluster: &Cluster, node: &str, arguments: &[&str]) -> Value {
-    serde_json::from_str(&cluster.run(node, &[arguments, &["-o", "json"]].concat())).unwrap()
-}
-
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn top_prints_once_in_a_pipe_fits_its_window_survives_its_node_and_restores_the_terminal() {
@@ -92,7 +88,7 @@ fn top_prints_once_in_a_pipe_fits_its_window_survives_its_node_and_restores_the_
     assert_eq!(figures(degraded.iter().map(String::as_str), "n1"), ["-"; 10], "{degraded:#?}");
     // n2 reuses the members' answers for a second.
     let snapshot = wait_for("n2 misses only n1", || {
-        Some(json_of(&cluster, "n2", &["top"])).filter(|top| top["silent"] == json!(["n1"]))
+        Some(cluster.json("n2", &["top"])).filter(|top| top["silent"] == json!(["n1"]))
     });
     let (dead, alive) = (&snapshot["nodes"][0], &snapshot["nodes"][1]);
     assert_eq!(dead["traffic"], Value::Null);

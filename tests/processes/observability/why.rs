@@ -7,7 +7,7 @@ use crate::harness::{Cluster, wait_for};
 
 /// The output of `why -o json` through a node.
 fn why(cluster: &Cluster, node: &str, key: &str) -> Value {
-    serde_json::from_str(&cluster.run(node, &["-o", "json", "why", key])).unwrap()
+    cluster.json(node, &["why", key])
 }
 
 /// The entry for one replica.

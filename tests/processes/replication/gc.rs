@@ -22,10 +22,6 @@ fn client_of(cluster: &Cluster, keyspace: &str) -> Client {
     Client::lazy(config(cluster, &["n1"]).keyspace(keyspace)).unwrap()
 }
 
-fn json(cluster: &Cluster, node: &str, command: &[&str]) -> Value {
-    serde_json::from_str(&cluster.run(node, &[command, &["-o", "json"]].concat())).unwrap()
-}
-
 /// Writes the keys `{prefix}0` and so on to all replicas, in both keyspaces.
 fn put(cluster: &Cluster, prefix: &str, ttl: Option<Duration>) {
     block_on(async {
@@ -77,7 +73,7 @@ fn assert_only_kept(cluster: &Cluster, node: &str, level: &str) {
 
 /// The values of a field in the entries of `purge_waits_for`.
 fn purge_waits(cluster: &Cluster, key: &str, field: &str) -> Vec<Value> {
-    let why = json(cluster, "n1", &["why", key]);
+    let why = cluster.json("n1", &["why", key]);
     why["purge_waits_for"].as_array().unwrap().iter().map(|wait| wait[field].clone()).collect()
 }
 
@@ -113,7 +109,7 @@ fn why_and_status_show_the_grace_period() {
     assert_eq!(purge_waits(&cluster, "k", "reason"), ["grace_period"]);
     let text = cluster.run("n1", &["why", "k"]);
     assert!(text.contains("not purged yet: it is within the grace period"), "{text}");
-    let gc = &json(&cluster, "n1", &["status"])["gc"];
+    let gc = &cluster.json("n1", &["status"])["gc"];
     assert_eq!(gc["grace_ms"], 3_600_000);
     assert_eq!(gc["held_back_by"], serde_json::json!([]));
 }
@@ -161,13 +157,13 @@ mod acceptance {
         put(&cluster, "kept", None);
         put(&cluster, "deleted", None);
         let horizon_age =
-            |cluster: &Cluster| json(cluster, "n1", &["status"])["gc"]["horizon_age_ms"].as_u64();
+            |cluster: &Cluster| cluster.json("n1", &["status"])["gc"]["horizon_age_ms"].as_u64();
         wait_for("there is a horizon", || horizon_age(&cluster));
         cluster.node_mut("n3").kill();
         delete(&cluster, "deleted");
         for node in ["n1", "n2"] {
             wait_for("status and the metric name n3", || {
-                let holdups = &json(&cluster, node, &["status"])["gc"]["held_back_by"];
+                let holdups = &cluster.json(node, &["status"])["gc"]["held_back_by"];
                 let metric = cluster.node(node).metric_with("kvorum_gc_held_back", "node=\"n3\"");
                 (holdups[0]["node"] == "n3"
                     && holdups[0]["reason"] == "down"
@@ -189,7 +185,7 @@ mod acceptance {
         repair(&cluster);
         assert_only_kept(&cluster, "n3", "all");
         wait_for("no node is named", || {
-            json(&cluster, "n1", &["status"])["gc"]["held_back_by"][0].is_null().then_some(())
+            cluster.json("n1", &["status"])["gc"]["held_back_by"][0].is_null().then_some(())
         });
     }
 

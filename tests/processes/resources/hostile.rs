@@ -507,7 +507,7 @@ fn an_oversized_message_is_rejected() {
 }
 
 fn status(victim: &Victim) -> serde_json::Value {
-    serde_json::from_str(&victim.cluster.run("n1", &["-o", "json", "status"])).unwrap()
+    victim.cluster.json("n1", &["status"])
 }
 
 fn cluster_id(victim: &Victim) -> String {

@@ -237,8 +237,7 @@ fn any_bytes_are_listed_by_a_scan() {
         &kvctl(&cluster.node("n1").client, &["import", "-", "--format", "jsonl"], input.as_bytes()),
         "import",
     );
-    let answer: serde_json::Value =
-        serde_json::from_str(&cluster.run("n1", &["-o", "json", "scan"])).unwrap();
+    let answer = cluster.json("n1", &["scan"]);
     let rows = answer["rows"].as_array().unwrap().iter();
     let found: BTreeMap<Vec<u8>, Vec<u8>> = rows
         .map(|row| (text(row, "key", "key_encoding"), text(&row["values"][0], "value", "encoding")))

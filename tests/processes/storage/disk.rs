@@ -20,7 +20,7 @@ pub(super) fn mount(at: &std::path::Path, mebibytes: usize) -> Option<SmallDisk>
 }
 
 fn status(cluster: &Cluster, node: &str) -> serde_json::Value {
-    serde_json::from_str(&cluster.run(node, &["-o", "json", "status"])).unwrap()
+    cluster.json(node, &["status"])
 }
 
 pub(super) fn wait_for_low(cluster: &Cluster, is_low: bool) {

@@ -116,10 +116,6 @@ fn wait_until_replicas_agree(cluster: &Cluster, prefix: &str, keys: usize) {
     }
 }
 
-fn report(cluster: &Cluster, command: &[&str]) -> Value {
-    serde_json::from_str(&cluster.run("n1", &[command, &["-o", "json"]].concat())).unwrap()
-}
-
 #[test]
 fn data_directories_of_commit_632ad12_open_without_loss() {
     let release = Release { commit: "632ad12", nodes: 3, first_port: 19_700, flags: &[] };
@@ -149,19 +145,19 @@ fn data_directories_of_commit_2819341_open_without_loss() {
         let hints: Value = serde_json::from_slice(&output.stdout).ok()?;
         hints["hints"].as_array()?.iter().any(|queue| queue["target"] == "n3").then_some(())
     });
-    assert_ne!(report(&cluster, &["status"])["phase"], "stable");
+    assert_ne!(cluster.json("n1", &["status"])["phase"], "stable");
 
     start_all_but(&mut cluster, &[]);
     cluster.wait_until_up(5);
     let status = wait_for("n5 has joined", || {
-        Some(report(&cluster, &["status"])).filter(|status| status["phase"] == "stable")
+        Some(cluster.json("n1", &["status"])).filter(|status| status["phase"] == "stable")
     });
     assert_eq!(status["partitions"], 16);
     let members = status["members"].as_array().unwrap();
     let replicas: Vec<_> = members.iter().map(|member| member["partitions"].clone()).collect();
     assert_eq!(replicas, [10, 10, 9, 10, 9]);
     wait_for("the hints are delivered", || {
-        let hints = report(&cluster, &["hints"]);
+        let hints = cluster.json("n1", &["hints"]);
         (hints["hints"] == json!([]) && hints["silent"] == json!([])).then_some(())
     });
     wait_until_replicas_agree(&cluster, "missed", 50);
@@ -171,7 +167,7 @@ fn data_directories_of_commit_2819341_open_without_loss() {
         assert_eq!(read.status.code(), Some(1), "{key}: {read:?}");
     }
 
-    let keyspaces = report(&cluster, &["keyspace", "list"]);
+    let keyspaces = cluster.json("n1", &["keyspace", "list"]);
     let settings = |keyspace: &Value| {
         let fields = ["name", "mode", "replication", "consistency", "min_write", "ttl_ms"];
         Value::from_iter(fields.map(|field| keyspace[field].clone()))
@@ -210,12 +206,12 @@ fn assert_state_of_b6c8fef(cluster: &Cluster, nodes: &[&str]) {
     let modes = ["lww", "causal", "lww", "strong", "strong", "strong"];
     for (keyspace, mode) in B6C8FEF_KEYSPACES.into_iter().zip(modes) {
         B6C8FEF.assert_exports(cluster, keyspace, nodes);
-        let settings = report(cluster, &["keyspace", "show", keyspace]);
+        let settings = cluster.json("n1", &["keyspace", "show", keyspace]);
         assert_eq!(settings["mode"], mode, "{settings}");
         let ttl_ms = (keyspace == "sessions").then_some(315_360_000_000);
         assert_eq!(settings["ttl_ms"].as_u64(), ttl_ms, "{settings}");
     }
-    let user = report(cluster, &["user", "show", "app"]);
+    let user = cluster.json("n1", &["user", "show", "app"]);
     let rights = &user["rights"];
     assert!(rights["write"] == json!(["db0"]) && rights["read"] == json!(["bank"]), "{user}");
     assert!(rights["admin"] == false && rights["monitor"] == false, "{user}");
@@ -224,7 +220,7 @@ fn assert_state_of_b6c8fef(cluster: &Cluster, nodes: &[&str]) {
 }
 
 fn assert_version_of_account1_rises(cluster: &Cluster) {
-    let next = report(cluster, &["-k", "bank", "incr", "account1", "--timeout", "60s"]);
+    let next = cluster.json("n1", &["-k", "bank", "incr", "account1", "--timeout", "60s"]);
     assert_eq!(next["value"], 102);
     let version: u64 = next["version"].as_str().unwrap().parse().unwrap();
     assert!(version > 117_858_178_759_000_064, "{next}");
@@ -235,7 +231,7 @@ fn data_directories_of_commit_b6c8fef_open_without_loss() {
     let mut cluster = B6C8FEF.unpack();
     start_all_but(&mut cluster, &[]);
     cluster.wait_until_up(3);
-    assert_eq!(report(&cluster, &["status"])["partitions"], 16);
+    assert_eq!(cluster.json("n1", &["status"])["partitions"], 16);
     assert_state_of_b6c8fef(&cluster, &["n3"]);
 
     // n3 had the deleted values on disk, and repair must not spread them.
@@ -275,7 +271,7 @@ fn backups_of_commit_b6c8fef_restore_without_loss() {
         cluster
     };
     let increment = restore("20261227T120451Z-2d6ad11c");
-    assert_eq!(report(&increment, &["backup", "verify", backups])["ok"], true);
+    assert_eq!(increment.json("n1", &["backup", "verify", backups])["ok"], true);
     assert_state_of_b6c8fef(&increment, &["n1"]);
     assert_version_of_account1_rises(&increment);
 

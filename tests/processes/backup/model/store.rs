@@ -1,7 +1,6 @@
 //! A real node and its model. Every change is made to both.
 
 use std::collections::BTreeSet;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use kvorum_client::{Client, NewKeyspace, PutOptions};
@@ -10,7 +9,7 @@ use kvorum_redis::collections::Collection;
 use super::random::Random;
 use super::state::{Expiry, Item, KEYSPACES, Keys, Keyspace, REDIS_KEYSPACE, State, alive_at};
 use crate::backup::harness::{assert_same, client_of, content};
-use crate::harness::{Cluster, REDIS, WAIT_TIMEOUT, block_on};
+use crate::harness::{Cluster, REDIS, WAIT_TIMEOUT, block_on, now_ms};
 
 /// The start of the year 2100. Expiry times from here on are never reached.
 const FAR_MS: u64 = 4_102_444_800_000;
@@ -236,8 +235,4 @@ fn expiry(random: &mut Random) -> Expiry {
 
 fn expiring(expiry: Expiry) -> PutOptions {
     expiry.map_or(PutOptions::new().forever(), |at_ms| PutOptions::new().expires_at_ms(at_ms))
-}
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
 }
