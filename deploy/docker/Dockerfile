@@ -39,8 +39,9 @@ ENV PATH=/usr/bin \
 USER 10001:10001
 WORKDIR /var/lib/kvorum
 VOLUME /var/lib/kvorum
-# Clients, peers, HTTP, and Redis if KVORUM_REDIS_LISTEN=0.0.0.0:6379 is set.
-EXPOSE 7400 7401 7402 6379
+# Clients, peers and HTTP. The others are off unless you set KVORUM_REDIS_LISTEN=0.0.0.0:6379,
+# KVORUM_REDIS_SENTINEL_LISTEN=0.0.0.0:26379 and KVORUM_REDIS_CLUSTER_LISTEN=0.0.0.0:7000.
+EXPOSE 7400 7401 7402 6379 26379 7000
 # Whether this node answers. `kvctl health` would fail on every node when one of them is down.
 HEALTHCHECK --interval=10s --timeout=6s --start-period=60s CMD ["/usr/bin/kvctl", "version"]
 ENTRYPOINT ["/usr/bin/kvnode"]

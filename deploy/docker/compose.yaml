@@ -50,11 +50,15 @@ services:
       KVORUM_PEER_ADVERTISE: n1:7401
       KVORUM_HTTP_LISTEN: 0.0.0.0:7402
       KVORUM_REDIS_LISTEN: 0.0.0.0:7403
+      KVORUM_REDIS_SENTINEL_LISTEN: 0.0.0.0:7404
+      KVORUM_REDIS_CLUSTER_LISTEN: 0.0.0.0:7405
       KVORUM_ENDPOINT: 127.0.0.1:7400 # for kvctl in the container
     ports:
       - 127.0.0.1:7400:7400 # gRPC
       - 127.0.0.1:7402:7402 # console and metrics
       - 127.0.0.1:7403:7403 # Redis
+      - 127.0.0.1:7404:7404 # Redis Sentinel
+      - 127.0.0.1:7405:7405 # Redis Cluster
     volumes:
       - n1:/var/lib/kvorum
 
@@ -70,11 +74,15 @@ services:
       KVORUM_PEER_ADVERTISE: n2:7411
       KVORUM_HTTP_LISTEN: 0.0.0.0:7412
       KVORUM_REDIS_LISTEN: 0.0.0.0:7413
+      KVORUM_REDIS_SENTINEL_LISTEN: 0.0.0.0:7414
+      KVORUM_REDIS_CLUSTER_LISTEN: 0.0.0.0:7415
       KVORUM_ENDPOINT: 127.0.0.1:7410
     ports:
       - 127.0.0.1:7410:7410
       - 127.0.0.1:7412:7412
       - 127.0.0.1:7413:7413
+      - 127.0.0.1:7414:7414
+      - 127.0.0.1:7415:7415
     volumes:
       - n2:/var/lib/kvorum
 
@@ -90,11 +98,15 @@ services:
       KVORUM_PEER_ADVERTISE: n3:7421
       KVORUM_HTTP_LISTEN: 0.0.0.0:7422
       KVORUM_REDIS_LISTEN: 0.0.0.0:7423
+      KVORUM_REDIS_SENTINEL_LISTEN: 0.0.0.0:7424
+      KVORUM_REDIS_CLUSTER_LISTEN: 0.0.0.0:7425
       KVORUM_ENDPOINT: 127.0.0.1:7420
     ports:
       - 127.0.0.1:7420:7420
       - 127.0.0.1:7422:7422
       - 127.0.0.1:7423:7423
+      - 127.0.0.1:7424:7424
+      - 127.0.0.1:7425:7425
     volumes:
       - n3:/var/lib/kvorum
 

@@ -70,6 +70,12 @@ spec:
     - name: redis
       port: 6379
       targetPort: redis
+    - name: redis-cluster
+      port: 7000
+      targetPort: redis-cluster
+    - name: redis-sentinel
+      port: 26379
+      targetPort: redis-sentinel
 ---
 # Source: kvorum/templates/services.yaml
 apiVersion: v1
@@ -171,6 +177,10 @@ spec:
               value: "0.0.0.0:7402"
             - name: KVORUM_REDIS_LISTEN
               value: "0.0.0.0:6379"
+            - name: KVORUM_REDIS_SENTINEL_LISTEN
+              value: "0.0.0.0:26379"
+            - name: KVORUM_REDIS_CLUSTER_LISTEN
+              value: "0.0.0.0:7000"
             - name: KVORUM_ADVERTISE
               value: $(POD_NAME).kvorum-peers.$(POD_NAMESPACE).svc.cluster.local:7400
             - name: KVORUM_PEER_ADVERTISE
@@ -198,6 +208,10 @@ spec:
               containerPort: 7402
             - name: redis
               containerPort: 6379
+            - name: redis-sentinel
+              containerPort: 26379
+            - name: redis-cluster
+              containerPort: 7000
           # Half an hour to open the store. Not /readyz: a node that waits for others must live.
           startupProbe:
             httpGet:

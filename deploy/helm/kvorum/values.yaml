@@ -53,6 +53,7 @@ grpc:
   serviceType: ClusterIP
   serviceAnnotations: {}
 
+# The Redis port (6379), and those for Sentinel (26379) and Cluster (7000) clients, in one Service.
 redis:
   enabled: true
   serviceType: ClusterIP

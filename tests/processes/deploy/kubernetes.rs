@@ -52,6 +52,16 @@ fn the_cluster_survives_new_addresses_and_a_lost_volume() {
     let cluster = settle(&pods);
     pods.kvctl(0, "put greeting hello -w all");
     assert_eq!(pods.exchange(1, "redis", "PING\r\nQUIT\r\n").unwrap(), "+PONG\r\n+OK\r\n");
+    for (port, command, advertised) in [
+        ("redis-sentinel", "SENTINEL GET-MASTER-ADDR-BY-NAME db0", "$4\r\n6379"),
+        ("redis-sentinel", "SENTINEL SENTINELS db0", "$4\r\nport\r\n$5\r\n26379"),
+        ("redis-cluster", "CLUSTER SLOTS", ":7000"),
+    ] {
+        wait_for(&format!("{command} names a pod"), || {
+            let reply = pods.exchange(1, port, &format!("{command}\r\nQUIT\r\n"))?;
+            reply.contains(&format!(".kvorum-peers.{DOMAIN}\r\n{advertised}\r\n")).then_some(())
+        });
+    }
     let console = |host: &str| pods.http_status(2, "http", host, "/api/whoami").unwrap();
     for host in ["localhost:7402", &format!("kvorum-console.{DOMAIN}:7402"), "db.example"] {
         assert_eq!(console(host), 200, "{host}");

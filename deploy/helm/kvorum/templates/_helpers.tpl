@@ -49,7 +49,7 @@ all other pods, so that seeds which have lost their volumes find the rest of the
 {{ div (mul $mebibytes 2) 3 }}MiB
 {{- end -}}
 
-{{/* A Service for clients. Takes root, suffix, port, portName and values. */}}
+{{/* A Service for clients. Takes root, suffix, ports (numbers by name) and values. */}}
 {{- define "kvorum.service" -}}
 apiVersion: v1
 kind: Service
@@ -66,9 +66,11 @@ spec:
   selector:
     {{- include "kvorum.labels" .root | nindent 4 }}
   ports:
-    - name: {{ .portName }}
-      port: {{ .port }}
-      targetPort: {{ .portName }}
+    {{- range $name, $port := .ports }}
+    - name: {{ $name }}
+      port: {{ $port }}
+      targetPort: {{ $name }}
+    {{- end }}
 {{- end -}}
 
 {{/* A container that runs `kvctl backup ACTION`. Takes root, action and files. */}}

@@ -15,10 +15,11 @@ spec:
       port: 7401
       targetPort: peer
 ---
-{{ include "kvorum.service" (dict "root" . "suffix" "" "portName" "grpc" "port" 7400 "values" .Values.grpc) }}
+{{ include "kvorum.service" (dict "root" . "suffix" "" "ports" (dict "grpc" 7400) "values" .Values.grpc) }}
 {{- if .Values.redis.enabled }}
+{{- $ports := dict "redis" 6379 "redis-sentinel" 26379 "redis-cluster" 7000 }}
 ---
-{{ include "kvorum.service" (dict "root" . "suffix" "-redis" "portName" "redis" "port" 6379 "values" .Values.redis) }}
+{{ include "kvorum.service" (dict "root" . "suffix" "-redis" "ports" $ports "values" .Values.redis) }}
 {{- end }}
 ---
-{{ include "kvorum.service" (dict "root" . "suffix" "-console" "portName" "http" "port" 7402 "values" (dict "serviceType" "ClusterIP")) }}
+{{ include "kvorum.service" (dict "root" . "suffix" "-console" "ports" (dict "http" 7402) "values" (dict "serviceType" "ClusterIP")) }}

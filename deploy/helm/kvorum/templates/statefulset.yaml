@@ -110,6 +110,10 @@ spec:
             {{- if .Values.redis.enabled }}
             - name: KVORUM_REDIS_LISTEN
               value: "{{ $listen }}:6379"
+            - name: KVORUM_REDIS_SENTINEL_LISTEN
+              value: "{{ $listen }}:26379"
+            - name: KVORUM_REDIS_CLUSTER_LISTEN
+              value: "{{ $listen }}:7000"
             {{- end }}
             - name: KVORUM_ADVERTISE
               value: $(POD_NAME).{{ include "kvorum.peers" . }}:7400
@@ -150,6 +154,10 @@ spec:
             {{- if .Values.redis.enabled }}
             - name: redis
               containerPort: 6379
+            - name: redis-sentinel
+              containerPort: 26379
+            - name: redis-cluster
+              containerPort: 7000
             {{- end }}
           # Half an hour to open the store. Not /readyz: a node that waits for others must live.
           startupProbe:

@@ -156,16 +156,20 @@ fn the_objects_let_a_cluster_form_and_keep_it_available() {
     assert_eq!(*budget, json!({"maxUnavailable": 1, "selector": {"matchLabels": labels}}));
     let services = of_kind(&yaml, "Service");
     assert_eq!(services.len(), 4);
+    let mut served = 0;
     for service in &services {
         let spec = &service["spec"];
-        let port = &service["spec"]["ports"][0];
         assert_eq!(spec["selector"], *labels);
-        let target = json!({"name": port["targetPort"], "containerPort": port["port"]});
-        assert!(container["ports"].as_array().unwrap().contains(&target), "{service}");
+        for port in spec["ports"].as_array().unwrap() {
+            let target = json!({"name": port["targetPort"], "containerPort": port["port"]});
+            assert!(container["ports"].as_array().unwrap().contains(&target), "{service}");
+            served += 1;
+        }
         let is_headless = service["metadata"]["name"] == set["serviceName"];
         assert_eq!(spec["clusterIP"] == "None", is_headless, "{service}");
         assert_eq!(spec["publishNotReadyAddresses"] == true, is_headless, "{service}");
     }
+    assert_eq!(served, container["ports"].as_array().unwrap().len(), "a port has no Service");
 
     let job = &plain_cron_job()["spec"];
     assert_eq!(job["concurrencyPolicy"], "Forbid");

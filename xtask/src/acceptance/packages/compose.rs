@@ -11,6 +11,10 @@ use super::sandbox::{Sandbox, output};
 use crate::acceptance::Context;
 use crate::process::{Process, retry};
 
+const REDIS: &str = "KVORUM_REDIS_LISTEN";
+const SENTINEL: &str = "KVORUM_REDIS_SENTINEL_LISTEN";
+const CLUSTER: &str = "KVORUM_REDIS_CLUSTER_LISTEN";
+
 pub(super) fn check(context: &Context<'_>, sandbox: &Sandbox, image: &Image<'_>) -> Result<()> {
     let config = config(context)?;
     let services = config["services"].as_object().context("there are no services")?;
@@ -52,11 +56,18 @@ pub(super) fn check(context: &Context<'_>, sandbox: &Sandbox, image: &Image<'_>)
         let url = format!("http://127.0.0.1:{}/", port(service, "KVORUM_HTTP_LISTEN")?);
         let page = output(curl.args(["--silent", "--show-error", "--fail", &url]))?;
         ensure!(page.contains("<html"), "{url} is not the console");
-        let redis = port(service, "KVORUM_REDIS_LISTEN")?;
-        let ping =
-            format!(r"exec 3<>/dev/tcp/127.0.0.1/{redis}; printf 'PING\r\n' >&3; head -1 <&3");
-        let reply = output(sandbox.command("timeout").args(["60", "bash", "-ec", &ping]))?;
-        ensure!(reply == "+PONG", "port {redis} answers PING with {reply:?}");
+        for (variable, command, expected) in [
+            (REDIS, "PING", "+PONG"),
+            (SENTINEL, "SENTINEL GET-MASTER-ADDR-BY-NAME db0", "\n127.0.0.1\r"),
+            (CLUSTER, "CLUSTER SLOTS", "\n127.0.0.1\r"),
+        ] {
+            let port = port(service, variable)?;
+            let script = format!(
+                r"exec 3<>/dev/tcp/127.0.0.1/{port}; printf '{command}\r\nQUIT\r\n' >&3; cat <&3"
+            );
+            let reply = output(sandbox.command("timeout").args(["60", "bash", "-ec", &script]))?;
+            ensure!(reply.contains(expected), "port {port} answers {command} with {reply:?}");
+        }
     }
     for node in nodes {
         node.stop_wrapped()?;
@@ -86,9 +97,8 @@ fn check_ports(service: &Value) -> Result<()> {
         ensure!(port["published"] == *target, "the host has another number for {port}");
         published.push(target);
     }
-    let [client, http, redis] = ["KVORUM_LISTEN", "KVORUM_HTTP_LISTEN", "KVORUM_REDIS_LISTEN"]
-        .map(|variable| port(service, variable));
-    let expected = [client?, http?, redis?];
+    let variables = ["KVORUM_LISTEN", "KVORUM_HTTP_LISTEN", REDIS, SENTINEL, CLUSTER];
+    let expected: Vec<&str> = Result::from_iter(variables.map(|name| port(service, name)))?;
     ensure!(published == expected, "it publishes {published:?} and listens on {expected:?}");
     let advertised = &service["environment"]["KVORUM_ADVERTISE"];
     ensure!(*advertised == format!("127.0.0.1:{}", expected[0]), "it advertises {advertised}");
