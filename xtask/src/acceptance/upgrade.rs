@@ -6,6 +6,7 @@
 //! cross between the versions. The latest release is upgraded under a hold, rolled back, and
 //! upgraded again.
 
+mod database;
 mod placement;
 mod redis;
 
@@ -121,6 +122,7 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
     println!("the cluster is healthy, and every node returns all {} keys", expected.len());
     if before < PLACEMENT_PROTOCOL {
         placement::check_old_client(&cluster, old, new, directory, &expected)?;
+        database::check(&cluster, new, directory)?;
     }
     (0..NODES).try_for_each(|node| cluster.stop_node(node))
 }
