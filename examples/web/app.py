@@ -1,4 +1,4 @@
-"""Login sessions and a rate limit, written as for Redis. Only the address points to Kvorum."""
+"""Login sessions, a rate limit and a background job, written as for Redis with Sentinel."""
 
 import os
 
@@ -6,21 +6,31 @@ from flask import Flask, request, session
 from flask_limiter import Limiter
 from flask_limiter.util import get_remote_address
 from flask_session import Session
-from redis import Redis
+from redis import Sentinel
+from redis.backoff import ConstantBackoff
+from redis.retry import Retry
+from rq import Queue, Worker
 from werkzeug.security import check_password_hash, generate_password_hash
 
-REDIS_URL = os.environ.get("REDIS_URL", "redis://127.0.0.1:6379")
+SENTINELS = os.environ.get("SENTINELS", "127.0.0.1:7404,127.0.0.1:7414,127.0.0.1:7424")
 # Stands in for a table of users.
 PASSWORDS = {"ada": generate_password_hash("lovelace")}
+
+sentinel = Sentinel([address.rsplit(":", 1) for address in SENTINELS.split(",")])
+# Without retries, requests fail until the Sentinels name another node.
+redis = sentinel.master_for("db0", retry=Retry(ConstantBackoff(0.1), 100))
+queue = Queue(connection=redis)
 
 app = Flask(__name__)
 app.config.update(
     SESSION_TYPE="redis",
-    SESSION_REDIS=Redis.from_url(REDIS_URL),
+    SESSION_REDIS=redis,
     SESSION_COOKIE_SAMESITE="Lax",
+    RATELIMIT_STORAGE_URI="redis://",
+    RATELIMIT_STORAGE_OPTIONS={"connection_pool": redis.connection_pool},
 )
 Session(app)
-limiter = Limiter(get_remote_address, app=app, storage_uri=REDIS_URL)
+limiter = Limiter(get_remote_address, app=app)
 
 
 @app.post("/login")
@@ -40,6 +50,33 @@ def home():
     if "user" not in session:
         return "not logged in\n", 401
     return f"hello, {session['user']}\n"
+
+
+@app.post("/report")
+def request_report():
+    if "user" not in session:
+        return "not logged in\n", 401
+    session["job"] = queue.enqueue(write_report, session["user"], request.form["topic"]).id
+    return "queued\n", 202
+
+
+@app.get("/report")
+def show_report():
+    job = "job" in session and queue.fetch_job(session["job"])
+    if not job:
+        return "no report\n", 404
+    return job.return_value() or "not ready\n", {"Content-Type": "text/plain; charset=utf-8"}
+
+
+def write_report(user, topic):
+    """Stands in for work that is too slow for a request."""
+    return f"a report on {topic} for {user}\n"
+
+
+@app.cli.command()
+def worker():
+    """Run the queued jobs."""
+    Worker([queue], connection=redis).work()
 
 
 @app.post("/logout")

@@ -5,41 +5,47 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use super::proxy::Proxy;
-use crate::harness::{Process, assert_success, finish, free_port, missing, wait_for};
+use crate::harness::{
+    Cluster, DISCOVERY, Node, Process, assert_success, finish, free_port, missing, wait_for,
+};
 use crate::redis::harness::{Raw, require_tool, start};
 
 /// Cargo runs tests in the directory of their package.
 const APP: &str = "../examples/web/app.py";
 
-/// The running application, and the cookies of one browser.
+/// The running application and its worker, and the cookies of one browser.
 struct Site {
     address: String,
     cookies: TempDir,
-    _process: Process,
+    _processes: [Process; 2],
 }
 
 impl Site {
     fn require_tools() {
         require_tool("curl");
         let mut python = Command::new("python3");
-        python.args(["-c", "import flask_limiter, flask_session, redis"]);
+        python.args(["-c", "import flask_limiter, flask_session, rq"]);
         let is_installed = python.output().is_ok_and(|output| output.status.success());
         if !is_installed {
             missing("the Python packages in examples/web/requirements.txt");
         }
     }
 
-    fn start(redis: &str) -> Self {
+    fn start(cluster: &Cluster) -> Self {
         Self::require_tools();
         let port = free_port().to_string();
-        let mut command = Command::new("python3");
-        // `-B` keeps compiled files out of the project.
-        command.args(["-B", "-m", "flask", "--app", APP, "run", "--host", "127.0.0.1"]);
-        command.args(["--port", &port]).env("REDIS_URL", format!("redis://{redis}"));
-        let (process, address) = (Process::start("flask", command), format!("127.0.0.1:{port}"));
+        let sentinels = Vec::from_iter(cluster.nodes.iter().map(Node::sentinel)).join(",");
+        let flask = |arguments: &[&str]| {
+            let mut command = Command::new("python3");
+            // `-B` keeps compiled files out of the project.
+            command.args(["-B", "-m", "flask", "--app", APP]).args(arguments);
+            command.env("SENTINELS", &sentinels);
+            Process::start("flask", command)
+        };
+        let processes = [flask(&["run", "--port", &port]), flask(&["worker"])];
+        let address = format!("127.0.0.1:{port}");
         wait_for("the application listens", || TcpStream::connect(&address).ok());
-        Self { address, cookies: tempfile::tempdir().unwrap(), _process: process }
+        Self { address, cookies: tempfile::tempdir().unwrap(), _processes: processes }
     }
 
     /// Returns the body of the response. With a `form`, the request is a POST.
@@ -53,6 +59,13 @@ impl Site {
         String::from_utf8(output.stdout).unwrap().trim_end().to_owned()
     }
 
+    /// Requests a report, and waits until the worker has written it.
+    fn run_job(&self, topic: &str) {
+        assert_eq!(self.request("/report", Some(&format!("topic={topic}"))), "queued");
+        let report = format!("a report on {topic} for ada");
+        wait_for(&report, || (self.request("/report", None) == report).then_some(()));
+    }
+
     fn log_in(&self, password: &str) -> String {
         self.request("/login", Some(&format!("user=ada&password={password}")))
     }
@@ -60,25 +73,25 @@ impl Site {
 
 #[test]
 #[ignore = "cargo xtask ci runs it"]
-fn a_login_and_a_rate_limit_survive_killed_nodes() {
-    let mut cluster = start(3, &[]);
-    let proxy = Proxy::start(&cluster);
-    let site = Site::start(&proxy.address);
+fn a_login_a_rate_limit_and_a_worker_survive_killed_nodes() {
+    let mut cluster = start(3, &DISCOVERY);
+    let site = Site::start(&cluster);
     assert_eq!(site.request("/", None), "not logged in");
     assert_eq!(site.log_in("lovelace"), "logged in");
     // The session and the count are in the cluster, not in the application's memory.
-    assert_eq!(Raw::connect(&proxy.address).run("DBSIZE").integer(), 2);
+    for keys in ["KEYS session:*", "KEYS LIMITS:*"] {
+        assert_eq!(Raw::connect(&cluster.node("n1").redis).run(keys).items().len(), 1, "{keys}");
+    }
+    site.run_job("tea");
 
-    // Every node dies once, so this hits the application's connections and the keys' leaders.
+    // Every node dies once, so this hits the application's connections and the database's leader.
     for node in ["n1", "n2", "n3"] {
         cluster.node_mut(node).kill();
-        // A command that is sent before the proxy has closed the node's connections is lost.
-        proxy.wait_until(node, "DOWN");
         assert_eq!(site.request("/", None), "hello, ada", "without {node}");
         assert_eq!(site.log_in("guess"), "wrong user or password", "without {node}");
+        site.run_job(node);
         cluster.node_mut(node).restart();
         cluster.wait_until_up(3);
-        proxy.wait_until(node, "UP");
     }
 
     assert_eq!(site.log_in("guess"), "wrong user or password");

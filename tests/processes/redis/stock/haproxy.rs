@@ -1,13 +1,12 @@
-//! The examples: HAProxy in front of three nodes, and a web application behind it.
+//! The example of HAProxy in front of three nodes.
 
 mod proxy;
-mod web;
 
 use redis::{Commands, Connection};
 use rustix::process::Signal;
 
-use super::harness::{Raw, Value, start, stock};
 use crate::harness::{Node, wait_for};
+use crate::redis::harness::{Raw, Value, start, stock};
 use proxy::Proxy;
 
 /// Opens connections through the proxy until one of them arrives at `node`.
