@@ -74,7 +74,11 @@ fn a_database_is_created_by_its_first_write_and_is_never_empty_for_lack_of_news(
 
 #[test]
 fn a_scan_goes_on_through_another_node_and_a_flush_leaves_other_keyspaces() {
-    let cluster = start(3, &["--partitions", "2"]);
+    ["single", "key"].into_iter().for_each(check_whole_database);
+}
+
+fn check_whole_database(placement: &str) {
+    let cluster = start(3, &["--partitions", "2", "--redis-placement", placement]);
     let mut clients: Vec<_> = cluster.nodes.iter().map(|it| Raw::connect(&it.redis)).collect();
     let keys = fill(&mut clients[0], "key:", 2400);
     assert_eq!(clients[1].run("DBSIZE"), Value::Integer(2400));
@@ -115,14 +119,19 @@ fn a_scan_goes_on_through_another_node_and_a_flush_leaves_other_keyspaces() {
 
 #[test]
 fn a_cached_page_is_stored_and_what_exceeds_a_limit_is_refused_with_a_remedy() {
-    let cluster = start(1, &[]);
+    ["single", "key"].into_iter().for_each(check_limits);
+}
+
+fn check_limits(placement: &str) {
+    let cluster = start(1, &["--redis-placement", placement]);
     let mut client = Raw::connect(&cluster.node("n1").redis);
     let (page, large) = ("p".repeat(40_000), "l".repeat(1_000_000));
     assert_eq!(client.call(&["SETEX", "page", "600", &page]), Value::ok());
     assert_eq!(client.run("GET page"), Value::bulk(&page));
     assert_eq!(client.call(&["RPUSH", "list", &large, &page]), Value::Integer(2));
     // The second is too large even to be sent to the key's leader.
-    for command in [["RPUSH", "list", &page], ["SET", "list", &large.repeat(3)]] {
+    let element = if placement == "key" { &page } else { &large.repeat(2) };
+    for command in [["RPUSH", "list", element], ["SET", "list", &large.repeat(3)]] {
         let refused = client.call(&command);
         refused.assert_error("1 MiB");
         refused.assert_error("split the value");
@@ -155,7 +164,11 @@ fn a_cached_page_is_stored_and_what_exceeds_a_limit_is_refused_with_a_remedy() {
 
 #[test]
 fn commands_over_several_keys_work_across_partitions_and_databases() {
-    let cluster = start(1, &[]);
+    ["single", "key"].into_iter().for_each(check_several_keys);
+}
+
+fn check_several_keys(placement: &str) {
+    let cluster = start(1, &["--redis-placement", placement]);
     let mut client = Raw::connect(&cluster.node("n1").redis);
     let (ok, number, null) = (Value::ok, Value::Integer, || Value::NullBulk);
     for (command, expected) in [
@@ -220,12 +233,19 @@ fn commands_over_several_keys_work_across_partitions_and_databases() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_full_disk_refuses_writes_as_out_of_memory_and_serves_reads() {
+    ["single", "key"].into_iter().for_each(check_full_disk);
+}
+
+fn check_full_disk(placement: &str) {
     let temp = tempfile::tempdir().unwrap();
     let Some(disk) = SmallDisk::mount(temp.path(), 200 << 10) else {
         return skip_without_privilege("mount a file system");
     };
-    let flags = [&REDIS[..], &["--memory", "64MiB", "--partitions", "4"]].concat();
-    let cluster = Cluster::single_in(temp.path(), &flags);
+    let flags =
+        [&REDIS[..], &["--memory", "64MiB", "--partitions", "4", "--redis-placement", placement]]
+            .concat();
+    let mut cluster =
+        Cluster::with_first_data_in(temp.path(), if placement == "key" { 1 } else { 2 }, &flags);
     let mut client = Raw::connect(&cluster.node("n1").redis);
     assert_eq!(client.run("SET k v"), Value::ok());
     disk.fill(10 << 10);
@@ -235,4 +255,18 @@ fn a_full_disk_refuses_writes_as_out_of_memory_and_serves_reads() {
     assert!(refused.error().starts_with("OOM "), "{refused:?}");
     let replies = client.pipeline(&["SET k w", "GET k"]);
     assert_eq!(replies[1], Value::bulk("v"), "{replies:?}");
+    // A journal's next leader needs the full disk for its first entry.
+    if let [full, other] = &mut cluster.nodes[..] {
+        wait_for("deletes are rejected", || {
+            full.log().contains("rejects writes and deletes").then_some(())
+        });
+        other.kill();
+        other.restart();
+        for node in [other, full] {
+            assert_eq!(
+                super::scripts::persist(&mut Raw::connect(&node.redis), &["GET", "k"]),
+                Value::bulk("v")
+            );
+        }
+    }
 }

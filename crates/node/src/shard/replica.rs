@@ -37,7 +37,10 @@ pub(crate) type Env<'a> = LayerEnv<'a, Serving>;
 
 /// The layer of the operations that answer a peer.
 #[derive(Debug, Default)]
-pub(crate) struct Serving;
+pub(crate) struct Serving {
+    /// The journal entries that were stored although the disk rejects deletes.
+    last_entries_bytes: usize,
+}
 
 impl Layer for Serving {
     type Child = Infallible;

@@ -317,7 +317,12 @@ impl InFlight<Leader> for Route {
         probe_suspects(env, partition);
         let (command, attempt) = self.command(env.cx);
         let needs_space = command.needs_space();
+        // Only a journal's leader can serve its reads, so it does that even on a full disk.
+        let reads_journal = !needs_space
+            && command.update().is_none()
+            && env.cx.view().catalog.has_journals(storage_id);
         let obstacle = obstacle_to_leading(env, needs_space)
+            .filter(|obstacle| !reads_journal || obstacle.cause != Some(crate::Cause::DiskFull))
             .or_else(|| obstacle_to_deposing(env, partition))
             .filter(|_| env.cx.holds(partition));
         let is_excluded = |node| {

@@ -15,14 +15,16 @@ use crate::shard::operation::InFlight;
 use crate::shard::store::overlay::{Merged, Waiter};
 use crate::shard::store::rules::Change;
 use crate::{
-    Body, FailureKind, KeyRange, KeyspaceId, Op, Page, RangeRead, Record, Rows, ScanPage,
-    ScanSince, StoreError, StoredKey,
+    Body, FailureKind, KeyRange, KeyspaceId, Op, Page, RangeRead, Record, RequestError, Rows,
+    ScanPage, ScanSince, StoreError, StoredKey,
 };
 
 /// A get loads the keys that could take this much at a time.
 const LOAD_BYTES: usize = 16 << 20;
 /// Its response ends with the record that reaches this size.
 const RESPONSE_BYTES: usize = 1 << 20;
+/// What a shard stores of entries after its disk has begun to reject deletes.
+const LAST_ENTRIES_BYTES: usize = 1 << 20;
 
 #[derive(Debug)]
 pub(super) struct JournalAccess {
@@ -84,7 +86,7 @@ impl JournalAccess {
                 );
             }
             Access::Accept { rows, uses_reserve } => {
-                if let Some(shortage) = env.store.space().shortage(|| uses_reserve) {
+                if let Some(shortage) = shortage(env, &rows, uses_reserve) {
                     env.cx.refuse(self.requester, shortage);
                     return env.cx.end();
                 }
@@ -213,4 +215,21 @@ impl InFlight<Serving> for JournalAccess {
     fn on_page(&mut self, env: &mut Env<'_>, page: Result<ScanPage, StoreError>) {
         self.finish(env, page.map(|page| self.page(page.into_page())));
     }
+}
+
+/// Why the disk cannot take a write. Reads wait for the entry in flight, and for a new leader's
+/// first, so a few entries are stored even without room for deletes.
+fn shortage(env: &mut Env<'_>, rows: &Rows, uses_reserve: bool) -> Option<RequestError> {
+    let Some(shortage) = env.store.space().shortage(|| uses_reserve) else {
+        env.state.last_entries_bytes = 0;
+        return None;
+    };
+    if let [(key, entry)] = &rows[..]
+        && uses_reserve
+        && env.state.last_entries_bytes < LAST_ENTRIES_BYTES
+    {
+        env.state.last_entries_bytes += key.key().len() + entry.as_bytes().len();
+        return None;
+    }
+    Some(shortage)
 }
