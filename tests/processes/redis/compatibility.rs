@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kvorum_redis::{Command, Route};
 use serde_json::Value as Json;
 
-use super::harness::{Raw, RedisServer, Value, start};
+use super::harness::{Raw, RedisServer, Value, start, start_keyed};
 
 /// Commands on an empty server, and their replies in RESP2.
 struct Case {
@@ -111,7 +111,7 @@ fn every_case_with_supported_commands_passes() {
     let failed = failures(Need::Supported, &real.address);
     assert!(failed.is_empty(), "Redis itself fails:\n{}", failed.join("\n"));
 
-    let cluster = start(1, &[]);
+    let cluster = start_keyed(1, &[]);
     let address = &cluster.node("n1").redis;
     let failed = failures(Need::Supported, address);
     let passed = with(Need::Supported).count() - failed.len();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::harness::{Raw, Value, request, start};
+use super::harness::{Raw, Value, request, start, start_keyed};
 use super::pipelines::ready;
 use crate::harness::{Cluster, wait_for};
 
@@ -104,7 +104,7 @@ fn a_transaction_queues_local_commands_and_aborts_after_an_error(address: &str) 
         [Value::status("PONG"), Value::ok(), Value::ok(), Value::NullBulk, Value::bulk("x")];
     assert_eq!(replies[6..], [Value::Array(results.into()), Value::NullBulk]);
 
-    for bad in ["GET", "FROBNICATE", "BLPOP list 0", "AUTH token"] {
+    for bad in ["GET", "FROBNICATE", "GEOPOS places", "AUTH token"] {
         let replies = client.pipeline(&["MULTI", "SET t 2", bad, "SELECT 0", "EXEC", "GET t"]);
         replies[2].assert_error("ERR");
         replies[4].assert_error("EXECABORT");
@@ -200,7 +200,7 @@ fn after_a_stall_only_the_commands_of_open_connections_run() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn commands_behind_a_stuck_one_do_not_run_once_the_client_has_closed_or_the_node_stops() {
-    let mut cluster = start(3, &[]);
+    let mut cluster = start_keyed(3, &[]);
     let address = cluster.node("n1").redis.clone();
     let mut client = ready(&address);
     assert_eq!(client.run("SET lock me"), Value::ok());

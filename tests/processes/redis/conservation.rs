@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kvorum_redis::{Command, Group};
 
-use super::harness::{Raw, Value, random, start};
+use super::harness::{Raw, Value, random, start_keyed};
 use super::pipelines::ready;
 
 const UNITS: i64 = 24;
@@ -78,7 +78,7 @@ fn every_command_with_several_keys_has_a_case() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn elements_and_sums_are_conserved() {
-    let cluster = start(3, &["--partitions", "4"]);
+    let cluster = start_keyed(3, &["--partitions", "4"]);
     cluster.run("n1", &["keyspace", "create", "db0", "--mode", "strong", "--max-pair", "2KiB"]);
     let mut writer = ready(&cluster.node("n1").redis);
     let mut mover = ready(&cluster.node("n2").redis);

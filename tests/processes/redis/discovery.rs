@@ -130,7 +130,12 @@ fn discovery_needs_a_token_and_gives_the_advertised_addresses() {
         ["--redis-advertise", "[fd00::1]:1", "--redis-cluster-advertise", "db.example:2"];
     let cluster = start(1, &[DISCOVERY, advertised].concat());
     let token = cluster.run("n1", &["user", "create", "root", "--admin"]);
-    cluster.run("n1", &["--token", token.trim(), "user", "revoke", "anonymous", "--admin"]);
+    let file = cluster.path("token");
+    std::fs::write(&file, &token).unwrap();
+    cluster.run(
+        "n1",
+        &["--token-file", file.to_str().unwrap(), "user", "revoke", "anonymous", "--admin"],
+    );
     let node = cluster.node("n1");
     let ask = |address, command| {
         let mut client = Raw::connect(address);
@@ -147,4 +152,24 @@ fn discovery_needs_a_token_and_gives_the_advertised_addresses() {
             .text()
             .ends_with(" db.example:2@0 myself,master - 0 0 0 connected 0-16383\n")
     );
+}
+
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn only_a_new_cluster_creates_single_databases() {
+    for (protocols, placement) in [("7-13", "key"), ("7-14", "single")] {
+        let directory = tempfile::tempdir().unwrap();
+        let mut node = Node::configured(directory.path(), "n1", &REDIS);
+        node.variables.push(("KVORUM_TEST_PEER_PROTOCOLS", protocols.to_owned()));
+        node.restart();
+        node.stop();
+        node.variables.pop();
+        node.restart();
+        let cluster = Cluster::of_nodes(vec![node], directory);
+        wait_for("the upgrade is complete", || {
+            cluster.run("n1", &["cluster", "show"]).contains("protocol 14").then_some(())
+        });
+        assert_eq!(Raw::connect(&cluster.nodes[0].redis).run("SET k v"), Value::ok());
+        assert_eq!(cluster.json("n1", &["keyspace", "show", "db0"])["placement"], placement);
+    }
 }

@@ -7,7 +7,7 @@ mod model;
 
 use rustix::process::Signal;
 
-use super::harness::{start, stock};
+use super::harness::{start, start_keyed, stock};
 use crate::harness::{Cluster, block_on, client};
 use load::{Load, Target, Workload};
 
@@ -25,7 +25,7 @@ fn targets(cluster: &Cluster, nodes: &[impl AsRef<str>]) -> Vec<Target> {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_check_rejects_the_histories_of_a_split_brain() {
-    let cluster = start(1, &[]);
+    let cluster = start_keyed(1, &[]);
     for (workload, first) in [(Workload::Counter, 0), (Workload::Mixed, 2)] {
         let targets = [first, first + 1].map(|database| Target::new(cluster.node("n1"), database));
         let load = Load::start(workload, &targets, 4);
@@ -70,7 +70,7 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn histories_are_linearizable_while_nodes_are_killed_and_paused() {
-        let mut cluster = start(3, &[]);
+        let mut cluster = start_keyed(3, &[]);
         let nodes = replicas(&cluster, Workload::Mixed.keys()[0]);
         let load = Load::start(Workload::Mixed, &targets(&cluster, &nodes), 12);
         load.wait_for_progress("all nodes run");

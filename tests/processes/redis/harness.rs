@@ -13,12 +13,19 @@ pub(crate) use value::Value;
 
 use crate::harness::{Cluster, REDIS, WAIT_TIMEOUT, missing};
 
+pub(crate) const KEY: [&str; 2] = ["--redis-placement", "key"];
+
 /// Starts a cluster whose nodes serve the Redis protocol. It has few partitions unless `flags` set
 /// their number, since each needs an election and a scan visits them all.
 pub(crate) fn start(nodes: usize, flags: &[&str]) -> Cluster {
     let partitions =
         if flags.contains(&"--partitions") { &[][..] } else { &["--partitions", "16"] };
     Cluster::start(nodes, &[&REDIS, partitions, flags].concat())
+}
+
+/// Like [`start`], with the placement of an upgraded cluster.
+pub(crate) fn start_keyed(nodes: usize, flags: &[&str]) -> Cluster {
+    start(nodes, &[&KEY, flags].concat())
 }
 
 /// A connection of the `redis` crate, with its defaults.

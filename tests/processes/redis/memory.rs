@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use super::harness::{Raw, Value, random, start};
+use super::harness::{Raw, Value, random, start_keyed};
 use super::pipelines::ready;
 use crate::harness::{Cluster, wait_for};
 
@@ -14,7 +14,7 @@ const TOO_LARGE: &str = "--memory";
 
 /// A node with full caches, and values of 1 MB, called `page0` and so on.
 fn node_with_pages() -> Cluster {
-    let cluster = start(1, &["--memory", &format!("{BUDGET_MIB}MiB"), "--shards", "2"]);
+    let cluster = start_keyed(1, &["--memory", &format!("{BUDGET_MIB}MiB"), "--shards", "2"]);
     let mut client = ready(&cluster.node("n1").redis);
     let page: Vec<u8> = (0..125_000).flat_map(|seed| random(seed).to_be_bytes()).collect();
     for key in each(PAGES, "page#") {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::harness::{Raw, Value, request, start};
+use super::harness::{KEY, Raw, Value, request, start_keyed};
 use crate::harness::{Cluster, REDIS, assert_success, binary, finish, wait_for};
 
 /// A TTL that outlasts the test. A key's expiry then tells when its command ran.
@@ -24,7 +24,7 @@ pub(super) fn ready(address: &str) -> Raw {
 
 #[test]
 fn replies_keep_their_order_and_a_write_shares_a_round_with_its_expiry() {
-    let cluster = start(1, &[]);
+    let cluster = start_keyed(1, &[]);
     let address = &cluster.node("n1").redis;
     let mut client = ready(address);
 
@@ -67,7 +67,7 @@ fn replies_keep_their_order_and_a_write_shares_a_round_with_its_expiry() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn nodes_with_different_shard_counts_serve_pipelines() {
-    let flags = ["1", "2", "3"].map(|shards| [&REDIS[..], &["--shards", shards]].concat());
+    let flags = ["1", "2", "3"].map(|shards| [&REDIS[..], &KEY, &["--shards", shards]].concat());
     let cluster = Cluster::of(&flags.each_ref().map(Vec::as_slice), &["--partitions", "16"], None);
     let commands = |name: &str| Vec::from_iter((0..100).map(|key| format!("{name} k{key}")));
     for (count, node) in (1..).zip(&cluster.nodes) {
@@ -87,7 +87,7 @@ fn nodes_with_different_shard_counts_serve_pipelines() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn barriers_and_the_ordered_setting_wait_for_slow_writes_to_other_keys() {
-    let flags = [&REDIS[..], &["--partitions", "16"]].concat();
+    let flags = [&REDIS[..], &KEY, &["--partitions", "16"]].concat();
     let mut cluster = Cluster::bootstrap(3, &["--redis-ordered"], &flags);
     let mut ordered = ready(&cluster.node("n1").redis);
     let mut usual = ready(&cluster.node("n2").redis);
@@ -125,7 +125,7 @@ fn barriers_and_the_ordered_setting_wait_for_slow_writes_to_other_keys() {
 #[ignore = "cargo xtask ci runs it"]
 fn a_client_may_write_a_huge_pipeline_before_it_reads() {
     const COMMANDS: usize = 100_000;
-    let cluster = start(1, &[]);
+    let cluster = start_keyed(1, &[]);
     let mut client = ready(&cluster.node("n1").redis);
 
     // Both directions hold far more than the socket buffers do.
@@ -143,7 +143,7 @@ fn a_client_may_write_a_huge_pipeline_before_it_reads() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn heavy_pipelines_and_transactions_finish_on_a_busy_key() {
-    let cluster = start(1, &[]);
+    let cluster = start_keyed(1, &[]);
     let [mut client, mut rival] = [(); 2].map(|()| ready(&cluster.node("n1").redis));
     // Sixty-four increments of this hash exceed what a leader does at first.
     let fields = Vec::from_iter((0..5000).map(|field| format!("{field:030} v")));
@@ -172,7 +172,7 @@ mod acceptance {
     #[test]
     #[ignore = "builds a gigabyte of replies"]
     fn small_requests_with_large_replies_stay_within_the_memory_limit() {
-        let cluster = start(1, &[]);
+        let cluster = start_keyed(1, &[]);
         let mut client = Raw::connect(&cluster.node("n1").redis);
         let sets = (0..64).map(|key| format!("s{key}"));
         sets.clone().for_each(|key| drop(client.call(&["SADD", &key, "m"])));
@@ -186,7 +186,7 @@ mod acceptance {
     #[test]
     #[ignore = "waits until a stuck connection is given up"]
     fn a_pipeline_beyond_the_memory_limit_ends_with_an_error_instead_of_a_deadlock() {
-        let cluster = start(1, &[]);
+        let cluster = start_keyed(1, &[]);
         let address = &cluster.node("n1").redis;
         let mut client = Raw::connect(address);
         let value = Value::bulk("v".repeat(1 << 20));

@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use super::harness::{Raw, Value, start};
+use super::harness::{Raw, Value, start_keyed};
 use crate::harness::{Node, wait_for};
 
 /// Admits `ARGV[1]` requests in an hour, and returns the number of each or 0.
@@ -44,7 +44,7 @@ fn race(addresses: &[&str], command: &[&str], count: usize) -> Vec<i64> {
 
 #[test]
 fn a_loaded_script_counts_exactly_through_every_node_and_survives_a_restart() {
-    let mut cluster = start(3, &[]);
+    let mut cluster = start_keyed(3, &[]);
     let addresses: Vec<_> = cluster.nodes.iter().map(|node| node.redis.clone()).collect();
     let addresses: Vec<_> = addresses.iter().map(String::as_str).collect();
     let name = persist(&mut Raw::connect(addresses[0]), &["SCRIPT", "LOAD", LIMITER]).text();
@@ -69,7 +69,7 @@ fn a_loaded_script_counts_exactly_through_every_node_and_survives_a_restart() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_script_beyond_its_limits_fails_alone_and_writes_nothing() {
-    let cluster = start(1, &[]);
+    let cluster = start_keyed(1, &[]);
     let mut client = Raw::connect(&cluster.nodes[0].redis);
     assert_eq!(persist(&mut client, &["SET", "k", "before"]), Value::ok());
 
@@ -129,7 +129,7 @@ mod acceptance {
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]
     fn reads_of_a_key_do_not_wait_for_its_slow_script() {
-        let cluster = start(1, &[]);
+        let cluster = start_keyed(1, &[]);
         let node = cluster.node("n1");
         assert_eq!(persist(&mut Raw::connect(&node.redis), &["SET", "k", "before"]), Value::ok());
         assert!(read_beside_endless_scripts(node), "reads of the key waited for every script");

@@ -111,7 +111,7 @@ fn a_user_can_do_only_what_its_rights_allow() {
     assert!(second.is_closed());
 
     node.kvctl("user limit shop --requests 1");
-    let replies = shop.pipeline(&(0..50).map(|key| format!("GET {key}")).collect::<Vec<_>>());
+    let replies = shop.pipeline(&(0..200).map(|key| format!("GET {key}")).collect::<Vec<_>>());
     let limited = replies.iter().rfind(|reply| !reply.is_null()).expect("one is over the limit");
     assert!(limited.is_retryable(), "{limited:?}");
     limited.assert_error("rate limit");

@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use kvorum_redis::{Command, Group};
 use serde_json::json;
 
-use super::harness::{Raw, RedisServer, Value, request, start};
+use super::harness::{Raw, RedisServer, Value, request, start, start_keyed};
 use crate::harness::{Node, Process, REDIS, assert_success, base_port, binary, finish, wait_for};
 use crate::resources::descriptors::limited;
 
@@ -95,7 +95,7 @@ fn a_node_describes_itself_and_its_connections() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn unsupported_commands_are_counted_and_shown_by_status() {
-    let cluster = start(1, &[]);
+    let cluster = start_keyed(1, &[]);
     let node = cluster.node("n1");
     let mut raw = Raw::connect(&node.redis);
     let refused = ["BLPOP k 0", "BLPOP k 0", "MONITOR", "XADD s * a b", "CONFIG SET a b", "NOPE"];

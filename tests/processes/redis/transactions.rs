@@ -1,6 +1,6 @@
 //! `MULTI`, `EXEC` and `WATCH`.
 
-use super::harness::{Raw, Value, start};
+use super::harness::{Raw, Value, start_keyed};
 use super::pipelines::ready;
 use super::scripts::persist;
 
@@ -18,7 +18,7 @@ fn integers(numbers: &[i64]) -> Value {
 
 #[test]
 fn a_transaction_answers_in_order_whatever_its_commands_touch() {
-    let cluster = start(1, &[]);
+    let cluster = start_keyed(1, &[]);
     let mut client = Raw::connect(&cluster.node("n1").redis);
     let digest = client.call(&["SCRIPT", "LOAD", "return redis.call('INCR', KEYS[1])"]).text();
     let (ok, number) = (Value::ok, Value::Integer);
@@ -60,7 +60,7 @@ fn a_transaction_answers_in_order_whatever_its_commands_touch() {
 
 #[test]
 fn watch_guards_one_key_and_a_setting_refuses_several() {
-    let cluster = start(1, &["--redis-single-key-transactions"]);
+    let cluster = start_keyed(1, &["--redis-single-key-transactions"]);
     let [mut client, mut other] = [(); 2].map(|()| Raw::connect(&cluster.node("n1").redis));
     for (change, is_own) in [("SET k 1", false), ("SET k 1", true), ("FLUSHDB", false)] {
         assert_eq!(client.run("WATCH k"), Value::ok());
@@ -96,7 +96,7 @@ fn watch_guards_one_key_and_a_setting_refuses_several() {
 #[ignore = "cargo xtask ci runs it"]
 fn transactions_through_three_nodes_are_atomic_and_lose_no_update() {
     const ROUNDS: i64 = 10;
-    let cluster = start(3, &["--partitions", "4"]);
+    let cluster = start_keyed(3, &["--partitions", "4"]);
     let count = |address: &str| {
         let mut client = ready(address);
         for _ in 0..ROUNDS {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::TcpStream;
 
-use super::harness::{Raw, request, start};
+use super::harness::{Raw, request, start_keyed};
 use crate::harness::Node;
 
 /// Each kind, and commands that provoke it once. They are separated by `|`.
@@ -45,7 +45,7 @@ fn provocations() -> Vec<(&'static str, String)> {
 
 #[test]
 fn each_incompatibility_is_counted_and_shown_with_its_remedy() {
-    let cluster = start(1, &["--memory", "128MiB"]);
+    let cluster = start_keyed(1, &["--memory", "128MiB"]);
     let node = cluster.node("n1");
     let mut expected = counts(node);
     let compatible = "MULTI|INCR a|INCR a|EXEC|LPOP a|GET|DEL a a|MGET a b|CLUSTER SLOTS|\
@@ -81,7 +81,7 @@ fn each_incompatibility_is_counted_and_shown_with_its_remedy() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_refused_transaction_does_not_count_as_non_atomic() {
-    let cluster = start(1, &["--redis-single-key-transactions"]);
+    let cluster = start_keyed(1, &["--redis-single-key-transactions"]);
     let node = cluster.node("n1");
     send(node, "MULTI|MSET a 1 b 2|EXEC");
     let mut counts = counts(node);
@@ -92,7 +92,7 @@ fn a_refused_transaction_does_not_count_as_non_atomic() {
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn info_has_command_statistics_hits_and_misses() {
-    let cluster = start(1, &["--shards", "2"]);
+    let cluster = start_keyed(1, &["--shards", "2"]);
     let node = cluster.node("n1");
     send(node, "SET a x|GET a|GET none|GET|INCR a|MGET a none none|EXISTS a a none|SELECT 99");
     send(node, "MULTI|GET a|INCR a|SELECT 99|EXEC|MULTI|BLPOP a 0|EXEC|PING a b|DBSIZE");

@@ -44,7 +44,11 @@ impl Contender {
 fn at_most_one_client_gets_a_lock_while_the_network_is_cut() {
     let network = Network::new();
     // With one partition, all locks have the same leader.
-    let cluster = Cluster::behind(&network, 3, &[&REDIS[..], &["--partitions", "1"]].concat());
+    let cluster = Cluster::behind(
+        &network,
+        3,
+        &[&REDIS[..], &crate::redis::harness::KEY, &["--partitions", "1"]].concat(),
+    );
     let nodes = replicas(&cluster, "free");
     let [leader, second, third] = [0, 1, 2].map(|index| nodes[index].as_str());
     let [one, other] = [leader, second].map(|node| Contender::at(cluster.node(node)));

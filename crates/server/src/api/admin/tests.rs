@@ -33,6 +33,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
         problems: Arc::default(),
         cluster: None,
         duplicate_of: None,
+        disconnected: Default::default(),
         view,
         serving: true,
         ready: true,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kvorum_gossip::State;
-use kvorum_node::{NodeId, View};
+use kvorum_node::{NodeId, View, ViewMember};
 use kvorum_ring::{PartitionId, Placement};
 
 use super::{STATE, STOPPING};
@@ -101,7 +101,7 @@ impl Directory {
         let placed = layout.members().iter().filter(|member| !layout.is_removed(member.id));
         let reached = placed
             .clone()
-            .filter(|placed| view.members.get(&placed.id).is_some_and(|member| member.is_usable()));
+            .filter(|placed| view.members.get(&placed.id).is_some_and(ViewMember::is_usable));
         next.has_majority = 2 * reached.count() > placed.count();
         for database in Database::all() {
             let keyspace = view.catalog.by_name(database.keyspace());

@@ -26,7 +26,7 @@ const SECTIONS: [(&str, bool, Fields); 9] = [
     ("Replication", true, replication),
     ("Commandstats", false, command_stats),
     ("Cluster", true, |report| {
-        report.field("cluster_enabled", u8::from(report.port == RedisPort::Cluster))
+        report.field("cluster_enabled", u8::from(report.port == RedisPort::Cluster));
     }),
     ("Keyspace", true, |_| {}),
 ];
