@@ -143,15 +143,19 @@ impl<'a, E: Iterator<Item = Edit<'a>>> Editor<'_, E> {
         mut rank: u64,
         out: &mut Vec<u8>,
     ) -> Result<(), Error> {
+        // The bytes of the latest records that stay, which are copied together.
+        let mut kept = 0..0;
         for cell in &leaf.cells {
+            let end = kept.end + cell.size(0);
             if self.edits.peek().is_some_and(|edit| edit.ranks.start == rank) {
+                out.extend_from_slice(&leaf.body[kept.clone()]);
+                kept.start = kept.end;
                 self.start_edits(rank, out)?;
             }
-            if rank >= self.removed_until {
-                cell.write(0, out);
-            }
+            kept = if rank < self.removed_until { end..end } else { kept.start..end };
             rank += 1;
         }
+        out.extend_from_slice(&leaf.body[kept]);
         if rank == self.len { self.start_edits(rank, out) } else { Ok(()) }
     }
 
@@ -177,7 +181,12 @@ impl<'a, E: Iterator<Item = Edit<'a>>> Editor<'_, E> {
         let mut pieces = Vec::new();
         for length in self.lengths(&node, &run) {
             let cells = rest.split_off(..length).expect("the lengths add up");
-            let image = node::image(height, cells, run.is_leftmost && pieces.is_empty());
+            let image = if height == 0 && length == node.cells.len() {
+                // The usual case needs no second encoding.
+                [&[0], node.body].concat().into()
+            } else {
+                node::image(height, cells, run.is_leftmost && pieces.is_empty())
+            };
             let same = run.old.iter().position(|(_, old)| *old == image);
             pieces.push((cells, image, same.map(|index| run.old.swap_remove(index))));
         }

@@ -84,6 +84,8 @@ pub(crate) struct Node<'a> {
     /// 0 for a leaf.
     pub(crate) height: u8,
     pub(crate) cells: Vec<Cell<'a>>,
+    /// The cells as they are stored.
+    pub(crate) body: &'a [u8],
 }
 
 impl<'a> Node<'a> {
@@ -96,12 +98,14 @@ impl<'a> Node<'a> {
     }
 
     /// Decodes cells as they were [written](Cell::write).
-    pub(crate) fn parse(height: u8, mut body: &'a [u8]) -> Result<Self, Error> {
-        let mut cells = Vec::with_capacity(body.len().min(LEAF_BYTES) / 6);
-        while !body.is_empty() {
-            cells.push(Cell::read(height, &mut body).ok_or(Error::Corrupt)?);
+    pub(crate) fn parse(height: u8, body: &'a [u8]) -> Result<Self, Error> {
+        let mut cells =
+            Vec::with_capacity(body.len().min(LEAF_BYTES) / if height == 0 { 16 } else { 6 });
+        let mut rest = body;
+        while !rest.is_empty() {
+            cells.push(Cell::read(height, &mut rest).ok_or(Error::Corrupt)?);
         }
-        Ok(Self { height, cells })
+        Ok(Self { height, cells, body })
     }
 
     /// Reads the image of a child. Heights fall, so no path has a cycle.
