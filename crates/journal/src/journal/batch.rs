@@ -19,7 +19,7 @@ const MAX_LOADS: usize = 4;
 pub(super) struct Batch<C> {
     /// Whether a load, an entry or a confirmation is in flight.
     pub(super) is_waiting: bool,
-    /// Rows from the registers. They stay valid, because nothing is committed meanwhile.
+    /// Committed rows that it reads. They stay valid, because nothing is committed meanwhile.
     pub(super) loaded: Rows,
     pub(super) loaded_bytes: usize,
     loads: usize,

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use super::batch::Batch;
 use super::{Job, Journal, Ready};
 use crate::extent::{id_of_page, unowned_key};
 use crate::format::{Change, Kind, Receipt};
 use crate::table::{Rows, Table, weight};
-use crate::transaction::{Need, cached, lookup};
+use crate::transaction::{Need, cached};
 use crate::{
     Cache, Changes, Config, Cursor, Extent, Miss, Mutant, Notice, Page, PageRow, Reply, Row,
     Transaction,
@@ -55,8 +56,16 @@ impl<C> Journal<C> {
         }
         loop {
             while let Some(key) = job.keys.get(job.ready.keys).cloned() {
-                match lookup(self.layers(), &key) {
+                // The row is read several times, and the batch's tables are far smaller.
+                let Batch { written, loaded, .. } = &self.batch;
+                match written.rows.get(&key).or_else(|| loaded.get(&key)).map(Option::as_ref) {
                     None => {
+                        if let Some(row) =
+                            self.dirty.rows.get(&key).or_else(|| self.flushing.rows.get(&key))
+                        {
+                            self.batch.loaded.insert(key, row.clone());
+                            continue;
+                        }
                         let Some(row) = cached(self.usable_cache(), &key) else {
                             return Some((job, Need::Rows(Vec::new())));
                         };
