@@ -89,12 +89,14 @@ fn a_closure_runs_again_if_a_key_that_it_only_read_has_changed() {
             if runs.fetch_add(1, Ordering::Relaxed) < 2 {
                 client.increment("price", 5).await?;
             }
-            tx.put(format!("bill/{price}"), "due");
+            tx.put_with_ttl(format!("bill/{price}"), "due", std::time::Duration::from_secs(600));
             Ok::<_, Error>(price)
         });
         assert_eq!(billed.await.unwrap(), 10);
     });
     assert_eq!(run(&cluster, "-k closure range"), "bill/10\tdue\nprice\t10\n");
+    let bill = cluster.json("n1", &["-k", "closure", "get", "bill/10"]);
+    assert!(bill["values"][0]["expires_at"].is_u64(), "{bill}");
 }
 
 #[test]
