@@ -9,6 +9,7 @@ from flask_session import Session
 from redis import Sentinel
 from redis.backoff import ConstantBackoff
 from redis.retry import Retry
+from redis.sentinel import SentinelManagedConnection
 from rq import Queue, Worker
 from werkzeug.security import check_password_hash, generate_password_hash
 
@@ -16,9 +17,19 @@ SENTINELS = os.environ.get("SENTINELS", "127.0.0.1:7404,127.0.0.1:7414,127.0.0.1
 # Stands in for a table of users.
 PASSWORDS = {"ada": generate_password_hash("lovelace")}
 
+
+class Connection(SentinelManagedConnection):
+    """Asks the Sentinels before a retry. redis-py 8.2 would retry at the dead node's address."""
+
+    def send_packed_command(self, *args, **kwargs):
+        self.connect()
+        super().send_packed_command(*args, **kwargs)
+
+
 sentinel = Sentinel([address.rsplit(":", 1) for address in SENTINELS.split(",")])
 # Without retries, requests fail until the Sentinels name another node.
-redis = sentinel.master_for("db0", retry=Retry(ConstantBackoff(0.1), 100))
+retry = Retry(ConstantBackoff(0.25), 40)
+redis = sentinel.master_for("db0", connection_class=Connection, retry=retry)
 queue = Queue(connection=redis)
 
 app = Flask(__name__)
