@@ -34,6 +34,8 @@ const clients = {
   "node-redis-cluster": () => createCluster({
     rootNodes: seeds.map((socket) => ({ socket })),
     defaults: nodeOptions,
+    // By default, it tries a dead node for five seconds before it asks the others.
+    topologyRefreshOnReconnectionAttemptStrategy: 100,
   }),
 };
 
