@@ -23,6 +23,8 @@ fn a_connection_follows_the_protocol() {
     malformed_input_ends_the_connection_after_the_earlier_replies(&node.redis);
 
     let mut client = Raw::connect(&node.redis);
+    cluster.run("n1", &["keyspace", "create", "db9", "--mode", "strong", "--placement", "key"]);
+    client.run("SELECT 9");
     let metric = "kvorum_redis_unsupported_commands_total";
     for (command, label) in [
         ("BLPOP list 0", "blpop"),
@@ -38,6 +40,7 @@ fn a_connection_follows_the_protocol() {
     let status = cluster.kvctl("n1", &["status"]);
     assert!(String::from_utf8_lossy(&status.stdout).contains("BLPOP"), "{status:?}");
 
+    client.run("SELECT 0");
     let mut victim = Raw::connect(&node.redis);
     let id = victim.run("CLIENT ID").integer();
     assert_eq!(client.run(&format!("CLIENT KILL ID {id}")), Value::Integer(1));

@@ -134,7 +134,8 @@ fn check_limits(placement: &str) {
     for command in [["RPUSH", "list", element], ["SET", "list", &large.repeat(3)]] {
         let refused = client.call(&command);
         refused.assert_error("1 MiB");
-        refused.assert_error("split the value");
+        let is_element = placement == "single" && command[0] == "RPUSH";
+        refused.assert_error(if is_element { "split it" } else { "split the value" });
     }
     assert_eq!(client.run("LLEN list"), Value::Integer(2));
 

@@ -95,7 +95,9 @@ fn page() -> String {
     page += "\n## Not supported\n\n\
              These fail at once, with an error that gives the reason, and are counted in\n\
              `kvorum_redis_unsupported_commands_total`. `CLUSTER` and `ASKING` get the error of a \
-             standalone\nRedis, which clients look for.\n\n| commands | reason |\n|---|---|\n";
+             standalone\nRedis, which clients look for. They and `SENTINEL` work on the\n\
+        [discovery ports](../applications/redis.md#discovery).\n\n\
+        | commands | reason |\n|---|---|\n";
     let mut rows: Vec<_> =
         reasons.iter().map(|(why, names)| format!("| {} | {why} |\n", names.join(", "))).collect();
     rows.sort();
