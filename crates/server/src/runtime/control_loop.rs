@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvorum_node::control::{Note, ProblemKind};
-use kvorum_node::{Control, ControlEffect, ControlInput, NodeId, ShardInput};
+use kvorum_node::{Address, Control, ControlEffect, ControlInput, NodeId, ShardInput};
 use tokio::sync::{mpsc, watch};
 
 use crate::engine::Engine;
@@ -391,14 +391,14 @@ impl ControlLoop {
             return;
         };
         self.snapshot.send_if_modified(|Snapshot { view, disconnected, .. }| {
-            let before = disconnected.len();
-            for (id, _) in view.members.iter().filter(|(_, member)| member.peer == *address) {
-                match input {
-                    ControlInput::LaneUp(_) => disconnected.remove(id),
-                    _ => disconnected.insert(*id),
-                };
-            }
-            disconnected.len() != before
+            let has_changed = match input {
+                ControlInput::LaneUp(_) => disconnected.remove(address),
+                _ => disconnected.insert(Arc::clone(address)),
+            };
+            let is_member =
+                |peer: &Address| view.members.values().any(|member| member.peer == *peer);
+            disconnected.retain(is_member);
+            has_changed && is_member(address)
         });
     }
 

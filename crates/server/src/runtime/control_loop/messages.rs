@@ -111,8 +111,8 @@ pub(crate) struct Snapshot {
     pub(crate) in_step: Arc<[(PartitionId, Option<u64>)]>,
     /// The kind of each of the cluster's problems. Refreshed every few seconds.
     pub(crate) problems: Arc<[ProblemKind]>,
-    /// The members whose control connection has failed. That shows a crash before gossip does.
-    pub(crate) disconnected: BTreeSet<NodeId>,
+    /// The peer addresses whose control connection is down, which shows a crash before gossip.
+    pub(crate) disconnected: BTreeSet<Address>,
 }
 
 impl Snapshot {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kvorum_gossip::State;
-use kvorum_node::{NodeId, View, ViewMember};
+use kvorum_node::{Address, NodeId, View, ViewMember};
 use kvorum_ring::{PartitionId, Placement};
 
 use super::{STATE, STOPPING};
@@ -23,7 +23,9 @@ pub(crate) struct Directory {
     /// The owners of equal ranges of slots. There is one, unless `db0` has placement `tag`.
     pub(super) owners: Vec<NodeId>,
     /// When the owners last changed.
-    pub(crate) since: Duration,
+    pub(super) since: Duration,
+    /// When that last changed the nodes' shares of the keys.
+    pub(crate) shares_since: Duration,
 }
 
 #[derive(Clone)]
@@ -52,11 +54,11 @@ pub(super) struct Master {
 }
 
 /// The members that may serve clients, now or after a restart.
-pub(super) fn members(view: &View, disconnected: &BTreeSet<NodeId>) -> BTreeMap<NodeId, Member> {
+pub(super) fn members(view: &View, disconnected: &BTreeSet<Address>) -> BTreeMap<NodeId, Member> {
     let mut members = BTreeMap::new();
     for (&id, member) in view.members.iter().filter(|(_, member)| member.state != State::Left) {
         let state = view.label(id, STATE).unwrap_or("");
-        let is_connected = id == view.me || !disconnected.contains(&id);
+        let is_connected = id == view.me || !disconnected.contains(&member.peer);
         let health = match member.state {
             _ if state == STOPPING => Health::Down,
             State::Up if is_connected && state.is_empty() && !view.is_disk_stalled(id) => {
@@ -85,6 +87,7 @@ impl Directory {
             masters: Vec::new(),
             owners: Vec::new(),
             since: Duration::ZERO,
+            shares_since: Duration::ZERO,
         }
     }
 
@@ -132,8 +135,11 @@ impl Directory {
                 };
             }
         }
+        next.shares_since = self.shares_since;
         if next.owners == self.owners {
             next.since = self.since;
+        } else if self.is_sharded() || next.is_sharded() {
+            next.shares_since = now;
         }
         next
     }

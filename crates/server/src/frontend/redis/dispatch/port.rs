@@ -66,9 +66,7 @@ impl Dispatcher {
             "readonly" => self.reads_anywhere = true,
             "readwrite" | "reset" => self.reads_anywhere = false,
             // A client that does not know of a new owner would silently miss its keys.
-            "scan" | "keys" | "dbsize"
-                if self.slots_known_at < directory.since && directory.is_sharded() =>
-            {
+            "scan" | "keys" | "dbsize" if self.slots_known_at < directory.shares_since => {
                 self.slots_known_at = now;
                 return Err(STALE_SLOTS);
             }
