@@ -97,8 +97,8 @@ pub(super) struct Dispatcher {
     placement: Option<Placement>,
     /// Whether the running command may block.
     is_blocking: bool,
-    /// On the Cluster port: whether the client has sent `READONLY`, and when it has connected or was
-    /// told of new owners.
+    /// On the Cluster port: whether the client has sent `READONLY`, and when it has connected or
+    /// was told of new owners.
     reads_anywhere: bool,
     slots_known_at: Duration,
 }
