@@ -80,6 +80,11 @@ fn slow_scripts_are_atomic_and_an_endless_one_has_no_effect() {
     counts.sort_unstable();
     assert_eq!(counts, [1, 2, 3]);
 
+    // A node repeats a call whose leader seems to hang, and a third run would pass the deadline.
+    let alone = start(1, &SINGLE);
+    let mut clients = [5, 5].map(|database| connect(&alone.nodes[0], database));
+    assert_eq!(clients[0].run("MSET k0 1 k1 1"), Value::ok());
+
     clients[0].send(&["EVAL", "redis.call('del', 'k0', 'k1') while true do end", "0"]);
     assert_eq!(clients[1].run("INCR k0"), Value::Integer(2));
     clients[0].read().assert_error("nothing was written");
