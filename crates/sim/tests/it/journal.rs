@@ -88,7 +88,7 @@ mod acceptance {
 
     use super::*;
 
-    const SEEDS: u64 = 300;
+    const SEEDS: u64 = 400;
 
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]
