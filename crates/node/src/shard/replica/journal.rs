@@ -224,11 +224,11 @@ fn shortage(env: &mut Env<'_>, rows: &Rows, uses_reserve: bool) -> Option<Reques
         env.state.last_entries_bytes = 0;
         return None;
     };
-    if let [(key, entry)] = &rows[..]
-        && uses_reserve
-        && env.state.last_entries_bytes < LAST_ENTRIES_BYTES
-    {
-        env.state.last_entries_bytes += key.key().len() + entry.as_bytes().len();
+    // A new leader proposes the last entry together with the head. More records are a flush.
+    if rows.len() <= 2 && uses_reserve && env.state.last_entries_bytes < LAST_ENTRIES_BYTES {
+        for (key, record) in rows {
+            env.state.last_entries_bytes += key.key().len() + record.as_bytes().len();
+        }
         return None;
     }
     Some(shortage)
