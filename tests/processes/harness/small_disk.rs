@@ -1,5 +1,7 @@
 //! A small file system for disk-full tests.
 
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -18,13 +20,15 @@ impl SmallDisk {
         output.status.success().then(|| Self(at.to_owned()))
     }
 
-    /// Fills the file system with a ballast file, leaving `free_kib` KiB free.
+    /// Resizes a ballast file so that `free_kib` KiB are free. It never takes more, because that
+    /// could fail a write of the node.
     pub(crate) fn fill(&self, free_kib: usize) {
-        let mut ballast = std::fs::File::create(self.ballast()).unwrap();
-        // Write until the disk is full, because the reported free space may be inexact.
-        while std::io::Write::write_all(&mut ballast, &[1; 4096]).is_ok() {}
-        let written = ballast.metadata().unwrap().len();
-        ballast.set_len(written - (free_kib * 1024) as u64).unwrap();
+        let ballast = File::options().append(true).create(true).open(self.ballast()).unwrap();
+        let disk = rustix::fs::statvfs(&self.0).unwrap();
+        let size = ballast.metadata().unwrap().len();
+        let wanted = size + disk.f_bavail * disk.f_frsize - free_kib as u64 * 1024;
+        io::copy(&mut io::repeat(1).take(wanted.saturating_sub(size)), &mut &ballast).unwrap();
+        ballast.set_len(wanted).unwrap();
     }
 
     /// Removes the ballast file.

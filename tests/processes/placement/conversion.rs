@@ -96,16 +96,16 @@ fn a_conversion_is_refused_if_its_copy_would_not_fit() {
         return skip_without_privilege("mount a file system");
     };
     let cluster = Cluster::single_in(temp.path(), &["--memory", "64MiB"]);
-    import(&cluster, "default", &large_entries(4000));
+    import(&cluster, "default", &large_entries(2000));
     run(&cluster, "compact");
-    // That leaves 25 MiB above the reserve.
-    disk.fill(75 << 10);
     let plan = || {
         block_on(async {
             client(&cluster, &["n1"]).admin().plan_conversion("default", "tag").await
         })
     };
     wait_for("the node has measured the keyspace and the disk", || {
+        // That leaves 10 MiB above the reserve. A background compaction may still free more.
+        disk.fill(60 << 10);
         plan().err().filter(|error| error.to_string().contains("needs about"))
     });
     assert_refused(&cluster, "keyspace convert default --placement tag --yes", "n1 needs about");
