@@ -49,7 +49,7 @@ pub(crate) struct Args {
 enum Part {
     /// Upgrades a cluster of each released commit node by node, under `kvbench verify`.
     Upgrade,
-    /// Runs the other tests in modules named `acceptance`, always on a debug build.
+    /// Runs the other tests in modules named `acceptance`, with optimised programs.
     Tests,
     /// Backs up and restores a million pairs, and a gigabyte, with optimised programs.
     Backup,
@@ -89,6 +89,14 @@ impl Context<'_> {
             None => Programs::build(&Checkout::current(self.root)?),
         }
     }
+
+    /// For checks of time and memory, whose bounds are those of the programs that ship.
+    fn optimised_programs(&self) -> Result<Programs> {
+        match &self.args.new_programs {
+            Some(directory) => Programs::in_directory(directory),
+            None => Programs::build_release(&Checkout::current(self.root)?),
+        }
+    }
 }
 
 pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
@@ -125,6 +133,8 @@ fn crates(context: &Context<'_>) -> Result<()> {
 
 fn tests(context: &Context<'_>) -> Result<()> {
     let filter = ["acceptance::", "--skip", backup::MODULE, &ci::one_thread_per_cpu()];
-    cargo::run(ci::ignored_tests(context.root)?.args(filter))?;
+    let programs = context.optimised_programs()?;
+    let mut tests = ci::ignored_tests(context.root)?;
+    cargo::run(tests.env("TESTS_PROGRAMS", programs.directory()).args(filter))?;
     cargo::run(ci::simulations(context.root).args(filter))
 }

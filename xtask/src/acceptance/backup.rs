@@ -4,22 +4,16 @@
 use anyhow::Result;
 
 use super::Context;
-use crate::cargo;
-use crate::process::Programs;
-use crate::release::Checkout;
+use crate::{cargo, ci};
 
 /// The module of the tests, which the part `tests` leaves to this one.
 pub(super) const MODULE: &str = "backup::acceptance::";
 
 pub(super) fn run(context: &Context<'_>) -> Result<()> {
-    let programs = match &context.args.new_programs {
-        Some(directory) => Programs::in_directory(directory)?,
-        None => Programs::build_release(&Checkout::current(context.root)?)?,
-    };
+    let programs = context.optimised_programs()?;
     cargo::run(
-        cargo::command(context.root)
-            .args(["test", "--workspace", "--locked", "--test", "processes", "--"])
-            .args(["--ignored", "--nocapture", "--test-threads=1", MODULE])
+        ci::ignored_tests(context.root)?
+            .args(["--nocapture", "--test-threads=1", MODULE])
             .env("TESTS_PROGRAMS", programs.directory())
             // The data takes several gigabytes, and the usual directory may be in memory.
             .env("TMPDIR", &context.directory),
