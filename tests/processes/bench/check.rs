@@ -237,7 +237,6 @@ mod acceptance {
         crate::harness::binaries();
         let start = Instant::now();
         a_hundred_thousand_operations_on_many_keys_are_checked();
-        // The bound is for debug builds.
         assert!(start.elapsed() < Duration::from_secs(30), "{:?}", start.elapsed());
     }
 }

@@ -1,5 +1,5 @@
 //! Membership: timely failure detection, prompt detection of returning nodes, and `kvctl status
-//! --watch`. The published bounds are for release builds, so debug builds get looser ones.
+//! --watch`.
 
 use std::time::{Duration, Instant};
 
@@ -12,9 +12,6 @@ const DETECTION_BOUND: Duration = Duration::from_secs(5);
 /// The size of a large cluster. Its bounds follow: the time for membership to converge, and the
 /// share of a core that each idle node may use.
 const MANY: usize = 30;
-#[cfg(debug_assertions)]
-const MANY_BOUNDS: (Duration, f64) = (Duration::from_secs(60), 0.25);
-#[cfg(not(debug_assertions))]
 const MANY_BOUNDS: (Duration, f64) = (Duration::from_secs(15), 0.05);
 
 /// Waits until all `witnesses` see `node` in `state`, and returns the elapsed time.
