@@ -36,7 +36,7 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
 
     let mut packages = Vec::new();
     for step in &plan.steps {
-        if NAMES_TAKEN.iter().any(|(name, _)| *name == step.name) {
+        if is_name_taken(&step.name) {
             println!("{} is left out: another project has that name on crates.io", step.name);
         } else {
             packages.push(format!("--package={}", step.name));
@@ -46,6 +46,13 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
         return Ok(());
     }
     if !args.skip_dry_run {
+        for package in current.metadata.published() {
+            let is_unchanged = plan.steps.iter().all(|step| step.name != package.name);
+            if is_unchanged && !is_name_taken(&package.name) && !is_in_registry(root, package)? {
+                println!("{} is included: crates.io lacks its current version", package.name);
+                packages.push(format!("--package={}", package.name));
+            }
+        }
         let checkout = verify::checkout(root, &current.metadata, args.target_dir.as_deref())?;
         let mut command = checkout.cargo();
         command.args(["publish", "--dry-run", "--locked", "--allow-dirty"]).args(&packages);
@@ -59,6 +66,19 @@ pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
     }
     println!("to publish, commit and run:\n  cargo publish --locked {}", packages.join(" "));
     Ok(())
+}
+
+fn is_name_taken(name: &str) -> bool {
+    NAMES_TAKEN.iter().any(|(taken, _)| *taken == name)
+}
+
+fn is_in_registry(root: &Path, package: &cargo::Package) -> Result<bool> {
+    let version = format!("{}@{}", package.name, package.version);
+    match cargo::output(cargo::command(root).args(["info", "--registry=crates-io", &version])) {
+        Ok(_) => Ok(true),
+        Err(error) if error.to_string().contains("could not find") => Ok(false),
+        Err(error) => Err(error),
+    }
 }
 
 fn read(root: &Path) -> Result<Workspace> {
