@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use super::harness::{Raw, Value, random, start_keyed};
+use super::harness::{Raw, Value, random, start};
 use super::pipelines::ready;
 use crate::harness::{Cluster, wait_for};
 
@@ -13,8 +13,9 @@ const PAGES: usize = 60;
 const TOO_LARGE: &str = "--memory";
 
 /// A node with full caches, and values of 1 MB, called `page0` and so on.
-fn node_with_pages() -> Cluster {
-    let cluster = start_keyed(1, &["--memory", &format!("{BUDGET_MIB}MiB"), "--shards", "2"]);
+fn node_with_pages(placement: &str) -> Cluster {
+    let memory = format!("{BUDGET_MIB}MiB");
+    let cluster = start(1, &["--memory", &memory, "--shards", "2", "--redis-placement", placement]);
     let mut client = ready(&cluster.node("n1").redis);
     let page: Vec<u8> = (0..125_000).flat_map(|seed| random(seed).to_be_bytes()).collect();
     for key in each(PAGES, "page#") {
@@ -83,7 +84,7 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn large_reads_take_turns_or_are_refused() {
-        let cluster = node_with_pages();
+        let cluster = node_with_pages("key");
         check(&cluster, &command("MGET", PAGES, "page#"), None);
         check(&cluster, &[each(50, "GET none#"), each(PAGES, "GET page#")].concat(), None);
         check(&cluster, &transaction(each(30, "GET page#")), Some(TOO_LARGE));
@@ -97,8 +98,18 @@ mod acceptance {
 
     #[test]
     #[ignore = "cargo xtask acceptance runs it"]
+    fn a_journal_refuses_more_keys_than_it_can_load_within_the_budget() {
+        let cluster = node_with_pages("single");
+        for name in ["DEL", "MGET"] {
+            check(&cluster, &command(name, 262_000, "none#"), Some(TOO_LARGE));
+            check(&cluster, &command(name, 39_000, "none#"), None);
+        }
+    }
+
+    #[test]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn the_largest_request_of_each_family_stays_within_the_budget() {
-        let cluster = node_with_pages();
+        let cluster = node_with_pages("key");
         let ok = |commands: Vec<String>| {
             // Together, the cases write faster than the store compacts, until writes time out.
             wait_for("compaction has caught up", || {

@@ -17,7 +17,7 @@ use crate::frontend::redis::memory::{Cost, Reservation};
 /// The keys of one command that are in flight together.
 pub(super) const CONCURRENT_KEYS: usize = 64;
 /// The memory that it takes to plan and track the work on a key.
-const BYTES_PER_KEY: usize = 640;
+pub(super) const BYTES_PER_KEY: usize = 640;
 pub(super) const FEWER_KEYS: &str = "name fewer keys at a time";
 
 pub(super) fn right(command: &Command) -> Right {

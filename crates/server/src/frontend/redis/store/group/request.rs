@@ -16,12 +16,12 @@ use super::unit::{self, Empty, Scope, Stop};
 use super::{Step, declared_keys, feed_of};
 use crate::api::Right;
 use crate::api::data::{ApiRequest, RequestKind};
-use crate::frontend::redis::memory::Cost;
+use crate::frontend::redis::memory::{Cost, Limits};
 use crate::frontend::redis::store::db::Db;
 use crate::frontend::redis::store::evaluator::{Tier, escalate};
 use crate::frontend::redis::store::fault::{Fault, Retry};
 use crate::frontend::redis::store::program::malformed;
-use crate::frontend::redis::store::several::FEWER_KEYS;
+use crate::frontend::redis::store::several::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS};
 use crate::frontend::redis::store::{lock, random, workers};
 
 /// Stands for the group of a call that declares no key.
@@ -45,6 +45,8 @@ pub(super) async fn run(
     watched: &mut Vec<Stamp>,
 ) -> Result<Option<Vec<Reply>>, Fault> {
     let mut key = group_key(db, steps, watched)?;
+    let limits = db.link.account.limits();
+    let key_bytes = key_bytes(limits, steps, watched)?;
     let words = |Step { args, script, .. }: &Step| {
         let mut args = args.clone();
         if let Some(script) = script {
@@ -60,7 +62,7 @@ pub(super) async fn run(
         ..Call::default()
     };
     // A value is copied into the call, the entry, the record, the log and the messages.
-    let copies = 5 * call.encoded_len();
+    let copies = 5 * call.encoded_len() + key_bytes;
     let mut cost = Cost::Request(copies + steps.len() * size_of::<Reply>());
     let mut retry = db.retry();
     let mut charged = steps.len().max(1) as u32;
@@ -120,12 +122,21 @@ pub(super) async fn run(
             Some(Verdict::OtherGroup(other)) if key.is_none() => key = Some(other),
             Some(Verdict::OtherGroup(_)) => return Err(cross_slot()),
             Some(Verdict::NoWorker(())) => retry.after(workers::busy()).await?,
-            None if needed > db.link.account.limits().command => {
-                return Err(db.link.account.limits().too_large(FEWER_KEYS).into());
-            }
+            None if needed > limits.command => return Err(limits.too_large(FEWER_KEYS).into()),
             None => cost = Cost::Known(copies + needed + needed / 4),
         }
     }
+}
+
+/// The memory in which the leader loads all keys before it runs a command. A few are not counted.
+fn key_bytes(limits: Limits, steps: &[Step], watched: &[Stamp]) -> Result<usize, Error> {
+    let keys = || declared_keys(steps).chain(watched.iter().map(|stamp| &stamp.key));
+    let most = limits.command / BYTES_PER_KEY;
+    let count = keys().count();
+    if count > most && BTreeSet::from_iter(keys()).len() > most {
+        return Err(limits.too_large(FEWER_KEYS));
+    }
+    Ok(count.min(most).saturating_sub(CONCURRENT_KEYS) * BYTES_PER_KEY)
 }
 
 /// One of the declared keys, which must be in one group.
