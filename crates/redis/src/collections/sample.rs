@@ -1,6 +1,7 @@
 //! Random elements: `HRANDFIELD`, `SRANDMEMBER`, `ZRANDMEMBER`, and the choice of `SPOP`.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 
@@ -69,9 +70,23 @@ pub(super) fn read_distinct(slot: &mut Key<'_>, kind: Kind, count: usize) -> Res
             let displaced = moved.get(&index).copied().unwrap_or(index);
             moved.insert(other, displaced).unwrap_or(other)
         }));
-        trees::by_rank(root, slot, ranks.into_iter().map(|rank| rank..rank + 1))
+        trees::by_rank(root, slot, ascending(ranks))
     })?;
     Ok(stored)
+}
+
+/// In this order, each page is loaded only once.
+fn ascending(mut ranks: Vec<usize>) -> impl Iterator<Item = Range<usize>> {
+    ranks.sort_unstable();
+    ranks.into_iter().map(|rank| rank..rank + 1)
+}
+
+fn shuffled<'a>(slot: &mut Key<'_>, stored: &'a Stored) -> Vec<Element<'a>> {
+    let mut elements: Vec<_> = stored.elements().collect();
+    for last in 1..elements.len() {
+        elements.swap(last, slot.random_below(last + 1));
+    }
+    elements
 }
 
 /// Up to `count` distinct elements. They are in random order, unless they are all of them.
@@ -80,8 +95,11 @@ pub(super) fn distinct<'a>(
     stored: &'a Stored,
     count: usize,
 ) -> Vec<Element<'a>> {
-    if count >= stored.loaded_len() {
+    if count >= stored.len() {
         return stored.elements().collect();
+    }
+    if count >= stored.loaded_len() {
+        return shuffled(slot, stored);
     }
     if count == 1 {
         return Vec::from_iter(stored.elements().nth(slot.random_below(stored.len())));
@@ -115,16 +133,16 @@ fn load_repeated(slot: &mut Key<'_>, stored: &mut Stored, count: usize) -> Resul
     slot.budget().fit::<Element<'_>>(stored.loaded_len() + 3 * count)?;
     stored.load(|root| {
         let ranks: Vec<_> = (0..count).map(|_| slot.random_below(len)).collect();
-        trees::by_rank(root, slot, ranks.into_iter().map(|rank| rank..rank + 1))
+        trees::by_rank(root, slot, ascending(ranks))
     })
 }
 
 /// `count` elements that are chosen independently.
 fn repeated<'a>(slot: &mut Key<'_>, stored: &'a Stored, count: usize) -> Vec<Element<'a>> {
-    let all: Vec<_> = stored.elements().collect();
     if stored.root.is_some() || stored.is_empty() {
-        return all;
+        return shuffled(slot, stored);
     }
+    let all: Vec<_> = stored.elements().collect();
     (0..count).filter_map(|_| all.get(slot.random_below(stored.len())).copied()).collect()
 }
 

@@ -10,6 +10,7 @@ struct Disk {
     entries: BTreeMap<Bytes, Entry>,
     pages: BTreeMap<(u128, u32), Bytes>,
     last_id: u128,
+    page_reads: usize,
     is_cold: bool,
     is_resumed: bool,
 }
@@ -20,6 +21,7 @@ impl Rows for Disk {
     }
 
     fn page(&mut self, id: u128, number: u32) -> Result<Option<Bytes>, Interruption> {
+        self.page_reads += 1;
         let page = self.pages.get(&(id, number)).cloned();
         if self.is_cold { Err(Interruption::Unavailable) } else { Ok(page) }
     }
@@ -183,6 +185,20 @@ fn a_large_reply_is_refused_before_any_page_is_read() {
     disk.is_cold = false;
     disk.pages.clear();
     assert_eq!(disk.run("HGET k 1"), MALFORMED.into());
+}
+
+#[test]
+fn a_large_sample_is_in_random_order_and_reads_few_pages_twice() {
+    let mut disk = Disk::default();
+    disk.run(&format!("ZADD k{}", pairs(3000)));
+    for count in [2900, -6000] {
+        disk.page_reads = 0;
+        let Reply::Array(members) = disk.run(&format!("ZRANDMEMBER k {count}")) else {
+            panic!("a sample is an array")
+        };
+        assert!(!members.iter().map(render).is_sorted());
+        assert!(disk.page_reads < disk.pages.len(), "{} of {}", disk.page_reads, disk.pages.len());
+    }
 }
 
 #[test]
