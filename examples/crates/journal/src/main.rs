@@ -7,7 +7,7 @@ use kvorum_journal::{Miss, Reply, Request, Row, Transaction};
 
 fn take_number(number: &mut u8, rows: &mut Transaction<'_>) -> Result<(), Miss> {
     *number = rows.get(b"last")?.map_or(0, |row| row.value[0]) + 1;
-    rows.put("last".into(), Row::new(vec![*number]));
+    rows.put("last", Row::new(vec![*number]));
     rows.set_output(vec![*number].into());
     Ok(())
 }
