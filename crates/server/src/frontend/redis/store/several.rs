@@ -12,7 +12,7 @@ use super::db::{Db, check_key};
 use super::fault::Fault;
 use super::{Piece, program};
 use crate::api::Right;
-use crate::frontend::redis::memory::{Cost, Reservation};
+use crate::frontend::redis::memory::{Cost, Limits, Reservation};
 
 /// The keys of one command that are in flight together.
 pub(super) const CONCURRENT_KEYS: usize = 64;
@@ -24,10 +24,15 @@ pub(super) fn right(command: &Command) -> Right {
     if command.is_write() { Right::Write } else { Right::Read }
 }
 
+/// The keys that a command or transaction may hold at once.
+pub(super) fn most_keys(limits: Limits) -> usize {
+    limits.command / 4 * 3 / BYTES_PER_KEY
+}
+
 /// Waits for the memory to plan the work on so many keys.
 pub(super) async fn reserve(db: Db<'_>, keys: usize) -> Result<Reservation, Fault> {
     let limits = db.link.account.limits();
-    if keys * BYTES_PER_KEY > limits.command / 4 * 3 {
+    if keys > most_keys(limits) {
         return Err(limits.too_large(FEWER_KEYS).into());
     }
     let _permit = db.acquire(Cost::Known(keys * BYTES_PER_KEY)).await?;

@@ -21,7 +21,9 @@ use crate::frontend::redis::store::db::Db;
 use crate::frontend::redis::store::evaluator::{Tier, escalate};
 use crate::frontend::redis::store::fault::{Fault, Retry};
 use crate::frontend::redis::store::program::malformed;
-use crate::frontend::redis::store::several::{BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS};
+use crate::frontend::redis::store::several::{
+    BYTES_PER_KEY, CONCURRENT_KEYS, FEWER_KEYS, most_keys,
+};
 use crate::frontend::redis::store::{lock, random, workers};
 
 /// Stands for the group of a call that declares no key.
@@ -131,7 +133,7 @@ pub(super) async fn run(
 /// The memory in which the leader loads all keys before it runs a command. A few are not counted.
 fn key_bytes(limits: Limits, steps: &[Step], watched: &[Stamp]) -> Result<usize, Error> {
     let keys = || declared_keys(steps).chain(watched.iter().map(|stamp| &stamp.key));
-    let most = limits.command / BYTES_PER_KEY;
+    let most = most_keys(limits);
     let count = keys().count();
     if count > most && BTreeSet::from_iter(keys()).len() > most {
         return Err(limits.too_large(FEWER_KEYS));
