@@ -115,7 +115,6 @@ pub(crate) fn one_thread_per_cpu() -> String {
 fn tests(root: &Path) -> Result<Command> {
     const VARIABLE: &str = "TESTS_PROGRAMS";
     let mut command = everything(root, "test");
-
     if std::env::var_os(VARIABLE).is_none() {
         command.env(VARIABLE, programs(root)?);
     }

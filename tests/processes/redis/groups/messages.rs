@@ -99,9 +99,11 @@ fn a_node_that_is_cut_off_disconnects_its_subscribers_and_the_others_go_on() {
 
     network.heal();
     cluster.wait_until_up(3);
-    let back = subscribe(leader, "news");
-    assert_eq!(client.run("PUBLISH news healed"), Value::Integer(2));
+    // Another channel, because the earlier message may still be on its way to that node.
+    let back = subscribe(leader, "later");
+    assert_eq!(kept.run("SUBSCRIBE later").items()[2], Value::Integer(2));
+    assert_eq!(client.run("PUBLISH later healed"), Value::Integer(2));
     for mut subscriber in [kept, back] {
-        assert_eq!(subscriber.read(), array("message news healed"));
+        assert_eq!(subscriber.read(), array("message later healed"));
     }
 }
