@@ -38,7 +38,8 @@ impl Range {
     }
 
     /// Announces that only about `bytes` more of keys and values will be taken from the front, so
-    /// that little is read beyond them. It is only a hint, and does not end the range.
+    /// that little is read beyond them. It is only a hint, and does not end the range. Only the
+    /// first 32 KiB of such a range enter the block cache.
     pub fn limit_readahead(&mut self, bytes: usize) {
         self.scan.stop_after(bytes);
     }

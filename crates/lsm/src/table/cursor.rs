@@ -113,6 +113,8 @@ impl TableCursor {
         } else {
             partition.slot(number).get()
         };
+        let caching = self.caching
+            && self.share.as_ref().is_none_or(|share| share.scan.caches(handle.frame_bytes()));
         let block = match in_memory {
             Some(block) => block,
             None if scan => {
@@ -122,9 +124,9 @@ impl TableCursor {
                         .map_or(window, |share| share.trim(window, partition, number))
                 };
                 let raw = self.ahead.read(&self.table, handle, trim)?;
-                opened.new_block(partition, number, raw, self.caching)?
+                opened.new_block(partition, number, raw, caching)?
             }
-            None => opened.read_block(partition, number, self.caching)?,
+            None => opened.read_block(partition, number, caching)?,
         };
         if let Some(share) = &mut self.share {
             share.used += handle.frame_bytes() as u64;

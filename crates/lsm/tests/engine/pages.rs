@@ -209,6 +209,18 @@ fn paged_passes_read_the_data_about_once() {
     assert!(reads.len() <= 4 && reads.iter().all(|len| *len < 4200), "{reads:?}");
 }
 
+#[test]
+fn a_page_caches_only_its_first_blocks() {
+    let disk = SimDisk::new(1);
+    layered(&disk).close().unwrap();
+    let db = Db::open_on(disk, DIR, Options::default(), Runner::Manual).unwrap();
+    db.first().unwrap();
+    let cached = db.cache_bytes();
+    db.scan_page::<str>(.., PageOptions::new(PAGE)).unwrap();
+    let added = db.cache_bytes() - cached;
+    assert!((16_000..48_000).contains(&added), "{added}");
+}
+
 /// Flips a bit in every `step`th byte of every table, while the tables are open and cached.
 fn assert_flips_are_found(disk: &SimDisk, db: &Db, step: usize) {
     everything(db).unwrap();

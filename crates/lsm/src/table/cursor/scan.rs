@@ -3,6 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+/// A page adds only its first blocks to the cache. Otherwise a pass over the store would replace
+/// the cache's contents many times, with blocks of all sizes, which fragments the heap.
+const CACHED_PAGE_BYTES: u64 = 32 << 10;
+
 /// One scan. Only one thread at a time uses it.
 pub(crate) struct Scan {
     /// No greater user key is needed.
@@ -31,6 +35,12 @@ impl Scan {
 
     pub(crate) fn advance(&self, bytes: usize) {
         self.progress.store(self.progress() + bytes as u64, Ordering::Relaxed);
+    }
+
+    /// Whether a block of this stored size may enter the cache now.
+    pub(super) fn caches(&self, bytes: usize) -> bool {
+        let is_paged = self.limit.load(Ordering::Relaxed) != u64::MAX;
+        !is_paged || self.progress() + bytes as u64 <= CACHED_PAGE_BYTES
     }
 
     /// Returns how far to read ahead in a table that has supplied `used` bytes of blocks since the
