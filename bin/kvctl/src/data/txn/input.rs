@@ -120,6 +120,13 @@ fn parse(text: &str) -> Result<Transaction, Box<dyn Error>> {
 impl Condition {
     fn add_to(self, transaction: Transaction) -> Result<Transaction, String> {
         let key = decode(self.key, self.key_encoding)?;
+        if self.encoding.is_some() && self.value.is_none() {
+            return Err(format!(
+                "the condition on {} has `encoding` but no `value`; for the key, use \
+                 `key_encoding`",
+                quoted(&key)
+            ));
+        }
         Ok(match (self.value, self.version, self.absent, self.at_least) {
             (Some(value), None, None, None) => {
                 transaction.if_value(key, decode(value, self.encoding)?)
@@ -191,6 +198,7 @@ mod tests {
             r#"{"iff": []}"#,
             r#"{"if": [], "if": []}"#,
             r#"{"if": [{"key": "a"}]}"#,
+            r#"{"if": [{"key": "Yg==", "encoding": "base64", "absent": true}]}"#,
             r#"{"if": [{"key": "a", "value": "1", "at_least": 1}]}"#,
             r#"{"then": [{"delete": {"key": "a", "value": "1"}}]}"#,
             r#"{"then": [{"get": {"key": "a"}, "delete": {"key": "a"}}]}"#,
