@@ -167,7 +167,9 @@ fn text(report: &Report) -> String {
     if report.server.is_some() && !report.cluster_key.created {
         lines.push(String::new());
         lines.push("To renew, copy only tls.crt and tls.key to each node.".into());
-        if !report.has_cluster_key {
+        if report.has_cluster_key {
+            lines.push("A new node also needs cluster.key, and a new client ca.crt.".into());
+        } else {
             lines.push("If the nodes have no cluster key yet, add --new-cluster-key.".into());
         }
     } else if report.server.is_some() {
