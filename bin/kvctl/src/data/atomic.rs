@@ -1,11 +1,11 @@
 //! `kvctl cas` and `kvctl incr`.
 
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{Compared, Error, Expected, json};
+use kvorum_client::{Compared, Expected, json};
 
 use crate::args::{self, CasArgs, IncrArgs};
-use crate::compat;
 use crate::data::put;
+use crate::output::advice::without_context;
 use crate::output::{print, print_json, quoted};
 use crate::target::{Target, key_action};
 
@@ -26,7 +26,7 @@ pub(crate) async fn compare_and_set(target: &Target, cas: CasArgs) -> Result<(),
         None => ("delete", "deleted", client.compare_and_delete(key.clone(), expected).await),
     };
     let action = key_action(verb, &key);
-    let compared = compared.map_err(|error| failure(&action, &error))?;
+    let compared = compared.map_err(|error| without_context(&action, &error))?;
     if !compared.is_applied {
         // A closed pipe must not turn a failed comparison into success.
         if target.wants_json() {
@@ -46,22 +46,11 @@ pub(crate) async fn compare_and_set(target: &Target, cas: CasArgs) -> Result<(),
 pub(crate) async fn increment(target: &Target, incr: IncrArgs) -> Result<(), Failure> {
     let (key, options) = (args::bytes(incr.key), incr.expiry.options());
     let sum = target.client.increment_with(key.clone(), incr.amount, &options).await;
-    let sum = sum.map_err(|error| failure(&key_action("increment", &key), &error))?;
+    let sum = sum.map_err(|error| without_context(&key_action("increment", &key), &error))?;
     if target.wants_json() {
         print_json(&json::increment(&key, &sum))
     } else {
         print(format!("{}\n", sum.value))
-    }
-}
-
-/// Like [`Failure::of`], without its advice about causal contexts.
-pub(crate) fn failure(action: &str, error: &Error) -> Failure {
-    match error {
-        Error::Precondition { message, .. } => {
-            let why = compat::without_action(message);
-            Failure::new(Exit::Refused, format!("cannot {action}: {why}"))
-        }
-        _ => Failure::of(action, error),
     }
 }
 

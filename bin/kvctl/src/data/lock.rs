@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::KVCTL;
 use crate::args::{self, Global, LockArgs};
-use crate::data::atomic::failure;
+use crate::output::advice::without_context;
 use crate::output::{print_json, quoted};
 use crate::security::date;
 use crate::target::{Target, key_action};
@@ -133,7 +133,7 @@ async fn acquire(
         last = Some(holder);
     };
     let lock = target.client.lock_as(name.clone(), &me, &options, on_taken).await;
-    let lock = lock.map_err(|error| failure(&key_action("lock", name), &error))?;
+    let lock = lock.map_err(|error| without_context(&key_action("lock", name), &error))?;
     Ok(lock.ok_or(last.flatten()))
 }
 

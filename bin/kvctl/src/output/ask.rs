@@ -2,11 +2,19 @@
 
 use std::io::{IsTerminal, Write as _};
 
-use kvorum_cli::{Failure, one_line};
+use kvorum_cli::{Exit, Failure, one_line};
 
 /// Whether standard input is a terminal.
 pub(crate) fn is_possible() -> bool {
     std::io::stdin().is_terminal()
+}
+
+/// On a terminal, and without `--yes`, fails with `unchanged` unless the user confirms.
+pub(crate) async fn require(yes: bool, question: String, unchanged: &str) -> Result<(), Failure> {
+    if !yes && is_possible() && !confirmed(question).await? {
+        return Err(Failure::new(Exit::Refused, unchanged));
+    }
+    Ok(())
 }
 
 /// Asks a yes/no question. Any answer other than yes counts as no.

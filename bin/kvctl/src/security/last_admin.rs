@@ -1,6 +1,6 @@
 //! The warning before a change that leaves no admin. Nodes allow one if they have a cluster key.
 
-use kvorum_cli::{Exit, Failure};
+use kvorum_cli::Failure;
 use kvorum_client::User;
 
 use crate::KVCTL;
@@ -32,9 +32,8 @@ pub(super) async fn warn(target: &Target, loss: Loss<'_>) -> bool {
 
 /// Like [`warn`], and then asks on a terminal.
 pub(super) async fn confirm(target: &Target, loss: Loss<'_>, yes: bool) -> Result<(), Failure> {
-    let must_ask = warn(target, loss).await && !yes && ask::is_possible();
-    if must_ask && !ask::confirmed("revoke it anyway?".into()).await? {
-        return Err(Failure::new(Exit::Refused, "nothing was revoked"));
+    if warn(target, loss).await {
+        ask::require(yes, "revoke it anyway?".into(), "nothing was revoked").await?;
     }
     Ok(())
 }

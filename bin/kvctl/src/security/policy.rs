@@ -1,6 +1,6 @@
 //! `kvctl security`: changes to the policy. The status is in `status.rs`.
 
-use kvorum_cli::{Exit, Failure};
+use kvorum_cli::Failure;
 
 use super::args::{SecurityCommand, Switch};
 use super::{print_change, status};
@@ -25,9 +25,7 @@ pub(crate) async fn run(target: &Target, command: SecurityCommand) -> Result<(),
                     "TLS is now optional for clients, and anonymous clients have all rights",
                 )
             };
-            if !yes && ask::is_possible() && !ask::confirmed(question.into()).await? {
-                return Err(Failure::new(Exit::Refused, "nothing was changed"));
-            }
+            ask::require(yes, question.into(), "nothing was changed").await?;
             let change = client.relax_security(tls_only).await;
             print_change(target, &change.map_err(|it| Failure::of("relax security", &it))?, summary)
         }

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
-use kvorum_cli::{Exit, Failure, ProgressLine, one_line};
+use kvorum_cli::{Failure, ProgressLine, one_line};
 use kvorum_client::{Conversion, ConversionStatus, Error, KeyspaceDescription};
 
 use super::args::ConvertArgs;
@@ -45,9 +45,7 @@ pub(super) async fn run(target: &Target, args: ConvertArgs) -> Result<(), Failur
             KVCTL.complain("note: ranges that would cross partitions will be refused afterwards");
         }
         let question = format!("convert keyspace {name} to placement {placement}?");
-        if !args.yes && ask::is_possible() && !ask::confirmed(question).await? {
-            return Err(Failure::new(Exit::Refused, "nothing was converted"));
-        }
+        ask::require(args.yes, question, "nothing was converted").await?;
         let started = target.client.admin().convert_keyspace(&args.name, &placement).await;
         conversion = started.map_err(failure)?;
     }
