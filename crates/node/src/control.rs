@@ -279,7 +279,7 @@ impl Control {
     /// # Errors
     /// The catalog rejects it, or a member is too old or not ready for it.
     pub fn check_change(&self, change: &KeyspaceChange) -> Result<(), ChangeError> {
-        let topo = Topology::new(&self.members, self.consensus.state(), &self.cx);
+        let topo = self.topology();
         let Some(current) = topo.current() else { return Ok(()) };
         let (next, _) = current.catalog.apply(change)?;
         consensus::changes::check_members(topo, current, change, &next).map(drop)
@@ -288,7 +288,7 @@ impl Control {
     /// The conversion in progress, as far as this node knows.
     #[must_use]
     pub fn conversion_status(&self) -> Option<ConversionStatus> {
-        let topo = Topology::new(&self.members, self.consensus.state(), &self.cx);
+        let topo = self.topology();
         ConversionStatus::of(topo, topo.current()?)
     }
 

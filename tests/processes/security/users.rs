@@ -50,7 +50,7 @@ fn an_open_cluster_gets_users_once_it_is_upgraded_and_keeps_them() {
         (partitions > 0 && status["phase"] == "stable").then_some(())
     });
     let create = ["user", "create", "shop", "--read", "def*"];
-    assert_contains(&refusal(cluster.kvctl("n2", &create)), "need peer protocol 10");
+    assert_contains(&refusal(cluster.kvctl("n2", &create)), "needs peer protocol 10");
 
     cluster.node_mut("n1").variables.retain(|(name, _)| *name != PROTOCOLS);
     cluster.node_mut("n1").kill();

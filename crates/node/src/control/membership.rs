@@ -163,6 +163,12 @@ impl Membership {
         member.or_else(|| self.known.get(&node).cloned())
     }
 
+    /// Sets one of this node's gossip entries.
+    fn announce_numbers(&mut self, key: &str, numbers: impl IntoIterator<Item = u64>) {
+        let value = meta::numbers(numbers);
+        self.gossip.set(key, value).expect("the entry is within gossip's size limits");
+    }
+
     pub(super) fn is_live(&self, node: NodeId) -> bool {
         self.gossip.member(&node).is_some_and(|member| member.state().is_live())
     }

@@ -1,6 +1,6 @@
 //! The methods of [`Control`] that hold and finish an upgrade.
 
-use super::{ChangeError, ChangeErrorKind, Control, ControlEffect, UpgradeHold};
+use super::{ChangeError, Control, ControlEffect, UpgradeHold};
 use crate::Now;
 
 impl Control {
@@ -18,7 +18,7 @@ impl Control {
         self.cx.set_now(now);
         let Some(in_use) = self.protocol() else {
             let message = "this node has not joined a cluster yet; try again".to_owned();
-            return Err(ChangeError { kind: ChangeErrorKind::Rejected, message });
+            return Err(ChangeError::rejected(message));
         };
         let consent = self.members.consent_of(self.members.me());
         if is_held && consent > in_use {
@@ -26,7 +26,7 @@ impl Control {
                 "the switch to peer protocol {consent} has begun, because all nodes support it; do \
                  not start an older version"
             );
-            return Err(ChangeError { kind: ChangeErrorKind::Refused, message });
+            return Err(ChangeError::refused(message));
         }
         self.members.merge_hold(self.members.hold().next(is_held, now.unix_ms));
         self.settle(out);

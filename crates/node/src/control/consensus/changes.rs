@@ -15,7 +15,7 @@ use crate::cluster::catalog::check_version_floor;
 use crate::control::context::Context;
 use crate::control::topology::Topology;
 use crate::control::{
-    ChangeError, ChangeErrorKind, ChangeOutcome, Changed, ControlEffect, LayoutRequest, conversion,
+    ChangeError, ChangeOutcome, Changed, ControlEffect, LayoutRequest, conversion,
 };
 use crate::{BACKUP_PROTOCOL, BackupRecord, Catalog, ChangeId, Cluster, Keyspace, KeyspaceChange};
 
@@ -272,7 +272,7 @@ fn changed(
 
 /// The peer protocol of a state that uses a feature. Older nodes would ignore its fields, so the
 /// same decision must exclude them.
-fn protocol_for(
+pub(super) fn protocol_for(
     topo: Topology<'_>,
     current: &Cluster,
     feature: &str,
@@ -287,7 +287,7 @@ fn protocol_for(
         "{feature} needs peer protocol {needed}: upgrade all nodes first; `kvctl status` names the \
          old ones, or a hold"
     );
-    Err(ChangeError { kind: ChangeErrorKind::Refused, message })
+    Err(ChangeError::refused(message))
 }
 
 fn unresponsive_voters(topo: Topology<'_>, proposer: &Proposer) -> Vec<String> {

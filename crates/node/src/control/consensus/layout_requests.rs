@@ -146,7 +146,7 @@ pub(in crate::control) fn plan_layout(
     topo: Topology<'_>,
     request: &LayoutRequest,
 ) -> Result<Arc<Layout>, ChangeError> {
-    let no_layout = || refused("the cluster is not bootstrapped yet".to_owned());
+    let no_layout = || ChangeError::refused("the cluster is not bootstrapped yet".to_owned());
     let current =
         topo.current().filter(|current| current.layout.is_some()).ok_or_else(no_layout)?;
     let id = ChangeId { node: topo.me, ticket: 0 };
@@ -163,7 +163,7 @@ pub(in crate::control) fn with_request(
     let is_extended =
         current.protocol.max(topo.common_protocol(current)) >= EXTENDED_LAYOUT_PROTOCOL;
     let needs_upgrade = |feature: &str| {
-        refused(format!(
+        ChangeError::refused(format!(
             "{feature} needs peer protocol {EXTENDED_LAYOUT_PROTOCOL}: upgrade all nodes \
              first; `kvctl status` names the old ones, or a hold"
         ))
@@ -229,7 +229,7 @@ fn resolve(
                     true => "its store has failed; stop it, then repeat this command".to_owned(),
                     false => format!("decommission it with `kvctl node leave {name}` instead"),
                 };
-                return Err(refused(format!("{name} is up: {remedy}")));
+                return Err(ChangeError::refused(format!("{name} is up: {remedy}")));
             }
             LayoutChange::Remove { node, is_forced: *is_forced }
         }
@@ -237,7 +237,7 @@ fn resolve(
             let node = resolve_member(current, old)?;
             let mut member = resolve_live_node(topo, current, new)?;
             if member.id == node {
-                return Err(refused(format!(
+                return Err(ChangeError::refused(format!(
                     "{old} cannot replace itself: specify a new node, or see `kvctl node leave \
                      {old}`"
                 )));
@@ -247,7 +247,7 @@ fn resolve(
                 .iter()
                 .any(|layout_member| layout_member.id == member.id && layout_member.weight > 0)
             {
-                return Err(refused(format!(
+                return Err(ChangeError::refused(format!(
                     "{new} already has a share of the data: specify a node that was started with \
                      --join manual. To remove {old} without a replacement, see `kvctl node leave` \
                      and `kvctl node remove`"
@@ -280,7 +280,7 @@ fn resolve_leaver(
     if topo.members.is_live(node) {
         return Ok(node);
     }
-    Err(refused(format!(
+    Err(ChangeError::refused(format!(
         "{name} is down and cannot hand off its data: start it, or see `kvctl node remove --lost`"
     )))
 }
@@ -302,7 +302,7 @@ fn resolve_live_node(
         return Err(ChangeError { kind: ChangeErrorKind::Missing, message });
     };
     if let Some((other, _)) = up.next() {
-        return Err(refused(format!(
+        return Err(ChangeError::refused(format!(
             "two nodes are called {name}, at {} and {}: restart one with another --name",
             member.address(),
             other.address()
@@ -330,8 +330,4 @@ fn resolve_member(current: &Cluster, name: &str) -> Result<NodeId, ChangeError> 
         let message = format!("no node called {name} holds data; see `kvctl status`");
         ChangeError { kind: ChangeErrorKind::Missing, message }
     })
-}
-
-fn refused(message: String) -> ChangeError {
-    ChangeError { kind: ChangeErrorKind::Refused, message }
 }

@@ -61,6 +61,10 @@ impl ChangeError {
         Self { kind: ChangeErrorKind::Rejected, message }
     }
 
+    pub(in crate::control) fn refused(message: String) -> Self {
+        Self { kind: ChangeErrorKind::Refused, message }
+    }
+
     pub(in crate::control) fn indeterminate(message: String) -> Self {
         Self { kind: ChangeErrorKind::Indeterminate, message }
     }

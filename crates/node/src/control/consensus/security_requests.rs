@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use kvorum_auth::{Change, Circumstances, SecurityError};
 use kvorum_gossip::State;
 
+use super::changes::protocol_for;
 use crate::control::membership::client_tls::InsecureClients;
 use crate::control::topology::Topology;
 use crate::control::{ChangeError, ChangeErrorKind};
@@ -40,17 +41,8 @@ pub(super) fn with_security_request(
     request: &SecurityRequest,
     now_ms: u64,
 ) -> Result<Cluster, ChangeError> {
-    // Older nodes would ignore the users, so the same decision must exclude them.
-    let protocol = match current.protocol {
-        in_use @ SECURITY_PROTOCOL.. => in_use,
-        _ => topo.common_protocol(current),
-    };
-    if protocol < SECURITY_PROTOCOL {
-        return Err(refused(format!(
-            "users and the security policy need peer protocol {SECURITY_PROTOCOL}: upgrade all \
-             nodes first; `kvctl status` names the old ones, or a hold"
-        )));
-    }
+    let protocol =
+        protocol_for(topo, current, "a change of users or the security policy", SECURITY_PROTOCOL)?;
     let given = Circumstances::new(now_ms, request.has_cluster_key);
     let next = current.secured(id, &request.change, given);
     let is_no_op = next.as_ref().is_ok_and(|next| next.version == current.version);
@@ -60,7 +52,7 @@ pub(super) fn with_security_request(
         obstacles.extend(missing_certificates(topo, current));
         obstacles.extend(active_clients(topo).filter(|_| !request.is_forced));
         if !obstacles.is_empty() {
-            return Err(refused(format!(
+            return Err(ChangeError::refused(format!(
                 "the cluster is not ready to be closed: {}",
                 obstacles.join(". Also, ")
             )));
@@ -105,10 +97,6 @@ fn listed(mut items: Vec<String>) -> Option<String> {
     items.truncate(MAX_NAMED);
     items.extend((others > 0).then(|| format!("and {others} more")));
     (!items.is_empty()).then(|| items.join(", "))
-}
-
-fn refused(message: String) -> ChangeError {
-    ChangeError { kind: ChangeErrorKind::Refused, message }
 }
 
 impl From<SecurityError> for ChangeError {

@@ -58,7 +58,7 @@ impl Turns {
     /// Records a request. Returns whether it must wait for [`Self::release`].
     pub(super) fn hold(&mut self, ask: &Ask, topo: Topology<'_>) -> bool {
         let Ask { node, version, .. } = *ask;
-        if topo.current().is_none() || !is_live(node, topo) {
+        if topo.current().is_none() || !topo.members.is_live(node) {
             return false;
         }
         let ballot = match &ask.request {
@@ -93,7 +93,7 @@ impl Turns {
         topo: Topology<'_>,
     ) -> Option<Ask> {
         let next = topo.current()?.version.next();
-        self.claims.retain(|node, _| is_live(*node, topo));
+        self.claims.retain(|node, _| topo.members.is_live(*node));
         let is_late = |claim: &&mut Claim| claim.stage == Stage::Held && claim.version < next;
         if let Some(late) = self.claims.values_mut().find(is_late) {
             return Some(late.release(Stage::Refused, deadline(MAX_WAIT, topo)));
@@ -179,10 +179,6 @@ impl Claim {
             request: VoteRequest::Prepare(self.ballot),
         }
     }
-}
-
-fn is_live(node: NodeId, topo: Topology<'_>) -> bool {
-    topo.members.get(&node).is_some_and(|member| member.state().is_live())
 }
 
 fn deadline(wait: Duration, topo: Topology<'_>) -> Duration {

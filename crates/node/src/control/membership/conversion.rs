@@ -1,6 +1,6 @@
 //! Gossips each member's progress in a conversion.
 
-use kvorum_gossip::{Codec, Reader};
+use kvorum_gossip::Reader;
 
 use super::Membership;
 use crate::shard::Progress;
@@ -10,20 +10,19 @@ pub(super) const KEY: &str = "convert";
 
 impl Membership {
     pub(in crate::control) fn announce_conversion(&mut self, of: &Conversion, progress: Progress) {
-        let mut value = Vec::new();
-        for number in [
-            of.since,
-            of.phase as u64,
-            progress.is_done.into(),
-            progress.keys,
-            progress.bytes,
-            progress.version,
-            progress.expired_ms,
-            progress.has_failed.into(),
-        ] {
-            number.encode(&mut value);
-        }
-        self.gossip.set(KEY, value).expect("the entry is within gossip's size limits");
+        self.announce_numbers(
+            KEY,
+            [
+                of.since,
+                of.phase as u64,
+                progress.is_done.into(),
+                progress.keys,
+                progress.bytes,
+                progress.version,
+                progress.expired_ms,
+                progress.has_failed.into(),
+            ],
+        );
     }
 
     pub(in crate::control) fn conversion_progress(

@@ -1,6 +1,6 @@
 //! The gossip entries of garbage collection: how far a member allows it, and what is in its way.
 
-use kvorum_gossip::{Codec, Reader};
+use kvorum_gossip::Reader;
 
 use super::Membership;
 use crate::NodeId;
@@ -16,9 +16,7 @@ const MAX_REPLICAS: usize = 16;
 impl Membership {
     /// Announces that this node holds no counted hint up to `time_ms`, and will accept none.
     pub(in crate::control) fn announce_gc(&mut self, time_ms: u64) {
-        let mut value = Vec::new();
-        time_ms.encode(&mut value);
-        self.gossip.set(ANNOUNCEMENT, value).expect("the entry is within gossip's size limits");
+        self.announce_numbers(ANNOUNCEMENT, [time_ms]);
     }
 
     /// The time that a member's current process has announced, if any.
@@ -45,11 +43,7 @@ impl Membership {
         }
         let replicas = &obstacles.replicas[..obstacles.replicas.len().min(MAX_REPLICAS)];
         let head = [u64::from(obstacles.holds_counted_hints), replicas.len() as u64];
-        let mut value = Vec::new();
-        for number in head.into_iter().chain(replicas.iter().map(|id| id.0)) {
-            number.encode(&mut value);
-        }
-        self.gossip.set(OBSTACLES, value).expect("the entry is within gossip's size limits");
+        self.announce_numbers(OBSTACLES, head.into_iter().chain(replicas.iter().map(|id| id.0)));
     }
 
     pub(in crate::control) fn gc_obstacles(&self, id: NodeId) -> Obstacles {

@@ -109,9 +109,9 @@ pub(in crate::control) fn entries(
     ]
 }
 
-fn numbers<const N: usize>(numbers: [u64; N]) -> Vec<u8> {
+pub(super) fn numbers(numbers: impl IntoIterator<Item = u64>) -> Vec<u8> {
     let mut bytes = Vec::new();
-    numbers.iter().for_each(|number| number.encode(&mut bytes));
+    numbers.into_iter().for_each(|number| number.encode(&mut bytes));
     bytes
 }
 

@@ -4,7 +4,7 @@
 //! switch needs the consent of every member, and an upgraded node starts without giving it. So a
 //! hold is in force as soon as one node has it, however late the others hear of it.
 
-use kvorum_gossip::{Codec, Reader};
+use kvorum_gossip::Reader;
 
 use super::{Membership, meta};
 use crate::NodeId;
@@ -49,9 +49,7 @@ impl Membership {
     pub(in crate::control) fn merge_hold(&mut self, hold: UpgradeHold) {
         if hold > self.hold {
             self.hold = hold;
-            let mut value = Vec::new();
-            hold.0.encode(&mut value);
-            self.gossip.set(KEY, value).expect("the entry is within gossip's size limits");
+            self.announce_numbers(KEY, [hold.0]);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use core::cmp::Reverse;
 
-use kvorum_gossip::{Codec, Reader};
+use kvorum_gossip::Reader;
 use kvorum_ring::PartitionId;
 
 use super::{Member, Membership};
@@ -62,13 +62,10 @@ impl Membership {
         mut usage: PartitionUsage,
     ) {
         usage.amounts.sort_by_key(|(_, _, amount)| Reverse(*amount));
-        let mut value = Vec::new();
-        usage.total.encode(&mut value);
-        for (keyspace, partition, amount) in usage.amounts.into_iter().take(ANNOUNCED) {
-            for number in [u64::from(keyspace.0), u64::from(partition.0), amount] {
-                number.encode(&mut value);
-            }
-        }
-        self.gossip.set(unit.key(), value).expect("the entry is within gossip's size limits");
+        let largest = usage.amounts.into_iter().take(ANNOUNCED);
+        let numbers = largest.flat_map(|(keyspace, partition, amount)| {
+            [keyspace.0.into(), partition.0.into(), amount]
+        });
+        self.announce_numbers(unit.key(), [usage.total].into_iter().chain(numbers));
     }
 }

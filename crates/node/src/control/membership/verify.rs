@@ -4,7 +4,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use kvorum_gossip::{Codec, Reader};
+use kvorum_gossip::Reader;
 use kvorum_ring::PartitionId;
 
 use super::Membership;
@@ -82,11 +82,7 @@ impl Verification {
             [u64::from(progress.partitions), u64::from(progress.due), progress.diverged_keys];
         let oldest =
             progress.oldest.map(|(partition, since_ms)| [u64::from(partition.0), since_ms]);
-        let mut value = Vec::new();
-        for number in counts.into_iter().chain(oldest.unwrap_or_default()) {
-            number.encode(&mut value);
-        }
-        members.gossip.set(KEY, value).expect("the entry is within gossip's size limits");
+        members.announce_numbers(KEY, counts.into_iter().chain(oldest.unwrap_or_default()));
     }
 }
 

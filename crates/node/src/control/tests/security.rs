@@ -95,7 +95,7 @@ fn users_are_refused_while_a_member_has_an_older_protocol() {
     bench.is_upgraded = false;
     for n in 1..=3 {
         let error = change(&mut bench, 1, create_root(1)).unwrap_err();
-        assert!(error.message.contains("need peer protocol 10"), "{error:?}");
+        assert!(error.message.contains("needs peer protocol 10"), "{error:?}");
         let left = bench.kill(n);
         bench.start(secured(again(n, &left)));
         bench.run(seconds(3));
