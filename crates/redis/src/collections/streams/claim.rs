@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::info::open_with_group;
 use super::record::{PENDING, Pending};
 use super::{Stream, StreamId, clamped, no_key_or_group, text};
 use crate::collections::is;
@@ -69,8 +70,7 @@ pub(super) fn xautoclaim(slot: &mut Key<'_>, args: &[Bytes]) -> Result<Reply, Er
             return Err(Error::SYNTAX);
         }
     }
-    let mut stream = Stream::open(slot)?;
-    stream.group(&args[2])?.ok_or_else(|| no_key_or_group(&args[1], &args[2]))?;
+    let mut stream = open_with_group(slot, args)?;
     let span = stream.between(PENDING, &[&args[2]], start, StreamId::MAX)?;
     let mut next = StreamId::MIN;
     for (attempt, id) in (0..).zip(stream.list(&span.first(count * ATTEMPTS + 1))?) {

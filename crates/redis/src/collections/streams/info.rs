@@ -173,7 +173,10 @@ fn open<'a>(slot: &'a mut Key<'_>) -> Result<Stream<'a>, Error> {
     Some(Stream::open(slot)?).filter(Stream::exists).ok_or(Error::NO_SUCH_KEY)
 }
 
-fn open_with_group<'a>(slot: &'a mut Key<'_>, args: &[Bytes]) -> Result<Stream<'a>, Error> {
+pub(super) fn open_with_group<'a>(
+    slot: &'a mut Key<'_>,
+    args: &[Bytes],
+) -> Result<Stream<'a>, Error> {
     let mut stream = Stream::open(slot)?;
     stream.group(&args[2])?.ok_or_else(|| no_key_or_group(&args[1], &args[2]))?;
     Ok(stream)
