@@ -73,6 +73,7 @@ fn clients_are_told_to_switch_only_from_a_node_that_is_down() {
         let address =
             |host| kvorum_redis::Reply::Array([host, "1"].map(kvorum_redis::Reply::bulk).into());
         assert_eq!(reply.ok(), master.map(address));
+        assert_eq!(new.has_majority, master.is_some());
         let events = sentinel::events(&old, &new)
             .into_iter()
             .filter(|(_, event)| event.channel == "+switch-master");
