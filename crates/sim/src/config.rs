@@ -193,6 +193,10 @@ impl Levels {
 }
 
 impl SimConfig {
+    pub(crate) fn injects(&self, fault: u32) -> bool {
+        self.only_faults.as_ref().is_none_or(|only| only.contains(&fault))
+    }
+
     /// Generates the configuration for a seed.
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {

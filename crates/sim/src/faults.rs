@@ -248,9 +248,7 @@ pub(crate) fn schedule(
         lasts,
         fault,
     }));
-    if let Some(only) = &config.only_faults {
-        schedule.retain(|trouble| only.contains(&trouble.id));
-    }
+    schedule.retain(|trouble| config.injects(trouble.id));
     schedule
 }
 

@@ -93,9 +93,7 @@ impl GraySchedule {
             schedule.draw(kind, at, config, &mut random);
             at += random.millis(0, max_gap_ms);
         }
-        let is_kept = |id: u32, at: Duration| {
-            at < until && config.only_faults.as_ref().is_none_or(|only| only.contains(&id))
-        };
+        let is_kept = |id: u32, at: Duration| at < until && config.injects(id);
         schedule.general.retain(|trouble| is_kept(trouble.id, trouble.at));
         schedule.troubles.retain(|trouble| is_kept(trouble.id, trouble.at));
         schedule.troubles.iter_mut().for_each(|trouble| trouble.until = trouble.until.min(until));

@@ -16,7 +16,7 @@ use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
 use kvorum_gossip as gossip;
-use kvorum_node::control::{ClusterChange, Founding, LayoutRequest, Load, Proposal};
+use kvorum_node::control::{ClusterChange, Founding, Load, Proposal};
 use kvorum_node::{
     ActorId, Address, ClientOperation, ClientRef, ClientRequest, ClusterVersion, Consistency,
     Control, ControlConfig, ControlEffect, ControlInput, DirectoryId, GcReport, Limits, MemberMeta,
@@ -595,18 +595,18 @@ impl Process {
         self.set_timer(0, env);
     }
 
-    /// Submits an operator's layout change to this node.
-    pub(crate) fn change_layout(
+    /// Submits an operator's change to this node.
+    pub(crate) fn propose(
         &mut self,
         ticket: u64,
-        request: LayoutRequest,
+        change: ClusterChange,
         timeout: Duration,
         disk: &mut Disk,
         env: &mut Environment,
     ) {
-        env.trace.record(env.now, format_args!("n{} <- {request:?}, ticket {ticket}", self.host));
+        env.trace.record(env.now, format_args!("n{} <- {change:?}, ticket {ticket}", self.host));
         let mut effects = Vec::new();
-        let proposal = Proposal::new(ClusterChange::Layout(request), None);
+        let proposal = Proposal::new(change, None);
         self.control.propose(self.now(env), ticket, proposal, timeout, &mut effects);
         self.perform_control(effects, disk, env);
         self.set_timer(0, env);

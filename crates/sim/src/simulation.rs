@@ -8,7 +8,7 @@ use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
 use clap::ValueEnum;
-use kvorum_node::strong::{ANCHOR_PROTOCOL, CALL_PROTOCOL, STRONG_PROTOCOL};
+use kvorum_node::strong::{CALL_PROTOCOL, STRONG_PROTOCOL};
 use kvorum_node::{
     BACKUP_PROTOCOL, CURSOR_PROTOCOL, DEFAULT_KEYSPACE, GC_PROTOCOL, KeyspaceId,
     PLACEMENT_PROTOCOL, PlacementMutant,
@@ -32,7 +32,7 @@ use crate::verdict::repair::RepairViolation;
 use crate::world::World;
 
 /// The peer protocols that simulated nodes support, as real ones do.
-pub const PEER_PROTOCOLS: RangeInclusive<u32> = 7..=ANCHOR_PROTOCOL;
+pub const PEER_PROTOCOLS: RangeInclusive<u32> = kvorum_wire::PEER_PROTOCOLS;
 /// The first peer protocol with all layout changes.
 const LAYOUT_PROTOCOL: u32 = 8;
 
@@ -287,6 +287,7 @@ impl Simulation {
         let protocol = format!(" --protocol {}", self.protocol);
         let flags = [
             (self.gc.is_none(), " --no-gc"),
+            (self.gc.is_some() && self.protocol < GC_PROTOCOL && !self.upgrades, " --gc"),
             (!self.gray_faults, " --no-gray-faults"),
             (self.upgrades || self.protocol != *PEER_PROTOCOLS.end(), &protocol),
             (self.upgrades, " --upgrade"),

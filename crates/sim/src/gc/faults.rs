@@ -123,9 +123,7 @@ impl Schedule {
             let overlaps = scenario.is_mixed() && random.permille(400);
             at += if overlaps { lasts / 3 } else { lasts + random.millis(1000, 12_000) };
         }
-        let is_kept = |id: u32, at: Duration| {
-            at < until && config.only_faults.as_ref().is_none_or(|only| only.contains(&id))
-        };
+        let is_kept = |id: u32, at: Duration| at < until && config.injects(id);
         schedule.general.retain(|it| is_kept(it.id, it.at));
         schedule.specific.retain(|it| is_kept(it.id, it.at));
         schedule

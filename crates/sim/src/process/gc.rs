@@ -4,7 +4,7 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use kvorum_node::control::{ClusterChange, Proposal};
+use kvorum_node::control::ClusterChange;
 use kvorum_node::{
     GcReport, HINTS_KEYSPACE, KeyspaceChange, KeyspaceId, RangeDelete, Record, ShardInput,
     StoredKey,
@@ -62,24 +62,8 @@ impl Process {
         env: &mut Environment,
     ) {
         let names = self.view().keyspace(keyspace).iter().map(|it| Arc::clone(&it.name)).collect();
-        self.change_keyspaces(ticket, KeyspaceChange::Truncate { names }, timeout, disk, env);
-    }
-
-    /// Submits an operator's change of keyspaces to this node.
-    pub(crate) fn change_keyspaces(
-        &mut self,
-        ticket: u64,
-        change: KeyspaceChange,
-        timeout: Duration,
-        disk: &mut Disk,
-        env: &mut Environment,
-    ) {
-        env.trace.record(env.now, format_args!("n{} <- {change:?}, ticket {ticket}", self.host));
-        let mut effects = Vec::new();
-        let proposal = Proposal::new(ClusterChange::Keyspace(change), None);
-        self.control.propose(self.now(env), ticket, proposal, timeout, &mut effects);
-        self.perform_control(effects, disk, env);
-        self.set_timer(0, env);
+        let change = ClusterChange::Keyspace(KeyspaceChange::Truncate { names });
+        self.propose(ticket, change, timeout, disk, env);
     }
 
     /// Counts the writes that arrive after the checkpoint that covers them has started.

@@ -5,8 +5,8 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use kvorum_node::control::{LayoutRequest, NodeChange};
-use kvorum_node::{Layout, StoredKey};
+use kvorum_node::Layout;
+use kvorum_node::control::{ClusterChange, LayoutRequest, NodeChange};
 
 use super::{Host, World};
 use crate::coverage::moves_in_several_centres;
@@ -60,7 +60,8 @@ impl World {
                 let request = if is_forced { request.forced() } else { request };
                 self.commands.insert(ticket);
                 let (process, disk) = self.hosts[host].running();
-                process.change_layout(ticket, request, COMMAND_TIMEOUT, disk, &mut self.env);
+                let change = ClusterChange::Layout(request);
+                process.propose(ticket, change, COMMAND_TIMEOUT, disk, &mut self.env);
             }
         }
         if self.simulation.has_mistakes()
@@ -178,13 +179,10 @@ impl World {
         let Some(Host { process: Some(process), .. }) = self.hosts.first() else {
             return leftovers;
         };
-        let (view, keyspace) = (process.view().clone(), self.storage_id);
+        let view = process.view().clone();
         for (index, name) in self.clients.keys().iter().enumerate() {
-            let Some(partition) = view.partition_in(self.simulation.keyspace(), name.as_bytes())
-            else {
-                continue;
-            };
-            let key = StoredKey::new(keyspace, partition, name.as_bytes());
+            let Some(key) = self.stored_key(name) else { continue };
+            let partition = key.partition();
             let holders: Vec<HostIndex> =
                 view.replicas(partition).map(|replica| self.env.host_of(replica.id)).collect();
             for (node, host) in self.hosts.iter_mut().enumerate() {

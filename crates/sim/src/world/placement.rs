@@ -4,6 +4,7 @@ mod scripts;
 
 use core::time::Duration;
 
+use kvorum_node::control::ClusterChange;
 use kvorum_node::{
     CatalogChange, Conversion, KeyspaceChange, Layout, Placement, Record, StoredKey, Version, merge,
 };
@@ -87,16 +88,12 @@ impl World {
                 lasts: self.placement.random.millis(500, 999),
                 fault: GcFault::Drop(flow),
             };
-            if self.injects(trouble.id) {
+            if self.config.injects(trouble.id) {
                 self.env.queue.push(trouble.at, Event::GcBegins(trouble));
                 self.env.queue.push(trouble.at + trouble.lasts, Event::GcEnds(trouble.id));
                 self.gc_faults.schedule.push(trouble);
             }
         }
-    }
-
-    fn injects(&self, id: u32) -> bool {
-        self.config.only_faults.as_ref().is_none_or(|only| only.contains(&id))
     }
 
     /// Asks for a random placement, and schedules the next request.
@@ -125,7 +122,8 @@ impl World {
         let ticket = self.placement.random.next();
         let host = self.placement.random.index(self.hosts.len());
         if let Host { disk, process: Some(process), .. } = &mut self.hosts[host] {
-            process.change_keyspaces(ticket, change, 2 * SECOND, disk, &mut self.env);
+            let change = ClusterChange::Keyspace(change);
+            process.propose(ticket, change, 2 * SECOND, disk, &mut self.env);
         }
     }
 
@@ -224,7 +222,7 @@ impl World {
             5..8 => Fault::Crash(HostSet::single(host)),
             _ => return,
         };
-        if self.injects(id) {
+        if self.config.injects(id) {
             let trouble = Trouble { id, at, lasts, fault };
             self.env.queue.push(at, Event::Begins(trouble));
             self.env.queue.push(at + lasts, Event::Ends(trouble));

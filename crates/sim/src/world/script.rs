@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use kvorum_node::ConversionPhase;
-use kvorum_node::control::{LayoutRequest, NodeChange};
+use kvorum_node::control::{ClusterChange, LayoutRequest, NodeChange};
 use kvorum_ring::PartitionId;
 
 use super::World;
@@ -130,6 +130,7 @@ impl World {
         let (ticket, request) = (self.env.identities.next(), LayoutRequest::from(change).forced());
         self.commands.insert(ticket);
         let (process, disk) = self.hosts[host].running();
-        process.change_layout(ticket, request, TIMEOUT, disk, &mut self.env);
+        let change = ClusterChange::Layout(request);
+        process.propose(ticket, change, TIMEOUT, disk, &mut self.env);
     }
 }

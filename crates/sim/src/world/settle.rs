@@ -189,7 +189,7 @@ impl World {
         )
     }
 
-    fn stored_key(&self, name: &str) -> Option<StoredKey> {
+    pub(super) fn stored_key(&self, name: &str) -> Option<StoredKey> {
         let view = self.hosts.first()?.process.as_ref()?.view();
         let partition = view.partition_in(self.simulation.keyspace(), name.as_bytes())?;
         Some(StoredKey::new(self.storage_id, partition, name.as_bytes()))
@@ -200,15 +200,12 @@ impl World {
         let Some(Host { process: Some(process), .. }) = self.hosts.first() else {
             return Vec::new();
         };
-        let (view, keyspace) = (process.view(), self.storage_id);
+        let view = process.view();
         let mut copies = Vec::new();
         let mut wanted = Vec::new();
         for name in self.clients.keys() {
-            let Some(partition) = view.partition_in(self.simulation.keyspace(), name.as_bytes())
-            else {
-                continue;
-            };
-            let key = StoredKey::new(keyspace, partition, name.as_bytes());
+            let Some(key) = self.stored_key(name) else { continue };
+            let partition = key.partition();
             let hosts = view.replicas(partition).map(|replica| self.env.host_of(replica.id));
             wanted.extend(hosts.map(|host| (Arc::clone(name), host, key.clone())));
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use kvorum_history::convergence::{Divergence, divergences};
 use kvorum_history::model::versioned::{Command, Output};
-use kvorum_node::control::NodeChange;
+use kvorum_node::control::{ClusterChange, NodeChange};
 use kvorum_node::{KeyspaceChange, Limits, Placement};
 use kvorum_ring::PartitionId;
 
@@ -79,7 +79,8 @@ impl World {
                 change = KeyspaceChange::Place { create: Box::new(change), placement };
             }
             if let Host { disk, process: Some(process), .. } = &mut self.hosts[0] {
-                process.change_keyspaces(ticket, change, READY_TIMEOUT, disk, &mut self.env);
+                let change = ClusterChange::Keyspace(change);
+                process.propose(ticket, change, READY_TIMEOUT, disk, &mut self.env);
             }
             if self.run_until(Duration::from_secs(1), all_know) {
                 self.storage_id = id(&self.hosts[0]).expect("every node knows the keyspace");

@@ -5,6 +5,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use kvorum_node::KeyspaceChange;
+use kvorum_node::control::ClusterChange;
 use kvorum_vclock::Timestamp;
 
 use super::World;
@@ -45,7 +46,8 @@ impl World {
         let (process, disk) = self.hosts[host].running();
         let version = Timestamp::from_parts(process.now(&self.env).unix_ms + lead_ms, 0).to_bits();
         let change = KeyspaceChange::RaiseVersionFloor { name: KEYSPACE.into(), version };
-        process.change_keyspaces(ticket, change, TIMEOUT, disk, &mut self.env);
+        let change = ClusterChange::Keyspace(change);
+        process.propose(ticket, change, TIMEOUT, disk, &mut self.env);
         self.strong_run().raises.0.insert(ticket, (version, now));
         self.poll_floor_raise(host, ticket);
     }

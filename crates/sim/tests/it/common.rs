@@ -21,6 +21,11 @@ pub(crate) fn run_clean(config: SimConfig) -> Report {
     clean_outcome(Simulation::standard(config)).report
 }
 
+/// The command that repeats a run of [`run_clean`].
+pub(crate) fn replay(report: &Report) -> String {
+    Simulation::standard(report.config.clone()).replay()
+}
+
 /// A pinned run, and then the same cluster, workload and fault rates with other seeds. Any change
 /// to the nodes can send the first down another path.
 pub(crate) fn variations(config: SimConfig) -> impl Iterator<Item = SimConfig> {

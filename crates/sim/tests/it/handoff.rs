@@ -33,7 +33,7 @@ fn hints_alone_deliver_missed_writes() {
             report.stats.crashes,
             if report.config.nodes == 5 { 2 } else { 1 },
             "{}",
-            report.complaint()
+            crate::common::replay(&report)
         );
         total.add(&report.stats);
     }

@@ -125,7 +125,7 @@ fn a_lost_disk_and_a_restored_backup_recover_without_losing_writes() {
             (lost_disks, restored_disks, doubts, pulled),
             (1, 1, 2, 2),
             "{}",
-            report.complaint()
+            crate::common::replay(&report)
         );
         assert!(acknowledged > 100, "{}", report.stats);
         five += usize::from(report.config.nodes == 5);

@@ -222,6 +222,9 @@ fn a_complaint_has_the_replay_command_and_the_faults() {
     let replay = |config: &SimConfig| Simulation::standard(config.clone()).replay();
     assert_eq!(replay(&config), "cargo run -p kvorum-sim -- --seed 3 --ticks 77 --trace");
     assert_eq!(replay(&SimConfig::from_seed(3)), "cargo run -p kvorum-sim -- --seed 3 --trace");
+    let mut old = Simulation::standard(config.clone());
+    old.protocol = 7;
+    assert!(old.replay().contains(" --gc "), "{}", old.replay());
     let some =
         SimConfig { only_faults: Some(vec![1, 5]), sabotage: Some(Sabotage::SameActor), ..config };
     let replay = "cargo run -p kvorum-sim -- --seed 3 --ticks 77 --only-faults=1,5 --sabotage \
@@ -311,7 +314,7 @@ fn a_node_beyond_the_skew_bound_stops_coordinating_writes() {
         // writes go through all nodes.
         let leaps = |trouble: &&Trouble| matches!(trouble.fault, Fault::ClockJump { .. });
         let Some(leap) = report.schedule.iter().find(leaps) else {
-            panic!("no clock jumps: {}", report.complaint())
+            panic!("no clock jumps: {}", crate::common::replay(&report))
         };
         // A request sent at the very end may arrive after the clock is corrected.
         let until = leap.at + leap.lasts - Duration::from_millis(100);
@@ -327,7 +330,7 @@ fn a_node_beyond_the_skew_bound_stops_coordinating_writes() {
             assert!(
                 !(is_done && beyond) || report.config.nodes > 3,
                 "{write}: {}",
-                report.config.replay()
+                crate::common::replay(&report)
             );
             acknowledged += usize::from(is_done && !beyond);
             refused += usize::from(!is_done && beyond);

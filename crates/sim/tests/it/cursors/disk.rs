@@ -65,13 +65,12 @@ impl Disk {
     pub(super) fn scan(&self, scan: &ScanSince, bug: Option<Bug>) -> ScanPage {
         let mut page = ScanPage::default();
         let mut last: Option<&StoredKey> = None;
-        let mut live = 0;
-        let mut keys = self.entries.iter().filter(|(key, _)| scan.range.contains(key.as_bytes()));
-        while let Some((key, all)) = if scan.reverse { keys.next_back() } else { keys.next() } {
+        let keys = self.entries.iter().filter(|(key, _)| scan.range.contains(key.as_bytes()));
+        for (key, all) in keys {
             let Some(entry) = as_of(all, self.durable) else { continue };
             let is_examined = entry.sequence.max(self.compacted) > scan.since;
             let Some(record) = entry.record.as_ref().filter(|_| is_examined) else { continue };
-            if page.examined_bytes >= scan.limit_bytes.into() || live >= scan.limit_rows {
+            if page.examined_bytes >= scan.limit_bytes.into() {
                 page.resume_after = last.cloned();
                 break;
             }
@@ -84,7 +83,6 @@ impl Disk {
                 _ => false,
             };
             if scan.since == 0 || entry.sequence > scan.since && !is_hidden {
-                live += u32::from(record.is_live(scan.as_of_ms));
                 page.rows.push((key.clone(), record.clone()));
             }
         }
