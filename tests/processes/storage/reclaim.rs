@@ -1,6 +1,7 @@
 //! Reclaiming disk space: on request, and on a node whose own data has filled its disk.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use tempfile::TempDir;
 
@@ -152,6 +153,8 @@ mod acceptance {
         wait_for("the values have expired", || {
             full.cluster.run("n1", &["scan", "-k", "big", "--keys-only"]).is_empty().then_some(())
         });
+        // A node keeps expired values for twice the permitted clock drift.
+        std::thread::sleep(Duration::from_secs(60));
         full.assert_recovers();
     }
 }
