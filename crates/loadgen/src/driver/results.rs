@@ -66,7 +66,9 @@ impl Report {
         let since_start =
             |at: Instant| rounded(at.saturating_duration_since(measured.begin).as_secs_f64(), 3);
         let open_loop = options.rate.map(Rate::mean).map(|rate| {
-            let kept_up = per_second(ops, time) >= 0.99 * rate as f64 && not_begun <= ops / 100;
+            // Round down: in a short or slow run, a fraction of an operation exceeds the 1%.
+            let required = (0.99 * rate as f64 * time.as_secs_f64()) as u64;
+            let kept_up = ops >= required.max(1) && not_begun <= ops / 100;
             OpenLoop { rate, not_begun, kept_up }
         });
         let percentiles = |latencies: &crate::stats::latencies::Latencies| {

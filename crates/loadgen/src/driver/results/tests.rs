@@ -95,6 +95,20 @@ fn an_open_loop_reports_whether_the_cluster_kept_up() {
 }
 
 #[test]
+fn keeping_up_takes_only_the_whole_operations_that_were_due() {
+    let short = Measured { time: Duration::from_millis(300), ..measured(0) };
+    for (rate, ops, kept_up) in
+        [("41", 12, true), ("41", 11, false), ("5", 1, true), ("1", 0, false)]
+    {
+        let report = json(&options(rate), &recorder(ops, 0, 0), &short);
+        assert_eq!(
+            report["open_loop"]["kept_up"], kept_up,
+            "{ops} operations at {rate} per second"
+        );
+    }
+}
+
+#[test]
 fn failures_count_as_errors_and_not_as_throughput() {
     let report = json(&options("1000"), &recorder(1900, 0, 100), &measured(0));
     assert_eq!((&report["errors"], &report["error_share"]), (&100.into(), &0.05.into()));
