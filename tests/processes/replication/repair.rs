@@ -49,6 +49,8 @@ fn assert_repairs_only_missed_writes(entries: usize, rewritten: usize) {
     let left = entries - rewritten / 10;
     let mut cluster = Cluster::start(3, FLAGS);
     import(&cluster, "n1", (0..entries).map(|n| (n, format!("old {n}"))));
+    // Moves all cursors past the import. Writes that were in flight at a cursor may be sent again.
+    cluster.run("n3", &["repair", "--watch"]);
     // A crash would leave it without trees, and a fetched record could then be sent back once.
     cluster.node_mut("n3").stop();
     import(&cluster, "n1", (0..rewritten).map(|n| (n, format!("new {n}"))));
