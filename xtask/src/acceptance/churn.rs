@@ -19,7 +19,7 @@ const VALUE_BYTES: usize = 100;
 const COLUMNS: [(&str, f64); 3] = [("disk MB", 32.0), ("memory MB", 32.0), ("scan s", 1.0)];
 
 pub(super) fn run(context: &Context<'_>) -> Result<()> {
-    let (programs, directory) = (&context.new_programs()?, &context.directory);
+    let (programs, directory) = (&context.optimised_programs()?, &context.directory);
     let cluster = Cluster::start(programs, 3, directory, &["--gc-grace", "10s"])?;
     cluster.kvctl(programs, 0, &["keyspace", "create", "sessions", "--ttl", "1s"])?;
     let file = directory.join("batch.tsv");
