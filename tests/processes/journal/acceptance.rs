@@ -120,8 +120,12 @@ fn memory_and_disk_use_level_off_while_a_node_is_down_and_a_watcher_is_stuck() {
             mib(|node| node.metric("kvorum_store_bytes")),
             mib(|node| node.metric("kvorum_journal_retained_bytes")),
         ];
-        bank.wait_for_progress(&format!("{columns:?} take {sample:?} MiB"));
+        let transfers = bank.wait_for_progress(&format!("{columns:?} take {sample:?} MiB"));
         samples.push(sample);
+        // Retained changes follow the write rate, which would rise when other tests end.
+        if samples.len() == 20 {
+            bank.limit_rate(transfers as f64 / (outage / 2).as_secs_f64());
+        }
     }
     for (column, name) in columns.into_iter().enumerate() {
         // Steady growth would double the peak.

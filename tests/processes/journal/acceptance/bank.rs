@@ -10,7 +10,7 @@ use kvorum_client::{
     Bytes, Client, Outcome, Route, ScanOptions, Step, Transaction, Watch, WatchOptions,
 };
 use tokio::task::{JoinSet, LocalSet};
-use tokio::time::sleep;
+use tokio::time::{sleep, sleep_until};
 
 use crate::backup::harness::noise;
 use crate::backup::model::random::Random;
@@ -22,6 +22,7 @@ const GROUPS: [&str; 4] = ["{a}", "{b}", "{c}", "{d}"];
 const ACCOUNTS: [&str; 5] = ["ada", "alan", "edsger", "grace", "leslie"];
 const TOTAL: i64 = 500;
 const DELAY: Duration = Duration::from_millis(20);
+const MAX_CATCH_UP: Duration = Duration::from_secs(1);
 
 type Entries = BTreeMap<Bytes, Bytes>;
 type Shared = Arc<Mutex<State>>;
@@ -39,6 +40,8 @@ struct State {
     copy: Entries,
     last_transfer: Option<Instant>,
     longest_pause: Duration,
+    /// The least average time between two transfers of one client.
+    interval: Option<Duration>,
     is_closing: bool,
     finished_clients: usize,
     is_closed: bool,
@@ -84,6 +87,11 @@ impl Bank {
         });
         println!("{situation}: {transfers} transfers");
         transfers
+    }
+
+    pub(super) fn limit_rate(&self, transfers_per_second: f64) {
+        let interval = Duration::from_secs_f64(CLIENTS as f64 / transfers_per_second);
+        self.state.lock().unwrap().interval = Some(interval);
     }
 
     /// The longest time between two transfers since the last call.
@@ -136,7 +144,11 @@ fn assert_group(entries: &Entries, group: &str) -> i64 {
 }
 
 async fn transfer(client: Client, mut random: Random, state: Shared) {
+    let mut due = Instant::now();
     while !state.lock().unwrap().is_closing {
+        if due > Instant::now() {
+            sleep_until(due.into()).await;
+        }
         let group = random.pick(&GROUPS);
         let [from, to] = [(); 2].map(|()| format!("{group}{}", random.pick(&ACCOUNTS)));
         let amount: i64 = random.pick(&[1, 7, 40]);
@@ -151,6 +163,9 @@ async fn transfer(client: Client, mut random: Random, state: Shared) {
             Ok(transacted) if transacted.succeeded => {
                 let mut state = state.lock().unwrap();
                 state.transfers += 1;
+                if let Some(interval) = state.interval {
+                    due = (due + interval).max(Instant::now() - MAX_CATCH_UP);
+                }
                 if let Some(last) = state.last_transfer.replace(Instant::now()) {
                     state.longest_pause = state.longest_pause.max(last.elapsed());
                 }
