@@ -82,8 +82,9 @@ fn config(context: &Context<'_>) -> Result<Value> {
     let mut command = Command::new(if has_plugin { "docker" } else { "docker-compose" });
     command.args(has_plugin.then_some("compose")).arg("--file");
     command.arg(context.root.join("deploy/docker/compose.yaml")).args(["config", "--format=json"]);
-    let json = output(&mut command).context("Docker Compose 2 or later must accept the file")?;
-    Ok(serde_json::from_str(&json)?)
+    output(&mut command)
+        .and_then(|json| Ok(serde_json::from_str(&json)?))
+        .context("Docker Compose 2 or later must accept the file")
 }
 
 /// Checks what a shared network cannot show: the host reaches the ports for clients, at the
