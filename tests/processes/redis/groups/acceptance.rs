@@ -33,13 +33,18 @@ fn thousands_of_waiting_clients_fit_the_budget_and_use_almost_no_cpu() {
     // Together they take all connections that the port allows.
     let node = cluster.node("n1");
     let mut waiters = Vec::from_iter((0..EACH).map(|_| connect(node, 0)));
-    for (number, waiter) in waiters.iter_mut().enumerate() {
-        waiter.send(&["BLPOP", &format!("own:{number}"), "jobs", "0"]);
+    // All at once would exceed the limit of operations in flight, and a slow node refuses some.
+    let mut sent = 0;
+    for batch in waiters.chunks_mut(500) {
+        for waiter in batch {
+            waiter.send(&["BLPOP", &format!("own:{sent}"), "jobs", "0"]);
+            sent += 1;
+        }
+        wait_for(&format!("{sent} clients are blocked"), || {
+            let info = fields(&connect(node, 0).run("INFO clients"), ':');
+            (info["blocked_clients"] == sent.to_string()).then_some(())
+        });
     }
-    wait_for("all are blocked", || {
-        let info = fields(&connect(node, 0).run("INFO clients"), ':');
-        (info["blocked_clients"] == EACH.to_string()).then_some(())
-    });
     let subscribers = Vec::from_iter((0..EACH).map(|_| subscribe(node, "news")));
     let with_clients = idle_cpu();
     println!("CPU in {IDLE:?}: {with_clients:?}, and {without_clients:?} without clients");
