@@ -2,6 +2,13 @@
 
 use crate::harness::{Cluster, wait_for};
 
+/// Whether `text` says that n2's clock is a minute ahead. The figure is accurate to a second: a
+/// delayed message raises it, and a node does not republish smaller changes.
+fn reports_skew(text: &str) -> bool {
+    let seconds = || text.split_once("n2's clock is ")?.1.split_once(" s ahead")?.0.parse().ok();
+    seconds().is_some_and(|seconds: f64| (59.0..=61.0).contains(&seconds))
+}
+
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_with_clock_skew_coordinates_no_writes() {
@@ -16,7 +23,7 @@ fn a_node_with_clock_skew_coordinates_no_writes() {
         let refused = cluster.kvctl("n2", &["put", "k", "from the future"]);
         let message = String::from_utf8(refused.stderr).unwrap();
         assert_eq!(refused.status.code(), Some(3), "n2 must not coordinate writes: {message}");
-        message.contains("n2's clock is 60.").then_some(())
+        reports_skew(&message).then_some(())
     });
     cluster.wait_until_up(3);
     cluster.run("n1", &["put", "k", "meanwhile"]);
@@ -24,7 +31,7 @@ fn a_node_with_clock_skew_coordinates_no_writes() {
     assert_eq!(cluster.run("n3", &["get", "k", "-r", "all"]), "meanwhile\n");
     cluster.run("n3", &["put", "everywhere", "v", "-w", "all"]);
     wait_for("status warns of the skew", || {
-        cluster.run("n2", &["status"]).contains("n2's clock is 60.").then_some(())
+        reports_skew(&cluster.run("n2", &["status"])).then_some(())
     });
     assert!(cluster.node("n2").metric("kvorum_clock_refusals_total") >= 1.0);
     let offset = cluster.node("n2").metric("kvorum_clock_offset_ms");
