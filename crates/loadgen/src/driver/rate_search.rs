@@ -2,6 +2,9 @@
 
 /// The search ends when the lowest failing rate is within this factor of the highest passing one.
 const TOLERANCE: f64 = 1.05;
+/// The search starts no lower. A stall can make the estimate so low that no operation is due in a
+/// trial, which would count as failing.
+const MIN_FIRST_RATE: u64 = 100;
 
 /// The bounds found so far, in operations per second.
 #[derive(Debug, Clone, Copy)]
@@ -13,7 +16,7 @@ pub(crate) struct RateSearch {
 
 impl RateSearch {
     pub(crate) fn new(first: u64) -> RateSearch {
-        RateSearch { first: first.max(1), good: None, bad: None }
+        RateSearch { first: first.max(MIN_FIRST_RATE), good: None, bad: None }
     }
 
     /// The next rate to try, or `None` when the search is over.
@@ -70,6 +73,16 @@ mod tests {
             }
         }
         assert!(search(10_000, 12_000).1 <= 6);
+    }
+
+    #[test]
+    fn a_low_estimate_does_not_end_the_search() {
+        let mut search = RateSearch::new(0);
+        while let Some(rate) = search.next() {
+            // Below 4 per second, no operation is due in a trial of 300 ms.
+            search.tried(rate, (4..=800).contains(&rate));
+        }
+        assert_eq!(search.best(), Some(800));
     }
 
     #[test]
