@@ -116,8 +116,15 @@ fn a_conversion_is_refused_if_its_copy_would_not_fit() {
 /// to get a replica, so the others can copy without it.
 fn held_in_draining() -> Cluster {
     let heavy: &[&str] = &["--weight", "1000", "--shards", "2"];
-    let flags = [heavy, heavy, heavy, &["--weight", "1"]];
-    let cluster = Cluster::of(&flags, &["--partitions", "8"], None);
+    let mut cluster = Cluster::of(&[heavy; 3], &["--partitions", "8"], None);
+    // The first layout could give it a replica by chance. Rebalancing rounds its share down.
+    cluster.join(&["--weight", "1"]);
+    cluster.wait_until_up(4);
+    let light = wait_for("n4 is in the layout", || {
+        let layout = json(&cluster, "layout show");
+        layout["nodes"].as_array()?.iter().find(|node| node["name"] == "n4").cloned()
+    });
+    assert_eq!(light["wanted"], 0, "{light}");
     create(&cluster, "orders", "key");
     wait_for("n4 cannot save its state", || std::fs::create_dir(next_state(&cluster)).ok());
     let mut kvctl = start_kvctl(&cluster);
