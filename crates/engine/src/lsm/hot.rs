@@ -43,12 +43,14 @@ const GHOSTS_PER_ENTRY: f64 = 0.25;
 /// Cache bytes per stripe. This gives many more stripes than typical entries, so few entries share
 /// a stripe.
 const BYTES_PER_STRIPE: u64 = 256;
-const STRIPES: std::ops::RangeInclusive<u64> = 1 << 10..=1 << 20;
+/// Stripes are initialised in blocks. One by one, they take half of an unoptimised node's start.
+const STRIPES_PER_BLOCK: usize = 1 << 10;
+const STRIPES: std::ops::RangeInclusive<u64> = STRIPES_PER_BLOCK as u64..=1 << 20;
 
 /// See the module documentation.
 pub(super) struct HotRecords {
     entries: Cache<Bytes, Entry, Weight, RandomState>,
-    stripes: Box<[AtomicU64]>,
+    stripes: Box<[[AtomicU64; STRIPES_PER_BLOCK]]>,
     hash: RandomState,
     hits: AtomicU64,
     misses: AtomicU64,
@@ -101,9 +103,12 @@ impl HotRecords {
             .expect("the capacities are set, and the allocation is a fraction");
         let (hash, lifecycle) = (RandomState::default(), DefaultLifecycle::default());
         let entries = Cache::with_options(options, Weight, hash, lifecycle);
+        let blocks = stripes / STRIPES_PER_BLOCK as u64;
         Self {
             entries,
-            stripes: (0..stripes).map(|_| AtomicU64::new(0)).collect(),
+            stripes: (0..blocks)
+                .map(|_| [const { AtomicU64::new(0) }; STRIPES_PER_BLOCK])
+                .collect(),
             hash: RandomState::default(),
             hits: AtomicU64::new(0),
             misses: AtomicU64::new(0),
@@ -115,11 +120,11 @@ impl HotRecords {
     }
 
     pub(super) fn stripe_of_bytes(&self, key: &[u8]) -> Stripe {
-        Stripe(self.hash.hash_one(key) as u32 & (self.stripes.len() - 1) as u32)
+        Stripe(self.hash.hash_one(key) as u32 & (self.stripes.as_flattened().len() - 1) as u32)
     }
 
     fn stripe(&self, key: &StoredKey) -> &AtomicU64 {
-        &self.stripes[self.stripe_of(key).0 as usize]
+        &self.stripes.as_flattened()[self.stripe_of(key).0 as usize]
     }
 
     /// Returns the cached record, unless it may be stale.
@@ -161,13 +166,13 @@ impl HotRecords {
     /// they are reported durable.
     pub(super) fn written(&self, stripes: &[Stripe]) {
         for stripe in stripes {
-            self.stripes[stripe.0 as usize].fetch_add(1, Ordering::Release);
+            self.stripes.as_flattened()[stripe.0 as usize].fetch_add(1, Ordering::Release);
         }
     }
 
     /// Invalidates every stripe, after a change to more keys than are worth listing.
     pub(super) fn all_written(&self) {
-        for stripe in &self.stripes {
+        for stripe in self.stripes.as_flattened() {
             stripe.fetch_add(1, Ordering::Release);
         }
         self.entries.clear();

@@ -187,6 +187,10 @@ impl DataLoss {
         let known = up.map(|(_, meta)| meta.version.number).min().unwrap_or(0);
         let reported = self.fills.values().flat_map(|(_, filled)| filled);
         let reported: BTreeSet<_> = reported.filter(|(_, row)| row.0 <= known).collect();
+        // This runs after every input, so a node that resyncs nothing must not search the layout.
+        if reported.is_empty() {
+            return BTreeSet::new();
+        }
         layout.to_fill(topo.me).filter(|row| reported.contains(row)).collect()
     }
 
