@@ -1,7 +1,7 @@
 //! Opens connections: TCP, a tunnel if `HTTPS_PROXY` asks for one, and TLS.
 
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -34,24 +34,22 @@ impl Connection for Box<dyn Stream> {
 #[derive(Clone)]
 pub(super) struct Connector {
     tcp: HttpConnector,
-    /// An error if the system has no root certificates, which plain HTTP does not need.
-    tls: Result<ClientTls, String>,
+    /// The system's root certificates are loaded on first use, because plain HTTP needs none.
+    tls: Arc<OnceLock<Result<ClientTls, String>>>,
     proxies: Arc<Matcher>,
 }
 
 impl Connector {
     pub(super) fn new(settings: &Settings) -> Result<Self, StorageError> {
-        let tls = match &settings.ca_file {
-            Some(file) => Ok(ClientTls::with_ca_file(file, None).map_err(|error| {
+        let tls = Arc::new(OnceLock::new());
+        if let Some(file) = &settings.ca_file {
+            let with_ca = ClientTls::with_ca_file(file, None).map_err(|error| {
                 StorageError::usage(format!("cannot use the CA for S3: {error}"))
-            })?),
-            None => ClientTls::with_system_roots(None).map_err(|_| {
-                "this system has no root certificates; install ca-certificates, or give --s3-ca"
-                    .to_owned()
-            }),
-        };
-        if let Err(reason) = &tls
-            && settings.endpoint.starts_with("https:")
+            })?;
+            tls.get_or_init(|| Ok(with_ca));
+        }
+        if settings.endpoint.starts_with("https:")
+            && let Err(reason) = tls.get_or_init(with_system_roots)
         {
             return Err(StorageError::usage(reason));
         }
@@ -82,11 +80,17 @@ impl Connector {
         if uri.scheme_str() != Some("https") {
             return Ok(TokioIo::new(Box::new(stream)));
         }
-        let tls = self.tls.map_err(Failure::Connect)?;
+        let tls = self.tls.get_or_init(with_system_roots).clone().map_err(Failure::Connect)?;
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
         let stream = tls.connect(host, Protocol::Http1, stream).await;
         Ok(TokioIo::new(Box::new(stream.map_err(Failure::Tls)?)))
     }
+}
+
+fn with_system_roots() -> Result<ClientTls, String> {
+    ClientTls::with_system_roots(None).map_err(|_| {
+        "this system has no root certificates; install ca-certificates, or give --s3-ca".to_owned()
+    })
 }
 
 impl Service<Uri> for Connector {
