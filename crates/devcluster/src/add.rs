@@ -78,6 +78,17 @@ impl Directory {
                 _ => sleep(POLL).await,
             }
         }
+        // If the new node lost its port to another cluster, that one has answered for it above.
+        if let Ok(report) = client.admin().status().await
+            && report.status.members.iter().all(|member| member.name != node.name)
+        {
+            let log = node.log_file();
+            return Err(Error::State(format!(
+                "{} has not joined; see {}",
+                node.name,
+                log.display()
+            )));
+        }
         Ok(first)
     }
 

@@ -3,20 +3,21 @@
 //! Nodes watch their standard input and stop when this process exits, however it exits. A node that
 //! stopped can also be restarted by hand, with `kvnode run --config`.
 
+mod member;
+
 use std::fmt;
-use std::io::{Read, Seek, SeekFrom};
-use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::path::PathBuf;
+use std::process::ExitStatus;
 use std::time::Duration;
 
-use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::node::start_request;
 use crate::readiness::{POLL, not_ready};
 use crate::shell::quoted;
-use crate::{Directory, Error, Node, shell_command};
+use crate::{Directory, Error, Node, processes, shell_command};
+use member::Member;
 
 /// How long the nodes may take to form a cluster.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -31,13 +32,6 @@ const SUPERVISE_INTERVAL: Duration = Duration::from_millis(100);
 pub struct Cluster {
     kvnode: PathBuf,
     members: Vec<Member>,
-}
-
-#[derive(Debug)]
-struct Member {
-    node: Node,
-    /// `None` before the start, and after the exit was observed.
-    process: Option<Child>,
 }
 
 /// A change in the state of the cluster or of a node. `Display` formats it as one line for the
@@ -103,16 +97,15 @@ impl Cluster {
             member.spawn(&self.kvnode)?;
         }
         let deadline = Instant::now() + START_TIMEOUT;
+        // Until our own nodes hold their ports, another cluster could answer the checks below,
+        // and would be reported as ready, or even be secured.
+        for member in &mut self.members {
+            member.wait_until_listening(deadline).await?;
+        }
         let mut waiting = self.members.len();
         while waiting > 0 {
             for member in &mut self.members {
-                if let Some(status) = member.exit_status()? {
-                    let reason = last_line(&member.node.log_file());
-                    return Err(Error::State(format!(
-                        "{} did not start ({status}): {reason}",
-                        member.node.name
-                    )));
-                }
+                member.ensure_running()?;
             }
             let node = &self.members[waiting - 1].node;
             match not_ready(node, &credentials, self.members.len()).await {
@@ -173,10 +166,10 @@ impl Cluster {
             drop(process.stdin.take());
         }
         let deadline = Instant::now() + STOP_TIMEOUT;
-        for Member { node, process } in self.members {
-            let Some(mut process) = process else { continue };
+        for Member { node, process } in &mut self.members {
+            let Some(process) = process else { continue };
             if timeout_at(deadline, process.wait()).await.is_err() {
-                on_event(Event::StopTimedOut(&node));
+                on_event(Event::StopTimedOut(node));
                 if let Err(source) = process.kill().await {
                     let context = format!("cannot kill {}", node.name);
                     on_event(Event::KillFailed(Error::Io { context, source }));
@@ -185,13 +178,16 @@ impl Cluster {
         }
     }
 
-    /// Whether a child process runs, or another process listens on a node's client address.
+    /// Whether a child process runs, or a node that was restarted by hand.
     async fn any_runs(&self) -> bool {
         if self.members.iter().any(|member| member.process.is_some()) {
             return true;
         }
         for member in &self.members {
-            if tokio::net::TcpStream::connect(&member.node.client).await.is_ok() {
+            // A connection costs less than listing the processes, but may reach another cluster.
+            if tokio::net::TcpStream::connect(&member.node.client).await.is_ok()
+                && processes::is_running(&member.node.settings_file)
+            {
                 return true;
             }
         }
@@ -207,40 +203,6 @@ impl Cluster {
     /// `None` without members.
     fn directory(&self) -> Option<Directory> {
         Some(Directory::new(self.members.first()?.node.settings_file.parent()?))
-    }
-}
-
-impl Member {
-    fn spawn(&mut self, kvnode: &Path) -> Result<(), Error> {
-        let node = &self.node;
-        // This start fulfils any pending request.
-        let _ = std::fs::remove_file(start_request(&node.settings_file));
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(node.log_file());
-        let log = log.map_err(Error::io(format!("cannot write {}", node.log_file().display())))?;
-        let mut command = Command::new(kvnode);
-        command.arg("run").arg("--config").arg(&node.settings_file).arg("--stop-with-stdin");
-        // Environment variables would override the settings file.
-        for (variable, _) in std::env::vars_os() {
-            if variable.to_string_lossy().starts_with("KVORUM_") {
-                command.env_remove(variable);
-            }
-        }
-        // In a separate process group, Ctrl-C reaches only this process, which stops the nodes.
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).process_group(0);
-        self.process =
-            Some(command.spawn().map_err(Error::io(format!("cannot start {}", node.name)))?);
-        Ok(())
-    }
-
-    /// Returns each exit once.
-    fn exit_status(&mut self) -> Result<Option<ExitStatus>, Error> {
-        let Some(process) = &mut self.process else { return Ok(None) };
-        let status =
-            process.try_wait().map_err(Error::io(format!("cannot wait for {}", self.node.name)))?;
-        if status.is_some() {
-            self.process = None;
-        }
-        Ok(status)
     }
 }
 
@@ -278,16 +240,4 @@ async fn stop_signal() {
         () = received(SignalKind::terminate()) => {}
         () = received(SignalKind::hangup()) => {}
     }
-}
-
-fn last_line(log: &Path) -> String {
-    const TAIL_BYTES: u64 = 64 << 10;
-    let mut tail = Vec::new();
-    // If the log cannot be read, the result names it instead.
-    let _ = std::fs::File::open(log).and_then(|mut file| {
-        file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(TAIL_BYTES)))?;
-        file.take(TAIL_BYTES).read_to_end(&mut tail)
-    });
-    let text = String::from_utf8_lossy(&tail);
-    text.lines().last().map_or_else(|| format!("see {}", log.display()), ToOwned::to_owned)
 }

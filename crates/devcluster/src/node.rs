@@ -69,6 +69,23 @@ impl Node {
         self.redis.as_deref()
     }
 
+    /// Checks that the client, peer and HTTP ports can be bound now.
+    ///
+    /// # Errors
+    /// One is in use, or not allowed.
+    pub fn ensure_ports_are_free(&self) -> Result<(), Error> {
+        for address in [&self.client, &self.peer, &self.http] {
+            if let Err(error) = TcpListener::bind(address) {
+                return Err(Error::State(format!(
+                    "{} cannot listen on {address}: {error}; stop the process that is using it, or \
+                     start the cluster with another --base-port",
+                    self.name
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Removes the Redis address if it cannot be bound now, and then returns it. The node does not
     /// need that port, and would fail to start with it.
     pub fn drop_taken_redis_address(&mut self) -> Option<String> {
@@ -83,6 +100,16 @@ impl Node {
     /// The file that receives the node's standard error.
     pub(crate) fn log_file(&self) -> PathBuf {
         self.settings_file.with_extension("log")
+    }
+
+    /// The node's process id, while a [`Cluster`](crate::Cluster) runs it.
+    pub fn process_id(&self) -> Option<u32> {
+        std::fs::read_to_string(self.pid_file()).ok()?.trim().parse().ok()
+    }
+
+    /// The file that holds the node's process id while the supervisor runs it.
+    pub(crate) fn pid_file(&self) -> PathBuf {
+        self.settings_file.with_extension("pid")
     }
 
     /// The keys and values that the node's settings file must contain.
