@@ -18,6 +18,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = ["kv", "admin", "security", "monitor", "backup", "peer"];
     let files = files.map(|name| format!("proto/kvorum/v1/{name}.proto"));
     println!("cargo::rerun-if-changed=proto");
+    println!("cargo::rustc-env=OPT_LEVEL={}", std::env::var("OPT_LEVEL")?);
     let current = protox::compile(files, ["proto"])?;
     let released = FileDescriptorSet::decode(&include_bytes!("released/descriptors.bin")[..])?;
 

@@ -106,7 +106,7 @@ const TABLE: &[(&str, &[&str])] = &[
     // `quorum` provides `Level`, so that consistency levels are parsed and printed in one place.
     ("kvorum-client", &["kvorum-wire", "kvorum-ring", "kvorum-quorum", "kvorum-tls"]),
     // Command-line code shared by the programs.
-    ("kvorum-cli", &["kvorum-auth", "kvorum-client", "kvorum-textfile"]),
+    ("kvorum-cli", &["kvorum-auth", "kvorum-client", "kvorum-textfile", "kvorum-wire"]),
     // Local clusters, and load tests, which inject faults into them.
     ("kvorum-devcluster", &["kvorum-auth", "kvorum-client", "kvorum-textfile", "kvorum-tls"]),
     (

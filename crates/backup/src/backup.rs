@@ -80,6 +80,8 @@ pub struct KeyspaceInfo {
     pub consistency: Consistency,
     /// The size limit of a key and its value; `None` if the cluster was too old to report it.
     pub max_pair_bytes: Option<u32>,
+    /// Redis's `notify-keyspace-events`; `None` if the cluster did not report it.
+    pub notifications: Option<String>,
     /// In a strong keyspace, the highest version that the backup saw; otherwise 0.
     pub highest_version: u64,
     /// The number of keys.
@@ -240,6 +242,7 @@ impl KeyspaceInfo {
             ttl: keyspace.ttl_ms.map(Duration::from_millis),
             consistency: if keyspace.is_strict { Consistency::Strict } else { Consistency::Sloppy },
             max_pair_bytes: keyspace.max_pair_bytes,
+            notifications: keyspace.notifications.clone(),
             highest_version: keyspace.highest_version,
             keys: totals.keys,
             bytes: totals.bytes,

@@ -6,9 +6,9 @@ pub(crate) mod manifest;
 pub(crate) mod pack;
 pub(crate) mod seal;
 
-/// The newest format that this crate reads and writes. A backup has format 1 if all its keyspaces
-/// have placement `key`.
-pub const FORMAT: u16 = 2;
+/// The newest format that this crate reads and writes. A backup has the oldest one that holds its
+/// data: 2 adds placements, and 3 keyspace notifications.
+pub const FORMAT: u16 = 3;
 
 /// zstd's default level.
 const COMPRESSION_LEVEL: i32 = 3;

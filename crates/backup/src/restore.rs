@@ -216,7 +216,10 @@ impl Restore {
     pub fn is_destructive(&self) -> bool {
         let counts = self.counts();
         counts.overwritten + counts.deleted > 0
-            || self.steps.iter().any(|it| !it.is_empty && it.current != Some(it.settings))
+            || self
+                .steps
+                .iter()
+                .any(|step| !step.is_empty && step.current.as_ref() != Some(&step.settings))
             || self.users.as_ref().is_some_and(|users| !users.replaced.is_empty())
     }
 }

@@ -27,9 +27,35 @@ pub fn parse_positive(text: &str) -> Result<Duration, String> {
     }
 }
 
+/// A warning if `text` has a duration with the unit `M`, which means months and is easily taken for
+/// minutes.
+#[must_use]
+pub fn month_warning(text: &str) -> Option<String> {
+    let is_unit = |at: usize| {
+        text[..at].trim_end().ends_with(|before: char| before.is_ascii_digit())
+            && !text[at + 1..].starts_with(char::is_alphabetic)
+    };
+    if !text.match_indices('M').any(|(at, _)| is_unit(at)) {
+        return None;
+    }
+    Some(format!(
+        "the M in `{text}` means months; write m for minutes, or months to avoid this warning"
+    ))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_capital_m_as_a_unit_causes_a_warning() {
+        for text in ["5M", "5 M", "1h30M", "1M2d", "2M ago", "p99<1M"] {
+            assert!(month_warning(text).is_some(), "{text}");
+        }
+        for text in ["5m", "5months", "5ms", "5MiB", "M", "2026-03-01 14:30"] {
+            assert_eq!(month_warning(text), None, "{text}");
+        }
+    }
 
     #[test]
     fn durations_have_a_unit_and_are_whole_milliseconds() {

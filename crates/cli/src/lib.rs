@@ -8,6 +8,7 @@ pub mod duration;
 pub mod endpoint;
 mod exit;
 mod progress;
+mod slips;
 mod usage;
 
 #[cfg(doctest)]

@@ -17,9 +17,16 @@ pub mod v1 {
     include!(concat!(env!("OUT_DIR"), "/released/kvorum.v1.rs"));
 }
 
-/// The types of the current .proto files, for Kvorum's own crates. Not a stable interface.
+/// The types of the current .proto files, and other definitions that Kvorum's own nodes and clients
+/// share. Not a stable interface.
 #[doc(hidden)]
 pub mod internal {
+    pub mod variables;
+
+    /// Whether this program was compiled without optimisation, as by the profiles `dev` and
+    /// `quick`.
+    pub const IS_UNOPTIMISED: bool = matches!(env!("OPT_LEVEL").as_bytes(), b"0");
+
     #[allow(clippy::all, clippy::pedantic, unreachable_pub, reason = "generated code")]
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/internal/kvorum.v1.rs"));

@@ -3,6 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kvorum_client::{BackupRecord, Client, Consistency, KeyspaceDescription, KeyspaceDescriptions};
+use kvorum_ring::Placement;
 
 use super::Warning;
 use crate::format::manifest::Keyspace;
@@ -33,8 +34,11 @@ pub(super) async fn describe(client: &Client) -> Result<Described, Error> {
     }
     check_rights(client).await?;
     let KeyspaceDescriptions { keyspaces, version, .. } = keyspaces(client).await?;
-    let keyspaces = keyspaces.into_iter().map(settings).collect();
     let mut warnings = Vec::new();
+    if keyspaces.iter().any(has_unknown_notifications) {
+        warnings.push(Warning::NotificationsOmitted);
+    }
+    let keyspaces = keyspaces.into_iter().map(settings).collect();
     let users = match retrying(|| client.export_users()).await {
         Ok(users) => Some(STANDARD.encode(users)),
         Err(error) if error.is_denied() => {
@@ -84,6 +88,13 @@ async fn check_rights(client: &Client) -> Result<(), Error> {
     }
 }
 
+/// Whether the keyspace can have notifications, and the node was too old to report them.
+fn has_unknown_notifications(description: &KeyspaceDescription) -> bool {
+    description.keyspace.is_strong()
+        && description.placement != Placement::Key
+        && description.notifications.is_none()
+}
+
 fn settings(description: KeyspaceDescription) -> Keyspace {
     let keyspace = description.keyspace;
     Keyspace {
@@ -99,6 +110,7 @@ fn settings(description: KeyspaceDescription) -> Keyspace {
         ttl_ms: keyspace.ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX)),
         is_strict: keyspace.consistency == Consistency::Strict,
         max_pair_bytes: description.max_pair_bytes,
+        notifications: description.notifications,
         highest_version: description.version_floor,
         partitions: Default::default(),
     }

@@ -52,6 +52,9 @@ pub(crate) struct Keyspace {
     pub(crate) ttl_ms: Option<u64>,
     pub(crate) is_strict: bool,
     pub(crate) max_pair_bytes: Option<u32>,
+    /// Redis's `notify-keyspace-events`, if the cluster reported it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) notifications: Option<String>,
     /// In a strong keyspace, the highest version that is known to have been issued.
     pub(crate) highest_version: u64,
     /// The partitions that have keys.
@@ -89,13 +92,9 @@ pub(crate) struct Totals {
 }
 
 impl Manifest {
-    /// The oldest format that can hold the backup. Readers of format 1 would ignore a placement.
+    /// The oldest format that can hold the backup.
     pub(crate) fn format(&self) -> u16 {
-        if self.keyspaces.iter().all(|keyspace| keyspace.placement == Placement::Key) {
-            1
-        } else {
-            2
-        }
+        self.keyspaces.iter().map(Keyspace::format).max().unwrap_or(1)
     }
 
     /// The packs that the backup needs, with the size that each must at least have.
@@ -105,6 +104,17 @@ impl Manifest {
 }
 
 impl Keyspace {
+    /// The oldest format whose readers ignore none of the keyspace's settings.
+    fn format(&self) -> u16 {
+        if self.notifications.as_ref().is_some_and(|flags| !flags.is_empty()) {
+            3
+        } else if self.placement != Placement::Key {
+            2
+        } else {
+            1
+        }
+    }
+
     /// As [`Manifest::packs`], for some keyspaces.
     pub(crate) fn packs<'a>(keyspaces: impl Iterator<Item = &'a Self>) -> BTreeMap<PackId, u64> {
         let mut packs = BTreeMap::new();

@@ -10,7 +10,7 @@ use super::floor::Floor;
 use super::job::Job;
 use super::rights::Caller;
 use super::select::select;
-use super::settings::{Settings, at_least_quorum, size_limit};
+use super::settings::{Settings, at_least_quorum, notifications, size_limit};
 use super::survey::Survey;
 use super::walk::{Pass, Walk};
 use super::write::MAX_SIBLINGS;
@@ -106,7 +106,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         let current = existing.map(Settings::of_target);
         let mode = existing.map_or(&source.mode, |it| &it.keyspace.mode).clone();
         let placement = existing.map_or(source.placement, |target| target.placement);
-        let job = self.job(source, name, &mode, placement, &current.unwrap_or_default())?;
+        let job = self.job(source, name, &mode, placement, &current.clone().unwrap_or_default())?;
         // The versions of the very keyspace that was backed up rise anyway.
         let is_source =
             self.is_source_cluster() && existing.is_some_and(|it| it.keyspace.id == source.id);
@@ -114,7 +114,7 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         let is_empty = current.is_none() || job.is_target_empty().await?;
         let job = if is_empty { job } else { job.joinable().await? };
         let survey = self.survey(source, &job, is_empty).await?;
-        if let Some(limit) = current.and_then(|it| it.max_pair_bytes)
+        if let Some(limit) = current.as_ref().and_then(|current| current.max_pair_bytes)
             && survey.pair_bytes > limit
         {
             let (keyspace, needed) = (name.clone(), survey.pair_bytes);
@@ -123,25 +123,38 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         self.warn_of_losses(source, &job, &survey);
 
         let mut saved = Settings::of_backup(source);
-        if let Some(current) = current.filter(|_| job.is_strong()) {
+        if let Some(current) = &current
+            && job.is_strong()
+        {
             // The other settings of a strong keyspace are fixed.
-            saved = Settings { ttl: saved.ttl, max_pair_bytes: saved.max_pair_bytes, ..current };
+            saved = Settings {
+                ttl: saved.ttl,
+                max_pair_bytes: saved.max_pair_bytes,
+                notifications: saved.notifications,
+                ..current.clone()
+            };
         }
         // A user may see no keyspace yet, which says nothing about the cluster's age.
         let has_limits =
             self.existing.is_empty() || self.existing.iter().any(|it| it.max_pair_bytes.is_some());
         let limit = size_limit(saved.max_pair_bytes, current.as_ref(), survey.pair_bytes);
         let max_pair_bytes = limit.filter(|_| has_limits);
-        let wanted = Settings { max_pair_bytes, ..saved.fitted(&self.outline.replicas) };
+        let wanted = Settings {
+            max_pair_bytes,
+            notifications: notifications(&saved, current.as_ref()),
+            ..saved.fitted(&self.outline.replicas)
+        };
         let may_alter = job.prefix.is_empty()
             && match job.mode {
                 RestoreMode::Empty => is_empty,
                 RestoreMode::Missing => false,
                 RestoreMode::Replace => true,
             };
-        let (action, settings) = match current {
-            None => (KeyspaceAction::Create, wanted),
-            Some(current) if may_alter && current != wanted => (KeyspaceAction::Alter, wanted),
+        let (action, settings) = match current.clone() {
+            None => (KeyspaceAction::Create, wanted.clone()),
+            Some(current) if may_alter && current != wanted => {
+                (KeyspaceAction::Alter, wanted.clone())
+            }
             Some(current) => (KeyspaceAction::Keep, current),
         };
         match (action, floor) {
@@ -156,7 +169,10 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
         let report = KeyspaceRestore {
             source: source.name.clone(),
             target: name.clone(),
-            settings: current.map(|current| current.differences(&wanted)).unwrap_or_default(),
+            settings: current
+                .as_ref()
+                .map(|current| current.differences(&wanted))
+                .unwrap_or_default(),
             mode,
             action,
             counts: survey.counts,
@@ -244,6 +260,10 @@ impl<F: FnMut(Progress)> Planner<'_, F> {
                     "the cluster is too old for size limits".to_owned()
                 }
                 "max-pair" => "the backup holds larger pairs".to_owned(),
+                "notifications" if saved.notifications.is_none() => continue,
+                "notifications" => "they need a strong keyspace with placement single or tag, on \
+                                    nodes later than 0.2.0"
+                    .to_owned(),
                 _ if replicas == 1 => "the cluster keeps only one replica".to_owned(),
                 _ => format!("the cluster's {replicas} replicas cannot meet that"),
             };

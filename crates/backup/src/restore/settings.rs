@@ -14,7 +14,7 @@ mod tests;
 const DEFAULT_PAIR_BYTES: u32 = 10 << 10;
 
 /// The settings that can be altered.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Settings {
     pub(super) read: Option<Level>,
     pub(super) write: Option<Level>,
@@ -24,6 +24,8 @@ pub(super) struct Settings {
     pub(super) consistency: Consistency,
     /// `None` if the cluster is too old to report it.
     pub(super) max_pair_bytes: Option<u32>,
+    /// `None` if the keyspace cannot have any, or the cluster is too old to report them.
+    pub(super) notifications: Option<String>,
 }
 
 impl Settings {
@@ -38,19 +40,44 @@ impl Settings {
             max_pair_bytes,
             ..
         } = source;
-        Settings { read, write, min_read, min_write, ttl, consistency, max_pair_bytes }
+        let notifications = source.notifications.clone();
+        Settings {
+            read,
+            write,
+            min_read,
+            min_write,
+            ttl,
+            consistency,
+            max_pair_bytes,
+            notifications,
+        }
     }
 
     pub(super) fn of_target(target: &KeyspaceDescription) -> Settings {
         let kvorum_client::Keyspace { read, write, min_read, min_write, ttl, consistency, .. } =
             target.keyspace;
         let max_pair_bytes = target.max_pair_bytes;
-        Settings { read, write, min_read, min_write, ttl, consistency, max_pair_bytes }
+        let notifications = target.notifications.clone();
+        Settings {
+            read,
+            write,
+            min_read,
+            min_write,
+            ttl,
+            consistency,
+            max_pair_bytes,
+            notifications,
+        }
+    }
+
+    /// The notifications, if any are switched on.
+    pub(super) fn active_notifications(&self) -> Option<&str> {
+        self.notifications.as_deref().filter(|flags| !flags.is_empty())
     }
 
     /// Lowers the levels and minimums to what a partition with these replicas in its data centres
     /// can meet.
-    pub(super) fn fitted(self, replicas: &[u32]) -> Settings {
+    pub(super) fn fitted(&self, replicas: &[u32]) -> Settings {
         let fit = |level: Option<Level>, minimum: u32| {
             let is_possible = responses(level, replicas) <= replicas.iter().sum();
             let level = if is_possible { level } else { Some(Level::All) };
@@ -58,7 +85,7 @@ impl Settings {
         };
         let (read, min_read) = fit(self.read, self.min_read);
         let (write, min_write) = fit(self.write, self.min_write);
-        Settings { read, write, min_read, min_write, ..self }
+        Settings { read, write, min_read, min_write, ..self.clone() }
     }
 
     pub(super) fn differences(&self, backup: &Settings) -> Vec<SettingDifference> {
@@ -69,7 +96,7 @@ impl Settings {
             .collect()
     }
 
-    fn texts(&self) -> [(&'static str, String); 7] {
+    fn texts(&self) -> [(&'static str, String); 8] {
         let level = |level: Option<Level>| level.map_or("default".into(), |it| it.to_string());
         let ttl = |ttl| humantime::format_duration(ttl).to_string();
         [
@@ -80,11 +107,12 @@ impl Settings {
             ("ttl", self.ttl.map_or("none".into(), ttl)),
             ("consistency", self.consistency.to_string()),
             ("max-pair", self.max_pair_bytes.map_or("default".into(), size)),
+            ("notifications", self.active_notifications().unwrap_or("none").to_owned()),
         ]
     }
 
     pub(super) fn creation(&self, name: &str, mode: &str) -> NewKeyspace {
-        NewKeyspace::new(name)
+        let new = NewKeyspace::new(name)
             .mode(mode)
             .read(self.read)
             .write(self.write)
@@ -92,7 +120,11 @@ impl Settings {
             .min_write(self.min_write)
             .ttl(self.ttl)
             .consistency(self.consistency)
-            .max_pair_bytes(self.max_pair_bytes)
+            .max_pair_bytes(self.max_pair_bytes);
+        match self.active_notifications() {
+            Some(flags) => new.notifications(flags),
+            None => new,
+        }
     }
 
     /// The changes that turn `current` into these settings.
@@ -112,6 +144,9 @@ impl Settings {
         }
         if self.max_pair_bytes != current.max_pair_bytes {
             change = change.max_pair_bytes(self.max_pair_bytes);
+        }
+        if self.notifications != current.notifications {
+            change = change.notifications(self.active_notifications().unwrap_or_default());
         }
         change
     }
@@ -137,6 +172,17 @@ pub(super) fn size_limit(
         (_, Some(current)) => current.max_pair_bytes,
         (Some(_), None) => Some(needed.next_multiple_of(1024)),
         (None, None) => Some(needed.max(DEFAULT_PAIR_BYTES).next_multiple_of(1024)),
+    }
+}
+
+/// The notifications to give a keyspace: the backup's, unless the backup or an existing keyspace
+/// has no such setting.
+pub(super) fn notifications(saved: &Settings, current: Option<&Settings>) -> Option<String> {
+    match current {
+        Some(current) if saved.notifications.is_none() || current.notifications.is_none() => {
+            current.notifications.clone()
+        }
+        _ => saved.notifications.clone(),
     }
 }
 

@@ -45,7 +45,7 @@ pub(crate) async fn ring(
     key: Option<&[u8]>,
 ) -> Result<RingResponse, Error> {
     let request = RingRequest { key: key.map(|key| key.to_vec().into()), keyspace };
-    let call = async |mut node: AdminClient<Channel>| node.ring(request.clone()).await;
+    let call = async move |mut node: AdminClient<Channel>| node.ring(request.clone()).await;
     ask(routes, timeout, call).await
 }
 
@@ -86,7 +86,8 @@ pub(crate) async fn why(
     key: Bytes,
 ) -> Result<WhyResponse, Error> {
     let request = WhyRequest { keyspace, key, timeout_ms: timeout_ms(timeout) };
-    let call = async |mut node: AdminClient<Channel>| node.why(request.clone()).await;
+    // With a borrowed request, the compiler cannot prove that the future is `Send`.
+    let call = async move |mut node: AdminClient<Channel>| node.why(request.clone()).await;
     ask(routes, timeout, call).await
 }
 

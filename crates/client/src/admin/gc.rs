@@ -25,6 +25,8 @@ pub struct StatusWithGc {
     pub verification: Vec<VerifyProgress>,
     /// `None` unless a keyspace is being converted.
     pub conversion: Option<ConversionStatus>,
+    /// Whether the responding node reports that it was compiled without optimisation.
+    pub is_unoptimised: bool,
 }
 
 /// A [`Why`] with the reasons why the key's tombstone or expired value is still stored.
@@ -81,7 +83,9 @@ impl From<v1::StatusResponse> for StatusWithGc {
         let last_backup = response.last_backup.take().map(LastBackup::from_wire);
         let verification = response.verification.drain(..).map(VerifyProgress::from_wire).collect();
         let conversion = response.conversion.take().map(ConversionStatus::from_wire);
-        Self { status: response.into(), gc, redis, last_backup, verification, conversion }
+        let is_unoptimised = response.unoptimised;
+        let status = response.into();
+        Self { status, gc, redis, last_backup, verification, conversion, is_unoptimised }
     }
 }
 

@@ -86,6 +86,9 @@ pub struct KeyspaceDescription {
     pub version_floor: u64,
     /// Which keys share a partition.
     pub placement: Placement,
+    /// Redis's `notify-keyspace-events`; empty for none. `None` unless the keyspace is strong with
+    /// placement `single` or `tag`, or if the responding node is too old to report it.
+    pub notifications: Option<String>,
 }
 
 /// The settings of a keyspace to create. Unset ones get the cluster's defaults.
@@ -120,7 +123,7 @@ impl NewKeyspace {
     }
 
     /// Sets which keys share a partition: `key` (the default), `tag` or `single`. A
-    /// [range read](Client::range) needs `tag` or `single`, which a `strong` keyspace cannot have.
+    /// [range read](Client::range) needs `tag` or `single`.
     pub fn placement(mut self, placement: impl Into<String>) -> NewKeyspace {
         self.keyspace.placement = placement.into();
         self
@@ -173,6 +176,13 @@ impl NewKeyspace {
     /// unless set.
     pub fn max_pair_bytes(mut self, bytes: impl Into<Option<u32>>) -> NewKeyspace {
         self.keyspace.max_pair_bytes = bytes.into();
+        self
+    }
+
+    /// Sets Redis's `notify-keyspace-events`, such as `Ex`. Nodes up to 0.2.0 ignore it, and then
+    /// return no [`KeyspaceDescription::notifications`].
+    pub fn notifications(mut self, flags: impl Into<String>) -> NewKeyspace {
+        self.keyspace.notify_keyspace_events = Some(flags.into());
         self
     }
 }
@@ -241,6 +251,12 @@ impl KeyspaceAlteration {
     pub fn max_pair_bytes(mut self, bytes: impl Into<Option<u32>>) -> KeyspaceAlteration {
         self.keyspace.max_pair_bytes = bytes.into();
         self.field("max_pair_bytes")
+    }
+
+    /// Sets Redis's `notify-keyspace-events`, such as `Ex`; an empty string switches them off.
+    pub fn notifications(mut self, flags: impl Into<String>) -> KeyspaceAlteration {
+        self.keyspace.notify_keyspace_events = Some(flags.into());
+        self.field("notify_keyspace_events")
     }
 
     fn field(mut self, field: &str) -> KeyspaceAlteration {
@@ -372,7 +388,9 @@ impl From<v1::Keyspace> for KeyspaceDescription {
         let version_floor = keyspace.version_floor;
         let single = PartitionId(keyspace.partition as u16);
         let placement = Placement::from_name(&keyspace.placement, single).unwrap_or_default();
-        KeyspaceDescription { keyspace: keyspace.into(), max_pair_bytes, version_floor, placement }
+        let notifications = keyspace.notify_keyspace_events.clone();
+        let keyspace = keyspace.into();
+        KeyspaceDescription { keyspace, max_pair_bytes, version_floor, placement, notifications }
     }
 }
 
@@ -384,6 +402,7 @@ impl From<Keyspace> for KeyspaceDescription {
             max_pair_bytes: None,
             version_floor: 0,
             placement: Placement::Key,
+            notifications: None,
         }
     }
 }

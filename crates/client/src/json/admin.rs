@@ -164,12 +164,15 @@ impl serde::Serialize for KeyspaceDescription {
             version_floor: Option<String>,
             placement: &'a str,
             partition: Option<u16>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            notifications: &'a Option<String>,
         }
-        let Self { keyspace, max_pair_bytes, version_floor, placement } = self;
+        let Self { keyspace, max_pair_bytes, version_floor, placement, notifications } = self;
         let partition = if let Placement::Single(only) = placement { Some(only.0) } else { None };
         let placement = placement.name();
         let version_floor = (*version_floor > 0).then(|| version_floor.to_string());
-        Shape { keyspace, max_pair_bytes: *max_pair_bytes, version_floor, placement, partition }
+        let max_pair_bytes = *max_pair_bytes;
+        Shape { keyspace, max_pair_bytes, version_floor, placement, partition, notifications }
             .serialize(serializer)
     }
 }

@@ -278,8 +278,8 @@ pub enum CatalogError {
     },
     /// The consistency settings of a strong keyspace cannot be changed.
     #[error(
-        "keyspace `{name}` is strong, so it always uses a strict quorum of all replicas; only its \
-         TTL and size limit can be changed"
+        "keyspace `{name}` is strong, so it always uses a majority of the replicas; only its \
+         TTL, size limit and notifications can be changed"
     )]
     StrongSettings {
         /// The name.

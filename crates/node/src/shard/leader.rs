@@ -124,7 +124,7 @@ pub(crate) fn admit_mode(cx: &Context, request: &ClientRequest) -> Result<(), Re
         )
     } else if is_strong && !request.operation.allows_strict_quorum() {
         format!(
-            "keyspace `{}` is strong, so every request uses a strict quorum of all replicas; omit \
+            "keyspace `{}` is strong, so every request uses a majority of the replicas; omit \
          the consistency level",
             name()
         )

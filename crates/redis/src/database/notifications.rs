@@ -68,6 +68,17 @@ impl Notifications {
         ))
     }
 
+    /// Letters that [`parse`](Self::parse) turns into this setting again. `Display` omits an `n`
+    /// beside an `A`, as Redis 7.0 does.
+    #[must_use]
+    pub fn letters(self) -> String {
+        let mut letters = self.to_string();
+        if self.0 & 1 << Class::New as u32 != 0 && !letters.contains('n') {
+            letters.push('n');
+        }
+        letters
+    }
+
     /// The form to store, which never changes. It is 0 for none.
     #[must_use]
     pub fn bits(self) -> u32 {

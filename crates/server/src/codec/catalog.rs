@@ -6,6 +6,7 @@ use kvorum_node::{
     Keyspace, KeyspaceChange, KeyspaceId, KeyspaceMode, Mode, Secret, Settings,
 };
 use kvorum_quorum::Level;
+use kvorum_redis::Notifications;
 use kvorum_ring::{PartitionId, Placement};
 use kvorum_wire::internal::v1;
 
@@ -31,18 +32,21 @@ pub(crate) enum BadCatalog {
     /// An alteration names a field that cannot be altered.
     #[error(
         "`{0}` cannot be altered; `read`, `write`, `min_read`, `min_write`, `ttl_ms`, \
-         `consistency` and `max_pair_bytes` can"
+         `consistency`, `max_pair_bytes` and `notify_keyspace_events` can"
     )]
     Field(String),
     /// A new strong keyspace has consistency settings of its own.
     #[error(
-        "a strong keyspace always uses a strict quorum of all replicas; omit the consistency \
+        "a strong keyspace always uses a majority of the replicas; omit the consistency \
          levels, their minimums and the sloppy quorum"
     )]
     StrongSettings,
     /// An unknown placement.
     #[error("`{0}` is not a placement; use `key`, `tag` or `single`")]
     Placement(String),
+    /// An unknown letter in `notify_keyspace_events`.
+    #[error("`{0}` is not a set of notifications; use letters of `Ag$lshzxeKEtmdn`, as in Redis")]
+    Notifications(String),
     /// The secret has the wrong length.
     #[error("its secret has {0} bytes, not 32")]
     Secret(usize),
@@ -153,6 +157,7 @@ pub(crate) fn alteration_from_wire(
 ) -> Result<KeyspaceChange, BadCatalog> {
     let settings = settings_from_wire(&keyspace)?;
     let (mut alteration, mut pair_bytes) = (Alteration::default(), None);
+    let mut notifications = None;
     for field in fields {
         match field.as_str() {
             "read" => alteration.read = Some(settings.read),
@@ -162,11 +167,25 @@ pub(crate) fn alteration_from_wire(
             "ttl_ms" => alteration.ttl_ms = Some(settings.ttl_ms),
             "consistency" => alteration.consistency = Some(settings.consistency),
             "max_pair_bytes" => pair_bytes = Some(keyspace.max_pair_bytes),
+            "notify_keyspace_events" => {
+                notifications = Some(keyspace.notify_keyspace_events().to_owned());
+            }
             _ => return Err(BadCatalog::Field(field.chars().take(64).collect())),
         }
     }
     let change = CatalogChange::Alter { name: keyspace.name.into(), alteration };
-    Ok(KeyspaceChange::Define { change, pair_bytes })
+    with_notifications(KeyspaceChange::Define { change, pair_bytes }, notifications)
+}
+
+/// Adds a request's `notify_keyspace_events`, if it has any, to a creation or alteration.
+pub(crate) fn with_notifications(
+    change: KeyspaceChange,
+    letters: Option<String>,
+) -> Result<KeyspaceChange, BadCatalog> {
+    let Some(letters) = letters else { return Ok(change) };
+    let notifications = Notifications::parse(letters.as_bytes())
+        .map_err(|_| BadCatalog::Notifications(letters.chars().take(64).collect()))?;
+    Ok(KeyspaceChange::WithNotifications { change: Box::new(change), bits: notifications.bits() })
 }
 
 pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {

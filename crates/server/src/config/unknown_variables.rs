@@ -3,100 +3,35 @@
 
 use std::ffi::OsString;
 
-use super::table::{SETTINGS, Setting};
-
-const PREFIX: &str = "KVORUM_";
-/// Variables that are not settings of a node, but that a Kvorum program reads or sets.
-const OTHERS: [&str; 8] = [
-    "KVORUM_CONFIG",
-    "KVORUM_ENDPOINT",
-    "KVORUM_TLS_CA",
-    "KVORUM_TOKEN",
-    "KVORUM_REDIS_PASSWORD",
-    "KVORUM_KEYSPACES",
-    "KVORUM_NODE",
-    "KVORUM_FENCING_TOKEN",
-];
-/// What follows `KVORUM_BACKUP_` in the variables of `kvctl backup`.
-const BACKUP: [&str; 10] = [
-    "LOCATION",
-    "KEY_FILE",
-    "S3_ENDPOINT",
-    "S3_REGION",
-    "S3_CA",
-    "CREDENTIALS",
-    "RATE",
-    "KEEP",
-    "KEEP_WITHIN",
-    "KEEP_DAILY",
-];
-/// The Jaro-Winkler similarity from which a known variable is suggested.
-const SIMILAR: f64 = 0.8;
+use kvorum_wire::internal::variables;
 
 /// A warning for each `KVORUM_*` environment variable that sets nothing. Values are never shown:
 /// they may be secrets.
 pub fn unknown_variable_warnings(
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Vec<String> {
-    let known: Vec<String> =
-        SETTINGS.iter().map(Setting::variable).chain(OTHERS.map(String::from)).collect();
-    let warning = |(name, value): (OsString, OsString)| {
-        let name = name.to_string_lossy();
-        let normalized = name.to_uppercase().replace('-', "_");
-        let rest = normalized.strip_prefix(PREFIX)?;
-        if known.iter().any(|known| *known == name)
-            || name.strip_prefix("KVORUM_BACKUP_").is_some_and(|it| BACKUP.contains(&it))
-            || rest.starts_with("TEST_")
-            || is_injected(rest, &value.to_string_lossy())
-        {
-            return None;
-        }
-        let advice = match closest(rest, &known) {
-            Some(known) => format!("did you mean {known}?"),
-            None => "`kvnode run --help` lists the variables".to_owned(),
-        };
-        Some(format!("unknown environment variable {} is ignored; {advice}", name.escape_debug()))
+    let warning = |variable: &variables::Unknown| match variable.suggestion() {
+        Some(suggestion) => variable.warning(&suggestion),
+        None => variable.warning("`kvnode run --help` lists the variables"),
     };
-    let mut warnings: Vec<String> = variables.into_iter().filter_map(warning).collect();
-    warnings.sort();
-    warnings
-}
-
-/// Whether Kubernetes or a Docker link sets `KVORUM_{rest}` for a service named `kvorum` or
-/// `kvorum-*`.
-fn is_injected(rest: &str, value: &str) -> bool {
-    let words: Vec<&str> = rest.split('_').collect();
-    let is_number = |word: &str| word.parse::<u16>().is_ok();
-    (0..words.len()).any(|start| match words[start..] {
-        ["PORT"] | ["SERVICE", "HOST"] | ["SERVICE", "PORT", ..] | ["ENV", _, ..] => true,
-        ["PORT", port, "TCP" | "UDP" | "SCTP", ..] => is_number(port),
-        // A link's name has the form /container/alias.
-        ["NAME"] => value.starts_with('/'),
-        _ => false,
-    })
-}
-
-/// The known variable that `KVORUM_{rest}` was probably meant to be.
-fn closest<'a>(rest: &str, known: &'a [String]) -> Option<&'a str> {
-    let similarity = |known: &str| {
-        let known = &known[PREFIX.len()..];
-        // KVORUM_NODE_NAME means KVORUM_NAME.
-        let floor = if rest.ends_with(&format!("_{known}")) { SIMILAR } else { 0.0 };
-        strsim::jaro_winkler(rest, known).max(floor)
-    };
-    // KVORUM_NODE and KVORUM_KEYSPACES are set by programs, never by an operator.
-    let candidates = known.iter().filter(|it| !OTHERS[4..].contains(&it.as_str()));
-    let scored = candidates.map(|known| (similarity(known), known.as_str()));
-    let best = scored.max_by(|a, b| a.0.total_cmp(&b.0));
-    best.filter(|(similarity, _)| *similarity >= SIMILAR).map(|(_, known)| known)
+    variables::unknown(variables).iter().map(warning).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::Setting;
 
     fn warning(name: &str, value: &str) -> Option<String> {
         unknown_variable_warnings([(name.into(), value.into())]).pop()
+    }
+
+    #[test]
+    fn all_programs_know_the_variable_of_every_setting() {
+        let full_name = |suffix: &&str| format!("{}{suffix}", variables::PREFIX);
+        let listed: Vec<_> = variables::NODE_SETTINGS.iter().map(full_name).collect();
+        let settings: Vec<_> = Setting::all().iter().map(Setting::variable).collect();
+        assert_eq!(listed, settings);
     }
 
     #[test]

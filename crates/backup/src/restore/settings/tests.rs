@@ -42,7 +42,7 @@ fn requests_use_a_quorum_unless_the_keyspace_asks_for_more() {
 fn differences_name_the_setting_and_both_values() {
     let current = Settings { max_pair_bytes: Some(10 << 10), ..Settings::default() };
     let ttl = Some(Duration::from_secs(1800));
-    let backup = Settings { ttl, max_pair_bytes: Some(1 << 20), ..current };
+    let backup = Settings { ttl, max_pair_bytes: Some(1 << 20), ..current.clone() };
     let found = current.differences(&backup);
     let found: Vec<_> = found.iter().map(|it| (it.name, &*it.current, &*it.backup)).collect();
     assert_eq!(found, [("ttl", "none", "30m"), ("max-pair", "10KiB", "1MiB")]);
@@ -57,4 +57,14 @@ fn the_size_limit_is_the_backups_unless_the_pairs_need_more() {
     assert_eq!(size_limit(Some(4096), None, 4097), Some(5120));
     assert_eq!(size_limit(None, None, 4097), Some(DEFAULT_PAIR_BYTES));
     assert_eq!(size_limit(None, Some(&existing), 10), Some(50_000));
+}
+
+#[test]
+fn notifications_are_restored_only_if_both_sides_have_the_setting() {
+    let with = |flags: &str| Settings { notifications: Some(flags.into()), ..Settings::default() };
+    let unknown = Settings::default();
+    assert_eq!(notifications(&with("xE"), None).as_deref(), Some("xE"));
+    assert_eq!(notifications(&with(""), Some(&with("AK"))).as_deref(), Some(""));
+    assert_eq!(notifications(&unknown, Some(&with("AK"))).as_deref(), Some("AK"));
+    assert_eq!(notifications(&with("xE"), Some(&unknown)), None);
 }

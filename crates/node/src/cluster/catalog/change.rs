@@ -70,6 +70,13 @@ pub enum KeyspaceChange {
         /// The new bits, which must be 0 unless it has journals.
         bits: u32,
     },
+    /// Creates or alters a keyspace, and sets its notification bits in the same version.
+    WithNotifications {
+        /// The creation or alteration.
+        change: Box<Self>,
+        /// The bits, which must be 0 unless the keyspace has journals.
+        bits: u32,
+    },
 }
 
 impl From<CatalogChange> for KeyspaceChange {
@@ -89,6 +96,7 @@ impl KeyspaceChange {
             Self::Truncate { .. } => Some(("truncation", GC_PROTOCOL)),
             Self::RaiseVersionFloor { .. } => Some(("a version floor", BACKUP_PROTOCOL)),
             Self::Place { create, placement: Placement::Key } => create.new_feature(),
+            Self::WithNotifications { change, .. } => change.new_feature(),
             // The journals that it needs imply the protocol.
             Self::SetNotifications { .. } => None,
             Self::Place { .. } | Self::Convert { .. } | Self::AbortConversion { .. } => {
@@ -100,7 +108,11 @@ impl KeyspaceChange {
     /// Whether its decision gives all replica sets a new version. That ends all terms, and a
     /// replica that has the change accepts nothing from a node that lacks it.
     pub(crate) fn renews_replica_sets(&self) -> bool {
-        matches!(self, Self::RaiseVersionFloor { .. } | Self::Convert { .. })
+        match self {
+            Self::RaiseVersionFloor { .. } | Self::Convert { .. } => true,
+            Self::WithNotifications { change, .. } => change.renews_replica_sets(),
+            _ => false,
+        }
     }
 }
 
@@ -121,6 +133,9 @@ impl Catalog {
             KeyspaceChange::Convert { name, placement } => self.convert(name, *placement),
             KeyspaceChange::AbortConversion { name } => self.abort_conversion(name),
             KeyspaceChange::SetNotifications { name, bits } => self.set_notifications(name, *bits),
+            KeyspaceChange::WithNotifications { change, bits } => {
+                self.apply_with_notifications(change, *bits)
+            }
             KeyspaceChange::RaiseVersionFloor { name, version } => {
                 self.raise_version_floor(name, *version)
             }

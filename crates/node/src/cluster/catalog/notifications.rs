@@ -1,6 +1,6 @@
 //! The keyspace notifications that are switched on. Only the Redis protocol interprets the bits.
 
-use super::{Catalog, CatalogError, Keyspace};
+use super::{Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceChange};
 use crate::KeyspaceId;
 
 impl Catalog {
@@ -25,6 +25,24 @@ impl Catalog {
         }
         self.entries[index].notifications = bits;
         Ok(self)
+    }
+
+    pub(super) fn apply_with_notifications(
+        &self,
+        change: &KeyspaceChange,
+        bits: u32,
+    ) -> Result<(Self, Keyspace), CatalogError> {
+        let (next, keyspace) = self.apply(change)?;
+        if next.notifications(keyspace.id) == bits {
+            return Ok((next, keyspace));
+        }
+        let is_alteration =
+            matches!(change, KeyspaceChange::Define { change: CatalogChange::Alter { .. }, .. });
+        // Creating a keyspace again must not change its settings.
+        if !is_alteration && self.by_id(keyspace.id).is_some() {
+            return Err(CatalogError::Exists { name: keyspace.name.to_string() });
+        }
+        Ok((next.at(self.version + 1).with_notifications(&keyspace.name, bits)?, keyspace))
     }
 
     pub(super) fn set_notifications(

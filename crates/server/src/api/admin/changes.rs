@@ -43,11 +43,13 @@ impl Admin {
         change: KeyspaceChange,
         timeout: Duration,
     ) -> Result<Changed, AdminError> {
-        let unplaced = match &change {
-            KeyspaceChange::Place { create, .. } => &**create,
-            other => other,
-        };
-        let (name, keyspaces) = match unplaced {
+        let mut innermost = &change;
+        while let KeyspaceChange::Place { create: inner, .. }
+        | KeyspaceChange::WithNotifications { change: inner, .. } = innermost
+        {
+            innermost = inner;
+        }
+        let (name, keyspaces) = match innermost {
             KeyspaceChange::Define { change, .. } => match change {
                 CatalogChange::Create { name, .. } => ("keyspace.create", vec![Arc::clone(name)]),
                 CatalogChange::Alter { name, .. } => ("keyspace.alter", vec![Arc::clone(name)]),

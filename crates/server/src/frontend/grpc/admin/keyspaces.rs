@@ -1,6 +1,7 @@
 //! Keyspace requests and responses in protobuf.
 
 use kvorum_node::{Catalog, DEFAULT_PAIR_BYTES, Keyspace, KeyspaceChange, Layout};
+use kvorum_redis::Notifications;
 use kvorum_ring::{Placement, Replication};
 use kvorum_wire::internal::v1;
 use tonic::{Request, Response, Status};
@@ -10,6 +11,7 @@ use super::{AdminService, timeout};
 use crate::api::admin::{Admin, AdminError};
 use crate::codec::catalog::{
     BadCatalog, alteration_from_wire, creation_from_wire, keyspace_to_wire, placement_from_wire,
+    with_notifications,
 };
 
 #[tonic::async_trait]
@@ -56,11 +58,12 @@ pub(super) async fn create(
     } else {
         new_placement(admin, &keyspace.name, &keyspace.placement)?
     };
+    let notifications = keyspace.notify_keyspace_events.clone();
     let mut change = creation_from_wire(keyspace)?;
     if placement != Placement::Key {
         change = KeyspaceChange::Place { create: Box::new(change), placement };
     }
-    apply(admin, change, request.timeout_ms).await
+    apply(admin, with_notifications(change, notifications)?, request.timeout_ms).await
 }
 
 async fn convert(
@@ -119,7 +122,13 @@ fn to_wire(layout: Option<&Layout>, catalog: &Catalog, keyspace: &Keyspace) -> v
     let max_pair_bytes = catalog.pair_bytes(keyspace.id);
     let cluster = layout.map_or(DEFAULT_PAIR_BYTES, Layout::pair_bytes);
     let effective_max_pair_bytes = max_pair_bytes.unwrap_or(cluster);
+    let notify_keyspace_events = if catalog.has_journals(keyspace.id) {
+        Some(Notifications::from_bits(catalog.notifications(keyspace.id)).letters())
+    } else {
+        None
+    };
     v1::Keyspace {
+        notify_keyspace_events,
         replication,
         max_pair_bytes,
         effective_max_pair_bytes,

@@ -68,6 +68,7 @@ pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse
         answered_by: admin.node_name(),
         pair_bytes: view.layout.as_ref().map_or(0, |layout| layout.pair_bytes()),
         version: kvorum_wire::RELEASE.to_owned(),
+        unoptimised: kvorum_wire::internal::IS_UNOPTIMISED,
         ready,
         in_step: in_step.iter().map(in_step_for).collect(),
         gc: gc.map(|gc| gc_to_wire(&gc, unix_ms)),

@@ -1,0 +1,145 @@
+//! The `KVORUM_*` environment variables of all programs. Nodes and clients often share an
+//! environment, so each program must know the others' variables to tell them from typos.
+
+use std::ffi::OsString;
+
+/// The start of every name. The lists below omit it.
+pub const PREFIX: &str = "KVORUM_";
+/// The settings of a node. A test in `kvorum-server` compares them with its table.
+pub const NODE_SETTINGS: &[&str] = &[
+    "NAME",
+    "DATA_DIR",
+    "LISTEN",
+    "PEER_LISTEN",
+    "HTTP_LISTEN",
+    "CONSOLE",
+    "HTTP_HOSTS",
+    "REDIS_LISTEN",
+    "REDIS_SENTINEL_LISTEN",
+    "REDIS_CLUSTER_LISTEN",
+    "REDIS_ADVERTISE",
+    "REDIS_SENTINEL_ADVERTISE",
+    "REDIS_CLUSTER_ADVERTISE",
+    "REDIS_PLACEMENT",
+    "REDIS_ORDERED",
+    "REDIS_SINGLE_KEY_TRANSACTIONS",
+    "ADVERTISE",
+    "PEER_ADVERTISE",
+    "SEEDS",
+    "CLUSTER_KEY_FILE",
+    "TLS_DIR",
+    "TLS_CERT",
+    "TLS_KEY",
+    "TLS_CLIENT_CA",
+    "PEER_TLS_CERT",
+    "PEER_TLS_KEY",
+    "PEER_TLS_CA",
+    "AUDIT_LOG",
+    "DC",
+    "RACK",
+    "WEIGHT",
+    "JOIN",
+    "ENGINE",
+    "DURABILITY",
+    "PARTITIONS",
+    "REPLICATION",
+    "INITIAL_NODES",
+    "MAX_PAIR",
+    "MEMORY",
+    "HINT_BYTES",
+    "HINT_AGE",
+    "GC_GRACE",
+    "REPAIR_RATE",
+    "TRANSFER_RATE",
+    "VERIFY_RATE",
+    "VERIFY_INTERVAL",
+    "SHARDS",
+    "SLOW_REQUEST",
+    "LOG",
+    "LOG_FORMAT",
+];
+/// The other variables that users set.
+const OPTIONS: &[&str] = &[
+    "CONFIG",
+    "ENDPOINT",
+    "TLS_CA",
+    "TOKEN",
+    "REDIS_PASSWORD",
+    "BACKUP_LOCATION",
+    "BACKUP_KEY_FILE",
+    "BACKUP_S3_ENDPOINT",
+    "BACKUP_S3_REGION",
+    "BACKUP_S3_CA",
+    "BACKUP_CREDENTIALS",
+    "BACKUP_RATE",
+    "BACKUP_KEEP",
+    "BACKUP_KEEP_WITHIN",
+    "BACKUP_KEEP_DAILY",
+];
+/// The variables that programs set for their children, and that are never suggested.
+const SET_BY_PROGRAMS: &[&str] = &["KEYSPACES", "NODE", "FENCING_TOKEN"];
+/// The Jaro-Winkler similarity from which a known variable is suggested.
+const SIMILAR: f64 = 0.8;
+
+/// A variable that no program reads. Its value is left out, because it may be a secret.
+#[derive(Debug)]
+pub struct Unknown {
+    name: String,
+    /// The name without [`PREFIX`], in capitals and with underscores.
+    pub suffix: String,
+}
+
+impl Unknown {
+    /// Advice that names the known variable which was probably meant.
+    pub fn suggestion(&self) -> Option<String> {
+        let similarity = |known: &str| {
+            // KVORUM_NODE_NAME means KVORUM_NAME.
+            let floor = if self.suffix.ends_with(&format!("_{known}")) { SIMILAR } else { 0.0 };
+            strsim::jaro_winkler(&self.suffix, known).max(floor)
+        };
+        let candidates = NODE_SETTINGS.iter().chain(OPTIONS);
+        let closest = candidates.max_by(|a, b| similarity(a).total_cmp(&similarity(b)))?;
+        if similarity(closest) < SIMILAR {
+            return None;
+        }
+        Some(format!("did you mean {PREFIX}{closest}?"))
+    }
+
+    /// The warning for this variable, which ends with `advice`.
+    pub fn warning(&self, advice: &str) -> String {
+        format!("unknown environment variable {} is ignored; {advice}", self.name.escape_debug())
+    }
+}
+
+/// Finds the variables that look like ours but set nothing, and sorts them by name.
+pub fn unknown(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<Unknown> {
+    let mut found = Vec::new();
+    for (name, value) in variables {
+        let name = name.to_string_lossy().into_owned();
+        let normalized = name.to_uppercase().replace('-', "_");
+        let Some(suffix) = normalized.strip_prefix(PREFIX) else { continue };
+        let lists = [NODE_SETTINGS, OPTIONS, SET_BY_PROGRAMS];
+        let is_known = name == normalized && lists.iter().any(|list| list.contains(&suffix));
+        if is_known || suffix.starts_with("TEST_") || is_injected(suffix, &value.to_string_lossy())
+        {
+            continue;
+        }
+        found.push(Unknown { name, suffix: suffix.to_owned() });
+    }
+    found.sort_by(|a, b| a.name.cmp(&b.name));
+    found
+}
+
+/// Whether Kubernetes or a Docker link sets `KVORUM_{rest}` for a service named `kvorum` or
+/// `kvorum-*`.
+fn is_injected(rest: &str, value: &str) -> bool {
+    let words: Vec<&str> = rest.split('_').collect();
+    let is_number = |word: &str| word.parse::<u16>().is_ok();
+    (0..words.len()).any(|start| match words[start..] {
+        ["PORT"] | ["SERVICE", "HOST"] | ["SERVICE", "PORT", ..] | ["ENV", _, ..] => true,
+        ["PORT", port, "TCP" | "UDP" | "SCTP", ..] => is_number(port),
+        // A link's name has the form /container/alias.
+        ["NAME"] => value.starts_with('/'),
+        _ => false,
+    })
+}
