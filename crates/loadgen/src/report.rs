@@ -20,5 +20,5 @@ pub(crate) mod writer;
 pub use compare::Comparison;
 pub use condition::Condition;
 pub use merge::{Merged, merge};
-pub use plot::plot;
+pub use plot::{check_plot_path, plot};
 pub use saved::SavedReport;

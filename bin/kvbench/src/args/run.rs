@@ -72,7 +72,7 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "CONDITIONS", value_delimiter = ',')]
     pub(crate) assert: Vec<Condition>,
     /// Inject faults into a `kvnode dev` cluster, such as 'kill n2 at 10s; start n2 at 20s' or
-    /// 'pause n3 at 30s for 5s'
+    /// 'pause n3 at 30s for 5s'; in a strong keyspace, `leader` names the first key's leader
     #[arg(long, value_name = "PLAN", conflicts_with = "find_rate")]
     pub(crate) chaos: Option<ChaosPlan>,
     /// Fail each operation on its first error, instead of retrying as a default client does

@@ -37,7 +37,7 @@ pub(crate) struct VerifyArgs {
     #[arg(long)]
     pub(crate) sloppy: bool,
     /// Inject faults into a `kvnode dev` cluster, such as 'kill n2 at 10s; start n2 at 20s' or
-    /// 'pause n3 at 30s for 5s'
+    /// 'pause n3 at 30s for 5s'; in a strong keyspace, `leader` names the first key's leader
     #[arg(long, value_name = "PLAN")]
     pub(crate) chaos: Option<ChaosPlan>,
     /// Random seed for the clients' choices

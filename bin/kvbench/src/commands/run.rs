@@ -14,15 +14,20 @@ use crate::terminal::{Progress, print};
 
 pub(crate) async fn run(args: &RunArgs, credentials: Credentials) -> Result<(), Error> {
     let options = options(args, credentials);
+    // All arguments are checked before the load overwrites any record.
+    let baseline = args.against.as_deref().map(SavedReport::read).transpose()?;
+    if let Some(page) = &args.html {
+        report::check_plot_path(page)?;
+    }
+    let mut benchmark = Benchmark::new(options.clone(), Arc::new(Progress::default()))?;
+    benchmark.connect().await?;
     if args.load {
         load_dataset(&options.target, options.dataset, options.clients).await?;
     }
-    let benchmark = Benchmark::new(options, Arc::new(Progress::default()))?;
     if let Some(condition) = &args.find_rate {
         let (mut best, result) = benchmark.find_rate(condition, print).await?;
         return print(format_args!("{best}{result}")).and(finish(&mut best));
     }
-    let baseline = args.against.as_deref().map(SavedReport::read).transpose()?;
 
     // From here on, a failed step does not prevent the later ones.
     let (run, written) = if args.repeat.get() == 1 {

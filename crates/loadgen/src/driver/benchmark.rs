@@ -1,13 +1,15 @@
 //! Sets up a benchmark: files, connections and clients, for one run or several. `measurement.rs`
 //! times a run, and `workers.rs` is the loop of one client.
 
+mod notes;
+
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::sync::Arc;
 use std::time::Instant;
 use std::{fmt, io};
 
 use kvorum_client::{
-    Client, DeleteOptions, GetOptions, Placement, PutOptions, RangeOptions, ScanOptions,
+    Bytes, Client, DeleteOptions, GetOptions, Placement, PutOptions, RangeOptions, ScanOptions,
     UpdateOptions,
 };
 use tokio::task::JoinSet;
@@ -31,6 +33,7 @@ use crate::target::Backend;
 use crate::target::connections::{keyspace_mode, open_stores, require_journals};
 use crate::target::store::{RequestOptions, Store};
 use crate::workload::Operation;
+use crate::workload::keys::Keys;
 use crate::workload::random::Random;
 use crate::workload::records::Records;
 use crate::workload::values::Values;
@@ -119,17 +122,25 @@ impl Benchmark {
         Ok(median)
     }
 
-    pub(super) async fn connect(&mut self) -> Result<(), Error> {
+    /// Connects, and checks that the target supports the options. A run does that too; call this
+    /// first to find mistakes before a [load](super::load()).
+    ///
+    /// # Errors
+    /// Those of [`Benchmark::run`].
+    pub async fn connect(&mut self) -> Result<(), Error> {
+        if !self.stores.is_empty() {
+            return Ok(());
+        }
         let options = &self.options;
-        self.stores = open_stores(
+        let stores = open_stores(
             &options.target,
             options.connections,
             options.clients.get(),
             options.retries,
         )
         .await?;
-        self.placement = self.stores[0].placement(&options.target.keyspace).await;
-        match self.stores[0].kvorum() {
+        self.placement = stores[0].placement(&options.target.keyspace).await;
+        match stores[0].kvorum() {
             Some(client) => {
                 if options.workload.has(Operation::Scan) && self.placement == Placement::Key {
                     check_unordered(options, &*self.observer)?;
@@ -143,14 +154,18 @@ impl Benchmark {
                     require_strong(client, options).await?;
                 }
                 if let Some(plan) = &options.chaos {
+                    let key = first_key(options, self.placement);
                     self.chaos = Some(
-                        Chaos::prepare(plan, client, options.duration, &*self.observer).await?,
+                        Chaos::prepare(plan, client, key, options.duration, &*self.observer)
+                            .await?,
                     );
                 }
             }
             None => check_supported(options, &*self.observer)?,
         }
         self.hdr_log = options.hdr_log.as_deref().map(HdrLog::create).transpose()?;
+        notes::warn(options, &*self.observer).await;
+        self.stores = stores;
         Ok(())
     }
 
@@ -270,6 +285,12 @@ fn job(
         history,
         watchers,
     })
+}
+
+/// The key whose leader a chaos plan can name.
+fn first_key(options: &RunOptions, placement: Placement) -> Bytes {
+    let mut keys = Keys::new(placement);
+    if options.workload.has(Operation::Increment) { keys.counter(0) } else { keys.key(0) }
 }
 
 /// Rejects options that a target other than Kvorum does not support.

@@ -3,6 +3,7 @@
 mod axis;
 mod chart;
 
+use std::fs::File;
 use std::path::Path;
 
 use crate::Error;
@@ -28,12 +29,30 @@ const LEGEND: &str = "<p class=\"legend\"><span class=\"p50\"></span>p50 \
 /// # Errors
 /// The file cannot be written.
 pub fn plot(to: &Path, runs: &[(String, SavedReport)]) -> Result<(), Error> {
-    std::fs::write(to, page(runs)).map_err(|error| {
-        Error::Other(format!(
-            "cannot write the page to {}: {error}; choose another path with --html",
-            to.display()
-        ))
-    })
+    std::fs::write(to, page(runs)).map_err(|error| unwritable(to, &error))
+}
+
+/// Checks before a run that [`plot`] can write its page afterwards. Leaves the path as it was.
+///
+/// # Errors
+/// The file cannot be written.
+pub fn check_plot_path(to: &Path) -> Result<(), Error> {
+    let checked = if to.is_file() || to.is_dir() {
+        File::options().append(true).open(to).map(drop)
+    } else if to.symlink_metadata().is_ok() {
+        // Opening and closing a pipe would end its reader's input.
+        Ok(())
+    } else {
+        File::create_new(to).and_then(|_| std::fs::remove_file(to))
+    };
+    checked.map_err(|error| unwritable(to, &error))
+}
+
+fn unwritable(to: &Path, error: &std::io::Error) -> Error {
+    Error::Other(format!(
+        "cannot write the page to {}: {error}; choose another path with --html",
+        to.display()
+    ))
 }
 
 fn page(runs: &[(String, SavedReport)]) -> String {

@@ -56,15 +56,17 @@ pub async fn verify(options: VerifyOptions, observer: Arc<dyn Observer>) -> Resu
     }
     let mode = keyspace_mode(&clients[0], &options.target.keyspace).await?;
     let is_contended = is_contended(&options, mode.as_deref())?;
-    let chaos = match &options.chaos {
-        Some(plan) => {
-            Some(Chaos::prepare(plan, &clients[0], Some(options.duration), &*observer).await?)
-        }
-        None => None,
-    };
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     // Runs that start together must not share keys.
     let prefix = format!("kvbench-verify/{:x}{:x}/", now.as_nanos(), std::process::id());
+    let chaos = match &options.chaos {
+        Some(plan) => {
+            let first = if options.mode.has_transactions() { "{0}/" } else { "00000000" };
+            let key = format!("{prefix}{first}").into();
+            Some(Chaos::prepare(plan, &clients[0], key, Some(options.duration), &*observer).await?)
+        }
+        None => None,
+    };
     let keys = (prefix, options.duration + KEY_RETENTION);
     let (events, progress) = (history.as_ref().map(|file| file.events.clone()), observer.clone());
     if options.mode.has_transactions() {

@@ -14,7 +14,8 @@ const MAX_DAYS: u64 = 365;
 const START_CHECK_DELAY: Duration = Duration::from_secs(3);
 
 /// Faults to inject into a `kvnode dev` cluster on this machine. Parse it from text such as
-/// `kill n2 at 10s; start n2 at 20s; pause n3 at 30s for 5s`.
+/// `kill n2 at 10s; start n2 at 20s; pause n3 at 30s for 5s`. In a strong keyspace, the node
+/// `leader` is the leader of the first key at that time, and `start leader` restarts a killed one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChaosPlan(Vec<Step>);
 
