@@ -23,6 +23,7 @@ pub(crate) use options::{
 };
 pub(crate) use strong::{CasArgs, IncrArgs, LockArgs, TxnArgs, WatchArgs, parse_version};
 
+use crate::KVCTL;
 use crate::backup::args::{BackupCommand, RestoreArgs};
 use crate::cert::CertCommand;
 use crate::cluster::autoscale::AutoscaleArgs;
@@ -217,8 +218,8 @@ placement tag or single, it also has a `cursor` for kvctl watch --from.")]
 
 Lists the keys with from <= key < to in byte order, printed as by scan. Bounds
 are whole keys, and mean the same with --reverse. To get the next page, pass the
-last key to --after, unescaped. A range is not a snapshot. An empty result is not an
-error.
+last key to --after, unescaped. A range is not a snapshot, except for each
+page of it in a strong keyspace. An empty result is not an error.
 
 With placement single, any range works. With tag, the prefix, or the common
 beginning of both bounds, must contain a complete {tag}. Other ranges are
@@ -614,6 +615,12 @@ pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::
         _ => Ok(()),
     };
     checked.map_err(|message| clap::Error::raw(ErrorKind::ArgumentConflict, message))?;
+    KVCTL.warn_of_slips(&matches, &["at"]);
+    let covers_all_keyspaces =
+        matches!(args.command, Command::Repair(_) | Command::Compact { .. } | Command::Verify);
+    if is_typed && covers_all_keyspaces {
+        KVCTL.complain("warning: -k is ignored, because this command covers all keyspaces");
+    }
     Ok(args)
 }
 

@@ -17,6 +17,7 @@ pub(crate) use table::{Align, Cell, Colour, Table};
 
 use crate::KVCTL;
 use crate::output::terminal::print_json_text;
+use crate::target::Target;
 
 /// Prints a JSON value on one line.
 pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
@@ -51,12 +52,12 @@ pub(crate) enum Write {
 
 /// Prints the result of a write.
 pub(crate) fn print_written(
-    json: bool,
+    target: &Target,
     write: Write,
     key: &[u8],
     written: &Written,
 ) -> Result<(), Failure> {
-    if json {
+    if target.wants_json() {
         return match write {
             Write::Stored => print_json(&json::put(key, written)),
             Write::Deleted { existed, .. } => print_json(&json::delete(key, written, existed)),
@@ -71,10 +72,8 @@ pub(crate) fn print_written(
     };
     let fallback = if sloppy { ", including a fallback node" } else { "" };
     let noun = if answered == 1 { "replica" } else { "replicas" };
-    print(
-        format!("{} ({answered} {noun}{fallback}, {wanted} required)\n", one_line(&done))
-            .as_bytes(),
-    )?;
+    let line = format!("{} ({answered} {noun}{fallback}, {wanted} required)", one_line(&done));
+    print(target.with_keyspace(&line) + "\n")?;
     note_fallback(&written.replicas);
     Ok(())
 }

@@ -1,12 +1,14 @@
 //! The context that every command runs in: the client, the endpoints and the output format.
 
 use std::collections::BTreeMap;
+use std::io::{self, IsTerminal};
 use std::time::Duration;
 
-use kvorum_cli::{Exit, Failure};
+use kvorum_cli::{Exit, Failure, one_line};
 use kvorum_client::{Client, Config, Credentials, Error, Keyspace, Retry, Route};
 use tokio::task::JoinSet;
 
+use crate::KVCTL;
 use crate::args::{Global, Output};
 use crate::output::quoted;
 
@@ -84,6 +86,28 @@ impl Target {
                 format!("cannot {what}: there is no keyspace `{name}`; see kvctl keyspace list"),
             )
         })
+    }
+
+    /// Names the selected keyspace for a message: "keyspace `default`".
+    pub(crate) fn keyspace_phrase(&self) -> String {
+        format!("keyspace {}", quoted(self.keyspace.as_bytes()))
+    }
+
+    /// Adds the keyspace to a line of results on a terminal. Pipes and files get the line
+    /// unchanged, because scripts compare it.
+    pub(crate) fn with_keyspace(&self, line: &str) -> String {
+        if io::stdout().is_terminal() {
+            format!("{line}, in {}", one_line(&self.keyspace_phrase()))
+        } else {
+            line.to_owned()
+        }
+    }
+
+    /// Says where a command found no key, if the user may have forgotten to select a keyspace.
+    pub(crate) fn note_nothing_found(&self) {
+        if self.keyspace == "default" && !self.wants_json() {
+            KVCTL.complain("note: nothing was found in keyspace `default`; -k selects another");
+        }
     }
 
     pub(crate) fn wants_json(&self) -> bool {

@@ -9,6 +9,7 @@ use anyhow::{Context, Result, ensure};
 use kvorum_devcluster::{Cluster, Directory, Event, Node, shell_command};
 
 use crate::args::DevArgs;
+use crate::flags::Flags;
 use crate::{Failure, KVNODE, warn_about_unknown_variables};
 
 pub(crate) fn dev(args: &DevArgs) -> Result<(), Failure> {
@@ -24,7 +25,11 @@ pub(crate) fn dev(args: &DevArgs) -> Result<(), Failure> {
 
 async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
     settings::ensure_stopped(directory)?;
-    let nodes = settings::write(args, directory).map_err(Failure::usage)?;
+    let plan = settings::plan(args, directory).map_err(Failure::usage)?;
+    for node in &plan.nodes {
+        node.ensure_ports_are_free()?;
+    }
+    let nodes = settings::write(plan, directory).map_err(Failure::usage)?;
     print(format!("starting {} nodes in {}", nodes.len(), args.dir.display()));
     if usize::from(directory.node_count()) > nodes.len() {
         print("the directory has data for more nodes: omit --nodes to start them all");
@@ -49,12 +54,18 @@ async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
     let on_event = |event: Event<'_>| match event {
         Event::Ready => print(format!(
             "{event}\n{connect}try: {kvctl} put hello world; {kvctl} get hello; {kvctl} status    \
-             (Ctrl-C stops all nodes){redis}{console}"
+             (Ctrl-C stops all nodes){redis}{console}\nprocess ids: {}",
+            process_ids(&nodes)
         )),
         Event::StopTimedOut(_) | Event::KillFailed(_) => KVNODE.complain(&event.to_string()),
         _ => print(event),
     };
-    Ok(Cluster::new(kvnode, nodes).run(on_event).await?)
+    Ok(Cluster::new(kvnode, nodes.clone()).run(on_event).await?)
+}
+
+fn process_ids(nodes: &[Node]) -> String {
+    let with_name = |node: &Node| Some(format!("{} {}", node.name(), node.process_id()?));
+    nodes.iter().filter_map(with_name).collect::<Vec<_>>().join(", ")
 }
 
 /// Lines that show how to reach the Redis ports. If the cluster is secure, they use the
@@ -85,6 +96,10 @@ async fn add(args: &DevArgs, directory: &Directory) -> Result<()> {
         "the cluster in {} is not secure: restart it with --secure, or omit that flag",
         args.dir.display()
     );
+    if args.flags != Flags::default() {
+        KVNODE.complain("warning: --add ignores settings; the new node gets those of n1");
+    }
+    node.ensure_ports_are_free()?;
     settings::check_redis_port(&mut node);
     let first = directory.add(&node, &settings::settings_for_added_node(directory, &node)?).await?;
     let kvctl = format!("{} -e {}", shell_command("kvctl"), first.client_address());

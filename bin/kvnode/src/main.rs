@@ -11,8 +11,8 @@ mod run;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser as _};
-use kvorum_cli::{Exit, Program};
-use kvorum_server::config::unknown_variable_warnings;
+use kvorum_cli::{Exit, Program, duration};
+use kvorum_server::config::{Setting, Settings, unknown_variable_warnings};
 
 use args::{Args, Command};
 
@@ -43,6 +43,16 @@ fn warn_about_unknown_variables() {
     for warning in unknown_variable_warnings(std::env::vars_os()) {
         KVNODE.complain(&format!("warning: {warning}"));
     }
+}
+
+/// A warning for each duration in `settings` that has the unit `M`.
+fn month_warnings(settings: &Settings) -> Vec<String> {
+    let warning = |setting: &Setting| {
+        let warning = duration::month_warning(settings.get(setting.key())?)?;
+        Some(format!("{}: {warning}", settings.origin(setting.key())?))
+    };
+    let durations = Setting::all().iter().filter(|setting| setting.placeholder() == "DURATION");
+    durations.filter_map(warning).collect()
 }
 
 /// A command's error and the corresponding exit code.

@@ -9,8 +9,8 @@ use kvorum_server::config::unknown_variable_warnings;
 use kvorum_server::{BootstrapSetting, ServerError};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::Failure;
 use crate::args::RunArgs;
+use crate::{Failure, month_warnings};
 
 /// Overrides the peer protocol versions that a node supports, for upgrade tests.
 const PROTOCOLS: &str = "KVORUM_TEST_PEER_PROTOCOLS";
@@ -25,7 +25,9 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
         validated.tuning.peer_protocols = protocols(&range).map_err(Failure::usage)?;
     }
     start_log(&validated.log_filter, validated.log_json)?;
-    for warning in unknown_variable_warnings(std::env::vars_os()) {
+    let mut warnings = unknown_variable_warnings(std::env::vars_os());
+    warnings.extend(month_warnings(&settings));
+    for warning in warnings {
         tracing::warn!("{warning}");
     }
     crate::allocator::fit_into(validated.config.memory);

@@ -177,7 +177,7 @@ fn table(keyspaces: &[KeyspaceDescription]) -> String {
 
 fn lines(description: &KeyspaceDescription) -> String {
     let keyspace = &description.keyspace;
-    format!(
+    let mut text = format!(
         "name         {}\nid           {}\nmode         {}\nreplication  {}\nread         \
          {}\nwrite        {}\nmin r        {}\nmin w        {}\nttl          {}\nconsistency  {}\n\
          max pair     {}\nplacement    {}\n",
@@ -193,7 +193,13 @@ fn lines(description: &KeyspaceDescription) -> String {
         keyspace.consistency,
         size_text(description.max_pair_bytes),
         description.placement,
-    )
+    );
+    if let Some(flags) = &description.notifications
+        && !flags.is_empty()
+    {
+        text += &format!("notify       {}\n", one_line(flags));
+    }
+    text
 }
 
 #[cfg(test)]

@@ -10,6 +10,9 @@ use crate::target::Target;
 pub(crate) async fn run(target: &Target, args: CountArgs) -> Result<(), Failure> {
     let prefix = args.prefix.map(args::bytes).unwrap_or_default();
     let count = keys(target, ScanOptions::new().prefix(prefix).level(args.read), "-r").await?;
+    if count == 0 {
+        target.note_nothing_found();
+    }
     if target.wants_json() {
         print_json(&serde_json::json!({ "count": count }))
     } else {

@@ -12,8 +12,8 @@ use crate::args::{self, DelArgs};
 use crate::output::{Write, print_written, quoted};
 use crate::target::{Target, key_action};
 
-/// Timeout of the read that checks whether the key exists. Its result only affects the output.
-const EXISTS_TIMEOUT: Duration = Duration::from_millis(500);
+/// The length of the longest key that any cluster stores.
+const MAX_KEY_BYTES: usize = 1024;
 
 pub(crate) async fn run(target: &Target, del: DelArgs) -> Result<(), Failure> {
     let options = DeleteOptions::new().level(del.write).consistency(del.quorum.consistency());
@@ -29,17 +29,18 @@ pub(crate) async fn run(target: &Target, del: DelArgs) -> Result<(), Failure> {
     let has_context = del.context.is_some();
     let options = options.context(del.context.unwrap_or_default());
     let are_several = del.keys.len() > 1;
-    for key in del.keys.into_iter().map(args::bytes) {
+    let keys: Vec<Bytes> = del.keys.into_iter().map(args::bytes).collect();
+    if are_several {
+        check_lengths(&keys)?;
+    }
+    let mut were_all_absent = true;
+    for key in keys {
         let existed = exists(target, &key).await;
+        were_all_absent &= existed == Some(false);
         let deleted = target.client.delete_with(key.clone(), &options).await;
         let deleted = deleted
             .map_err(|error| Failure::of(&key_action("delete", &key), &error).offering("-w"))?;
-        print_written(
-            target.wants_json(),
-            Write::Deleted { existed, are_several },
-            &key,
-            &deleted,
-        )?;
+        print_written(target, Write::Deleted { existed, are_several }, &key, &deleted)?;
         if has_context && exists(target, &key).await == Some(true) {
             KVCTL.complain(&format!(
                 "note: {} still has a value: it was written concurrently with the deleted \
@@ -48,13 +49,31 @@ pub(crate) async fn run(target: &Target, del: DelArgs) -> Result<(), Failure> {
             ));
         }
     }
+    if were_all_absent {
+        target.note_nothing_found();
+    }
+    Ok(())
+}
+
+/// A node would refuse such a key too, but only after the keys before it have been deleted.
+fn check_lengths(keys: &[Bytes]) -> Result<(), Failure> {
+    for (number, key) in (1..).zip(keys) {
+        if key.is_empty() || key.len() > MAX_KEY_BYTES {
+            let message = format!(
+                "nothing was deleted: key {number} has {} bytes, but a key has 1 to \
+                 {MAX_KEY_BYTES}; check the arguments",
+                key.len()
+            );
+            return Err(Failure::new(Exit::Refused, message));
+        }
+    }
     Ok(())
 }
 
 /// Returns whether the key exists, or `None` if a quick read fails.
 async fn exists(target: &Target, key: &Bytes) -> Option<bool> {
-    let options = GetOptions::new()
-        .timeout(EXISTS_TIMEOUT.min(target.timeout / 4).max(Duration::from_millis(1)));
+    // The result only affects the output, so the read gets a small share of the user's patience.
+    let options = GetOptions::new().timeout((target.timeout / 10).max(Duration::from_millis(1)));
     let got = target.client.get_with(key.clone(), &options).await;
     got.ok().map(|got| !got.versions.is_empty())
 }

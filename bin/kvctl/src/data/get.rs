@@ -98,12 +98,8 @@ async fn one(
     if found {
         return Ok(());
     }
-    let keyspace = if target.keyspace == "default" {
-        String::new()
-    } else {
-        format!(" in keyspace `{}`", target.keyspace)
-    };
-    Err(Failure::new(Exit::Nothing, format!("there is no key {}{keyspace}", quoted(&key))))
+    let message = format!("there is no key {} in {}", quoted(&key), target.keyspace_phrase());
+    Err(Failure::new(Exit::Nothing, message))
 }
 
 fn shown_collection(key: &[u8], elements: &Shown, style: Style) -> Option<Vec<u8>> {

@@ -23,7 +23,7 @@ pub(crate) async fn run(target: &Target, put: PutArgs) -> Result<(), Failure> {
     let written = target.client.put_with(key.clone(), value, &options).await;
     let written =
         written.map_err(|error| Failure::of(&key_action("write", &key), &error).offering("-w"))?;
-    print_written(target.wants_json(), Write::Stored, &key, &written)
+    print_written(target, Write::Stored, &key, &written)
 }
 
 /// Returns the value that an argument stands for: itself, or standard input for `-`.

@@ -103,6 +103,9 @@ async fn print_pages(
         page = next_page().await.map_err(|error| failure(action, printer.rows, &error))?;
     }
     print(printer.end())?;
+    if printer.rows == 0 {
+        target.note_nothing_found();
+    }
     if printer.siblings_hidden > 0 {
         KVCTL.complain(&format!(
             "siblings of {} are hidden: only the newest value is shown; -o json shows all",

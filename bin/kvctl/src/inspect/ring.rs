@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use kvorum_cli::{Exit, Failure, one_line};
 use kvorum_client::{Place, Ring, Share};
 
+use crate::KVCTL;
 use crate::args;
 use crate::output::{Align, Cell, Table, print, print_json, quoted};
 use crate::target::{Target, key_action};
@@ -26,7 +27,14 @@ async fn one_key(target: &Target, key: &[u8]) -> Result<(), Failure> {
         );
         return Err(Failure::new(Exit::Unavailable, message));
     };
-    if target.wants_json() { print_json(&place) } else { print(place_text(&place).as_bytes()) }
+    if target.wants_json() {
+        return print_json(&place);
+    }
+    if target.keyspace == "default" {
+        // The replicas depend on the keyspace's placement.
+        KVCTL.complain("note: this is the key in keyspace `default`; -k selects another");
+    }
+    print(place_text(&place))
 }
 
 async fn balance(target: &Target) -> Result<(), Failure> {

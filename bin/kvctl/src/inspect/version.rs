@@ -3,6 +3,7 @@
 use kvorum_cli::{Failure, one_line};
 use serde::Serialize;
 
+use crate::KVCTL;
 use crate::output::{print, print_json};
 use crate::target::Target;
 
@@ -22,8 +23,16 @@ struct NodeVersion {
 }
 
 pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
-    let (node, failure) = match target.client.admin().status().await.map(|report| report.status) {
-        Ok(status) => {
+    let (node, failure) = match target.client.admin().status().await {
+        Ok(report) => {
+            let status = report.status;
+            if report.is_unoptimised {
+                let name = &status.answered_by;
+                KVCTL.complain(&format!(
+                    "note: {name} is an unoptimised build; for production and benchmarks, build \
+                     it with --release"
+                ));
+            }
             (Some(NodeVersion { name: status.answered_by, version: status.version }), Ok(()))
         }
         Err(error) => (None, Err(Failure::of("get the node's version", &error))),

@@ -26,6 +26,9 @@ pub(crate) async fn run(target: &Target, key: OsString) -> Result<(), Failure> {
     for note in missing(&why.why) {
         KVCTL.complain(&note);
     }
+    if why.why.replicas.iter().all(|replica| !replica.found && replica.error.is_none()) {
+        target.note_nothing_found();
+    }
     let now_ms = unix_ms();
     let waits: String = why.purge_waits_for.iter().map(|wait| purge_wait(wait, now_ms)).collect();
     let is_strong = why.why.mode == "strong";

@@ -60,6 +60,9 @@ pub(crate) async fn run(target: &Target, args: ExportArgs) -> Result<(), Failure
         }
     }
     let summary = progress.summary(done.totals);
+    if summary.pairs == 0 {
+        target.note_nothing_found();
+    }
     let json = Exported {
         exported: summary.pairs,
         bytes: summary.bytes,
@@ -67,7 +70,7 @@ pub(crate) async fn run(target: &Target, args: ExportArgs) -> Result<(), Failure
         file: name,
     };
     print_summary(
-        &format!("exported {}", summary.text()),
+        &target.with_keyspace(&format!("exported {}", summary.text())),
         target.wants_json().then_some(&json),
         is_file,
     )

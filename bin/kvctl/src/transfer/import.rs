@@ -45,7 +45,7 @@ pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure
     let result =
         import(&target.client, &keyspace, reader, &options, stop, |it| report.event(it)).await;
     report.progress.clear();
-    report.finish(&result.map_err(|error| failure(&name, error))?, target.wants_json())
+    report.finish(&result.map_err(|error| failure(&name, error))?, target)
 }
 
 fn options(args: &ImportArgs) -> ImportOptions {

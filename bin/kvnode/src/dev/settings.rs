@@ -6,8 +6,8 @@ use kvorum_server::config::{Setting, Settings, default_memory, format_size};
 use kvorum_server::data_dir::{DataDir, DataDirError};
 use kvorum_server::memory::MIN_MEMORY;
 
-use crate::KVNODE;
 use crate::args::DevArgs;
+use crate::{KVNODE, month_warnings};
 
 const DEFAULT_NODES: u16 = 3;
 
@@ -17,13 +17,30 @@ pub(super) fn ensure_stopped(directory: &Directory) -> Result<()> {
         .ensure_stopped(|data| matches!(DataDir::open(data), Err(DataDirError::Locked(_))))?)
 }
 
-/// Writes the settings file of every node, including nodes that were added to an earlier run.
-pub(super) fn write(args: &DevArgs, directory: &Directory) -> Result<Vec<Node>> {
+/// A cluster whose arguments have been checked, and whose files have not been written yet.
+pub(super) struct Plan {
+    pub(super) nodes: Vec<Node>,
+    /// The user's settings.
+    given: Settings,
+    is_secure: bool,
+}
+
+/// Plans all nodes, including those that were added to an earlier run.
+pub(super) fn plan(args: &DevArgs, directory: &Directory) -> Result<Plan> {
     let known = directory.node_count();
     let count = args.nodes.unwrap_or(if known == 0 { DEFAULT_NODES } else { known });
     let is_secure = args.secure || directory.secrets().is_some();
     let given = common(&args.flags.0, is_secure, |name| std::env::var_os(name))?;
-    let mut nodes = directory.plan(count, args.base_port)?;
+    for warning in month_warnings(&given) {
+        KVNODE.complain(&format!("warning: {warning}"));
+    }
+    Ok(Plan { nodes: directory.plan(count, args.base_port)?, given, is_secure })
+}
+
+/// Writes the settings file of every node.
+pub(super) fn write(plan: Plan, directory: &Directory) -> Result<Vec<Node>> {
+    let Plan { mut nodes, given, is_secure } = plan;
+    let count = nodes.len() as u64;
     nodes.iter_mut().for_each(check_redis_port);
     let mut defaults = Settings::default();
     if is_secure {
@@ -33,11 +50,11 @@ pub(super) fn write(args: &DevArgs, directory: &Directory) -> Result<Vec<Node>> 
     let seeds: Vec<&str> = nodes.iter().map(Node::peer_address).collect();
     defaults.set("seeds", seeds.join(","));
     // A cluster that has grown since its bootstrap would warn about the new count.
-    if known == 0 {
+    if directory.node_count() == 0 {
         defaults.set("initial-nodes", count.to_string());
     }
     // The nodes share the memory that a single node would use.
-    let memory = (default_memory() / u64::from(count)).max(MIN_MEMORY);
+    let memory = (default_memory() / count).max(MIN_MEMORY);
     defaults.set("memory", format_size(memory));
     let shared = given.over(defaults);
     nodes.iter().try_for_each(|node| node.write_settings(&file(shared.clone(), node)))?;
@@ -122,7 +139,8 @@ mod tests {
     }
 
     fn plan(args: &DevArgs) -> Result<Vec<Node>> {
-        write(args, &Directory::new(&args.dir))
+        let directory = Directory::new(&args.dir);
+        write(super::plan(args, &directory)?, &directory)
     }
 
     fn check_stopped(dir: &std::path::Path) -> Result<()> {

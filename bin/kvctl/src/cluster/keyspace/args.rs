@@ -71,6 +71,7 @@ Exits with 1 if the keyspace does not exist.")]
   kvctl keyspace alter pages --max-pair default  reset to the cluster's limit
   kvctl keyspace alter ledger --strict           never use fallback nodes
   kvctl keyspace alter ledger --sloppy           use fallback nodes if necessary
+  kvctl keyspace alter db0 --notifications Ex    publish expired keys
 
 A new TTL or size limit applies only to values written afterwards. For --strict
 and --sloppy, see kvctl keyspace create --help.")]
@@ -81,9 +82,10 @@ and --sloppy, see kvctl keyspace create --help.")]
   kvctl keyspace convert log --placement single --yes -o json
   kvctl keyspace convert posts --abort           keep the old placement
 
-Says for about how long writes will be rejected, and asks for confirmation on a
-terminal, unless --yes is given. Reads go on. All nodes must be up, with disk
-space for a second copy of the keyspace. One keyspace is converted at a time.
+Says for about how long writes will be rejected and what will stop working, and
+asks for confirmation on a terminal, unless --yes is given. Reads go on. All
+nodes must be up, with disk space for a second copy of the keyspace. One
+keyspace is converted at a time.
 
 Shows the progress, and prints the keyspace once it accepts writes again. The
 nodes do the work, so Ctrl-C stops only the waiting: repeat the command to watch
@@ -197,6 +199,9 @@ pub(crate) struct AlterSettings {
     /// cluster's limit
     #[arg(long, value_name = "SIZE|default", value_parser = size_or_default)]
     pub(crate) max_pair: Option<SizeOrDefault>,
+    /// Redis keyspace notifications, as in notify-keyspace-events; '' switches them off
+    #[arg(long, value_name = "FLAGS")]
+    pub(crate) notifications: Option<String>,
     // Not a flattened `QuorumArgs`, whose flags would not be part of the required group.
     /// Strict quorum: count only the key's replicas, never fallback nodes
     #[arg(long, conflicts_with = "sloppy")]
@@ -304,6 +309,9 @@ impl AlterSettings {
         }
         if let Some(SizeOrDefault(bytes)) = self.max_pair {
             alteration = alteration.max_pair_bytes(bytes);
+        }
+        if let Some(flags) = self.notifications {
+            alteration = alteration.notifications(flags);
         }
         let quorum = QuorumArgs { strict: self.strict, sloppy: self.sloppy };
         if let Some(consistency) = quorum.consistency() {

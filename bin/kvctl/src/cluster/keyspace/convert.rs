@@ -1,5 +1,7 @@
 //! `kvctl keyspace convert`: starts, watches or aborts a conversion, which the nodes carry out.
 
+mod consequences;
+
 use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
@@ -41,8 +43,8 @@ pub(super) async fn run(target: &Target, args: ConvertArgs) -> Result<(), Failur
             age(conversion.duration.as_millis() as u64),
             size(conversion.bytes)
         ));
-        if conversion.keyspace.placement.name() == "single" || placement == "key" {
-            KVCTL.complain("note: ranges that would cross partitions will be refused afterwards");
+        for consequence in consequences::of(&conversion.keyspace, &placement) {
+            KVCTL.complain(&format!("note: {consequence}"));
         }
         let question = format!("convert keyspace {name} to placement {placement}?");
         ask::require(args.yes, question, "nothing was converted").await?;

@@ -57,9 +57,12 @@ fn failure(error: &DeleteError) -> Failure {
 }
 
 fn print_deleted(target: &Target, deleted: u64) -> Result<(), Failure> {
+    if deleted == 0 {
+        target.note_nothing_found();
+    }
     if target.wants_json() {
         print_json(&serde_json::json!({ "deleted": deleted }))
     } else {
-        print(format!("deleted {}\n", number_of_keys(deleted)).as_bytes())
+        print(target.with_keyspace(&format!("deleted {}", number_of_keys(deleted))) + "\n")
     }
 }

@@ -165,6 +165,9 @@ impl Operation {
 }
 
 fn with_ttl(step: Step, ttl: Option<String>) -> Result<Step, String> {
+    if let Some(warning) = ttl.as_deref().and_then(duration::month_warning) {
+        KVCTL.complain(&format!("warning: {warning}"));
+    }
     let ttl = ttl.as_deref().map(duration::parse_positive).transpose();
     Ok(step.ttl(ttl.map_err(|why| format!("invalid `ttl`: {why}"))?))
 }

@@ -7,6 +7,7 @@ use kvorum_dump::{Format, Reader};
 use serde::Serialize;
 
 use crate::output::quoted;
+use crate::target::Target;
 use crate::transfer::progress::{Progress, print_summary};
 
 /// Further bad lines and expired keys are only counted.
@@ -81,7 +82,7 @@ impl<'a> Report<'a> {
         }
     }
 
-    pub(super) fn finish(self, done: &ImportSummary, wants_json: bool) -> Result<(), Failure> {
+    pub(super) fn finish(self, done: &ImportSummary, target: &Target) -> Result<(), Failure> {
         let ImportSummary { totals, bad_lines, expired, unspecified_expiries, .. } = *done;
         let notes = [
             (totals.records + bad_lines + expired == 0).then(|| self.empty_note()),
@@ -101,7 +102,7 @@ impl<'a> Report<'a> {
             bad_lines,
             expired,
         };
-        print_summary(&text, wants_json.then_some(&json), true)?;
+        print_summary(&target.with_keyspace(&text), target.wants_json().then_some(&json), true)?;
         let lines = match bad_lines {
             0 => return Ok(()),
             1 => "1 line".into(),
