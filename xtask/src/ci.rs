@@ -42,7 +42,9 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     step("api", || api::check(root, None))?;
     let skip_log = NamedTempFile::new()?;
     let run = |command: &mut Command| cargo::run(command.env("TESTS_SKIP_LOG", skip_log.path()));
-    step("default tests", || run(&mut tests(root)?))?;
+    // Naming `--lib` adds the unit tests of `lsm`, and leaves out the doc tests.
+    step("default tests", || run(tests(root)?.args(["--lib", "--tests"])))?;
+    step("doc tests", || run(tests(root)?.arg("--doc")))?;
     step("ignored tests", || {
         let mut command = ignored_tests(root)?;
         if std::env::var_os(REDIS_SUITE).is_none() {
@@ -93,7 +95,9 @@ impl Drop for Background {
 /// The command that runs the ignored tests. Further arguments go to the test binaries.
 pub(crate) fn ignored_tests(root: &Path) -> Result<Command> {
     let mut command = tests(root)?;
-    command.args(["--tests", "--", "--ignored"]);
+    // Most of these wait for timeouts, and they run on a machine that does nothing else.
+    command.env("TESTS_NODES_PER_CORE", "10");
+    command.args(["--lib", "--tests", "--", "--ignored"]);
     Ok(command)
 }
 

@@ -468,7 +468,7 @@ fn range_of_nothing() -> Range {
     )
 }
 
-/// `cargo test --release -p kvorum-lsm -- --ignored --nocapture measure_iter_speed`
+/// `cargo test --release -p kvorum-lsm --lib -- --ignored --nocapture measure_iter_speed`
 #[test]
 #[ignore = "benchmark"]
 fn measure_iter_speed() {

@@ -421,7 +421,7 @@ fn cpu_time() -> u64 {
         .expect("the first number is the time on a CPU")
 }
 
-/// `cargo test --release -p kvorum-lsm -- --ignored --nocapture measure_memtable_speed`
+/// `cargo test --release -p kvorum-lsm --lib -- --ignored --nocapture measure_memtable_speed`
 #[test]
 #[ignore = "benchmark"]
 fn measure_memtable_speed() {

@@ -1,5 +1,5 @@
-//! WAL benchmarks. Run them with `cargo test --release -p kvorum-lsm log::tests::speed -- --ignored
-//! --nocapture --test-threads 1`.
+//! WAL benchmarks. Run them with `cargo test --release -p kvorum-lsm --lib log::tests::speed --
+//! --ignored --nocapture --test-threads 1`.
 
 use std::time::Instant;
 

@@ -1,5 +1,5 @@
-//! Table benchmarks. Run them with `cargo test --release -p kvorum-lsm table::tests::speed --
-//! --ignored --nocapture`.
+//! Table benchmarks. Run them with `cargo test --release -p kvorum-lsm --lib table::tests::speed
+//! -- --ignored --nocapture`.
 
 use std::hint::black_box;
 use std::time::Instant;
