@@ -3,11 +3,16 @@
 mod acceptance;
 mod cluster;
 mod create;
+#[cfg(feature = "slow")]
 mod faults;
 pub(crate) mod harness;
 pub(crate) mod model;
+#[cfg(feature = "slow")]
 mod prune;
 mod released;
+#[cfg(feature = "slow")]
 mod replicas;
+#[cfg(feature = "slow")]
 mod restore;
+#[cfg(feature = "slow")]
 mod storage;

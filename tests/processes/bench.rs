@@ -6,6 +6,7 @@ mod conditions;
 mod files;
 mod others;
 mod reports;
+#[cfg(feature = "slow")]
 mod stalls;
 mod strong;
 mod verify;
@@ -45,6 +46,7 @@ fn loaded() -> Cluster {
     cluster
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_strict_load_does_not_use_fallback_nodes() {

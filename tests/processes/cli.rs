@@ -1,5 +1,6 @@
 //! `kvctl` and `kvnode` on the command line: commands, messages, exit codes, import and export.
 
+#[cfg(feature = "slow")]
 mod advice;
 mod autoscale;
 mod backup;
@@ -9,6 +10,8 @@ mod files;
 mod first_steps;
 mod messages;
 pub(crate) mod mistakes;
+#[cfg(feature = "slow")]
 mod readme;
 mod reference;
 mod restoring;
+mod slips;

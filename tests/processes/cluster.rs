@@ -2,7 +2,9 @@
 
 mod bootstrap;
 mod cluster_key;
+#[cfg(feature = "slow")]
 mod control_plane;
+#[cfg(feature = "slow")]
 mod duplicate_process;
 mod growth;
 mod identity;

@@ -1,6 +1,7 @@
 //! The web console.
 
 mod api;
+#[cfg(feature = "slow")]
 mod browser;
 
 pub(crate) use api::visitor::Visitor;

@@ -1,9 +1,13 @@
 //! Nodes that are killed, paused, stopped and restarted.
 
+#[cfg(feature = "slow")]
 mod combined;
+#[cfg(feature = "slow")]
 mod degraded;
 mod failures;
 mod killing;
+#[cfg(feature = "slow")]
 mod pausing;
+#[cfg(feature = "slow")]
 mod restarting;
 mod stopping;

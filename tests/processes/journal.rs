@@ -1,6 +1,7 @@
 //! Strong keyspaces with placement `tag` or `single`: transactions, watches, and all that other
 //! strong keyspaces offer.
 
+#[cfg(feature = "slow")]
 mod acceptance;
 mod commands;
 mod transactions;

@@ -1,6 +1,10 @@
 //! End-to-end tests of Kvorum, with real processes and real faults.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
+#![cfg_attr(
+    not(feature = "slow"),
+    allow(dead_code, unused_imports, reason = "the slow tests use them, and CI lints with those")
+)]
 
 mod backup;
 mod bench;

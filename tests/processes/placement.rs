@@ -1,5 +1,6 @@
 //! The placements `tag` and `single`: ranges, conversions, and the tools that must follow them.
 
+#[cfg(feature = "slow")]
 mod acceptance;
 mod commands;
 mod conversion;

@@ -3,7 +3,10 @@
 pub(crate) mod descriptors;
 mod hostile;
 mod limits;
+#[cfg(feature = "slow")]
 mod machine;
+#[cfg(feature = "slow")]
 mod memory;
+#[cfg(feature = "slow")]
 mod overload;
 mod request_limits;

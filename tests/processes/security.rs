@@ -5,7 +5,9 @@ mod certificates;
 mod clients;
 mod commands;
 mod dev;
+#[cfg(feature = "slow")]
 mod peers;
 mod ports;
 mod rights;
+#[cfg(feature = "slow")]
 mod users;

@@ -4,6 +4,7 @@ mod corruption;
 mod data_loss;
 mod disk;
 mod engines;
+#[cfg(feature = "slow")]
 mod lost_writes;
 mod reclaim;
 mod released;

@@ -2,5 +2,7 @@
 
 pub(crate) mod commands;
 mod faults;
+#[cfg(feature = "slow")]
 mod lock;
+#[cfg(feature = "slow")]
 mod protocol;

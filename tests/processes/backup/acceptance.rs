@@ -6,10 +6,13 @@
 //! | `BACKUP_MIB` | 1024 | the size of the store that is larger than the memory of `kvctl` |
 //! | `BACKUP_JOBS` | 2000000 | the length of the list that is larger than the nodes' memory |
 
+#[cfg(feature = "slow")]
 mod failover;
 mod history;
 mod load;
+#[cfg(feature = "slow")]
 mod memory;
+#[cfg(feature = "slow")]
 mod queue;
 
 use std::fs::File;

@@ -69,6 +69,7 @@ fn assert_invalid<T: std::fmt::Debug>(result: Result<T, Error>, words: &str) {
     );
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_last_backup_waits_for_the_upgrade_never_moves_back_and_survives_a_restart() {
@@ -172,6 +173,7 @@ fn users_move_to_another_cluster_and_every_call_checks_its_right() {
     assert_eq!(imports.matches("user.import").count(), 2, "{imports}");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_version_floor_needs_all_quorums_and_outlasts_truncations_and_restarts() {
@@ -208,6 +210,7 @@ fn a_version_floor_needs_all_quorums_and_outlasts_truncations_and_restarts() {
     assert_eq!(shown["version_floor"], floor.to_string());
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn fencing_tokens_rise_across_a_restore_into_a_cluster_whose_clock_is_behind() {

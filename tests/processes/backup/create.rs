@@ -25,6 +25,7 @@ fn create_and_measure(place: &Place, cluster: &Cluster) -> (Value, Vec<(String, 
     (created, after.filter(|(name, size)| before.get(name) != Some(size)).collect())
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_increment_costs_about_as_much_as_has_changed() {
@@ -68,6 +69,7 @@ fn an_increment_costs_about_as_much_as_has_changed() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn no_key_returns_after_its_keyspace_was_dropped_or_truncated() {
@@ -140,6 +142,7 @@ fn backups_are_listed_verified_and_exported_without_a_cluster() {
     assert_usable_without_a_cluster(&Place::directory());
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn backups_in_s3_are_listed_verified_and_exported_without_a_cluster() {
@@ -172,6 +175,7 @@ fn assert_usable_without_a_cluster(place: &Place) {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_backups_of_another_cluster_are_not_continued() {
@@ -216,6 +220,7 @@ fn reveals(place: &Place, secret: &[u8]) -> bool {
     })
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_encrypted_backup_shows_no_key_value_or_keyspace() {
@@ -259,6 +264,7 @@ fn an_encrypted_backup_shows_no_key_value_or_keyspace() {
     });
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_deletion_is_recorded_although_its_tombstone_was_purged() {

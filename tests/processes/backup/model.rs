@@ -2,7 +2,7 @@
 //! prunes. Every backup that remains must restore to exactly what a model says. To run other seeds:
 //!
 //! ```text
-//! BACKUP_SEEDS=100..120 cargo test -p kvorum-tests backup::model -- --ignored --nocapture
+//! BACKUP_SEEDS=100..120 cargo test -p kvorum-tests -F slow backup::model -- --ignored --nocapture
 //! ```
 
 pub(crate) mod random;
@@ -164,6 +164,7 @@ fn seeds() -> Range<u64> {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
+#[cfg(feature = "slow")]
 mod long {
     use std::thread;
 

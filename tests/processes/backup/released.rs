@@ -16,6 +16,7 @@ fn backups_of_format_1_restore_without_loss() {
     assert_format_1_restores(Place::directory);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn backups_of_format_1_restore_from_s3_without_loss() {

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 
 use super::stderr_of;
 use crate::backup::harness::Running;
-use crate::harness::{Process, assert_success, base_port, binary, finish};
+use crate::harness::{Process, assert_success, base_port, binary, finish, kvctl};
 
 /// Starts `kvnode dev`, and returns it with the client addresses of its nodes.
 pub(super) fn start_dev(directory: &Path) -> (Process, Vec<String>) {
@@ -25,6 +25,7 @@ pub(super) fn start_dev(directory: &Path) -> (Process, Vec<String>) {
     (dev, endpoints)
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn chaos_kills_starts_and_pauses_dev_cluster_nodes() {
@@ -52,6 +53,7 @@ fn chaos_kills_starts_and_pauses_dev_cluster_nodes() {
     );
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn chaos_requires_a_dev_cluster() {
@@ -62,4 +64,30 @@ fn chaos_requires_a_dev_cluster() {
     assert_eq!(output.status.code(), Some(2));
     let expected = "--chaos: n1 is not a node of `kvnode dev` on this machine";
     assert!(stderr_of(&output).contains(expected), "{}", stderr_of(&output));
+}
+
+#[cfg(feature = "slow")]
+#[test]
+#[ignore = "cargo xtask ci runs it"]
+fn chaos_finds_the_leader_also_after_a_failover() {
+    let directory = tempfile::tempdir().unwrap();
+    let (dev, endpoints) = start_dev(directory.path());
+    let endpoints = endpoints.join(",");
+    let json = |line: &str| -> serde_json::Value {
+        let line = format!("{line} -k bank -o json");
+        let output = kvctl(&endpoints, &line.split(' ').collect::<Vec<_>>(), b"");
+        assert_success(&output, &line);
+        serde_json::from_slice(&output.stdout).unwrap()
+    };
+    json("keyspace create bank --mode strong");
+    let replicas = json("ring incr000000000000")["replicas"].clone();
+    for leader in [&replicas[0], &replicas[1]] {
+        // This elects the first live replica.
+        json("incr incr000000000000");
+        let mut run = binary("kvbench");
+        run.args("run -k bank --workload incr --records 1 --rate 10 --duration 1h".split(' '));
+        run.args(["-e", &endpoints, "--chaos", "kill leader at 0s"]);
+        let _running = Process::start("kvbench", run);
+        dev.line(&format!("{} has stopped (signal: 9", leader.as_str().unwrap()));
+    }
 }

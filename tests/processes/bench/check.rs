@@ -200,6 +200,7 @@ fn parse_errors_name_their_line() {
     assert_unreadable(&finish(command), &["cannot read /"]);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_hundred_thousand_operations_on_many_keys_are_checked() {
@@ -226,6 +227,7 @@ fn help_shows_the_format() {
 }
 
 /// Time bounds, which need an idle machine.
+#[cfg(feature = "slow")]
 mod acceptance {
     use std::time::{Duration, Instant};
 

@@ -15,10 +15,12 @@ fn a_violated_assertion_fails_the_run() {
     let output = run("p99<1m,p50<1us");
     assert_eq!(output.status.code(), Some(1));
     let printed = stderr_of(&output);
-    assert!(printed.starts_with("kvbench: p50<1us does not hold: p50 was "), "{printed}");
+    let error = printed.lines().last().unwrap();
+    assert!(error.starts_with("kvbench: p50<1us does not hold: p50 was "), "{printed}");
     assert!(table(&output).contains("\nall "), "{}", table(&output));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_highest_rate_at_which_a_condition_holds_is_found() {

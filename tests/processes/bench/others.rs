@@ -27,6 +27,7 @@ fn run(kind: &str, port: u16, flags: &str, path: &Path) -> std::process::Output 
     finish(command)
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn redis_and_etcd_are_targets_too() {
@@ -75,6 +76,7 @@ fn redis_and_etcd_are_targets_too() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn each_of_several_redis_servers_is_loaded_with_all_records() {

@@ -21,6 +21,7 @@ fn an_unwritable_report_fails_before_the_run() {
     assert!(stderr_of(&output).contains("cannot write the report to /no/such/place.json"));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_table_is_printed_even_if_the_disk_is_full_at_the_end() {
@@ -31,6 +32,7 @@ fn the_table_is_printed_even_if_the_disk_is_full_at_the_end() {
     assert!(table(&output).contains("\nread"), "{}", table(&output));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn interrupted_and_killed_runs_leave_a_report() {
@@ -56,6 +58,7 @@ fn interrupted_and_killed_runs_leave_a_report() {
     assert!(intervals.iter().any(|interval| interval["p99"].as_f64() > Some(0.0)), "{report:#}");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_run_with_only_misses_fails() {
@@ -67,6 +70,7 @@ fn a_run_with_only_misses_fails() {
     assert!(table(&output).contains("50 reads found nothing"), "{}", table(&output));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn corrupt_and_foreign_values_are_detected() {
@@ -94,6 +98,7 @@ fn corrupt_and_foreign_values_are_detected() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_run_continues_with_a_node_down_and_names_it() {
@@ -142,6 +147,7 @@ fn a_run_can_be_recorded_and_checked() {
     assert_eq!(verdict["keys"], 100);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn plot_writes_html_next_to_the_report() {
@@ -182,6 +188,7 @@ fn logs_of_two_runs_merge_into_one_report() {
     assert_eq!((&report["ops"], &report["errors"]), (&400.into(), &0.into()), "{report:#}");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_run_needs_no_flags_and_its_log_survives_a_kill() {

@@ -99,6 +99,7 @@ fn verify_passes_a_strong_keyspace_until_another_client_interferes() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
     use crate::bench::chaos::start_dev;

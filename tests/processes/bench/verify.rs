@@ -40,6 +40,7 @@ fn check(history: &Path) -> Option<i32> {
     finish(command).status.code()
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn verify_finds_stale_reads_at_level_one_in_a_partition() {
@@ -63,6 +64,7 @@ fn verify_finds_stale_reads_at_level_one_in_a_partition() {
     assert_eq!(check(&history), Some(1));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn verify_does_not_pass_an_unreachable_cluster() {
@@ -79,6 +81,7 @@ fn verify_does_not_pass_an_unreachable_cluster() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+#[cfg(feature = "slow")]
 mod acceptance {
     use std::time::{Duration, Instant};
 

@@ -23,6 +23,7 @@ fn event(autoscale: &Process, action: &str, reason: &str) -> Value {
     })
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_decommission_is_finished_after_a_restart_and_the_node_is_stopped_once() {
@@ -43,6 +44,7 @@ fn a_decommission_is_finished_after_a_restart_and_the_node_is_stopped_once() {
     assert_eq!(std::fs::read_to_string(calls).unwrap(), "n4\n");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_dead_node_is_named_before_and_after_its_replacement_starts() {
@@ -74,6 +76,7 @@ fn line_with(process: &Process, text: &str) -> String {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::line_with;
     use crate::harness::{Process, assert_success, binaries, binary, kvctl};

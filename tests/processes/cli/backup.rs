@@ -110,6 +110,7 @@ fn a_backup_is_chosen_by_time_and_replace_needs_confirmation() {
     assert!(listener.accept().is_err(), "a command contacted the endpoint");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_backup_shows_its_progress_and_a_signal_stops_it() {
@@ -133,6 +134,7 @@ fn a_backup_shows_its_progress_and_a_signal_stops_it() {
     assert_eq!(shell.json("backup create here --rate unlimited")["keys"], 2000);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_retention_of_minutes_needs_confirmation_on_a_terminal() {
@@ -156,6 +158,7 @@ fn a_retention_of_minutes_needs_confirmation_on_a_terminal() {
     assert!(scripted["cutoff_at"].is_u64());
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_backup_by_root_belongs_to_the_owner_of_the_location() {
@@ -178,6 +181,7 @@ fn a_backup_by_root_belongs_to_the_owner_of_the_location() {
     assert_ne!(location.join("new/packs").metadata().unwrap().uid(), OWNER);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn oversized_packs_and_manifests_count_as_corrupt() {

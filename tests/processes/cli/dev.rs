@@ -100,6 +100,7 @@ fn children(process: u32) -> Vec<i32> {
     children.split_whitespace().map(|child| child.parse().unwrap()).collect()
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_terminated_dev_node_is_reported_with_its_restart_command() {
@@ -122,6 +123,7 @@ fn a_terminated_dev_node_is_reported_with_its_restart_command() {
     assert_eq!(process.interrupt(), Some(0));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_added_to_a_dev_cluster_survives_a_restart() {
@@ -157,6 +159,7 @@ fn a_node_added_to_a_dev_cluster_survives_a_restart() {
     assert_eq!(process.interrupt(), Some(0));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_dev_cluster_survives_manual_restarts_of_its_nodes() {

@@ -1,8 +1,11 @@
 //! Imports of files as people save them. Each yields the intended entries, or one message that
 //! names the cause of the failure.
 
+#[cfg(feature = "slow")]
 mod limits;
+#[cfg(feature = "slow")]
 mod misreads;
+#[cfg(feature = "slow")]
 mod signals;
 
 use std::io::Write;
@@ -122,6 +125,7 @@ fn a_byte_order_mark_is_not_part_of_the_first_key() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn utf_16_is_converted_unless_the_encoding_is_bytes() {
@@ -161,6 +165,7 @@ fn a_compressed_file_is_read_or_rejected_with_advice() {
     fixture.assert_rejects("book.xlsx", b"PK\x03\x04\x14\0", &[], &["save the sheet as CSV"]);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn legacy_encodings_are_stored_unchanged_with_one_note() {
@@ -182,6 +187,7 @@ fn blank_lines_are_skipped() {
     fixture.assert_imports("blank.csv", b"key,value\n\n,\na,b\n\n", &[], ONE);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn all_line_endings_are_accepted() {
@@ -203,6 +209,7 @@ fn all_line_endings_are_accepted() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn format_names_and_extensions_are_case_insensitive() {
@@ -212,6 +219,7 @@ fn format_names_and_extensions_are_case_insensitive() {
     fixture.assert_imports("CAPITALS", ONE.as_bytes(), &["--format", "JSONL"], ONE);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn csv_is_detected_by_extension_and_reported_once_if_read_as_tsv() {
@@ -226,6 +234,7 @@ fn csv_is_detected_by_extension_and_reported_once_if_read_as_tsv() {
     assert_eq!(stderr_of(&output).matches("looks like csv").count(), 1, "{}", stderr_of(&output));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_explicit_format_is_never_overridden() {
@@ -239,6 +248,7 @@ fn an_explicit_format_is_never_overridden() {
     assert_words(&output, &["30 lines"]);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_unclosed_quote_stops_an_import_with_the_resume_line() {
@@ -255,6 +265,7 @@ fn an_unclosed_quote_stops_an_import_with_the_resume_line() {
     assert_words(&output, &["starts on line 22", "is a closing quote missing", "--from-line 22"]);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_truncated_single_line_array_resumes_from_that_line() {
@@ -270,6 +281,7 @@ fn a_truncated_single_line_array_resumes_from_that_line() {
     assert_words(&output, &["starts on line 1 has no end", "resume with --from-line 1"]);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn many_small_entries_import_under_a_large_size_limit() {
@@ -324,6 +336,7 @@ fn json_is_read_as_lines_an_array_or_an_object() {
     fixture.assert_rejects("pairs.jsonl", b"a\tb\n", &[], &["based on its name", "looks like tsv"]);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_expiry_in_seconds_is_rejected_with_its_line() {
@@ -337,6 +350,7 @@ fn an_expiry_in_seconds_is_rejected_with_its_line() {
     );
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn expired_entries_are_counted_and_named() {
@@ -382,6 +396,7 @@ fn a_null_expiry_overrides_the_keyspace_ttl() {
     assert_words(&output, &["never expire, because others in the file have one (1 of them)"]);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_corrupt_compressed_file_is_reported_as_corrupt() {
@@ -398,6 +413,7 @@ fn a_corrupt_compressed_file_is_reported_as_corrupt() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_export_rejects_a_directory_and_a_cursor_of_another_cluster() {
@@ -442,6 +458,7 @@ fn ten_bad_lines_are_shown_and_the_others_counted() {
     assert_words(&output, &["line 11: ", "only counted", "500 lines"]);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_export_rejects_unsupported_extensions() {

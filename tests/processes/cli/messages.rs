@@ -14,6 +14,7 @@ fn at_terminal(cluster: &Cluster, arguments: &[&str], typed: &str) -> (String, O
     (shown, status.code())
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn control_characters_are_escaped_only_on_a_terminal() {
@@ -67,7 +68,7 @@ fn multi_key_get_and_delete_report_missing_keys() {
     cluster.run("n1", &["put", "b", "2"]);
     let read = cluster.kvctl("n1", &["get", "a", "none", "b"]);
     assert_eq!((read.status.code(), &read.stdout[..]), (Some(1), &b"a\t1\nb\t2\n"[..]));
-    assert_eq!(read.stderr, b"kvctl: there is no key `none`\n");
+    assert_eq!(read.stderr, b"kvctl: there is no key `none` in keyspace `default`\n");
     let deleted = cluster.run("n1", &["del", "a", "none"]);
     assert_eq!(
         deleted,
@@ -77,6 +78,7 @@ fn multi_key_get_and_delete_report_missing_keys() {
     assert_eq!(cluster.run("n1", &["count"]), "0\n");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_put_fails_over_from_an_unresponsive_endpoint() {
@@ -90,6 +92,7 @@ fn a_put_fails_over_from_an_unresponsive_endpoint() {
     assert_eq!(put.status.code(), Some(0), "{}", String::from_utf8_lossy(&put.stderr));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn health_requires_all_nodes_up_and_full_replication() {

@@ -106,6 +106,7 @@ fn kvctl_on_a_dead_port_fails_fast_and_names_every_endpoint() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn kvctl_times_out_on_a_hung_node() {
@@ -218,6 +219,7 @@ fn an_unusable_data_directory_is_rejected() {
     assert_eq!(std::fs::read_dir(&store).unwrap().count(), 2, "the directory must be unchanged");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_starts_and_restarts_in_the_root_of_a_new_volume() {
@@ -267,6 +269,7 @@ fn used_directory() -> (Cluster, PathBuf) {
     (cluster, path)
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn corrupt_files_in_a_data_directory_are_named() {
@@ -291,6 +294,7 @@ fn corrupt_files_in_a_data_directory_are_named() {
     start.line("ready ");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_directory_of_another_engine_is_rejected() {
@@ -302,6 +306,7 @@ fn a_directory_of_another_engine_is_rejected() {
     );
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_full_disk_is_reported_at_startup() {
@@ -328,6 +333,7 @@ fn a_full_disk_is_reported_at_startup() {
 }
 
 /// Time bounds, which need an idle machine.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
 

@@ -80,6 +80,7 @@ impl Random {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn keys_that_resemble_magic_numbers_round_trip_as_tsv() {
@@ -158,6 +159,7 @@ fn an_interrupted_import_resumes_from_the_reported_line() {
     );
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_piped_line_is_stored_immediately() {
@@ -204,6 +206,7 @@ fn sorted_lines(text: &[u8]) -> Vec<&[u8]> {
     lines
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_export_to_a_full_disk_resumes_once_space_is_freed() {
@@ -234,6 +237,7 @@ fn an_export_to_a_full_disk_resumes_once_space_is_freed() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
+#[cfg(feature = "slow")]
 mod long {
     use super::*;
 

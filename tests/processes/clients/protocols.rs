@@ -171,6 +171,7 @@ fn reflection_supports_v1_and_v1alpha() {
     });
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_oversized_message_ends_its_session_after_earlier_responses() {
@@ -202,6 +203,7 @@ fn an_oversized_message_ends_its_session_after_earlier_responses() {
     });
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_batch_response_fits_the_default_message_limit() {

@@ -35,6 +35,7 @@ fn with_shared_seeds(directory: &std::path::Path, nodes: usize) -> Vec<Node> {
     nodes
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_first_node_rejoins_after_disk_loss_without_split_brain() {
@@ -58,6 +59,7 @@ fn the_first_node_rejoins_after_disk_loss_without_split_brain() {
     assert_eq!(ids(&cluster), before);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_keeps_its_replicas_after_disk_loss_during_a_full_outage() {
@@ -80,6 +82,7 @@ fn a_node_keeps_its_replicas_after_disk_loss_during_a_full_outage() {
     assert_eq!(ids(&cluster).len(), 1);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_first_node_waits_for_its_cluster_after_disk_loss() {
@@ -140,6 +143,7 @@ fn identical_configurations_bootstrap_one_cluster_and_survive_disk_loss() {
     assert_eq!(ids(&cluster).len(), 1);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn all_seeds_recover_from_disk_loss() {
@@ -177,6 +181,7 @@ fn all_seeds_recover_from_disk_loss() {
     assert_eq!(ids(&cluster), before, "the seeds must not bootstrap a second cluster");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn forced_recovery_restores_a_lost_metadata_quorum() {
@@ -212,6 +217,7 @@ fn forced_recovery_restores_a_lost_metadata_quorum() {
     assert_eq!(ids(&cluster).len(), 1);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_earlier_of_two_duplicate_processes_serves() {
@@ -241,6 +247,7 @@ fn the_earlier_of_two_duplicate_processes_serves() {
 /// The peer protocol range of a future release.
 const NEXT: &str = "7-15";
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_rolling_upgrade_can_be_rolled_back_until_the_new_protocol_is_in_use() {

@@ -64,6 +64,7 @@ fn only_nodes_with_the_cluster_key_join_and_rejections_are_logged() {
     assert_eq!(members.len(), 3, "{members:?}");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_with_a_key_logs_that_the_cluster_has_none() {

@@ -130,6 +130,7 @@ fn joining_and_decommissioning_rebalance_the_data() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_topology_long_poll_returns_on_a_change_or_shutdown() {
@@ -160,6 +161,7 @@ fn a_topology_long_poll_returns_on_a_change_or_shutdown() {
     assert!(never.join().unwrap().unwrap().epoch > first.epoch);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_dead_node_is_replaced_by_an_empty_one() {
@@ -184,6 +186,7 @@ fn a_dead_node_is_replaced_by_an_empty_one() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
 

@@ -1,7 +1,10 @@
 //! Nodes and clients never guess their cluster or their member identity.
 
+#[cfg(feature = "slow")]
 mod clients;
+#[cfg(feature = "slow")]
 mod duplicates;
+#[cfg(feature = "slow")]
 mod seed_names;
 mod settings;
 

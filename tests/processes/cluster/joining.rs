@@ -52,6 +52,7 @@ fn requests_before_bootstrap_are_rejected_with_the_reason() {
     assert!(message.contains("1 of 2 nodes"), "{message}");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_healthy_join_logs_no_warnings() {

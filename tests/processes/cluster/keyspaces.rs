@@ -67,6 +67,7 @@ fn keyspace_changes_need_any_majority_of_voters() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn concurrent_creations_yield_one_keyspace() {
@@ -116,7 +117,7 @@ fn invalid_keyspace_changes_are_rejected_with_the_reason() {
         (&["create", "a\nb"], 4, "invalid keyspace name"),
         (&["create", &"x".repeat(100_000)], 4, "invalid keyspace name"),
         (&["create", "default", "--mode", "causal"], 4, "already exists"),
-        (&["create", "a", "--mode", "strong", "-r", "one"], 4, "strict quorum"),
+        (&["create", "a", "--mode", "strong", "-r", "one"], 4, "a majority of the replicas"),
         (&["create", "a", "--mode", "loose"], 2, "possible values"),
         (&["create", "a", "--replication", "1"], 4, "omit --replication"),
         (&["create", "a", "--replication", "many"], 4, "many"),
@@ -135,6 +136,7 @@ fn invalid_keyspace_changes_are_rejected_with_the_reason() {
     refused(&cluster.kvctl("n1", &["-k", "b", "put", "k", "v"]), 4, "kvctl keyspace list");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn dropping_a_keyspace_deletes_only_its_data() {
@@ -194,6 +196,7 @@ fn dropping_a_keyspace_deletes_only_its_data() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_new_keyspace_works_on_all_nodes_and_survives_a_full_crash() {

@@ -67,12 +67,14 @@ fn a_crash_and_a_restart_are_detected() {
     assert_eq!(cluster.node("n1").metric("kvorum_peer_refusals_total"), 0.0);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_pause_and_a_resume_are_detected() {
     pause_and_resume(&mut Cluster::start(3, &["--engine", "memory"]));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_stopped_node_stays_a_member_and_the_others_keep_serving() {
@@ -89,6 +91,7 @@ fn a_stopped_node_stays_a_member_and_the_others_keep_serving() {
     cluster.wait_until_up(3);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn status_watch_reports_changes_and_fails_over() {
@@ -148,6 +151,7 @@ fn status_watch_reports_changes_and_fails_over() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
 

@@ -45,6 +45,7 @@ fn assert_rejected(cluster: &Cluster, command: &str, reason: &str) {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_in_an_unknown_data_centre_waits_and_never_acknowledges_a_write_alone() {
@@ -88,6 +89,7 @@ fn changes_that_lose_replicas_and_their_plans_require_force() {
     assert_eq!(replicas(&cluster, "n3"), Some((0, 0)));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_data_centre_that_strong_keyspaces_cannot_lose_is_named_beforehand() {
@@ -119,6 +121,7 @@ fn a_data_centre_that_strong_keyspaces_cannot_lose_is_named_beforehand() {
     cluster.wait_until_healthy();
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_alone_in_its_rack_is_reported_until_the_suggested_command_moves_it() {
@@ -133,6 +136,7 @@ fn a_node_alone_in_its_rack_is_reported_until_the_suggested_command_moves_it() {
     assert!(!shown(&cluster, &["status"]).contains(fix));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_transfer_rate_reaches_nodes_that_are_down_or_start_later() {
@@ -157,6 +161,7 @@ fn the_transfer_rate_reaches_nodes_that_are_down_or_start_later() {
     wait_for_rates([0; 4]);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_removed_node_keeps_the_last_copy_and_brings_it_back_when_it_is_added() {
@@ -188,6 +193,7 @@ fn a_removed_node_keeps_the_last_copy_and_brings_it_back_when_it_is_added() {
     assert_eq!(count(&cluster), 300);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_decommissioned_node_rejoins_after_a_quick_restart_unless_it_is_kept_out() {
@@ -212,6 +218,7 @@ fn a_decommissioned_node_rejoins_after_a_quick_restart_unless_it_is_kept_out() {
     assert_eq!(replicas(&cluster, "n2"), Some((8, 8)));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn data_centres_that_are_added_later_can_decide_without_the_first() {

@@ -6,6 +6,7 @@ use crate::harness::{Cluster, Node, free_port, wait_for};
 
 const MEMORY: &[&str] = &["--engine", "memory"];
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn each_unusable_seed_is_logged_once_with_a_remedy() {
@@ -54,6 +55,7 @@ fn the_seed_list_may_include_the_node_itself() {
     cluster.wait_until_up(2);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_wildcard_seed_is_tried_with_a_warning() {

@@ -60,6 +60,7 @@ fn truncated_data_stays_away_after_a_node_returns() {
     assert_fails(&cluster, &["keyspace", "truncate", "none"], 1, "there is no keyspace `none`");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn requests_succeed_during_repeated_truncations() {
@@ -85,6 +86,7 @@ fn requests_succeed_during_repeated_truncations() {
     });
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn both_features_wait_for_peer_protocol_9() {
@@ -106,6 +108,7 @@ fn both_features_wait_for_peer_protocol_9() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
+#[cfg(feature = "slow")]
 mod long {
     use super::*;
 

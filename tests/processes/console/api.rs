@@ -1,6 +1,7 @@
 //! The console's files and JSON without a browser: who may see what, and the state of a degraded
 //! cluster. `api/data.rs` has keys and values.
 
+#[cfg(feature = "slow")]
 mod acceptance;
 mod data;
 pub(super) mod visitor;
@@ -32,6 +33,7 @@ fn named<'a>(list: &'a Value, name: &str) -> &'a Value {
     list.as_array().unwrap().iter().find(is_named).unwrap_or_else(|| panic!("{name}: {list}"))
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_console_refuses_http_2_and_probes_do_not() {
@@ -84,6 +86,7 @@ fn files_are_public_and_confined_and_only_known_hosts_are_served() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_console_that_is_off_leaves_only_probes_and_metrics() {
@@ -187,6 +190,7 @@ fn a_secured_cluster_applies_rights_limits_and_audit_even_with_console_data() {
     reader.get("/api/value?key=k").assert_refused(401, "unauthenticated");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_without_a_quorum_names_the_others_and_has_no_figures_for_them() {

@@ -55,6 +55,7 @@ fn the_cluster_serves_with_one_of_three_nodes_killed() {
     assert_all(&cluster, "n2", "during-", 300, "quorum");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_hung_node_fails_no_requests_and_is_detected() {
@@ -71,6 +72,7 @@ fn a_hung_node_fails_no_requests_and_is_detected() {
     assert_eq!(cluster.run("n3", &["get", "k0"]), "v\n");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn without_a_quorum_requests_fail_in_time_and_name_the_missing_replicas() {
@@ -159,6 +161,7 @@ fn the_memory_engine_warns_at_startup() {
     );
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn killing_all_nodes_loses_no_acknowledged_write() {

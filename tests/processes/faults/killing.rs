@@ -173,6 +173,7 @@ fn a_lost_or_wrong_value_is_detected() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
 

@@ -73,6 +73,7 @@ fn restart_with_a_client_connected() -> Duration {
     took
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_connected_client_does_not_prevent_shutdown() {
@@ -80,6 +81,7 @@ fn a_connected_client_does_not_prevent_shutdown() {
 }
 
 /// Time bounds, which need an idle machine.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
 

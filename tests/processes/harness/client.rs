@@ -1,5 +1,6 @@
 //! Helpers for using the client library against nodes under test.
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use kvorum_client::{
@@ -8,16 +9,27 @@ use kvorum_client::{
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::Instant;
 
-use super::{Cluster, WAIT_TIMEOUT};
+use super::{Cluster, REQUEST_TIMEOUT, WAIT_TIMEOUT};
 
 pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
+    /// Takes a trait object, so that the runtime's code is not compiled again for every test.
+    fn run(future: Pin<Box<dyn Future<Output = ()> + '_>>) {
+        tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap()
+            .block_on(future);
+    }
+    let mut output = None;
+    let future = Box::pin(future);
+    run(Box::pin(async { output = Some(future.await) }));
+    output.unwrap()
 }
 
 /// A client configuration that sends requests only to these nodes, in turn.
 pub(crate) fn config(cluster: &Cluster, nodes: &[&str]) -> Config {
     let addresses = nodes.iter().map(|node| cluster.node(node).client.clone());
-    Config::new(addresses).route(Route::Endpoints).timeout(Duration::from_secs(20))
+    Config::new(addresses).route(Route::Endpoints).timeout(REQUEST_TIMEOUT)
 }
 
 /// A lazily connected client with [`config`].

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use super::{Network, Node, WAIT_TIMEOUT, assert_success, kvctl, wait_for};
+use super::{Network, Node, WAIT_TIMEOUT, assert_success, capacity, kvctl, wait_for};
 
 /// A cluster of real processes.
 pub(crate) struct Cluster {
@@ -26,6 +26,7 @@ impl Cluster {
 
     /// Starts a cluster whose first node has its data under `parent`.
     pub(crate) fn with_first_data_in(parent: &Path, nodes: usize, flags: &[&str]) -> Self {
+        capacity::reserve(nodes);
         let (directory, count) = (tempfile::tempdir().unwrap(), nodes.to_string());
         let initial_flags = [&["--initial-nodes", &count][..], flags].concat();
         let node = Node::start_in(directory.path(), parent.join("data"), "n1", &initial_flags);
@@ -56,6 +57,7 @@ impl Cluster {
         first_flags: &[&str],
         network: Option<Arc<Network>>,
     ) -> Self {
+        capacity::reserve(flags.len());
         let (nodes, count) = (flags.len(), flags.len().to_string());
         let initial_flags = [&["--initial-nodes", &count][..], first_flags, flags[0]].concat();
         let mut cluster =
@@ -70,6 +72,7 @@ impl Cluster {
 
     /// Starts all initial members concurrently, without waiting for bootstrap to finish.
     pub(crate) fn start_concurrently(nodes: usize, flags: &[&str]) -> Self {
+        capacity::reserve(nodes);
         let count = nodes.to_string();
         let mut cluster =
             Self { nodes: Vec::new(), directory: tempfile::tempdir().unwrap(), network: None };
@@ -92,6 +95,7 @@ impl Cluster {
 
     /// Wraps existing nodes whose data is in `directory`.
     pub(crate) fn of_nodes(nodes: Vec<Node>, directory: TempDir) -> Self {
+        capacity::reserve(nodes.len());
         Self { nodes, directory, network: None }
     }
 
@@ -103,6 +107,7 @@ impl Cluster {
     }
 
     fn add(&mut self, flags: &[&str]) {
+        capacity::reserve(self.nodes.len() + 1);
         let name = format!("n{}", self.nodes.len() + 1);
         self.nodes.push(Node::start(self.directory.path(), &name, flags, self.network.as_ref()));
     }

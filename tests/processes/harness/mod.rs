@@ -2,6 +2,7 @@
 //! and runs `kvctl`. Processes are killed when they are dropped. The harness never sleeps to
 //! synchronise: it waits for a condition, with a deadline.
 
+mod capacity;
 mod capture;
 mod client;
 mod cluster;
@@ -41,6 +42,9 @@ pub(crate) use threads::PausedThreads;
 
 /// The timeout for any expected event, generous enough for a slow machine.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// The timeout of requests whose test is not about timeouts. It is below [`WAIT_TIMEOUT`], so that
+/// a program can say what it waited for.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Builds the binaries once, and returns their directory. `cargo test` alone does not build the
 /// binaries of other packages. `TESTS_PROGRAMS` names a directory to take them from instead.
@@ -59,6 +63,9 @@ pub(crate) fn binaries() -> &'static Path {
         // `cargo test --workspace`, and are not compiled again.
         build.args(["build", "--locked", "--workspace", "--test=processes"]);
         build.args(["--bin=kvnode", "--bin=kvctl", "--bin=kvbench"]);
+        if cfg!(feature = "slow") {
+            build.arg("--features=kvorum-tests/slow");
+        }
         build
             .arg("--target-dir")
             .arg(directory.parent().unwrap())
@@ -81,6 +88,20 @@ pub(crate) fn binary(name: &str) -> Command {
     }
     command.stdin(Stdio::null());
     command
+}
+
+/// Gives [`REQUEST_TIMEOUT`] to a complete `kvctl` or `kvbench` command that names a node and no
+/// timeout. The programs' defaults suit optimised nodes that have a machine to themselves.
+pub(crate) fn allow_slow_responses(command: &mut Command) {
+    let program = Path::new(command.get_program());
+    let is_client = program.ends_with("kvctl") || program.ends_with("kvbench");
+    let has = |word: &str| command.get_args().any(|argument| argument == word);
+    let names_a_node = has("-e")
+        || command.get_envs().any(|(name, value)| name == "KVORUM_ENDPOINT" && value.is_some());
+    // After `--`, the flag would be an operand.
+    if is_client && names_a_node && !has("--timeout") && !has("--") {
+        command.args(["--timeout", &format!("{REQUEST_TIMEOUT:?}")]);
+    }
 }
 
 /// Fails a test that lacks a third-party tool. Such tests are ignored by default.
@@ -118,6 +139,7 @@ pub(crate) fn wait_for<T>(what: &str, mut condition: impl FnMut() -> Option<T>) 
 
 /// Runs a command to completion. Kills it and panics if it takes longer than [`WAIT_TIMEOUT`].
 pub(crate) fn finish(mut command: Command) -> Output {
+    allow_slow_responses(&mut command);
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let pid = Pid::from_child(&child);
     let (send, output) = mpsc::channel();
@@ -139,6 +161,7 @@ pub(crate) fn kvctl(endpoint: &str, arguments: &[impl AsRef<OsStr>], input: &[u8
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
+    allow_slow_responses(&mut command);
     let mut child = command.spawn().unwrap();
     // `kvctl` may exit without reading its input.
     let _ = child.stdin.take().unwrap().write_all(input);

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use rustix::process::Signal;
 
-use super::{Network, Process, binary, wait_for};
+use super::{Network, Process, binary, capacity, wait_for};
 
 /// The clusters in `tests/released` have their addresses stored in their data.
 const RELEASED_PORTS: std::ops::Range<u16> = 19_700..20_000;
@@ -39,6 +39,7 @@ pub(crate) fn free_port() -> u16 {
 /// The first of enough consecutive ports for the nodes of `kvnode dev`. `--base-port 0` would pick
 /// ephemeral ports, which another process may take before the node listens.
 pub(crate) fn base_port(nodes: u16) -> u16 {
+    capacity::reserve(nodes.into());
     wait_for("consecutive ports are free", || {
         let first = free_port();
         (1..10 * nodes).all(|step| free_port() == first + step).then_some(first)
@@ -113,6 +114,8 @@ impl Node {
 
     /// Configures a node without starting it.
     pub(crate) fn configured(directory: &Path, name: &str, flags: &[&str]) -> Self {
+        // The caller builds a cluster by hand, which usually has three nodes.
+        capacity::reserve(3);
         std::fs::create_dir_all(directory).unwrap();
         Self::new(directory, directory.join(name), name, flags)
     }
@@ -128,6 +131,7 @@ impl Node {
     }
 
     fn new(directory: &Path, data: PathBuf, name: &str, flags: &[&str]) -> Self {
+        capacity::reserve(1);
         let [client, peer, http] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
         let mut flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
         let mut redis = String::new();

@@ -1,13 +1,14 @@
 //! A process under test: its output, resource use, signals and exit.
 
 use std::io::{BufRead, BufReader};
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process, setrlimit};
 
-use super::{WAIT_TIMEOUT, wait_for};
+use super::{WAIT_TIMEOUT, allow_slow_responses, wait_for};
 
 /// A process whose standard output is read line by line.
 pub(crate) struct Process {
@@ -18,6 +19,10 @@ pub(crate) struct Process {
 
 impl Process {
     pub(crate) fn start(name: &str, mut command: Command) -> Self {
+        // A running `kvbench` is about to meet faults, and its timeouts are among the results.
+        if Path::new(command.get_program()).ends_with("kvctl") {
+            allow_slow_responses(&mut command);
+        }
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
         let (send, lines) = mpsc::channel();
         let stdout = BufReader::new(child.stdout.take().unwrap());

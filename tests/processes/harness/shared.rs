@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use super::Cluster;
+use super::{Cluster, capacity};
 
 /// A `static` that starts its cluster on demand. The cluster stops once no test uses it, because a
 /// `static` is never dropped and its processes would outlive the run.
@@ -19,6 +19,8 @@ impl SharedCluster {
     }
 
     pub(crate) fn get(&self) -> Arc<Cluster> {
+        // Before the lock, for which a test that holds the needed room may be waiting.
+        capacity::reserve(1);
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         running.upgrade().unwrap_or_else(|| {
             let cluster = Arc::new((self.start)());

@@ -13,6 +13,7 @@ use super::wait_for;
 
 /// Runs a program on a terminal with `typed` as input. Returns its output and exit status.
 pub(crate) fn on_terminal(mut command: Command, typed: &str) -> (String, ExitStatus) {
+    super::allow_slow_responses(&mut command);
     let mut terminal = attach(&mut command);
     let mut process = command.spawn().unwrap();
     // The command keeps the terminal's other end open, which would hide the program's exit.

@@ -28,6 +28,7 @@ fn the_commands_of_strong_keyspaces_work() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn ranges_agree_with_a_sorted_map() {
@@ -55,6 +56,7 @@ fn redis_commands_on_one_key_work() -> redis::RedisResult<()> {
     Ok(())
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_redis_scan_misses_no_key_across_a_conversion() -> redis::RedisResult<()> {
@@ -73,6 +75,7 @@ fn a_redis_scan_misses_no_key_across_a_conversion() -> redis::RedisResult<()> {
 }
 
 /// A conversion ends the terms of all leaders, so it has a cluster of its own.
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn conversions_keep_versions_and_expiry_and_raise_fencing_tokens() {
@@ -98,6 +101,7 @@ fn conversions_keep_versions_and_expiry_and_raise_fencing_tokens() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn kvbench_verifies_and_measures_transactions_and_watches() {
@@ -126,6 +130,7 @@ fn kvbench_verifies_and_measures_transactions_and_watches() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_full_disk_leaves_reads_and_deletes_working_even_for_a_new_leader() {

@@ -99,6 +99,7 @@ fn a_closure_runs_again_if_a_key_that_it_only_read_has_changed() {
     assert!(bill["values"][0]["expires_at"].is_u64(), "{bill}");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_transaction_finds_flushed_rows_that_need_several_loads() {

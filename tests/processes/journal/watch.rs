@@ -94,6 +94,7 @@ fn a_watch_continues_a_range_until_a_truncation() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_watch_survives_the_death_of_the_leader_that_it_is_connected_to() {
@@ -114,6 +115,7 @@ fn a_watch_survives_the_death_of_the_leader_that_it_is_connected_to() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_stuck_watcher_holds_up_nobody_and_misses_nothing() {
@@ -145,7 +147,18 @@ fn a_waiter_watches_the_lock() {
         let options = LockOptions::new().ttl(Duration::from_secs(3600));
         let lock = client.lock("job", &options).await.unwrap().unwrap();
         let mut kvctl = binary("kvctl");
-        kvctl.args(["-e", &node.client, "-k", "locks", "lock", "job", "--", "true"]);
+        kvctl.args([
+            "-e",
+            &node.client,
+            "-k",
+            "locks",
+            "--timeout",
+            "30s",
+            "lock",
+            "job",
+            "--",
+            "true",
+        ]);
         let mut waiter = Process::start("kvctl lock", kvctl);
         wait_for("the waiter watches", || (node.metric("kvorum_watches") > 0.0).then_some(()));
         lock.release().await.unwrap();

@@ -32,6 +32,7 @@ fn problem(cluster: &Cluster, kind: &str) -> Value {
     found
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_join_is_healthy_until_its_node_dies_and_then_reported_as_stuck() {
@@ -58,6 +59,7 @@ fn a_join_is_healthy_until_its_node_dies_and_then_reported_as_stuck() {
     cluster.wait_until_healthy();
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn wait_reports_a_stall_when_it_arises_and_keeps_waiting() {
@@ -85,6 +87,7 @@ fn wait_reports_a_stall_when_it_arises_and_keeps_waiting() {
     cluster.wait_until_healthy();
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_duplicate_name_is_a_problem_and_a_standby_node_is_not() {
@@ -110,6 +113,7 @@ fn a_configured_data_centre_without_nodes_is_a_problem() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+#[cfg(feature = "slow")]
 mod acceptance {
     use std::time::{Duration, Instant};
 

@@ -136,6 +136,7 @@ fn store_metrics_are_valid_openmetrics_and_track_activity() {
     });
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_memory_engine_exports_only_common_metrics() {
@@ -150,6 +151,7 @@ fn the_memory_engine_exports_only_common_metrics() {
 /// Metric names that promtool objects to, but that are released and cannot change.
 const RELEASED: [&str; 1] = ["kvorum_clock_offset_ms"];
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn promtool_accepts_all_metrics() {

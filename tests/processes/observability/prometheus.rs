@@ -2,6 +2,7 @@
 //! and the dashboard in `deploy/`.
 
 mod dashboard;
+#[cfg(feature = "slow")]
 mod live;
 mod rules;
 mod server;
@@ -43,6 +44,7 @@ fn project_file(path: &str) -> String {
     std::fs::read_to_string(project_path(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn histogram_quantile_returns_a_number() {
@@ -66,6 +68,7 @@ fn histogram_quantile_returns_a_number() {
     assert_success(&finish(promtool), "promtool test rules");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_openmetrics_parser_accepts_all_metrics() {

@@ -160,6 +160,7 @@ fn as_history(cluster: &Cluster) -> BTreeMap<String, u64> {
 
 /// Counts die with their node, and a retry is a further request, so `kvbench` connects only to the
 /// nodes that survive, and does not retry. Writes need all replicas, so they fail after the kill.
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_counters_match_the_totals_of_kvbench_while_a_node_is_killed() {

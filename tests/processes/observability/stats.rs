@@ -75,6 +75,7 @@ fn has_event(stats: &v1::StatsResponse, kind: &str, subject: &str) -> bool {
     stats.events.iter().any(|event| event.kind == kind && event.subject == subject)
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn members_report_over_tls_and_those_that_are_killed_or_paused_are_named() {
@@ -168,6 +169,7 @@ fn assert_strangers_get_no_report(node: &Node) {
     });
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_member_of_an_older_version_is_shown_as_such() {
@@ -186,6 +188,7 @@ fn a_member_of_an_older_version_is_shown_as_such() {
     assert_eq!((&stats.members[0].gauges, &stats.members[0].traffic), (&None, &None));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn changes_of_keyspaces_and_of_the_layout_are_events() {
@@ -251,6 +254,7 @@ fn hot_keys_are_named_only_to_their_readers_and_refused_requests_do_not_count() 
     assert!(!diagnostics.contains("hidden") && !diagnostics.contains(root.1));
 }
 
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
 

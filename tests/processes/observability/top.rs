@@ -46,6 +46,7 @@ fn assert_restored(top: &mut Terminal) {
     assert!(top.is_cooked());
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn top_prints_once_in_a_pipe_fits_its_window_survives_its_node_and_restores_the_terminal() {

@@ -50,6 +50,7 @@ fn a_trace_lists_the_steps_of_a_write_and_a_read() {
     );
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_failed_request_has_a_partial_trace() {

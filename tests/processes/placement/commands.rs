@@ -62,6 +62,7 @@ fn workload_e_runs_on_placed_keyspaces() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn status_names_a_partition_that_is_far_larger() {

@@ -50,6 +50,7 @@ fn conversions_keep_versions_expiry_siblings_and_contexts() {
 }
 
 /// One node is held up at all times, so each phase lasts until the test ends it.
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_conversion_survives_the_death_of_kvctl_and_of_a_node_in_each_phase() {
@@ -73,6 +74,7 @@ fn a_conversion_survives_the_death_of_kvctl_and_of_a_node_in_each_phase() {
     assert_thawed(&cluster, "tag");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_abort_keeps_the_old_placement_and_needs_only_the_voters() {
@@ -88,6 +90,7 @@ fn an_abort_keeps_the_old_placement_and_needs_only_the_voters() {
     assert!(!message.contains("will be rejected"), "{message}");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_conversion_is_refused_if_its_copy_would_not_fit() {

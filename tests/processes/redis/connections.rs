@@ -167,6 +167,7 @@ fn malformed_input_ends_the_connection_after_the_earlier_replies(address: &str) 
     assert_eq!(client.run("GET inline"), Value::bulk("a b"));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn after_a_stall_only_the_commands_of_open_connections_run() {
@@ -200,6 +201,7 @@ fn after_a_stall_only_the_commands_of_open_connections_run() {
     assert_eq!(values.items(), vec![Value::NullBulk; 4]);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn commands_behind_a_stuck_one_do_not_run_once_the_client_has_closed_or_the_node_stops() {
@@ -271,6 +273,7 @@ fn resume(cluster: &mut Cluster, nodes: &[&str]) {
 }
 
 /// Time bounds, which need an idle machine.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
 

@@ -75,6 +75,7 @@ fn every_command_with_several_keys_has_a_case() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn elements_and_sums_are_conserved() {

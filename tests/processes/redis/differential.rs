@@ -5,13 +5,14 @@
 //! other seeds:
 //!
 //! ```sh
-//! DIFFERENTIAL_SEEDS=100..200 cargo test -p kvorum-tests differential -- --ignored
+//! DIFFERENTIAL_SEEDS=100..200 cargo test -p kvorum-tests -F slow differential -- --ignored
 //! ```
 
 mod compare;
 mod generator;
 mod grammar;
 mod limits;
+#[cfg(feature = "slow")]
 mod trees;
 
 use std::collections::BTreeSet;
@@ -48,6 +49,7 @@ impl Placement {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
+#[cfg(feature = "slow")]
 mod long {
     use super::*;
 

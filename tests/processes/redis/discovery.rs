@@ -68,6 +68,7 @@ fn clients_find_the_leader_and_then_its_successor() {
     client.run("SELECT 1").assert_error("cluster mode");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_master_that_is_cut_off_sends_its_clients_away() {
@@ -87,6 +88,7 @@ fn a_master_that_is_cut_off_sends_its_clients_away() {
     assert_eq!(Raw::connect(&new).run("GET k"), Value::bulk("v"));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_shares_of_a_spread_database_add_up() {
@@ -123,6 +125,7 @@ fn the_shares_of_a_spread_database_add_up() {
     clients[0].run("DBSIZE").assert_error("slots have changed owners");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn discovery_needs_a_token_and_gives_the_advertised_addresses() {
@@ -154,6 +157,7 @@ fn discovery_needs_a_token_and_gives_the_advertised_addresses() {
     );
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn only_a_new_cluster_creates_single_databases() {

@@ -1,8 +1,10 @@
 //! Databases with a journal, and publish/subscribe. Their replies are compared with those of Redis
 //! in [`super::differential`].
 
+#[cfg(feature = "slow")]
 mod acceptance;
 mod blocking;
+#[cfg(feature = "slow")]
 mod collections;
 mod commands;
 mod messages;

@@ -39,6 +39,7 @@ fn scanned(client: &mut Raw, options: &str) -> BTreeSet<String> {
     scan(std::slice::from_mut(client), options, |_| {}).concat().into_iter().collect()
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_database_is_created_by_its_first_write_and_is_never_empty_for_lack_of_news() {
@@ -231,6 +232,7 @@ fn check_several_keys(placement: &str) {
     assert_eq!(client.run("SUNIONSTORE t s x"), number(5000));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_full_disk_refuses_writes_as_out_of_memory_and_serves_reads() {

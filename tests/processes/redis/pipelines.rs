@@ -64,6 +64,7 @@ fn replies_keep_their_order_and_a_write_shares_a_round_with_its_expiry() {
 }
 
 /// The keys of one batch then belong to several shards of its receiver.
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn nodes_with_different_shard_counts_serve_pipelines() {
@@ -84,6 +85,7 @@ fn nodes_with_different_shard_counts_serve_pipelines() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn barriers_and_the_ordered_setting_wait_for_slow_writes_to_other_keys() {
@@ -121,6 +123,7 @@ fn barriers_and_the_ordered_setting_wait_for_slow_writes_to_other_keys() {
     assert!(ordered.is_sorted(), "{ordered:?}");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_client_may_write_a_huge_pipeline_before_it_reads() {
@@ -140,6 +143,7 @@ fn a_client_may_write_a_huge_pipeline_before_it_reads() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn heavy_pipelines_and_transactions_finish_on_a_busy_key() {
@@ -166,6 +170,7 @@ fn heavy_pipelines_and_transactions_finish_on_a_busy_key() {
     });
 }
 
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
 

@@ -66,6 +66,7 @@ fn a_loaded_script_counts_exactly_through_every_node_and_survives_a_restart() {
     persist(&mut client, &["EVALSHA", &"0".repeat(40), "0"]).assert_error("NOSCRIPT");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_script_beyond_its_limits_fails_alone_and_writes_nothing() {
@@ -123,6 +124,7 @@ fn read_beside_endless_scripts(node: &Node) -> bool {
     was_served_meanwhile
 }
 
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
 

@@ -132,6 +132,7 @@ fn a_user_can_do_only_what_its_rights_allow() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_message_needs_write_and_reaches_only_readers_of_its_database() {
@@ -148,6 +149,7 @@ fn a_message_needs_write_and_reaches_only_readers_of_its_database() {
     wait_for("the subscription ends", || reader.is_closed().then_some(()));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn redis_cli_connects_with_tls_and_a_token_or_a_certificate() {

@@ -24,6 +24,7 @@ const STATELESS: &str = "CLIENT GETNAME; CLIENT SETNAME web-1; CLIENT GETNAME; C
     SENTINEL MASTERS; SLOWLOG GET 0; SLOWLOG GET -2; SLOWLOG GET 1 2; SLOWLOG RESET; LATENCY LATEST;
     LATENCY HISTORY command; LATENCY HISTOGRAM get; LATENCY RESET; ACL WHOAMI; MODULE LIST";
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn server_commands_reply_as_redis_does() {
@@ -92,6 +93,7 @@ fn a_node_describes_itself_and_its_connections() {
     Raw::connect(&node.client).run("PING").assert_error("--redis-listen");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn unsupported_commands_are_counted_and_shown_by_status() {
@@ -131,6 +133,7 @@ fn unsupported_commands_are_counted_and_shown_by_status() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_without_descriptors_refuses_as_redis_does() {
@@ -155,6 +158,7 @@ fn a_node_without_descriptors_refuses_as_redis_does() {
     assert_eq!(node.metric_with("kvorum_connections_refused_total", "redis"), Some(1.0));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn dev_nodes_serve_redis_unless_the_port_is_taken() {

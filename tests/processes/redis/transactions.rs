@@ -92,6 +92,7 @@ fn watch_guards_one_key_and_a_setting_refuses_several() {
     assert_eq!(client.run("MGET k j"), Value::Array(vec![Value::bulk("5"), Value::NullBulk]));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn transactions_through_three_nodes_are_atomic_and_lose_no_update() {

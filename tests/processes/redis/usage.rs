@@ -78,6 +78,7 @@ fn each_incompatibility_is_counted_and_shown_with_its_remedy() {
     assert_eq!(expected, [("multi_key_transaction".to_owned(), 0)].into(), "the next test has it");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_refused_transaction_does_not_count_as_non_atomic() {
@@ -89,6 +90,7 @@ fn a_refused_transaction_does_not_count_as_non_atomic() {
     assert_eq!(counts, [("multi_key_transaction".to_owned(), 1)].into());
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn info_has_command_statistics_hits_and_misses() {

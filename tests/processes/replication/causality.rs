@@ -58,6 +58,7 @@ fn nodes(replica: &Value, part: &str) -> Vec<String> {
     nodes
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn level_one_needs_only_one_replica() {
@@ -136,6 +137,7 @@ fn in_runtime<T>(future: impl Future<Output = T>) -> T {
 
 /// A replica that missed a delete and a later write must neither resurrect the deleted value nor
 /// lose the new one (Riak's "doomstone" problem).
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn deletes_and_writes_while_a_node_is_down_lose_nothing() {
@@ -271,6 +273,7 @@ fn a_delete_removes_only_the_versions_in_its_context() {
     });
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn blind_writes_hit_the_sibling_limit_only_in_causal_keyspaces() {
@@ -308,6 +311,7 @@ fn blind_writes_hit_the_sibling_limit_only_in_causal_keyspaces() {
     assert_eq!(values(&read(&cluster, "n1", "cart", &[])), ["merged"]);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn writes_with_recent_contexts_cause_no_sibling_explosion() {

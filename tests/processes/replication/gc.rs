@@ -114,6 +114,7 @@ fn why_and_status_show_the_grace_period() {
     assert_eq!(gc["held_back_by"], serde_json::json!([]));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn lsm_purges_deleted_and_expired_keys() {
@@ -121,6 +122,7 @@ fn lsm_purges_deleted_and_expired_keys() {
 }
 
 /// Tests that are too slow for CI.
+#[cfg(feature = "slow")]
 mod acceptance {
     use std::fs;
     use std::time::Instant;

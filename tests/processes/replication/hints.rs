@@ -111,6 +111,7 @@ fn hints_are_stored_and_delivered() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
+#[cfg(feature = "slow")]
 mod long {
     use super::*;
 

@@ -188,7 +188,7 @@ fn a_first_write_that_is_sent_after_its_deadline_is_not_started() {
         let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut command = binary("kvctl");
         command.args(["-e", &proxy.local_addr().unwrap().to_string(), "put", "key", OLD]);
-        command.stderr(Stdio::null());
+        command.args(["--timeout", "5s"]).stderr(Stdio::null());
         let mut writer = Process::start("kvctl", command);
         let (request, mut node) = withhold(proxy, cluster.node("n1").client.clone(), OLD).await;
         assert_eq!(writer.wait().code(), Some(3), "the write is indeterminate");
@@ -206,6 +206,7 @@ fn a_first_write_that_is_sent_after_its_deadline_is_not_started() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
 

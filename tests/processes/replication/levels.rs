@@ -146,6 +146,7 @@ fn assert_two_suffice_where_two_are_asked(cluster: &Cluster, when: &str) {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn with_a_node_killed_only_requests_for_three_replicas_fail() {

@@ -82,6 +82,7 @@ fn repair_transfers_only_missed_writes() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
 

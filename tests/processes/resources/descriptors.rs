@@ -30,6 +30,7 @@ fn is_accepted(mut client: &TcpStream) -> bool {
     length > 0 && !String::from_utf8_lossy(&answer[..length]).contains("too many connections")
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn excess_clients_are_rejected_before_the_store_runs_out_of_descriptors() {
@@ -80,6 +81,7 @@ fn excess_clients_are_rejected_before_the_store_runs_out_of_descriptors() {
     assert_eq!(node.metric("kvorum_store_failed"), 0.0);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_raises_its_descriptor_limit_to_the_hard_limit() {

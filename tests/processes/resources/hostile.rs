@@ -152,6 +152,7 @@ fn garbage_on_any_port_is_harmless() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_partial_handshake_on_any_port_is_harmless() {
@@ -168,6 +169,7 @@ fn a_partial_handshake_on_any_port_is_harmless() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn pending_handshakes_use_little_cpu() {
@@ -189,6 +191,7 @@ fn pending_handshakes_use_little_cpu() {
     assert!(spent < passed / 4, "{} waiting connections cost {spent:?} of {passed:?}", held.len());
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_huge_frame_on_any_port_is_harmless() {
@@ -221,6 +224,7 @@ fn a_huge_frame_on_any_port_is_harmless() {
     victim.assert_unharmed("endless requests on the http port");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_flood_of_meaningless_bytes_on_any_port_is_harmless() {
@@ -284,6 +288,7 @@ fn load(victim: &Victim, pairs: usize) {
     );
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn sessions_that_never_read_use_bounded_memory() {
@@ -344,6 +349,7 @@ fn plain_session(address: &str) -> TcpStream {
     stream
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn raw_tcp_sessions_that_never_read_or_finish_use_bounded_memory() {
@@ -374,6 +380,7 @@ fn raw_tcp_sessions_that_never_read_or_finish_use_bounded_memory() {
     victim.assert_holds_less_than(SESSIONS_GROWTH, "raw TCP sessions that never read");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn unread_batches_use_bounded_memory() {
@@ -429,6 +436,7 @@ fn unread_batches_use_bounded_memory() {
     });
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn unread_scans_use_bounded_memory() {
@@ -464,6 +472,7 @@ fn unread_scans_use_bounded_memory() {
     drop(held);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_oversized_message_is_rejected() {
@@ -765,6 +774,7 @@ fn invalid_batches() -> internal::v1::Frames {
     Frames { frames: frames.collect() }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn invalid_frames_from_a_member_are_harmless() {
@@ -805,6 +815,7 @@ fn invalid_frames_from_a_member_are_harmless() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
 

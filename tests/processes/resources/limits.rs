@@ -69,6 +69,7 @@ fn an_entry_has_at_most_10240_bytes() {
     assert_eq!(get(&cluster, "n1", b"k").stdout.len(), 10_239 + 1);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_key_has_one_to_1024_bytes() {
@@ -88,6 +89,7 @@ fn a_key_has_one_to_1024_bytes() {
     assert_eq!(exported, "", "no rejected key may be stored");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_bootstrap_size_limit_applies_on_every_node() {
@@ -195,6 +197,7 @@ fn arbitrary_bytes_in_arguments_are_put_read_and_deleted_exactly() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn any_bytes_go_through_import_and_export_in_both_formats() {
@@ -227,6 +230,7 @@ fn any_bytes_go_through_import_and_export_in_both_formats() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn any_bytes_are_listed_by_a_scan() {
@@ -284,6 +288,7 @@ fn import_with_bad_lines(format: &str, lines: &[(&[u8], bool)]) {
     assert_eq!(stored, lines.iter().filter(|(_, good)| *good).count(), "{message}");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_import_reports_bad_lines_and_stores_the_rest() {

@@ -97,6 +97,7 @@ fn reflection_lists_only_services_of_the_client_port() {
     });
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_huge_file_in_the_data_directory_is_not_read() {

@@ -1,7 +1,9 @@
 //! The audit log, rate limits, and the warnings about open access.
 
 mod connection;
+#[cfg(feature = "slow")]
 mod flood;
+#[cfg(feature = "slow")]
 mod secrets;
 
 use std::os::unix::fs::PermissionsExt;
@@ -120,6 +122,7 @@ fn a_node_does_not_start_with_an_audit_log_that_it_cannot_open() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_exposed_node_warns_and_lists_its_open_clients_until_it_is_secured() {

@@ -59,6 +59,7 @@ fn created_certificates_secure_a_node_and_are_renewed_from_the_same_ca() {
     assert!(warning.contains("no longer names db1.example"), "{warning}");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn files_from_openssl_work_or_are_explained() {
@@ -103,6 +104,7 @@ fn files_from_openssl_work_or_are_explained() {
     assert!(log.contains("advertised address 127.0.0.1"), "{log}");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_renewal_makes_no_cluster_key_unasked() {
@@ -116,6 +118,7 @@ fn a_renewal_makes_no_cluster_key_unasked() {
     assert!(key.exists());
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_certificate_that_clients_would_reject_is_not_issued_silently() {

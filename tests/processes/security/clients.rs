@@ -1,6 +1,8 @@
 //! `kvctl` and `kvbench` with TLS, tokens and rate limits.
 
+#[cfg(feature = "slow")]
 mod acceptance;
+#[cfg(feature = "slow")]
 mod tools;
 
 use std::process::Command;
@@ -47,6 +49,7 @@ impl Secured {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn every_command_uses_the_credentials_and_exits_with_4_without_them() {
@@ -116,6 +119,7 @@ fn a_user_needs_only_the_rights_for_its_data() {
     assert_fails(&finish(with_roots(&Secrets::new().ca)), 3, "--tls-ca");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_without_tls_is_named_as_the_cause() {
@@ -140,6 +144,7 @@ fn a_node_without_tls_is_named_as_the_cause() {
     assert_fails(&finish(program("kvctl", &cluster, &line)), 2, "without TLS");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn bulk_commands_slow_down_to_a_rate_limit_that_outlasts_their_timeout() {

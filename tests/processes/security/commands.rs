@@ -125,6 +125,7 @@ fn the_status_names_each_step_until_security_is_required() {
     assert_eq!(wait_for_get(0, ""), b"v\n");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn the_last_admin_is_warned_before_it_is_locked_out() {

@@ -36,6 +36,7 @@ fn as_admin(export: &str, endpoint: &str, arguments: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_secure_cluster_grows_restarts_and_replaces_a_lost_token() {
@@ -81,6 +82,7 @@ fn an_open_cluster_keeps_its_data_when_it_becomes_secure() {
     assert_eq!(kvctl(&endpoint, &["get", "k"], b"").status.code(), Some(4));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_cluster_that_was_secured_by_hand_restarts_and_grows() {

@@ -1,7 +1,9 @@
 //! TLS on the client and HTTP ports, as standard tools see it. `ports/reload.rs` replaces the
 //! certificate, and `ports/strangers.rs` has clients without credentials.
 
+#[cfg(feature = "slow")]
 mod reload;
+#[cfg(feature = "slow")]
 mod strangers;
 
 use std::process::{Command, Output, Stdio};
@@ -66,6 +68,7 @@ async fn put(session: &mut Session, key: &'static str, value: Vec<u8>) {
     assert!(matches!(result, v1::response::Result::Put(_)), "{result:?}");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn standard_tools_and_raw_streams_connect_with_and_without_tls() {
@@ -111,6 +114,7 @@ fn standard_tools_and_raw_streams_connect_with_and_without_tls() {
     assert!(!node.log().contains("the certificate"), "{}", node.log());
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_without_a_certificate_lets_the_client_name_the_flag() {

@@ -62,7 +62,7 @@ fn rights_apply_per_keyspace_and_reveal_no_other() {
 
         shop.create_keyspace("app-orders").await;
         let names = vec!["app-carts".into(), "prices".into()];
-        let truncate = v1::TruncateKeyspacesRequest { names, timeout_ms: 0 };
+        let truncate = v1::TruncateKeyspacesRequest { names, timeout_ms: 60_000 };
         let denied = shop.run("Keyspaces/TruncateKeyspaces", truncate).await;
         assert_refused(denied, PermissionDenied, "`manage` on the keyspace `prices`");
         let kept: v1::GetResponse = shop.call("Kv/Get", get("app-carts")).await.unwrap();
@@ -72,7 +72,7 @@ fn rights_apply_per_keyspace_and_reveal_no_other() {
             keyspace: "prices".into(),
             key: "k".into(),
             value,
-            timeout_ms: 0,
+            timeout_ms: 60_000,
         };
         shop.run("Maintenance/Trace", trace(None)).await.unwrap();
         let denied = shop.run("Maintenance/Trace", trace(Some("v".into()))).await;

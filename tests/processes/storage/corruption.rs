@@ -95,6 +95,7 @@ fn settled_table(cluster: &mut Cluster) -> PathBuf {
     table
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn background_verification_heals_a_flipped_bit_that_no_client_reads() {
@@ -152,6 +153,7 @@ async fn read_each(client: &Client) -> (usize, usize) {
     (read, damaged)
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_single_node_keeps_a_corrupt_table_and_logs_a_remedy() {
@@ -180,6 +182,7 @@ fn a_single_node_keeps_a_corrupt_table_and_logs_a_remedy() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_recovers_from_a_table_missing_at_startup() {
@@ -195,6 +198,7 @@ fn a_node_recovers_from_a_table_missing_at_startup() {
     assert_stores_all_locally(&mut cluster, "n2", "v");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_recovers_from_corruption_found_by_compaction() {
@@ -222,6 +226,7 @@ fn a_node_recovers_from_corruption_found_by_compaction() {
     assert_stores_all_locally(&mut cluster, "n2", "v");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn reads_stay_correct_during_recovery_from_corruption() {

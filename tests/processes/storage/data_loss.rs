@@ -99,6 +99,7 @@ pub(crate) fn assert_stores_all_locally(cluster: &mut Cluster, name: &str, value
     assert_eq!(right, KEYS, "{name} is missing keys that it had");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_killed_node_resyncs_writes_that_sled_had_not_flushed() {
@@ -115,6 +116,7 @@ fn a_killed_node_resyncs_writes_that_sled_had_not_flushed() {
     assert_stores_all_locally(&mut cluster, "n2", "v");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn nodes_recover_automatically_from_a_cluster_wide_power_failure() {
@@ -148,6 +150,7 @@ fn nodes_recover_automatically_from_a_cluster_wide_power_failure() {
     cluster.run("n2", &["put", "k", "v", "-w", "all"]);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_restored_from_an_old_backup_resyncs() {
@@ -184,6 +187,7 @@ fn a_node_restored_from_an_old_backup_resyncs() {
     assert_stores_all_locally(&mut cluster, "n2", "new");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn recovery_waits_for_a_replica_that_is_down() {
@@ -244,6 +248,7 @@ fn recovery_waits_for_a_replica_that_is_down() {
     assert_stores_all_locally(&mut cluster, "n2", "v");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_key_only_on_a_lost_store_and_a_hung_node_is_not_reported_absent() {
@@ -307,6 +312,7 @@ fn a_wiped_node_resumes_its_identity_and_resyncs() {
     assert_stores_all_locally(&mut cluster, "n3", "v");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_memory_cluster_serves_again_after_all_nodes_restart() {
@@ -334,6 +340,7 @@ fn a_memory_cluster_serves_again_after_all_nodes_restart() {
     assert_eq!(cluster.run("n3", &["get", "k", "-r", "all"]), "v\n");
 }
 
+#[cfg(feature = "slow")]
 mod long {
     use super::*;
 

@@ -30,6 +30,7 @@ pub(super) fn wait_for_low(cluster: &Cluster, is_low: bool) {
     });
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn low_disk_space_makes_a_node_read_only_until_space_is_freed() {
@@ -86,6 +87,7 @@ fn low_disk_space_makes_a_node_read_only_until_space_is_freed() {
     drop(disk);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_with_a_full_disk_catches_up_once_space_is_freed() {
@@ -159,6 +161,7 @@ fn after_a_failure(at: &std::path::Path, disk: &SmallDisk, flags: &[&str]) -> Cl
     cluster
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_failed_store_with_relaxed_durability_needs_recovery() {
@@ -175,6 +178,7 @@ fn a_failed_store_with_relaxed_durability_needs_recovery() {
     drop(disk);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_store_that_failed_on_a_full_disk_reopens_once_space_is_freed() {
@@ -198,6 +202,7 @@ fn a_store_that_failed_on_a_full_disk_reopens_once_space_is_freed() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
+#[cfg(feature = "slow")]
 mod long {
     use super::*;
 

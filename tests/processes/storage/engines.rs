@@ -55,6 +55,7 @@ fn data_of_another_engine_is_untouched_and_the_error_names_the_engine() {
     assert_eq!(cluster.run("n1", &["get", "k"]), "v\n");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_corrupt_store_fails_to_open_with_the_file_and_offset() {

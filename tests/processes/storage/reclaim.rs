@@ -100,6 +100,7 @@ fn compact_reports_the_size_of_each_node_and_names_those_that_are_down() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
+#[cfg(feature = "slow")]
 mod long {
     use super::*;
 
@@ -114,6 +115,7 @@ mod long {
 }
 
 /// Slow tests: only `cargo xtask acceptance` runs them.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
 

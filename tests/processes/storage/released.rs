@@ -1,6 +1,8 @@
 //! The current version opens the data of released commits with nothing lost. `tests/released` holds
 //! the data, and its README describes the state in which each cluster was stopped.
 
+mod with_backups;
+
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::TcpListener;
@@ -8,11 +10,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use flate2::read::GzDecoder;
-use kvorum_client::{Client, WhyReplica};
+use kvorum_client::WhyReplica;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::harness::{Cluster, Node, block_on, client, config, wait_for, wait_until_no_hints};
+use crate::harness::{Cluster, Node, block_on, client, wait_for};
 
 /// Two tests start the cluster of 2819341, whose ports are fixed. A poisoned lock excludes too.
 static PORTS_OF_2819341: Mutex<()> = Mutex::new(());
@@ -129,6 +131,7 @@ fn data_directories_of_commit_632ad12_open_without_loss() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn data_directories_of_commit_2819341_open_without_loss() {
@@ -193,98 +196,8 @@ fn data_directories_of_commit_2819341_open_without_loss() {
     });
 }
 
-const B6C8FEF: Release = Release {
-    commit: "b6c8fef",
-    nodes: 3,
-    first_port: 19_900,
-    flags: &["--memory", "64MiB", "--gc-grace", "10s"],
-};
-const B6C8FEF_KEYSPACES: [&str; 6] = ["default", "carts", "sessions", "bank", "db0", "db1"];
-
-/// Asserts the data, the keyspaces and the user. The exports have none of the deleted keys.
-fn assert_state_of_b6c8fef(cluster: &Cluster, nodes: &[&str]) {
-    let modes = ["lww", "causal", "lww", "strong", "strong", "strong"];
-    for (keyspace, mode) in B6C8FEF_KEYSPACES.into_iter().zip(modes) {
-        B6C8FEF.assert_exports(cluster, keyspace, nodes);
-        let settings = cluster.json("n1", &["keyspace", "show", keyspace]);
-        assert_eq!(settings["mode"], mode, "{settings}");
-        let ttl_ms = (keyspace == "sessions").then_some(315_360_000_000);
-        assert_eq!(settings["ttl_ms"].as_u64(), ttl_ms, "{settings}");
-    }
-    let user = cluster.json("n1", &["user", "show", "app"]);
-    let rights = &user["rights"];
-    assert!(rights["write"] == json!(["db0"]) && rights["read"] == json!(["bank"]), "{user}");
-    assert!(rights["admin"] == false && rights["monitor"] == false, "{user}");
-    assert_eq!(rights["manage"], json!([]));
-    assert_eq!(user["tokens"][0]["id"], "48b4fe4aef2afbde");
-}
-
-fn assert_version_of_account1_rises(cluster: &Cluster) {
-    let next = cluster.json("n1", &["-k", "bank", "incr", "account1", "--timeout", "60s"]);
-    assert_eq!(next["value"], 102);
-    let version: u64 = next["version"].as_str().unwrap().parse().unwrap();
-    assert!(version > 117_858_178_759_000_064, "{next}");
-}
-
-#[test]
-fn data_directories_of_commit_b6c8fef_open_without_loss() {
-    let mut cluster = B6C8FEF.unpack();
-    start_all_but(&mut cluster, &[]);
-    cluster.wait_until_up(3);
-    assert_eq!(cluster.json("n1", &["status"])["partitions"], 16);
-    assert_state_of_b6c8fef(&cluster, &["n3"]);
-
-    // n3 had the deleted values on disk, and repair must not spread them.
-    block_on(async { wait_until_no_hints(&client(&cluster, &["n1"])).await });
-    cluster.run("n1", &["repair", "--watch"]);
-    wait_until_replicas_agree(&cluster, "missed", 30);
-    block_on(async {
-        for keyspace in ["default", "bank"] {
-            let client = Client::lazy(config(&cluster, &["n3"]).keyspace(keyspace)).unwrap();
-            for key in (1..=30).flat_map(|n| [format!("deleted{n}"), format!("purged{n}")]) {
-                let why = client.admin().why(key.clone()).await.unwrap().why;
-                let deleted = why.replicas.iter().filter(|replica| {
-                    replica.error.is_none()
-                        && replica.versions.iter().all(|version| version.tombstone)
-                });
-                assert_eq!(deleted.count(), 3, "{key} in {keyspace}: {why:?}");
-                assert_eq!(client.get(key.clone()).await.unwrap().value(), None, "{key}");
-            }
-        }
-    });
-    assert_state_of_b6c8fef(&cluster, &["n1", "n2"]);
-
-    assert_version_of_account1_rises(&cluster);
-    for keyspace in B6C8FEF_KEYSPACES {
-        cluster.run("n2", &["-k", keyspace, "put", "new", "value"]);
-    }
-}
-
-#[test]
-fn backups_of_commit_b6c8fef_restore_without_loss() {
-    let directory = B6C8FEF.extract("backup.tar.gz");
-    let backups = directory.path().join("backup");
-    let backups = backups.to_str().unwrap();
-    let restore = |id: &str| {
-        let cluster = Cluster::start(1, &["--partitions", "4"]);
-        cluster.run("n1", &["restore", backups, "--backup", id, "--users", "--timeout", "60s"]);
-        cluster
-    };
-    let increment = restore("20261227T120451Z-2d6ad11c");
-    assert_eq!(increment.json("n1", &["backup", "verify", backups])["ok"], true);
-    assert_state_of_b6c8fef(&increment, &["n1"]);
-    assert_version_of_account1_rises(&increment);
-
-    // The full backup precedes the writes that n3 missed.
-    let full = restore("20261227T120355Z-2732d90f");
-    for keyspace in ["default", "bank"] {
-        let count = |prefix| full.run("n1", &["-k", keyspace, "count", "--prefix", prefix]);
-        assert_eq!(["deleted", "missed", "purged"].map(count), ["30\n", "0\n", "0\n"]);
-    }
-    assert_eq!(full.run("n1", &["-k", "bank", "get", "account1"]), "100\n");
-}
-
 /// Tests that are too slow for CI.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
     use crate::replication::gc::wait_until_absent;

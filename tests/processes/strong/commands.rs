@@ -144,8 +144,8 @@ fn lock(bank: &Bank) {
     assert!(first < second);
     let report = bank.json("lock job --ttl 1h -- true");
     assert!(report["acquired"] == true && report["lost"] == false, "{report}");
-    let missing =
-        kvctl(&bank.endpoint, &["-k", bank.keyspace, "lock", "job", "--", "/no/such/program"], b"");
+    let arguments = [bank.arguments("lock job"), vec!["--", "/no/such/program"]].concat();
+    let missing = kvctl(&bank.endpoint, &arguments, b"");
     assert_eq!(missing.status.code(), Some(127));
     bank.exits(1, "get job");
 }

@@ -38,6 +38,7 @@ fn pause(cluster: &mut Cluster, load: &Load, node: &str) {
     load.wait_for_progress(&format!("{node} has resumed"));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn an_update_that_a_paused_leader_holds_runs_once_also_after_a_truncation() {
@@ -65,6 +66,7 @@ fn an_update_that_a_paused_leader_holds_runs_once_also_after_a_truncation() {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
+#[cfg(feature = "slow")]
 mod long {
     use super::*;
 
@@ -82,6 +84,7 @@ mod long {
 }
 
 /// Slow tests: `cargo test` skips them, and `cargo xtask acceptance` runs them.
+#[cfg(feature = "slow")]
 mod acceptance {
     use super::*;
     use crate::harness::{Network, Node};

@@ -21,11 +21,6 @@ use calls::{BANK, Calls, TIMEOUT_MS, add, assert_rejected, set};
 
 const MIB: usize = 1 << 20;
 
-#[test]
-fn simulated_nodes_support_the_same_peer_protocols_as_real_ones() {
-    assert_eq!(kvorum_sim::PEER_PROTOCOLS, kvorum_wire::PEER_PROTOCOLS);
-}
-
 /// With two replicas on three nodes, every key has a leader, a follower and a node that forwards.
 #[test]
 #[ignore = "cargo xtask ci runs it"]

@@ -27,6 +27,7 @@ fn a_mistyped_variable_gets_a_suggestion_and_injected_ones_are_ignored() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn bootstrap_settings_that_differ_from_the_cluster_get_a_warning() {

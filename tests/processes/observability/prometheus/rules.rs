@@ -56,6 +56,7 @@ fn every_alert_has_a_test_that_fires_it_and_a_section_with_its_severity() {
     assert_eq!(sections.collect::<BTreeSet<_>>(), alerts);
 }
 
+#[cfg(feature = "slow")]
 mod long {
     use super::*;
 

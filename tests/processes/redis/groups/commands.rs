@@ -68,6 +68,7 @@ fn every_node_counts_keys_and_announces_the_expiry_of_an_unread_one() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn slow_scripts_are_atomic_and_an_endless_one_has_no_effect() {
@@ -91,6 +92,7 @@ fn slow_scripts_are_atomic_and_an_endless_one_has_no_effect() {
     assert_eq!(clients[0].run("MGET k0 k1"), array("2 1"));
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_call_and_a_reply_of_12_mib_pass_through_a_follower() {
@@ -108,6 +110,7 @@ fn a_call_and_a_reply_of_12_mib_pass_through_a_follower() {
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_stop_ends_a_wait_and_a_script_then_loads_hundreds_of_undeclared_keys() {

@@ -57,6 +57,7 @@ fn the_messages_of_a_connection_keep_their_order_around_transactions_and_scripts
     }
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn only_a_subscriber_that_does_not_read_is_disconnected() {
@@ -75,6 +76,7 @@ fn only_a_subscriber_that_does_not_read_is_disconnected() {
     while !slow.is_closed() {}
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_node_that_is_cut_off_disconnects_its_subscribers_and_the_others_go_on() {

@@ -100,6 +100,7 @@ fn a_clean_restart_and_an_outage_read_far_less_than_the_data() {
     assert!(read_bytes(&cluster) - before > 3 * DATA_BYTES, "reads of tables must be counted");
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn a_killed_node_catches_up_without_trees_and_rebuilds_them_at_the_verify_rate() {
@@ -131,6 +132,7 @@ fn a_killed_node_catches_up_without_trees_and_rebuilds_them_at_the_verify_rate()
     assert_little_read_since(&cluster, before);
 }
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn corrupt_or_stale_saved_trees_are_ignored() {

@@ -18,6 +18,7 @@ const VALUE_BYTES: usize = 8 << 10;
 /// Ample time to open one session. It runs out beside the rest of the test.
 const GUEST_TTL_MS: u64 = 10_000;
 
+#[cfg(feature = "slow")]
 #[test]
 #[ignore = "cargo xtask ci runs it"]
 fn open_sessions_scans_and_watches_follow_revocation_and_expiry() {

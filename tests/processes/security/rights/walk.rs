@@ -142,14 +142,14 @@ async fn call(caller: &Caller, method: &str) -> Result<Bytes, Status> {
         "Strong/CompareAndSet" => compare_and_set("").encode_to_vec(),
         "Strong/Transact" => transact("").encode_to_vec(),
         "Admin/CreateKeyspace" => {
-            v1::CreateKeyspaceRequest { keyspace, timeout_ms: 0 }.encode_to_vec()
+            v1::CreateKeyspaceRequest { keyspace, timeout_ms: 60_000 }.encode_to_vec()
         }
         "Admin/AlterKeyspace" => {
             let fields = vec!["ttl_ms".into()];
-            v1::AlterKeyspaceRequest { keyspace, fields, timeout_ms: 0 }.encode_to_vec()
+            v1::AlterKeyspaceRequest { keyspace, fields, timeout_ms: 60_000 }.encode_to_vec()
         }
         "Keyspaces/TruncateKeyspaces" => {
-            v1::TruncateKeyspacesRequest { names: vec![name()], timeout_ms: 0 }.encode_to_vec()
+            v1::TruncateKeyspacesRequest { names: vec![name()], timeout_ms: 60_000 }.encode_to_vec()
         }
         "Keyspaces/ConvertKeyspace" => {
             let placement = "tag".into();

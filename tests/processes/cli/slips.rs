@@ -1,0 +1,203 @@
+//! Slips that could pass unnoticed. Each gets a warning, or is refused before anything is written.
+
+use std::process::{Command, Output};
+
+use crate::harness::{
+    Cluster, REDIS, SharedCluster, assert_success, binaries, binary, block_on, finish, kvctl,
+    on_terminal,
+};
+use crate::redis::harness::stock;
+
+static CLUSTER: SharedCluster = SharedCluster::new(start);
+
+fn start() -> Cluster {
+    Cluster::start(1, &[REDIS[0], REDIS[1], "--engine", "memory", "--partitions", "4"])
+}
+
+/// A line that starts with `kvctl` or `kvbench`, as a command for the cluster.
+fn command(cluster: &Cluster, line: &str) -> Command {
+    let (program, arguments) = line.split_once(' ').unwrap();
+    let mut command = binary(program);
+    command.args(arguments.split(' ')).args(["-e", &cluster.node("n1").client]);
+    command.current_dir(cluster.path("."));
+    command
+}
+
+/// Runs a line that must succeed, and returns its standard error.
+fn notes(cluster: &Cluster, line: &str) -> String {
+    let output = finish(command(cluster, line));
+    assert_success(&output, line);
+    stderr(output)
+}
+
+fn stderr(output: Output) -> String {
+    String::from_utf8(output.stderr).unwrap()
+}
+
+#[test]
+fn a_capital_m_still_means_months_and_causes_a_warning() {
+    const WARNING: &str = "the M in `5M` means months";
+    let cluster = CLUSTER.get();
+    assert_eq!(notes(&cluster, "kvctl put code 5M --ttl 5m"), "");
+    assert_eq!(notes(&cluster, "kvctl put code 1 --ttl 5M").matches(WARNING).count(), 1);
+    let left_ms = cluster.json("n1", &["get", "code"])["values"][0]["expires_in_ms"].as_u64();
+    assert_eq!(left_ms.unwrap() / 86_400_000, 152);
+
+    let create = "kvctl keyspace create codes --mode strong --placement single --ttl 5M";
+    assert!(notes(&cluster, create).contains(WARNING));
+    let transaction = br#"{"then": [{"put": {"key": "a", "value": "1", "ttl": "5M"}}]}"#;
+    let output = kvctl(&cluster.node("n1").client, &["txn", "-k", "codes", "-"], transaction);
+    assert!(stderr(output).contains(WARNING));
+    let restore = cluster.kvctl("n1", &["restore", "nowhere", "--at", "5M ago"]);
+    assert!(stderr(restore).contains("means months"));
+    let mut config = binary("kvnode");
+    config.arg("config").env("KVORUM_HINT_AGE", "5M");
+    assert!(stderr(finish(config)).contains(&format!("KVORUM_HINT_AGE: {WARNING}")));
+}
+
+#[test]
+fn clients_warn_of_variables_that_no_program_reads() {
+    let cluster = CLUSTER.get();
+    for line in ["kvctl put stock 99", "kvbench load --records 1 --value-size 100"] {
+        let mut command = command(&cluster, line);
+        command.envs(["KVORUM_KEYSPACE", "KVORUM_TOKN", "KVORUM_SEEDS"].map(|name| (name, "shop")));
+        let printed = stderr(finish(command));
+        assert!(printed.contains("KVORUM_KEYSPACE is ignored; use --keyspace"), "{printed}");
+        assert!(printed.contains("did you mean KVORUM_TOKEN?"), "{printed}");
+        assert!(!printed.contains("KVORUM_SEEDS") && !printed.contains("shop"), "{printed}");
+    }
+    assert_eq!(cluster.run("n1", &["get", "stock"]), "99\n");
+}
+
+#[test]
+fn kvctl_names_the_keyspace_that_it_used() {
+    let cluster = CLUSTER.get();
+    for verb in ["get", "why", "del", "ring", "scan --prefix", "count --prefix", "del --prefix"] {
+        let printed = stderr(finish(command(&cluster, &format!("kvctl {verb} absent"))));
+        assert!(printed.contains("in keyspace `default`"), "{verb}: {printed}");
+    }
+    let (shown, _) = on_terminal(command(&cluster, "kvctl put named 1"), "");
+    assert!(shown.contains("required), in keyspace `default`"), "{shown}");
+    assert_eq!(cluster.run("n1", &["put", "named", "1"]), "stored (1 replica, 1 required)\n");
+    assert!(notes(&cluster, "kvctl repair -k default").contains("-k is ignored"));
+}
+
+#[test]
+fn a_wrong_argument_is_found_before_anything_is_written() {
+    let cluster = CLUSTER.get();
+    notes(&cluster, "kvctl keyspace create untouched");
+    notes(&cluster, "kvctl put -k untouched kept 1");
+    for wrong_key in ["", &"k".repeat(1025)] {
+        let output = cluster.kvctl("n1", &["del", "-k", "untouched", "kept", wrong_key]);
+        assert_eq!(output.status.code(), Some(4), "{output:?}");
+    }
+    for wrong_flag in [
+        ["--against", "missing.json"],
+        ["--report", "missing/report.json"],
+        ["--html", "missing/page.html"],
+        ["--hdr-log", "missing/log"],
+        ["--workload", "cas"],
+        ["--chaos", "kill n9 at 1s"],
+        ["--chaos", "kill leader at 1s"],
+    ] {
+        let mut run = command(&cluster, "kvbench run -k untouched --load --records 100 --ops 1");
+        run.args(wrong_flag);
+        assert!(!finish(run).status.success(), "{wrong_flag:?}");
+        assert_eq!(cluster.run("n1", &["scan", "-k", "untouched"]), "kept\t1\n", "{wrong_flag:?}");
+    }
+}
+
+#[test]
+fn an_unoptimised_node_is_named() {
+    let cluster = CLUSTER.get();
+    let directory = binaries();
+    let is_unoptimised = directory.ends_with("debug") || directory.ends_with("quick");
+    for line in ["kvctl version", "kvbench run --workload put --records 1 --ops 1 --warm-up 0s"] {
+        let printed = notes(&cluster, line);
+        assert_eq!(printed.contains("unoptimised build"), is_unoptimised, "{line}: {printed}");
+    }
+}
+
+#[test]
+fn a_conversion_says_what_will_stop_working() {
+    let cluster = start();
+    let convert = |keyspace: &str, placement: &str| {
+        notes(&cluster, &format!("kvctl keyspace convert {keyspace} --placement {placement} --yes"))
+    };
+    for keyspace in ["db0", "shop"] {
+        notes(
+            &cluster,
+            &format!("kvctl keyspace create {keyspace} --mode strong --placement single"),
+        );
+    }
+    let printed = convert("db0", "tag");
+    assert!(printed.contains("CROSSSLOT") && printed.contains("job queue"), "{printed}");
+    let printed = convert("shop", "key");
+    assert!(printed.contains("transactions and watches will be refused"), "{printed}");
+    assert!(!printed.contains("MULTI"), "{printed}");
+}
+
+#[test]
+fn a_backup_holds_every_setting_of_a_keyspace() {
+    let cluster = start();
+    let settings = || {
+        let mut shown = cluster.json("n1", &["keyspace", "show", "db0"]);
+        for assigned_by_the_cluster in ["id", "partition", "version_floor"] {
+            shown.as_object_mut().unwrap().remove(assigned_by_the_cluster);
+        }
+        shown
+    };
+    let format_of_a_backup = |location: &str| {
+        notes(&cluster, &format!("kvctl backup create {location}"));
+        let mut manifests = cluster.path(location).join("backups").read_dir().unwrap();
+        std::fs::read(manifests.next().unwrap().unwrap().path()).unwrap()[5]
+    };
+    notes(&cluster, "kvctl keyspace create db0 --mode strong --placement single --max-pair 2KiB");
+    assert_eq!(format_of_a_backup("quiet"), 2);
+    // CONFIG GET omits an `n` beside an `A`, which the backup must not.
+    notes(&cluster, "kvctl keyspace alter db0 --ttl 1h --notifications EAn");
+    let before = settings();
+    assert!(before["notifications"] == "AEn" && before["ttl_ms"] == 3_600_000, "{before}");
+    assert_eq!(format_of_a_backup("notifying"), 3);
+
+    notes(&cluster, "kvctl keyspace drop db0 --yes");
+    notes(&cluster, "kvctl restore notifying -k db0");
+    assert_eq!(settings(), before);
+    let mut get = ::redis::cmd("CONFIG");
+    get.arg("GET").arg("notify-keyspace-events");
+    let reply: Vec<String> = get.query(&mut stock(&cluster.node("n1").redis)).unwrap();
+    assert_eq!(reply[1], "AE");
+
+    notes(&cluster, "kvctl restore quiet -k db0 --replace --yes");
+    assert_eq!(settings()["notifications"], "");
+    notes(&cluster, "kvctl keyspace create db1 --mode strong --placement key");
+    let printed = notes(&cluster, "kvctl restore notifying -k db0 --into db1");
+    assert!(printed.contains("gets notifications none, not AEn"), "{printed}");
+    for refused in ["db0 --notifications Q", "db1 --notifications Ex"] {
+        let output = finish(command(&cluster, &format!("kvctl keyspace alter {refused}")));
+        assert_eq!(output.status.code(), Some(4), "{output:?}");
+    }
+}
+
+#[test]
+fn a_dev_cluster_does_not_take_another_for_its_own() {
+    let cluster = CLUSTER.get();
+    let address = &cluster.node("n1").client;
+    let (_, port) = address.rsplit_once(':').unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let mut dev = binary("kvnode");
+    dev.args(["dev", "--nodes", "1", "--base-port", port, "--dir"]).arg(directory.path());
+    let output = finish(dev);
+    assert!(output.status.code() == Some(5) && output.stdout.is_empty(), "{output:?}");
+    assert!(stderr(output).contains(&format!("n1 cannot listen on {address}")));
+    assert_eq!(directory.path().read_dir().unwrap().count(), 0);
+
+    // The port may also be taken after that check.
+    let directory = kvorum_devcluster::Directory::new(directory.path());
+    let nodes = directory.plan(1, port.parse().unwrap()).unwrap();
+    let line = |(key, value)| format!("{key} = {value:?}\n");
+    nodes[0].write_settings(&nodes[0].settings().map(line).collect::<String>()).unwrap();
+    let mut late = kvorum_devcluster::Cluster::new(binaries().join("kvnode"), nodes);
+    let error = block_on(late.start()).unwrap_err().to_string();
+    assert!(error.starts_with("n1 did not start") && error.contains(address), "{error}");
+}
