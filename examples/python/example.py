@@ -36,8 +36,9 @@ except grpc.RpcError as error:
     outcome = dict(error.trailing_metadata())["kvorum-outcome"]
     print("error:", error.code().name, outcome, "-", error.details())
 
-# Compare-and-set and counters need a strong keyspace. Creating it again is harmless.
-bank = admin_pb2.Keyspace(name="bank", mode="strong")
+# Compare-and-set and counters need a strong keyspace. Creating it again with the same settings is
+# harmless.
+bank = admin_pb2.Keyspace(name="py-bank", mode="strong")
 admin_pb2_grpc.AdminStub(channel).CreateKeyspace(admin_pb2.CreateKeyspaceRequest(keyspace=bank))
 strong = kv_pb2_grpc.StrongStub(channel)
 
@@ -45,49 +46,49 @@ strong = kv_pb2_grpc.StrongStub(channel)
 def withdraw(account, amount):
     """Stores the new balance only if nobody has changed it since it was read."""
     while True:
-        read = kv.Get(kv_pb2.GetRequest(keyspace="bank", key=account)).versions[0]
+        read = kv.Get(kv_pb2.GetRequest(keyspace="py-bank", key=account)).versions[0]
         rest = int(read.value) - amount
         if rest < 0:
             return False
         request = kv_pb2.CompareAndSetRequest(
-            keyspace="bank", key=account, if_version=read.timestamp, set=b"%d" % rest
+            keyspace="py-bank", key=account, if_version=read.timestamp, set=b"%d" % rest
         )
         # A failed comparison is a normal response.
         if strong.CompareAndSet(request).applied:
             return True
 
 
-kv.Put(kv_pb2.PutRequest(keyspace="bank", key=b"ada", value=b"100"))
+kv.Put(kv_pb2.PutRequest(keyspace="py-bank", key=b"ada", value=b"100"))
 print("withdrawals:", withdraw(b"ada", 80), withdraw(b"ada", 80))
 
 # A request with an attempt id can be sent again if its response is lost. It takes effect once, and
 # the retry returns the first result.
 attempt = kv_pb2.Attempt(id=secrets.randbits(64))
-deposit = kv_pb2.IncrementRequest(keyspace="bank", key=b"ada", amount=5, attempt=attempt)
+deposit = kv_pb2.IncrementRequest(keyspace="py-bank", key=b"ada", amount=5, attempt=attempt)
 started = time.monotonic()
 print("deposit:", strong.Increment(deposit).value)
 deposit.attempt.retried_after_ms = int((time.monotonic() - started) * 1000)
 print("retried:", strong.Increment(deposit).value)
 
 # With placement `tag`, the keys that share a {tag} can be read in order: here, the newest two.
-orders = admin_pb2.Keyspace(name="orders", placement="tag")
+orders = admin_pb2.Keyspace(name="py-orders", placement="tag")
 admin_pb2_grpc.AdminStub(channel).CreateKeyspace(admin_pb2.CreateKeyspaceRequest(keyspace=orders))
 for number, item in enumerate([b"ink", b"paper", b"gears"]):
-    kv.Put(kv_pb2.PutRequest(keyspace="orders", key=b"{ada}/%06d" % number, value=item))
-pages = kv.Range(kv_pb2.RangeRequest(keyspace="orders", prefix=b"{ada}/", reverse=True, limit=2))
+    kv.Put(kv_pb2.PutRequest(keyspace="py-orders", key=b"{ada}/%06d" % number, value=item))
+pages = kv.Range(kv_pb2.RangeRequest(keyspace="py-orders", prefix=b"{ada}/", reverse=True, limit=2))
 print("range:", [row.versions[0].value.decode() for page in pages for row in page.rows])
 
 # A strong keyspace with placement `single` or `tag` has transactions and watches.
-ledger = admin_pb2.Keyspace(name="ledger", mode="strong", placement="single")
+ledger = admin_pb2.Keyspace(name="py-ledger", mode="strong", placement="single")
 admin_pb2_grpc.AdminStub(channel).CreateKeyspace(admin_pb2.CreateKeyspaceRequest(keyspace=ledger))
 for account in [b"ada", b"bob"]:
-    kv.Put(kv_pb2.PutRequest(keyspace="ledger", key=account, value=b"100"))
+    kv.Put(kv_pb2.PutRequest(keyspace="py-ledger", key=account, value=b"100"))
 
 # The first response has no events, and means that the watch sees all later changes.
-watch = strong.Watch(kv_pb2.WatchRequest(keyspace="ledger"))
+watch = strong.Watch(kv_pb2.WatchRequest(keyspace="py-ledger"))
 next(watch)
 
-transfer = kv_pb2.TransactRequest(keyspace="ledger")
+transfer = kv_pb2.TransactRequest(keyspace="py-ledger")
 transfer.conditions.add(key=b"ada", at_least=80)
 transfer.then.add(key=b"ada", increment=-80)
 transfer.then.add(key=b"bob", increment=80)
