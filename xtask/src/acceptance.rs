@@ -25,7 +25,7 @@ pub(crate) struct Args {
     /// The part to run [default: all]
     part: Option<Part>,
     /// The released commits to upgrade from; each is built once, in target/released.
-    #[arg(long, value_name = "COMMIT", default_values = ["2819341", release::LATEST])]
+    #[arg(long, value_name = "COMMIT", default_values = ["2819341", "b6c8fef", release::LATEST])]
     from: Vec<String>,
     /// Take the released kvnode, kvctl and kvbench from this directory instead of building them.
     #[arg(long, value_name = "DIR", conflicts_with = "from")]

@@ -13,7 +13,7 @@ use anyhow::{Context, Result};
 use crate::cargo;
 
 /// The newest released commit.
-pub(crate) const LATEST: &str = "b6c8fef";
+pub(crate) const LATEST: &str = "9bfa14d";
 
 /// The packages whose names belong to other projects on crates.io, each with the library that its
 /// `documentation` links to instead. They are versioned and packaged, but not published.

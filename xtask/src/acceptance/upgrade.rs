@@ -3,7 +3,7 @@
 //! The old and the new `kvbench verify` run throughout, until after the switch to the newest peer
 //! protocol. If the release has them, so do loads on strong keyspaces and the Redis port, which
 //! must be linearizable. Each node also misses writes and deletes while it is down, so that hints
-//! cross between the versions. The latest release is upgraded under a hold, rolled back, and
+//! cross between the versions. From 0.1.1 on, a release is upgraded under a hold, rolled back, and
 //! upgraded again.
 
 mod database;
@@ -69,6 +69,14 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
         }
         increments = Some(Increments::start(&cluster, directory.join("redis.jsonl"))?);
     }
+    if before >= PLACEMENT_PROTOCOL {
+        for (programs, name, placement) in [(old, "old-single", "single"), (new, "new-tag", "tag")]
+        {
+            let create = ["keyspace", "create", name, "--mode", "strong", "--placement", placement];
+            cluster.kvctl(old, 0, &create)?;
+            loads.push(start(programs, name, &format!("-k {name} --mode counter --retry"))?);
+        }
+    }
     wait_for_progress(&mut loads, increments.as_ref())?;
 
     let is_held = before >= STRONG_RELEASE_PROTOCOL;
@@ -97,7 +105,7 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
             placement::check_refused(&cluster, new)?;
         }
         if is_held && step == 0 {
-            // Through a node that is too old for it.
+            // Through a node of the release, which may be too old for it.
             cluster.kvctl(new, other, &["cluster", "upgrade", "hold"])?;
         }
         // Each version rewrites the cluster state and the tables, which the other must then read.
@@ -107,7 +115,8 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
         }
     }
     if is_held {
-        ensure!(check_protocol(&cluster, new).is_err(), "the cluster has switched under a hold");
+        let in_use = &cluster_state(&cluster, new)?["protocol"];
+        ensure!(*in_use == before, "the cluster has switched to {in_use} under a hold");
         cluster.kvctl(new, NODES - 1, &["cluster", "upgrade", "finish"])?;
     }
 
@@ -122,8 +131,9 @@ fn upgrade(old: &Programs, new: &Programs, directory: &Path, flags: &[&str]) -> 
     println!("the cluster is healthy, and every node returns all {} keys", expected.len());
     if before < PLACEMENT_PROTOCOL {
         placement::check_old_client(&cluster, old, new, directory, &expected)?;
-        database::check(&cluster, new, directory)?;
     }
+    let redis_placement = if before < PLACEMENT_PROTOCOL { "key" } else { "single" };
+    database::check(&cluster, new, directory, redis_placement)?;
     (0..NODES).try_for_each(|node| cluster.stop_node(node))
 }
 
@@ -173,10 +183,13 @@ fn compare(export: &str, expected: &Entries) -> Result<()> {
     Ok(())
 }
 
+fn cluster_state(cluster: &Cluster, programs: &Programs) -> Result<Value> {
+    Ok(serde_json::from_str(&cluster.kvctl(programs, 0, &["cluster", "show", "-o", "json"])?)?)
+}
+
 /// Returns the peer protocol in use, if it is the newest of every member.
 fn check_protocol(cluster: &Cluster, programs: &Programs) -> Result<u64> {
-    let state: Value =
-        serde_json::from_str(&cluster.kvctl(programs, 0, &["cluster", "show", "-o", "json"])?)?;
+    let state = cluster_state(cluster, programs)?;
     let members = state["members"].as_array().context("`cluster show` lists no members")?;
     let in_use = &state["protocol"];
     ensure!(members.iter().all(|member| member["protocol"] == *in_use), "{state}");

@@ -17,10 +17,8 @@ const BENCHMARK: &str = "```sh\nkvbench run --records 100 --clients 2 --duration
 
 /// Fails before the long builds, instead of after them.
 pub(super) fn require_tools() -> Result<()> {
-    for (tool, flag) in [("lsof", "-v"), ("redis-cli", "--version")] {
-        cargo::output(process::command(Path::new(tool)).arg(flag))
-            .with_context(|| format!("the quick start needs {tool}; install it"))?;
-    }
+    cargo::output(process::command(Path::new("redis-cli")).arg("--version"))
+        .context("the quick start needs redis-cli; install it")?;
     Ok(())
 }
 

@@ -10,7 +10,13 @@ use crate::cargo;
 use crate::cluster::Cluster;
 use crate::process::{Programs, complete};
 
-pub(super) fn check(cluster: &Cluster, new: &Programs, directory: &Path) -> Result<()> {
+/// `released` is the placement that the release gave to Redis databases.
+pub(super) fn check(
+    cluster: &Cluster,
+    new: &Programs,
+    directory: &Path,
+    released: &str,
+) -> Result<()> {
     let libraries = directory.join("python");
     let install = ["-m", "pip", "install", "--quiet", "celery[redis]~=5.7", "--target"];
     cargo::run(Command::new("python3").args(install).arg(&libraries))?;
@@ -28,14 +34,14 @@ pub(super) fn check(cluster: &Cluster, new: &Programs, directory: &Path) -> Resu
     };
 
     script("fill")?;
-    ensure_placement("db0", "key")?;
-    ensure_placement("db1", "key")?;
+    ensure_placement("db0", released)?;
+    ensure_placement("db1", released)?;
     let before = script("dump")?;
     cluster.kvctl(new, 0, &["keyspace", "convert", "db0", "--placement", "single", "--yes"])?;
     ensure_placement("db0", "single")?;
     let after = script("dump")?;
     ensure!(!after.is_empty() && after == before, "db0 held:\n{before}and now holds:\n{after}");
     script("celery")?;
-    println!("db0 is converted with its {} keys, and runs Celery", after.lines().count());
+    println!("db0 has placement single and its {} keys, and runs Celery", after.lines().count());
     Ok(())
 }
