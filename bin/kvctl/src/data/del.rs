@@ -12,6 +12,10 @@ use crate::args::{self, DelArgs};
 use crate::output::{Write, print_written, quoted};
 use crate::target::{Target, key_action};
 
+/// Bounds on the timeout of the read that checks whether the key exists. Its result only affects
+/// the output, so it gets a small share of `--timeout`.
+const MIN_EXISTS_TIMEOUT: Duration = Duration::from_millis(500);
+const MAX_EXISTS_TIMEOUT: Duration = Duration::from_secs(4);
 /// The length of the longest key that any cluster stores.
 const MAX_KEY_BYTES: usize = 1024;
 
@@ -72,8 +76,9 @@ fn check_lengths(keys: &[Bytes]) -> Result<(), Failure> {
 
 /// Returns whether the key exists, or `None` if a quick read fails.
 async fn exists(target: &Target, key: &Bytes) -> Option<bool> {
-    // The result only affects the output, so the read gets a small share of the user's patience.
-    let options = GetOptions::new().timeout((target.timeout / 10).max(Duration::from_millis(1)));
+    let timeout = (target.timeout / 10).clamp(MIN_EXISTS_TIMEOUT, MAX_EXISTS_TIMEOUT);
+    let timeout = timeout.min(target.timeout / 4).max(Duration::from_millis(1));
+    let options = GetOptions::new().timeout(timeout);
     let got = target.client.get_with(key.clone(), &options).await;
     got.ok().map(|got| !got.versions.is_empty())
 }
