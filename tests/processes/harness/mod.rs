@@ -45,6 +45,8 @@ pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout of requests whose test is not about timeouts. It is below [`WAIT_TIMEOUT`], so that
 /// a program can say what it waited for.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
+/// The time for a whole command, which may send thousands of requests.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Builds the binaries once, and returns their directory. `cargo test` alone does not build the
 /// binaries of other packages. `TESTS_PROGRAMS` names a directory to take them from instead.
@@ -137,17 +139,17 @@ pub(crate) fn wait_for<T>(what: &str, mut condition: impl FnMut() -> Option<T>) 
     }
 }
 
-/// Runs a command to completion. Kills it and panics if it takes longer than [`WAIT_TIMEOUT`].
+/// Runs a command to completion. Kills it and panics if it takes longer than [`COMMAND_TIMEOUT`].
 pub(crate) fn finish(mut command: Command) -> Output {
     allow_slow_responses(&mut command);
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let pid = Pid::from_child(&child);
     let (send, output) = mpsc::channel();
     std::thread::spawn(move || send.send(child.wait_with_output()));
-    output.recv_timeout(WAIT_TIMEOUT).map_or_else(
+    output.recv_timeout(COMMAND_TIMEOUT).map_or_else(
         |_| {
             kill_process(pid, Signal::KILL).unwrap();
-            panic!("{command:?} did not exit within {WAIT_TIMEOUT:?}")
+            panic!("{command:?} did not exit within {COMMAND_TIMEOUT:?}")
         },
         Result::unwrap,
     )
