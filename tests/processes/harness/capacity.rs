@@ -7,8 +7,8 @@
 use std::cell::Cell;
 use std::sync::{Condvar, Mutex};
 
-/// `TESTS_NODES_PER_CORE` overrides it.
-const NODES_PER_CORE: usize = 5;
+/// Five idle nodes would use up a slow core that is shared. `TESTS_NODES_PER_CORE` overrides it.
+const NODES_PER_CORE: usize = 3;
 
 /// The sum of all reservations.
 static RESERVED: Mutex<usize> = Mutex::new(0);
