@@ -98,7 +98,7 @@ impl LayerArgs {
 #[derive(Debug, Parser)]
 #[command(after_help = "\
 Node i (counting from 0) is named n{i+1}, stores its data in DIR/n{i+1} and logs to DIR/n{i+1}.log.
-While it runs, DIR/n{i+1}.pid holds its process id.
+While this command runs it, DIR/n{i+1}.pid holds its process id.
 Its client port is base + 10 i; its peer, HTTP, Redis, Sentinel and Cluster ports are the next five.
 If one of the last three is taken, the node starts without it. Data is kept across runs in the same
 directory. Ctrl-C stops all nodes. Other `kvnode run` settings apply to every node. Without

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::node::start_request;
 use crate::readiness::{POLL, not_ready};
 use crate::shell::quoted;
-use crate::{Directory, Error, Node, processes, shell_command};
+use crate::{Directory, Error, Node, shell_command};
 use member::Member;
 
 /// How long the nodes may take to form a cluster.
@@ -184,9 +184,10 @@ impl Cluster {
             return true;
         }
         for member in &self.members {
-            // A connection costs less than listing the processes, but may reach another cluster.
+            // The port may be another cluster's. It is tried first, because a look at the lock
+            // could fail a node that is starting.
             if tokio::net::TcpStream::connect(&member.node.client).await.is_ok()
-                && processes::is_running(&member.node.settings_file)
+                && member.node.has_locked_directory()
             {
                 return true;
             }

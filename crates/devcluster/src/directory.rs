@@ -39,7 +39,7 @@ impl Directory {
     }
 
     /// Checks that no node runs, before its settings are replaced. `is_locked` is called with each
-    /// existing data directory, whose format this crate does not know.
+    /// existing data directory.
     ///
     /// # Errors
     /// A data directory is locked.

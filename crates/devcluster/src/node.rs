@@ -136,6 +136,14 @@ impl Node {
         std::fs::write(path, toml).map_err(Error::io(format!("cannot write {}", path.display())))
     }
 
+    /// Whether a process uses its data directory, however that was started.
+    pub(crate) fn has_locked_directory(&self) -> bool {
+        let Ok(lock) = std::fs::File::open(Path::new(&self.data_dir).join("LOCK")) else {
+            return false;
+        };
+        matches!(lock.try_lock_shared(), Err(std::fs::TryLockError::WouldBlock))
+    }
+
     pub(crate) fn read(path: &Path) -> Result<Node, Error> {
         let name = path.display();
         let unreadable =

@@ -11,12 +11,6 @@ pub(crate) fn running() -> Vec<(Pid, PathBuf)> {
     if cfg!(target_os = "linux") { from_proc() } else { from_ps() }
 }
 
-/// Whether a local node runs with this settings file.
-pub(crate) fn is_running(settings_file: &Path) -> bool {
-    let Ok(wanted) = settings_file.canonicalize() else { return false };
-    running().iter().any(|(_, settings)| *settings == wanted)
-}
-
 fn from_proc() -> Vec<(Pid, PathBuf)> {
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     processes.filter_map(|process| node(&process.path())).collect()

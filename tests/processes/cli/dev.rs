@@ -177,6 +177,8 @@ fn a_dev_cluster_survives_manual_restarts_of_its_nodes() {
         kill_process(Pid::from_raw(child).unwrap(), Signal::TERM).unwrap();
         let message = process.line(&format!("{name} has stopped"));
         let again = message.split("to start it again: ").nth(1).unwrap();
+        // People spell the command in their own ways.
+        let again = again.replace("--config ", "--config=");
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("exec {again}")]);
         let node = Process::start(name, shell);
