@@ -11,6 +11,8 @@ use crate::target::{Backend, Target};
 
 /// The length of the unit `M`.
 const MONTH: Duration = Duration::from_secs(2_630_016);
+/// A node that hangs delays the run by no more than this.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) async fn warn(options: &RunOptions, observer: &dyn Observer) {
     if let Some(ttl) = options.workload.ttl
@@ -36,7 +38,8 @@ async fn unoptimised_nodes(target: &Target) -> Vec<String> {
     let mut asked = JoinSet::new();
     for endpoint in &target.endpoints {
         let config = Config::new([endpoint]).route(Route::Endpoints).retry(Retry::OnceAround);
-        let config = config.timeout(target.timeout).credentials(target.credentials.clone());
+        let config = config.timeout(target.timeout.min(STATUS_TIMEOUT));
+        let config = config.credentials(target.credentials.clone());
         asked.spawn(async move { Client::lazy(config)?.admin().status().await });
     }
     let mut names = Vec::new();
