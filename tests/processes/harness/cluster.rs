@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use tempfile::TempDir;
 
@@ -133,7 +133,7 @@ impl Cluster {
                     self.states(&node.name),
                     self.logs(),
                 );
-                std::thread::sleep(Duration::from_millis(20));
+                super::pause_polling(start);
             }
         }
     }

@@ -135,8 +135,14 @@ pub(crate) fn wait_for<T>(what: &str, mut condition: impl FnMut() -> Option<T>) 
             start.elapsed() < WAIT_TIMEOUT,
             "timed out after {WAIT_TIMEOUT:?} waiting until {what}"
         );
-        std::thread::sleep(Duration::from_millis(20));
+        pause_polling(start);
     }
+}
+
+/// Most polls start a `kvctl`. Without a growing pause, each waiting test would use up a core.
+fn pause_polling(start: Instant) {
+    let pause = start.elapsed() / 4;
+    std::thread::sleep(pause.clamp(Duration::from_millis(20), Duration::from_millis(250)));
 }
 
 /// Runs a command to completion. Kills it and panics if it takes longer than [`COMMAND_TIMEOUT`].
