@@ -34,11 +34,10 @@ struct Library {
 /// Compares the working tree, or else `revision`, with every recorded release.
 pub(crate) fn check(root: &Path, revision: Option<&str>) -> Result<()> {
     let releases = recorded(&root.join("tests/released"))?;
-    let checkout = match revision {
-        Some(revision) => Checkout::of(root, revision)?,
-        None => Checkout::current(root)?,
+    let libraries = match revision {
+        Some(revision) => rustdoc::document(&Checkout::of(root, revision)?)?,
+        None => rustdoc::document_and_lint(&Checkout::current(root)?)?,
     };
-    let libraries = rustdoc::document(&checkout)?;
     for (commit, released) in &releases {
         let mut breaks = released.breaks_in(&list(&libraries, released));
         // The generated types grew after this release. They are frozen as the next one lists them.

@@ -18,7 +18,6 @@ const NOT_IN_CI: [&str; 3] = ["--skip=acceptance::", "--skip=speed::", "--skip=:
 const REDIS_SUITE: &str = "KVORUM_TEST_REDIS_SUITE";
 
 pub(crate) fn run(root: &Path) -> Result<()> {
-    let metadata = cargo::metadata(root)?;
     step("format", || cargo(root, &["fmt", "--all", "--check"], &[]))?;
     step("layers", || layers::check(root))?;
     step("purity", || purity::check(root))?;
@@ -33,13 +32,7 @@ pub(crate) fn run(root: &Path) -> Result<()> {
             cargo::run(everything(root, "clippy").args([targets, "--", "-D", "warnings"]))
         })
     })?;
-    step("docs", || {
-        let features = metadata.public_features();
-        let arguments = ["doc", "--workspace", "--no-deps", "--locked", &features];
-        cargo(root, &arguments, &[("RUSTDOCFLAGS", "-D warnings")])
-    })?;
-    // After the docs, whose checked dependencies it reuses.
-    step("api", || api::check(root, None))?;
+    step("docs and api", || api::check(root, None))?;
     let skip_log = NamedTempFile::new()?;
     let run = |command: &mut Command| cargo::run(command.env("TESTS_SKIP_LOG", skip_log.path()));
     // Naming `--lib` adds the unit tests of `lsm`, and leaves out the doc tests.

@@ -163,15 +163,14 @@ fn seeds() -> Range<u64> {
     })
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 #[cfg(feature = "slow")]
-mod long {
+mod acceptance {
     use std::thread;
 
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn every_remaining_backup_restores_to_what_the_model_says() {
         // Two at a time, because each spends much of its time waiting for garbage collection.
         for pair in Vec::from_iter(seeds()).chunks(2) {

@@ -32,12 +32,11 @@ fn assert_unavailable(cluster: &Cluster, request: &[&str], missing: &[&str]) {
     assert!(account && message.trim_end().lines().count() == 1, "{request:?}: {message}");
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
-mod long {
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_data_centre_serves_alone_and_the_other_catches_up() {
         let (here, there) = (&["--dc", "dc1"][..], &["--dc", "dc2"][..]);
         let mut cluster = Cluster::of(

@@ -110,13 +110,12 @@ fn hints_are_stored_and_delivered() {
     assert_restores_one_of_three_nodes(300);
 }
 
-/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 #[cfg(feature = "slow")]
-mod long {
+mod acceptance {
     use super::*;
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn hinted_handoff_restores_two_of_five_nodes() {
         let mut cluster = Cluster::start(5, &[]);
         let replicas = block_on(replicas_of_all(&client(&cluster, &["n1"])));
@@ -164,13 +163,13 @@ mod long {
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn hinted_handoff_restores_one_of_three_nodes() {
         assert_restores_one_of_three_nodes(ENTRIES);
     }
 
     #[test]
-    #[ignore = "cargo xtask ci runs it"]
+    #[ignore = "cargo xtask acceptance runs it"]
     fn a_crash_during_hint_delivery_loses_no_hint() {
         let network = Network::new();
         let mut cluster = Cluster::behind(&network, 3, &["--shards", "1"]);

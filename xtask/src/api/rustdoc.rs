@@ -26,6 +26,15 @@ pub(crate) fn run_as_wrapper() -> Option<Result<()>> {
 }
 
 pub(super) fn document(checkout: &Checkout) -> Result<Vec<Library>> {
+    run(checkout, "--cap-lints=allow")
+}
+
+/// Also fails on a warning, such as a broken link, which saves CI a second run of rustdoc.
+pub(super) fn document_and_lint(checkout: &Checkout) -> Result<Vec<Library>> {
+    run(checkout, "--deny=warnings")
+}
+
+fn run(checkout: &Checkout, lints: &str) -> Result<Vec<Library>> {
     let metadata = cargo::metadata(&checkout.source)?;
     // Cargo judges freshness by the HTML files. A flag that always differs makes it run rustdoc.
     let unique = SystemTime::UNIX_EPOCH.elapsed()?.as_nanos();
@@ -36,7 +45,7 @@ pub(super) fn document(checkout: &Checkout) -> Result<Vec<Library>> {
             .arg(metadata.public_features())
             .env(WRAPPED, std::env::var_os("RUSTDOC").unwrap_or_else(|| "rustdoc".into()))
             .env("RUSTDOC", std::env::current_exe()?)
-            .env("RUSTDOCFLAGS", format!("--cfg=run_{unique}")),
+            .env("RUSTDOCFLAGS", format!("{lints} --cfg=run_{unique}")),
     )?;
     let mut libraries = Vec::new();
     for package in metadata.packages {
@@ -51,7 +60,7 @@ pub(super) fn document(checkout: &Checkout) -> Result<Vec<Library>> {
 pub(super) fn json_command(rustdoc: &OsStr) -> Command {
     let mut command = Command::new(rustdoc);
     command.env("RUSTC_BOOTSTRAP", "1");
-    command.args(["-Zunstable-options", "--output-format=json", "--cap-lints=allow"]);
+    command.args(["-Zunstable-options", "--output-format=json"]);
     command
 }
 
