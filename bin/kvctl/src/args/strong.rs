@@ -164,6 +164,9 @@ pub(crate) struct WatchArgs {
     /// Start at a `cursor` from the JSON output of watch, range, scan or txn [default: now]
     #[arg(long, value_name = "CURSOR")]
     pub(crate) from: Option<WatchCursor>,
+    /// Also print the cursor at the start, and whenever it has moved and the keys are quiet
+    #[arg(long)]
+    pub(crate) cursors: bool,
     /// Exit after this many changes
     #[arg(long, value_name = "N")]
     pub(crate) limit: Option<u64>,

@@ -1,8 +1,11 @@
 //! `kvctl watch`.
 
+use std::time::Duration;
+
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{WatchCursor, WatchError, WatchEvent, WatchEventKind, WatchOptions, json};
 use serde::Serialize;
+use tokio::time::timeout;
 
 use crate::KVCTL;
 use crate::args::{self, WatchArgs};
@@ -10,6 +13,15 @@ use crate::data::value;
 use crate::output::terminal::print_data;
 use crate::output::{advice, print_json};
 use crate::target::Target;
+
+/// How long a watch is quiet before `--cursors` looks at its cursor.
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
+
+#[derive(Serialize)]
+struct CursorLine {
+    r#type: &'static str,
+    cursor: String,
+}
 
 #[derive(Serialize)]
 struct Line<T> {
@@ -27,8 +39,19 @@ pub(crate) async fn run(target: &Target, args: WatchArgs) -> Result<(), Failure>
     };
     let mut watch = target.client.watch(options.from(args.from)).await.map_err(failure)?;
     let mut printed = 0;
+    let mut shown = watch.cursor().clone();
+    if args.cursors {
+        print_cursor(target, &shown)?;
+    }
     while args.limit != Some(printed) {
-        match watch.next_event().await {
+        let Ok(next) = timeout(QUIET_PERIOD, watch.next_event()).await else {
+            if args.cursors && shown != *watch.cursor() {
+                shown = watch.cursor().clone();
+                print_cursor(target, &shown)?;
+            }
+            continue;
+        };
+        match next {
             Ok(event) => {
                 print_event(target, &event, watch.cursor())?;
                 printed += 1;
@@ -40,6 +63,13 @@ pub(crate) async fn run(target: &Target, args: WatchArgs) -> Result<(), Failure>
         }
     }
     Ok(())
+}
+
+fn print_cursor(target: &Target, cursor: &WatchCursor) -> Result<(), Failure> {
+    if target.wants_json() {
+        return print_json(&CursorLine { r#type: "cursor", cursor: cursor.to_string() });
+    }
+    print_data(format!("cursor\t{cursor}\n").as_bytes())
 }
 
 fn print_event(target: &Target, event: &WatchEvent, cursor: &WatchCursor) -> Result<(), Failure> {
